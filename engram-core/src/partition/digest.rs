@@ -8,9 +8,9 @@ pub fn of_record(key: &[u8], value: &[u8], embedding: &[f32]) -> u128 {
         hasher.update(&(part.len() as u64).to_le_bytes());
         hasher.update(part);
     }
-    for component in embedding {
-        hasher.update(&component.to_bits().to_le_bytes());
-    }
+    // In one piece: four bytes at a time, the calls cost more than the hashing.
+    let bits: Vec<[u8; 4]> = embedding.iter().map(|it| it.to_le_bytes()).collect();
+    hasher.update(bits.as_flattened());
     let mut first = [0; 16];
     first.copy_from_slice(&hasher.finalize().as_bytes()[..16]);
     u128::from_le_bytes(first)
