@@ -151,7 +151,7 @@ impl Inner {
 /// Has the logs that have grown shortened, until the node is gone.
 pub(super) async fn trim_logs(seams: Seams, inner: Weak<Inner>) {
     loop {
-        seams.clock.sleep(TRIM_PERIOD).await;
+        seams.until_next_look(TRIM_PERIOD).await;
         let Some(inner) = inner.upgrade() else {
             return;
         };

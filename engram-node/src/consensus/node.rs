@@ -290,10 +290,12 @@ impl Consensus {
     /// Data groups of which something is here, whether their replicas run or not.
     #[must_use]
     pub fn data_groups(&self) -> usize {
-        let mut groups: BTreeSet<GroupId> = self.groups().into_iter().collect();
+        let mut groups = self.groups();
         groups.extend(self.remains());
         groups.extend(self.damaged());
-        groups.remove(&GroupId::CONTROL);
+        groups.retain(|group| *group != GroupId::CONTROL);
+        groups.sort_unstable();
+        groups.dedup();
         groups.len()
     }
 

@@ -18,7 +18,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::consensus::{self, Consensus};
 use crate::control::ControlPlane;
-use crate::seams::Seams;
+use crate::seams::{Seams, next_look};
 use crate::transport::Pulse;
 
 pub use clocks::{Clocks, TOO_LATE, time_left};
@@ -243,7 +243,7 @@ impl Heartbeats {
                 None => return,
             };
             self.report(node, verdict);
-            let rest = BEAT_PERIOD.saturating_sub(now.saturating_sub(begun));
+            let rest = next_look(begun, BEAT_PERIOD).saturating_sub(now);
             tokio::select! {
                 biased;
                 () = stop.cancelled() => return,

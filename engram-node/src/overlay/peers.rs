@@ -7,6 +7,7 @@ use std::time::Duration;
 use engram_core::types::{OverlayContext, PartitionId};
 
 use super::parts::Asked;
+use crate::seams::next_look;
 
 /// A change waits this long for others to go with it.
 pub const COALESCE: Duration = Duration::from_millis(20);
@@ -135,12 +136,6 @@ impl Peer {
     pub fn is_probed(&self) -> bool {
         self.failures > 0
     }
-}
-
-/// Looks fall on the same moments for all peers and partitions: each moment costs a step through all of them.
-pub fn next_look(now: Duration, period: Duration) -> Duration {
-    let periods = now.as_nanos() / period.as_nanos() + 1;
-    period * u32::try_from(periods).unwrap_or(u32::MAX)
 }
 
 fn back_off(failures: u32) -> Duration {

@@ -17,9 +17,10 @@ use engram_proto::peer::OverlayExchange;
 use super::departed::{Departed, Departure};
 use super::frontier::Frontier;
 use super::parts::{self, Asked, EXCHANGE_BYTES_MAX, Left, PARTS_MAX, Part};
-use super::peers::{CALL_WAIT, Next, PROBE_WAIT, Peer, QUIET_PERIOD, TURN_PARTS, next_look};
+use super::peers::{CALL_WAIT, Next, PROBE_WAIT, Peer, QUIET_PERIOD, TURN_PARTS};
 use super::rumour::Rumour;
 use super::{Place, Places};
+use crate::seams::next_look;
 
 /// Deltas, and their estimated size, that one command brings into the log.
 const ADOPTED_PER_COMMAND_MAX: usize = 1_024;
@@ -689,6 +690,11 @@ impl Duty {
         place: &Place,
     ) -> Result<Option<(PartitionCommand, Option<Sequence>)>, engram_core::storage::StorageError>
     {
+        // As in every idle partition: no frontier could be worth a way through.
+        let has_grown = place.partition.sequence().0 >= self.fold.last.0 + FOLD_ENTRIES_MIN;
+        if !has_grown && self.fold.frontier.is_none() {
+            return Ok(None);
+        }
         let position = place.partition.position();
         let view = place.partition.view();
         self.frontier

@@ -83,7 +83,7 @@ impl Leaders {
             tokio::select! {
                 biased;
                 () = stop.cancelled() => return,
-                () = self.seams.clock.sleep(PERIOD) => {}
+                () = self.seams.until_next_look(PERIOD) => {}
             }
         }
     }

@@ -1,8 +1,8 @@
 //! What the control plane's leader does about placement: starts the moves that are due, calls off
 //! those that cannot come about, and lets nodes go that have nothing left.
 //!
-//! [`due`] is pure; [`Manager`] runs on every node and acts where the control group is led. Nothing
-//! is remembered but since when nodes are down: a new leader finds the rest in the map.
+//! [`due`] is pure; [`Manager`] runs on every node and acts where the control group is led. A new
+//! leader finds all that it needs in the map, but since when nodes are down.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -123,6 +123,8 @@ impl Manager {
     pub async fn run(self, stop: CancellationToken) {
         let mut downtimes = Downtimes::default();
         let mut watch = self.plane.watch();
+        // Index of the map and healths with which nothing was due: planning goes through all partitions.
+        let mut content = None;
         loop {
             let map = watch.borrow_and_update().clone();
             let view = self.view(&map);
@@ -130,11 +132,9 @@ impl Manager {
                 Some(members) => {
                     let now = self.seams.clock.monotonic();
                     let healths = downtimes.observe(&map, &view, now, self.grace);
-                    let wall = self.seams.clock.wall_millis();
-                    let is_bare = |node| self.heartbeats.is_bare(node);
-                    let commands = due(&map, &healths, &members.voters, is_bare, wall);
-                    for command in replace_voters(&map, &healths).into_iter().chain(commands) {
-                        self.execute(command).await;
+                    let seen = Some((map.index, healths.clone()));
+                    if seen != content && !self.act(&map, &healths, &members).await {
+                        content = seen;
                     }
                 }
                 // Whoever leads next measures anew.
@@ -143,9 +143,23 @@ impl Manager {
             tokio::select! {
                 biased;
                 () = stop.cancelled() => return,
-                () = self.seams.clock.sleep(PERIOD) => {}
+                () = self.seams.until_next_look(PERIOD) => {}
             }
         }
+    }
+
+    /// Does what is due. False when nothing is, or can be before the map or somebody's health changes.
+    async fn act(&self, map: &ClusterMap, healths: &Healths, members: &Members) -> bool {
+        let wall = self.seams.clock.wall_millis();
+        let is_bare = |node| self.heartbeats.is_bare(node);
+        let commands = due(map, healths, &members.voters, is_bare, wall);
+        // Whether a node that leaves may go is not in the map.
+        let mut is_busy = map.staying().len() < map.nodes.len();
+        for command in replace_voters(map, healths).into_iter().chain(commands) {
+            self.execute(command).await;
+            is_busy = true;
+        }
+        is_busy
     }
 
     /// Who lives: by membership, or since it answers here. Datagrams may be lost where calls are not.

@@ -21,12 +21,12 @@ use super::change::{ChangeStep, View, next_step};
 use crate::consensus::{ChangeError, Consensus, LogMoment, Members};
 use crate::control::{ClusterMap, ControlCommand, ControlPlane, GroupRecord, MoveId};
 use crate::membership::{Liveness, LivenessView, Membership};
-use crate::seams::Seams;
+use crate::seams::{Seams, next_look};
 
 /// How often a leader looks at its moves.
 const PERIOD: Duration = Duration::from_millis(100);
-/// Of so many looks one is at the groups without a move, too.
-const LOOKS_PER_REVIEW: usize = 20;
+/// How often it looks at the groups without a move, too.
+const REVIEW_PERIOD: Duration = Duration::from_secs(2);
 /// Longest wait for one step; it is taken again then.
 const STEP_WAIT: Duration = Duration::from_secs(5);
 /// Longest wait for a snapshot with which a new replica begins.
@@ -86,6 +86,10 @@ pub fn active_moves(map: &ClusterMap, liveness: &LivenessView) -> BTreeSet<Group
     active
 }
 
+fn has_moves(map: &ClusterMap) -> bool {
+    map.groups.values().any(|group| group.change.is_some())
+}
+
 /// Whether the step takes votes or replicas away: by an old map, it would take those that count.
 fn removes_members(step: &ChangeStep) -> bool {
     matches!(
@@ -127,10 +131,12 @@ pub struct Begun {
 impl Mover {
     /// Runs until `stop`.
     pub async fn run(self, stop: CancellationToken) {
-        for look in 0_usize.. {
-            let map = self.plane.map();
+        let (mut watch, mut review_at) = (self.plane.watch(), Duration::ZERO);
+        loop {
+            let (map, now) = (self.plane.map(), self.seams.clock.monotonic());
             let mut ours = active_moves(&map, &self.membership.view());
-            if look.is_multiple_of(LOOKS_PER_REVIEW) {
+            if review_at <= now {
+                review_at = next_look(now, REVIEW_PERIOD);
                 let settled = map.groups.values().filter(|group| group.change.is_none());
                 ours.extend(settled.map(|group| group.id));
             }
@@ -141,10 +147,17 @@ impl Mover {
                     this.advance(map, group).await;
                 })
                 .await;
+            let is_moving = has_moves(map);
+            let pause = match is_moving {
+                true => PERIOD,
+                false => review_at.saturating_sub(self.seams.clock.monotonic()),
+            };
+            let moves = async { watch.wait_for(|map| has_moves(map)).await.is_ok() };
             tokio::select! {
                 biased;
                 () = stop.cancelled() => return,
-                () = self.seams.clock.sleep(PERIOD) => {}
+                true = moves, if !is_moving => {}
+                () = self.seams.clock.sleep(pause) => {}
             }
         }
     }

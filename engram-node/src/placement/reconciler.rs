@@ -63,7 +63,7 @@ pub enum Step {
 }
 
 /// What runs here.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Running {
     /// Data groups and, where one is known, their leader.
     pub groups: BTreeMap<GroupId, Option<NodeId>>,
@@ -240,11 +240,19 @@ impl Reconciler {
     pub async fn run(self, stop: CancellationToken) {
         let mut watch = self.plane.watch();
         let mut memory = Memory::default();
+        // Index of the map and what ran here when there was nothing to do.
+        let mut content = None;
         let mut busy_at = self.seams.clock.monotonic();
         loop {
             watch.mark_unchanged();
-            let running = self.running(&mut memory);
-            for step in steps(&self.plane.map(), self.plane.local(), &running) {
+            let (running, map) = (self.running(&mut memory), self.plane.map());
+            let seen = (map.index, running);
+            let due = match content.as_ref() == Some(&seen) {
+                true => Vec::new(),
+                false => steps(&map, self.plane.local(), &seen.1),
+            };
+            content = due.is_empty().then_some(seen);
+            for step in due {
                 self.take(step, &mut memory).await;
                 busy_at = self.seams.clock.monotonic();
             }
@@ -259,7 +267,7 @@ impl Reconciler {
                     }
                     busy_at = self.seams.clock.monotonic();
                 }
-                () = self.seams.clock.sleep(pause) => {}
+                () = self.seams.until_next_look(pause) => {}
             }
         }
     }

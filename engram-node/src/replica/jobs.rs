@@ -19,7 +19,7 @@ use super::Shared;
 /// How often changed links are saved.
 const SAVE_EVERY: Duration = Duration::from_secs(60);
 /// A worker looks for jobs at least so often: the pause of one that lost a race, and how late it may see that
-/// spreads want the edges as arrays.
+/// walks want the edges as arrays, or that those are out of date.
 const IDLE_PAUSE: Duration = Duration::from_secs(2);
 
 /// What of a partition's links was saved: generation and jobs done.

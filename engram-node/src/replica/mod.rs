@@ -115,11 +115,15 @@ impl Replicas {
     /// Their ids, by the groups that they are in.
     #[must_use]
     pub fn by_group(&self) -> BTreeMap<GroupId, BTreeSet<PartitionId>> {
-        let mut groups: BTreeMap<GroupId, BTreeSet<PartitionId>> = BTreeMap::new();
+        let mut groups: BTreeMap<GroupId, Vec<PartitionId>> = BTreeMap::new();
         for (id, (group, _)) in self.shared.open.read().iter() {
-            groups.entry(*group).or_default().insert(*id);
+            groups.entry(*group).or_default().push(*id);
         }
-        groups
+        // Sets are built quickly from what is in order.
+        let sets = groups
+            .into_iter()
+            .map(|(group, ids)| (group, BTreeSet::from_iter(ids)));
+        sets.collect()
     }
 
     /// Blocks. Whether all partitions that a group has on disk are open.
@@ -129,6 +133,11 @@ impl Replicas {
     pub fn are_all_open(&self, group: GroupId) -> Result<bool, StorageError> {
         let listed = GroupPartitions::load(group, self.shared.storage.as_ref())?;
         Ok(listed.alive.iter().all(|id| self.partition(*id).is_some()))
+    }
+
+    /// Has a worker look for jobs now.
+    pub fn wake_jobs(&self) {
+        self.shared.work.notify_one();
     }
 
     /// Where writers wait for linking.

@@ -84,7 +84,7 @@ impl Purging {
     pub async fn run(mut self, stop: CancellationToken) {
         loop {
             let round = async {
-                self.seams.clock.sleep(PERIOD).await;
+                self.seams.until_next_look(PERIOD).await;
                 self.round().await;
             };
             tokio::select! {
@@ -105,7 +105,7 @@ impl Purging {
         let mut waiting = 0;
         for (group, partition) in &partitions {
             let purges = partition.purges();
-            if purges.last <= self.replicas.cleared().of(partition.id()) {
+            if purges.asked == 0 || purges.last <= self.replicas.cleared().of(partition.id()) {
                 continue;
             }
             waiting += 1;

@@ -101,6 +101,13 @@ impl Here {
         covers(&replica.context(), position)
     }
 
+    /// Somebody has asked for a replica's edges: where they are not arrays yet, that is seen to at once.
+    pub fn want_arrays(&self, replica: &Partition) {
+        if replica.graph_arrays().is_none() {
+            self.inner.locals.wake_jobs();
+        }
+    }
+
     /// Changes that were accepted here alone.
     #[must_use]
     pub fn accepted(&self) -> &Arc<Accepted> {

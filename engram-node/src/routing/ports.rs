@@ -134,6 +134,8 @@ pub trait Locals: Send + Sync {
     /// # Errors
     /// When storage cannot be written.
     fn keep_stamp(&self, bound: Hlc) -> Result<(), StorageError>;
+    /// Has a worker look for jobs now.
+    fn wake_jobs(&self) {}
     /// Where writes with embeddings wait for linking.
     fn gate(&self) -> Option<&LinkGate> {
         None
@@ -164,6 +166,10 @@ impl Locals for Replicas {
 
     fn keep_stamp(&self, bound: Hlc) -> Result<(), StorageError> {
         Self::keep_stamp(self, bound)
+    }
+
+    fn wake_jobs(&self) {
+        Self::wake_jobs(self);
     }
 
     fn gate(&self) -> Option<&LinkGate> {

@@ -152,7 +152,21 @@ pub struct Seams {
 #[error("timed out after {0:?}")]
 pub struct TimedOut(pub Duration);
 
+/// The first multiple of `period` after `now`. What is looked at periodically is looked at then, so that an idle
+/// node wakes once for all of it: waking costs more than most looks.
+#[must_use]
+pub fn next_look(now: Duration, period: Duration) -> Duration {
+    let past = now.as_nanos() % period.as_nanos();
+    now + period - Duration::from_nanos(past as u64)
+}
+
 impl Seams {
+    /// Waits for the [`next_look`], which may be at once.
+    pub async fn until_next_look(&self, period: Duration) {
+        let now = self.clock.monotonic();
+        self.clock.sleep(next_look(now, period) - now).await;
+    }
+
     /// The newest release that this program reads.
     #[must_use]
     pub fn release(&self) -> Release {

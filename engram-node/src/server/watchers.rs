@@ -25,7 +25,7 @@ const REGISTER_WAIT: Duration = Duration::from_secs(5);
 /// Pause between attempts to be noted.
 const REGISTER_PAUSE: Duration = Duration::from_millis(500);
 /// How often the health service is told how the node is.
-const HEALTH_PERIOD: Duration = Duration::from_millis(250);
+const HEALTH_PERIOD: Duration = Duration::from_millis(400);
 
 /// Gives [`Peers`] the addresses that the map says, until `stop`.
 pub async fn follow_addresses(plane: ControlPlane, peers: Peers, stop: CancellationToken) {
@@ -102,12 +102,12 @@ pub async fn count_losses(
     let mut held: BTreeMap<GroupId, u64> = BTreeMap::new();
     let (mut troubles, mut stopped) = (0, BTreeSet::new());
     loop {
-        let now = led(&consensus, plane.local());
         let stopped_now: BTreeSet<GroupId> = consensus
             .stopped()
             .into_iter()
             .map(|(group, _)| group)
             .collect();
+        let now = led(&consensus, plane.local(), &stopped_now);
         let troubles_now = consensus.troubles();
         if troubles_now != troubles || !stopped_now.is_subset(&stopped) {
             beats.count_lost_replica();
@@ -126,18 +126,17 @@ pub async fn count_losses(
         tokio::select! {
             biased;
             () = stop.cancelled() => return,
-            () = seams.clock.sleep(BEAT_PERIOD) => {}
+            () = seams.until_next_look(BEAT_PERIOD) => {}
         }
     }
 }
 
 /// The groups that `local` leads, with their terms; those that have stopped lead nothing.
-fn led(consensus: &Consensus, local: NodeId) -> BTreeMap<GroupId, u64> {
-    let stopped: BTreeSet<GroupId> = consensus
-        .stopped()
-        .into_iter()
-        .map(|(group, _)| group)
-        .collect();
+fn led(
+    consensus: &Consensus,
+    local: NodeId,
+    stopped: &BTreeSet<GroupId>,
+) -> BTreeMap<GroupId, u64> {
     let running = consensus
         .groups()
         .into_iter()
@@ -206,7 +205,7 @@ impl Health for NodeHealth {
                 "the replica of group {group} has stopped: {reason}"
             ));
         }
-        let running = self.consensus.groups();
+        let running: BTreeSet<GroupId> = self.consensus.groups().into_iter().collect();
         let here = map
             .groups
             .values()
@@ -256,7 +255,7 @@ pub async fn report_health(
         tokio::select! {
             biased;
             () = stop.cancelled() => {}
-            () = seams.clock.sleep(HEALTH_PERIOD) => {}
+            () = seams.until_next_look(HEALTH_PERIOD) => {}
         }
     }
     reporter

@@ -177,6 +177,7 @@ impl Part {
                 decay: start.parameters.edge_decay,
             };
             let adjacency = replica.adjacency(filter.clone(), relations, ages);
+            here.want_arrays(&replica);
             partitions.push((id, adjacency.until(Arc::clone(called_off))));
             if replica.is_retired() {
                 // Its records may have been replaced before they were pinned.
