@@ -32,13 +32,17 @@ const HAND_OVER_WAIT: Duration = Duration::from_secs(2);
 
 /// The nodes that are to vote in the control group instead of those that do, if the map does not bring that
 /// about by itself: a voter is gone, or one was before, and there are more or fewer nodes now (ADR 0017). Who
-/// is gone keeps its vote only while nobody can take it; whoever votes goes on.
+/// is gone keeps its vote only while nobody can take it; whoever votes goes on. `voting` are those who do by
+/// Raft, which follows the map only as far as those answer whom it names.
 #[must_use]
-pub fn voters_due(map: &ClusterMap, health: impl Fn(NodeId) -> Health) -> Option<BTreeSet<NodeId>> {
+pub fn voters_due(
+    map: &ClusterMap,
+    voting: &BTreeSet<NodeId>,
+    health: impl Fn(NodeId) -> Health,
+) -> Option<BTreeSet<NodeId>> {
     let now: BTreeSet<NodeId> = map.control_voters().into_iter().collect();
     let lives = |node: &&NodeId| health(**node) != Health::Gone;
-    let living = now.iter().filter(lives).count();
-    if map.control.is_empty() && living == now.len() {
+    if map.control.is_empty() && now.iter().all(|node| lives(&node)) {
         return None;
     }
     let mut staying = map.staying();
@@ -50,20 +54,24 @@ pub fn voters_due(map: &ClusterMap, health: impl Fn(NodeId) -> Health) -> Option
         true => now.len(),
         false => control_voters_of(staying.len()),
     };
+    let one_leaves = now.iter().any(|node| !staying.contains(node));
     let rank = |node: &NodeId| match (now.contains(node), health(*node)) {
-        (true, Health::Gone) if !planted!("lost-voter-kept") => 3,
-        (true, _) => 0,
-        (false, Health::Alive) => 1,
-        (false, Health::Gone) => 4,
-        (false, _) => 2,
+        // It would be waited for, and no other vote be given meanwhile.
+        (true, Health::Gone) if !voting.contains(node) => None,
+        (true, Health::Gone) if !planted!("lost-voter-kept") => Some(2),
+        (true, _) => Some(0),
+        (false, Health::Alive) => Some(1),
+        (false, _) => None,
     };
-    staying.retain(|node| rank(node) < 4);
+    staying.retain(|node| rank(node).is_some());
     // The oldest first, where they rank alike.
     staying.sort_by_key(rank);
     let able = wanted.min(staying.len());
     // An even number bears no more losses than one less.
     let voters = able.checked_sub(usize::from(able % 2 == 0))?;
-    if voters < wanted && living > voters {
+    let living = now.intersection(voting).filter(lives).count();
+    let lets_go = one_leaves && voters > 1;
+    if voters < wanted && living > voters && !lets_go {
         // Those who vote are worth more.
         return None;
     }
@@ -300,7 +308,8 @@ mod tests {
         let ids = |ids: &[u64]| ids.iter().copied().map(NodeId).collect::<BTreeSet<_>>();
         let due = |map: &ClusterMap, gone: &[u64]| {
             let gone = ids(gone);
-            voters_due(map, |node| match gone.contains(&node) {
+            let voting = map.control_voters().into_iter().collect();
+            voters_due(map, &voting, |node| match gone.contains(&node) {
                 true => Health::Gone,
                 false => Health::Alive,
             })
@@ -329,6 +338,48 @@ mod tests {
         };
         apply(&mut map, &leave).outcome.expect("leaves");
         assert_eq!(due(&map, &[2]), Some(ids(&[1, 3, 5])));
+    }
+
+    /// What is due where the map names some, Raft has others, and node 2 is as given.
+    fn due_with(
+        mut map: ClusterMap,
+        named: &[u64],
+        voting: &[u64],
+        two: Health,
+    ) -> Option<Vec<u64>> {
+        map.control = named.iter().copied().map(NodeId).collect();
+        let voting = voting.iter().copied().map(NodeId).collect();
+        let health = |node: NodeId| if node.0 == 2 { two } else { Health::Alive };
+        let due = voters_due(&map, &voting, health)?;
+        Some(due.into_iter().map(|node| node.0).collect())
+    }
+
+    #[test]
+    fn who_does_not_answer_is_given_no_vote_and_is_not_waited_for() {
+        // A new leader does not know yet for how long it has been dead.
+        assert_eq!(due_with(map(5), &[1, 3, 4], &[1, 3, 4], Health::Dead), None);
+        let due = due_with(map(5), &[1, 2, 3, 4, 5], &[1, 3, 4], Health::Gone);
+        assert_eq!(due, Some(vec![1, 3, 4]));
+    }
+
+    #[test]
+    fn a_voter_may_leave_while_a_lost_node_is_on_the_map_unless_one_alone_would_vote() {
+        let leaving = |nodes: u8| {
+            let (mut map, node) = (map(nodes), NodeId(nodes.into()));
+            let state = NodeState::Leaving;
+            let reply = apply(&mut map, &ControlCommand::SetNodeState { node, state });
+            reply.outcome.expect("leaves");
+            map
+        };
+        let five = [1, 3, 4, 5, 6];
+        assert_eq!(
+            due_with(leaving(6), &five, &five, Health::Gone),
+            Some(vec![1, 3, 4])
+        );
+        assert_eq!(
+            due_with(leaving(4), &[1, 3, 4], &[1, 3, 4], Health::Gone),
+            None
+        );
     }
 
     #[test]

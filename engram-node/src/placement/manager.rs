@@ -68,8 +68,12 @@ pub fn due(
 }
 
 /// The command that gives the vote of a lost node in the control group to another one, if that is due.
-fn replace_voters(map: &ClusterMap, healths: &Healths) -> Option<ControlCommand> {
-    let voters = voters_due(map, |node| health_of(healths, node))?;
+fn replace_voters(
+    map: &ClusterMap,
+    healths: &Healths,
+    voting: &BTreeSet<NodeId>,
+) -> Option<ControlCommand> {
+    let voters = voters_due(map, voting, |node| health_of(healths, node))?;
     let expected = map.control_voters().into_iter().collect();
     Some(ControlCommand::SetVoters { expected, voters })
 }
@@ -123,7 +127,7 @@ impl Manager {
     pub async fn run(self, stop: CancellationToken) {
         let mut downtimes = Downtimes::default();
         let mut watch = self.plane.watch();
-        // Index of the map and healths with which nothing was due: planning goes through all partitions.
+        // Index of the map, healths and voters with which nothing was due: planning goes through all partitions.
         let mut content = None;
         loop {
             let map = watch.borrow_and_update().clone();
@@ -132,7 +136,7 @@ impl Manager {
                 Some(members) => {
                     let now = self.seams.clock.monotonic();
                     let healths = downtimes.observe(&map, &view, now, self.grace);
-                    let seen = Some((map.index, healths.clone()));
+                    let seen = Some((map.index, healths.clone(), members.voters.clone()));
                     if seen != content && !self.act(&map, &healths, &members).await {
                         content = seen;
                     }
@@ -148,14 +152,15 @@ impl Manager {
         }
     }
 
-    /// Does what is due. False when nothing is, or can be before the map or somebody's health changes.
+    /// Does what is due. False when nothing is, or can be before the map, the voters or somebody's health change.
     async fn act(&self, map: &ClusterMap, healths: &Healths, members: &Members) -> bool {
         let wall = self.seams.clock.wall_millis();
         let is_bare = |node| self.heartbeats.is_bare(node);
         let commands = due(map, healths, &members.voters, is_bare, wall);
         // Whether a node that leaves may go is not in the map.
         let mut is_busy = map.staying().len() < map.nodes.len();
-        for command in replace_voters(map, healths).into_iter().chain(commands) {
+        let voters = replace_voters(map, healths, &members.voters);
+        for command in voters.into_iter().chain(commands) {
             self.execute(command).await;
             is_busy = true;
         }
