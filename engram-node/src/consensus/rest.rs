@@ -293,6 +293,10 @@ impl Consensus {
     /// Asks all members of a group that is led here whether they rest, and rests when they do.
     async fn lay_to_rest(&self, group: &Group, pulses: &dyn Pulses) {
         let (stirs, local) = (group.rest.stirs(), self.inner.config.node);
+        // First: a loss that is counted by now shows below, a later one to those who trust this pulse.
+        let Some(own) = pulses.of(local).filter(|_| group.stopped().is_none()) else {
+            return;
+        };
         let (end, vote) = (group.log_end_id(), group.log.saved_vote());
         let Some((members, vote)) = group.members().zip(vote) else {
             return;
@@ -311,6 +315,8 @@ impl Consensus {
             let question = Body::Rest(RaftRest {
                 vote: Some(wire::vote(vote)),
                 last: end.map(wire::log_id),
+                incarnation: own.incarnation,
+                lost_replicas: own.lost_replicas,
             });
             let link = self.inner.links.to(*node);
             let answer = link.call(group.id, question, ASK_WAIT).await;
@@ -354,7 +360,11 @@ impl super::Inner {
         let vote = wire::read_vote(question.vote)?;
         let end = question.last.map(wire::read_log_id);
         let pulse = self.pulses.get().and_then(|pulses| pulses.of(from));
-        let agrees = pulse.is_some_and(|pulse| group.agree_to_rest(from, vote, end, pulse));
+        let asked_with = Pulse {
+            incarnation: question.incarnation,
+            lost_replicas: question.lost_replicas,
+        };
+        let agrees = pulse == Some(asked_with) && group.agree_to_rest(from, vote, end, asked_with);
         Ok(RaftRestAnswer { agrees })
     }
 }
