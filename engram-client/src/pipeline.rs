@@ -6,12 +6,12 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use engram_proto::v1::{self, call::Request as Asked, call_answer::Answer as Answered};
 use parking_lot::Mutex;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::metadata::{Ascii, MetadataValue};
 use tonic::transport::Channel;
@@ -43,7 +43,7 @@ pub(crate) struct Pipelines {
 struct Entrance {
     calls: mpsc::UnboundedSender<Waiting>,
     given_up: mpsc::UnboundedSender<u64>,
-    taken: Arc<AtomicUsize>,
+    room: Arc<Semaphore>,
 }
 
 /// Where they come out.
@@ -58,6 +58,8 @@ struct Waiting {
     request: Asked,
     limit: Duration,
     answer: oneshot::Sender<Outcome>,
+    /// It keeps its place while it is in the queue, also when its caller has gone.
+    _room: Arc<OwnedSemaphorePermit>,
 }
 
 /// What is to be told a node first.
@@ -72,11 +74,11 @@ pub(crate) struct Place {
     entrance: Entrance,
     number: u64,
     unanswered: bool,
+    room: Arc<OwnedSemaphorePermit>,
 }
 
 impl Drop for Place {
     fn drop(&mut self) {
-        self.entrance.taken.fetch_sub(1, Ordering::Relaxed);
         if self.unanswered {
             // The stream may have ended, and the call with it.
             self.entrance.given_up.send(self.number).unwrap_or_default();
@@ -96,6 +98,7 @@ impl Place {
             request,
             limit,
             answer,
+            _room: Arc::clone(&self.room),
         };
         let gone = || Status::cancelled("the client has ended");
         self.entrance.calls.send(waiting).map_err(|_| gone())?;
@@ -114,13 +117,13 @@ impl Pipelines {
         authorization: Option<&MetadataValue<Ascii>>,
     ) -> Option<Place> {
         let entrance = self.entrance(target, authorization);
-        let before = entrance.taken.fetch_add(1, Ordering::Relaxed);
-        let place = Place {
+        let room = Arc::clone(&entrance.room).try_acquire_owned().ok()?;
+        Some(Place {
             entrance,
             number: self.next.fetch_add(1, Ordering::Relaxed),
             unanswered: false,
-        };
-        (before < CALLS_MAX).then_some(place)
+            room: Arc::new(room),
+        })
     }
 
     fn entrance(&self, target: &Target, authorization: Option<&MetadataValue<Ascii>>) -> Entrance {
@@ -138,7 +141,7 @@ impl Pipelines {
         let entrance = Entrance {
             calls,
             given_up,
-            taken: Arc::default(),
+            room: Arc::new(Semaphore::new(CALLS_MAX)),
         };
         to.insert(target.address.clone(), entrance.clone());
         entrance
@@ -164,6 +167,8 @@ async fn serve(channel: Channel, authorization: Option<MetadataValue<Ascii>>, mu
                 for call in std::iter::once(first).chain(others) {
                     drop(call.answer.send(Err(status.clone())));
                 }
+                // The node has heard of none of them.
+                while exit.given_up.try_recv().is_ok() {}
                 status
             }
         };

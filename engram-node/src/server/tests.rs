@@ -299,3 +299,21 @@ async fn a_node_whose_control_log_is_damaged_is_brought_back_by_the_others() {
         server.stop().await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn too_many_calls_in_one_message_end_their_stream_and_nothing_else() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let server = node(directory.path(), &[]).await;
+    let mut client = MemoriesClient::new(connect(&server).await);
+    for (count, refusal) in [(513, Some(tonic::Code::InvalidArgument)), (512, None)] {
+        let frame = v1::Calls {
+            calls: vec![v1::Call::default(); count],
+            given_up: Vec::new(),
+        };
+        let opened = client.pipeline(tokio_stream::once(frame)).await;
+        let first = opened.expect("a stream").into_inner().message().await;
+        assert_eq!(first.err().map(|status| status.code()), refusal, "{count}");
+    }
+    drop(client);
+    server.stop().await;
+}

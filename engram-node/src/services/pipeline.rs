@@ -100,7 +100,7 @@ impl Services {
         let mut ready: Vec<v1::CallAnswer> = Vec::new();
         let (mut is_open, mut is_stopping) = (true, false);
         while !calls.running.is_empty() || !ready.is_empty() || (is_open && !is_stopping) {
-            let has_room = calls.handles.len() + ready.len() < CALLS_MAX;
+            let has_room = calls.running.len() + ready.len() < CALLS_MAX;
             tokio::select! {
                 biased;
                 // The client has gone: what is under way is given up, as calls of their own are.
@@ -116,6 +116,10 @@ impl Services {
                     room.send(Ok(frame_of(&mut ready)));
                 }
                 frame = frames.next(), if is_open && has_room => match frame {
+                    Some(Ok(frame)) if frame.calls.len() > CALLS_MAX => {
+                        drop(answers.send(Err(too_many(frame.calls.len()))).await);
+                        return;
+                    }
                     Some(Ok(frame)) => {
                         frame.given_up.into_iter().for_each(|number| calls.give_up(number));
                         for call in frame.calls {
@@ -200,6 +204,13 @@ impl Services {
             Asked::Get(request) => answer!(get, request, Got),
         })
     }
+}
+
+fn too_many(calls: usize) -> Status {
+    metrics::counter!("engram_requests_refused_total").increment(1);
+    Status::invalid_argument(format!(
+        "{calls} calls in one message, of which none was begun: send at most {CALLS_MAX} together"
+    ))
 }
 
 fn stopping() -> Status {
