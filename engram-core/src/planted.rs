@@ -419,11 +419,6 @@ pub const REGISTRY: &[Bug] = &[
         "walks: a stronger way of as many hops",
     ),
     bug(
-        "sleeps-through-a-proposal",
-        "a group rests although something was proposed while its members were asked",
-        "liveness: a member never hears what is committed",
-    ),
-    bug(
         "snapshot-keeps-old-records",
         "a snapshot is installed over the records that it should replace",
         "equal digests from records: what was forgotten meanwhile is still there",

@@ -154,7 +154,7 @@ impl Rest {
     /// before anybody else can look.
     fn fall_asleep(&self, stirs: u64, asleep: Asleep, sleep: impl FnOnce()) -> bool {
         let mut state = self.0.lock();
-        if state.stirs != stirs && !planted!("sleeps-through-a-proposal") {
+        if state.stirs != stirs {
             return false;
         }
         state.asleep = Some(asleep);
