@@ -69,6 +69,11 @@ pub const REGISTRY: &[Bug] = &[
         "backups: a node's answer makes no sense, or a backup holds old records",
     ),
     bug(
+        "corrupt-tail-taken-for-torn",
+        "a last log record that fails its checksum counts as one that was never written whole",
+        "one log: damage is an error, and never a shorter log",
+    ),
+    bug(
         "created-anew",
         "a memory that is written again has a new time of creation",
         "memories keep their birth",
@@ -419,6 +424,11 @@ pub const REGISTRY: &[Bug] = &[
         "walks: a stronger way of as many hops",
     ),
     bug(
+        "small-lot-left-waiting",
+        "few proposals wait for a greater lot that has arrived already, and its sender ends",
+        "no panic: the queue asserts that whoever waits has a sender",
+    ),
+    bug(
         "snapshot-keeps-old-records",
         "a snapshot is installed over the records that it should replace",
         "equal digests from records: what was forgotten meanwhile is still there",
@@ -487,6 +497,11 @@ pub const REGISTRY: &[Bug] = &[
         "truncation-keeps-records",
         "cutting the log's end off leaves its records on disk",
         "log matching: after a crash entries of a deposed leader are back",
+    ),
+    bug(
+        "turn-one-short",
+        "the last partition of a turn of the overlay exchange counts as compared, and is not asked about",
+        "overlays, liveness: what a failed call or a crash left behind never reaches the others",
     ),
     bug(
         "unread-entry-skipped",

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use engram_core::planted;
 use engram_core::types::GroupId;
 use futures::StreamExt as _;
 use openraft::errors::{ClientWriteError, Fatal, ForwardReason, RaftError};
@@ -73,10 +74,11 @@ impl Queue {
 
     /// What a sender whose last lot had `done` sends next; nothing ends it.
     fn next_lot(&mut self, done: usize) -> Vec<Proposal> {
+        let too_few = planted!("small-lot-left-waiting") && !self.is_worth_a_lot();
         self.flying -= done;
         let (mut lot, mut bytes) = (Vec::new(), 0);
         // Where nothing goes now, whoever sends what is on its way comes back for it.
-        let most = if self.is_worth_a_lot() {
+        let most = if self.is_worth_a_lot() && !too_few {
             LOT_ENTRIES_MAX
         } else {
             0
@@ -97,6 +99,10 @@ impl Queue {
             self.in_flight -= 1;
         }
         self.flying += lot.len();
+        debug_assert!(
+            self.in_flight > 0 || self.waiting.is_empty(),
+            "proposals wait, and nobody comes back for them"
+        );
         lot
     }
 }
@@ -282,5 +288,17 @@ mod tests {
         proposals.queue.lock().in_flight = 1;
         assert_eq!(proposals.queue.lock().next_lot(0).len(), 0);
         assert_eq!(proposals.room.available_permits(), 1_024);
+    }
+
+    #[cfg(debug_assertions)]
+    #[test]
+    #[should_panic(expected = "nobody comes back")]
+    fn the_last_sender_must_not_leave_anybody_waiting() {
+        let proposals = Proposals::new(1_024);
+        let _callers = wait_for(&proposals, 1);
+        let mut queue = proposals.queue.lock();
+        queue.in_flight = 1;
+        queue.flying = 2;
+        queue.next_lot(0);
     }
 }

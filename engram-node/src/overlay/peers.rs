@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use engram_core::planted;
 use engram_core::types::{OverlayContext, PartitionId};
 
 use super::parts::Asked;
@@ -72,6 +73,9 @@ impl Peer {
         let end = shared.len().min(begin + TURN_PARTS);
         let parts = &shared[begin..end];
         self.turn = parts.last().copied().filter(|_| end < shared.len());
+        if planted!("turn-one-short") {
+            return &parts[..parts.len().saturating_sub(1)];
+        }
         parts
     }
 

@@ -62,6 +62,7 @@ const PLANTED_SEEDS: u64 = 20;
 fn planted_bugs_are_found() {
     let names = [
         "ack-before-fsync",
+        "corrupt-tail-taken-for-torn",
         "failed-sync-acknowledged",
         "log-chain-unchecked",
         "purge-one-too-many",

@@ -277,20 +277,20 @@ fn ends(
     let Some((key, record)) = newest.next().transpose()? else {
         return Err(damaged("it has a first record and no last one"));
     };
-    let previous = match newest.next().transpose()? {
+    let (previous, before) = match newest.next().transpose()? {
         Some((_, before)) => {
             let header = Header::read(&before);
             let header = header.ok_or_else(|| damaged("malformed record before the last"))?;
-            header.chain
+            (header.chain, Some(LogId::from(header.id)))
         }
-        None => first_chain,
+        None => (first_chain, None),
     };
-    let (last, chain) = record::decode(previous, index_of(&key)?, &record)?;
-    Ok(Some(Ends {
-        first,
-        last: last.log_id,
-        chain,
-    }))
+    let (last, chain) = match (record::decode(previous, index_of(&key)?, &record), before) {
+        (Ok((last, chain)), _) => (last.log_id, chain),
+        (Err(_), Some(before)) if planted!("corrupt-tail-taken-for-torn") => (before, previous),
+        (Err(error), _) => return Err(error),
+    };
+    Ok(Some(Ends { first, last, chain }))
 }
 
 impl Shared {
