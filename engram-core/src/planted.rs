@@ -89,6 +89,11 @@ pub const REGISTRY: &[Bug] = &[
         "liveness: a lost machine is never replaced",
     ),
     bug(
+        "drained-node-leads",
+        "a drained node keeps its leaderships, as it keeps its replicas",
+        "liveness: a drained node leads although another one could",
+    ),
+    bug(
         "dropped-records-stay",
         "the records of a dropped partition stay on the disk",
         "nothing is left over: records that no map places",
@@ -181,7 +186,7 @@ pub const REGISTRY: &[Bug] = &[
     bug(
         "given-up-call-goes-on",
         "a node carries out calls of a stream although their client has given them up",
-        "edges: a removal takes what has come since",
+        "given-up calls end; seldom edges: a removal takes what has come since",
     ),
     bug(
         "hopeless-move-kept",
@@ -259,6 +264,11 @@ pub const REGISTRY: &[Bug] = &[
         "equal digests: a flipped bit is applied, or replicated",
     ),
     bug(
+        "log-pin-dropped",
+        "the log that follows a snapshot is let go of while that one is being sent",
+        "logs are pinned: snapshot after snapshot during one transfer",
+    ),
+    bug(
         "lost-answer-not-applied",
         "a forwarded write whose answer was lost is reported as not applied",
         "linearizability, set: a write that was refused is there",
@@ -277,6 +287,11 @@ pub const REGISTRY: &[Bug] = &[
         "map-goes-back",
         "a replica of the control group that is brought back shows each older map on its way",
         "progress is monotone: the map of a running node",
+    ),
+    bug(
+        "move-finished-twice",
+        "the last step of a move, when it comes again, ends the group's next move",
+        "moves end when they are done: the map has a replica that has no vote",
     ),
     bug(
         "name-free-at-once",

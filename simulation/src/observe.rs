@@ -38,6 +38,10 @@ pub struct MapObservation {
     pub nodes: Vec<NodeId>,
     /// Those that have left for good.
     pub left: Vec<NodeId>,
+    /// Those that are drained, in maintenance or leaving.
+    pub inactive: Vec<NodeId>,
+    /// Those that run an older release than the cluster is of.
+    pub outdated: Vec<NodeId>,
     /// Where the replicas of each data group belong.
     pub groups: BTreeMap<GroupId, Vec<NodeId>>,
     /// Of dropped spaces, whose groups may not know it yet.
@@ -74,6 +78,8 @@ pub struct GroupObservation {
     pub stopped: Option<String>,
     /// It has no timers.
     pub rests: bool,
+    /// Snapshots that were written while the transfers went on that are under way now.
+    pub built_while_sending: u64,
 }
 
 /// One partition's replica.

@@ -62,6 +62,8 @@ pub struct DiskPlan {
 pub struct NodePlan {
     /// Entries after which a group's state is written to a snapshot.
     pub snapshot_every: u64,
+    /// Bytes up to which a snapshot is never put off.
+    pub small_snapshot: u64,
     /// Entries that stay in the log although a snapshot has them.
     pub keep: u64,
     /// Entries in one replication message.
@@ -191,7 +193,21 @@ pub enum Fault {
     /// The machine of a node is destroyed with all that it had, as soon as enough others are there; an
     /// operator finds out, and has the node leave. For so long one that is about to get a replica is waited
     /// for, and lost instead.
-    Lose { host: Host, in_move: Duration },
+    Lose {
+        host: Host,
+        in_move: Duration,
+        /// No operator finds out before the cluster has replaced it; otherwise a coin decides that.
+        unnoticed: bool,
+    },
+    /// A process is down for a while. When it is sent a snapshot then, its disk is very slow for `length`.
+    SlowReceiver {
+        host: Host,
+        down: Duration,
+        length: Duration,
+    },
+    /// From now on the last step of a move comes again during the group's next one, as an attempt does that
+    /// lay in a connection.
+    RepeatSteps,
     /// A node is stopped in order, and started as the next release after `down`.
     Upgrade { host: Host, down: Duration },
     /// An operator has this node finish the upgrade, perhaps too early.
@@ -246,6 +262,8 @@ impl Fault {
             Self::Rebalance => "rebalance",
             Self::Decommission { .. } => "decommission",
             Self::Lose { .. } => LOST,
+            Self::SlowReceiver { .. } => "slow-receiver",
+            Self::RepeatSteps => "repeated-step",
             Self::Upgrade { .. } => "upgrade",
             Self::FinishUpgrade { .. } => "finish-upgrade",
             Self::GoBack { .. } => "go-back",
@@ -266,6 +284,7 @@ impl Fault {
             | Self::Drain { host, .. }
             | Self::Decommission { host }
             | Self::Lose { host, .. }
+            | Self::SlowReceiver { host, .. }
             | Self::FullDisk { host, .. }
             | Self::FailedSync { host, .. }
             | Self::CorruptRecord { host, .. }
@@ -281,6 +300,7 @@ impl Fault {
             | Self::Transfer { .. }
             | Self::Move { .. }
             | Self::CancelMoves
+            | Self::RepeatSteps
             | Self::Rebalance => Vec::new(),
         }
     }
@@ -306,7 +326,9 @@ impl Fault {
             Self::Reset { times, every, .. } | Self::Transfer { times, every, .. } => {
                 *every * times.saturating_sub(1)
             }
-            Self::CutRepair { down, length, .. } => *down + *length,
+            Self::CutRepair { down, length, .. } | Self::SlowReceiver { down, length, .. } => {
+                *down + *length
+            }
             Self::GoBack { down, length, .. } => (*down).max(*length),
             Self::Move { cut, .. } => cut.map_or(Duration::ZERO, |cut| cut.length),
             Self::ClockJump { .. }
@@ -315,6 +337,7 @@ impl Fault {
             | Self::Rebalance
             | Self::Decommission { .. }
             | Self::FinishUpgrade { .. }
+            | Self::RepeatSteps
             | Self::Lose { .. } => Duration::ZERO,
         }
     }

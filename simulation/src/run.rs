@@ -20,8 +20,8 @@ use parking_lot::Mutex;
 
 use crate::history::{Outcome, Record, Stamp};
 use crate::invariant::{
-    self, Ended, Findings, Logs, Moment, Violation, Watcher, leftovers, liveness, log_watchers,
-    quick_watchers,
+    self, Ended, Findings, Logs, Moment, Violation, Watcher, given_up, leftovers, liveness,
+    log_watchers, quick_watchers,
 };
 use crate::observe::LogObservation;
 use crate::plan::{Host, Plan, WorkloadKind};
@@ -52,6 +52,8 @@ const PREPARERS: usize = 6;
 const AUDITORS: usize = 4;
 const PREPARERS_FROM: usize = 1_000;
 const AUDITORS_FROM: usize = 2_000;
+/// In one seed of so many a call is given up after the audit.
+const GIVES_UP_EVERY: u64 = 4;
 /// What a run needs at least to count.
 const NODES_MIN: usize = 3;
 const OPERATIONS_MIN: usize = 500;
@@ -320,6 +322,9 @@ impl Run {
         self.recovery = self.world.now() - healed;
         self.watch(true, true)?;
         self.audit()?;
+        if self.plan.seed.is_multiple_of(GIVES_UP_EVERY) {
+            self.give_up_a_call()?;
+        }
         self.wait_until_well(false)?;
         self.watch(true, true)
     }
@@ -543,6 +548,44 @@ impl Run {
             return Err(self.fail("liveness", what));
         }
         Ok(())
+    }
+
+    /// See [`given_up`].
+    fn give_up_a_call(&mut self) -> Result<(), Over> {
+        let map = self.world.observe().into_iter().find_map(|node| node.map);
+        let space = self.plan.spaces.first().map(|space| space.name.clone());
+        let Some((map, space)) = map.zip(space) else {
+            return Ok(());
+        };
+        let partitions: Vec<_> = map.partitions.into_keys().collect();
+        let read = given_up::endless_read(&partitions);
+        let setup = |builder: ClientBuilder| {
+            builder
+                .pipelined(true)
+                .routing(false)
+                .deadline(given_up::DEADLINE)
+                .attempt_timeout(given_up::DEADLINE)
+        };
+        // It outlives the call, and so does its stream.
+        let context = self.world.client_with(AUDITORS_FROM, 0, setup);
+        let (space, seams) = (context.client.space(space.as_str()), context.seams.clone());
+        let before = self.world.calls_under_way();
+        self.world.spawn_client(AUDITORS_FROM, async move {
+            let asked = Box::pin(space.get_with(read));
+            drop(seams.timeout(given_up::AFTER, asked).await);
+        });
+        while self.world.client_tasks() > 0 {
+            self.step()?;
+        }
+        let begun = self.world.now();
+        loop {
+            let since = self.world.now() - begun;
+            match given_up::has_ended(before, self.world.calls_under_way(), since) {
+                Ok(true) => return Ok(()),
+                Ok(false) => self.step()?,
+                Err(what) => return Err(self.fail("given-up calls end", what)),
+            }
+        }
     }
 
     // ---- report -------------------------------------------------------------------------------

@@ -68,6 +68,16 @@ const ALONE_MILLIS: std::ops::RangeInclusive<u64> = 1_200..=4_000;
 const SOON_AT_REST: f64 = 0.5;
 /// Share of the seeds in which the nodes are upgraded.
 const UPGRADES: f64 = 0.15;
+/// Share of those in which a node goes back.
+const GOES_BACK: f64 = 0.85;
+/// Share of the seeds with four nodes that stay as they are, in which a voter of the cluster map is replaced.
+const SUCCESSIONS: f64 = 0.5;
+/// Share of the seeds that end with a drained node.
+const LAST_DRAINS: f64 = 0.25;
+/// Share of the seeds in which steps of moves come again.
+const REPEATED_STEPS: f64 = 0.75;
+/// Share of the seeds in which no snapshot counts as small: each is put off until the log since is as long.
+const DEAR_SNAPSHOTS: f64 = 0.2;
 /// Nodes that may join in one run.
 const JOINS_MAX: usize = 2;
 
@@ -134,6 +144,9 @@ pub fn plan(seed: u64) -> Plan {
     add_loads(&mut generator(b"bulk loads", seed), &mut plan);
     if generator(b"snapshots", seed).random_bool(SNAPSHOTS) {
         (plan.options.snapshot_every, plan.options.keep) = (5, 1);
+        add_slow_receiver(&mut generator(b"slow receiver", seed), &mut plan);
+    } else if generator(b"dear snapshots", seed).random_bool(DEAR_SNAPSHOTS) {
+        plan.options.small_snapshot = 0;
     }
     add_cut_repair(&mut generator(b"cut repair", seed), &mut plan);
     let grow = generator(b"growth", seed).random_bool(GROWTH);
@@ -141,6 +154,11 @@ pub fn plan(seed: u64) -> Plan {
     add_loss(&mut generator(b"lost node", seed), &mut plan);
     add_solitude(&mut generator(b"solitude", seed), &mut plan);
     add_upgrade(&mut generator(b"upgrade", seed), &mut plan);
+    add_succession(&mut generator(b"succession", seed), &mut plan);
+    add_last_drain(&mut generator(b"last drain", seed), &mut plan);
+    if generator(b"repeated steps", seed).random_bool(REPEATED_STEPS) {
+        insert(&mut plan, FAULTS_FROM, Fault::RepeatSteps);
+    }
     if generator(b"rest", seed).random_bool(SOON_AT_REST) {
         plan.options.rest_after = Duration::from_secs(1);
     }
@@ -245,6 +263,7 @@ fn draw_options(rng: &mut StdRng) -> NodePlan {
     NodePlan {
         snapshot_every: *[20, 50, 100, 400].choose(rng).unwrap_or(&50),
         keep: *[2, 10, 50].choose(rng).unwrap_or(&10),
+        small_snapshot: 1 << 20,
         payload: 512,
         heartbeat: Duration::from_millis(*[250, 500, 500, 500, 750].choose(rng).unwrap_or(&500)),
         marks_before_ack: rng.random_bool(0.3),
@@ -401,6 +420,19 @@ fn add_loss(rng: &mut StdRng, plan: &mut Plan) {
     if !rng.random_bool(LOSSES) || leaves {
         return;
     }
+    prepare_for_loss(plan);
+    let in_move = match rng.random_bool(0.5) {
+        true => LOST_IN_MOVE,
+        false => Duration::ZERO,
+    };
+    add_farewell(rng, plan, |host| Fault::Lose {
+        host,
+        in_move,
+        unnoticed: false,
+    });
+}
+
+fn prepare_for_loss(plan: &mut Plan) {
     for event in &mut plan.faults {
         if let Fault::CorruptRecord { host, down } | Fault::CutRepair { host, down, .. } =
             event.fault
@@ -409,48 +441,118 @@ fn add_loss(rng: &mut StdRng, plan: &mut Plan) {
         }
     }
     plan.options.replace_after = REPLACE_LOST_AFTER;
-    let in_move = match rng.random_bool(0.5) {
-        true => LOST_IN_MOVE,
-        false => Duration::ZERO,
+}
+
+/// Of four nodes the founder is lost, and the one without a vote on the map gets its vote. In the end, when they
+/// cost little, two join: then five are to vote.
+fn add_succession(rng: &mut StdRng, plan: &mut Plan) {
+    let is_busy = plan.faults.iter().any(|event| {
+        matches!(
+            event.fault,
+            Fault::Decommission { .. }
+                | Fault::Lose { .. }
+                | Fault::CutRepair { .. }
+                | Fault::Upgrade { .. }
+        )
+    });
+    if !rng.random_bool(SUCCESSIONS) || plan.nodes != 4 || is_busy {
+        return;
+    }
+    prepare_for_loss(plan);
+    plan.faults.retain(|event| event.fault != Fault::Join);
+    let fault = Fault::Lose {
+        host: Host(0),
+        in_move: Duration::ZERO,
+        unnoticed: true,
     };
-    add_farewell(rng, plan, |host| Fault::Lose { host, in_move });
+    insert(plan, millis(rng, 20_000..=35_000), fault);
+    for _ in 0..JOINS_MAX {
+        insert_last(plan, Fault::Join);
+    }
+}
+
+/// A transfer of a snapshot lasts while the log goes on.
+fn add_slow_receiver(rng: &mut StdRng, plan: &mut Plan) {
+    let fault = Fault::SlowReceiver {
+        host: Host(rng.random_range(0..plan.nodes)),
+        down: millis(rng, 5_000..=8_000),
+        length: millis(rng, 8_000..=12_000),
+    };
+    insert(plan, millis(rng, 4_000..=30_000), fault);
+}
+
+/// A drain that outlasts the faults: nobody takes the node back.
+fn add_last_drain(rng: &mut StdRng, plan: &mut Plan) {
+    if rng.random_bool(LAST_DRAINS) {
+        let (host, length) = (
+            Host(rng.random_range(0..plan.nodes)),
+            Duration::from_secs(5),
+        );
+        insert_last(plan, Fault::Drain { host, length });
+    }
+}
+
+fn insert(plan: &mut Plan, at: Duration, fault: Fault) {
+    plan.faults.push(FaultEvent { at, fault });
+    plan.faults.sort_by_key(|event| event.at);
+}
+
+fn insert_last(plan: &mut Plan, fault: Fault) {
+    let latest = plan.safety.saturating_sub(Duration::from_secs(2));
+    insert(plan, latest, fault);
 }
 
 /// Nodes become the next release in turn, and an operator finishes the upgrade: when nobody runs it yet, when
-/// half of them do, and in half of the seeds when one of them goes back.
+/// half of them do, and in most seeds when one of them goes back.
 fn add_upgrade(rng: &mut StdRng, plan: &mut Plan) {
     if !rng.random_bool(UPGRADES) {
         return;
     }
     let mut hosts: Vec<Host> = (0..plan.nodes).map(Host).collect();
     hosts.shuffle(rng);
+    let latest = plan.safety.saturating_sub(Duration::from_secs(2));
     let mut at = FAULTS_FROM;
-    let mut next = |rng: &mut StdRng, fault| {
-        at += millis(rng, 1_000..=5_000);
+    // The one after it comes `then` later than it would.
+    let mut next = |rng: &mut StdRng, fault: Fault, then: Duration| {
+        at = latest.min(at + millis(rng, 1_000..=4_000));
         plan.faults.push(FaultEvent { at, fault });
+        at += then;
     };
     for (number, host) in hosts.iter().copied().enumerate() {
         if number == hosts.len() / 2 {
-            next(rng, Fault::FinishUpgrade { asked: host });
+            next(rng, Fault::FinishUpgrade { asked: host }, Duration::ZERO);
         }
         let down = millis(rng, 100..=3_000);
-        next(rng, Fault::Upgrade { host, down });
+        // The first leads the others for a while, and all hear of the last.
+        let then = match number == 0 || number + 1 == hosts.len() {
+            true => down + Duration::from_secs(1),
+            false => Duration::ZERO,
+        };
+        next(rng, Fault::Upgrade { host, down }, then);
     }
     let [asked, .., host] = hosts[..] else {
         return;
     };
-    if rng.random_bool(0.5) {
-        let (down, length) = (millis(rng, 100..=1_000), millis(rng, 1_000..=4_000));
-        let fault = Fault::GoBack {
-            host,
-            down,
-            asked,
-            length,
+    if rng.random_bool(GOES_BACK) {
+        let (short, long) = (millis(rng, 100..=1_000), millis(rng, 4_000..=6_000));
+        // What the cluster hears first: that a node went back, or that the upgrade is to be finished.
+        let (down, length) = match rng.random_bool(0.5) {
+            true => (short, long),
+            false => (long, short),
         };
-        next(rng, fault);
-        next(rng, Fault::Upgrade { host, down });
+        next(
+            rng,
+            Fault::GoBack {
+                host,
+                down,
+                asked,
+                length,
+            },
+            long + Duration::from_secs(1),
+        );
+        next(rng, Fault::Upgrade { host, down: short }, Duration::ZERO);
     }
-    next(rng, Fault::FinishUpgrade { asked });
+    next(rng, Fault::FinishUpgrade { asked }, Duration::ZERO);
     plan.faults.sort_by_key(|event| event.at);
 }
 
@@ -642,7 +744,7 @@ mod tests {
                 || plan.faults.len() > earlier.faults.len()
                 || plan.options != earlier.options
         };
-        let plans: Vec<Plan> = (0..800).map(plan).collect();
+        let plans: Vec<Plan> = (0..8_000).map(plan).collect();
         let (later, others): (Vec<_>, Vec<_>) = plans.iter().partition(|plan| is_later(plan));
         assert!(later.len() > 150 && others.len() > 20);
         assert!(others.iter().all(|one| **one == earlier_plan(one.seed)));
@@ -693,14 +795,16 @@ mod tests {
             plan(seed)
                 .faults
                 .iter()
+                // Most seeds have it, and by itself it harms nothing.
+                .filter(|event| event.fault != Fault::RepeatSteps)
                 .map(|event| event.fault.kind())
                 .collect()
         };
         let all: BTreeSet<_> = (0..200).flat_map(kinds).collect();
-        // A power cut is a crash of every node, and named so; departures, losses, cut repairs and the three of
-        // an upgrade are drawn apart.
-        assert_eq!(all.len(), KINDS.len() + 5);
-        let few = (0..200).filter(|seed| kinds(*seed).len() <= 5).count();
+        // A power cut is a crash of every node, and named so; departures, losses, cut repairs, slow receivers
+        // and the three of an upgrade are drawn apart.
+        assert_eq!(all.len(), KINDS.len() + 6);
+        let few = (0..200).filter(|seed| kinds(*seed).len() <= 6).count();
         let many = (0..200).filter(|seed| kinds(*seed).len() >= 10).count();
         assert!(few > 10 && many > 10);
     }

@@ -49,6 +49,7 @@ fn plan(seed: u64, faults: Vec<(u64, Fault)>) -> Plan {
             marks_before_ack: false,
             replace_after: Duration::from_secs(600),
             rest_after: Duration::from_secs(20),
+            small_snapshot: 1 << 20,
         },
         clock_offsets: vec![0, 40, -70],
         spaces: vec![SpacePlan {

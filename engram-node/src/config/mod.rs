@@ -212,6 +212,8 @@ impl Default for BackupCuts {
 pub struct RaftOptions {
     /// Entries after which a group's state is written to a snapshot.
     pub snapshot_every_entries: u64,
+    /// A snapshot is put off while the last one is greater than the log since, by more than so many bytes.
+    pub small_snapshot_bytes: u64,
     /// Entries that stay in the log although a snapshot has them.
     pub keep_entries: u64,
     /// Entries in one replication message.
@@ -229,6 +231,7 @@ impl Default for RaftOptions {
     fn default() -> Self {
         Self {
             snapshot_every_entries: 20_000,
+            small_snapshot_bytes: 1 << 20,
             keep_entries: 5_000,
             payload_entries_max: 512,
             cache_bytes_max: 1 << 20,

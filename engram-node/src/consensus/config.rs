@@ -75,7 +75,7 @@ impl ConsensusConfig {
             election_min: options.heartbeat * 3,
             election_max: options.heartbeat * 5,
             snapshot_every_entries: options.snapshot_every_entries,
-            small_snapshot_bytes: 1 << 20,
+            small_snapshot_bytes: options.small_snapshot_bytes,
             keep_entries: options.keep_entries,
             payload_entries_max: options.payload_entries_max,
             payload_bytes_max: 4 << 20,

@@ -38,6 +38,8 @@ pub struct GroupStatus {
     pub stopped: Option<String>,
     /// It has no timers, since nobody writes to the group.
     pub rests: bool,
+    /// Snapshots that were written while the transfers went on that are under way now.
+    pub built_while_sending: u64,
 }
 
 /// One entry in the log on disk, without its content.
@@ -61,6 +63,7 @@ impl Consensus {
             .map(|group| GroupStatus {
                 repairs: self.inner().damages.repairs(group.id),
                 deletions: self.inner().deletions.of(group.id),
+                built_while_sending: self.inner().snapshots.built_while_sending(group.id),
                 ..group.status()
             })
             .collect()
@@ -151,6 +154,7 @@ impl Group {
             learners: membership.learner_ids().map(NodeId).collect(),
             stopped,
             rests: self.rest.is_asleep(),
+            built_while_sending: 0,
         }
     }
 }

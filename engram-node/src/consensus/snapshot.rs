@@ -16,6 +16,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use engram_core::planted;
 use engram_core::types::{GroupId, NodeId};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -64,6 +65,8 @@ struct Sending {
     files: BTreeMap<PathBuf, InUse>,
     /// Transfers under way, by group.
     transfers: BTreeMap<GroupId, usize>,
+    /// Snapshots that were written since the group was last without a transfer.
+    built_meanwhile: BTreeMap<GroupId, u64>,
     /// Groups of which one is being written.
     building: BTreeSet<GroupId>,
     /// Groups whose snapshot turned out to be damaged when it was sent.
@@ -102,6 +105,7 @@ impl Drop for Transfer {
                 *count -= 1;
                 if *count == 0 {
                     sending.transfers.remove(&self.group);
+                    sending.built_meanwhile.remove(&self.group);
                 }
             }
             let path = &self.file.path;
@@ -171,6 +175,12 @@ impl SnapshotStore {
         self.sending.lock().transfers.contains_key(&group)
     }
 
+    /// Snapshots that were written since the group was last without a transfer.
+    pub fn built_while_sending(&self, group: GroupId) -> u64 {
+        let sending = self.sending.lock();
+        sending.built_meanwhile.get(&group).copied().unwrap_or(0)
+    }
+
     pub fn is_building(&self, group: GroupId) -> bool {
         self.sending.lock().building.contains(&group)
     }
@@ -229,7 +239,7 @@ impl SnapshotStore {
                 tokio::pin!(ended);
                 // Before looking, so that no end is missed.
                 ended.as_mut().enable();
-                if !self.sending.lock().transfers.contains_key(&group) {
+                if !self.is_sending(group) || planted!("log-pin-dropped") {
                     return;
                 }
                 ended.await;
@@ -278,6 +288,9 @@ impl SnapshotStore {
         if built.is_ok() {
             sending.damaged.remove(&group);
             sending.wanted.remove(&group);
+            if sending.transfers.contains_key(&group) {
+                *sending.built_meanwhile.entry(group).or_default() += 1;
+            }
         }
         built
     }

@@ -8,12 +8,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use engram_core::planted;
 use engram_core::types::{GroupId, NodeId};
 use tokio_util::sync::CancellationToken;
 
 use super::change::TAIL_ENTRIES_MAX;
 use crate::consensus::{Consensus, Members};
-use crate::control::{ClusterMap, ControlPlane};
+use crate::control::{ClusterMap, ControlPlane, NodeState};
 use crate::membership::{Liveness, Membership};
 use crate::seams::Seams;
 
@@ -37,7 +38,10 @@ pub fn heir(
     alive: &BTreeSet<NodeId>,
     settled: &BTreeSet<NodeId>,
 ) -> Option<NodeId> {
-    let active = |node: &NodeId| map.nodes.get(node).is_some_and(|it| it.state.is_active());
+    let may_lead = |state: NodeState| {
+        state.is_active() || (state == NodeState::Draining && planted!("drained-node-leads"))
+    };
+    let active = |node: &NodeId| map.nodes.get(node).is_some_and(|it| may_lead(it.state));
     let ready = |node: &NodeId| {
         let behind = members.behind.get(node).copied();
         let level = behind.is_some_and(|entries| entries <= TAIL_ENTRIES_MAX);
@@ -118,7 +122,7 @@ impl Leaders {
 mod tests {
     use super::*;
     use crate::control::apply::apply;
-    use crate::control::{ControlCommand, NodeState, samples};
+    use crate::control::{ControlCommand, samples};
 
     const GROUP: GroupId = GroupId(1);
 

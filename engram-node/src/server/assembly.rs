@@ -216,6 +216,7 @@ impl Parts {
         );
         Ok(Server {
             grace: self.config.limits.shutdown_grace,
+            call_places: services.call_places(),
             seams: self.seams,
             advertised: ports.advertised,
             plane: core.plane,

@@ -28,7 +28,7 @@ use std::time::Duration;
 
 use engram_core::storage::{Batch, Durability, Storage, StorageError};
 use engram_core::types::NodeId;
-use tokio::sync::mpsc;
+use tokio::sync::{Semaphore, mpsc};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::config::Config;
@@ -37,6 +37,7 @@ use crate::control::ControlPlane;
 use crate::replica::Replicas;
 use crate::seams::Seams;
 use crate::security::{ExposureError, SecurityError, TokensAlone};
+use crate::services::REQUESTS_IN_FLIGHT_MAX;
 use grpc::Stops;
 use ports::Advertised;
 
@@ -85,6 +86,7 @@ pub enum ServerError {
 pub struct Server {
     seams: Seams,
     grace: Duration,
+    call_places: Arc<Semaphore>,
     advertised: Advertised,
     plane: ControlPlane,
     consensus: Consensus,
@@ -134,6 +136,12 @@ impl Server {
     #[must_use]
     pub fn replicas(&self) -> &Replicas {
         &self.replicas
+    }
+
+    /// Calls that were admitted and have not ended.
+    #[must_use]
+    pub fn calls_under_way(&self) -> usize {
+        REQUESTS_IN_FLIGHT_MAX - self.call_places.available_permits()
     }
 
     /// Serves until `shutdown` is ready, then stops.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use engram_core::types::ClientId;
 use engram_proto::v1;
 use parking_lot::Mutex;
-use tokio::sync::OwnedSemaphorePermit;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tonic::{Request, Response, Status};
 
 use super::failure::Failure;
@@ -64,6 +64,11 @@ impl Services {
             at,
             _permit: permit,
         })
+    }
+
+    /// The places of calls, to be counted.
+    pub(crate) fn call_places(&self) -> std::sync::Arc<Semaphore> {
+        std::sync::Arc::clone(&self.inner.requests)
     }
 
     /// A place among the calls under way, waited for.

@@ -45,6 +45,7 @@ pub fn complaints(nodes: &[NodeObservation], hosts: usize) -> Vec<String> {
         ));
     }
     check_group(GroupId::CONTROL, control, nodes, &mut complaints);
+    check_drained(&map.inactive, nodes, &mut complaints);
     for node in nodes {
         let strangers = node.groups.iter().filter(|group| {
             let placed = map.groups.get(&group.group);
@@ -85,6 +86,18 @@ pub fn complaints(nodes: &[NodeObservation], hosts: usize) -> Vec<String> {
         check_equal(&replicas, &mut complaints);
     }
     complaints
+}
+
+/// A node that is drained leads only what nobody else may lead.
+fn check_drained(inactive: &[NodeId], nodes: &[NodeObservation], complaints: &mut Vec<String>) {
+    for node in nodes.iter().filter(|node| inactive.contains(&node.node)) {
+        for group in node.groups.iter().filter(|group| group.leads) {
+            if group.voters.iter().any(|voter| !inactive.contains(voter)) {
+                let (node, group) = (node.node, group.group);
+                complaints.push(format!("node {node} is drained and leads group {group}"));
+            }
+        }
+    }
 }
 
 /// `replicas` have one, and those of the second list vote.
@@ -194,6 +207,8 @@ mod tests {
             index: 3,
             groups: BTreeMap::from([(GROUP, nodes.clone())]),
             left: Vec::new(),
+            inactive: Vec::new(),
+            outdated: Vec::new(),
             dropping: Vec::new(),
             partitions: BTreeMap::from([(PartitionId(1), (GROUP, SpaceId(1), 2))]),
             // Of two nodes one votes.
@@ -293,5 +308,17 @@ mod tests {
             map.dropping.push(PartitionId(8));
         }
         assert!(complaints(&dropping, 2)[0].contains("being dropped"));
+    }
+
+    #[test]
+    fn a_drained_node_leads_only_what_nobody_else_may() {
+        let drained = |ids: &[u64]| {
+            let mut nodes = [well(0), well(1)];
+            for map in nodes.iter_mut().filter_map(|node| node.map.as_mut()) {
+                map.inactive = ids.iter().copied().map(NodeId).collect();
+            }
+            complaints(&nodes, 2).len()
+        };
+        assert_eq!([drained(&[1]), drained(&[2]), drained(&[1, 2])], [1, 0, 0]);
     }
 }

@@ -15,13 +15,16 @@ mod digests;
 mod edges;
 mod evidence;
 mod exactly_once;
+pub mod given_up;
 mod leftovers;
 pub mod linearizable;
 pub mod liveness;
 mod loads;
 mod log_matching;
 mod monotone;
+mod moves;
 mod one_primary;
+mod pins;
 mod placement;
 mod recall;
 mod records;
@@ -129,6 +132,8 @@ pub fn quick_watchers() -> Vec<Box<dyn Watcher>> {
         Box::new(votes::Votes::default()),
         Box::new(digests::Digests::default()),
         Box::new(monotone::Monotone::default()),
+        Box::new(moves::Moves::default()),
+        Box::new(pins::Pins),
         Box::new(placement::Placement::default()),
         Box::new(records::Records),
         Box::new(rest::Rest::default()),
@@ -245,6 +250,7 @@ mod trial {
             learners: Vec::new(),
             stopped: None,
             rests: false,
+            built_while_sending: 0,
         }
     }
 

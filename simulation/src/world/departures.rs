@@ -96,13 +96,20 @@ impl World {
 
     /// Destroys the machine of a node as soon as that may be; until then, that of one which is about to get
     /// a replica.
-    pub(super) fn lose(&mut self, host: Host, until: Duration) {
+    pub(super) fn lose(&mut self, host: Host, until: Duration, unnoticed: bool) {
         let chosen = match self.now < until {
             true => self.moving_to(),
             false => Some(host),
         };
-        if !chosen.is_some_and(|host| self.destroy(host)) {
-            self.schedule(self.now + self.plan.tick, Action::Lose(host, until));
+        if !chosen.is_some_and(|host| self.destroy(host, unnoticed)) {
+            self.schedule(
+                self.now + self.plan.tick,
+                Action::Lose {
+                    host,
+                    until,
+                    unnoticed,
+                },
+            );
         }
     }
 
@@ -118,7 +125,7 @@ impl World {
     }
 
     /// Nothing that a machine had comes back. Whether it was destroyed.
-    fn destroy(&mut self, host: Host) -> bool {
+    fn destroy(&mut self, host: Host, unnoticed: bool) -> bool {
         // Every majority keeps what was synced: one disk at most is harmed.
         let is_harmed = self.nodes.iter().any(|node| node.platter.is_damaged());
         let id = self.can_leave(host).filter(|_| !is_harmed);
@@ -129,7 +136,7 @@ impl World {
         ledger.event(format_args!("destroyed {}", host.0));
         self.count_fault(LOST);
         self.crash_node(host, End::Machine);
-        let departure = match self.coin() {
+        let departure = match self.coin() || unnoticed {
             true => Departure::Missed(id),
             false => Departure::Lost(id),
         };

@@ -1,5 +1,6 @@
 //! Carrying out a plan's faults, and ending them.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,10 +9,11 @@ use engram_client::types::{
 };
 use engram_core::types::{GroupId, NodeId};
 use engram_node::consensus::GroupStatus;
-use engram_node::control::ClusterMap;
+use engram_node::control::{ClusterMap, MoveId};
 use engram_node::server::Server;
 
 use super::World;
+use super::ambushes::SENT_WITHIN;
 use super::disk::{Begins, Platter, Trap};
 use super::network::{self, End};
 use super::node::{Node, place};
@@ -45,7 +47,21 @@ pub enum Action {
     /// Looks after a node that leaves.
     SeeOff(Host),
     /// Destroys the machine of a node, or until then that of one which a replica moves to.
-    Lose(Host, Duration),
+    Lose {
+        host: Host,
+        until: Duration,
+        unnoticed: bool,
+    },
+    /// Slows the disk of a node for `length`, if it is sent a snapshot until then.
+    SlowReceiver {
+        host: Host,
+        length: Duration,
+        until: Duration,
+    },
+    /// Looks for moves that follow these.
+    RepeatSteps(BTreeMap<GroupId, MoveId>),
+    /// A node that was upgraded is given something to lead.
+    TryOut(Host),
     /// Cuts a node off for so long once its replica of the cluster map has entries again.
     CutRepaired(Host, Duration),
     /// An operator finishes the upgrade, and tries again until it is.
@@ -86,7 +102,18 @@ impl World {
                     self.set_node_state(host, NodeState::Active);
                 }
                 Action::SeeOff(host) => self.see_off(host),
-                Action::Lose(host, until) => self.lose(host, until),
+                Action::Lose {
+                    host,
+                    until,
+                    unnoticed,
+                } => self.lose(host, until, unnoticed),
+                Action::SlowReceiver {
+                    host,
+                    length,
+                    until,
+                } => self.slow_receiver(host, length, until),
+                Action::RepeatSteps(seen) => self.repeat_steps(seen),
+                Action::TryOut(host) => self.try_out(host),
                 Action::CutRepaired(host, length) => self.cut_repaired(host, length),
                 Action::FinishUpgrade => self.finish_upgrade(),
                 Action::EndSlowDisk(host) => {
@@ -301,8 +328,29 @@ impl World {
                 // Counted when the operator gets to it.
                 false
             }
-            Fault::Lose { host, in_move } => {
-                self.lose(host, now + in_move);
+            Fault::SlowReceiver { host, down, length } => {
+                let until = now + down + SENT_WITHIN;
+                self.schedule(
+                    now + down,
+                    Action::SlowReceiver {
+                        host,
+                        length,
+                        until,
+                    },
+                );
+                self.harm(&Fault::Crash { host, down })
+            }
+            Fault::RepeatSteps => {
+                self.repeat_steps(BTreeMap::new());
+                // Counted when it happens.
+                false
+            }
+            Fault::Lose {
+                host,
+                in_move,
+                unnoticed,
+            } => {
+                self.lose(host, now + in_move, unnoticed);
                 // Counted when it happens.
                 false
             }
@@ -389,7 +437,7 @@ impl World {
     }
 
     /// Who leads what, by the number of the node.
-    fn led(&self) -> Vec<(usize, GroupId)> {
+    pub(super) fn led(&self) -> Vec<(usize, GroupId)> {
         let mut led = Vec::new();
         for (number, node) in self.nodes.iter().enumerate() {
             let status = node.with_server(|server| server.consensus().status());

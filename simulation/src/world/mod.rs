@@ -13,6 +13,7 @@
 //! What must hold: whatever happens follows from the plan; a process's work in a tick is seen by the
 //! others in a later one.
 
+mod ambushes;
 mod client;
 mod coverage;
 mod departures;

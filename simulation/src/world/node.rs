@@ -133,6 +133,7 @@ fn config(host: Host, peers: usize, around: &Surroundings) -> Config {
         limits: Limits::default(),
         raft: RaftOptions {
             snapshot_every_entries: options.snapshot_every,
+            small_snapshot_bytes: options.small_snapshot,
             keep_entries: options.keep,
             payload_entries_max: options.payload,
             heartbeat: options.heartbeat,

@@ -36,6 +36,15 @@ impl World {
         observed.collect()
     }
 
+    /// Calls that all nodes together are working on.
+    #[must_use]
+    pub fn calls_under_way(&self) -> usize {
+        let nodes = self.nodes.iter();
+        nodes
+            .filter_map(|node| node.with_server(Server::calls_under_way))
+            .sum()
+    }
+
     /// Complaints about spaces that are not what was asked for when they were made.
     #[must_use]
     pub fn altered_spaces(&self) -> Vec<String> {
@@ -132,6 +141,7 @@ fn observe_node(node: &Node, server: &Server, with_records: bool) -> NodeObserva
                 learners: group.learners,
                 stopped: group.stopped,
                 rests: group.rests,
+                built_while_sending: group.built_while_sending,
             })
             .collect(),
         partitions: server
@@ -160,10 +170,14 @@ fn observe_map(map: &ClusterMap, whole: u64) -> MapObservation {
         let place = (partition.group, space.config.space, space.replicas);
         (partition.id, place)
     });
+    let inactive = map.nodes.values().filter(|it| !it.state.is_active());
+    let outdated = map.nodes.values().filter(|it| it.release() < map.release);
     MapObservation {
         index: map.index,
         nodes: map.nodes.keys().copied().collect(),
         left: map.left.keys().copied().collect(),
+        inactive: inactive.map(|it| it.id).collect(),
+        outdated: outdated.map(|it| it.id).collect(),
         groups: map
             .groups
             .values()

@@ -3,8 +3,10 @@
 
 use std::time::Duration;
 
+use engram_client::ClientBuilder;
 use engram_client::types::FinishUpgradeRequest;
-use engram_core::types::Release;
+use engram_core::types::{GroupId, Release};
+use engram_node::server::Server;
 
 use super::World;
 use super::faults::{Action, OPERATOR};
@@ -16,13 +18,41 @@ pub const FIRST: &str = "0.1.0";
 const NEXT: &str = "0.2.0";
 /// How often the operator tries to finish the upgrade after the faults.
 const FINISH_EVERY: Duration = Duration::from_secs(1);
+/// How long the operator stays with the node that was asked: longer than that one is cut off.
+const FINISH_WAIT: Duration = Duration::from_secs(10);
+/// How long a node takes to stop, start and catch up, and leadership to go to it.
+const BACK_WITHIN: Duration = Duration::from_millis(1_500);
+const TRANSFER_WAIT: Duration = Duration::from_secs(2);
 
 impl World {
     /// Whether a node was stopped, to be started as the next release.
     pub(super) fn upgrade(&mut self, host: Host, down: Duration) -> bool {
         // Who joins from now on runs it, too.
-        self.installed = NEXT;
+        if std::mem::replace(&mut self.installed, NEXT) == FIRST {
+            self.schedule(self.now + down + BACK_WITHIN, Action::TryOut(host));
+        }
         self.restart_as(host, NEXT, down)
+    }
+
+    /// The first node of the next release leads the older ones. By itself it would only when they are upgraded, too.
+    pub(super) fn try_out(&self, host: Host) {
+        let node = self.nodes.get(host.0);
+        let Some(id) = node.and_then(|node| node.with_server(Server::node)) else {
+            return;
+        };
+        for (number, group) in self.led() {
+            let node = &self.nodes[number];
+            let Some(consensus) = node.with_server(|server| server.consensus().clone()) else {
+                continue;
+            };
+            let members = consensus.members(group).unwrap_or_default();
+            let is_ready = members.voters.contains(&id) && members.behind.contains_key(&id);
+            if is_ready && number != host.0 && group != GroupId::CONTROL {
+                node.spawn(async move {
+                    drop(Box::pin(consensus.transfer_to(group, id, TRANSFER_WAIT)).await);
+                });
+            }
+        }
     }
 
     /// A node goes back to the release before, unless the upgrade is known to be finished. Meanwhile one that
@@ -44,7 +74,7 @@ impl World {
             both: true,
             length,
         });
-        self.ask_to_finish(asked);
+        self.ask_to_finish_with(asked, |builder| builder.attempt_timeout(FINISH_WAIT));
         true
     }
 
@@ -59,9 +89,11 @@ impl World {
 
     /// An operator asks one node to finish the upgrade.
     pub(super) fn ask_to_finish(&mut self, asked: Host) {
-        let client = self
-            .client_with(OPERATOR, asked.0, |builder| builder)
-            .client;
+        self.ask_to_finish_with(asked, |builder| builder);
+    }
+
+    fn ask_to_finish_with(&mut self, asked: Host, setup: fn(ClientBuilder) -> ClientBuilder) {
+        let client = self.client_with(OPERATOR, asked.0, setup).client;
         self.spawn_client(OPERATOR, async move {
             // Whether it can be finished is an answer, and no concern of the run's.
             drop(client.finish_upgrade(FinishUpgradeRequest::default()).await);

@@ -8,6 +8,7 @@
 use std::collections::BTreeSet;
 
 use engram_core::limits::REPLICAS_MAX;
+use engram_core::planted;
 use engram_core::types::{GroupId, NodeId};
 
 use super::{take, takes_replicas};
@@ -139,8 +140,9 @@ pub fn cancel(map: &mut ClusterMap, group: GroupId, id: MoveId) -> ControlOutcom
 }
 
 pub fn finish(map: &mut ClusterMap, group: GroupId, id: MoveId) -> ControlOutcome {
+    let ends = |running: MoveId| running == id || (running > id && planted!("move-finished-twice"));
     if let Some(group) = map.groups.get_mut(&group)
-        && let Some(change) = group.change.take_if(|change| change.id == id)
+        && let Some(change) = group.change.take_if(|change| ends(change.id))
     {
         group.replicas = change.goal;
     }
