@@ -13,7 +13,7 @@ use tonic_health::server::HealthReporter;
 
 use crate::consensus::Consensus;
 use crate::control::join::refresh;
-use crate::control::{ControlCommand, ControlPlane, NodeDescription, NodeRecord};
+use crate::control::{ClusterMap, ControlCommand, ControlPlane, NodeDescription, NodeRecord};
 use crate::http::Health;
 use crate::liveness::{BEAT_PERIOD, Heartbeats};
 use crate::replica::Replicas;
@@ -53,20 +53,38 @@ pub async fn stay_registered(
     description: NodeDescription,
     stop: CancellationToken,
 ) {
-    while !is_registered(&plane, &description) {
+    let (mut watch, local) = (plane.watch(), plane.local());
+    // Index of the first map that has what this process said.
+    let mut noted_at = 0;
+    loop {
+        // For ever: the map here may be behind, and what the process before said may come late.
+        let is_wrong = |map: &Arc<ClusterMap>| {
+            let said = map.nodes.get(&local).map(described);
+            map.index >= noted_at && said.as_ref() != Some(&description)
+        };
+        let wrong = async { watch.wait_for(is_wrong).await.is_ok() };
+        if stop.run_until_cancelled(wrong).await != Some(true) {
+            return;
+        }
+        if plane.map().left.contains_key(&local) {
+            tracing::warn!(
+                "this node was taken out of the cluster: stop it, or start it with an empty data directory"
+            );
+            return;
+        }
         let command = ControlCommand::RegisterNode(description.clone());
         let outcome = tokio::select! {
             biased;
             () = stop.cancelled() => return,
             outcome = plane.execute(command, REGISTER_WAIT) => outcome,
         };
-        match outcome.map(|reply| reply.outcome) {
-            Ok(Ok(_)) => {
+        match outcome.map(|reply| reply.outcome.map(|_| reply.index)) {
+            Ok(Ok(index)) => {
                 tracing::info!(
                     peer_address = description.peer_address,
                     "addresses are registered"
                 );
-                return;
+                noted_at = index;
             }
             Ok(Err(refusal)) => tracing::error!(%refusal, "the control plane refuses this node"),
             Err(error) => {
@@ -78,16 +96,15 @@ pub async fn stay_registered(
     }
 }
 
-fn is_registered(plane: &ControlPlane, description: &NodeDescription) -> bool {
-    let said = |record: &NodeRecord| NodeDescription {
+fn described(record: &NodeRecord) -> NodeDescription {
+    NodeDescription {
         identity: record.identity,
         client_address: record.client_address.clone(),
         peer_address: record.peer_address.clone(),
         http_address: record.http_address.clone(),
         zone: record.zone.clone(),
         version: record.version.clone(),
-    };
-    plane.map().nodes.get(&plane.local()).map(said).as_ref() == Some(description)
+    }
 }
 
 /// Tells the heartbeats of every leadership and replica that this node loses, and the log of every
