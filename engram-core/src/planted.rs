@@ -304,6 +304,11 @@ pub const REGISTRY: &[Bug] = &[
         "sessions: an answer without the position of what it shows",
     ),
     bug(
+        "old-owner-serves",
+        "who had a group alone goes on to answer for it without asking those to whom it has moved",
+        "linearizability: a read that is older than a write at the new primary",
+    ),
+    bug(
         "one-observation-a-request",
         "several observations of one request count as one",
         "backups: a space that was imported from rows lacks evidence",

@@ -49,7 +49,8 @@ pub struct Alone {
 
 impl Alone {
     fn holds(&self, configurations: u64) -> bool {
-        self.since.load(Ordering::Acquire) == configurations + 1
+        let since = self.since.load(Ordering::Acquire);
+        since == configurations + 1 || (since > 0 && planted!("old-owner-serves"))
     }
 
     fn begin(&self, configurations: u64) {
