@@ -6,6 +6,7 @@ mod rig;
 use std::sync::Arc;
 
 use engram_client::types as v1;
+use engram_core::types::GroupId;
 use engram_node::demo::ledger::Ledger;
 use rig::{PARTITIONS, SPACE, nothing_failed, rig};
 
@@ -288,6 +289,7 @@ async fn a_move_survives_the_kill_of_each_side_and_of_the_control_leader() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_would_lose_a_majority_is_refused_by_name() {
     let mut rig = rig(3, 3, &[]).await;
+    rig.voters(&[]).await;
     rig.kill(2);
     let killed = std::cell::Cell::new(None);
     rig.wait("the death was not noticed", async || {
@@ -321,13 +323,17 @@ async fn what_would_lose_a_majority_is_refused_by_name() {
             .await
             .expect("an answer");
         assert!(!answer.done, "{answer:#?}");
-        assert_eq!(answer.blocked.len(), PARTITIONS as usize, "{answer:#?}");
-        assert!(
-            answer
-                .blocked
-                .iter()
-                .all(|it| it.partitions[0].space == SPACE)
+        let (control, data): (Vec<_>, Vec<_>) = answer
+            .blocked
+            .iter()
+            .partition(|it| it.group == GroupId::CONTROL.0);
+        assert_eq!(
+            control.is_empty(),
+            state == v1::NodeState::Leaving,
+            "{answer:#?}"
         );
+        assert_eq!(data.len(), PARTITIONS as usize, "{answer:#?}");
+        assert!(data.iter().all(|it| it.partitions[0].space == SPACE));
     }
     let nodes = rig.client.nodes().await.expect("an answer");
     assert!(nodes.iter().all(|it| it.state() == v1::NodeState::Active));

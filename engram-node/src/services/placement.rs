@@ -22,7 +22,7 @@ use crate::placement::health::snapshot;
 use crate::placement::manager::start;
 use crate::placement::mover::active_moves;
 use crate::placement::planner::{
-    Blocked, Health, Healths, Plan, PlannedMove, Sizes, health_of, rebalance, required,
+    Blocked, Health, Healths, Plan, PlannedMove, Sizes, Stopped, health_of, rebalance, required,
     stopping_blocks,
 };
 use crate::routing::Deadline;
@@ -41,8 +41,11 @@ impl Services {
         if !map.nodes.contains_key(&node) {
             return Err(ControlRefusal::UnknownNode { node }.into());
         }
-        let (sizes, healths) = self.look_around(&map, deadline).await;
-        let plan = plan_of_state(&map, &healths, &sizes, node, state);
+        let (sizes, healths, stopped) = self.look_around(&map, deadline).await;
+        // Another node may have been drained while the replicas were asked.
+        let map = self.router().map();
+        let voters: Vec<NodeId> = self.inner.controls.voters().into_iter().collect();
+        let plan = plan_of_state(&map, &healths, &sizes, &stopped, &voters, node, state);
         let led = |group: &&GroupRecord| self.router().believed_leader(group.id) == Some(node);
         let led: Vec<GroupId> = match state {
             NodeState::Active => Vec::new(),
@@ -72,7 +75,7 @@ impl Services {
         deadline: Deadline,
     ) -> Result<v1::RebalanceResponse, Failure> {
         let map = self.router().map();
-        let (sizes, healths) = self.look_around(&map, deadline).await;
+        let (sizes, healths, _) = self.look_around(&map, deadline).await;
         let plan = rebalance(&map, &healths, &sizes);
         let mut answer = v1::RebalanceResponse {
             moves: api_moves(&map, &sizes, &plan.moves),
@@ -111,7 +114,7 @@ impl Services {
         let map = self.router().map();
         let group = group_of(&map, request.partition)?;
         let (from, to) = (NodeId(request.from), NodeId(request.to));
-        let (sizes, healths) = self.look_around(&map, deadline).await;
+        let (sizes, healths, _) = self.look_around(&map, deadline).await;
         check_move(&map, &healths, group, from, to)?;
         let swap = |node: &NodeId| if *node == from { to } else { *node };
         let planned = PlannedMove {
@@ -179,7 +182,7 @@ impl Services {
         if let Some(space) = wanted.spaces.get_mut(&space.config.space) {
             space.replicas = replicas;
         }
-        let (sizes, healths) = self.look_around(&map, deadline).await;
+        let (sizes, healths, _) = self.look_around(&map, deadline).await;
         let plan = required(&wanted, &healths, &sizes);
         let ours = |group: GroupId| space.partitions.iter().any(|it| it.group == group);
         let blocked: Vec<Blocked> = plan
@@ -209,7 +212,7 @@ impl Services {
     ) -> Result<v1::ListMovesResponse, Failure> {
         let map = self.router().map();
         let active = active_moves(&map, &self.inner.membership.view());
-        let (sizes, _) = self.look_around(&map, deadline).await;
+        let (sizes, ..) = self.look_around(&map, deadline).await;
         let changing = map.groups.values().filter(|group| group.change.is_some());
         let moves = changing.map(|group| {
             let queued = !active.contains(&group.id);
@@ -359,10 +362,8 @@ impl Services {
         snapshot(map, &self.inner.membership.view())
     }
 
-    /// Estimated bytes of each group, and the health of nodes, by asking all replicas. Membership
-    /// notices a death after seconds only, and on each node at its own time: a node whose replicas
-    /// do not answer now counts as dead.
-    async fn look_around(&self, map: &ClusterMap, deadline: Deadline) -> (Sizes, Healths) {
+    /// Estimated bytes of each group, the health of nodes and what has stopped, by asking all replicas.
+    async fn look_around(&self, map: &ClusterMap, deadline: Deadline) -> (Sizes, Healths, Stopped) {
         let places: Vec<_> = map.partitions().collect();
         let partitions = self.survey(&places, deadline).await;
         let mut sizes: BTreeMap<GroupId, u64> = BTreeMap::new();
@@ -370,19 +371,38 @@ impl Services {
             let size = partition.replicas.iter().map(|replica| replica.bytes).max();
             *sizes.entry(GroupId(partition.group)).or_default() += size.unwrap_or(0);
         }
-        let asked = partitions.iter().flat_map(|partition| &partition.replicas);
-        let (answered, silent): (Vec<_>, Vec<_>) = asked.partition(|replica| replica.reachable);
-        let mut healths = self.healths(map);
-        for replica in silent {
-            let elsewhere = answered.iter().any(|other| other.node == replica.node);
-            if let Some(health) = healths.get_mut(&NodeId(replica.node))
-                && !elsewhere
-            {
-                *health = (*health).max(Health::Dead);
-            }
-        }
-        (sizes, healths)
+        let healths = as_surveyed(self.healths(map), &partitions);
+        (sizes, healths, stopped_of(&partitions))
     }
+}
+
+/// Membership notices a death after seconds only, and a full disk never: a node none of whose replicas
+/// serves now counts as dead.
+fn as_surveyed(mut healths: Healths, partitions: &[v1::Partition]) -> Healths {
+    let asked = partitions.iter().flat_map(|partition| &partition.replicas);
+    let (serving, out): (Vec<_>, Vec<_>) =
+        asked.partition(|replica| replica.reachable && replica.stopped.is_empty());
+    for replica in out {
+        let elsewhere = serving.iter().any(|other| other.node == replica.node);
+        if let Some(health) = healths.get_mut(&NodeId(replica.node))
+            && !elsewhere
+        {
+            *health = (*health).max(Health::Dead);
+        }
+    }
+    healths
+}
+
+fn stopped_of(partitions: &[v1::Partition]) -> Stopped {
+    let mut stopped = Stopped::new();
+    for partition in partitions {
+        let out = partition
+            .replicas
+            .iter()
+            .filter(|it| !it.stopped.is_empty());
+        stopped.extend(out.map(|it| (GroupId(partition.group), NodeId(it.node))));
+    }
+    stopped
 }
 
 /// What setting a node's state leads to, and what stands in its way.
@@ -390,13 +410,15 @@ fn plan_of_state(
     map: &ClusterMap,
     healths: &Healths,
     sizes: &Sizes,
+    stopped: &Stopped,
+    voters: &[NodeId],
     node: NodeId,
     state: NodeState,
 ) -> Plan {
     match state {
         NodeState::Active => Plan::default(),
         NodeState::Draining | NodeState::Maintenance => Plan {
-            blocked: stopping_blocks(map, healths, node),
+            blocked: stopping_blocks(map, healths, stopped, voters, node),
             ..Plan::default()
         },
         NodeState::Leaving => {
@@ -537,4 +559,33 @@ fn api_transfers(map: &ClusterMap, transfers: &[(GroupId, NodeId)]) -> Vec<v1::P
         to: node.0,
     });
     shown.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_replica_that_answers_and_has_stopped_is_not_alive() {
+        let partition = |group: u64, reasons: [&str; 2]| {
+            let replicas = (1..).zip(reasons).map(|(node, reason)| v1::Replica {
+                node,
+                reachable: true,
+                stopped: reason.to_owned(),
+                ..Default::default()
+            });
+            v1::Partition {
+                group,
+                replicas: replicas.collect(),
+                ..Default::default()
+            }
+        };
+        let partitions = [partition(1, ["", "full"]), partition(2, ["torn", "full"])];
+        let believed = Healths::from([(NodeId(1), Health::Alive), (NodeId(2), Health::Alive)]);
+        let healths = as_surveyed(believed, &partitions);
+        assert_eq!(health_of(&healths, NodeId(1)), Health::Alive);
+        assert_eq!(health_of(&healths, NodeId(2)), Health::Dead);
+        let stopped = [(1, 2), (2, 1), (2, 2)].map(|(group, node)| (GroupId(group), NodeId(node)));
+        assert_eq!(stopped_of(&partitions), Stopped::from(stopped));
+    }
 }

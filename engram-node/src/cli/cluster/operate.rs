@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use engram_client::{Client, types as v1};
+use engram_core::types::GroupId;
 use serde_json::{Value, json};
 
 use super::watch::{Wait, WaitArgs, Waited};
@@ -528,8 +529,13 @@ fn planned_line(planned: &v1::PlannedMove) -> String {
 }
 
 fn blocked_lines(blocked: &[v1::Blocked]) -> Vec<String> {
-    let line =
-        |it: &v1::Blocked| format!("in the way: {}: {}", names_text(&it.partitions), it.reason);
+    let line = |it: &v1::Blocked| {
+        let what = match GroupId(it.group) == GroupId::CONTROL {
+            true => "the control plane".to_owned(),
+            false => names_text(&it.partitions),
+        };
+        format!("in the way: {what}: {}", it.reason)
+    };
     blocked.iter().map(line).collect()
 }
 

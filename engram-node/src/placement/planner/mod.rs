@@ -16,7 +16,7 @@ mod space;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use engram_core::types::{GroupId, NodeId};
 
@@ -24,7 +24,7 @@ pub use balance::rebalance;
 pub use repair::required;
 pub use space::{PlanError, plan_space};
 
-use crate::control::{ClusterMap, GroupRecord, MoveCause};
+use crate::control::{ClusterMap, MoveCause, NodeState};
 
 /// How a node is, for planning.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -43,6 +43,9 @@ pub type Healths = BTreeMap<NodeId, Health>;
 
 /// Estimated bytes of a group's replica; a group that is not in it has none.
 pub type Sizes = BTreeMap<GroupId, u64>;
+
+/// Replicas that are out of service, although their nodes answer.
+pub type Stopped = BTreeSet<(GroupId, NodeId)>;
 
 #[must_use]
 pub fn health_of(healths: &Healths, node: NodeId) -> Health {
@@ -92,7 +95,7 @@ pub enum BlockReason {
     #[error("{wanted} replicas need {wanted} usable nodes, there are {usable}")]
     TooFewNodes { wanted: usize, usable: usize },
     #[error(
-        "without node {node}, {alive} of its {replicas} replicas would be alive, which is no majority"
+        "without node {node}, {alive} of its {replicas} replicas would be in service (not down, stopped, drained or in maintenance), which is no majority"
     )]
     WouldLoseMajority {
         node: NodeId,
@@ -120,23 +123,29 @@ fn is_majority(part: usize, whole: usize) -> bool {
     part * 2 > whole
 }
 
-/// The groups that would not have a living majority if `node` was down.
+/// The groups that would not have a majority if `node` was down, the control group of `voters` last.
+/// Nodes that are drained or in maintenance do not count: they may be stopped at any time.
 #[must_use]
-pub fn stopping_blocks(map: &ClusterMap, healths: &Healths, node: NodeId) -> Vec<Blocked> {
-    let blocks = |group: &GroupRecord| {
-        if !group.replicas.contains(&node) {
+pub fn stopping_blocks(
+    map: &ClusterMap,
+    healths: &Healths,
+    stopped: &Stopped,
+    voters: &[NodeId],
+    node: NodeId,
+) -> Vec<Blocked> {
+    let may_stop = |other: &NodeId| {
+        let state = map.nodes.get(other).map(|record| record.state);
+        *other == node || matches!(state, Some(NodeState::Draining | NodeState::Maintenance))
+    };
+    let blocks = |(group, members): (GroupId, &[NodeId])| {
+        if !members.contains(&node) {
             return None;
         }
-        let replicas = group.replicas.len();
-        let others: Vec<NodeId> = group
-            .replicas
-            .iter()
-            .copied()
-            .filter(|it| *it != node)
-            .collect();
-        let alive = alive(&others, healths);
+        let serves = |it: &NodeId| !may_stop(it) && !stopped.contains(&(group, *it));
+        let others: Vec<NodeId> = members.iter().copied().filter(serves).collect();
+        let (alive, replicas) = (alive(&others, healths), members.len());
         (!is_majority(alive, replicas)).then_some(Blocked {
-            group: group.id,
+            group,
             reason: BlockReason::WouldLoseMajority {
                 node,
                 alive,
@@ -144,5 +153,11 @@ pub fn stopping_blocks(map: &ClusterMap, healths: &Healths, node: NodeId) -> Vec
             },
         })
     };
-    map.groups.values().filter_map(blocks).collect()
+    // One or two nodes have a single voter, for which there is no better time to stop.
+    let control = (voters.len() > 1).then_some((GroupId::CONTROL, voters));
+    let groups = map
+        .groups
+        .values()
+        .map(|it| (it.id, it.replicas.as_slice()));
+    groups.chain(control).filter_map(blocks).collect()
 }

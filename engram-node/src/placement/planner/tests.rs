@@ -245,7 +245,13 @@ fn a_partition_that_would_lose_its_majority_is_named() {
         spaces: vec![(3, 0, 1), (1, 1, 1)],
         altered: vec![],
     };
-    let blocked = stopping_blocks(&case.map(), &case.healths(), NodeId(1));
+    let blocked = stopping_blocks(
+        &case.map(),
+        &case.healths(),
+        &Stopped::new(),
+        &[],
+        NodeId(1),
+    );
     let groups: Vec<u64> = blocked.iter().map(|it| it.group.0).collect();
     assert_eq!(
         groups,
@@ -258,6 +264,45 @@ fn a_partition_that_would_lose_its_majority_is_named() {
             .to_string()
             .contains("1 of its 3 replicas")
     );
+}
+
+/// What keeps node 1 of three from stopping, given how node 3 is. Groups 1 and 2 are on all of them.
+fn in_the_way(state: NodeState, health: Health, stopped: &Stopped, voters: &[u64]) -> Vec<GroupId> {
+    let well = (0, NodeState::Active, Health::Alive);
+    let case = Case {
+        nodes: vec![well, well, (0, state, health)],
+        spaces: vec![(3, 0, 1)],
+        altered: vec![],
+    };
+    let voters: Vec<NodeId> = voters.iter().copied().map(NodeId).collect();
+    let blocked = stopping_blocks(&case.map(), &case.healths(), stopped, &voters, NodeId(1));
+    blocked.iter().map(|it| it.group).collect()
+}
+
+#[test]
+fn a_stopped_replica_is_no_part_of_a_majority() {
+    let stopped = Stopped::from([(GroupId(1), NodeId(1)), (GroupId(2), NodeId(3))]);
+    let groups = in_the_way(NodeState::Active, Health::Alive, &stopped, &[1, 2, 3]);
+    assert_eq!(groups, [GroupId(2)], "its own is not missed");
+}
+
+#[test]
+fn a_node_that_may_be_stopped_is_no_part_of_a_majority() {
+    for state in [NodeState::Draining, NodeState::Maintenance] {
+        let groups = in_the_way(state, Health::Alive, &Stopped::new(), &[1, 2, 3]);
+        assert_eq!(groups, [GroupId(1), GroupId(2), GroupId::CONTROL]);
+    }
+}
+
+#[test]
+fn the_control_group_keeps_its_majority_unless_one_votes_alone() {
+    let blocks = |voters: &[u64]| {
+        let groups = in_the_way(NodeState::Active, Health::Dead, &Stopped::new(), voters);
+        groups.contains(&GroupId::CONTROL)
+    };
+    assert!(blocks(&[1, 2, 3]));
+    assert!(!blocks(&[2, 3]), "it has no vote");
+    assert!(!blocks(&[1]));
 }
 
 #[test]
