@@ -1,7 +1,6 @@
 //! Steering a cluster: drain, maintenance, decommission, rebalance, move, transfer, cancel.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use engram_client::{Client, types as v1};
 use engram_core::types::GroupId;
@@ -14,9 +13,7 @@ use crate::cli::context::ClientArgs;
 use crate::cli::failure::{Exit, Failure};
 use crate::cli::output::{Output, table};
 use crate::seams::Seams;
-
-/// In which all nodes that answer have the newest cluster map.
-const MAP_SPREADS: Duration = Duration::from_secs(1);
+use crate::server::signals;
 
 /// Who gives the commands.
 pub struct Operator<'a> {
@@ -97,6 +94,7 @@ impl Operator<'_> {
             dry_run: args.dry_run,
             force: args.force,
         };
+        let interrupt = signals()?;
         let answer = self.client.set_node_state(request).await?;
         if !answer.done {
             let value = json!({
@@ -118,20 +116,22 @@ impl Operator<'_> {
         }
         let groups: BTreeSet<u64> = answer.moves.iter().map(|it| it.group).collect();
         let wait = self.wait(&args.wait, &answer.moves, Some(groups.clone()));
+        let mut keeps_control = false;
         let waited = match args.wait.no_wait {
             true => Waited::Left,
             false if state == v1::NodeState::Leaving => {
-                wait.until(async |client, _| {
-                    let nodes = client.nodes().await?;
-                    Ok(nodes.iter().all(|it| it.id != node))
+                wait.until(interrupt, async |client, _| {
+                    Ok(departure(&client.nodes().await?, node))
                 })
                 .await?
             }
             false => {
-                wait.until(async |client, _| {
+                wait.until(interrupt, async |client, _| {
                     let nodes = client.nodes().await?;
-                    let leads = |it: &v1::Node| it.id == node && it.primaries > 0;
-                    Ok(!nodes.iter().any(leads))
+                    let partitions = client.partitions(None).await?;
+                    let leader = client.status().await?.control_leader;
+                    keeps_control = leader == node;
+                    Ok(hand_over(&nodes, &partitions, leader, node))
                 })
                 .await?
             }
@@ -140,6 +140,9 @@ impl Operator<'_> {
             v1::NodeState::Leaving => {
                 format!("node {node} has left the cluster: its process can be stopped")
             }
+            _ if keeps_control => format!(
+                "node {node} leads no partition: it can be stopped, but the control plane stops with it"
+            ),
             _ => format!("node {node} leads nothing: it can be stopped"),
         };
         self.end(waited, args.wait.no_wait, &done, Undo::Node(node, groups))
@@ -147,6 +150,7 @@ impl Operator<'_> {
     }
 
     pub async fn rebalance(&self, dry_run: bool, wait: &WaitArgs) -> Result<Exit, Failure> {
+        let interrupt = signals()?;
         let answer = self
             .client
             .rebalance(v1::RebalanceRequest { dry_run })
@@ -168,7 +172,18 @@ impl Operator<'_> {
         let waiting = self.wait(wait, &answer.moves, Some(groups.clone()));
         let waited = match wait.no_wait {
             true => Waited::Left,
-            false => waiting.until(async |_, moves| Ok(moves.is_empty())).await?,
+            false => {
+                waiting
+                    .until(interrupt, async |client, moves| {
+                        if !moves.is_empty() {
+                            return Ok(None);
+                        }
+                        let nodes = client.nodes().await?;
+                        let partitions = client.partitions(None).await?;
+                        Ok(rebalancing(&nodes, &partitions, &answer))
+                    })
+                    .await?
+            }
         };
         let done = format!(
             "{} replicas moved, {} primaries transferred",
@@ -186,6 +201,7 @@ impl Operator<'_> {
             to: args.to,
             dry_run: args.dry_run,
         };
+        let interrupt = signals()?;
         let answer = self.client.move_replica(request).await?;
         let planned = answer.planned.unwrap_or_default();
         if args.dry_run {
@@ -199,39 +215,27 @@ impl Operator<'_> {
             std::slice::from_ref(&planned),
             Some(groups.clone()),
         );
-        // The node that answers may not know of the move yet, and one that was called off ends, too.
-        let (mut is_known, mut has_arrived) = (false, false);
         let waited = match args.wait.no_wait {
             true => Waited::Left,
             false => {
-                let waited = waiting.until(async |client, moves| {
-                    is_known |= !moves.is_empty();
-                    let partitions = client.partitions(None).await?;
-                    has_arrived = is_on(&partitions, args.partition, args.to);
-                    Ok(moves.is_empty() && (is_known || has_arrived))
-                });
-                match waited.await? {
-                    Waited::Done if !has_arrived => {
-                        // Another node may have answered, whose map was older.
-                        self.seams.clock.sleep(MAP_SPREADS).await;
-                        match self.has_replica(args.partition, args.to).await? {
+                waiting
+                    .until(interrupt, async |client, moves| {
+                        if !moves.is_empty() {
+                            return Ok(None);
+                        }
+                        let partitions = client.partitions(None).await?;
+                        Ok(Some(match has_arrived(&partitions, &planned) {
                             true => Waited::Done,
                             false => Waited::CalledOff,
-                        }
-                    }
-                    waited => waited,
-                }
+                        }))
+                    })
+                    .await?
             }
         };
         let (partition, to) = (args.partition, args.to);
         let done = format!("partition {partition} has its replica on node {to}");
         self.end(waited, args.wait.no_wait, &done, Undo::Moves(groups))
             .await
-    }
-
-    async fn has_replica(&self, partition: u64, node: u64) -> Result<bool, Failure> {
-        let partitions = self.client.partitions(None).await?;
-        Ok(is_on(&partitions, partition, node))
     }
 
     pub async fn transfer(
@@ -241,16 +245,17 @@ impl Operator<'_> {
         wait: &WaitArgs,
     ) -> Result<Exit, Failure> {
         let request = v1::TransferPrimaryRequest { partition, to };
+        let interrupt = signals()?;
         self.client.transfer_primary(request).await?;
         let waiting = self.wait(wait, &[], None);
         let waited = match wait.no_wait {
             true => Waited::Left,
             false => {
                 waiting
-                    .until(async |client, _| {
+                    .until(interrupt, async |client, _| {
                         let partitions = client.partitions(None).await?;
                         let led = |it: &v1::Partition| it.id == partition && it.primary == to;
-                        Ok(partitions.iter().any(led))
+                        Ok(partitions.iter().any(led).then_some(Waited::Done))
                     })
                     .await?
             }
@@ -286,6 +291,7 @@ impl Operator<'_> {
             replicas,
             dry_run,
         };
+        let interrupt = signals()?;
         let answer = self.client.alter_space(request).await?;
         if dry_run || !answer.blocked.is_empty() {
             let value = json!({
@@ -310,7 +316,7 @@ impl Operator<'_> {
             true => Waited::Left,
             false => {
                 waiting
-                    .until(async |client, _| {
+                    .until(interrupt, async |client, _| {
                         // Groups that are shared with other spaces may keep more replicas: it is done when
                         // nothing would be moved any more.
                         let request = v1::AlterSpaceRequest {
@@ -322,7 +328,7 @@ impl Operator<'_> {
                         let moves = client.moves().await?;
                         let ours = |it: &v1::Move| it.partitions.iter().any(|of| of.space == name);
                         let is_planned = left.moves.is_empty() && left.blocked.is_empty();
-                        Ok(is_planned && !moves.iter().any(ours))
+                        Ok((is_planned && !moves.iter().any(ours)).then_some(Waited::Done))
                     })
                     .await?
             }
@@ -430,9 +436,73 @@ impl Operator<'_> {
     }
 }
 
-fn is_on(partitions: &[v1::Partition], partition: u64, node: u64) -> bool {
-    let mut partitions = partitions.iter().filter(|it| it.id == partition);
-    partitions.any(|it| it.replicas.iter().any(|replica| replica.node == node))
+/// How a decommission has ended, if it has.
+fn departure(nodes: &[v1::Node], node: u64) -> Option<Waited> {
+    match nodes.iter().find(|it| it.id == node) {
+        None => Some(Waited::Done),
+        Some(it) => (it.state() != v1::NodeState::Leaving).then_some(Waited::CalledOff),
+    }
+}
+
+/// How a drain has ended, if it has. Where nobody is known to lead, the node still may.
+fn hand_over(
+    nodes: &[v1::Node],
+    partitions: &[v1::Partition],
+    control_leader: u64,
+    node: u64,
+) -> Option<Waited> {
+    let active = || {
+        nodes
+            .iter()
+            .filter(|it| it.state() == v1::NodeState::Active)
+    };
+    if active().any(|it| it.id == node) {
+        return Some(Waited::CalledOff);
+    }
+    let may_lead = |leader: u64| leader == 0 || leader == node;
+    let leads_data = partitions
+        .iter()
+        .any(|it| is_on(it, node) && may_lead(it.primary));
+    // Only an active voter takes the control plane over.
+    let owes_control = may_lead(control_leader) && active().any(|it| it.votes);
+    (!leads_data && !owes_control).then_some(Waited::Done)
+}
+
+/// How a rebalancing has ended, if it has, once none of its moves is under way.
+fn rebalancing(
+    nodes: &[v1::Node],
+    partitions: &[v1::Partition],
+    plan: &v1::RebalanceResponse,
+) -> Option<Waited> {
+    if !plan.moves.iter().all(|it| has_arrived(partitions, it)) {
+        return Some(Waited::CalledOff);
+    }
+    let can_lead = |it: &v1::Node| {
+        it.state() == v1::NodeState::Active && it.liveness() != v1::node::Liveness::Dead
+    };
+    let mut ended = Some(Waited::Done);
+    for transfer in &plan.transfers {
+        let to = transfer.to;
+        let waits = |it: &&v1::Partition| it.group == transfer.group && it.primary != to;
+        let Some(partition) = partitions.iter().find(waits) else {
+            continue;
+        };
+        let is_preferred = partition.replicas.first().is_some_and(|it| it.node == to);
+        if !is_preferred || !nodes.iter().any(|it| it.id == to && can_lead(it)) {
+            return Some(Waited::CalledOff);
+        }
+        ended = None;
+    }
+    ended
+}
+
+fn has_arrived(partitions: &[v1::Partition], planned: &v1::PlannedMove) -> bool {
+    let mut moved = partitions.iter().filter(|it| it.group == planned.group);
+    moved.all(|it| planned.to.iter().all(|node| is_on(it, *node)))
+}
+
+fn is_on(partition: &v1::Partition, node: u64) -> bool {
+    partition.replicas.iter().any(|it| it.node == node)
 }
 
 fn names_json(names: &[v1::PartitionName]) -> Value {
@@ -639,6 +709,69 @@ mod tests {
         assert!(text.contains("engram cluster drain 2 --force"), "{text}");
         let free = state_plan_text(2, "drain", &v1::SetNodeStateResponse::default());
         assert!(free.ends_with("try: engram cluster drain 2"), "{free}");
+    }
+
+    /// Two voters, of which the second is active.
+    fn nodes(first: v1::NodeState) -> [v1::Node; 2] {
+        [(1, first), (2, v1::NodeState::Active)].map(|(id, state)| v1::Node {
+            id,
+            state: state.into(),
+            votes: true,
+            ..Default::default()
+        })
+    }
+
+    /// On nodes 1 and 2.
+    fn led_by(primary: u64) -> [v1::Partition; 1] {
+        let replica = |node| v1::Replica {
+            node,
+            ..Default::default()
+        };
+        [v1::Partition {
+            primary,
+            replicas: vec![replica(1), replica(2)],
+            ..Default::default()
+        }]
+    }
+
+    #[test]
+    fn a_drain_is_done_when_others_are_known_to_lead() {
+        let nodes = nodes(v1::NodeState::Draining);
+        for (primary, control) in [(1, 2), (0, 2), (2, 1), (2, 0)] {
+            assert_eq!(hand_over(&nodes, &led_by(primary), control, 1), None);
+        }
+        assert_eq!(hand_over(&nodes, &led_by(2), 2, 1), Some(Waited::Done));
+        assert_eq!(hand_over(&nodes[..1], &[], 1, 1), Some(Waited::Done));
+    }
+
+    #[test]
+    fn a_node_that_is_active_again_is_not_waited_for() {
+        assert_eq!(departure(&nodes(v1::NodeState::Leaving), 1), None);
+        let nodes = nodes(v1::NodeState::Active);
+        assert_eq!(departure(&nodes, 1), Some(Waited::CalledOff));
+        assert_eq!(hand_over(&nodes, &[], 2, 1), Some(Waited::CalledOff));
+    }
+
+    #[test]
+    fn a_rebalancing_is_done_when_all_is_where_it_was_planned() {
+        let ended = |moved_to: u64, to: u64, primary: u64| {
+            let plan = v1::RebalanceResponse {
+                moves: vec![v1::PlannedMove {
+                    to: vec![moved_to],
+                    ..Default::default()
+                }],
+                transfers: vec![v1::PlannedTransfer {
+                    to,
+                    ..Default::default()
+                }],
+                started: 1,
+            };
+            rebalancing(&nodes(v1::NodeState::Active), &led_by(primary), &plan)
+        };
+        assert_eq!(ended(2, 1, 1), Some(Waited::Done));
+        assert_eq!(ended(2, 1, 2), None);
+        assert_eq!(ended(3, 1, 1), Some(Waited::CalledOff), "not arrived");
+        assert_eq!(ended(2, 2, 1), Some(Waited::CalledOff), "not preferred");
     }
 
     #[test]

@@ -16,6 +16,9 @@ use crate::seams::Seams;
 const POLL: Duration = Duration::from_millis(300);
 /// Answers in a row that may fail before the wait does: nodes restart while one waits.
 const FAILURES_MAX: u32 = 20;
+/// In which all nodes that answer have the newest cluster map. On an older one, an operation that has
+/// just begun looks like one that was called off.
+const MAP_SPREADS: Duration = Duration::from_secs(5);
 
 // Options of commands that wait. (A doc comment would become the help of its users.)
 #[derive(Clone, Debug, Args)]
@@ -67,20 +70,29 @@ pub struct Wait<'a> {
 }
 
 impl Wait<'_> {
-    /// Asks again and again until the operation is `done`.
+    /// Asks again and again until `ended` says how the operation did. `interrupt` has listened since
+    /// before the operation was begun, so that Ctrl-C never leaves it half begun.
     pub async fn until(
         &self,
-        mut done: impl AsyncFnMut(&Client, &[v1::Move]) -> Result<bool, engram_client::Error>,
+        interrupt: impl Future<Output = ()>,
+        mut ended: impl AsyncFnMut(&Client, &[v1::Move]) -> Result<Option<Waited>, engram_client::Error>,
     ) -> Result<Waited, Failure> {
         let bar = self.progress.bar("moving", Some(self.bytes.max(1)));
-        let interrupt = crate::server::signals()?;
         tokio::pin!(interrupt);
         let begun = self.seams.clock.monotonic();
         let mut failures = 0;
+        let mut missed_since: Option<Duration> = None;
         let waited = loop {
-            match self.look(&bar, &mut done).await {
-                Ok(true) => break Waited::Done,
-                Ok(false) => failures = 0,
+            let asked = self.seams.clock.monotonic();
+            match self.look(&bar, &mut ended).await {
+                Ok(Some(Waited::CalledOff)) => {
+                    failures = 0;
+                    if asked >= *missed_since.get_or_insert(asked) + MAP_SPREADS {
+                        break Waited::CalledOff;
+                    }
+                }
+                Ok(Some(waited)) => break waited,
+                Ok(None) => (failures, missed_since) = (0, None),
                 Err(error) => {
                     failures += 1;
                     if failures > FAILURES_MAX {
@@ -107,8 +119,11 @@ impl Wait<'_> {
     async fn look(
         &self,
         bar: &ProgressBar,
-        done: &mut impl AsyncFnMut(&Client, &[v1::Move]) -> Result<bool, engram_client::Error>,
-    ) -> Result<bool, engram_client::Error> {
+        ended: &mut impl AsyncFnMut(
+            &Client,
+            &[v1::Move],
+        ) -> Result<Option<Waited>, engram_client::Error>,
+    ) -> Result<Option<Waited>, engram_client::Error> {
         let moves = self.client.moves().await?;
         let ours = |it: &v1::Move| {
             self.groups
@@ -118,7 +133,7 @@ impl Wait<'_> {
         let ours: Vec<v1::Move> = moves.into_iter().filter(|it| ours(it)).collect();
         let left: u64 = ours.iter().map(bytes_left).sum();
         bar.set_position(self.bytes.saturating_sub(left));
-        done(self.client, &ours).await
+        ended(self.client, &ours).await
     }
 }
 
