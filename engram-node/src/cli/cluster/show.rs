@@ -101,6 +101,7 @@ pub async fn status(client: &Client, args: &ClientArgs) -> Result<Exit, Failure>
         "cluster_id": status.cluster_id,
         "node": status.node,
         "version": status.version,
+    "release": status.release,
         "control_leader": status.control_leader,
         "control_index": status.control_index,
         "nodes": status.nodes,
@@ -116,6 +117,7 @@ pub async fn status(client: &Client, args: &ClientArgs) -> Result<Exit, Failure>
 pub fn status_text(status: &v1::StatusResponse) -> String {
     let mut lines = vec![
         format!("cluster         {}", status.cluster_id),
+        format!("release         {}", status.release),
         format!(
             "answered by     node {} (version {})",
             status.node, status.version
