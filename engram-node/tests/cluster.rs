@@ -159,8 +159,8 @@ async fn acknowledged_writes_survive_the_kill_of_the_busiest_primary() {
     writes_flow(&setup, &ledger, Duration::ZERO).await;
 
     // As of now: leadership may have moved.
-    let partitions = setup.client.partitions(Some(SPACE)).await;
-    let victim = busiest(&partitions.expect("an answer"));
+    let partitions = with_primaries(&setup.client, &setup.seams).await;
+    let victim = busiest(&partitions);
     let victim = setup.cluster.index_of(victim).expect("one of ours");
     let killed = setup.seams.clock.monotonic();
     setup.cluster.kill(victim).expect("the process is killed");

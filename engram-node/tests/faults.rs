@@ -60,7 +60,7 @@ async fn a_paused_primary_shows_nothing_stale_when_it_goes_on() {
         .expect("an id")
         .hash_slot();
     for round in 0..3 {
-        let partitions = rig.partitions().await;
+        let partitions = rig.led().await;
         let holds = |it: &&v1::Partition| (it.slot_start..it.slot_end).contains(&u32::from(slot.0));
         let old = partitions
             .iter()

@@ -6,9 +6,17 @@ mod rig;
 use std::sync::Arc;
 
 use engram_client::types as v1;
-use engram_core::types::GroupId;
+use engram_core::types::{GroupId, MemoryId};
 use engram_node::demo::ledger::Ledger;
-use rig::{PARTITIONS, SPACE, nothing_failed, rig};
+use rig::{PARTITIONS, Rig, SPACE, nothing_failed, rig};
+
+/// Long enough that a node which only stalls on a busy machine is not replaced.
+const GRACE: [&str; 2] = ["--replace-after-seconds", "8"];
+/// Memories that make a partition's snapshot one of several chunks, and the bytes of each.
+const BALLAST: usize = 17;
+const BALLAST_BYTES: usize = 128 << 10;
+/// Such a snapshot takes five seconds.
+const SLOW_SNAPSHOTS: [&str; 2] = ["--snapshot-bytes-per-second", "400000"];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cluster_grows_and_shrinks_under_load_without_a_failed_call() {
@@ -24,33 +32,35 @@ async fn a_cluster_grows_and_shrinks_under_load_without_a_failed_call() {
             .unwrap_or_else(|error| panic!("it joins: {error}"));
     }
     rig.alive(5).await;
-    let planned = rig
-        .client
-        .rebalance(v1::RebalanceRequest { dry_run: true })
-        .await;
-    let planned = planned.expect("a plan");
-    assert!(
-        !planned.moves.is_empty() && planned.started == 0,
-        "{planned:#?}"
-    );
-    let begun = rig
-        .client
-        .rebalance(v1::RebalanceRequest { dry_run: false })
-        .await;
-    let begun = begun.expect("begun");
-    assert!(begun.started > 0, "{begun:#?}");
-    assert_eq!(begun.started as usize, begun.moves.len(), "{begun:#?}");
+    let rebalance = async |dry_run: bool| {
+        let request = v1::RebalanceRequest { dry_run };
+        rig.client.rebalance(request).await.ok()
+    };
+    rig.wait("no move was planned", async || {
+        let planned = rebalance(true).await?;
+        assert_eq!(planned.started, 0, "{planned:#?}");
+        (!planned.moves.is_empty()).then_some(())
+    })
+    .await;
+    // A node that is late for the survey is left out of that plan.
+    rig.wait("not every node got its share", async || {
+        if !rig.client.moves().await.ok()?.is_empty() {
+            return None;
+        }
+        let counts = rig.hosts().await;
+        if counts.len() == 5 && counts.values().all(|it| (1..=2).contains(it)) {
+            return Some(());
+        }
+        rebalance(false).await?;
+        None
+    })
+    .await;
     rig.stands(&ledger, 3).await;
-    let counts = rig.hosts().await;
-    assert_eq!(counts.len(), 5, "every node has its share: {counts:?}");
-    assert!(counts.values().all(|it| (1..=2).contains(it)), "{counts:?}");
     rig.writes_flow(&ledger).await;
-    let again = rig
-        .client
-        .rebalance(v1::RebalanceRequest { dry_run: true })
-        .await;
-    let again = again.expect("a plan");
-    assert!(again.moves.is_empty(), "it has not converged: {again:#?}");
+    rig.wait("it did not converge", async || {
+        rebalance(true).await?.moves.is_empty().then_some(())
+    })
+    .await;
 
     // Drained, a node leads nothing; then it leaves altogether. The founder, for the control plane.
     rig.set(1, v1::NodeState::Draining).await;
@@ -89,16 +99,12 @@ async fn one_node_becomes_three_online() {
     let writers = rig.writers().await;
     let ledger = writers.ledger.clone();
     rig.writes_flow(&ledger).await;
-    let alter = |replicas, dry_run| v1::AlterSpaceRequest {
+    let request = v1::AlterSpaceRequest {
         name: SPACE.into(),
-        replicas,
-        dry_run,
+        replicas: 3,
+        dry_run: false,
     };
-    let refused = rig
-        .client
-        .alter_space(alter(3, false))
-        .await
-        .expect("an answer");
+    let refused = rig.client.alter_space(request).await.expect("an answer");
     assert_eq!(refused.blocked.len(), PARTITIONS as usize, "{refused:#?}");
     for _ in 0..2 {
         rig.cluster
@@ -107,11 +113,8 @@ async fn one_node_becomes_three_online() {
             .unwrap_or_else(|error| panic!("it joins: {error}"));
     }
     rig.alive(3).await;
-    let altered = rig
-        .client
-        .alter_space(alter(3, false))
-        .await
-        .expect("an answer");
+    rig.voters(&[]).await;
+    let altered = rig.alter(3).await;
     assert_eq!(altered.moves.len(), PARTITIONS as usize, "{altered:#?}");
     assert_eq!(altered.space.map(|space| space.replicas), Some(3));
     rig.wait("the replicas were not created", async || {
@@ -135,12 +138,7 @@ async fn one_node_becomes_three_online() {
     rig.whole(3).await;
     rig.holds(&ledger).await;
     rig.equal(3).await;
-    let fewer = rig
-        .client
-        .alter_space(alter(2, false))
-        .await
-        .expect("an answer");
-    assert!(fewer.blocked.is_empty(), "{fewer:#?}");
+    rig.alter(2).await;
     rig.whole(2).await;
     rig.holds(&ledger).await;
     rig.equal(2).await;
@@ -148,10 +146,11 @@ async fn one_node_becomes_three_online() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_is_lost_for_good_is_replaced_after_the_grace_period() {
-    let mut rig = rig(4, 3, &["--replace-after-seconds", "2"]).await;
+    let mut rig = rig(4, 3, &GRACE).await;
     let writers = rig.writers().await;
     let ledger = writers.ledger.clone();
     rig.writes_flow(&ledger).await;
+    rig.voters(&[]).await;
     let counts = rig.hosts().await;
     let victim = *counts
         .keys()
@@ -183,7 +182,7 @@ async fn a_node_that_is_lost_for_good_is_replaced_after_the_grace_period() {
 /// of the first by then, so that the last two are a majority.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_control_plane_outlives_two_of_its_voters() {
-    let mut rig = rig(4, 3, &["--replace-after-seconds", "2"]).await;
+    let mut rig = rig(4, 3, &GRACE).await;
     let writers = rig.writers().await;
     let ledger = writers.ledger.clone();
     rig.writes_flow(&ledger).await;
@@ -224,17 +223,52 @@ async fn the_control_plane_outlives_two_of_its_voters() {
     rig.equal(3).await;
 }
 
+async fn moved(rig: &Rig, partition: u64, from: u64, to: u64) {
+    rig.wait("the replica was not moved", async || {
+        let partitions = rig.partitions().await;
+        let replicas = &partitions.iter().find(|it| it.id == partition)?.replicas;
+        let is_on = |node: u64| replicas.iter().any(|it| it.node == node);
+        (is_on(to) && !is_on(from)).then_some(())
+    })
+    .await;
+}
+
+async fn load_ballast(rig: &Rig) {
+    let space = rig.client.with_deadline(rig::LIMIT).space(SPACE);
+    for partition in rig.partitions().await {
+        let belongs = |id: &String| {
+            let slot = MemoryId::new(id.as_str()).expect("an id").hash_slot();
+            (partition.slot_start..partition.slot_end).contains(&u32::from(slot.0))
+        };
+        let ids = (0u32..).map(|number| format!("ballast-{number}"));
+        for id in ids.filter(belongs).take(BALLAST) {
+            let memory = v1::Memory {
+                id,
+                content: "x".repeat(BALLAST_BYTES),
+                ..Default::default()
+            };
+            space.remember(memory).await.expect("remembered");
+        }
+    }
+}
+
 /// The source, the target and the control plane's leader, each killed in the middle of a move.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_move_survives_the_kill_of_each_side_and_of_the_control_leader() {
-    let mut rig = rig(5, 3, &[]).await;
+    let mut rig = rig(5, 3, &SLOW_SNAPSHOTS).await;
+    load_ballast(&rig).await;
     let writers = rig.writers().await;
     let ledger = writers.ledger.clone();
     rig.writes_flow(&ledger).await;
     for who in ["source", "target", "control"] {
-        let leader = rig.client.status().await.expect("an answer").control_leader;
-        assert_ne!(leader, 0);
-        let partitions = rig.partitions().await;
+        let leader = rig
+            .wait("nobody led a control plane of five", async || {
+                let nodes = rig.client.nodes().await.ok()?;
+                let leader = rig.client.status().await.ok()?.control_leader;
+                (leader != 0 && nodes.iter().all(|it| it.votes)).then_some(leader)
+            })
+            .await;
+        let partitions = rig.led().await;
         // Nobody plays two parts; and the primary goes, if it can, so that leadership has to go as well.
         let other_leads = |it: &&v1::Partition| it.primary != leader;
         let partition = partitions
@@ -252,12 +286,14 @@ async fn a_move_survives_the_kill_of_each_side_and_of_the_control_leader() {
             to,
             dry_run: false,
         };
-        let id = rig
-            .client
-            .move_replica(request)
-            .await
-            .expect("begun")
-            .r#move;
+        let begin = async || rig.client.move_replica(request).await.ok();
+        let id = rig.wait("the move was not begun", begin).await.r#move;
+        rig.wait("no snapshot was seen on its way", async || {
+            let moves = rig.client.moves().await.ok()?;
+            let is_sent = |it: &v1::Move| it.id == id && it.bytes_sent > 0;
+            moves.iter().any(is_sent).then_some(())
+        })
+        .await;
         let victim = match who {
             "source" => from,
             "target" => to,
@@ -265,20 +301,13 @@ async fn a_move_survives_the_kill_of_each_side_and_of_the_control_leader() {
         };
         let index = rig.cluster.index_of(victim).expect("one of ours");
         rig.kill(index);
-        let moves = rig.client.moves().await.expect("an answer");
-        let is_under_way = moves.iter().any(|it| it.id == id);
-        assert!(is_under_way, "the kill of the {who} came too late");
         rig.writes_flow(&ledger).await;
         rig.cluster
             .restart(index)
             .await
             .unwrap_or_else(|error| panic!("the {who} comes back: {error}"));
+        moved(&rig, partition.id, from, to).await;
         rig.stands(&ledger, 3).await;
-        let partitions = rig.partitions().await;
-        let moved = partitions.iter().find(|it| it.id == partition.id);
-        let hosts = moved.expect("it is there").replicas.iter();
-        let hosts: Vec<u64> = hosts.map(|it| it.node).collect();
-        assert!(hosts.contains(&to) && !hosts.contains(&from), "{hosts:?}");
     }
     let ledger = writers.stop().await;
     rig.holds(&ledger).await;

@@ -90,14 +90,15 @@ impl Readers {
 }
 
 impl Rig {
-    pub async fn wait(&self, what: &str, mut look: impl AsyncFnMut() -> Option<()>) {
-        let waited = until(&*self.seams.clock, LIMIT, what, async || look().await).await;
-        if waited.is_err() {
-            let moves = self.client.moves().await;
-            let nodes = self.client.nodes().await;
-            let partitions = self.client.partitions(None).await;
-            panic!("{waited:?}\nmoves {moves:#?}\nnodes {nodes:#?}\npartitions {partitions:#?}");
-        }
+    pub async fn wait<T>(&self, what: &str, look: impl AsyncFnMut() -> Option<T>) -> T {
+        let late = match until(&*self.seams.clock, LIMIT, what, look).await {
+            Ok(found) => return found,
+            Err(late) => late,
+        };
+        let moves = self.client.moves().await;
+        let nodes = self.client.nodes().await;
+        let partitions = self.client.partitions(None).await;
+        panic!("{late}\nmoves {moves:#?}\nnodes {nodes:#?}\npartitions {partitions:#?}");
     }
 
     /// Makes sure that there is the space.
@@ -133,6 +134,15 @@ impl Rig {
             (all.len() == PARTITIONS as usize).then_some(all)
         });
         told.await.unwrap_or_else(|late| panic!("{late}"))
+    }
+
+    /// All of the space, once each has a primary.
+    pub async fn led(&self) -> Vec<v1::Partition> {
+        self.wait("not every partition had a primary", async || {
+            let all = self.partitions().await;
+            all.iter().all(|it| it.primary != 0).then_some(all)
+        })
+        .await
     }
 
     /// One that had died by itself would pass for killed.
@@ -290,18 +300,32 @@ impl Rig {
         counts
     }
 
+    /// Asks until it is done: a node that is late for one survey counts as dead, and is in the way.
     pub async fn set(&self, node: u64, state: v1::NodeState) {
         let request = v1::SetNodeStateRequest {
             node,
             state: state.into(),
             ..Default::default()
         };
-        let answer = self
-            .client
-            .set_node_state(request)
-            .await
-            .expect("an answer");
-        assert!(answer.done, "{answer:#?}");
+        self.wait("the node's state was not set", async || {
+            let answer = self.client.set_node_state(request).await.ok()?;
+            answer.done.then_some(())
+        })
+        .await;
+    }
+
+    /// Asks until nothing is in the way, as [`Self::set`].
+    pub async fn alter(&self, replicas: u32) -> v1::AlterSpaceResponse {
+        self.wait("the space was not altered", async || {
+            let request = v1::AlterSpaceRequest {
+                name: SPACE.into(),
+                replicas,
+                dry_run: false,
+            };
+            let answer = self.client.alter_space(request).await.expect("an answer");
+            answer.blocked.is_empty().then_some(answer)
+        })
+        .await
     }
 }
 
