@@ -287,9 +287,28 @@ async fn every_node_answers_for_all() {
     walks(&nodes).await;
     strongest_neighbours(&nodes[0]).await;
     refusals(&nodes[1]).await;
+    sessions(&nodes).await;
     assert!(nodes[2].forget("f").await.expect("an answer").existed);
     assert!(nodes[0].get("f").await.expect("an answer").is_none());
     verified_equal(&setup.client).await;
+}
+
+/// A session reads what it wrote, through whichever node.
+async fn sessions(nodes: &[SpaceClient]) {
+    for (from, writer) in nodes.iter().enumerate() {
+        for (to, reader) in nodes.iter().enumerate() {
+            let id = format!("session-{from}-{to}");
+            let written = writer.remember(memory(&id, 1.0)).await;
+            let request = v1::GetRequest {
+                ids: vec![id],
+                consistency: v1::Consistency::Session.into(),
+                token: written.expect("remembered").token,
+                ..Default::default()
+            };
+            let found = reader.get_with(request).await.expect("an answer");
+            assert_eq!(found.memories.len(), 1, "written at {from}, read at {to}");
+        }
+    }
 }
 
 /// Heavier associations that lead to nobody do not hide those that count.

@@ -24,6 +24,7 @@ async fn a_cluster_grows_and_shrinks_under_load_without_a_failed_call() {
     let writers = rig.writers().await;
     let ledger: Arc<Ledger> = writers.ledger.clone();
     rig.writes_flow(&ledger).await;
+    let readers = rig.readers(&ledger);
 
     for _ in 0..2 {
         rig.cluster
@@ -83,6 +84,8 @@ async fn a_cluster_grows_and_shrinks_under_load_without_a_failed_call() {
     rig.writes_flow(&ledger).await;
     rig.stands(&ledger, 3).await;
 
+    let failed = readers.stop().await;
+    assert!(failed.is_empty(), "reads failed: {failed:#?}");
     let ledger = writers.stop().await;
     let audit = ledger
         .check(&rig.client.space(SPACE))
