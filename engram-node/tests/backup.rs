@@ -1,6 +1,8 @@
 //! Real processes: backups under load, incremental ones, and their restoration into clusters of
 //! another size, with the command line that an operator uses.
 
+mod rig;
+
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
@@ -63,11 +65,7 @@ impl Rig {
     }
 
     fn command(&self, arguments: &[&str]) -> Output {
-        let output = Command::new(env!("CARGO_BIN_EXE_engram"))
-            .args(arguments)
-            .args(["--endpoint", &self.cluster.endpoints().join(",")])
-            .args(["--output", "json", "--deadline", "60s"])
-            .output();
+        let output = rig::command(&self.cluster, arguments).output();
         output.expect("the command runs")
     }
 

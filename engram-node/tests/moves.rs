@@ -3,12 +3,14 @@
 
 mod rig;
 
+use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 
 use engram_client::types as v1;
 use engram_core::types::{GroupId, MemoryId};
 use engram_node::demo::ledger::Ledger;
 use rig::{PARTITIONS, Rig, SPACE, nothing_failed, rig};
+use serde_json::{Value, json};
 
 /// Long enough that a node which only stalls on a busy machine is not replaced.
 const GRACE: [&str; 2] = ["--replace-after-seconds", "8"];
@@ -289,8 +291,8 @@ async fn a_move_survives_the_kill_of_each_side_and_of_the_control_leader() {
             to,
             dry_run: false,
         };
-        let begin = async || rig.client.move_replica(request).await.ok();
-        let id = rig.wait("the move was not begun", begin).await.r#move;
+        let begun = async || rig.client.move_replica(request).await.ok();
+        let id = rig.wait("the move was not begun", begun).await.r#move;
         rig.wait("no snapshot was seen on its way", async || {
             let moves = rig.client.moves().await.ok()?;
             let is_sent = |it: &v1::Move| it.id == id && it.bytes_sent > 0;
@@ -378,4 +380,104 @@ async fn what_would_lose_a_majority_is_refused_by_name() {
         probed.iter().all(|it| it.error.is_empty()),
         "two of three suffice: {probed:#?}"
     );
+}
+
+fn begin(rig: &Rig, line: &str) -> Child {
+    let arguments: Vec<&str> = line.split(' ').collect();
+    let mut command = rig::command(&rig.cluster, &arguments);
+    command.stdout(Stdio::piped()).spawn().expect("it runs")
+}
+
+/// The exit code and the answer, which is null after an error.
+fn end(command: Child) -> (i32, Value) {
+    let output = command.wait_with_output().expect("it ends");
+    let answer = serde_json::from_slice(&output.stdout).unwrap_or_default();
+    (output.status.code().expect("no signal ended it"), answer)
+}
+
+/// Carries an operation out. It is refused whenever a node is late for the survey.
+async fn operate(rig: &Rig, line: &str) {
+    let line = format!("{line} --wait-limit 120s");
+    let accepted = async || {
+        let ended = end(begin(rig, &line));
+        (ended.0 != 4).then_some(ended)
+    };
+    let ended = rig.wait(&format!("{line} was refused"), accepted).await;
+    assert_eq!(ended, (0, json!({ "state": "done" })), "{line}");
+}
+
+/// Whichever node is asked next has the state on its map.
+async fn all_know(rig: &Rig, node: u64, state: v1::NodeState) {
+    for index in 0..rig.cluster.size() {
+        let client = rig.cluster.client_of(index).expect("an endpoint");
+        rig.wait("the node's state was not known", async || {
+            let nodes = client.nodes().await.ok()?;
+            (nodes.iter().find(|it| it.id == node)?.state() == state).then_some(())
+        })
+        .await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_operator_steers_a_cluster_under_load_from_the_command_line() {
+    let rig = rig(3, 2, &[]).await;
+    rig.voters(&[]).await;
+    let writers = rig.writers().await;
+    rig.writes_flow(&writers.ledger).await;
+    let run = |line: &str| end(begin(&rig, line));
+    let (code, status) = run("cluster status");
+    assert!(code == 0 && status["release"].is_string(), "{status}");
+
+    let partition = rig.led().await.remove(0);
+    let hosts: Vec<u64> = partition.replicas.iter().map(|it| it.node).collect();
+    let (id, from) = (partition.id, hosts[1]);
+    let to = (1..=3).find(|it| !hosts.contains(it)).expect("a free node");
+    assert_eq!(run(&format!("cluster transfer {id} --to {to}")).0, 4);
+    operate(&rig, &format!("cluster move {id} --from {from} --to {to}")).await;
+    moved(&rig, id, from, to).await;
+    operate(&rig, &format!("space alter {SPACE} --replicas 3")).await;
+    rig.replaced(&[], 3).await;
+    operate(&rig, &format!("cluster transfer {id} --to {to}")).await;
+    operate(&rig, "cluster drain 1").await;
+    rig.leads_nothing(1).await;
+
+    operate(&rig, "cluster maintenance on 1").await;
+    all_know(&rig, 1, v1::NodeState::Maintenance).await;
+    assert_eq!(run("cluster maintenance on 2 --dry-run").0, 1);
+    let (code, refused) = run("cluster maintenance on 2 --no-wait");
+    assert_eq!(code, 4, "{refused}");
+    assert_eq!(refused["blocked"][0]["partitions"][0]["space"], SPACE);
+    assert_eq!(run("cluster maintenance off 1").0, 0);
+    let (code, probed) = run("cluster probe");
+    assert_eq!((code, probed["ok"].as_bool()), (0, Some(true)), "{probed}");
+
+    waits_are_ended(&rig).await;
+    let ledger = writers.stop().await;
+    rig.holds(&ledger).await;
+    rig.equal(3).await;
+}
+
+/// Three replicas have nowhere to go on three nodes: a decommission waits until something ends it.
+async fn waits_are_ended(rig: &Rig) {
+    let line = "cluster decommission 3 --force --wait-limit 120s";
+    for (what, said, state) in [
+        ("cancel", "cancelled", v1::NodeState::Active),
+        ("leave", "running", v1::NodeState::Leaving),
+    ] {
+        let waiting = begin(rig, &format!("{line} --on-interrupt {what}"));
+        all_know(rig, 3, v1::NodeState::Leaving).await;
+        let sent = Command::new("kill")
+            .args(["-s", "INT", &waiting.id().to_string()])
+            .status();
+        assert_eq!(end(waiting), (1, json!({ "state": said })));
+        assert!(sent.expect("kill runs").success());
+        all_know(rig, 3, state).await;
+    }
+    rig.set(3, v1::NodeState::Active).await;
+    all_know(rig, 3, v1::NodeState::Active).await;
+
+    let waiting = begin(rig, line);
+    all_know(rig, 3, v1::NodeState::Leaving).await;
+    assert_eq!(end(begin(rig, "cluster undrain 3")).0, 0);
+    assert_eq!(end(waiting), (1, json!({ "state": "cancelled" })));
 }

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
+use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -73,6 +74,16 @@ pub async fn start(
     rig.space(replicas).await;
     rig.whole(replicas as usize).await;
     rig
+}
+
+/// The command line, addressed to the cluster and answering in JSON.
+pub fn command(cluster: &LocalCluster, arguments: &[&str]) -> Command {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_engram"));
+    command
+        .args(arguments)
+        .args(["--endpoint", &cluster.endpoints().join(",")])
+        .args(["--output", "json", "--deadline", "60s"]);
+    command
 }
 
 /// Reads under way.
