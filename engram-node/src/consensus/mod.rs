@@ -20,6 +20,7 @@ pub mod log;
 mod membership;
 mod network;
 mod node;
+mod notices;
 mod proposals;
 mod reads;
 mod receive;

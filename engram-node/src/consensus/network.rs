@@ -3,6 +3,7 @@
 
 use std::future::Future;
 use std::io::Read;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -13,13 +14,15 @@ use engram_proto::peer::raft_snapshot_part::Part;
 use engram_proto::peer::{
     RaftSnapshotAnswer, RaftSnapshotChunk, RaftSnapshotEnd, RaftSnapshotHead, RaftSnapshotPart,
 };
+use futures::Stream;
+use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{
     NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable,
 };
-use openraft::network::{Backoff, RPCOption};
+use openraft::network::{Backoff, RPCOption, stream_append_sequential};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
+    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{RPCTypes, RaftNetworkFactory, RaftNetworkV2};
 use tokio::sync::mpsc;
@@ -28,7 +31,7 @@ use tonic::{Code, Status};
 
 use super::runtime::{PeerNode, Snapshot, Types, Vote};
 use super::snapshot::{FileHash, SnapshotFile, SnapshotStore};
-use super::{codec, wire};
+use super::{codec, notices, wire};
 use crate::seams::Seams;
 use crate::transport::{CallError, Link, Links, PeerChannel};
 
@@ -120,7 +123,7 @@ impl Network {
             if parts.send(part(Part::Head(head))).await.is_err() {
                 return;
             }
-            let disk = std::sync::Arc::clone(snapshots.disk());
+            let disk = Arc::clone(snapshots.disk());
             let opened = seams.blocking(move || disk.open_file(&file.path)).await;
             // Without its end part the receiver refuses the snapshot: dropping `parts` is enough.
             let Ok(mut reader) = opened else { return };
@@ -314,6 +317,18 @@ impl RaftNetworkV2<Types> for Network {
             }
             _ => Err(unexpected()),
         }
+    }
+
+    fn stream_append<'s, S>(
+        &'s mut self,
+        requests: S,
+        option: RPCOption,
+    ) -> BoxFuture<'s, Rpc<BoxStream<'s, Rpc<StreamAppendResult<Types>>>>>
+    where
+        S: Stream<Item = AppendEntriesRequest<Types>> + Send + Unpin + 'static,
+    {
+        let requests = notices::spare(requests, Arc::clone(&self.networks.seams.clock));
+        stream_append_sequential(self, requests, option)
     }
 
     async fn vote(
