@@ -165,7 +165,7 @@ impl Client {
                     return place.call(request, limit).await;
                 }
                 let envelope = |message| inner.envelope(message, limit);
-                alone(target.channel, request, envelope).await
+                Box::pin(alone(target.channel, request, envelope)).await
             }
         })
         .await
@@ -264,8 +264,8 @@ impl Client {
 
     async fn primary(&self, space: &str, id: &str, deadline: Deadline) -> Option<String> {
         if self.inner.routes.find(space, id) == Found::Learn {
-            self.learn(space, deadline.remaining().min(LEARN_LIMIT))
-                .await;
+            // Boxed: it is rare, and most of what a call would take.
+            Box::pin(self.learn(space, deadline.remaining().min(LEARN_LIMIT))).await;
         }
         match self.inner.routes.find(space, id) {
             Found::Route(primary) => primary,

@@ -76,7 +76,7 @@ const SUCCESSIONS: f64 = 0.5;
 const LAST_DRAINS: f64 = 0.25;
 /// Share of the seeds in which steps of moves come again.
 const REPEATED_STEPS: f64 = 0.75;
-/// Share of the seeds in which no snapshot counts as small: each is put off until the log since is as long.
+/// Share of the seeds in which no snapshot counts as small: each is put off until the log has outgrown it.
 const DEAR_SNAPSHOTS: f64 = 0.2;
 /// Nodes that may join in one run.
 const JOINS_MAX: usize = 2;

@@ -568,10 +568,10 @@ fn check_expected(expected: Expected, found: Option<&MemoryRecord>) -> Result<()
 /// The memory stored under an operation's id, when the operation may go on.
 fn admit_memory(
     step: &mut Step<'_>,
-    id: &MemoryId,
+    (id, hash): (&MemoryId, MemoryHash),
     expected: Expected,
 ) -> Result<Result<Option<MemoryRecord>, Rejection>, StorageError> {
-    let found = step.memory(id.hash())?;
+    let found = step.memory(hash)?;
     if found.is_some_and(|record| record.memory.id != *id) {
         return Ok(Err(Rejection::HashCollision));
     }
@@ -613,7 +613,8 @@ fn apply_remember(
     evidence: Evidence<'_>,
     remember: &Remember,
 ) -> Result<Result<OpOutcome, Rejection>, StorageError> {
-    let before = match admit_memory(step, &remember.id, remember.expected)? {
+    let hash = remember.id.hash();
+    let before = match admit_memory(step, (&remember.id, hash), remember.expected)? {
         Ok(before) => before,
         Err(rejection) => return Ok(Err(rejection)),
     };
@@ -626,7 +627,6 @@ fn apply_remember(
             return Ok(Err(Rejection::HashCollision));
         }
     }
-    let hash = remember.id.hash();
     let vector_before = before.as_ref().and_then(|record| record.vector);
     let vector = match (vector_before, components) {
         // The same embedding again keeps its vector: nothing to link, nothing dies.
@@ -666,7 +666,8 @@ fn restore_memory(
     restore: &RestoreMemory,
 ) -> Result<Result<OpOutcome, Rejection>, StorageError> {
     let given = &restore.memory;
-    match admit_memory(step, &given.id, Expected::Anything)? {
+    let hash = given.id.hash();
+    match admit_memory(step, (&given.id, hash), Expected::Anything)? {
         Ok(None) => {}
         Ok(Some(_)) => return Ok(Ok(OpOutcome::Restored { fresh: false })),
         Err(rejection) => return Ok(Err(rejection)),
@@ -675,7 +676,6 @@ fn restore_memory(
         Ok(components) => components,
         Err(rejection) => return Ok(Err(rejection)),
     };
-    let hash = given.id.hash();
     let vector = components.map(|components| step.insert_vector(hash, components));
     let memory = Memory {
         id: given.id.clone(),
@@ -701,7 +701,8 @@ fn apply_forget(
         true => Expected::Anything,
         false => forget.expected,
     };
-    let before = match admit_memory(step, &forget.id, expected)? {
+    let hash = forget.id.hash();
+    let before = match admit_memory(step, (&forget.id, hash), expected)? {
         Ok(before) => before,
         Err(rejection) => return Ok(Err(rejection)),
     };
@@ -711,7 +712,7 @@ fn apply_forget(
             .vector
             .into_iter()
             .for_each(|id| step.kill_vector(id));
-        step.set_memory(forget.id.hash(), None);
+        step.set_memory(hash, None);
     }
     if forget.purge && (existed || !planted!("purge-needs-memory")) {
         step.purge();

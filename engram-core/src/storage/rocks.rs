@@ -24,6 +24,8 @@ use super::{
 
 /// Share of a memory table that goes into a filter of its keys.
 const MEMTABLE_BLOOM_RATIO: f64 = 0.02;
+/// Room in a write batch around the key and the value of an operation.
+const OP_FRAME_BYTES: usize = 12;
 
 /// Sizes of one node's database. All in bytes.
 #[derive(Clone, Copy, Debug)]
@@ -224,7 +226,8 @@ impl Storage for RocksStorage {
 
     fn write(&self, batch: Batch, durability: Durability) -> Result<(), StorageError> {
         self.shared.check()?;
-        let mut writes = WriteBatch::default();
+        let bytes = batch.bytes() + (batch.ops().len() + 1) * OP_FRAME_BYTES;
+        let mut writes = WriteBatch::with_capacity_bytes(bytes);
         for op in batch.into_ops() {
             match op {
                 BatchOp::Put { family, key, value } => {

@@ -212,7 +212,7 @@ impl Default for BackupCuts {
 pub struct RaftOptions {
     /// Entries after which a group's state is written to a snapshot.
     pub snapshot_every_entries: u64,
-    /// A snapshot is put off while the last one is greater than the log since, by more than so many bytes.
+    /// After a snapshot of more than so many bytes, the next is put off until the log has outgrown it.
     pub small_snapshot_bytes: u64,
     /// Entries that stay in the log although a snapshot has them.
     pub keep_entries: u64,

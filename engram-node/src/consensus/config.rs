@@ -22,8 +22,8 @@ pub struct ConsensusConfig {
     pub election_max: Duration,
     /// Entries after which a group's state is written to a snapshot.
     pub snapshot_every_entries: u64,
-    /// A snapshot of up to so many bytes is written then; a greater one, when the log since the last one is
-    /// about as long as that one.
+    /// A snapshot of up to so many bytes is written then; a greater one, when the log since the last one has
+    /// outgrown that one.
     pub small_snapshot_bytes: u64,
     /// Entries that stay in the log although a snapshot has them, for replicas that lag a little.
     pub keep_entries: u64,

@@ -34,6 +34,16 @@ const META_BYTES_MAX: usize = 1 << 20;
 const HASH_BYTES: usize = 32;
 /// Room that a snapshot leaves for the log and for what else grows meanwhile.
 const RESERVE_BYTES: u64 = 64 << 20;
+/// A log grows to so many times the last snapshot before the next is written: snapshots then are a fraction of
+/// what is written, not as much again. It outgrows that snapshot by so many bytes at most, which the disk must hold.
+const LOG_PER_SNAPSHOT: u64 = 4;
+const LOG_EXCESS_BYTES_MAX: u64 = 256 << 20;
+
+/// Bytes of log that are worth writing a snapshot of so many bytes.
+fn log_worth(snapshot: u64) -> u64 {
+    let most = snapshot.saturating_add(LOG_EXCESS_BYTES_MAX);
+    snapshot.saturating_mul(LOG_PER_SNAPSHOT).min(most)
+}
 
 /// A whole snapshot, by its path.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -301,7 +311,7 @@ impl SnapshotStore {
         let bytes = last.map(|last| self.disk().file_bytes(&last.path));
         let is_dear = bytes
             .and_then(Result::ok)
-            .is_some_and(|bytes| logged.saturating_add(self.small_bytes) < bytes);
+            .is_some_and(|bytes| logged < log_worth(bytes.saturating_sub(self.small_bytes)));
         !is_dear || self.sending.lock().wanted.contains(&group)
     }
 

@@ -94,6 +94,6 @@ impl Header {
 }
 
 fn checksum(previous: u32, bytes: &[u8]) -> u32 {
-    let seed = crc32c::crc32c(&previous.to_be_bytes());
-    crc32c::crc32c_append(crc32c::crc32c_append(seed, &bytes[..1]), &bytes[5..])
+    let [a, b, c, d] = previous.to_be_bytes();
+    crc32c::crc32c_append(crc32c::crc32c(&[a, b, c, d, bytes[0]]), &bytes[5..])
 }
