@@ -149,8 +149,7 @@ pub fn plan(seed: u64) -> Plan {
         plan.options.small_snapshot = 0;
     }
     add_cut_repair(&mut generator(b"cut repair", seed), &mut plan);
-    let grow = generator(b"growth", seed).random_bool(GROWTH);
-    plan.spaces.iter_mut().for_each(|space| space.grows = grow);
+    add_growth(&mut generator(b"growth", seed), &mut plan);
     add_loss(&mut generator(b"lost node", seed), &mut plan);
     add_solitude(&mut generator(b"solitude", seed), &mut plan);
     add_upgrade(&mut generator(b"upgrade", seed), &mut plan);
@@ -469,6 +468,28 @@ fn add_succession(rng: &mut StdRng, plan: &mut Plan) {
     for _ in 0..JOINS_MAX {
         insert_last(plan, Fault::Join);
     }
+}
+
+/// Spaces begin with one replica. A node, which may have had some alone, is cut off until others lead them: early,
+/// before any restart has made it forget.
+fn add_growth(rng: &mut StdRng, plan: &mut Plan) {
+    if !rng.random_bool(GROWTH) {
+        return;
+    }
+    plan.spaces.iter_mut().for_each(|space| space.grows = true);
+    let alone = Host(rng.random_range(0..plan.nodes));
+    let (from, to) = (0..plan.nodes).map(Host).partition(|host| *host == alone);
+    let length = millis(rng, 8_000..=12_000);
+    insert(
+        plan,
+        FAULTS_FROM,
+        Fault::Cut {
+            from,
+            to,
+            both: true,
+            length,
+        },
+    );
 }
 
 /// A transfer of a snapshot lasts while the log goes on.

@@ -132,9 +132,10 @@ struct Mutants {
     seeds: u64,
     #[arg(long, default_value_t = 1)]
     first: u64,
-    /// Only seeds whose plan has this workload: sooner, for a bug that the others do not meet
-    #[arg(long, value_parser = parse_workload)]
-    workload: Option<WorkloadKind>,
+    /// Only seeds whose plan (see `replay --plan`) has this text, such as `Backup` or `GoBack`: sooner, for a bug
+    /// that the others do not meet; may be given several times
+    #[arg(long, value_name = "TEXT")]
+    with: Vec<String>,
     #[arg(long, default_value_t = 2)]
     jobs: usize,
     /// Time after which a bug counts as not found, in seconds

@@ -14,9 +14,6 @@ use std::fmt::Write as _;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
-#[cfg(feature = "planted")]
-use engram_simulation::plan::WorkloadKind;
-
 use super::Mutants;
 
 /// Runs between two words about what is not found yet.
@@ -99,7 +96,7 @@ pub fn run(arguments: &Mutants, time_limit: Duration) -> bool {
         hunts: &hunts,
         turn: 0,
         seeds: arguments.seeds,
-        workload: arguments.workload,
+        with: &arguments.with,
         time_limit,
     };
     pool::each(
@@ -206,17 +203,15 @@ struct Queue<'a> {
     hunts: &'a Mutex<Vec<Hunt>>,
     turn: usize,
     seeds: u64,
-    workload: Option<WorkloadKind>,
+    with: &'a [String],
     time_limit: Duration,
 }
 
 #[cfg(feature = "planted")]
 impl Queue<'_> {
     fn is_wanted(&self, seed: u64) -> bool {
-        self.workload.is_none_or(|wanted| {
-            let workloads = engram_simulation::swarm::plan(seed).workloads;
-            workloads.iter().any(|one| one.kind == wanted)
-        })
+        let plan = format!("{:?}", engram_simulation::swarm::plan(seed));
+        self.with.iter().all(|text| plan.contains(text))
     }
 }
 

@@ -68,6 +68,12 @@ impl World {
                 self.deliver();
             }
         }
+        // A power cut: nobody remembers what it still had to tell.
+        if self.mix.crashes && self.rng.random_bool(0.5) {
+            for member in self.members.clone() {
+                self.crash(member);
+            }
+        }
     }
 
     /// Changes that nobody has any more; letters may still bring some of them back.

@@ -58,6 +58,7 @@ fn planted_bugs_are_found() {
         "overlay-dot-reused",
         "removal-ignores-context",
         "snapshot-takes-overlay",
+        "turn-one-short",
     ];
     let broken = |seed| of(seed).violations.into_iter().next();
     crate::hunt::each_is_found(&names, PLANTED_SEEDS, broken);

@@ -64,25 +64,29 @@ impl World {
             };
             // Only an earlier one is over for certain: those with the newest map may be down.
             let before = seen.insert(group.id, change.id);
-            if let Some(id) = before.filter(|id| *id < change.id) {
-                self.finish_again(group.id, id);
+            let group = group.id;
+            if let Some(id) = before.filter(|id| *id < change.id)
+                && self.propose_late(ControlCommand::FinishMove { group, id })
+            {
+                self.count_fault(Fault::RepeatSteps.kind());
             }
         }
         self.schedule(self.now + MOVES_EVERY, Action::RepeatSteps(seen));
     }
 
-    fn finish_again(&mut self, group: GroupId, id: MoveId) {
+    /// A command reaches the control plane that was decided on by another map than the newest. False when no
+    /// node is there to propose it.
+    pub(super) fn propose_late(&self, command: ControlCommand) -> bool {
         let awake = self.nodes.iter().filter(|node| !node.is_paused());
         let planes =
             awake.filter_map(|node| node.with_server(|server| (node, server.plane().clone())));
         let Some((node, plane)) = planes.max_by_key(|(_, plane)| plane.map().index) else {
-            return;
+            return false;
         };
         node.spawn(async move {
-            let command = ControlCommand::FinishMove { group, id };
             // Nobody waits for the answer to a late attempt.
             drop(Box::pin(plane.execute(command, REPEAT_WAIT)).await);
         });
-        self.count_fault(Fault::RepeatSteps.kind());
+        true
     }
 }

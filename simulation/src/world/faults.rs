@@ -357,6 +357,7 @@ impl World {
             Fault::Upgrade { host, down } => self.upgrade(host, down),
             Fault::FinishUpgrade { asked } => {
                 self.ask_to_finish(asked);
+                self.finish_by_an_old_map();
                 true
             }
             Fault::GoBack {

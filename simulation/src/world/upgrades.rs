@@ -6,6 +6,7 @@ use std::time::Duration;
 use engram_client::ClientBuilder;
 use engram_client::types::FinishUpgradeRequest;
 use engram_core::types::{GroupId, Release};
+use engram_node::control::ControlCommand;
 use engram_node::server::Server;
 
 use super::World;
@@ -90,6 +91,16 @@ impl World {
     /// An operator asks one node to finish the upgrade.
     pub(super) fn ask_to_finish(&mut self, asked: Host) {
         self.ask_to_finish_with(asked, |builder| builder);
+    }
+
+    /// What a node proposes that has not heard that another one went back. While a node is on the map with the
+    /// older release, the control plane itself has to refuse it.
+    pub(super) fn finish_by_an_old_map(&self) {
+        let to = Release::of(self.installed).unwrap_or_default();
+        let map = self.newest_map();
+        if map.is_some_and(|map| map.nodes.values().any(|node| node.release() < to)) {
+            self.propose_late(ControlCommand::FinishUpgrade { to });
+        }
     }
 
     fn ask_to_finish_with(&mut self, asked: Host, setup: fn(ClientBuilder) -> ClientBuilder) {
