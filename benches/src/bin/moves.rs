@@ -57,17 +57,45 @@ struct Report {
     memories: u32,
     dimension: u32,
     clients: u32,
+    /// Until the last one was acknowledged.
+    import_seconds: f64,
     /// Until all replicas had linked everything, from the import's end.
     index_built_seconds: f64,
     /// Of records and vectors, as the cluster estimates it.
     replica_bytes: u64,
     move_seconds: f64,
+    snapshot: Shipment,
     /// From the end of the move until the new replica had linked everything.
     index_ready_seconds: f64,
     calls_per_second_before: f64,
     calls_per_second_meanwhile: f64,
     calls_per_second_until_index_ready: f64,
     failed_calls: u64,
+}
+
+/// The snapshot of a move. Times are from the move's beginning; what follows is the log's tail, and the change of voters.
+#[derive(Debug, Default, Serialize)]
+struct Shipment {
+    bytes: u64,
+    written_seconds: f64,
+    sent_seconds: f64,
+    installed_seconds: f64,
+}
+
+impl Shipment {
+    /// `sent` is 0 before the transfer, and again once the snapshot is installed.
+    fn note(&mut self, sent: u64, at: Duration) {
+        let seconds = at.as_secs_f64();
+        if self.bytes == 0 {
+            self.written_seconds = seconds;
+        }
+        if sent > self.bytes {
+            (self.bytes, self.sent_seconds) = (sent, seconds);
+        }
+        if sent > 0 {
+            self.installed_seconds = seconds;
+        }
+    }
 }
 
 fn main() -> anyhow::Result<()> {
@@ -94,6 +122,7 @@ async fn measured(args: &Args, seams: &Seams, client: &Client) -> anyhow::Result
     };
     client.create_space(created).await?;
     let space = client.space(SPACE);
+    let empty = clock.monotonic();
     fill(args, &space).await?;
     eprintln!(
         "{} memories are there; their index is being linked",
@@ -125,7 +154,9 @@ async fn measured(args: &Args, seams: &Seams, client: &Client) -> anyhow::Result
         })
         .await?;
     eprintln!("node {from} gives its replica to node {to}");
-    while !client.moves().await?.is_empty() {
+    let mut snapshot = Shipment::default();
+    while let Some(moving) = client.moves().await?.pop() {
+        snapshot.note(moving.bytes_sent, clock.monotonic() - began);
         ensure!(clock.monotonic() - began < LIMIT, "the move does not end");
         clock.sleep(LOOK_EVERY).await;
     }
@@ -139,6 +170,8 @@ async fn measured(args: &Args, seams: &Seams, client: &Client) -> anyhow::Result
         memories: args.memories,
         dimension: args.dimension,
         clients: args.clients,
+        import_seconds: (filled - empty).as_secs_f64(),
+        snapshot,
         index_built_seconds: index_built.as_secs_f64(),
         replica_bytes: moved.replicas.iter().map(|it| it.bytes).max().unwrap_or(0),
         move_seconds: took.as_secs_f64(),
