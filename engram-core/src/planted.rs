@@ -109,6 +109,11 @@ pub const REGISTRY: &[Bug] = &[
         "recall against brute force, backups",
     ),
     bug(
+        "empty-replica-votes",
+        "a new replica counts as caught up when the log is short, although it waits for its snapshot",
+        "moves: a vote for a replica that has nothing",
+    ),
+    bug(
         "entries-by-own-release",
         "a primary writes entries of its own release although the upgrade is not finished",
         "upgrades: a replica stops at an entry that it does not read",

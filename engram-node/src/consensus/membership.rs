@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use engram_core::planted;
 use engram_core::types::{GroupId, NodeId};
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
@@ -26,7 +27,8 @@ pub struct Members {
     /// No change is under way: all that was changed is committed.
     pub settled: bool,
     /// Entries of the leader's log that each other member lacks; those that have not answered for
-    /// longer than an election takes are not in it, whatever they had.
+    /// longer than an election takes are not in it, whatever they had. Nor are those that have nothing, or
+    /// need a snapshot: a few entries may stand for any number of bytes.
     pub behind: BTreeMap<NodeId, u64>,
 }
 
@@ -184,6 +186,9 @@ impl Group {
         let last = metrics.last_log_index.map_or(0, |index| index + 1);
         let held = metrics.replication.iter().flatten();
         let held = held.filter(|(node, _)| self.answers(&metrics, **node));
+        let held = held.filter(|(_, matched)| {
+            (matched.is_some() && **matched >= metrics.purged) || planted!("empty-replica-votes")
+        });
         let behind = held.map(|(node, matched)| {
             let held = matched.as_ref().map_or(0, |id| id.index + 1);
             (NodeId(*node), last.saturating_sub(held))

@@ -26,6 +26,7 @@ mod moves;
 mod one_primary;
 mod pins;
 mod placement;
+mod promotions;
 mod recall;
 mod records;
 mod rest;
@@ -134,6 +135,7 @@ pub fn quick_watchers() -> Vec<Box<dyn Watcher>> {
         Box::new(monotone::Monotone::default()),
         Box::new(moves::Moves::default()),
         Box::new(pins::Pins),
+        Box::new(promotions::Promotions::default()),
         Box::new(placement::Placement::default()),
         Box::new(records::Records),
         Box::new(rest::Rest::default()),
