@@ -28,7 +28,7 @@ pub fn run(measure: impl AsyncFnOnce(&Seams) -> anyhow::Result<()>) -> anyhow::R
     runtime.block_on(Box::pin(measure(&seams)))
 }
 
-/// Nodes with default settings, in a directory that goes when they do.
+/// Nodes in a directory that goes when they do.
 pub struct Nodes {
     pub cluster: LocalCluster,
     pub client: Client,
@@ -36,7 +36,8 @@ pub struct Nodes {
 }
 
 impl Nodes {
-    /// Starts processes of `binary` and waits until all are alive. `name` tells the measurement.
+    /// Starts processes of `binary` and waits until all are alive. `name` tells the measurement, `options` are
+    /// those of `engram start`.
     ///
     /// # Errors
     /// When they do not start.
@@ -44,12 +45,14 @@ impl Nodes {
         name: &str,
         binary: &Path,
         count: usize,
+        options: &[&str],
         seams: &Seams,
     ) -> anyhow::Result<Self> {
         let directory = std::env::temp_dir().join(format!("engram-{name}-{}", std::process::id()));
         std::fs::create_dir_all(&directory)?;
         let clock = seams.clock.clone();
-        let mut cluster = LocalCluster::new(binary, &directory, count, Fate::Bound, clock);
+        let mut cluster =
+            LocalCluster::new(binary, &directory, count, Fate::Bound, clock).with_options(options);
         cluster.start().await?;
         let client = cluster.client()?;
         let ready = async || {

@@ -568,7 +568,7 @@ impl Run {
         };
         // It outlives the call, and so does its stream.
         let context = self.world.client_with(AUDITORS_FROM, 0, setup);
-        let (space, seams) = (context.client.space(space.as_str()), context.seams.clone());
+        let (space, seams) = (context.client.space(space.as_str()), context.seams);
         let before = self.world.calls_under_way();
         self.world.spawn_client(AUDITORS_FROM, async move {
             let asked = Box::pin(space.get_with(read));

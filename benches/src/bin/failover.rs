@@ -48,7 +48,7 @@ fn main() -> anyhow::Result<()> {
 }
 
 async fn measure(args: &Args, seams: &Seams) -> anyhow::Result<()> {
-    let mut nodes = Nodes::start("failover", &args.binary, 3, seams).await?;
+    let mut nodes = Nodes::start("failover", &args.binary, 3, &[], seams).await?;
     let (cluster, client) = (&mut nodes.cluster, nodes.client.clone());
     client
         .create_space(v1::CreateSpaceRequest {

@@ -66,7 +66,7 @@ fn main() -> anyhow::Result<()> {
 }
 
 async fn measure(args: &Args, seams: &Seams) -> anyhow::Result<()> {
-    let mut nodes = Nodes::start("idle", &args.binary, 3, seams).await?;
+    let mut nodes = Nodes::start("idle", &args.binary, 3, &[], seams).await?;
     let (cluster, client) = (&mut nodes.cluster, nodes.client.clone());
 
     let began = seams.clock.monotonic();

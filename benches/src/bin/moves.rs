@@ -1,7 +1,7 @@
 //! What a move costs those who use the space meanwhile: a replica with many memories goes to a fourth
 //! node while clients write and read.
 //!
-//! Starts four real processes with default settings and one space of one partition and three replicas,
+//! Starts four real processes and one space of one partition and three replicas,
 //! fills it, lets clients work for a while, then has a follower's replica moved, and compares.
 
 use std::path::PathBuf;
@@ -50,6 +50,9 @@ struct Args {
     /// Seconds of load before and after the move
     #[arg(long, default_value_t = 10)]
     seconds: u64,
+    /// Options of the nodes, such as --snapshot-bytes-per-second
+    #[arg(last = true)]
+    options: Vec<String>,
 }
 
 #[derive(Debug, Serialize)]
@@ -104,7 +107,8 @@ fn main() -> anyhow::Result<()> {
 }
 
 async fn measure(args: &Args, seams: &Seams) -> anyhow::Result<()> {
-    let nodes = Nodes::start("moves", &args.binary, NODES, seams).await?;
+    let options: Vec<&str> = args.options.iter().map(String::as_str).collect();
+    let nodes = Nodes::start("moves", &args.binary, NODES, &options, seams).await?;
     let report = measured(args, seams, &nodes.client).await;
     nodes.end()?;
     println!("{}", serde_json::to_string_pretty(&report?)?);
