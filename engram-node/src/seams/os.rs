@@ -35,6 +35,13 @@ pub fn seams(store: RocksOptions) -> Seams {
     }
 }
 
+/// Threads for the tasks of a node. Half of a write is blocking work, which has threads of its own; a thread for
+/// tasks that finds no core free is only woken and put to sleep again.
+#[must_use]
+pub fn async_threads() -> usize {
+    TokioTasks.cores().saturating_sub(1).max(1)
+}
+
 struct OsClock {
     start: Instant,
 }
