@@ -27,6 +27,8 @@ const INSTALLATION_WRITES: u32 = 5;
 
 /// How long a move takes to begin.
 const MOVE_BEGINS: Duration = Duration::from_millis(300);
+/// How long the target of a move is slow, as if its snapshot were a large one.
+const SLOW_TARGET: Duration = Duration::from_secs(5);
 
 /// What is to happen at a time.
 #[derive(Clone, Debug)]
@@ -504,6 +506,8 @@ impl World {
                 length: cut.length,
             };
             self.schedule(self.now + MOVE_BEGINS, Action::Begin(fault));
+        } else if let Some(host) = self.host_of(to).filter(|_| self.coin()) {
+            self.slow_receiver(host, SLOW_TARGET, self.now + SENT_WITHIN);
         }
         true
     }
