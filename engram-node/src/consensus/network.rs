@@ -298,6 +298,16 @@ impl RaftNetworkV2<Types> for Network {
         request: AppendEntriesRequest<Types>,
         option: RPCOption,
     ) -> Rpc<AppendEntriesResponse<Types>> {
+        // Every linearizable read is a heartbeat to every member. One that waits for its first snapshot is of
+        // no use to them: those that come during this pause become one.
+        let sent = || {
+            self.networks
+                .snapshots
+                .sent(self.networks.group, self.target)
+        };
+        if request.prev_log_id.is_none() && sent() > 0 {
+            self.networks.seams.clock.sleep(option.soft_ttl() / 4).await;
+        }
         // openraft's limit is one heartbeat interval. A follower that stores entries on a busy
         // disk needs longer; giving up on it would only send the same entries again.
         let wait = if request.entries.is_empty() {
