@@ -62,6 +62,10 @@ struct Run {
     responders: Vec<Option<ApplyResponder<Types>>>,
 }
 
+/// What was applied, for those who wait for it. They are told together: from the thread that applies, each
+/// answer would wake theirs anew and travel alone.
+type Answers = Vec<(ApplyResponder<Types>, Reply)>;
+
 /// One group's state machine.
 pub struct StateMachine {
     shared: Arc<Shared>,
@@ -159,11 +163,12 @@ impl Shared {
         batch
     }
 
-    /// Blocks. Applies entries in order and answers each; `position` follows.
+    /// Blocks. Applies entries in order; `position` and `answers` follow.
     fn apply_all(
         &self,
         entries: Vec<EntryResponder<Types>>,
         position: &mut GroupPosition,
+        answers: &mut Answers,
     ) -> Result<(), MachineError> {
         let mut run = Run::default();
         for (Entry { log_id, payload }, responder) in entries {
@@ -173,22 +178,20 @@ impl Shared {
                 run.responders.push(responder);
                 continue;
             }
-            self.apply_run(std::mem::take(&mut run), position)?;
+            self.apply_run(std::mem::take(&mut run), position, answers)?;
             position.applied = Some(log_id);
             if let Payload::Membership(membership) = payload {
                 position.membership = StoredMembership::new(Some(log_id), membership);
             }
             self.storage
                 .write(self.batch_at(position), Durability::Buffered)?;
-            if let Some(responder) = responder {
-                responder.send(Reply::default());
-            }
+            answers.extend(responder.map(|responder| (responder, Reply::default())));
         }
-        self.apply_run(run, position)
+        self.apply_run(run, position, answers)
     }
 
     /// Blocks. Has the machine apply commands, in as few writes as it can.
-    fn apply_run(&self, run: Run, position: &mut GroupPosition) -> Result<(), MachineError> {
+    fn apply_run(&self, run: Run, position: &mut GroupPosition, answers: &mut Answers) -> Result<(), MachineError> {
         let Run {
             commands,
             ids,
@@ -207,9 +210,7 @@ impl Shared {
             done += replies.len();
             position.applied = Some(ids[done - 1]);
             for (reply, responder) in replies.into_iter().zip(&mut responders) {
-                if let Some(responder) = responder {
-                    responder.send(Reply(reply));
-                }
+                answers.extend(responder.map(|responder| (responder, Reply(reply))));
             }
         }
         Ok(())
@@ -345,10 +346,14 @@ impl RaftStateMachine<Types> for StateMachine {
             let shared = Arc::clone(&self.shared);
             let mut position = self.position.clone();
             let work = move || {
-                let applied = shared.apply_all(chunk, &mut position);
-                (applied, position)
+                let mut answers = Answers::new();
+                let applied = shared.apply_all(chunk, &mut position, &mut answers);
+                (applied, position, answers)
             };
-            let (applied, position) = self.shared.seams.blocking(work).await;
+            let (applied, position, answers) = self.shared.seams.blocking(work).await;
+            for (responder, reply) in answers {
+                responder.send(reply);
+            }
             applied.map_err(machine_error)?;
             self.position = position;
         }
