@@ -262,7 +262,7 @@ impl Group {
     /// Gives leadership to `target`; whether it has gone before `wait` has passed.
     pub async fn transfer(&self, target: NodeId, wait: Duration) -> bool {
         let local = *self.raft.node_id();
-        self.stir();
+        self.abdicate();
         self.renew_lease(wait).await;
         if self.raft.trigger().transfer_leader(target.0).await.is_err() {
             return false;

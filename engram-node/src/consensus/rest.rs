@@ -67,6 +67,8 @@ struct State {
     lapsed: bool,
     /// How often it led and could do nothing with it. Those who rest have to hear of that.
     troubles: u64,
+    /// The last vote under which it began to give leadership away. It serves nothing more under that one.
+    abdicated: Option<Vote>,
 }
 
 #[derive(Debug)]
@@ -198,6 +200,13 @@ impl Group {
         self.rest.0.lock().troubles += 1;
     }
 
+    /// This replica is about to give leadership away. Should that fail, its followers have to stay awake and elect.
+    pub(super) fn abdicate(&self) {
+        let vote = self.log.saved_vote();
+        self.rest.0.lock().abdicated = vote;
+        self.stir();
+    }
+
     fn has_applied(&self, end: Option<LogId>) -> bool {
         end.is_some() && self.raft.data_metrics().borrow_watched().last_applied == end
     }
@@ -256,7 +265,7 @@ impl Consensus {
             .clone()
             .wake_doubtful(Arc::clone(&pulses), stop.clone());
         inner.seams.spawn("waking-groups", waking);
-        while until_next_look(&inner.seams, &stop).await {
+        while is_time_to_look(&inner.seams, &stop).await {
             for group in inner.all_groups() {
                 let (end, now) = (group.log_end_id(), inner.seams.clock.monotonic());
                 let is_tired = || group.rest.quiet_for(end, now) >= after;
@@ -268,7 +277,7 @@ impl Consensus {
     }
 
     async fn wake_doubtful(self, pulses: Arc<dyn Pulses>, stop: CancellationToken) {
-        while until_next_look(&self.inner.seams, &stop).await {
+        while is_time_to_look(&self.inner.seams, &stop).await {
             let mut resting = 0_u32;
             for group in self.inner.all_groups() {
                 resting += u32::from(group.rest.is_asleep());
@@ -298,6 +307,7 @@ impl Consensus {
             return;
         };
         let (end, vote) = (group.log_end_id(), group.log.saved_vote());
+        let vote = vote.filter(|vote| group.rest.0.lock().abdicated != Some(*vote));
         let Some((members, vote)) = group.members().zip(vote) else {
             return;
         };
@@ -341,7 +351,7 @@ impl Consensus {
 }
 
 /// False when it is time to stop.
-async fn until_next_look(seams: &Seams, stop: &CancellationToken) -> bool {
+async fn is_time_to_look(seams: &Seams, stop: &CancellationToken) -> bool {
     tokio::select! {
         biased;
         () = stop.cancelled() => false,

@@ -5,6 +5,7 @@ mod faults;
 mod founding;
 mod leaving;
 mod recovery;
+mod rest;
 mod snapshots;
 mod toy;
 
