@@ -460,8 +460,10 @@ async fn an_operator_steers_a_cluster_under_load_from_the_command_line() {
 /// Three replicas have nowhere to go on three nodes: a decommission waits until something ends it.
 async fn waits_are_ended(rig: &Rig) {
     let line = "cluster decommission 3 --force --wait-limit 120s";
+    rig.set(3, v1::NodeState::Draining).await;
+    all_know(rig, 3, v1::NodeState::Draining).await;
     for (what, said, state) in [
-        ("cancel", "cancelled", v1::NodeState::Active),
+        ("cancel", "cancelled", v1::NodeState::Draining),
         ("leave", "running", v1::NodeState::Leaving),
     ] {
         let waiting = begin(rig, &format!("{line} --on-interrupt {what}"));

@@ -26,8 +26,8 @@ pub struct Operator<'a> {
 enum Undo {
     /// Its moves are called off.
     Moves(BTreeSet<u64>),
-    /// Its node is active again, and its moves are called off.
-    Node(u64, BTreeSet<u64>),
+    /// Its node is in this state again, and its moves are called off.
+    Node(u64, v1::NodeState, BTreeSet<u64>),
     /// A space has this number of replicas again, and its moves are called off.
     Replicas(String, u32, BTreeSet<u64>),
     /// It goes on.
@@ -88,6 +88,15 @@ impl Operator<'_> {
         command: &str,
     ) -> Result<Exit, Failure> {
         let node = args.node;
+        let known = self
+            .client
+            .nodes()
+            .await?
+            .into_iter()
+            .find(|it| it.id == node);
+        // The same command a second time, to call off what the first one has begun.
+        let before = known.map(|it| it.state()).filter(|before| *before != state);
+        let before = before.unwrap_or(v1::NodeState::Active);
         let request = v1::SetNodeStateRequest {
             node,
             state: state.into(),
@@ -145,8 +154,13 @@ impl Operator<'_> {
             ),
             _ => format!("node {node} leads nothing: it can be stopped"),
         };
-        self.end(waited, args.wait.no_wait, &done, Undo::Node(node, groups))
-            .await
+        self.end(
+            waited,
+            args.wait.no_wait,
+            &done,
+            Undo::Node(node, before, groups),
+        )
+        .await
     }
 
     pub async fn rebalance(&self, dry_run: bool, wait: &WaitArgs) -> Result<Exit, Failure> {
@@ -415,11 +429,12 @@ impl Operator<'_> {
                 }
                 groups
             }
-            Undo::Node(node, groups) => {
+            Undo::Node(node, state, groups) => {
                 let request = v1::SetNodeStateRequest {
                     node,
-                    state: v1::NodeState::Active.into(),
-                    ..Default::default()
+                    state: state.into(),
+                    dry_run: false,
+                    force: true,
                 };
                 self.client.set_node_state(request).await?;
                 groups

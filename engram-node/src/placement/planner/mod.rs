@@ -102,6 +102,10 @@ pub enum BlockReason {
         alive: usize,
         replicas: usize,
     },
+    #[error(
+        "no living node can take the vote of node {node}: add a node, or decommission the dead ones first"
+    )]
+    NoHeir { node: NodeId },
 }
 
 /// What is to be done.
@@ -155,9 +159,9 @@ pub fn stopping_blocks(
     };
     // One or two nodes have a single voter, for which there is no better time to stop.
     let control = (voters.len() > 1).then_some((GroupId::CONTROL, voters));
-    let groups = map
-        .groups
-        .values()
-        .map(|it| (it.id, it.replicas.as_slice()));
-    groups.chain(control).filter_map(blocks).collect()
+    let groups = map.groups.values();
+    // A move may end at any moment.
+    let groups = groups
+        .filter_map(|it| blocks((it.id, &it.replicas)).or_else(|| blocks((it.id, it.settled()))));
+    groups.chain(control.and_then(blocks)).collect()
 }
