@@ -94,16 +94,20 @@ fn join(parts: &[&[u8]]) -> Vec<u8> {
     parts.concat()
 }
 
-fn metadata(partition: PartitionId, tag: u8, rest: &[&[u8]]) -> Vec<u8> {
-    let mut key = join(&[&[PARTITION], &partition.0.to_be_bytes(), &[tag]]);
-    rest.iter().for_each(|part| key.extend_from_slice(part));
+/// In one allocation: every write makes several keys.
+fn join_both(head: &[&[u8]], rest: &[&[u8]]) -> Vec<u8> {
+    let parts = head.iter().chain(rest);
+    let mut key = Vec::with_capacity(parts.clone().map(|part| part.len()).sum());
+    parts.for_each(|part| key.extend_from_slice(part));
     key
 }
 
+fn metadata(partition: PartitionId, tag: u8, rest: &[&[u8]]) -> Vec<u8> {
+    join_both(&[&[PARTITION], &partition.0.to_be_bytes(), &[tag]], rest)
+}
+
 fn edges(partition: PartitionId, tag: u8, rest: &[&[u8]]) -> Vec<u8> {
-    let mut key = join(&[&partition.0.to_be_bytes(), &[tag]]);
-    rest.iter().for_each(|part| key.extend_from_slice(part));
-    key
+    join_both(&[&partition.0.to_be_bytes(), &[tag]], rest)
 }
 
 /// A record of the program itself.

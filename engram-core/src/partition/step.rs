@@ -25,7 +25,8 @@ pub struct Step<'a> {
     /// What the log covers, this command included.
     pub log: EdgeContext,
     pub batch: Batch,
-    pub memories: BTreeMap<MemoryHash, Touched<MemoryRecord>>,
+    /// Boxed: most commands have one, and the map takes room for eleven.
+    memories: BTreeMap<MemoryHash, Box<Touched<MemoryRecord>>>,
     pub edges: BTreeMap<EdgeKey, Touched<EdgeRecord>>,
     pub removals: BTreeMap<MemoryHash, Touched<SourceRemovals>>,
     pub inserted: Vec<(VectorId, VectorRecord)>,
@@ -106,9 +107,9 @@ impl<'a> Step<'a> {
     pub fn memory(&mut self, hash: MemoryHash) -> Result<Option<&MemoryRecord>, StorageError> {
         if !self.memories.contains_key(&hash) {
             let touched = self.load_memory(hash)?;
-            self.memories.insert(hash, touched);
+            self.memories.insert(hash, Box::new(touched));
         }
-        Ok(self.memories.get(&hash).and_then(Touched::now))
+        Ok(self.memories.get(&hash).and_then(|touched| touched.now()))
     }
 
     fn load_memory(&self, hash: MemoryHash) -> Result<Touched<MemoryRecord>, StorageError> {

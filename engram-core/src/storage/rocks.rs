@@ -228,16 +228,17 @@ impl Storage for RocksStorage {
         self.shared.check()?;
         let bytes = batch.bytes() + (batch.ops().len() + 1) * OP_FRAME_BYTES;
         let mut writes = WriteBatch::with_capacity_bytes(bytes);
+        let handles = Family::ALL.map(|family| self.shared.family(family));
         for op in batch.into_ops() {
             match op {
                 BatchOp::Put { family, key, value } => {
-                    writes.put_cf(self.shared.family(family), key, value);
+                    writes.put_cf(handles[family as usize], key, value);
                 }
                 BatchOp::Delete { family, key } => {
-                    writes.delete_cf(self.shared.family(family), key);
+                    writes.delete_cf(handles[family as usize], key);
                 }
                 BatchOp::DeleteRange { family, start, end } => {
-                    writes.delete_range_cf(self.shared.family(family), start, end);
+                    writes.delete_range_cf(handles[family as usize], start, end);
                 }
             }
         }

@@ -16,9 +16,11 @@ const RECORD: u8 = 1;
 const PURGED: u8 = 2;
 const COMMITTED: u8 = 3;
 const GROUP: u8 = 1;
+const LOG_KEY_BYTES_MAX: usize = 8 + 1 + 8;
 
 fn log_key(group: GroupId, tag: u8) -> Vec<u8> {
-    let mut key = group.0.to_be_bytes().to_vec();
+    let mut key = Vec::with_capacity(LOG_KEY_BYTES_MAX);
+    key.extend(group.0.to_be_bytes());
     key.push(tag);
     key
 }
