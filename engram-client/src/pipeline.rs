@@ -300,11 +300,15 @@ async fn converse(
     if frames.try_send(first).is_err() {
         return Status::unavailable("the stream has ended at once");
     }
+    let mut several_woken = false;
     loop {
         tokio::select! {
             biased;
             answer = answers.message() => match answer {
-                Ok(Some(answer)) => stream.take(answer),
+                Ok(Some(frame)) => {
+                    several_woken = frame.answers.len() > 1;
+                    stream.take(frame);
+                }
                 Ok(None) => return Status::unavailable("the node has ended the stream"),
                 // Why it did says nothing of the calls on it.
                 Err(status) => {
@@ -313,7 +317,13 @@ async fn converse(
                 }
             },
             next = next(&frames, exit) => match next {
-                Some((room, first)) => room.send(stream.gather(first, exit)),
+                Some((room, first)) => {
+                    // Answers wake their callers together: the first of them would travel alone.
+                    if several_woken {
+                        tokio::task::yield_now().await;
+                    }
+                    room.send(stream.gather(first, exit));
+                }
                 None => return Status::cancelled("the stream takes no more calls"),
             },
         }

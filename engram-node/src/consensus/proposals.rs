@@ -72,6 +72,13 @@ impl Queue {
         self.waiting.len() >= self.flying.min(WORTH_A_LOT)
     }
 
+    /// Proposals that one lot may take. With all of them in one, nothing would be written while it is applied.
+    fn share(&self) -> usize {
+        let all = self.waiting.len() + self.flying;
+        all.div_ceil(IN_FLIGHT_MAX)
+            .clamp(WORTH_A_LOT, LOT_ENTRIES_MAX)
+    }
+
     /// What a sender whose last lot had `done` sends next; nothing ends it.
     fn next_lot(&mut self, done: usize) -> Vec<Proposal> {
         let too_few = planted!("small-lot-left-waiting") && !self.is_worth_a_lot();
@@ -79,7 +86,7 @@ impl Queue {
         let (mut lot, mut bytes) = (Vec::new(), 0);
         // Where nothing goes now, whoever sends what is on its way comes back for it.
         let most = if self.is_worth_a_lot() && !too_few {
-            LOT_ENTRIES_MAX
+            self.share()
         } else {
             0
         };
@@ -269,16 +276,25 @@ mod tests {
     fn few_wait_for_many_that_are_on_their_way() {
         let proposals = Proposals::new(1_024);
         let next = |done| proposals.queue.lock().next_lot(done).len();
-        let _callers = [wait_for(&proposals, 40)];
+        let _callers = [wait_for(&proposals, 32)];
         proposals.queue.lock().in_flight = 2;
-        assert_eq!(next(0), 40);
+        assert_eq!(next(0), 32);
         let _more = wait_for(&proposals, 31);
         assert_eq!(next(0), 0, "this sender ends");
         assert_eq!(proposals.queue.lock().in_flight, 1);
-        assert_eq!(next(40), 31, "the other one comes back");
+        assert_eq!(next(32), 31, "the other one comes back");
         let _enough = wait_for(&proposals, 31);
         proposals.queue.lock().in_flight = 2;
         assert_eq!(next(0), 31);
+    }
+
+    #[test]
+    fn many_that_come_together_go_in_equal_lots() {
+        let proposals = Proposals::new(1_024);
+        let _callers = wait_for(&proposals, 100);
+        let mut queue = proposals.queue.lock();
+        queue.in_flight = 2;
+        assert_eq!([queue.next_lot(0).len(), queue.next_lot(0).len()], [50, 50]);
     }
 
     #[test]

@@ -225,7 +225,7 @@ async fn load_engram(
     round: u32,
 ) -> anyhow::Result<Load> {
     let (space, value) = (client.space(SPACE), "v".repeat(args.bytes));
-    load(args, seams, move |_, number| {
+    let mut load = load(args, seams, move |_, number| {
         let memory = v1::Memory {
             id: format!("k{round}-{number}"),
             content: value.clone(),
@@ -237,5 +237,17 @@ async fn load_engram(
             written.map(drop).context("a write to Engram")
         }
     })
-    .await
+    .await?;
+    // What followers have yet to apply belongs to this round, not to etcd's next one.
+    let (clock, ended) = (&*seams.clock, seams.clock.monotonic());
+    let level = async || {
+        let all = client.partitions(Some(SPACE)).await.ok()?;
+        let mut pairs = all.iter().flat_map(|it| it.replicas.windows(2));
+        pairs
+            .all(|pair| pair[0].sequence == pair[1].sequence)
+            .then_some(())
+    };
+    until(clock, LIMIT, "the followers did not catch up", level).await?;
+    load.time += clock.monotonic() - ended;
+    Ok(load)
 }
