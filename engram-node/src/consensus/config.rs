@@ -37,11 +37,11 @@ pub struct ConsensusConfig {
     pub proposals_max: usize,
     /// How long a follower may take to store one replication message.
     pub append_timeout: Duration,
-    /// How long sending and installing one snapshot may take.
+    /// How long sending and installing one snapshot may take, beyond what its bytes take at the rate below.
     pub snapshot_timeout: Duration,
     /// Whether the marks of the logs are on disk before anything is acknowledged, or soon after.
     pub marks_before_ack: bool,
-    /// How long the log is kept for a snapshot that is being sent.
+    /// How long the log is kept for a snapshot that is being sent, beyond the same.
     pub log_pin_max: Duration,
     /// Bytes of snapshots that a node sends to others per second, all together.
     pub snapshot_bytes_per_second: u64,

@@ -6,6 +6,7 @@
 //! same storage batch.
 
 mod campaign;
+mod chunks;
 mod codec;
 mod compaction;
 mod config;

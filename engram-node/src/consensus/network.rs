@@ -2,8 +2,8 @@
 //! share the target's one stream.
 
 use std::future::Future;
-use std::io::Read;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -11,9 +11,7 @@ use engram_core::types::{GroupId, NodeId};
 use engram_proto::peer::raft_client::RaftClient;
 use engram_proto::peer::raft_message::Body;
 use engram_proto::peer::raft_snapshot_part::Part;
-use engram_proto::peer::{
-    RaftSnapshotAnswer, RaftSnapshotChunk, RaftSnapshotEnd, RaftSnapshotHead, RaftSnapshotPart,
-};
+use engram_proto::peer::{RaftSnapshotAnswer, RaftSnapshotHead, RaftSnapshotPart};
 use futures::Stream;
 use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{
@@ -29,14 +27,14 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Status};
 
+use super::chunks::Chunks;
 use super::runtime::{PeerNode, Snapshot, Types, Vote};
-use super::snapshot::{FileHash, SnapshotFile, SnapshotStore};
+use super::snapshot::{SnapshotFile, SnapshotStore, Transfer};
 use super::{codec, notices, wire};
-use crate::seams::Seams;
+use crate::seams::{Seams, TimedOut};
 use crate::transport::{CallError, Link, Links, PeerChannel};
 
-/// Bytes of a snapshot in one part, and parts that wait for the connection.
-const CHUNK_BYTES: usize = 1 << 20;
+/// Parts of a snapshot that wait for the connection.
 const CHUNKS_WAITING_MAX: usize = 4;
 /// Streams in a row that may break without having brought a part of a snapshot.
 const BARREN_STREAMS_MAX: u32 = 3;
@@ -109,66 +107,44 @@ impl Network {
         }
     }
 
-    /// The messages of a snapshot's transfer: what the file holds from the head's offset on, in
-    /// chunks, and the hash of all of it.
+    /// The messages of one stream of a transfer, at the node's rate: its head, and the file from there on.
     fn send_parts(
         &self,
         head: RaftSnapshotHead,
-        file: SnapshotFile,
+        transfer: &Transfer,
     ) -> mpsc::Receiver<RaftSnapshotPart> {
         let (parts, outgoing) = mpsc::channel(CHUNKS_WAITING_MAX);
         let (seams, snapshots) = (self.networks.seams.clone(), self.networks.snapshots.clone());
-        let (group, target, begin) = (self.networks.group, self.target, head.offset);
+        let (group, begin) = (self.networks.group, head.offset);
+        let (path, sent) = (transfer.file.path.clone(), Arc::clone(&transfer.sent));
         let sending = async move {
-            if parts.send(part(Part::Head(head))).await.is_err() {
-                return;
-            }
             let disk = Arc::clone(snapshots.disk());
-            let opened = seams.blocking(move || disk.open_file(&file.path)).await;
+            let opened = seams.blocking(move || disk.open_file(&path)).await;
             // Without its end part the receiver refuses the snapshot: dropping `parts` is enough.
-            let Ok(mut reader) = opened else { return };
-            let (mut offset, mut hash) = (0, FileHash::default());
+            let Ok(file) = opened else { return };
+            let mut chunks = Chunks::new(file, begin, snapshots.pace().piece_bytes());
+            let mut next = Part::Head(head);
             loop {
-                let read = seams
-                    .blocking(move || (read_chunk(reader.as_mut()), reader))
-                    .await;
-                let (Ok(data), returned) = read else {
-                    snapshots.note_damaged(group);
-                    return;
-                };
-                reader = returned;
-                if data.is_empty() {
-                    break;
-                }
-                hash.update(&data);
-                let (at, length) = (offset, data.len() as u64);
-                offset += length;
-                if at < begin {
-                    // The receiver has it.
-                    continue;
-                }
-                let crc32c = crc32c::crc32c(&data);
-                let chunk = RaftSnapshotChunk {
-                    offset: at,
-                    crc32c,
-                    data,
-                };
-                snapshots.await_turn(group, target, length).await;
-                if parts.send(part(Part::Chunk(chunk))).await.is_err() {
+                let is_last = matches!(next, Part::End(_));
+                if parts
+                    .send(RaftSnapshotPart { part: Some(next) })
+                    .await
+                    .is_err()
+                    || is_last
+                {
                     return;
                 }
+                (next, chunks) = match seams.blocking(move || (chunks.next_part(), chunks)).await {
+                    (Ok(next), chunks) => (next, chunks),
+                    (Err(error), _) => return snapshots.note_damaged(group, &error),
+                };
+                if let Part::Chunk(chunk) = &next {
+                    let bytes = chunk.data.len() as u64;
+                    snapshots.pace().await_turn(bytes).await;
+                    sent.store(chunk.offset + bytes, Ordering::Relaxed);
+                    metrics::counter!("engram_snapshot_bytes_sent_total").increment(bytes);
+                }
             }
-            let (is_sound, hash) = hash.end();
-            if !is_sound {
-                snapshots.note_damaged(group);
-                return;
-            }
-            let hash = Bytes::copy_from_slice(hash.as_bytes());
-            let end = RaftSnapshotEnd {
-                bytes: offset,
-                hash,
-            };
-            drop(parts.send(part(Part::End(end))).await);
         };
         self.networks.seams.spawn("raft-snapshot-send", sending);
         outgoing
@@ -177,13 +153,19 @@ impl Network {
     async fn send_snapshot(
         &self,
         vote: Vote,
-        snapshot: Snapshot,
+        snapshot: &Snapshot,
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
-        let (group, store) = (self.networks.group, &self.networks.snapshots);
-        let answer = self.stream_until_there(vote, &snapshot).await;
-        store.forget_sent(group, self.target);
-        let vote = wire::read_vote(answer?.vote).map_err(|error| NetworkError::new(&error))?;
+        let answer = self.stream_until_there(vote, snapshot).await?;
+        let vote = wire::read_vote(answer.vote).map_err(|error| NetworkError::new(&error))?;
         Ok(SnapshotResponse::new(vote))
+    }
+
+    /// Returns when the transfer of a file that begins now has taken too long, and how long that is.
+    async fn until_late(&self, file: &SnapshotFile) -> TimedOut {
+        let paced = self.networks.snapshots.time_to_send(file).await;
+        let limit = self.networks.snapshot_timeout + paced;
+        self.networks.seams.clock.sleep(limit).await;
+        TimedOut(limit)
     }
 
     /// Sends a snapshot over as many streams as it takes, while each brings something.
@@ -204,13 +186,10 @@ impl Network {
         let (mut reached, mut barren) = (0, 0);
         head.offset = self.offset(&head).await?;
         // Whoever cannot be reached keeps no log from being cut.
-        let _transfer = store.begin_transfer(group, &snapshot.snapshot);
+        let transfer = store.begin_transfer(group, self.target, &snapshot.snapshot);
         loop {
-            match head.offset {
-                0 => store.forget_sent(group, self.target),
-                offset => store.resume_sent(group, self.target, offset),
-            }
-            let status = match self.stream_snapshot(head.clone(), snapshot).await {
+            transfer.go_on_at(head.offset);
+            let status = match self.stream_snapshot(head.clone(), &transfer).await {
                 Ok(answer) => return Ok(answer),
                 Err(status) => status,
             };
@@ -246,12 +225,12 @@ impl Network {
     async fn stream_snapshot(
         &self,
         head: RaftSnapshotHead,
-        snapshot: &Snapshot,
+        transfer: &Transfer,
     ) -> Result<RaftSnapshotAnswer, Status> {
         let mut client = self
             .client()
             .map_err(|error| Status::unavailable(error.to_string()))?;
-        let parts = self.send_parts(head, snapshot.snapshot.clone());
+        let parts = self.send_parts(head, transfer);
         let answer = client.install_snapshot(ReceiverStream::new(parts)).await?;
         Ok(answer.into_inner())
     }
@@ -270,16 +249,6 @@ fn may_go_on(code: Code) -> bool {
         code,
         Code::Unavailable | Code::Unknown | Code::Cancelled | Code::DataLoss
     )
-}
-
-fn part(part: Part) -> RaftSnapshotPart {
-    RaftSnapshotPart { part: Some(part) }
-}
-
-fn read_chunk(reader: &mut dyn Read) -> std::io::Result<Bytes> {
-    let mut data = Vec::with_capacity(CHUNK_BYTES);
-    reader.take(CHUNK_BYTES as u64).read_to_end(&mut data)?;
-    Ok(Bytes::from(data))
 }
 
 fn malformed(error: wire::Malformed) -> RPCError<Types> {
@@ -366,17 +335,11 @@ impl RaftNetworkV2<Types> for Network {
         cancel: impl Future<Output = ReplicationClosed> + Send + 'static,
         _option: RPCOption,
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
-        let limit = self.networks.snapshot_timeout;
-        let sending = self
-            .networks
-            .seams
-            .timeout(limit, self.send_snapshot(vote, snapshot));
         tokio::select! {
             biased;
             closed = cancel => Err(StreamingError::Closed(closed)),
-            sent = sending => sent.unwrap_or_else(|timed_out| {
-                Err(StreamingError::Network(NetworkError::new(&timed_out)))
-            }),
+            sent = self.send_snapshot(vote, &snapshot) => sent,
+            late = self.until_late(&snapshot.snapshot) => Err(NetworkError::new(&late).into()),
         }
     }
 

@@ -287,6 +287,12 @@ impl Consensus {
         self.inner.groups.read().keys().copied().collect()
     }
 
+    /// Whether a write to the logs has failed. No replica runs here from then on.
+    #[must_use]
+    pub fn has_failed(&self) -> bool {
+        self.inner.writer.check().is_err()
+    }
+
     /// Data groups of which something is here, whether their replicas run or not.
     #[must_use]
     pub fn data_groups(&self) -> usize {
@@ -486,9 +492,9 @@ impl Inner {
             let opened = LogStore::open(group, &seams, Arc::clone(&storage), writer, sizes, noted);
             let log = opened.map_err(|error| machine_error(error.into()))?;
             let machine = machines.open(group).map_err(machine_error)?;
-            let (ends, noted) = (log.ends(), damages.clone());
+            let (read, noted) = (log.clone(), damages.clone());
             let opened =
-                StateMachine::open(group, &seams, storage, machine, snapshots, ends, noted);
+                StateMachine::open(group, &seams, storage, machine, snapshots, read, noted);
             let (state, gone) = opened.map_err(machine_error)?;
             Ok((log, state, gone))
         };

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -293,7 +293,7 @@ impl RaftHandler for Inner {
         let file = self.seams.blocking(move || disk.create_file(&staged)).await;
         let file = file.map_err(storage_status)?;
         Ok(Box::new(Receiving {
-            parts: Arc::clone(&self.parts),
+            parts: Arc::downgrade(&self.parts),
             seams: self.seams.clone(),
             key: Key::of(from, &head),
             group,
@@ -381,11 +381,12 @@ impl Parts {
             }
         }
         let (key, seams) = (part.key.clone(), part.seams.clone());
-        let parts = Arc::clone(&part.parts);
+        let parts = Weak::clone(&part.parts);
         kept.insert(key.clone(), Kept { part, since });
         let clock = Arc::clone(&seams.clock);
         seams.spawn("snapshot-part", async move {
             clock.sleep(PART_KEPT).await;
+            let Some(parts) = parts.upgrade() else { return };
             let mut kept = parts.kept.lock();
             if kept.get(&key).is_some_and(|kept| kept.since == since) {
                 kept.remove(&key);
@@ -396,7 +397,8 @@ impl Parts {
 
 /// A snapshot on its way into the staging directory.
 struct Receiving {
-    parts: Arc<Parts>,
+    /// Which may come to own this one.
+    parts: Weak<Parts>,
     seams: Seams,
     key: Key,
     group: Arc<Group>,
@@ -485,8 +487,10 @@ impl SnapshotReceiver for Receiving {
 
     fn keep(self: Box<Self>) {
         // Without its file a write failed: there is nothing to go on with.
-        if self.file.is_some() && self.received > 0 {
-            let parts = Arc::clone(&self.parts);
+        if self.file.is_some()
+            && self.received > 0
+            && let Some(parts) = self.parts.upgrade()
+        {
             parts.keep(*self);
         }
     }

@@ -14,6 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use engram_core::planted;
@@ -39,6 +40,9 @@ const RESERVE_BYTES: u64 = 64 << 20;
 const LOG_PER_SNAPSHOT: u64 = 4;
 const LOG_EXCESS_BYTES_MAX: u64 = 256 << 20;
 
+/// A transfer has the time that it needs when so many share the node's rate.
+const SHARING_TRANSFERS: u32 = 8;
+
 /// Bytes of log that are worth writing a snapshot of so many bytes.
 fn log_worth(snapshot: u64) -> u64 {
     let most = snapshot.saturating_add(LOG_EXCESS_BYTES_MAX);
@@ -61,7 +65,7 @@ pub struct SnapshotStore {
     /// Told whenever a transfer has ended.
     ended: Arc<Notify>,
     pace: Pace,
-    /// How long the log is kept for a snapshot that is being sent.
+    /// See [`ConsensusConfig::log_pin_max`].
     log_pin_max: Duration,
     /// Up to so many bytes a snapshot costs nothing worth sparing.
     small_bytes: u64,
@@ -70,7 +74,7 @@ pub struct SnapshotStore {
 /// What is being sent to other nodes.
 #[derive(Default)]
 struct Sending {
-    sent: BTreeMap<(GroupId, NodeId), u64>,
+    sent: BTreeMap<(GroupId, NodeId), Arc<AtomicU64>>,
     /// Files that are being sent, how often, and whether they are to go when that has ended.
     files: BTreeMap<PathBuf, InUse>,
     /// Transfers under way, by group.
@@ -104,13 +108,31 @@ struct InUse {
 pub struct Transfer {
     store: SnapshotStore,
     group: GroupId,
-    file: SnapshotFile,
+    pub file: SnapshotFile,
+    /// Up to which byte the file is on its way.
+    pub sent: Arc<AtomicU64>,
+}
+
+impl Transfer {
+    /// A stream begins; what is before `offset` has arrived by earlier ones.
+    pub fn go_on_at(&self, offset: u64) {
+        self.sent.store(offset, Ordering::Relaxed);
+        if offset > 0 {
+            self.store.sending.lock().counts.resumed_bytes += offset;
+            metrics::counter!("engram_snapshot_transfers_resumed_total").increment(1);
+            metrics::counter!("engram_snapshot_bytes_resumed_total").increment(offset);
+        }
+    }
 }
 
 impl Drop for Transfer {
     fn drop(&mut self) {
         let doomed = {
             let mut sending = self.store.sending.lock();
+            // The next one to that node may have begun already.
+            sending
+                .sent
+                .retain(|_, sent| !Arc::ptr_eq(sent, &self.sent));
             if let Some(count) = sending.transfers.get_mut(&self.group) {
                 *count -= 1;
                 if *count == 0 {
@@ -159,25 +181,27 @@ impl SnapshotStore {
     /// Bytes of a snapshot that were sent so far; 0 when none is under way.
     pub fn sent(&self, group: GroupId, node: NodeId) -> u64 {
         let sending = self.sending.lock();
-        sending.sent.get(&(group, node)).copied().unwrap_or(0)
+        let sent = sending.sent.get(&(group, node));
+        sent.map_or(0, |sent| sent.load(Ordering::Relaxed))
     }
 
     pub fn counts(&self) -> TransferCounts {
         self.sending.lock().counts
     }
 
-    /// Counts a chunk that is about to be sent, after its turn has come: all transfers of the node
-    /// together keep to the rate.
-    pub async fn await_turn(&self, group: GroupId, node: NodeId, bytes: u64) {
-        *self.sending.lock().sent.entry((group, node)).or_default() += bytes;
-        metrics::counter!("engram_snapshot_bytes_sent_total").increment(bytes);
-        self.pace.await_turn(bytes).await;
+    /// What the node's rate may make a transfer take. Limits of time come on top of it: a large snapshot on a slow
+    /// link would never arrive otherwise.
+    pub async fn time_to_send(&self, file: &SnapshotFile) -> Duration {
+        let (disk, path) = (Arc::clone(self.disk()), file.path.clone());
+        let bytes = self.seams.blocking(move || disk.file_bytes(&path)).await;
+        // What cannot be read is not sent for long.
+        self.pace.time_of(bytes.unwrap_or(0)) * SHARING_TRANSFERS
     }
 
     /// The group's snapshot cannot be sent: another one is wanted.
-    pub fn note_damaged(&self, group: GroupId) {
+    pub fn note_damaged(&self, group: GroupId, error: &io::Error) {
         if self.sending.lock().damaged.insert(group) {
-            tracing::error!(%group, "the group's snapshot is damaged: another one is made");
+            tracing::error!(%group, %error, "the group's snapshot is damaged: another one is made");
         }
     }
 
@@ -209,14 +233,11 @@ impl SnapshotStore {
         &self.pace
     }
 
-    /// A transfer has begun, or ended in whatever way.
-    pub fn forget_sent(&self, group: GroupId, node: NodeId) {
-        self.sending.lock().sent.remove(&(group, node));
-    }
-
     /// Notes that a snapshot is being sent, until the answer is dropped.
-    pub fn begin_transfer(&self, group: GroupId, file: &SnapshotFile) -> Transfer {
+    pub fn begin_transfer(&self, group: GroupId, target: NodeId, file: &SnapshotFile) -> Transfer {
         let mut sending = self.sending.lock();
+        let sent = Arc::default();
+        sending.sent.insert((group, target), Arc::clone(&sent));
         *sending.transfers.entry(group).or_default() += 1;
         sending.counts.begun += 1;
         let in_use = sending.files.entry(file.path.clone()).or_default();
@@ -225,24 +246,18 @@ impl SnapshotStore {
             store: self.clone(),
             group,
             file: file.clone(),
+            sent,
         }
-    }
-
-    /// Chunks before `offset` have arrived by an earlier stream.
-    pub fn resume_sent(&self, group: GroupId, node: NodeId, offset: u64) {
-        {
-            let mut sending = self.sending.lock();
-            sending.sent.insert((group, node), offset);
-            sending.counts.resumed_bytes += offset;
-        }
-        metrics::counter!("engram_snapshot_transfers_resumed_total").increment(1);
-        metrics::counter!("engram_snapshot_bytes_resumed_total").increment(offset);
     }
 
     /// Returns when no snapshot of the group is being sent, or the longest time for it has passed. A new snapshot
     /// would let go of the log between the one that is being sent and itself, and whoever receives
     /// that one would need another at once.
-    pub async fn until_not_sent(&self, group: GroupId) {
+    pub async fn until_not_sent(&self, group: GroupId, last: Option<&SnapshotFile>) {
+        let limit = match last.filter(|_| self.is_sending(group)) {
+            Some(file) => self.log_pin_max + self.time_to_send(file).await,
+            None => self.log_pin_max,
+        };
         let idle = async {
             loop {
                 let ended = self.ended.notified();
@@ -255,7 +270,7 @@ impl SnapshotStore {
                 ended.await;
             }
         };
-        if self.seams.timeout(self.log_pin_max, idle).await.is_err() {
+        if self.seams.timeout(limit, idle).await.is_err() {
             metrics::counter!("engram_snapshot_pins_expired_total").increment(1);
             tracing::warn!(%group, "the log is not kept any longer for a snapshot that is being sent");
         }
@@ -598,6 +613,30 @@ mod tests {
 
     use super::*;
     use crate::seams::os;
+
+    #[test]
+    fn a_log_outgrows_its_snapshot_by_a_factor_and_a_large_one_by_a_margin() {
+        assert_eq!(log_worth(10 << 20), 40 << 20);
+        assert_eq!(log_worth(1_000 << 20), 1_256 << 20);
+        assert_eq!(log_worth(u64::MAX), u64::MAX);
+    }
+
+    #[test]
+    fn progress_is_that_of_the_newest_transfer_and_ends_with_it() {
+        let config = ConsensusConfig::new(NodeId(1), [0; 16], "unused".into());
+        let store = SnapshotStore::new(&os::seams(RocksOptions::default()), &config);
+        let (group, target) = (GroupId(1), NodeId(2));
+        let file = SnapshotFile { path: "any".into() };
+        let [old, new] = [5, 7].map(|offset| {
+            let transfer = store.begin_transfer(group, target, &file);
+            transfer.go_on_at(offset);
+            transfer
+        });
+        drop(old);
+        assert_eq!(store.sent(group, target), 7);
+        drop(new);
+        assert_eq!(store.sent(group, target), 0);
+    }
 
     #[test]
     fn the_first_snapshot_needs_room_too() {

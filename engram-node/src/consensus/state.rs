@@ -13,21 +13,28 @@ use engram_core::storage::{Batch, Durability, Family, Storage, StorageError};
 use engram_core::types::GroupId;
 use futures::{FutureExt as _, Stream, StreamExt as _};
 use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
-use openraft::{OptionalSend, RaftSnapshotBuilder};
+use openraft::{LogIdOptionExt as _, OptionalSend, RaftSnapshotBuilder};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use super::codec::{GroupPosition, corrupt, decode_position, encode_position};
 use super::damage::Damages;
+use super::log::LogStore;
 use super::runtime::{
     Entry, LogId, Payload, Reply, Snapshot, SnapshotMeta, StoredMembership, Types,
 };
 use super::snapshot::{SnapshotFile, SnapshotStore};
 use super::{Machine, MachineError, SnapshotSource, keys};
-use crate::seams::Seams;
+use crate::seams::{Lane, Seams};
 
 /// Entries applied in one go off the async threads.
 const APPLY_CHUNK: usize = 64;
+/// A follower's entries give way to other work where they are many and small (bytes of all of them): few cost
+/// nothing worth it, and large ones would hold the store's locks for long.
+const FOLLOW_ENTRIES_MIN: usize = 12;
+const FOLLOW_BYTES_MAX: u64 = 128 << 10;
+/// Entries that it may fall behind its log for that.
+const FOLLOW_LAG_MAX: u64 = 512;
 
 /// Between which entries a group's log is, when it is opened.
 #[derive(Clone, Copy, Debug, Default)]
@@ -68,6 +75,8 @@ type Answers = Vec<(ApplyResponder<Types>, Reply)>;
 
 /// One group's state machine.
 pub struct StateMachine {
+    /// Dropped before `shared`, which says when nothing uses the store any more.
+    log: LogStore,
     shared: Arc<Shared>,
     position: GroupPosition,
     /// Entries that were applied since a snapshot was made, in bytes. After a start nobody knows, and it is
@@ -99,7 +108,7 @@ impl StateMachine {
         storage: Arc<dyn Storage>,
         machine: Arc<dyn Machine>,
         snapshots: SnapshotStore,
-        log: LogEnds,
+        log: LogStore,
         damages: Damages,
     ) -> Result<(Self, oneshot::Receiver<()>), MachineError> {
         let stored = storage.get(Family::Metadata, &keys::position(group))?;
@@ -109,7 +118,7 @@ impl StateMachine {
         };
         let mut current = snapshots.newest(group).map_err(file_error)?;
         if let Some((meta, file)) = &current
-            && !log.is_reached_by(meta.last_log_id, position.applied)
+            && !log.ends().is_reached_by(meta.last_log_id, position.applied)
         {
             tracing::info!(%group, path = %file.path.display(), "the log begins after the snapshot");
             current = None;
@@ -138,12 +147,21 @@ impl StateMachine {
         };
         Ok((
             Self {
+                log,
                 shared: Arc::new(shared),
                 position,
                 unsaved: u64::MAX,
             },
             gone,
         ))
+    }
+
+    /// Entries in the log that are not applied.
+    fn lag(&self) -> u64 {
+        self.log
+            .last()
+            .next_index()
+            .saturating_sub(self.position.applied.next_index())
     }
 
     /// Whether nothing was ever applied.
@@ -153,6 +171,10 @@ impl StateMachine {
 }
 
 impl Shared {
+    fn current_file(&self) -> Option<SnapshotFile> {
+        self.current.lock().as_ref().map(|(_, file)| file.clone())
+    }
+
     fn batch_at(&self, position: &GroupPosition) -> Batch {
         let mut batch = Batch::new();
         batch.put(
@@ -191,7 +213,12 @@ impl Shared {
     }
 
     /// Blocks. Has the machine apply commands, in as few writes as it can.
-    fn apply_run(&self, run: Run, position: &mut GroupPosition, answers: &mut Answers) -> Result<(), MachineError> {
+    fn apply_run(
+        &self,
+        run: Run,
+        position: &mut GroupPosition,
+        answers: &mut Answers,
+    ) -> Result<(), MachineError> {
         let Run {
             commands,
             ids,
@@ -306,6 +333,13 @@ impl Shared {
     }
 }
 
+fn lane_of_follower(entries: usize, bytes: u64, lag: u64) -> Lane {
+    match entries >= FOLLOW_ENTRIES_MIN && bytes <= FOLLOW_BYTES_MAX && lag <= FOLLOW_LAG_MAX {
+        true => Lane::Follow,
+        false => Lane::Apply,
+    }
+}
+
 fn bytes_of(entry: &Entry) -> u64 {
     match &entry.payload {
         Payload::Normal(command) => command.0.len() as u64,
@@ -343,6 +377,10 @@ impl RaftStateMachine<Types> for StateMachine {
             }
             let bytes = chunk.iter().map(|(entry, _)| bytes_of(entry)).sum();
             self.unsaved = self.unsaved.saturating_add(bytes);
+            let lane = match chunk.iter().any(|(_, responder)| responder.is_some()) {
+                true => Lane::Apply,
+                false => lane_of_follower(chunk.len(), bytes, self.lag()),
+            };
             let shared = Arc::clone(&self.shared);
             let mut position = self.position.clone();
             let work = move || {
@@ -350,7 +388,7 @@ impl RaftStateMachine<Types> for StateMachine {
                 let applied = shared.apply_all(chunk, &mut position, &mut answers);
                 (applied, position, answers)
             };
-            let (applied, position, answers) = self.shared.seams.blocking(work).await;
+            let (applied, position, answers) = self.shared.seams.in_lane(lane, work).await;
             for (responder, reply) in answers {
                 responder.send(reply);
             }
@@ -365,7 +403,7 @@ impl RaftStateMachine<Types> for StateMachine {
     async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<Builder> {
         let (shared, unsaved) = (Arc::clone(&self.shared), self.unsaved);
         let is_due = move || {
-            let last = shared.current.lock().clone().map(|(_, file)| file);
+            let last = shared.current_file();
             let snapshots = &shared.snapshots;
             if !snapshots.is_due(shared.group, last.as_ref(), unsaved) {
                 return false;
@@ -453,9 +491,10 @@ impl RaftSnapshotBuilder<Types> for Builder {
             .ok_or_else(|| io::Error::other("already built"))?;
         let source = source.map_err(machine_error)?;
         // openraft cuts the log when this one is there, not before.
+        let last = self.shared.current_file();
         self.shared
             .snapshots
-            .until_not_sent(self.shared.group)
+            .until_not_sent(self.shared.group, last.as_ref())
             .await;
         let (shared, meta) = (Arc::clone(&self.shared), self.meta.clone());
         let build = move || {
@@ -487,4 +526,17 @@ pub fn forget(
         .map_err(|error| StorageError::Write {
             reason: format!("removing snapshots: {error}"),
         })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_follower_gives_way_only_with_many_small_entries_and_while_it_keeps_up() {
+        assert_eq!(lane_of_follower(32, 10_000, 64), Lane::Follow);
+        assert_eq!(lane_of_follower(1, 300, 1), Lane::Apply);
+        assert_eq!(lane_of_follower(32, 1 << 20, 64), Lane::Apply);
+        assert_eq!(lane_of_follower(32, 10_000, 1_000), Lane::Apply);
+    }
 }

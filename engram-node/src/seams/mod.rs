@@ -6,6 +6,8 @@
 //! timer or `tokio::spawn` (clippy's `disallowed-methods` keeps it so).
 
 #[cfg(feature = "rocksdb")]
+mod lanes;
+#[cfg(feature = "rocksdb")]
 pub mod os;
 pub mod private;
 pub mod routes;
@@ -35,13 +37,36 @@ pub trait Clock: Send + Sync {
     async fn sleep(&self, duration: Duration);
 }
 
+/// A piece of blocking work.
+pub type Work = Box<dyn FnOnce() + Send>;
+
+/// The blocking work of every write, by its kind.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Lane {
+    /// Writing and syncing the logs.
+    Log,
+    /// Applying entries.
+    Apply,
+    /// Applying entries for which nobody waits. It gives way to all other work, and starts none: a new thread would
+    /// give way as well.
+    Follow,
+}
+
+/// Keeps a lane taken, until whoever gave it work has the result.
+pub type Turn = tokio::sync::OwnedSemaphorePermit;
+
 /// Where tasks run.
 pub trait Tasks: Send + Sync {
     /// Runs a future in the background; `name` is for logs.
     fn spawn(&self, name: &'static str, future: BoxFuture<()>);
     /// Runs blocking work (storage, linking) off the async threads.
-    fn spawn_blocking(&self, work: Box<dyn FnOnce() + Send>);
-    /// How much of it can go on at once.
+    fn spawn_blocking(&self, work: Work);
+    /// The same on the thread of a lane, where there is one and it is free.
+    fn spawn_in(&self, _lane: Lane, work: Work) -> Option<Turn> {
+        self.spawn_blocking(work);
+        None
+    }
+    /// How much blocking work can go on at once.
     fn cores(&self) -> usize;
 }
 
@@ -160,6 +185,21 @@ pub fn next_look(now: Duration, period: Duration) -> Duration {
     now + period - Duration::from_nanos(past as u64)
 }
 
+/// Work for another thread, and what it will come to.
+fn with_result<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> (Work, impl Future<Output = T>) {
+    let (done, result) = tokio::sync::oneshot::channel();
+    // The receiver is gone only when the caller was cancelled: nobody wants the result.
+    let work = Box::new(move || drop(done.send(work())));
+    let result = async {
+        result
+            .await
+            .unwrap_or_else(|_| panic!("blocking work panicked"))
+    };
+    (work, result)
+}
+
 impl Seams {
     /// Waits for the [`next_look`], which may be at once.
     pub async fn until_next_look(&self, period: Duration) {
@@ -186,14 +226,23 @@ impl Seams {
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> T {
-        let (done, result) = tokio::sync::oneshot::channel();
-        self.tasks.spawn_blocking(Box::new(move || {
-            // The receiver is gone only when the caller was cancelled: nobody wants the result.
-            drop(done.send(work()));
-        }));
-        result
-            .await
-            .unwrap_or_else(|_| panic!("blocking work panicked"))
+        let (work, result) = with_result(work);
+        self.tasks.spawn_blocking(work);
+        result.await
+    }
+
+    /// As [`Self::blocking`], in a lane.
+    ///
+    /// # Panics
+    /// When `work` panicked.
+    pub async fn in_lane<T: Send + 'static>(
+        &self,
+        lane: Lane,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> T {
+        let (work, result) = with_result(work);
+        let _turn = self.tasks.spawn_in(lane, work);
+        result.await
     }
 
     /// # Errors

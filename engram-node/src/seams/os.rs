@@ -7,7 +7,7 @@
 use std::io::Write as _;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use async_trait::async_trait;
@@ -15,9 +15,11 @@ use engram_core::storage::{RocksOptions, RocksStorage, Storage, StorageError};
 use rand::Rng as _;
 use tokio::net::{TcpListener, TcpStream, UdpSocket, lookup_host};
 
+use super::lanes::LaneThread;
 use super::private::create_private;
 use super::{
-    BoxFuture, Clock, Datagrams, Disk, Entropy, FileWriter, Listener, Net, Seams, Stream, Tasks,
+    BoxFuture, Clock, Datagrams, Disk, Entropy, FileWriter, Lane, Listener, Net, Seams, Stream,
+    Tasks, Turn, Work,
 };
 
 /// The seams of a real process. Call inside a tokio runtime.
@@ -27,7 +29,7 @@ pub fn seams(store: RocksOptions) -> Seams {
         clock: Arc::new(OsClock {
             start: Instant::now(),
         }),
-        tasks: Arc::new(TokioTasks),
+        tasks: Arc::new(TokioTasks::default()),
         entropy: Arc::new(OsEntropy),
         net: Arc::new(OsNet),
         disk: Arc::new(OsDisk { store }),
@@ -39,7 +41,7 @@ pub fn seams(store: RocksOptions) -> Seams {
 /// tasks that finds no core free is only woken and put to sleep again.
 #[must_use]
 pub fn async_threads() -> usize {
-    TokioTasks.cores().saturating_sub(1).max(1)
+    TokioTasks::default().cores().saturating_sub(1).max(1)
 }
 
 struct OsClock {
@@ -64,15 +66,30 @@ impl Clock for OsClock {
     }
 }
 
-struct TokioTasks;
+#[derive(Default)]
+struct TokioTasks {
+    log: OnceLock<LaneThread>,
+    apply: OnceLock<LaneThread>,
+    follow: OnceLock<LaneThread>,
+}
 
 impl Tasks for TokioTasks {
     fn spawn(&self, _name: &'static str, future: BoxFuture<()>) {
         tokio::spawn(future);
     }
 
-    fn spawn_blocking(&self, work: Box<dyn FnOnce() + Send>) {
+    fn spawn_blocking(&self, work: Work) {
         tokio::task::spawn_blocking(work);
+    }
+
+    fn spawn_in(&self, lane: Lane, work: Work) -> Option<Turn> {
+        let thread = match lane {
+            Lane::Log => &self.log,
+            Lane::Apply => &self.apply,
+            Lane::Follow => &self.follow,
+        };
+        let offered = thread.get_or_init(|| LaneThread::start(lane)).offer(work);
+        offered.map_err(|work| self.spawn_blocking(work)).ok()
     }
 
     fn cores(&self) -> usize {

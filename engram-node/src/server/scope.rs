@@ -6,7 +6,7 @@ use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 use tracing::{Instrument as _, Span};
 
-use crate::seams::{BoxFuture, Seams, Tasks};
+use crate::seams::{BoxFuture, Lane, Seams, Tasks, Turn, Work};
 
 /// The same seams, with every task inside `span` and dropped when `end` is cancelled.
 #[must_use]
@@ -42,10 +42,16 @@ impl Tasks for ScopedTasks {
             .spawn(name, Box::pin(scoped.instrument(self.span.clone())));
     }
 
-    fn spawn_blocking(&self, work: Box<dyn FnOnce() + Send>) {
+    fn spawn_blocking(&self, work: Work) {
         let span = self.span.clone();
         self.inner
             .spawn_blocking(Box::new(move || span.in_scope(work)));
+    }
+
+    fn spawn_in(&self, lane: Lane, work: Work) -> Option<Turn> {
+        let span = self.span.clone();
+        self.inner
+            .spawn_in(lane, Box::new(move || span.in_scope(work)))
     }
 
     fn cores(&self) -> usize {

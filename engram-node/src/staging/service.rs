@@ -15,9 +15,6 @@ use tonic::{Request, Response, Status};
 use super::Staging;
 use crate::transport::{MESSAGE_BYTES_MAX, Pace};
 
-/// Size of one page of a table.
-const PAGE_BYTES: usize = 2 << 20;
-
 /// What other nodes ask of this one's tables.
 pub struct TablesService {
     staging: Staging,
@@ -60,9 +57,10 @@ impl Tables for TablesService {
             .map(TableName)
             .map_err(|error| Status::invalid_argument(error.to_string()))?;
         let inner = Arc::clone(&self.staging.inner);
+        let bytes_max = self.pace.piece_bytes() as usize;
         let read = move || {
             let is_here = inner.has(&name);
-            is_here.then(|| inner.storage.tables().read(&name, offset, PAGE_BYTES))
+            is_here.then(|| inner.storage.tables().read(&name, offset, bytes_max))
         };
         let page = self.staging.inner.seams.blocking(read).await.transpose();
         let page = page.map_err(|error| Status::internal(error.to_string()))?;

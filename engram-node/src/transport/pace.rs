@@ -7,6 +7,11 @@ use parking_lot::Mutex;
 
 use crate::seams::Seams;
 
+/// Pieces in a second where the rate is low, so that a slow link is not held up by bursts; and their bounds in bytes.
+const PIECES_PER_SECOND: u64 = 16;
+const PIECE_BYTES_MIN: u64 = 1 << 10;
+const PIECE_BYTES_MAX: u64 = 1 << 20;
+
 /// Clones share the rate.
 #[derive(Clone)]
 pub struct Pace {
@@ -26,14 +31,26 @@ impl Pace {
         }
     }
 
+    /// Bytes that are best sent at once.
+    #[must_use]
+    pub fn piece_bytes(&self) -> u64 {
+        (self.bytes_per_second / PIECES_PER_SECOND).clamp(PIECE_BYTES_MIN, PIECE_BYTES_MAX)
+    }
+
+    /// What so many bytes take when nothing else is sent.
+    #[must_use]
+    pub fn time_of(&self, bytes: u64) -> Duration {
+        let nanos = u128::from(bytes) * 1_000_000_000 / u128::from(self.bytes_per_second);
+        Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX))
+    }
+
     /// Returns when so many bytes may be sent.
     pub async fn await_turn(&self, bytes: u64) {
         let pause = {
             let mut free_at = self.free_at.lock();
             let now = self.seams.clock.monotonic();
             let begin = (*free_at).max(now);
-            let nanos = u128::from(bytes) * 1_000_000_000 / u128::from(self.bytes_per_second);
-            *free_at = begin + Duration::from_nanos(nanos as u64);
+            *free_at = begin + self.time_of(bytes);
             begin - now
         };
         if !pause.is_zero() {

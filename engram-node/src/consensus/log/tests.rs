@@ -127,9 +127,9 @@ impl StoreBuilder<Types, LogStore, StateMachine, tempfile::TempDir> for Builder 
         let config = ConsensusConfig::new(NodeId(1), [0; 16], dir.path().to_owned());
         let snapshots = SnapshotStore::new(&seams(), &config);
         let log = open(&storage);
-        let (ends, damages) = (log.ends(), Damages::default());
+        let (read, damages) = (log.clone(), Damages::default());
         let (state, _gone) =
-            StateMachine::open(GROUP, &seams(), storage, machine, snapshots, ends, damages)
+            StateMachine::open(GROUP, &seams(), storage, machine, snapshots, read, damages)
                 .unwrap();
         Ok((dir, log, state))
     }

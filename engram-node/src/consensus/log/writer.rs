@@ -13,7 +13,7 @@ use engram_core::types::GroupId;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 
 use super::marks::{Mark, Marks};
-use crate::seams::Seams;
+use crate::seams::{Lane, Seams};
 
 /// Operations that wait for the writer.
 pub const QUEUE_OPS_MAX: usize = 4_096;
@@ -211,7 +211,7 @@ impl Task {
         let began = self.seams.clock.monotonic();
         let written = self
             .seams
-            .blocking(move || {
+            .in_lane(Lane::Log, move || {
                 storage.write(batch, Durability::Sync)?;
                 // After the sync, and never before.
                 marks

@@ -143,11 +143,6 @@ fn snapshot_slowly(config: &mut ConsensusConfig) {
     config.snapshot_bytes_per_second = 4 << 20;
 }
 
-fn snapshot_very_slowly(config: &mut ConsensusConfig) {
-    snapshot_often(config);
-    config.snapshot_bytes_per_second = 1 << 20;
-}
-
 /// Bytes of a value, so that a snapshot of the keys takes several chunks.
 const LARGE: usize = 64 << 10;
 
@@ -242,9 +237,16 @@ async fn a_transfer_goes_on_in_a_later_term() {
     cluster.shutdown().await;
 }
 
+fn snapshot_for_longer_than_the_limits(config: &mut ConsensusConfig) {
+    snapshot_often(config);
+    config.snapshot_bytes_per_second = 1 << 20;
+    config.log_pin_max = std::time::Duration::from_millis(1);
+    config.snapshot_timeout = config.log_pin_max;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn the_log_is_kept_for_a_snapshot_that_is_being_sent() {
-    let (cluster, leader, late) = sending_with(snapshot_very_slowly, 1 << 20).await;
+    let (cluster, leader, late) = sending_with(snapshot_for_longer_than_the_limits, 1 << 20).await;
     let consensus = cluster.consensus(leader);
     // Far more than is kept in the log otherwise. Once the transfer has ended, the log may be cut.
     let mut seen_kept = 0;
