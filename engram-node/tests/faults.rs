@@ -11,7 +11,7 @@ use engram_client::types as v1;
 use engram_core::storage::RocksOptions;
 use engram_node::demo::processes::{Fate, LocalCluster, skip};
 use engram_node::seams::os;
-use rig::{SPACE, nothing_failed, rig};
+use rig::{Rig, SPACE, nothing_failed, rig};
 
 /// Enough for a question to reach a process that stands still.
 const ASKED_BEFORE: Duration = Duration::from_millis(200);
@@ -198,21 +198,22 @@ impl Drop for SmallDisk {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_full_disk_of_one_node_loses_nothing() {
+/// A cluster whose third node has a small disk.
+async fn with_small_disk(nodes: usize, options: &[&str]) -> Option<(SmallDisk, Rig)> {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let seams = os::seams(RocksOptions::default());
     let binary = Path::new(env!("CARGO_BIN_EXE_engram"));
     let clock = seams.clock.clone();
-    let cluster = LocalCluster::new(binary, directory.path(), 3, Fate::Bound, clock);
-    let Some(disk) = SmallDisk::mount(cluster.data_dir(2)) else {
-        return;
-    };
-    let mut rig = rig::start(cluster, directory, seams, 3).await;
-    let writers = rig.writers().await;
-    let ledger = writers.ledger.clone();
-    rig.writes_flow(&ledger).await;
+    let cluster = LocalCluster::new(binary, directory.path(), nodes, Fate::Bound, clock)
+        .with_options(options);
+    let disk = SmallDisk::mount(cluster.data_dir(2))?;
+    Some((disk, rig::start(cluster, directory, seams, 3).await))
+}
+
+/// Writes until no replica of the third node runs any more; answers its id.
+async fn overflow(rig: &Rig, disk: &SmallDisk) -> u64 {
     let node = rig.cluster.addresses(2).expect("started").node;
+    assert!(rig.hosts().await.contains_key(&node), "it has no replica");
     disk.fill();
     // Its replicas stop rather than acknowledge; the others go on. What its store had reserved takes
     // some more first.
@@ -228,11 +229,38 @@ async fn a_full_disk_of_one_node_loses_nothing() {
         let partitions = rig.partitions().await;
         let stopped = |it: &v1::Partition| {
             let ours = it.replicas.iter().find(|replica| replica.node == node);
-            ours.is_some_and(|it| !it.stopped.is_empty() || !it.reachable)
+            ours.is_none_or(|it| !it.stopped.is_empty() || !it.reachable)
         };
         (!partitions.is_empty() && partitions.iter().all(stopped)).then_some(())
     })
     .await;
+    node
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_whose_disk_stays_full_is_replaced() {
+    let Some((disk, mut rig)) = with_small_disk(4, &["--replace-after-seconds", "8"]).await else {
+        return;
+    };
+    let writers = rig.writers().await;
+    let node = overflow(&rig, &disk).await;
+    rig.replaced(&[node], 3).await;
+    rig.stands(&writers.ledger, 3).await;
+    // Its process has run all the time.
+    rig.kill(2);
+    let ledger = writers.stop().await;
+    rig.holds(&ledger).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_full_disk_of_one_node_loses_nothing() {
+    let Some((disk, mut rig)) = with_small_disk(3, &[]).await else {
+        return;
+    };
+    let writers = rig.writers().await;
+    let ledger = writers.ledger.clone();
+    rig.writes_flow(&ledger).await;
+    overflow(&rig, &disk).await;
     rig.writes_flow(&ledger).await;
     let log = rig.directory.path().join("node-3.log");
     let log = std::fs::read_to_string(log).expect("its log");

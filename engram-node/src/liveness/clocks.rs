@@ -154,6 +154,7 @@ mod tests {
             lost_replicas: 0,
             monotonic_millis: 1_000,
             replicas: 0,
+            store_failed: false,
         };
         watch.answered(millis(100), vitals);
         let expiry = watch.there(millis(130), millis(500));

@@ -18,6 +18,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::consensus::{self, Consensus};
 use crate::control::ControlPlane;
+use crate::membership::{Liveness, LivenessView};
 use crate::seams::{Seams, next_look};
 use crate::transport::Pulse;
 
@@ -39,6 +40,8 @@ pub struct Vitals {
     pub monotonic_millis: u64,
     /// Data groups of which it has a replica, or remains of one.
     pub replicas: u64,
+    /// Its disk is full or broken: it answers, and none of its replicas runs.
+    pub store_failed: bool,
 }
 
 /// What a step found.
@@ -110,6 +113,11 @@ impl Watch {
         self.vitals.is_some() && !self.silent
     }
 
+    /// Whether the node has said lately that its store has failed.
+    fn has_failed(&self) -> bool {
+        !self.silent && self.vitals.is_some_and(|vitals| vitals.store_failed)
+    }
+
     /// Whether the node has said lately that it has no replica of any data group.
     #[must_use]
     pub fn is_bare(&self) -> bool {
@@ -168,6 +176,18 @@ impl Heartbeats {
                 .lock()
                 .get(&node)
                 .is_some_and(Watch::is_alive)
+    }
+
+    /// Takes the nodes for dead whose stores have failed: they answer, and are no place for a replica.
+    #[must_use]
+    pub fn without_failed(&self, mut view: LivenessView) -> LivenessView {
+        if self.shared.consensus.has_failed() {
+            view.insert(self.shared.plane.local(), Liveness::Dead);
+        }
+        let watches = self.shared.watches.lock();
+        let failed = watches.iter().filter(|(_, watch)| watch.has_failed());
+        view.extend(failed.map(|(node, _)| (*node, Liveness::Dead)));
+        view
     }
 
     /// What a node last said of itself; `None` while it is silent.
@@ -272,6 +292,7 @@ impl Heartbeats {
             lost_replicas: vitals.lost_replicas,
             monotonic_millis: vitals.monotonic_millis,
             replicas: vitals.replicas,
+            store_failed: vitals.store_failed,
         })
     }
 }
@@ -283,6 +304,7 @@ impl Pulse for Heartbeats {
             lost_replicas: self.shared.lost_replicas.load(Ordering::Relaxed),
             monotonic_millis: self.shared.seams.clock.monotonic().as_millis() as u64,
             replicas: self.shared.consensus.data_groups() as u64,
+            store_failed: self.shared.consensus.has_failed(),
         }
     }
 }
@@ -301,6 +323,7 @@ mod tests {
             lost_replicas,
             monotonic_millis: 0,
             replicas: 0,
+            store_failed: false,
         }
     }
 

@@ -39,7 +39,7 @@ pub fn heir(
     settled: &BTreeSet<NodeId>,
 ) -> Option<NodeId> {
     let may_lead = |state: NodeState| {
-        state.is_active() || (state == NodeState::Draining && planted!("drained-node-leads"))
+        state.is_active() || (state != NodeState::Leaving && planted!("drained-node-leads"))
     };
     let active = |node: &NodeId| map.nodes.get(node).is_some_and(|it| may_lead(it.state));
     let ready = |node: &NodeId| {

@@ -51,6 +51,13 @@ pub fn due(
                 id: change.id,
             });
         }
+        if is_given_up(map, healths, group) {
+            let dropped = map.dropping_of(group.id);
+            commands.extend(dropped.map(|partition| ControlCommand::FinishDrop {
+                partition,
+                frees_groups: true,
+            }));
+        }
     }
     let plan = required(map, healths, &Sizes::new());
     let starts = plan.moves.into_iter().take(STARTS_MAX);
@@ -109,6 +116,17 @@ fn is_hopeless(
     let gone = |node: &&NodeId| health_of(healths, **node) == Health::Gone;
     let has_no_majority = change.goal.iter().filter(gone).count() * 2 >= change.goal.len();
     !change.cancelled && (added.any(lost) || has_no_majority) && !planted!("hopeless-move-kept")
+}
+
+/// Whether a group will never have a leader again who could drop its partitions: it has no majority without nodes
+/// that are gone, and that an operator has given up (ADR 0009).
+fn is_given_up(map: &ClusterMap, healths: &Healths, group: &GroupRecord) -> bool {
+    let is_lost = |node: &&NodeId| {
+        let state = map.nodes.get(*node).map(|record| record.state);
+        state == Some(NodeState::Leaving) && health_of(healths, **node) == Health::Gone
+    };
+    let lacks_majority = |nodes: &[NodeId]| nodes.iter().filter(is_lost).count() * 2 >= nodes.len();
+    lacks_majority(&group.replicas) && lacks_majority(group.settled())
 }
 
 /// The manager of one node.
@@ -177,7 +195,7 @@ impl Manager {
                 .filter(answers)
                 .map(|node| (*node, Liveness::Alive)),
         );
-        view
+        self.heartbeats.without_failed(view)
     }
 
     /// The members of the control group, where this node leads it. Who was cut off from the others
@@ -271,6 +289,39 @@ mod tests {
         assert!(
             matches!(commands[..], [ControlCommand::CancelMove { .. }]),
             "{commands:?}"
+        );
+    }
+
+    #[test]
+    fn a_space_is_dropped_without_its_group_once_that_is_given_up() {
+        let mut map = map();
+        run(
+            &mut map,
+            &ControlCommand::CreateSpace(samples::space("lost", &[&[4]])),
+        );
+        let drop = ControlCommand::DropSpace {
+            name: "lost".into(),
+        };
+        let due = |map: &ClusterMap, health| {
+            let mut healths = alive(map);
+            healths.insert(NodeId(4), health);
+            due(map, &healths, &voters(&[1, 2, 3]), |_| false, 7)
+        };
+        for alone in [&drop, &leave(4)] {
+            let mut map = map.clone();
+            run(&mut map, alone);
+            assert_eq!(due(&map, Health::Gone), [], "after {alone:?}");
+        }
+        run(&mut map, &drop);
+        run(&mut map, &leave(4));
+        assert_eq!(due(&map, Health::Dead), [], "it may come back");
+        for command in due(&map, Health::Gone) {
+            run(&mut map, &command);
+        }
+        assert!(map.being_dropped("lost").is_none());
+        assert_eq!(
+            due(&map, Health::Gone),
+            [ControlCommand::RemoveNode { node: NodeId(4) }]
         );
     }
 

@@ -44,7 +44,7 @@ use crate::config::BackupCuts;
 use crate::consensus::Consensus;
 use crate::control::plane::ControlPlane;
 use crate::liveness::{Clocks, Heartbeats};
-use crate::membership::Membership;
+use crate::membership::{LivenessView, Membership};
 use crate::overlay::{Handover, OverlayService};
 use crate::placement::mover::Overlays;
 use crate::replica::Replicas;
@@ -73,6 +73,7 @@ struct Inner {
     router: Router,
     controls: Arc<dyn Controls>,
     membership: Membership,
+    beats: Heartbeats,
     links: Arc<dyn Links>,
     overlay: OverlayService,
     requests: Arc<Semaphore>,
@@ -123,7 +124,7 @@ impl Services {
             fold_after,
             stops,
         } = parts;
-        let clocks: Arc<dyn Clocks> = Arc::new(beats);
+        let clocks: Arc<dyn Clocks> = Arc::new(beats.clone());
         let pace = consensus.pace();
         let groups: Arc<dyn Groups> = Arc::new(consensus);
         let links: Arc<dyn Links> = Arc::new(peers);
@@ -150,6 +151,7 @@ impl Services {
                 router,
                 controls: Arc::new(plane),
                 membership,
+                beats,
                 links,
                 overlay,
                 requests: Arc::new(Semaphore::new(REQUESTS_IN_FLIGHT_MAX)),
@@ -168,6 +170,13 @@ impl Services {
     #[must_use]
     pub fn router(&self) -> &Router {
         &self.inner.router
+    }
+
+    /// Who lives, as far as new replicas are concerned.
+    fn hosts(&self) -> LivenessView {
+        self.inner
+            .beats
+            .without_failed(self.inner.membership.view())
     }
 
     /// Cancelled when the node takes no new calls: streams that live on have to end.

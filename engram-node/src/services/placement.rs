@@ -14,6 +14,7 @@ use super::Services;
 use super::controls::ControlFailure;
 use super::failure::{Failure, InputError};
 use super::spaces::{api_space_of, in_range};
+use crate::control::members::voters_due;
 use crate::control::{
     ClusterMap, ControlCommand, ControlOutcome, ControlRefusal, GroupRecord, MoveCause, NewMove,
     NodeState, PartitionRecord,
@@ -22,8 +23,8 @@ use crate::placement::health::snapshot;
 use crate::placement::manager::start;
 use crate::placement::mover::active_moves;
 use crate::placement::planner::{
-    Blocked, Health, Healths, Plan, PlannedMove, Sizes, Stopped, health_of, rebalance, required,
-    stopping_blocks,
+    BlockReason, Blocked, Health, Healths, Plan, PlannedMove, Sizes, Stopped, health_of, rebalance,
+    required, stopping_blocks,
 };
 use crate::routing::Deadline;
 
@@ -359,7 +360,7 @@ impl Services {
     }
 
     fn healths(&self, map: &ClusterMap) -> Healths {
-        snapshot(map, &self.inner.membership.view())
+        snapshot(map, &self.hosts())
     }
 
     /// Estimated bytes of each group, the health of nodes and what has stopped, by asking all replicas.
@@ -421,28 +422,44 @@ fn plan_of_state(
             blocked: stopping_blocks(map, healths, stopped, voters, node),
             ..Plan::default()
         },
-        NodeState::Leaving => {
-            let mut leaving = map.clone();
-            if let Some(record) = leaving.nodes.get_mut(&node) {
-                record.state = state;
-            }
-            let concerned = |group: GroupId| map.replicas(group).contains(&node);
-            let plan = required(&leaving, healths, sizes);
-            Plan {
-                moves: plan
-                    .moves
-                    .into_iter()
-                    .filter(|it| concerned(it.group))
-                    .collect(),
-                blocked: plan
-                    .blocked
-                    .into_iter()
-                    .filter(|it| concerned(it.group))
-                    .collect(),
-                transfers: Vec::new(),
-            }
+        NodeState::Leaving => plan_of_leaving(map, healths, sizes, voters, node),
+    }
+}
+
+/// What has to move for a node to leave, once the moves under way have ended.
+fn plan_of_leaving(
+    map: &ClusterMap,
+    healths: &Healths,
+    sizes: &Sizes,
+    voters: &[NodeId],
+    node: NodeId,
+) -> Plan {
+    let mut then = map.clone();
+    if let Some(record) = then.nodes.get_mut(&node) {
+        record.state = NodeState::Leaving;
+    }
+    for group in then.groups.values_mut() {
+        // One that would bring it a replica is called off.
+        if let Some(change) = group.change.take_if(|_| group.replicas.contains(&node)) {
+            group.replicas = change.goal;
         }
     }
+    let concerned = |group: GroupId| then.replicas(group).contains(&node);
+    let mut plan = required(&then, healths, sizes);
+    // Who calls the departure off cancels these by their groups, and must not meet the moves of others.
+    let begins_now = |group: GroupId| map.replicas(group) == then.replicas(group);
+    plan.moves
+        .retain(|it| concerned(it.group) && begins_now(it.group));
+    plan.blocked.retain(|it| concerned(it.group));
+    let voting = voters.iter().copied().collect();
+    let heirs = voters_due(&then, &voting, |node| health_of(healths, node));
+    if then.control.contains(&node) && heirs.is_none() {
+        plan.blocked.push(Blocked {
+            group: GroupId::CONTROL,
+            reason: BlockReason::NoHeir { node },
+        });
+    }
+    plan
 }
 
 fn node_state(state: v1::NodeState) -> Result<NodeState, InputError> {
@@ -564,6 +581,61 @@ fn api_transfers(map: &ClusterMap, transfers: &[(GroupId, NodeId)]) -> Vec<v1::P
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::control::apply::apply;
+    use crate::control::samples;
+
+    fn map_after(nodes: u8, commands: &[ControlCommand]) -> ClusterMap {
+        let mut map = ClusterMap::default();
+        let mut all = vec![samples::init()];
+        all.extend((2..=nodes).map(|n| ControlCommand::RegisterNode(samples::node(n))));
+        for command in all.iter().chain(commands) {
+            apply(&mut map, command).outcome.expect("accepted");
+        }
+        map
+    }
+
+    /// The groups that keep node 1 from a state.
+    fn in_the_way(map: &ClusterMap, dead: &[u64], state: NodeState) -> Vec<GroupId> {
+        let mut healths: Healths = map.nodes.keys().map(|it| (*it, Health::Alive)).collect();
+        healths.extend(dead.iter().map(|it| (NodeId(*it), Health::Dead)));
+        let (sizes, stopped, voters) = (Sizes::new(), Stopped::new(), map.control_voters());
+        let plan = plan_of_state(map, &healths, &sizes, &stopped, &voters, NodeId(1), state);
+        plan.blocked.iter().map(|it| it.group).collect()
+    }
+
+    #[test]
+    fn a_node_does_not_stop_that_is_needed_once_a_move_has_ended() {
+        let space = ControlCommand::CreateSpace(samples::space("words", &[&[1, 2, 3]]));
+        let map = map_after(4, &[space, samples::start_move(1, &[1, 2, 3], &[1, 2, 4])]);
+        assert_eq!(in_the_way(&map, &[], NodeState::Maintenance), []);
+        assert_eq!(in_the_way(&map, &[4], NodeState::Maintenance), [GroupId(1)]);
+    }
+
+    #[test]
+    fn a_node_does_not_leave_that_is_needed_once_a_move_has_ended() {
+        let growth = [
+            ControlCommand::CreateSpace(samples::space("words", &[&[1]])),
+            ControlCommand::AlterSpace {
+                name: "words".into(),
+                replicas: 3,
+            },
+            samples::start_move(1, &[1], &[1, 2, 3]),
+        ];
+        let leaving = |nodes| in_the_way(&map_after(nodes, &growth), &[], NodeState::Leaving);
+        assert_eq!(leaving(3), [GroupId(1)]);
+        assert_eq!(leaving(4), []);
+    }
+
+    #[test]
+    fn a_node_does_not_leave_whose_vote_nobody_can_take() {
+        let mut map = map_after(4, &[]);
+        map.control = [1, 3, 4].map(NodeId).into();
+        assert_eq!(
+            in_the_way(&map, &[2], NodeState::Leaving),
+            [GroupId::CONTROL]
+        );
+        assert_eq!(in_the_way(&map, &[], NodeState::Leaving), []);
+    }
 
     #[test]
     fn a_replica_that_answers_and_has_stopped_is_not_alive() {

@@ -50,7 +50,7 @@ impl Services {
         self.router().seams().entropy.fill(&mut seed);
         let config = config_of(&request, u64::from_le_bytes(seed))?;
         let map = self.router().map();
-        let liveness = self.inner.membership.view();
+        let liveness = self.hosts();
         let partitions = request.partitions.max(1);
         let replicas = match request.replicas {
             0 if map.nodes.len() >= REPLICAS_DEFAULT as usize => REPLICAS_DEFAULT,
