@@ -76,6 +76,10 @@ pub struct NodePlan {
     pub replace_after: Duration,
     /// How long nobody writes to a group before it rests.
     pub rest_after: Duration,
+    /// Bytes of snapshots and tables that a node sends in a second.
+    pub transfer_rate: u64,
+    /// Nodes are in so many zones, in turn.
+    pub zones: usize,
 }
 
 /// A space that exists from the start.
@@ -183,7 +187,7 @@ pub enum Fault {
     },
     /// An operator calls all moves off.
     CancelMoves,
-    /// An operator drains a node, and takes it back after `length`.
+    /// An operator drains a node or puts it into maintenance, and takes it back after `length`.
     Drain { host: Host, length: Duration },
     /// An operator has replicas and primaries spread evenly.
     Rebalance,

@@ -78,6 +78,10 @@ const LAST_DRAINS: f64 = 0.25;
 const REPEATED_STEPS: f64 = 0.75;
 /// Share of the seeds in which no snapshot counts as small: each is put off until the log has outgrown it.
 const DEAR_SNAPSHOTS: f64 = 0.2;
+/// Share of the seeds in which a snapshot is many chunks and takes a while, so that faults meet it on its way;
+/// and their rate in bytes a second.
+const SLOW_TRANSFERS: f64 = 0.25;
+const SLOW_RATE: u64 = 32 << 10;
 /// Nodes that may join in one run.
 const JOINS_MAX: usize = 2;
 
@@ -161,6 +165,10 @@ pub fn plan(seed: u64) -> Plan {
     if generator(b"rest", seed).random_bool(SOON_AT_REST) {
         plan.options.rest_after = Duration::from_secs(1);
     }
+    if generator(b"slow transfers", seed).random_bool(SLOW_TRANSFERS) {
+        plan.options.transfer_rate = SLOW_RATE;
+    }
+    plan.options.zones = generator(b"zones", seed).random_range(1..=3);
     plan
 }
 
@@ -268,6 +276,8 @@ fn draw_options(rng: &mut StdRng) -> NodePlan {
         marks_before_ack: rng.random_bool(0.3),
         replace_after: Duration::from_secs(*[600, 600, 6, 6].choose(rng).unwrap_or(&600)),
         rest_after: Duration::from_secs(20),
+        transfer_rate: 128 << 20,
+        zones: 1,
     }
 }
 
@@ -765,7 +775,7 @@ mod tests {
                 || plan.faults.len() > earlier.faults.len()
                 || plan.options != earlier.options
         };
-        let plans: Vec<Plan> = (0..8_000).map(plan).collect();
+        let plans: Vec<Plan> = (0..32_000).map(plan).collect();
         let (later, others): (Vec<_>, Vec<_>) = plans.iter().partition(|plan| is_later(plan));
         assert!(later.len() > 150 && others.len() > 20);
         assert!(others.iter().all(|one| **one == earlier_plan(one.seed)));

@@ -192,7 +192,8 @@ impl World {
     /// Whoever was drained when the faults ended has to take replicas again.
     fn take_drained_back(&mut self, map: &ClusterMap) {
         let drained = map.nodes.values().filter(|_| self.healed);
-        let drained = drained.filter(|node| node.state == NodeState::Draining);
+        let drained = drained
+            .filter(|node| matches!(node.state, NodeState::Draining | NodeState::Maintenance));
         for node in drained.map(|node| node.id).collect::<Vec<_>>() {
             self.ask_for_state(node, Wanted::Active);
         }

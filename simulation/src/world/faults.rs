@@ -323,7 +323,11 @@ impl World {
             Fault::CancelMoves => self.cancel_moves(),
             Fault::Drain { host, length } => {
                 self.schedule(now + length, Action::EndDrain(host));
-                self.set_node_state(host, NodeState::Draining)
+                let state = match self.coin() {
+                    true => NodeState::Draining,
+                    false => NodeState::Maintenance,
+                };
+                self.set_node_state(host, state)
             }
             Fault::Decommission { host } => {
                 self.decommission(host);

@@ -115,7 +115,7 @@ fn config(host: Host, peers: usize, around: &Surroundings) -> Config {
         join,
         advertise_host: None,
         peer_routes: Default::default(),
-        zone: String::new(),
+        zone: format!("zone-{}", host.0 % options.zones),
         insecure: true,
         tls_dir: None,
         token_file: None,
@@ -124,7 +124,7 @@ fn config(host: Host, peers: usize, around: &Surroundings) -> Config {
         log_level: "info".into(),
         replace_after: options.replace_after,
         fold_after: FOLD_AFTER,
-        snapshot_bytes_per_second: 128 << 20,
+        snapshot_bytes_per_second: options.transfer_rate,
         log_marks: match options.marks_before_ack {
             true => LogMarks::BeforeAck,
             false => LogMarks::Lazy,
@@ -188,10 +188,14 @@ impl Node {
         let (started, config) = (Arc::clone(&slot), config(self.host, peers, around));
         process.spawn(async move {
             let server = Box::pin(server::start(config, seams)).await;
-            *started.lock() = match server {
-                Ok(server) => Slot::Serving(Box::new(server)),
-                Err(error) => Slot::Failed(error.to_string()),
-            };
+            let mut slot = started.lock();
+            // It may have been stopped in this very tick.
+            if matches!(*slot, Slot::Starting) {
+                *slot = match server {
+                    Ok(server) => Slot::Serving(Box::new(server)),
+                    Err(error) => Slot::Failed(error.to_string()),
+                };
+            }
         });
         self.failure = None;
         self.running = Some(Running {
