@@ -37,7 +37,7 @@ async fn each_node_is_killed_in_turn() {
 }
 
 /// What a register of the partition that node `primary` leads holds, written through the others.
-async fn write_register(rig: &rig::Rig, value: &str) {
+async fn write_register(rig: &Rig, value: &str) {
     let memory = v1::Memory {
         id: "register".into(),
         content: value.into(),

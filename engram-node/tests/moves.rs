@@ -265,6 +265,7 @@ async fn a_move_survives_the_kill_of_each_side_and_of_the_control_leader() {
     let writers = rig.writers().await;
     let ledger = writers.ledger.clone();
     rig.writes_flow(&ledger).await;
+    let mut used = Vec::new();
     for who in ["source", "target", "control"] {
         let leader = rig
             .wait("nobody led a control plane of five", async || {
@@ -273,13 +274,16 @@ async fn a_move_survives_the_kill_of_each_side_and_of_the_control_leader() {
                 (leader != 0 && nodes.iter().all(|it| it.votes)).then_some(leader)
             })
             .await;
-        let partitions = rig.led().await;
+        let mut partitions = rig.led().await;
+        // Another one each time: an earlier source may still have its replica, and would need no snapshot.
+        partitions.retain(|it| !used.contains(&it.id));
         // Nobody plays two parts; and the primary goes, if it can, so that leadership has to go as well.
         let other_leads = |it: &&v1::Partition| it.primary != leader;
         let partition = partitions
             .iter()
             .find(other_leads)
             .unwrap_or(&partitions[0]);
+        used.push(partition.id);
         let hosts: Vec<u64> = partition.replicas.iter().map(|it| it.node).collect();
         let mut sources = [partition.primary].into_iter().chain(hosts.iter().copied());
         let from = sources.find(|it| *it != leader).expect("a source");

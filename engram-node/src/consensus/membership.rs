@@ -160,6 +160,12 @@ impl Consensus {
     }
 }
 
+/// A planted bug. Two checks keep a vote from a replica that has nothing, this module's and the hand-over of
+/// overlays, and either does it alone: the bug is that both fail.
+pub(crate) fn empty_replicas_vote() -> bool {
+    planted!("empty-replica-votes")
+}
+
 fn change_error(group: GroupId, error: RaftError<Types, ClientWriteError<Types>>) -> ChangeError {
     let not_now = |reason: String| ChangeError::NotNow { group, reason };
     match error {
@@ -187,7 +193,7 @@ impl Group {
         let held = metrics.replication.iter().flatten();
         let held = held.filter(|(node, _)| self.answers(&metrics, **node));
         let held = held.filter(|(_, matched)| {
-            (matched.is_some() && **matched >= metrics.purged) || planted!("empty-replica-votes")
+            (matched.is_some() && **matched >= metrics.purged) || empty_replicas_vote()
         });
         let behind = held.map(|(node, matched)| {
             let held = matched.as_ref().map_or(0, |id| id.index + 1);

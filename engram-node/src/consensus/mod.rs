@@ -47,6 +47,7 @@ pub use config::ConsensusConfig;
 pub use damage::{Damages, RepairError};
 pub use inspect::{GroupStatus, LogEntryStatus};
 pub use leaving::LeaveError;
+pub(crate) use membership::empty_replicas_vote;
 pub use membership::{ChangeError, Members};
 pub use node::Consensus;
 use node::Inner;

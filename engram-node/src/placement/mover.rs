@@ -18,7 +18,7 @@ use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
 use super::change::{ChangeStep, View, next_step};
-use crate::consensus::{ChangeError, Consensus, LogMoment, Members};
+use crate::consensus::{ChangeError, Consensus, LogMoment, Members, empty_replicas_vote};
 use crate::control::{ClusterMap, ControlCommand, ControlPlane, GroupRecord, MoveId};
 use crate::membership::{Liveness, LivenessView, Membership};
 use crate::seams::{Seams, next_look};
@@ -228,7 +228,9 @@ impl Mover {
                 added.await.map_err(text)
             }
             ChangeStep::ChangeVoters(voters) => {
-                self.bring_overlays(record, voters).await?;
+                if !empty_replicas_vote() {
+                    self.bring_overlays(record, voters).await?;
+                }
                 let changed = self.consensus.change_voters(group, voters, STEP_WAIT);
                 changed.await.map_err(text)
             }
