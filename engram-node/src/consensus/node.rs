@@ -524,6 +524,10 @@ async fn stop_when_poisoned(
         return;
     };
     let groups = inner.all_groups();
-    let reason = poisoned.to_string();
-    futures::future::join_all(groups.iter().map(|group| group.stop(&reason))).await;
+    let stops = groups.iter().map(|group| {
+        // The one that met the failure first knows best what it was.
+        let reason = group.stopped().unwrap_or_else(|| poisoned.to_string());
+        async move { group.stop(&reason).await }
+    });
+    futures::future::join_all(stops).await;
 }

@@ -156,6 +156,16 @@ impl StateMachine {
         ))
     }
 
+    /// What a change of the state came to, for Raft. A store that refuses it concerns the whole node.
+    async fn reported(&self, changed: Result<(), MachineError>) -> io::Result<()> {
+        if let Err(MachineError::Storage(StorageError::Write { .. } | StorageError::Poisoned)) =
+            changed
+        {
+            self.log.try_store().await;
+        }
+        changed.map_err(machine_error)
+    }
+
     /// Entries in the log that are not applied.
     fn lag(&self) -> u64 {
         self.log
@@ -392,7 +402,7 @@ impl RaftStateMachine<Types> for StateMachine {
             for (responder, reply) in answers {
                 responder.send(reply);
             }
-            applied.map_err(machine_error)?;
+            self.reported(applied).await?;
             self.position = position;
         }
         Ok(())
@@ -452,11 +462,8 @@ impl RaftStateMachine<Types> for StateMachine {
             let done = shared.install(&installed, snapshot);
             done.inspect_err(|error| shared.note_damage(error))
         };
-        self.shared
-            .seams
-            .blocking(work)
-            .await
-            .map_err(machine_error)?;
+        let installed = self.shared.seams.blocking(work).await;
+        self.reported(installed).await?;
         self.unsaved = 0;
         self.position = GroupPosition {
             applied: meta.last_log_id,

@@ -108,6 +108,18 @@ impl LogStore {
         })
     }
 
+    /// Has the node's log writer try the store. If that takes no writes any more, all replicas stop and the node
+    /// says so, although none of them may have anything to append.
+    pub async fn try_store(&self) {
+        // The writer reports a failure itself.
+        drop(
+            self.shared
+                .writer
+                .submit(Batch::new(), Box::new(drop))
+                .await,
+        );
+    }
+
     /// The vote that is on disk.
     pub fn saved_vote(&self) -> Option<Vote> {
         self.shared.state.lock().vote
