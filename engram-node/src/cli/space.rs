@@ -46,7 +46,7 @@ pub enum SpaceCommand {
     Drop {
         /// Name of the space
         name: String,
-        /// Do not ask for the name again
+        /// Confirm that everything in it is to be deleted
         #[arg(long)]
         yes: bool,
     },

@@ -34,6 +34,31 @@ enum Undo {
     Nothing,
 }
 
+impl Undo {
+    /// What to tell an operator who leaves the operation running.
+    fn advice(&self) -> String {
+        let (first, groups) = match self {
+            Self::Nothing => return "it goes on; engram cluster partitions shows who leads".into(),
+            Self::Moves(groups) => (None, groups),
+            Self::Node(node, _, groups) => (Some(format!("engram cluster undrain {node}")), groups),
+            Self::Replicas(name, replicas, groups) => {
+                let alter = format!("engram space alter {name} --replicas {replicas} --no-wait");
+                (Some(alter), groups)
+            }
+        };
+        let mut text = "it goes on".to_owned();
+        let mut commands = Vec::from_iter(first);
+        if !groups.is_empty() {
+            text += "; engram cluster moves shows how far it is";
+            commands.push("engram cluster cancel".to_owned());
+        }
+        match commands.is_empty() {
+            true => text,
+            false => format!("{text}; to call it off: {}", commands.join(", then ")),
+        }
+    }
+}
+
 impl Operator<'_> {
     pub async fn moves(&self) -> Result<Exit, Failure> {
         let moves = self.client.moves().await?;
@@ -390,10 +415,8 @@ impl Operator<'_> {
         let (state, text, exit) = match waited {
             Waited::Done => ("done", done.to_owned(), Exit::Ok),
             Waited::Left | Waited::Late => {
-                let text = "it goes on; engram cluster moves shows how far it is, engram cluster \
-                    cancel calls it off";
                 let exit = if no_wait { Exit::Ok } else { Exit::Negative };
-                ("running", text.to_owned(), exit)
+                ("running", undo.advice(), exit)
             }
             Waited::CalledOff => {
                 let text = "somebody called it off, or a node that it needs is lost";
@@ -429,7 +452,7 @@ impl Operator<'_> {
                 }
                 groups
             }
-            Undo::Node(node, state, groups) => {
+            Undo::Node(node, state, mut groups) => {
                 let request = v1::SetNodeStateRequest {
                     node,
                     state: state.into(),
@@ -437,6 +460,8 @@ impl Operator<'_> {
                     force: true,
                 };
                 self.client.set_node_state(request).await?;
+                // An earlier call of the same command may have begun them.
+                groups.extend(departing(&self.client.moves().await?, node));
                 groups
             }
         };
@@ -449,6 +474,16 @@ impl Operator<'_> {
         }
         Ok(())
     }
+}
+
+/// The groups that move because a node leaves.
+fn departing(moves: &[v1::Move], node: u64) -> impl Iterator<Item = u64> {
+    let leaving = moves
+        .iter()
+        .filter(|it| it.cause() == v1::r#move::Cause::Leaving);
+    leaving
+        .filter(move |it| it.from.contains(&node))
+        .map(|it| it.group)
 }
 
 /// How a decommission has ended, if it has.
@@ -724,6 +759,27 @@ mod tests {
         assert!(text.contains("engram cluster drain 2 --force"), "{text}");
         let free = state_plan_text(2, "drain", &v1::SetNodeStateResponse::default());
         assert!(free.ends_with("try: engram cluster drain 2"), "{free}");
+    }
+
+    #[test]
+    fn the_cause_of_moves_is_called_off_before_them() {
+        let advice = |groups| Undo::Node(2, v1::NodeState::Active, groups).advice();
+        assert!(advice([].into()).ends_with("engram cluster undrain 2"));
+        assert!(advice([7].into()).ends_with("undrain 2, then engram cluster cancel"));
+        assert!(!Undo::Nothing.advice().contains("cancel"));
+    }
+
+    #[test]
+    fn only_its_own_moves_end_with_a_decommission() {
+        use v1::r#move::Cause::{Leaving, Operator};
+        let moves = [(7, 2, Leaving), (8, 3, Leaving), (9, 2, Operator)];
+        let moves = moves.map(|(group, from, cause)| v1::Move {
+            group,
+            from: vec![from],
+            cause: cause.into(),
+            ..Default::default()
+        });
+        assert_eq!(departing(&moves, 2).collect::<Vec<_>>(), [7]);
     }
 
     /// Two voters, of which the second is active.
