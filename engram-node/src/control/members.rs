@@ -54,7 +54,7 @@ pub fn voters_due(
         true => now.len(),
         false => control_voters_of(staying.len()),
     };
-    let one_leaves = now.iter().any(|node| !staying.contains(node));
+    let one_leaves = now.union(voting).any(|node| !staying.contains(node));
     let rank = |node: &NodeId| match (now.contains(node), health(*node)) {
         // It would be waited for, and no other vote be given meanwhile.
         (true, Health::Gone) if !voting.contains(node) => None,
@@ -375,6 +375,11 @@ mod tests {
         assert_eq!(
             due_with(leaving(6), &five, &five, Health::Gone),
             Some(vec![1, 3, 4])
+        );
+        assert_eq!(
+            due_with(leaving(6), &[], &five, Health::Gone),
+            Some(vec![1, 3, 4]),
+            "where the map names nobody, only Raft knows that it votes"
         );
         assert_eq!(
             due_with(leaving(4), &[1, 3, 4], &[1, 3, 4], Health::Gone),

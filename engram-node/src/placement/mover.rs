@@ -20,6 +20,7 @@ use tokio_util::sync::CancellationToken;
 use super::change::{ChangeStep, View, next_step};
 use crate::consensus::{ChangeError, Consensus, LogMoment, Members, empty_replicas_vote};
 use crate::control::{ClusterMap, ControlCommand, ControlPlane, GroupRecord, MoveId};
+use crate::liveness::Heartbeats;
 use crate::membership::{Liveness, LivenessView, Membership};
 use crate::seams::{Seams, next_look};
 
@@ -111,6 +112,7 @@ pub struct Mover {
     pub plane: ControlPlane,
     pub consensus: Consensus,
     pub membership: Membership,
+    pub heartbeats: Heartbeats,
     pub overlays: Arc<dyn Overlays>,
     /// Learners that had the overlay pushed to them, by move: once is enough, the exchange between
     /// replicas does the rest.
@@ -134,7 +136,8 @@ impl Mover {
         let (mut watch, mut review_at) = (self.plane.watch(), Duration::ZERO);
         loop {
             let (map, now) = (self.plane.map(), self.seams.clock.monotonic());
-            let mut ours = active_moves(&map, &self.membership.view());
+            let hosts = self.heartbeats.without_failed(self.membership.view());
+            let mut ours = active_moves(&map, &hosts);
             if review_at <= now {
                 review_at = next_look(now, REVIEW_PERIOD);
                 let settled = map.groups.values().filter(|group| group.change.is_none());

@@ -478,7 +478,7 @@ impl Parts {
             plane: core.plane.clone(),
             consensus: core.consensus.clone(),
             membership: membership.clone(),
-            heartbeats,
+            heartbeats: heartbeats.clone(),
             grace: self.config.replace_after,
         };
         seams.spawn("placement-manager", manager.run(stop()));
@@ -487,6 +487,7 @@ impl Parts {
             plane: core.plane.clone(),
             consensus: core.consensus.clone(),
             membership: membership.clone(),
+            heartbeats,
             overlays: services.overlays(),
             pushed: Default::default(),
             begun: Default::default(),

@@ -212,7 +212,7 @@ impl Services {
         deadline: Deadline,
     ) -> Result<v1::ListMovesResponse, Failure> {
         let map = self.router().map();
-        let active = active_moves(&map, &self.inner.membership.view());
+        let active = active_moves(&map, &self.hosts());
         let (sizes, ..) = self.look_around(&map, deadline).await;
         let changing = map.groups.values().filter(|group| group.change.is_some());
         let moves = changing.map(|group| {
@@ -451,15 +451,25 @@ fn plan_of_leaving(
     plan.moves
         .retain(|it| concerned(it.group) && begins_now(it.group));
     plan.blocked.retain(|it| concerned(it.group));
-    let voting = voters.iter().copied().collect();
-    let heirs = voters_due(&then, &voting, |node| health_of(healths, node));
-    if then.control.contains(&node) && heirs.is_none() {
+    if keeps_vote(&then, healths, voters, node) {
         plan.blocked.push(Blocked {
             group: GroupId::CONTROL,
             reason: BlockReason::NoHeir { node },
         });
     }
     plan
+}
+
+/// Whether a node that leaves by `map` has to keep its vote in the control group, if the dead stay dead.
+fn keeps_vote(map: &ClusterMap, healths: &Healths, voters: &[NodeId], node: NodeId) -> bool {
+    let health = |node| match health_of(healths, node) {
+        Health::Dead => Health::Gone,
+        health => health,
+    };
+    let is_awaited = |heir: &NodeId| !voters.contains(heir) && health(*heir) == Health::Gone;
+    let waits = voters.contains(&node) && map.control_voters().iter().any(is_awaited);
+    let voting = voters.iter().copied().collect();
+    (waits || map.control.contains(&node)) && voters_due(map, &voting, health).is_none()
 }
 
 fn node_state(state: v1::NodeState) -> Result<NodeState, InputError> {
@@ -635,6 +645,14 @@ mod tests {
             [GroupId::CONTROL]
         );
         assert_eq!(in_the_way(&map, &[], NodeState::Leaving), []);
+    }
+
+    #[test]
+    fn a_voter_whose_heir_is_dead_leaves_only_if_three_others_vote() {
+        let leaving = |nodes, dead| in_the_way(&map_after(nodes, &[]), &[dead], NodeState::Leaving);
+        assert_eq!(leaving(4, 4), [GroupId::CONTROL]);
+        assert_eq!(leaving(6, 6), []);
+        assert_eq!(leaving(4, 1), [], "it is the dead one itself");
     }
 
     #[test]
