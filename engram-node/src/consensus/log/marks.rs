@@ -111,15 +111,18 @@ impl Marks {
                 if futures::FutureExt::now_or_never(changed).is_none() {
                     continue;
                 }
-                let saving = marks.clone();
-                let saved = marks.shared.seams.blocking(move || saving.save()).await;
-                if let Err(error) = saved {
-                    // They fall behind; what they mark is on disk all the same.
-                    tracing::warn!(%error, "the marks of the logs cannot be written");
-                    marks.shared.changed.notify_one();
-                }
+                marks.save_or_put_off().await;
             }
         });
+    }
+
+    async fn save_or_put_off(&self) {
+        let saving = self.clone();
+        if let Err(error) = self.shared.seams.blocking(move || saving.save()).await {
+            // No entry is lost by it. At worst a log is taken for short, and waits for the others.
+            tracing::warn!(%error, "the marks of the logs cannot be written");
+            self.shared.changed.notify_one();
+        }
     }
 
     pub fn of(&self, group: GroupId) -> Option<Mark> {
@@ -151,10 +154,12 @@ impl Marks {
         *held = (*held).max(mark);
     }
 
-    /// The log's end was cut off on purpose: it ends there now.
-    pub fn cut(&self, group: GroupId, end: Option<Mark>) {
+    /// The log's end is about to be cut off on purpose. The mark is written first: after a crash in between,
+    /// the log would be taken for short, and its replica would not vote until it has heard all others.
+    pub async fn cut(&self, group: GroupId, end: Option<Mark>) {
         let required = self.shared.required.lock().get(&group).copied();
         self.set(group, end.max(required));
+        self.save_or_put_off().await;
     }
 
     /// The log is short, and has to come there again.
@@ -263,26 +268,26 @@ mod tests {
         assert!(mark(3, 5) > mark(2, 9) && mark(2, 9) > mark(2, 8));
     }
 
-    #[test]
-    fn what_a_short_log_has_to_come_to_is_not_lowered_by_a_cut() {
+    #[tokio::test]
+    async fn what_a_short_log_has_to_come_to_is_not_lowered_by_a_cut() {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let marks = Marks::open(&os::seams(RocksOptions::default()), directory.path(), false);
         marks.reached(&[(G, mark(2, 9))]).expect("noted");
         marks.require(G, mark(2, 9));
-        marks.cut(G, Some(mark(1, 4)));
+        marks.cut(G, Some(mark(1, 4))).await;
         assert_eq!(marks.of(G), Some(mark(2, 9)));
         marks.release(G);
-        marks.cut(G, Some(mark(1, 4)));
+        marks.cut(G, Some(mark(1, 4))).await;
         assert_eq!(marks.of(G), Some(mark(1, 4)));
         marks.require(G, mark(2, 9));
         marks.begin_anew(G, Some(mark(3, 1)));
         assert_eq!(marks.of(G), Some(mark(3, 1)), "all of it is gone");
-        marks.cut(G, None);
+        marks.cut(G, None).await;
         assert_eq!(marks.of(G), None);
     }
 
-    #[test]
-    fn a_mark_goes_forward_but_for_a_cut() {
+    #[tokio::test]
+    async fn a_mark_goes_forward_but_for_a_cut() {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let seams = os::seams(RocksOptions::default());
         let marks = Marks::open(&seams, directory.path(), true);
@@ -291,8 +296,7 @@ mod tests {
         marks.reached(&[(G, mark(2, 7))]).expect("written");
         let again = Marks::open(&seams, directory.path(), false);
         assert_eq!(again.of(G), Some(mark(2, 9)), "on disk when it returned");
-        marks.cut(G, Some(mark(2, 4)));
-        marks.save().expect("written");
+        marks.cut(G, Some(mark(2, 4))).await;
         assert_eq!(
             Marks::open(&seams, directory.path(), false).of(G),
             Some(mark(2, 4))

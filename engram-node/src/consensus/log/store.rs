@@ -434,6 +434,10 @@ impl RaftLogStorage<Types> for LogStore {
             None => self.shared.state.lock().first_chain,
         };
         let group = self.shared.group;
+        // Appends that are queued would raise the mark again.
+        self.shared.writer.write(Batch::new()).await?;
+        let marks = &self.shared.writer.marks;
+        marks.cut(group, last_log_id.map(Into::into)).await;
         let mut batch = Batch::new();
         if !planted!("truncation-keeps-records") {
             let (start, end) = (keys::record(group, new_end), keys::records_end(group));
@@ -451,14 +455,7 @@ impl RaftLogStorage<Types> for LogStore {
             state.configurations += 1;
             state.cuts += 1;
         }
-        // Waited for, so that no completion of a cut-off append is taken for one of its successor.
-        self.shared.writer.write(batch).await?;
-        // Appends that were queued before have completed by now and may have raised both again.
-        let marks = &self.shared.writer.marks;
-        marks.cut(group, last_log_id.map(Into::into));
-        let mut state = self.shared.state.lock();
-        state.durable_end = state.durable_end.min(new_end);
-        Ok(())
+        Ok(self.shared.writer.write(batch).await?)
     }
 
     async fn purge(&mut self, mut log_id: LogId) -> io::Result<()> {

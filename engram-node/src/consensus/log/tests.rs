@@ -108,6 +108,20 @@ async fn a_read_that_a_cut_overtakes_is_no_damage() {
     assert_eq!(read.unwrap(), (2..5).map(entry).collect::<Vec<_>>());
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_log_that_was_cut_is_not_short_after_a_crash() {
+    let ((_, storage), seams) = (memory(), seams());
+    let directory = tempfile::tempdir().unwrap();
+    let on_disk = || Marks::open(&seams, directory.path(), true);
+    let writer = LogWriter::start(&seams, Arc::clone(&storage), on_disk());
+    let (sizes, damages) = ((1 << 16, 1 << 16), Damages::default());
+    let mut log = LogStore::open(GROUP, &seams, storage, writer, sizes, damages).unwrap();
+    append(&mut log, 0..10).await.unwrap();
+    assert_eq!(on_disk().of(GROUP), Some(log_id(9).into()));
+    log.truncate_after(Some(log_id(4))).await.unwrap();
+    assert_eq!(on_disk().of(GROUP), Some(log_id(4).into()));
+}
+
 fn memory() -> (MemoryStorage, Arc<dyn Storage>) {
     let storage = MemoryStorage::new();
     (storage.clone(), Arc::new(storage))
