@@ -294,6 +294,11 @@ pub const REGISTRY: &[Bug] = &[
         "progress is monotone: the map of a running node",
     ),
     bug(
+        "mark-lowered-late",
+        "the end of a log is cut before its lowered mark is on disk",
+        "no damage without a fault: after a crash the log ends short of its mark",
+    ),
+    bug(
         "move-finished-twice",
         "the last step of a move, when it comes again, ends the group's next move",
         "moves end when they are done: the map has a replica that has no vote",

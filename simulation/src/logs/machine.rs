@@ -50,28 +50,33 @@ impl Tasks for Waiting {
 /// A process with one log.
 pub struct Machine {
     pub log: LogStore,
+    pub marks: Marks,
     waiting: Arc<Waiting>,
 }
 
 impl Machine {
     /// # Errors
     /// When what the store holds is damaged.
-    pub fn start(storage: &MemoryStorage) -> Result<Self, StorageError> {
+    pub fn start(storage: &MemoryStorage, marks: &MarksFile) -> Result<Self, StorageError> {
         let waiting = Arc::<Waiting>::default();
         let seams = Seams {
             clock: Arc::new(Nothing),
             tasks: Arc::clone(&waiting) as Arc<dyn Tasks>,
             entropy: Arc::new(Nothing),
             net: Arc::new(Nothing),
-            disk: Arc::new(Nothing),
+            disk: Arc::new(marks.clone()),
             version: "0.1.0",
         };
         let storage: Arc<dyn Storage> = Arc::new(storage.clone());
         let marks = Marks::open(&seams, Path::new(""), false);
-        let writer = LogWriter::start(&seams, Arc::clone(&storage), marks);
+        let writer = LogWriter::start(&seams, Arc::clone(&storage), marks.clone());
         let sizes = (CACHE_BYTES, MESSAGE_BYTES);
         let log = LogStore::open(GROUP, &seams, storage, writer, sizes, Damages::default())?;
-        Ok(Self { log, waiting })
+        Ok(Self {
+            log,
+            marks,
+            waiting,
+        })
     }
 
     /// The disk does what has waited longest. Whether there was anything.
@@ -136,20 +141,24 @@ impl Net for Nothing {
     }
 }
 
-impl Disk for Nothing {
+/// The only file beside the store. It is written whole or not at all, and outlives the process.
+#[derive(Clone, Default)]
+pub struct MarksFile(Arc<Mutex<Option<Vec<u8>>>>);
+
+impl Disk for MarksFile {
     fn open_store(&self, _directory: &Path) -> Result<Arc<dyn Storage>, StorageError> {
         Err(StorageError::Write {
             reason: "there is one already".into(),
         })
     }
 
-    /// There is no file yet.
     fn read_file(&self, _path: &Path) -> std::io::Result<Vec<u8>> {
-        Err(Error::from(ErrorKind::NotFound))
+        self.0.lock().clone().ok_or(ErrorKind::NotFound.into())
     }
 
-    fn write_file(&self, _path: &Path, _bytes: &[u8]) -> std::io::Result<()> {
-        unused()
+    fn write_file(&self, _path: &Path, bytes: &[u8]) -> std::io::Result<()> {
+        *self.0.lock() = Some(bytes.to_vec());
+        Ok(())
     }
 
     fn remove_file(&self, _path: &Path) -> std::io::Result<()> {

@@ -5,7 +5,7 @@
 //! refuses syncs, and single records read wrong. [`model`] says what the log may hold after each
 //! operation. What must hold: what was reported durable is there after a crash; what was not is there
 //! in the order of the calls, as far as it is there; a record that reads wrong is an error, and never
-//! another entry.
+//! another entry; no crash leaves a log short of its mark.
 
 mod machine;
 mod model;

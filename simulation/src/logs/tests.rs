@@ -65,6 +65,7 @@ fn planted_bugs_are_found() {
         "corrupt-tail-taken-for-torn",
         "failed-sync-acknowledged",
         "log-chain-unchecked",
+        "mark-lowered-late",
         "purge-one-too-many",
         "truncation-keeps-records",
         "vote-before-fsync",

@@ -18,7 +18,7 @@ use rand::rngs::StdRng;
 use rand::{Rng as _, RngExt as _, SeedableRng as _};
 
 use super::Report;
-use super::machine::Machine;
+use super::machine::{GROUP, Machine, MarksFile};
 use super::model::{Content, Model};
 
 /// Bytes of the key of a log entry.
@@ -40,6 +40,7 @@ pub struct World {
     fails: bool,
     rng: StdRng,
     storage: MemoryStorage,
+    marks: MarksFile,
     machine: Machine,
     model: Model,
     /// What the log was last told to be committed.
@@ -82,13 +83,14 @@ async fn turns() {
 
 impl World {
     pub fn new(seed: u64) -> Self {
-        let storage = MemoryStorage::new();
-        let machine = Machine::start(&storage);
+        let (storage, marks) = (MemoryStorage::new(), MarksFile::default());
+        let machine = Machine::start(&storage, &marks);
         Self {
             fails: false,
             rng: StdRng::seed_from_u64(seed),
             machine: machine.unwrap_or_else(|error| panic!("an empty log: {error}")),
             storage,
+            marks,
             model: Model::of(Content::default()),
             committed: None,
             reports: Vec::new(),
@@ -105,7 +107,11 @@ impl World {
                 Ok(())
             }
             58..=59 => self.note_committed().await,
-            60..=69 => self.read().await,
+            60..=65 => self.read().await,
+            66..=69 => {
+                self.save_marks();
+                Ok(())
+            }
             70..=77 => self.vote().await,
             78..=83 => self.cut().await,
             84..=88 => self.purge().await,
@@ -168,6 +174,13 @@ impl World {
         if !self.machine.work() && !self.reports.is_empty() && !self.fails {
             let open: Vec<usize> = self.reports.iter().map(|(number, _)| *number).collect();
             self.violation(format!("the disk is idle and nothing is said of {open:?}"));
+        }
+    }
+
+    /// As the node's timer does, at any moment.
+    fn save_marks(&mut self) {
+        if let Err(error) = self.machine.marks.save() {
+            self.violation(format!("the marks cannot be written: {error}"));
         }
     }
 
@@ -337,7 +350,7 @@ impl World {
     // ---- what happens to it ---------------------------------------------------------------------
 
     fn start(&mut self) -> Result<(), StorageError> {
-        let machine = Machine::start(&self.storage)?;
+        let machine = Machine::start(&self.storage, &self.marks)?;
         std::mem::replace(&mut self.machine, machine).end();
         self.fails = false;
         Ok(())
@@ -374,6 +387,7 @@ impl World {
         };
         match found {
             Ok(found) if self.model.allows(&found) => {
+                self.look_at_mark(&found);
                 self.look_at_hint(&found).await;
                 self.model = Model::of(found);
                 self.ask_ends().await;
@@ -384,6 +398,16 @@ impl World {
                 self.violation(what);
             }
             Err(error) => self.violation(format!("after a crash: {error}")),
+        }
+    }
+
+    /// A log that ends short of its mark is taken for damaged, and its replica withholds its vote.
+    fn look_at_mark(&mut self, found: &Content) {
+        let (mark, last) = (self.machine.marks.of(GROUP), found.last().map(Into::into));
+        if last < mark {
+            self.violation(format!(
+                "an undamaged log ends at {last:?}, short of {mark:?}"
+            ));
         }
     }
 

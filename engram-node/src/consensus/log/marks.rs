@@ -16,6 +16,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use engram_core::planted;
 use engram_core::types::GroupId;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -159,7 +160,9 @@ impl Marks {
     pub async fn cut(&self, group: GroupId, end: Option<Mark>) {
         let required = self.shared.required.lock().get(&group).copied();
         self.set(group, end.max(required));
-        self.save_or_put_off().await;
+        if !planted!("mark-lowered-late") {
+            self.save_or_put_off().await;
+        }
     }
 
     /// The log is short, and has to come there again.
