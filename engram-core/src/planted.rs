@@ -189,6 +189,11 @@ pub const REGISTRY: &[Bug] = &[
         "recall against brute force, equal topology digests",
     ),
     bug(
+        "forward-without-expiry",
+        "a node that does not know another's time yet sends it changes that are good for ever",
+        "no alarm; edges converge: a late removal takes what was acknowledged after it",
+    ),
+    bug(
         "given-up-call-goes-on",
         "a node carries out calls of a stream although their client has given them up",
         "given-up calls end; seldom edges: a removal takes what has come since",

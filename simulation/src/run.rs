@@ -282,6 +282,8 @@ impl Run {
             births: &births,
         };
         self.violations.extend(invariant::judge(&ended));
+        let mut findings = Findings::new("no alarm", self.world.now(), &mut self.violations);
+        invariant::alarms(&self.world.coverage(), &mut findings);
         let nodes = self.world.observe();
         if let Some(map) = nodes.iter().find_map(|node| node.map.as_ref()) {
             let disks = self.world.disks();

@@ -19,7 +19,7 @@ use super::machine::ControlMachine;
 use super::map::{ClusterId, ClusterMap};
 use super::wire;
 use crate::consensus::{Consensus, ProposeError};
-use crate::liveness::{Clocks, time_left};
+use crate::liveness::{Clocks, expiry, time_left};
 use crate::seams::Seams;
 use crate::transport::Peers;
 
@@ -265,11 +265,12 @@ impl ControlPlane {
         let channel = self.shared.peers.channel(leader);
         let channel = channel.map_err(|error| not_applied(error.to_string()))?;
         let clocks = self.shared.clocks.get();
+        let expires = clocks.map_or(Ok(None), |clocks| expiry(&**clocks, leader, wait));
         let request = ExecuteRequest {
             cluster: Bytes::copy_from_slice(&self.shared.cluster.0),
             command,
             wait_millis: wait.as_millis() as u64,
-            expires: clocks.and_then(|clocks| clocks.there(leader, wait)),
+            expires: expires.map_err(|error| not_applied(format!("node {leader}: {error}")))?,
         };
         let mut client = ControlClient::new(channel);
         let answer = self

@@ -8,14 +8,14 @@ use async_trait::async_trait;
 use engram_core::types::NodeId;
 use engram_proto::peer::forward_client::ForwardClient;
 use engram_proto::peer::{
-    AcceptLocalRequest, AcceptLocalResponse, ConfirmRequest, ConfirmResponse, ProposeRequest,
-    ProposeResponse, ReadRequest, ReadResponse,
+    AcceptLocalRequest, AcceptLocalResponse, ConfirmRequest, ConfirmResponse, Expiry,
+    ProposeRequest, ProposeResponse, ReadRequest, ReadResponse,
 };
 use tonic::{Code, Response, Status};
 
 use super::MESSAGE_BYTES_MAX;
 use super::ports::{LinkError, Links, Remote};
-use crate::liveness::Clocks;
+use crate::liveness::{Clocks, expiry};
 use crate::seams::Seams;
 use crate::transport::PeerChannel;
 
@@ -48,6 +48,13 @@ impl Dialer {
         Ok(ForwardClient::new(channel)
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX))
+    }
+
+    fn expiry(&self, node: NodeId, wait: Duration) -> Result<Option<Expiry>, LinkError> {
+        expiry(&*self.clocks, node, wait).map_err(|error| LinkError::NotSent {
+            node,
+            reason: error.to_string(),
+        })
     }
 
     async fn answer<T>(
@@ -95,7 +102,7 @@ impl Remote for Dialer {
         mut request: ProposeRequest,
         wait: Duration,
     ) -> Result<ProposeResponse, LinkError> {
-        request.expires = self.clocks.there(node, wait);
+        request.expires = self.expiry(node, wait)?;
         let mut client = self.client(node)?;
         self.answer(node, wait, client.propose(request)).await
     }
@@ -135,8 +142,29 @@ impl Remote for Dialer {
         mut request: AcceptLocalRequest,
         wait: Duration,
     ) -> Result<AcceptLocalResponse, LinkError> {
-        request.expires = self.clocks.there(node, wait);
+        request.expires = self.expiry(node, wait)?;
         let mut client = self.client(node)?;
         self.answer(node, wait, client.accept_local(request)).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::liveness::TimeUnknown;
+    use crate::routing::fakes::{NoClocks, NoLinks, system_seams};
+
+    #[tokio::test]
+    async fn no_change_is_sent_to_a_node_whose_time_is_unknown() {
+        let dialer = Dialer::new(system_seams(), Arc::new(NoLinks), Arc::new(NoClocks));
+        let (node, wait) = (NodeId(2), Duration::from_secs(1));
+        let proposed = dialer.propose(node, ProposeRequest::default(), wait).await;
+        let accepted = dialer.accept_local(node, AcceptLocalRequest::default(), wait);
+        for error in [proposed.unwrap_err(), accepted.await.unwrap_err()] {
+            let LinkError::NotSent { reason, .. } = error else {
+                panic!("it may have been sent: {error}");
+            };
+            assert_eq!(reason, TimeUnknown.to_string());
+        }
     }
 }

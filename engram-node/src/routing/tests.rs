@@ -6,9 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use engram_core::command::{Applied, Op, OpOutcome, Write};
+use engram_core::command::{Applied, Dissociate, Op, OpOutcome, Write};
 use engram_core::types::{
-    ClientId, EdgeContext, GroupId, Hlc, NodeId, PartitionId, Sequence, SlotRange, SpaceId,
+    ClientId, EdgeContext, GroupId, Hlc, MemoryId, NodeId, PartitionId, Relation, Sequence,
+    SlotRange, SpaceId,
 };
 use engram_proto::peer::read_query::Query;
 use engram_proto::peer::{
@@ -435,6 +436,35 @@ async fn a_local_change_goes_to_whoever_answers() {
     let deadline = nobody.router.deadline(Duration::from_secs(1));
     let refused = nobody.router.write_local(PLACE, &write(), deadline).await;
     assert!(matches!(refused, Err(LocalWriteError::NotAccepted { .. })));
+}
+
+#[tokio::test]
+async fn a_local_removal_is_acknowledged_only_when_its_lost_attempt_has_expired() {
+    let removal = Op::Dissociate(Dissociate {
+        from: MemoryId::new("a").unwrap(),
+        to: MemoryId::new("b").unwrap(),
+        relation: Relation::new("r").unwrap(),
+        context: EdgeContext::default(),
+    });
+    let removal = Write {
+        ops: vec![(0, removal)],
+        ..write()
+    };
+    let waited = async |first: Act, write: &Write| {
+        let rig = rig([(B, vec![first]), (C, vec![Act::Serve])]);
+        let deadline = rig.router.deadline(Duration::from_secs(1));
+        rig.router
+            .write_local(PLACE, write, deadline)
+            .await
+            .unwrap();
+        rig.router.seams().clock.monotonic()
+    };
+    assert_eq!(
+        waited(Act::Lose, &removal).await,
+        Duration::from_millis(500)
+    );
+    assert_eq!(waited(Act::Unreachable, &removal).await, Duration::ZERO);
+    assert_eq!(waited(Act::Lose, &write()).await, Duration::ZERO);
 }
 
 #[tokio::test]

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use engram_core::command::{Applied, PartitionCommand, Write};
+use engram_core::command::{Applied, Op, PartitionCommand, Write};
 use engram_core::planted;
 use engram_core::types::{EdgeContext, NodeId, PartitionId};
 use engram_proto::peer::{
@@ -283,7 +283,14 @@ impl Router {
             write: Some(write.into()),
             expires: None,
         };
+        let expires = self.deadline(wait);
         let answer = self.inner.remote.accept_local(target, request, wait).await;
+        let removes = |(_, op): &(u32, Op)| matches!(op, Op::Dissociate(_));
+        if matches!(answer, Err(LinkError::Lost { .. })) && write.ops.iter().any(removes) {
+            // The connection broke early. Until it expires the removal may still be carried out there, and
+            // would take along what is written after another replica has acknowledged it.
+            self.seams().clock.sleep(expires.left(self.seams())).await;
+        }
         // A change that was kept without an answer is a twin of the next attempt's: it counts once.
         let answer = answer.map_err(|error| match error {
             LinkError::Lost { .. } => Refusal::Unknown(error.to_string()),

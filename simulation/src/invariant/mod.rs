@@ -8,6 +8,7 @@
 //! defect.
 
 pub(crate) mod acknowledged;
+mod alarms;
 mod backup;
 mod births;
 mod committed;
@@ -39,6 +40,7 @@ mod upgrades;
 mod votes;
 mod walk;
 
+pub use alarms::alarms;
 pub use births::Births;
 pub use evidence::{CONTRIBUTIONS_MAX, confidence};
 pub use leftovers::leftovers;
