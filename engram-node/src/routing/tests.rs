@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use engram_core::command::{Applied, Dissociate, Op, OpOutcome, Write};
+use engram_core::command::{Applied, Associate, Dissociate, Op, OpOutcome, Write};
 use engram_core::types::{
     ClientId, EdgeContext, GroupId, Hlc, MemoryId, NodeId, PartitionId, Relation, Sequence,
-    SlotRange, SpaceId,
+    SlotRange, SpaceId, Unit,
 };
 use engram_proto::peer::read_query::Query;
 use engram_proto::peer::{
@@ -446,10 +446,17 @@ async fn a_local_removal_is_acknowledged_only_when_its_lost_attempt_has_expired(
         relation: Relation::new("r").unwrap(),
         context: EdgeContext::default(),
     });
-    let removal = Write {
-        ops: vec![(0, removal)],
+    let evidence = Op::Associate(Associate {
+        from: MemoryId::new("a").unwrap(),
+        to: MemoryId::new("b").unwrap(),
+        relation: Relation::new("r").unwrap(),
+        weight: Unit::ONE,
+        confidence: Unit::ONE,
+    });
+    let [removal, evidence] = [removal, evidence].map(|op| Write {
+        ops: vec![(0, op)],
         ..write()
-    };
+    });
     let waited = async |first: Act, write: &Write| {
         let rig = rig([(B, vec![first]), (C, vec![Act::Serve])]);
         let deadline = rig.router.deadline(Duration::from_secs(1));
@@ -464,7 +471,7 @@ async fn a_local_removal_is_acknowledged_only_when_its_lost_attempt_has_expired(
         Duration::from_millis(500)
     );
     assert_eq!(waited(Act::Unreachable, &removal).await, Duration::ZERO);
-    assert_eq!(waited(Act::Lose, &write()).await, Duration::ZERO);
+    assert_eq!(waited(Act::Lose, &evidence).await, Duration::ZERO);
 }
 
 #[tokio::test]
