@@ -301,7 +301,7 @@ pub const REGISTRY: &[Bug] = &[
     bug(
         "mark-lowered-late",
         "the end of a log is cut before its lowered mark is on disk",
-        "no damage without a fault: after a crash the log ends short of its mark",
+        "one log: after a crash it ends short of its mark",
     ),
     bug(
         "move-finished-twice",
