@@ -75,7 +75,7 @@ async fn a_cluster_grows_and_shrinks_under_load_without_a_failed_call() {
     })
     .await;
     rig.stands(&ledger, 3).await;
-    rig.set(1, v1::NodeState::Leaving).await;
+    operate(&rig, "cluster decommission 1").await;
     rig.alive(4).await;
     let counts = rig.hosts().await;
     assert!(!counts.contains_key(&1), "{counts:?}");
@@ -257,6 +257,16 @@ async fn load_ballast(rig: &Rig) {
     }
 }
 
+/// The move of a group, once a part of its snapshot is sent.
+async fn on_its_way(rig: &Rig, group: u64) -> u64 {
+    rig.wait("no snapshot was seen on its way", async || {
+        let moves = rig.client.moves().await.ok()?;
+        let is_sent = |it: &&v1::Move| it.group == group && it.bytes_sent > 0;
+        Some(moves.iter().find(is_sent)?.id)
+    })
+    .await
+}
+
 /// The source, the target and the control plane's leader, each killed in the middle of a move.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_move_survives_the_kill_of_each_side_and_of_the_control_leader() {
@@ -297,12 +307,7 @@ async fn a_move_survives_the_kill_of_each_side_and_of_the_control_leader() {
         };
         let begun = async || rig.client.move_replica(request).await.ok();
         let id = rig.wait("the move was not begun", begun).await.r#move;
-        rig.wait("no snapshot was seen on its way", async || {
-            let moves = rig.client.moves().await.ok()?;
-            let is_sent = |it: &v1::Move| it.id == id && it.bytes_sent > 0;
-            moves.iter().any(is_sent).then_some(())
-        })
-        .await;
+        assert_eq!(on_its_way(&rig, partition.group).await, id);
         let victim = match who {
             "source" => from,
             "target" => to,
@@ -399,6 +404,15 @@ fn end(command: Child) -> (i32, Value) {
     (output.status.code().expect("no signal ended it"), answer)
 }
 
+/// Ctrl-C.
+fn interrupt(command: Child) -> (i32, Value) {
+    let sent = Command::new("kill")
+        .args(["-s", "INT", &command.id().to_string()])
+        .status();
+    assert!(sent.expect("kill runs").success());
+    end(command)
+}
+
 /// Carries an operation out. It is refused whenever a node is late for the survey.
 async fn operate(rig: &Rig, line: &str) {
     let line = format!("{line} --wait-limit 120s");
@@ -472,11 +486,7 @@ async fn waits_are_ended(rig: &Rig) {
     ] {
         let waiting = begin(rig, &format!("{line} --on-interrupt {what}"));
         all_know(rig, 3, v1::NodeState::Leaving).await;
-        let sent = Command::new("kill")
-            .args(["-s", "INT", &waiting.id().to_string()])
-            .status();
-        assert_eq!(end(waiting), (1, json!({ "state": said })));
-        assert!(sent.expect("kill runs").success());
+        assert_eq!(interrupt(waiting), (1, json!({ "state": said })));
         all_know(rig, 3, state).await;
     }
     rig.set(3, v1::NodeState::Active).await;
@@ -486,4 +496,70 @@ async fn waits_are_ended(rig: &Rig) {
     all_know(rig, 3, v1::NodeState::Leaving).await;
     assert_eq!(end(begin(rig, "cluster undrain 3")).0, 0);
     assert_eq!(end(waiting), (1, json!({ "state": "cancelled" })));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_move_is_called_off_in_the_middle_of_its_snapshot() {
+    // The snapshot would take longer than the test may.
+    let rig = rig(4, 3, &["--snapshot-bytes-per-second", "4000"]).await;
+    load_ballast(&rig).await;
+    let writers = rig.writers().await;
+    rig.writes_flow(&writers.ledger).await;
+    let before = rig.hosts().await;
+    for (partition, what) in rig.led().await.into_iter().zip(["cancel", "leave"]) {
+        let hosts: Vec<u64> = partition.replicas.iter().map(|it| it.node).collect();
+        let (id, from) = (partition.id, hosts[1]);
+        let to = (1..=4).find(|it| !hosts.contains(it)).expect("a free node");
+        let line = format!("cluster move {id} --from {from} --to {to} --on-interrupt {what}");
+        let waiting = begin(&rig, &line);
+        on_its_way(&rig, partition.group).await;
+        let (code, answer) = interrupt(waiting);
+        if what == "leave" {
+            assert_eq!((code, answer), (1, json!({ "state": "running" })));
+            let (code, health) = end(begin(&rig, "cluster health"));
+            assert_eq!(code, 1, "{health}");
+            let called_off = end(begin(&rig, &format!("cluster cancel {}", partition.group)));
+            assert_eq!(called_off, (0, json!({ "cancelled": 1 })));
+        } else {
+            assert_eq!((code, answer), (1, json!({ "state": "cancelled" })));
+        }
+        rig.stands(&writers.ledger, 3).await;
+        assert_eq!(rig.hosts().await, before, "after {what}");
+    }
+    let ledger = writers.stop().await;
+    let audit = ledger.check(&rig.client.space(SPACE)).await;
+    nothing_failed(&ledger, &audit.expect("an answer"));
+    rig.equal(3).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_operator_spreads_primaries_and_waits_for_health() {
+    let mut rig = rig(3, 3, &[]).await;
+    let healthy = (0, json!({ "healthy": true, "reasons": [] }));
+    assert_eq!(end(begin(&rig, "cluster health --wait")), healthy);
+    for partition in rig.led().await {
+        operate(&rig, &format!("cluster transfer {} --to 1", partition.id)).await;
+    }
+    // A node that is late for the survey is left out of that plan.
+    rig.wait("the primaries were not spread", async || {
+        let (code, answer) = end(begin(&rig, "cluster rebalance --wait-limit 120s"));
+        assert_eq!(code, 0, "{answer}");
+        let nodes = rig.client.nodes().await.ok()?;
+        nodes.iter().all(|it| it.primaries == 1).then_some(())
+    })
+    .await;
+
+    rig.kill(2);
+    let (code, health) = end(begin(&rig, "cluster health --wait --wait-limit 1s"));
+    assert_eq!(
+        (code, health["healthy"].as_bool()),
+        (1, Some(false)),
+        "{health}"
+    );
+    let waiting = begin(&rig, "cluster health --wait");
+    rig.cluster
+        .restart(2)
+        .await
+        .unwrap_or_else(|error| panic!("it comes back: {error}"));
+    assert_eq!(end(waiting), healthy);
 }

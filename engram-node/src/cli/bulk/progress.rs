@@ -6,6 +6,7 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
 const TEMPLATE: &str = "{prefix:>10} [{bar:30}] {human_pos}/{human_len}  {per_sec}  {eta} left";
 const TEMPLATE_OPEN: &str = "{prefix:>10} {spinner} {human_pos}  {per_sec}";
+const TEMPLATE_WAIT: &str = "{prefix:>10} {spinner} {elapsed}  {wide_msg}";
 
 /// Whether bars are wanted at all.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -18,14 +19,24 @@ impl Progress {
     /// A bar over `total` items, or one without an end.
     #[must_use]
     pub fn bar(self, what: &'static str, total: Option<u64>) -> ProgressBar {
-        let target = match self {
-            Self::Shown => ProgressDrawTarget::stderr(),
-            Self::Hidden => ProgressDrawTarget::hidden(),
-        };
         let template = if total.is_some() {
             TEMPLATE
         } else {
             TEMPLATE_OPEN
+        };
+        self.line(what, total, template)
+    }
+
+    /// A line with the time that has passed and a message, for a wait whose end nobody can foresee.
+    #[must_use]
+    pub fn spinner(self, what: &'static str) -> ProgressBar {
+        self.line(what, None, TEMPLATE_WAIT)
+    }
+
+    fn line(self, what: &'static str, total: Option<u64>, template: &str) -> ProgressBar {
+        let target = match self {
+            Self::Shown => ProgressDrawTarget::stderr(),
+            Self::Hidden => ProgressDrawTarget::hidden(),
         };
         let style = ProgressStyle::with_template(template)
             .unwrap_or_else(|_| ProgressStyle::default_bar())
@@ -74,7 +85,7 @@ mod tests {
 
     #[test]
     fn the_templates_are_valid() {
-        for template in [TEMPLATE, TEMPLATE_OPEN] {
+        for template in [TEMPLATE, TEMPLATE_OPEN, TEMPLATE_WAIT] {
             assert!(ProgressStyle::with_template(template).is_ok(), "{template}");
         }
     }

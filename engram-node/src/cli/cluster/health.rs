@@ -6,6 +6,7 @@ use clap::Args;
 use engram_client::{Client, types as v1};
 use serde_json::json;
 
+use crate::cli::bulk::progress::Progress;
 use crate::cli::context::{ClientArgs, parse_duration};
 use crate::cli::failure::{Exit, Failure};
 use crate::cli::output::table;
@@ -34,6 +35,7 @@ pub async fn health(
     seams: &Seams,
 ) -> Result<Exit, Failure> {
     let begun = seams.clock.monotonic();
+    let waiting = Progress::Shown.spinner("waiting");
     let reasons = loop {
         let reasons = match look(client).await {
             Ok(reasons) => reasons,
@@ -44,8 +46,10 @@ pub async fn health(
         if reasons.is_empty() || !args.wait || passed >= args.wait_limit {
             break reasons;
         }
+        waiting.set_message(reasons.join("; "));
         seams.clock.sleep(POLL).await;
     };
+    waiting.finish_and_clear();
     let value = json!({ "healthy": reasons.is_empty(), "reasons": reasons });
     client_args
         .output

@@ -5,7 +5,8 @@
 pub mod health;
 pub mod operate;
 pub mod show;
-pub mod upgrade;
+pub mod undo;
+mod upgrade;
 pub mod verify;
 pub mod watch;
 

@@ -6,12 +6,12 @@ use engram_client::{Client, types as v1};
 use engram_core::types::GroupId;
 use serde_json::{Value, json};
 
-use super::watch::{Wait, WaitArgs, Waited};
+use super::undo::{Before, Undo, departing, preferred_before};
+use super::watch::{Wait, WaitArgs, Waited, Work};
 use super::{MoveArgs, NodeArgs};
-use crate::cli::bulk::progress::Progress;
 use crate::cli::context::ClientArgs;
 use crate::cli::failure::{Exit, Failure};
-use crate::cli::output::{Output, table};
+use crate::cli::output::table;
 use crate::seams::Seams;
 use crate::server::signals;
 
@@ -20,43 +20,6 @@ pub struct Operator<'a> {
     pub client: &'a Client,
     pub args: &'a ClientArgs,
     pub seams: &'a Seams,
-}
-
-/// How an operation is undone.
-enum Undo {
-    /// Its moves are called off.
-    Moves(BTreeSet<u64>),
-    /// Its node is in this state again, and its moves are called off.
-    Node(u64, v1::NodeState, BTreeSet<u64>),
-    /// A space has this number of replicas again, and its moves are called off.
-    Replicas(String, u32, BTreeSet<u64>),
-    /// It goes on.
-    Nothing,
-}
-
-impl Undo {
-    /// What to tell an operator who leaves the operation running.
-    fn advice(&self) -> String {
-        let (first, groups) = match self {
-            Self::Nothing => return "it goes on; engram cluster partitions shows who leads".into(),
-            Self::Moves(groups) => (None, groups),
-            Self::Node(node, _, groups) => (Some(format!("engram cluster undrain {node}")), groups),
-            Self::Replicas(name, replicas, groups) => {
-                let alter = format!("engram space alter {name} --replicas {replicas} --no-wait");
-                (Some(alter), groups)
-            }
-        };
-        let mut text = "it goes on".to_owned();
-        let mut commands = Vec::from_iter(first);
-        if !groups.is_empty() {
-            text += "; engram cluster moves shows how far it is";
-            commands.push("engram cluster cancel".to_owned());
-        }
-        match commands.is_empty() {
-            true => text,
-            false => format!("{text}; to call it off: {}", commands.join(", then ")),
-        }
-    }
 }
 
 impl Operator<'_> {
@@ -148,8 +111,12 @@ impl Operator<'_> {
                 (false, false) => Exit::Refused,
             });
         }
-        let groups: BTreeSet<u64> = answer.moves.iter().map(|it| it.group).collect();
-        let wait = self.wait(&args.wait, &answer.moves, Some(groups.clone()));
+        let mut groups: BTreeSet<u64> = answer.moves.iter().map(|it| it.group).collect();
+        let mut wait = self.wait(&args.wait, &answer.moves, Some(groups.clone()));
+        if state != v1::NodeState::Leaving {
+            let count = answer.primaries;
+            wait.work = Work::Primaries { node, count };
+        }
         let mut keeps_control = false;
         let waited = match args.wait.no_wait {
             true => Waited::Left,
@@ -179,13 +146,13 @@ impl Operator<'_> {
             ),
             _ => format!("node {node} leads nothing: it can be stopped"),
         };
-        self.end(
-            waited,
-            args.wait.no_wait,
-            &done,
-            Undo::Node(node, before, groups),
-        )
-        .await
+        if state == v1::NodeState::Leaving && matches!(waited, Waited::Left | Waited::Late) {
+            // An earlier call of the same command may have begun them.
+            groups.extend(departing(&self.client.moves().await?, node));
+        }
+        let before = Before::Node(node, before);
+        self.end(waited, args.wait.no_wait, &done, Undo { before, groups })
+            .await
     }
 
     pub async fn rebalance(&self, dry_run: bool, wait: &WaitArgs) -> Result<Exit, Failure> {
@@ -229,8 +196,12 @@ impl Operator<'_> {
             answer.started,
             answer.transfers.len()
         );
-        self.end(waited, wait.no_wait, &done, Undo::Moves(groups))
-            .await
+        let mut undo = Undo::moves(groups);
+        if waited == Waited::ToCancel {
+            let partitions = self.client.partitions(None).await?;
+            undo.before = Before::Primaries(preferred_before(&partitions, &answer.transfers));
+        }
+        self.end(waited, wait.no_wait, &done, undo).await
     }
 
     pub async fn move_replica(&self, args: &MoveArgs) -> Result<Exit, Failure> {
@@ -273,7 +244,7 @@ impl Operator<'_> {
         };
         let (partition, to) = (args.partition, args.to);
         let done = format!("partition {partition} has its replica on node {to}");
-        self.end(waited, args.wait.no_wait, &done, Undo::Moves(groups))
+        self.end(waited, args.wait.no_wait, &done, Undo::moves(groups))
             .await
     }
 
@@ -285,7 +256,7 @@ impl Operator<'_> {
     ) -> Result<Exit, Failure> {
         let request = v1::TransferPrimaryRequest { partition, to };
         let interrupt = signals()?;
-        self.client.transfer_primary(request).await?;
+        let from = self.client.transfer_primary(request).await?.from;
         let waiting = self.wait(wait, &[], None);
         let waited = match wait.no_wait {
             true => Waited::Left,
@@ -300,7 +271,11 @@ impl Operator<'_> {
             }
         };
         let done = format!("partition {partition} is led by node {to}");
-        self.end(waited, wait.no_wait, &done, Undo::Nothing).await
+        let undo = Undo {
+            before: Before::Primaries(vec![(partition, from)]),
+            groups: BTreeSet::new(),
+        };
+        self.end(waited, wait.no_wait, &done, undo).await
     }
 
     pub async fn cancel(&self, groups: &[u64]) -> Result<Exit, Failure> {
@@ -324,7 +299,7 @@ impl Operator<'_> {
         wait: &WaitArgs,
     ) -> Result<Exit, Failure> {
         let before = self.client.describe_space(name).await?.space;
-        let before = before.map_or(replicas, |space| space.replicas);
+        let before = before.map(|it| it.replicas).filter(|it| *it != replicas);
         let request = v1::AlterSpaceRequest {
             name: name.to_owned(),
             replicas,
@@ -374,8 +349,9 @@ impl Operator<'_> {
         };
         let done = format!("{name} has {replicas} replicas");
         let groups = answer.moves.iter().map(|it| it.group).collect();
-        let undo = Undo::Replicas(name.to_owned(), before, groups);
-        self.end(waited, wait.no_wait, &done, undo).await
+        let before = Before::Replicas(name.to_owned(), before);
+        self.end(waited, wait.no_wait, &done, Undo { before, groups })
+            .await
     }
 
     fn wait<'a>(
@@ -385,18 +361,12 @@ impl Operator<'_> {
         groups: Option<BTreeSet<u64>>,
     ) -> Wait<'a> {
         let bytes = moves.iter().map(|it| it.bytes * it.to.len() as u64).sum();
-        let shown = self.args.output == Output::Table && bytes > 0;
         Wait {
             client: self.client,
             seams: self.seams,
             args,
-            progress: if shown {
-                Progress::Shown
-            } else {
-                Progress::Hidden
-            },
             groups,
-            bytes,
+            work: Work::Bytes(bytes),
         }
     }
 
@@ -408,9 +378,9 @@ impl Operator<'_> {
         done: &str,
         undo: Undo,
     ) -> Result<Exit, Failure> {
-        let waited = match (waited, &undo) {
-            (Waited::ToCancel, Undo::Nothing) => Waited::Left,
-            (waited, _) => waited,
+        let waited = match waited {
+            Waited::ToCancel if !undo.carry_out(self.client).await? => Waited::Left,
+            waited => waited,
         };
         let (state, text, exit) = match waited {
             Waited::Done => ("done", done.to_owned(), Exit::Ok),
@@ -423,8 +393,7 @@ impl Operator<'_> {
                 ("cancelled", text.to_owned(), Exit::Negative)
             }
             Waited::ToCancel => {
-                self.undo(undo).await?;
-                let text = "called off: replicas go back to where they were";
+                let text = "called off: what is on its way goes back to where it was";
                 ("cancelled", text.to_owned(), Exit::Negative)
             }
         };
@@ -433,57 +402,6 @@ impl Operator<'_> {
             .print(&json!({ "state": state }), || text)?;
         Ok(exit)
     }
-
-    async fn undo(&self, undo: Undo) -> Result<(), Failure> {
-        let groups = match undo {
-            Undo::Nothing => return Ok(()),
-            Undo::Moves(groups) => groups,
-            Undo::Replicas(name, replicas, groups) => {
-                let request = v1::AlterSpaceRequest {
-                    name,
-                    replicas,
-                    dry_run: false,
-                };
-                let answer = self.client.alter_space(request).await?;
-                if !answer.blocked.is_empty() {
-                    let message = blocked_lines(&answer.blocked).join("\n");
-                    let next = "engram cluster health";
-                    return Err(Failure::new(Exit::Refused, message, next));
-                }
-                groups
-            }
-            Undo::Node(node, state, mut groups) => {
-                let request = v1::SetNodeStateRequest {
-                    node,
-                    state: state.into(),
-                    dry_run: false,
-                    force: true,
-                };
-                self.client.set_node_state(request).await?;
-                // An earlier call of the same command may have begun them.
-                groups.extend(departing(&self.client.moves().await?, node));
-                groups
-            }
-        };
-        // None named would mean all.
-        if !groups.is_empty() {
-            let groups = groups.into_iter().collect();
-            self.client
-                .cancel_moves(v1::CancelMovesRequest { groups })
-                .await?;
-        }
-        Ok(())
-    }
-}
-
-/// The groups that move because a node leaves.
-fn departing(moves: &[v1::Move], node: u64) -> impl Iterator<Item = u64> {
-    let leaving = moves
-        .iter()
-        .filter(|it| it.cause() == v1::r#move::Cause::Leaving);
-    leaving
-        .filter(move |it| it.from.contains(&node))
-        .map(|it| it.group)
 }
 
 /// How a decommission has ended, if it has.
@@ -527,9 +445,6 @@ fn rebalancing(
     if !plan.moves.iter().all(|it| has_arrived(partitions, it)) {
         return Some(Waited::CalledOff);
     }
-    let can_lead = |it: &v1::Node| {
-        it.state() == v1::NodeState::Active && it.liveness() != v1::node::Liveness::Dead
-    };
     let mut ended = Some(Waited::Done);
     for transfer in &plan.transfers {
         let to = transfer.to;
@@ -538,12 +453,19 @@ fn rebalancing(
             continue;
         };
         let is_preferred = partition.replicas.first().is_some_and(|it| it.node == to);
-        if !is_preferred || !nodes.iter().any(|it| it.id == to && can_lead(it)) {
+        if !is_preferred || !can_lead(nodes, to) {
             return Some(Waited::CalledOff);
         }
         ended = None;
     }
     ended
+}
+
+pub fn can_lead(nodes: &[v1::Node], node: u64) -> bool {
+    nodes.iter().any(|it| {
+        let lives = it.liveness() != v1::node::Liveness::Dead;
+        it.id == node && it.state() == v1::NodeState::Active && lives
+    })
 }
 
 fn has_arrived(partitions: &[v1::Partition], planned: &v1::PlannedMove) -> bool {
@@ -648,7 +570,7 @@ fn planned_line(planned: &v1::PlannedMove) -> String {
     )
 }
 
-fn blocked_lines(blocked: &[v1::Blocked]) -> Vec<String> {
+pub fn blocked_lines(blocked: &[v1::Blocked]) -> Vec<String> {
     let line = |it: &v1::Blocked| {
         let what = match GroupId(it.group) == GroupId::CONTROL {
             true => "the control plane".to_owned(),
@@ -759,27 +681,6 @@ mod tests {
         assert!(text.contains("engram cluster drain 2 --force"), "{text}");
         let free = state_plan_text(2, "drain", &v1::SetNodeStateResponse::default());
         assert!(free.ends_with("try: engram cluster drain 2"), "{free}");
-    }
-
-    #[test]
-    fn the_cause_of_moves_is_called_off_before_them() {
-        let advice = |groups| Undo::Node(2, v1::NodeState::Active, groups).advice();
-        assert!(advice([].into()).ends_with("engram cluster undrain 2"));
-        assert!(advice([7].into()).ends_with("undrain 2, then engram cluster cancel"));
-        assert!(!Undo::Nothing.advice().contains("cancel"));
-    }
-
-    #[test]
-    fn only_its_own_moves_end_with_a_decommission() {
-        use v1::r#move::Cause::{Leaving, Operator};
-        let moves = [(7, 2, Leaving), (8, 3, Leaving), (9, 2, Operator)];
-        let moves = moves.map(|(group, from, cause)| v1::Move {
-            group,
-            from: vec![from],
-            cause: cause.into(),
-            ..Default::default()
-        });
-        assert_eq!(departing(&moves, 2).collect::<Vec<_>>(), [7]);
     }
 
     /// Two voters, of which the second is active.

@@ -62,11 +62,18 @@ pub struct Wait<'a> {
     pub client: &'a Client,
     pub seams: &'a Seams,
     pub args: &'a WaitArgs,
-    pub progress: Progress,
     /// Groups whose moves belong to the operation; `None`: all.
     pub groups: Option<BTreeSet<u64>>,
-    /// Bytes that are to be sent, as planned.
-    pub bytes: u64,
+    pub work: Work,
+}
+
+/// What the bar counts, and how much of it was planned.
+#[derive(Clone, Copy, Debug)]
+pub enum Work {
+    /// Bytes that are to be sent.
+    Bytes(u64),
+    /// Partitions that a node is to hand over.
+    Primaries { node: u64, count: u32 },
 }
 
 impl Wait<'_> {
@@ -77,7 +84,11 @@ impl Wait<'_> {
         interrupt: impl Future<Output = ()>,
         mut ended: impl AsyncFnMut(&Client, &[v1::Move]) -> Result<Option<Waited>, engram_client::Error>,
     ) -> Result<Waited, Failure> {
-        let bar = self.progress.bar("moving", Some(self.bytes.max(1)));
+        let bar = match self.work {
+            Work::Bytes(0) | Work::Primaries { count: 0, .. } => ProgressBar::hidden(),
+            Work::Bytes(bytes) => Progress::Shown.bar("moving", Some(bytes)),
+            Work::Primaries { count, .. } => Progress::Shown.bar("primaries", Some(count.into())),
+        };
         tokio::pin!(interrupt);
         let begun = self.seams.clock.monotonic();
         let mut failures = 0;
@@ -131,9 +142,22 @@ impl Wait<'_> {
                 .is_none_or(|all| all.contains(&it.group))
         };
         let ours: Vec<v1::Move> = moves.into_iter().filter(|it| ours(it)).collect();
-        let left: u64 = ours.iter().map(bytes_left).sum();
-        bar.set_position(self.bytes.saturating_sub(left));
+        if !bar.is_hidden() {
+            bar.set_position(self.done(&ours).await?);
+        }
         ended(self.client, &ours).await
+    }
+
+    /// How much of the work is done.
+    async fn done(&self, moves: &[v1::Move]) -> Result<u64, engram_client::Error> {
+        Ok(match self.work {
+            Work::Bytes(bytes) => bytes.saturating_sub(moves.iter().map(bytes_left).sum()),
+            Work::Primaries { node, count } => {
+                let nodes = self.client.nodes().await?;
+                let left = nodes.iter().find(|it| it.id == node);
+                u64::from(count.saturating_sub(left.map_or(0, |it| it.primaries)))
+            }
+        })
     }
 }
 
