@@ -439,9 +439,11 @@ fn plan_of_leaving(
         record.state = NodeState::Leaving;
     }
     for group in then.groups.values_mut() {
-        // One that would bring it a replica is called off.
         if let Some(change) = group.change.take_if(|_| group.replicas.contains(&node)) {
             group.replicas = change.goal;
+        } else if group.settled().contains(&node) {
+            // One that would bring it a replica is called off.
+            group.change = None;
         }
     }
     let concerned = |group: GroupId| then.replicas(group).contains(&node);
@@ -450,7 +452,9 @@ fn plan_of_leaving(
     let begins_now = |group: GroupId| map.replicas(group) == then.replicas(group);
     plan.moves
         .retain(|it| concerned(it.group) && begins_now(it.group));
-    plan.blocked.retain(|it| concerned(it.group));
+    let counts_on_it = |group: &GroupRecord| group.settled().contains(&node);
+    plan.blocked
+        .retain(|it| map.groups.get(&it.group).is_some_and(counts_on_it));
     if keeps_vote(&then, healths, voters, node) {
         plan.blocked.push(Blocked {
             group: GroupId::CONTROL,
@@ -462,11 +466,15 @@ fn plan_of_leaving(
 
 /// Whether a node that leaves by `map` has to keep its vote in the control group, if the dead stay dead.
 fn keeps_vote(map: &ClusterMap, healths: &Healths, voters: &[NodeId], node: NodeId) -> bool {
+    let is_given_up = |node| {
+        let record = map.nodes.get(&node);
+        record.is_none_or(|it| it.state != NodeState::Maintenance)
+    };
     let health = |node| match health_of(healths, node) {
-        Health::Dead => Health::Gone,
+        Health::Dead if is_given_up(node) => Health::Gone,
         health => health,
     };
-    let is_awaited = |heir: &NodeId| !voters.contains(heir) && health(*heir) == Health::Gone;
+    let is_awaited = |heir: &NodeId| !voters.contains(heir) && health(*heir) >= Health::Dead;
     let waits = voters.contains(&node) && map.control_voters().iter().any(is_awaited);
     let voting = voters.iter().copied().collect();
     (waits || map.control.contains(&node)) && voters_due(map, &voting, health).is_none()
@@ -634,6 +642,30 @@ mod tests {
         let leaving = |nodes| in_the_way(&map_after(nodes, &growth), &[], NodeState::Leaving);
         assert_eq!(leaving(3), [GroupId(1)]);
         assert_eq!(leaving(4), []);
+    }
+
+    #[test]
+    fn a_node_does_not_leave_that_a_move_is_filling() {
+        let growth = [
+            ControlCommand::CreateSpace(samples::space("words", &[&[2]])),
+            ControlCommand::AlterSpace {
+                name: "words".into(),
+                replicas: 3,
+            },
+            samples::start_move(1, &[2], &[1, 2, 3]),
+        ];
+        let leaving = |nodes| in_the_way(&map_after(nodes, &growth), &[], NodeState::Leaving);
+        assert_eq!(leaving(3), [GroupId(1)]);
+        assert_eq!(leaving(4), []);
+    }
+
+    #[test]
+    fn a_voter_does_not_leave_whose_heir_is_down_for_maintenance() {
+        let (node, state) = (NodeId(6), NodeState::Maintenance);
+        let map = map_after(6, &[ControlCommand::SetNodeState { node, state }]);
+        let leaving = |dead| in_the_way(&map, dead, NodeState::Leaving);
+        assert_eq!(leaving(&[6]), [GroupId::CONTROL]);
+        assert_eq!(leaving(&[]), []);
     }
 
     #[test]
