@@ -1,4 +1,4 @@
-//! Real processes under load: killed in turn, paused, restarted one by one, with a full disk. After
+//! Real processes under load: killed in turn, paused, restarted one by one, with a full or damaged disk. After
 //! each: every acknowledged write is there once, replicas are at their number and equal.
 
 mod rig;
@@ -145,6 +145,76 @@ async fn a_rolling_restart_fails_no_call() {
     assert!(audit.holds(), "{audit:#?}");
     nothing_failed(&ledger, &audit);
     rig.equal(3).await;
+}
+
+/// The file that the store of a node appends to.
+fn write_ahead_log(rig: &Rig, index: usize) -> PathBuf {
+    let files = std::fs::read_dir(rig.cluster.data_dir(index).join("store")).expect("a store");
+    let files = files.map(|entry| entry.expect("an entry").path());
+    let logs = files.filter(|path| path.extension().is_some_and(|it| it == "log"));
+    logs.max().expect("a log")
+}
+
+/// Until a node's marks are of more than its logs have now. The next ones may be of before.
+async fn marked_further(rig: &Rig, index: usize) {
+    let marks = || std::fs::read(rig.cluster.data_dir(index).join("log-marks")).ok();
+    for _ in 0..2 {
+        let before = marks();
+        let changed = async || (marks() != before).then_some(());
+        rig.wait("no marks were written", changed).await;
+    }
+}
+
+/// To the store that is a torn tail. Only the marks tell that it was acknowledged.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_whose_disk_has_lost_what_it_confirmed_is_brought_back() {
+    let mut rig = rig(3, 3, &[]).await;
+    let writers = rig.writers().await;
+    let ledger = writers.ledger.clone();
+    rig.writes_flow(&ledger).await;
+    let path = write_ahead_log(&rig, 2);
+    let kept = path.metadata().expect("a file").len() + 10;
+    marked_further(&rig, 2).await;
+    rig.kill(2);
+    let file = std::fs::File::options().write(true).open(path);
+    file.and_then(|file| file.set_len(kept)).expect("cut");
+    rig.cluster
+        .restart(2)
+        .await
+        .unwrap_or_else(|error| panic!("it comes back: {error}"));
+    rig.stands(&ledger, 3).await;
+    let log = std::fs::read_to_string(rig.directory.path().join("node-3.log"));
+    assert!(log.expect("its log").contains("ends short"), "not noticed");
+    // It counts again.
+    rig.kill(0);
+    rig.writes_flow(&ledger).await;
+    let ledger = writers.stop().await;
+    rig.holds(&ledger).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_whose_store_does_not_open_says_what_to_do_and_is_replaced() {
+    let mut rig = rig(4, 3, &["--replace-after-seconds", "8"]).await;
+    let writers = rig.writers().await;
+    rig.writes_flow(&writers.ledger).await;
+    rig.voters(&[]).await;
+    let node = rig.cluster.addresses(2).expect("started").node;
+    assert!(rig.hosts().await.contains_key(&node), "it has no replica");
+    rig.kill(2);
+    let path = write_ahead_log(&rig, 2);
+    let mut bytes = std::fs::read(&path).expect("read");
+    // In the first record's checksum: a length that is wrong may look like a torn tail.
+    bytes[0] ^= 1;
+    std::fs::write(&path, bytes).expect("written");
+    let refused = rig.cluster.restart(2).await.expect_err("it does not start");
+    let said = refused.to_string();
+    assert!(
+        said.contains("is corrupt") && said.contains("decommission"),
+        "{said}"
+    );
+    rig.replaced(&[node], 3).await;
+    rig.stands(&writers.ledger, 3).await;
+    writers.stop().await;
 }
 
 /// A file system of its own, which is full soon.

@@ -68,18 +68,15 @@ impl RocksStorage {
     /// Opens or creates the database in the directory `path`.
     ///
     /// # Errors
-    /// When the directory cannot be used, another process holds it, or its log is damaged.
+    /// [`StorageError::Corrupt`] when its log or its list of files is damaged; [`StorageError::Open`] when the
+    /// directory cannot be used or another process holds it.
     pub fn open(path: &Path, options: RocksOptions) -> Result<Self, StorageError> {
         let cache = Cache::new_lru_cache(options.block_cache_bytes);
         let families = Family::ALL.map(|family| {
             ColumnFamilyDescriptor::new(family.name(), family_options(family, options, &cache))
         });
-        let db = DB::open_cf_descriptors(&database_options(), path, families).map_err(|error| {
-            StorageError::Open {
-                path: path.display().to_string(),
-                reason: error.to_string(),
-            }
-        })?;
+        let db = DB::open_cf_descriptors(&database_options(), path, families);
+        let db = db.map_err(|error| open_error(path, &error))?;
         Ok(Self {
             shared: Arc::new(Shared {
                 db,
@@ -130,6 +127,17 @@ fn family_options(family: Family, sizes: RocksOptions, cache: &Cache) -> Options
         Family::Memories | Family::Edges | Family::Metadata => DBCompressionType::Lz4,
     });
     options
+}
+
+fn open_error(path: &Path, error: &rocksdb::Error) -> StorageError {
+    let (path, reason) = (path.display().to_string(), error.to_string());
+    match error.kind() {
+        rocksdb::ErrorKind::Corruption => StorageError::Corrupt {
+            what: format!("the store at {path}"),
+            reason,
+        },
+        _ => StorageError::Open { path, reason },
+    }
 }
 
 fn read_error(family: Family) -> impl Fn(rocksdb::Error) -> StorageError {

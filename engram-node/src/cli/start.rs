@@ -1,9 +1,11 @@
 //! `engram start`: the one place where the command line meets the server.
 
+use engram_core::storage::StorageError;
+
 use super::failure::{Exit, Failure};
 use crate::config::StartArgs;
 use crate::seams::Seams;
-use crate::server::{self, logging, signals};
+use crate::server::{self, ServerError, logging, signals};
 
 /// Runs a node until SIGTERM or SIGINT.
 pub async fn run(args: StartArgs, seams: &Seams) -> Result<Exit, Failure> {
@@ -18,10 +20,19 @@ pub async fn run(args: StartArgs, seams: &Seams) -> Result<Exit, Failure> {
     let server = tokio::select! {
         biased;
         () = &mut shutdown => return Ok(Exit::Ok),
-        started = starting => started.map_err(|error| {
-            Failure::new(Exit::Unavailable, format!("the node does not start: {error}"), "engram start --help")
-        })?,
+        started = starting => started.map_err(|error| no_start(&error))?,
     };
     server.run_until(shutdown).await;
     Ok(Exit::Ok)
+}
+
+fn no_start(error: &ServerError) -> Failure {
+    let next = match error {
+        ServerError::Storage(StorageError::Corrupt { .. }) => {
+            "engram start --join PEER with an empty --data-dir, then engram cluster decommission for the damaged node"
+        }
+        _ => "engram start --help",
+    };
+    let message = format!("the node does not start: {error}");
+    Failure::new(Exit::Unavailable, message, next)
 }
