@@ -191,6 +191,34 @@ fn text(path: &Path) -> &str {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_small_change_of_a_large_partition_is_a_small_backup() {
+    let source = rig(1).await;
+    source.create(1, 1).await;
+    let space = source.client.space(SPACE);
+    let remember = async |n: u64, letter: &str| {
+        let memory = v1::Memory {
+            id: format!("m{n}"),
+            content: letter.repeat(256 << 10),
+            ..Default::default()
+        };
+        space.remember(memory).await.expect("remembered");
+    };
+    for n in 0..64 {
+        remember(n, "a").await;
+    }
+    let directory = source.repository();
+    let new_bytes = |id: &str| {
+        let made = source.run(&["backup", "create", text(&directory), "--id", id]);
+        made["new_bytes"].as_u64().expect("a number")
+    };
+    let whole = new_bytes("first");
+    // One more shifts all that come after it.
+    remember(64, "b").await;
+    let changed = new_bytes("second");
+    assert!(0 < changed && changed < whole / 3, "{changed} of {whole}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_space_comes_back_on_a_cluster_of_another_size() {
     let source = rig(3).await;
     source.create(3, 3).await;

@@ -1,11 +1,16 @@
 //! Replicas that can only catch up by a snapshot.
 
+use bytes::Bytes;
 use engram_core::storage::{Batch, Durability, Family, Storage as _};
 use engram_core::types::NodeId;
+use engram_proto::peer::{RaftSnapshotChunk, RaftSnapshotEnd, RaftSnapshotHead};
+use tonic::Code;
 
 use super::GROUP;
 use super::cluster::{Cluster, WAIT};
-use crate::consensus::{Compaction, ConsensusConfig};
+use crate::consensus::runtime::{SnapshotMeta, Vote};
+use crate::consensus::{Compaction, ConsensusConfig, codec, wire};
+use crate::transport::RaftHandler as _;
 
 /// Bytes of the key of a log record: group, tag, index.
 const LOG_RECORD_KEY_BYTES: usize = 17;
@@ -308,6 +313,39 @@ async fn a_damaged_snapshot_stops_nobody_and_another_one_is_made() {
             "{status:?}"
         );
     }
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_was_harmed_on_its_way_is_refused() {
+    let cluster = Cluster::start(1).await;
+    let consensus = cluster.consensus(cluster.leader().await);
+    let head = RaftSnapshotHead {
+        group: GROUP.0,
+        vote: Some(wire::vote(Vote::new_committed(9, 2))),
+        meta: codec::encode_meta(&SnapshotMeta::default()).into(),
+        ..Default::default()
+    };
+    let begun = consensus.inner().begin_snapshot(NodeId(2), head).await;
+    let mut receiver = begun.unwrap();
+    let chunk = |offset, data: &'static [u8]| RaftSnapshotChunk {
+        offset,
+        crc32c: crc32c::crc32c(b"sent"),
+        data: Bytes::from_static(data),
+    };
+    for harmed in [chunk(0, b"bent"), chunk(4, b"sent")] {
+        let refused = receiver.chunk(harmed).await.unwrap_err();
+        assert_eq!(refused.code(), Code::DataLoss);
+    }
+    receiver.chunk(chunk(0, b"sent")).await.unwrap();
+    let end = RaftSnapshotEnd {
+        bytes: 4,
+        hash: Bytes::copy_from_slice(blake3::hash(b"else").as_bytes()),
+    };
+    assert_eq!(
+        receiver.finish(end).await.unwrap_err().code(),
+        Code::DataLoss
+    );
     cluster.shutdown().await;
 }
 

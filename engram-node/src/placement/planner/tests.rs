@@ -406,16 +406,10 @@ proptest! {
         prop_assert_eq!(rebalance(&map, &healths, &sizes), Plan::default(), "after {:?}", plan);
     }
 
-    /// Where nothing limits it: replicas differ by at most one, zones are used, and not more moves
-    /// than the surplus asks for.
     #[test]
-    fn a_healthy_cluster_is_made_even(case in any_case(true)) {
-        let (mut map, healths) = (case.map(), case.healths());
-        // Without bytes nothing is exchanged beyond what the counts ask for.
-        let sizes = Sizes::new();
-        let one_zone = case.nodes.iter().all(|(zone, ..)| *zone == case.nodes[0].0);
-        let counts = replicas_of(&map);
-        let plan = rebalance(&map, &healths, &sizes);
+    fn a_healthy_cluster_uses_all_its_zones(case in any_case(true)) {
+        let mut map = case.map();
+        let plan = rebalance(&map, &case.healths(), &case.sizes());
         carry_out(&mut map, &plan);
         for group in map.groups.values() {
             let zone = |node: &NodeId| map.nodes[node].zone.clone();
@@ -423,13 +417,35 @@ proptest! {
             let all: BTreeSet<String> = map.nodes.keys().map(zone).collect();
             prop_assert_eq!(used.len(), all.len().min(group.replicas.len()));
         }
-        if one_zone {
-            prop_assert!(difference(&replicas_of(&map)) <= 1, "{:?}", replicas_of(&map));
-            let even = counts.values().sum::<usize>() / counts.len();
-            let surplus: usize = counts.values().map(|it| it.saturating_sub(even + 1)).sum();
-            let deficit: usize = counts.values().map(|it| even.saturating_sub(*it)).sum();
-            let moved: usize = plan.moves.iter().map(|it| it.added().len()).sum();
-            prop_assert!(moved <= surplus.max(deficit), "{:?} moved {}", counts, moved);
+    }
+
+    /// Where no zone limits it: replicas differ by at most one, by no more moves than the surplus asks for.
+    #[test]
+    fn a_healthy_cluster_is_made_even(mut case in any_case(true)) {
+        case.nodes.iter_mut().for_each(|(zone, ..)| *zone = 0);
+        let mut map = case.map();
+        let counts = replicas_of(&map);
+        // Without bytes nothing is exchanged beyond what the counts ask for.
+        let plan = rebalance(&map, &case.healths(), &Sizes::new());
+        carry_out(&mut map, &plan);
+        prop_assert!(difference(&replicas_of(&map)) <= 1, "{:?}", replicas_of(&map));
+        let even = counts.values().sum::<usize>() / counts.len();
+        let surplus: usize = counts.values().map(|it| it.saturating_sub(even + 1)).sum();
+        let deficit: usize = counts.values().map(|it| even.saturating_sub(*it)).sum();
+        let moved: usize = plan.moves.iter().map(|it| it.added().len()).sum();
+        prop_assert!(moved <= surplus.max(deficit), "{:?} moved {}", counts, moved);
+    }
+
+    /// No replica leads at least two groups fewer than its primary.
+    #[test]
+    fn no_transfer_would_make_primaries_more_even(case in any_case(true)) {
+        let mut map = case.map();
+        let plan = rebalance(&map, &case.healths(), &case.sizes());
+        carry_out(&mut map, &plan);
+        let led = primaries_of(&map);
+        for group in map.groups.values() {
+            let most = led[&group.replicas[0]];
+            prop_assert!(group.replicas.iter().all(|it| led[it] + 2 > most), "{:?} {:?}", led, group);
         }
     }
 }
