@@ -23,8 +23,9 @@ use crate::types::{ClientId, PartitionId, Sequence};
 
 use serde::{Deserialize, Serialize};
 
-/// Bytes of records that an installation writes at once.
-const INSTALL_BATCH_BYTES: usize = 4 << 20;
+/// Bytes of records that an installation writes at once, unless a chunk has more. The logs of all other
+/// groups wait for each such write.
+const INSTALL_BATCH_BYTES: usize = CHUNK_BYTES / 2;
 
 /// One state of a partition, to be sent.
 pub struct PartitionSnapshot {

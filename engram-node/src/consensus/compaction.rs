@@ -28,6 +28,9 @@ const TRIM_PERIOD: Duration = Duration::from_secs(1);
 /// A log that lacks them cannot bring up a replica that has nothing.
 const FIRST_ENTRIES: u64 = 1;
 
+/// How long a new member's snapshot is waited for at once. Its caller has other groups to look after.
+const OFFER_WAIT: Duration = Duration::from_millis(500);
+
 /// A replica's log at a moment: indexes of entries, 0 when there is none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogMoment {
@@ -66,34 +69,31 @@ impl Consensus {
     }
 
     /// Whether a new member of a group that runs here would begin with a snapshot that is as new as `moment`;
-    /// else that is seen to. From the log it would have to make anew what the state has: the links
-    /// of indexes above all.
+    /// else that is seen to, and waited for a moment. From the log it would have to make anew what the state has:
+    /// the links of indexes above all.
     pub async fn offers_snapshot(&self, group: GroupId, moment: LogMoment) -> bool {
         let Some(group) = self.inner().group(group) else {
             return false;
         };
+        let is_new = |now: LogMoment, _purged| now.snapshot > 0 && now.snapshot >= moment.applied;
         let (now, purged) = group.positions();
         // While one is being sent no other is made.
-        let is_new = now.snapshot > 0 && now.snapshot >= moment.applied;
-        let is_new = is_new || self.inner().snapshots.is_sending(group.id);
-        if is_new && purged > 0 {
-            return true;
-        }
-        if !is_new && !self.has_room_for_snapshot().await {
-            tracing::warn!(group = %group.id, "no room for a snapshot: the new member gets the log");
-            return true;
-        }
-        let asked = match is_new {
-            true => {
-                let first = now.snapshot.min(FIRST_ENTRIES);
-                group.raft.trigger().purge_log(first).await
+        if !is_new(now, purged) && !self.inner().snapshots.is_sending(group.id) {
+            if !self.has_room_for_snapshot().await {
+                tracing::warn!(group = %group.id, "no room for a snapshot: the new member gets the log");
+                return true;
             }
-            false => self.inner().ask_for_snapshot(&group).await,
-        };
-        if let Err(error) = asked {
-            tracing::debug!(group = %group.id, %error, "no snapshot for new members: its replica has stopped");
+            let asked = self.inner().ask_for_snapshot(&group).await;
+            if !group.comes_to(asked, is_new).await {
+                return false;
+            }
         }
-        false
+        if purged > 0 {
+            return true;
+        }
+        let first = group.positions().0.snapshot.min(FIRST_ENTRIES);
+        let asked = group.raft.trigger().purge_log(first).await;
+        group.comes_to(asked, |_, purged| purged > 0).await
     }
 
     /// A snapshot that cannot be written ends its replica. It takes no more than all that is stored, but for
@@ -179,6 +179,34 @@ fn trimmed_upto(config: &ConsensusConfig, snapshot: u64, purged: u64) -> Option<
 }
 
 impl Group {
+    /// Whether what was asked of Raft brings its [positions](Self::positions) so far within [`OFFER_WAIT`].
+    async fn comes_to(
+        &self,
+        asked: Result<(), Fatal<Types>>,
+        is_there: impl Fn(LogMoment, u64) -> bool,
+    ) -> bool {
+        let mut changes = self.raft.metrics();
+        let reached = async {
+            asked?;
+            loop {
+                let (now, purged) = self.positions();
+                if is_there(now, purged) {
+                    return Ok(());
+                }
+                changes
+                    .changed()
+                    .await
+                    .map_err(|_| Fatal::<Types>::Stopped)?;
+            }
+        };
+        let reached: Result<Result<(), Fatal<Types>>, _> =
+            self.seams.timeout(OFFER_WAIT, reached).await;
+        if let Ok(Err(error)) = &reached {
+            tracing::debug!(group = %self.id, %error, "no snapshot for new members: its replica has stopped");
+        }
+        matches!(reached, Ok(Ok(())))
+    }
+
     /// What is applied and in the snapshot, and up to where the log was compacted.
     fn positions(&self) -> (LogMoment, u64) {
         let metrics = self.raft.metrics();

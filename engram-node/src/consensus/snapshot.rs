@@ -531,8 +531,10 @@ pub struct FrameReader {
     pub meta: SnapshotMeta,
     file: Box<dyn Read + Send>,
     hash: blake3::Hasher,
-    /// Bytes of the current frame that are still to be read.
-    left: usize,
+    /// The current frame, and how much of it was read. It is hashed whole: in small pieces that takes
+    /// several times as long.
+    frame: Vec<u8>,
+    read: usize,
     ended: bool,
 }
 
@@ -555,7 +557,8 @@ impl FrameReader {
             meta,
             file,
             hash,
-            left: 0,
+            frame: Vec::new(),
+            read: 0,
             ended: false,
         })
     }
@@ -563,11 +566,16 @@ impl FrameReader {
     fn next_frame(&mut self) -> io::Result<()> {
         let mut length = [0; 4];
         take(&mut self.file, &mut self.hash, &mut length)?;
-        self.left = u32::from_be_bytes(length) as usize;
-        if self.left > FRAME_BYTES_MAX {
+        let length = u32::from_be_bytes(length) as usize;
+        if length > FRAME_BYTES_MAX {
             return Err(damaged("a frame is too long"));
         }
-        if self.left == 0 {
+        self.frame.resize(length, 0);
+        // Nothing of it is handed out if it cannot be read.
+        self.read = length;
+        take(&mut self.file, &mut self.hash, &mut self.frame)?;
+        self.read = 0;
+        if length == 0 {
             let mut stored = [0; HASH_BYTES];
             self.file.read_exact(&mut stored)?;
             if self.hash.finalize() != blake3::Hash::from_bytes(stored) {
@@ -581,16 +589,12 @@ impl FrameReader {
 
 impl Read for FrameReader {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        if self.left == 0 && !self.ended {
+        if self.read == self.frame.len() && !self.ended {
             self.next_frame()?;
         }
-        let wanted = buffer.len().min(self.left);
-        if wanted == 0 {
-            return Ok(0);
-        }
-        take(&mut self.file, &mut self.hash, &mut buffer[..wanted])?;
-        self.left -= wanted;
-        Ok(wanted)
+        let taken = (&self.frame[self.read..]).read(buffer)?;
+        self.read += taken;
+        Ok(taken)
     }
 }
 
@@ -610,6 +614,7 @@ fn damaged(reason: &str) -> io::Error {
 #[cfg(test)]
 mod tests {
     use engram_core::storage::RocksOptions;
+    use futures::FutureExt as _;
 
     use super::*;
     use crate::seams::os;
@@ -636,6 +641,25 @@ mod tests {
         assert_eq!(store.sent(group, target), 7);
         drop(new);
         assert_eq!(store.sent(group, target), 0);
+    }
+
+    #[tokio::test]
+    async fn a_transfer_that_never_ends_pins_the_log_for_a_limited_time() {
+        let pinned_for = |log_pin_max| {
+            let mut config = ConsensusConfig::new(NodeId(1), [0; 16], "unused".into());
+            config.log_pin_max = log_pin_max;
+            let store = SnapshotStore::new(&os::seams(RocksOptions::default()), &config);
+            let file = SnapshotFile { path: "any".into() };
+            let transfer = store.begin_transfer(GroupId(1), NodeId(2), &file);
+            let over = async move { store.until_not_sent(GroupId(1), None).await };
+            (transfer, Box::pin(over))
+        };
+        let (transfer, mut over) = pinned_for(Duration::from_secs(3_600));
+        assert!((&mut over).now_or_never().is_none());
+        drop(transfer);
+        over.await;
+        let (_transfer, over) = pinned_for(Duration::from_millis(1));
+        over.await;
     }
 
     #[test]
