@@ -13,6 +13,7 @@ use anyhow::{Context as _, ensure};
 use clap::Parser;
 use engram_benches::program::{self, Nodes};
 use engram_client::{Client, SpaceClient, types as v1};
+use engram_node::config::DEFAULT_SNAPSHOT_BYTES_PER_SECOND;
 use engram_node::demo::wait::until;
 use engram_node::seams::Seams;
 use rand::rngs::StdRng;
@@ -30,6 +31,7 @@ const BATCH: u32 = 500;
 const TAIL_MAX: u64 = 4_096;
 /// How often is looked how far the move is.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
+const TRANSFER_FACTOR: f64 = 1.5;
 const CENTRES: u64 = 1_000;
 /// Before the throughput is measured.
 const WARM_UP: Duration = Duration::from_secs(3);
@@ -50,9 +52,9 @@ struct Args {
     /// Seconds of load before and after the move
     #[arg(long, default_value_t = 10)]
     seconds: u64,
-    /// Options of the nodes, such as --snapshot-bytes-per-second
-    #[arg(last = true)]
-    options: Vec<String>,
+    /// What each node may send
+    #[arg(long, default_value_t = DEFAULT_SNAPSHOT_BYTES_PER_SECOND)]
+    snapshot_bytes_per_second: u64,
 }
 
 #[derive(Debug, Serialize)]
@@ -67,12 +69,15 @@ struct Report {
     /// Of records and vectors, as the cluster estimates it.
     replica_bytes: u64,
     move_seconds: f64,
+    /// The aim: [`TRANSFER_FACTOR`] times what the snapshot takes at the rate, and all that follows its installation.
+    move_seconds_allowed: f64,
     snapshot: Shipment,
     /// From the end of the move until the new replica had linked everything.
     index_ready_seconds: f64,
     calls_per_second_before: f64,
     calls_per_second_meanwhile: f64,
-    calls_per_second_until_index_ready: f64,
+    /// Fewer calls meanwhile; the aim is 30 at most.
+    dip_percent: f64,
     failed_calls: u64,
 }
 
@@ -107,7 +112,8 @@ fn main() -> anyhow::Result<()> {
 }
 
 async fn measure(args: &Args, seams: &Seams) -> anyhow::Result<()> {
-    let options: Vec<&str> = args.options.iter().map(String::as_str).collect();
+    let rate = args.snapshot_bytes_per_second.to_string();
+    let options = ["--snapshot-bytes-per-second", &rate];
     let nodes = Nodes::start("moves", &args.binary, NODES, &options, seams).await?;
     let report = measured(args, seams, &nodes.client).await;
     nodes.end()?;
@@ -166,11 +172,12 @@ async fn measured(args: &Args, seams: &Seams, client: &Client) -> anyhow::Result
     }
     let took = clock.monotonic() - began;
     let calls_meanwhile = (load.calls() - before) as f64 / took.as_secs_f64();
-    let before = load.calls();
     let (moved, ready) = linked(client, seams, Some(to)).await?;
-    let calls_linking = (load.calls() - before) as f64 / ready.as_secs_f64();
     let failed = load.stop().await;
+    let transfer = snapshot.bytes as f64 / args.snapshot_bytes_per_second as f64;
+    let tail = took.as_secs_f64() - snapshot.installed_seconds;
     Ok(Report {
+        move_seconds_allowed: TRANSFER_FACTOR * transfer + tail,
         memories: args.memories,
         dimension: args.dimension,
         clients: args.clients,
@@ -182,7 +189,7 @@ async fn measured(args: &Args, seams: &Seams, client: &Client) -> anyhow::Result
         index_ready_seconds: ready.as_secs_f64(),
         calls_per_second_before: calls_before,
         calls_per_second_meanwhile: calls_meanwhile,
-        calls_per_second_until_index_ready: calls_linking,
+        dip_percent: 100.0 * (1.0 - calls_meanwhile / calls_before),
         failed_calls: failed,
     })
 }

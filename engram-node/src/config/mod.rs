@@ -23,8 +23,8 @@ const DEFAULT_REPLACE_AFTER: Duration = Duration::from_secs(600);
 /// Longer than the client library tries by default. Until then each change of an edge rewrites all
 /// evidence since, so that longer is dear where one edge changes all the time.
 const DEFAULT_FOLD_AFTER: Duration = Duration::from_secs(15);
-/// As much as leaves the node to those who use it.
-const DEFAULT_SNAPSHOT_BYTES_PER_SECOND: u64 = 32 << 20;
+/// As much as leaves a node of two cores to those who use it (docs/benchmarks.md).
+pub const DEFAULT_SNAPSHOT_BYTES_PER_SECOND: u64 = 16 << 20;
 /// Longest zone name, in bytes.
 const ZONE_BYTES_MAX: usize = 128;
 
@@ -102,7 +102,7 @@ pub struct StartArgs {
     #[arg(long, env = "ENGRAM_FOLD_AFTER_SECONDS", value_name = "SECONDS")]
     pub fold_after_seconds: Option<u64>,
     /// Bytes of snapshots that this node sends to others per second, all together.
-    /// [default: 33554432]
+    /// [default: 16777216]
     #[arg(long, env = "ENGRAM_SNAPSHOT_BYTES_PER_SECOND", value_name = "BYTES")]
     pub snapshot_bytes_per_second: Option<u64>,
     /// When the mark of what is on disk of a log is written itself: soon after, or before anything is

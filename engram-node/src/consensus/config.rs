@@ -85,7 +85,7 @@ impl ConsensusConfig {
             snapshot_timeout: Duration::from_secs(600),
             marks_before_ack: false,
             log_pin_max: Duration::from_secs(600),
-            snapshot_bytes_per_second: 32 << 20,
+            snapshot_bytes_per_second: crate::config::DEFAULT_SNAPSHOT_BYTES_PER_SECOND,
             catch_up_timeout: Duration::from_secs(600),
             campaign_pause: Duration::from_millis(200),
             campaign_attempts: 30,
