@@ -212,8 +212,8 @@ async fn a_small_change_of_a_large_partition_is_a_small_backup() {
         made["new_bytes"].as_u64().expect("a number")
     };
     let whole = new_bytes("first");
-    // One more shifts all that come after it.
-    remember(64, "b").await;
+    // Its key comes early: it shifts nearly all others.
+    remember(69, "b").await;
     let changed = new_bytes("second");
     assert!(0 < changed && changed < whole / 3, "{changed} of {whole}");
 }

@@ -511,7 +511,15 @@ async fn a_move_is_called_off_in_the_middle_of_its_snapshot() {
         let (id, from) = (partition.id, hosts[1]);
         let to = (1..=4).find(|it| !hosts.contains(it)).expect("a free node");
         let line = format!("cluster move {id} --from {from} --to {to} --on-interrupt {what}");
-        let waiting = begin(&rig, &line);
+        let mut waiting = begin(&rig, &line);
+        rig.wait("the move was not begun", async || {
+            // It is refused whenever a node is late for the survey.
+            if waiting.try_wait().expect("a child").is_some() {
+                waiting = begin(&rig, &line);
+            }
+            (!rig.client.moves().await.ok()?.is_empty()).then_some(())
+        })
+        .await;
         on_its_way(&rig, partition.group).await;
         let (code, answer) = interrupt(waiting);
         if what == "leave" {

@@ -255,8 +255,11 @@ impl Operator<'_> {
         wait: &WaitArgs,
     ) -> Result<Exit, Failure> {
         let request = v1::TransferPrimaryRequest { partition, to };
+        let partitions = self.client.partitions(None).await?;
+        let known = partitions.iter().find(|it| it.id == partition);
+        let preferred = known.and_then(|it| Some((partition, it.replicas.first()?.node)));
         let interrupt = signals()?;
-        let from = self.client.transfer_primary(request).await?.from;
+        self.client.transfer_primary(request).await?;
         let waiting = self.wait(wait, &[], None);
         let waited = match wait.no_wait {
             true => Waited::Left,
@@ -272,7 +275,7 @@ impl Operator<'_> {
         };
         let done = format!("partition {partition} is led by node {to}");
         let undo = Undo {
-            before: Before::Primaries(vec![(partition, from)]),
+            before: Before::Primaries(Vec::from_iter(preferred)),
             groups: BTreeSet::new(),
         };
         self.end(waited, wait.no_wait, &done, undo).await

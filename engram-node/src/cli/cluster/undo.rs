@@ -101,10 +101,12 @@ impl Before {
             Self::Node(node, v1::NodeState::Active | v1::NodeState::Unspecified) => {
                 format!("engram cluster undrain {node}")
             }
-            Self::Replicas(name, replicas) => {
-                let replicas = replicas.map_or("AS_BEFORE".to_owned(), |it| it.to_string());
+            Self::Replicas(name, Some(replicas)) => {
                 format!("engram space alter {name} --replicas {replicas} --no-wait")
             }
+            Self::Replicas(name, None) => format!(
+                "engram space alter {name} --replicas N (an earlier command began it: this one does not know the former number)"
+            ),
         })
     }
 }

@@ -4,8 +4,8 @@
 //! "ENGM" | version u8 | count u32 | count x (group u64 | term u64 | index u64) | crc32c u32 of all before
 //! ```
 //!
-//! Integers are big-endian. The store recovers its log up to the first bad record and cannot tell a
-//! torn tail, which nobody was told of, from a damaged one. The mark can: a log that ends short of it
+//! Integers are big-endian. The store recovers its log up to where it ends, and cannot tell a
+//! torn tail, which nobody was told of, from a lost one. The mark can: a log that ends short of it
 //! has lost what may have been acknowledged ([`super::super::recovery`]).
 //!
 //! What must hold: a mark is written only after the sync of what it marks. It may be behind: it is

@@ -103,7 +103,7 @@ pub enum BlockReason {
         replicas: usize,
     },
     #[error(
-        "no living node can take the vote of node {node}: add a node, or decommission the dead ones first"
+        "no living node can take the vote of node {node}: bring back the nodes that are down or decommission them first, or add one"
     )]
     NoHeir { node: NodeId },
 }
