@@ -102,8 +102,9 @@ for n in 1 2 3 4 5 6 7 8; do
   remember node1 "m$n" "[0.$n, 0.5, 0.1, 0.2]" "memory $n"
 done
 engram node1 associate trial m1 m2 --relation next
-engram node2 get trial m1 | grep -q "memory 1"
-engram node2 neighbors trial m1 | grep -q m2
+# Not grep -q: it leaves at the first match, and whoever still writes to it fails.
+engram node2 get trial m1 | grep "memory 1"
+engram node2 neighbors trial m1 | grep m2
 engram node3 recall trial --like m1 --limit 3
 engram node2 spread trial --seed m1 --hops 2 --explain
 
@@ -111,13 +112,13 @@ say "Killing node3, writing on"
 docker kill "$("${compose[@]}" ps -q node3)" >/dev/null
 until_true 60 "a write is taken again" \
   remember node1 after "[0.1, 0.2, 0.3, 0.4]" "after the kill"
-engram node2 get trial after | grep -q "after the kill"
+engram node2 get trial after | grep "after the kill"
 
 say "node3 comes back, and all replicas are equal"
 "${compose[@]}" start node3
 until_true 120 "node3 is healthy" healthy node3
 until_true 120 "all replicas are equal" engram node1 verify trial
-engram node3 get trial after | grep -q "after the kill"
+engram node3 get trial after | grep "after the kill"
 engram node1 verify trial
 
 say "The compose cluster works"
