@@ -1,4 +1,4 @@
-//! Applying commands: the state machine's only way to change (design section 3).
+//! Applying commands: the state machine's only way to change.
 //!
 //! Called by one applier at a time, in the order of the log. A command is worked out over what
 //! storage holds and the commands before it have changed ([`Step`]). A run of them is written as one batch

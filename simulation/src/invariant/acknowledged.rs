@@ -1,4 +1,4 @@
-//! No acknowledged write is lost (design.md section 9: nothing acknowledged by a majority is lost,
+//! No acknowledged write is lost (nothing acknowledged by a majority is lost,
 //! whatever minority crashes, forgets what it had not synced, or comes back late).
 //!
 //! The audit reads every id that was ever written; each must show the last acknowledged write or a

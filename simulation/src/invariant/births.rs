@@ -1,4 +1,4 @@
-//! A memory was created when it was first written, for as long as it is not forgotten (design.md section 3):
+//! A memory was created when it was first written, for as long as it is not forgotten:
 //! every answer says the same time.
 //!
 //! Broken by: a write that takes what it replaces for nothing; a snapshot, a move or a bulk load that makes

@@ -1,5 +1,5 @@
 //! Replicas at one sequence are equal in every digest, and so are their indexes at one job of one
-//! generation (design.md, promise 1 and section 4: every index is a pure function of the log).
+//! generation (every index is a pure function of the log).
 //!
 //! All (partition, sequence) and (partition, generation, job) ever seen are remembered, so a
 //! replica is also compared with what another one, or itself before a crash, was long ago. Broken

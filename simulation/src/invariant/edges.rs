@@ -1,4 +1,4 @@
-//! Edges converge to what the operations say (design.md section 5: add-wins; no observation lost or
+//! Edges converge to what the operations say (add-wins; no observation lost or
 //! counted twice; a removal takes what its context covers and nothing else).
 //!
 //! The oracle is the list of operations. In a read that reflects everything before it, a

@@ -1,4 +1,4 @@
-//! No write is applied twice (design.md section 3: writes are idempotent by request id), and none
+//! No write is applied twice (writes are idempotent by request id), and none
 //! that nobody asked for, or that was answered with `not applied`, is applied at all.
 //!
 //! Evidence sums prove it per operation ([`super::evidence`]): clients retry under faults, over

@@ -1,5 +1,5 @@
-//! Linearizable reads and writes within a partition, and true reads at every level (design.md
-//! sections 3 and 9: a resumed primary serves nothing stale as linearizable).
+//! Linearizable reads and writes within a partition, and true reads at every level
+//! (a resumed primary serves nothing stale as linearizable).
 //!
 //! The main checker takes an order witness: each answer says at which sequence of its partition it
 //! was made, and a memory's version is the sequence of its last write. So all operations are in

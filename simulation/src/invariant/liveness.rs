@@ -1,4 +1,4 @@
-//! Liveness (design.md section 9): when the faults have stopped, everything is available, at its
+//! Liveness: when the faults have stopped, everything is available, at its
 //! number of replicas and equal, within the plan's bound.
 //!
 //! Here is what "well" means; `run` waits for it and gives up at the bound. Then a client reads and

@@ -1,5 +1,5 @@
 //! What a running process knows never goes back: the term, the committed and the applied index of
-//! each group, the sequence of each partition, the cluster map (Raft section 5.1; design.md section 3: state is
+//! each group, the sequence of each partition, the cluster map (Raft section 5.1; state is
 //! applied once, in order).
 //!
 //! Across a restart the applied state may go back, since it is written without a sync and replayed; a

@@ -1,4 +1,4 @@
-//! At most one primary per group and term (election safety, Raft section 5.2; design.md section 9:
+//! At most one primary per group and term (election safety, Raft section 5.2;
 //! "a paused, then resumed primary overwrites nothing").
 //!
 //! Broken by: a vote that is given before it is on disk and forgotten by a crash; a vote given

@@ -1,4 +1,4 @@
-//! Placement (design.md sections 3 and 7): a partition has as many replicas as its space asks for,
+//! Placement: a partition has as many replicas as its space asks for,
 //! no two of them on one node, and all of a group's voters are nodes of the cluster, also when nodes
 //! leave it; a process keeps a replica for as long as its map places it there. That replicas
 //! are only where the map says, and at full number, is asked of the healed cluster by

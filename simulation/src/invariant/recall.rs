@@ -1,4 +1,4 @@
-//! Recall agrees with brute force (design.md section 4: a write is visible to a search the moment
+//! Recall agrees with brute force (a write is visible to a search the moment
 //! it is acknowledged; dead memories are never found; distances have the same bits on every CPU).
 //!
 //! For each answer the live vectors at its positions are worked out from the history, as far as

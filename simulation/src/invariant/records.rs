@@ -1,4 +1,4 @@
-//! What a replica's disk holds is what the replica says that it holds (design.md sections 3 and 4).
+//! What a replica's disk holds is what the replica says that it holds.
 //!
 //! The digests that [`super::digests`] compares are kept by subtraction and addition as commands
 //! are applied: a record too many or too few on disk does not show in them. So now and then all

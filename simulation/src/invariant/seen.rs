@@ -1,6 +1,6 @@
 //! A replica goes on to have what it had seen, its sequence and the dots of local changes, for as
-//! long as its process lives (design.md section 3: a session token is covered or it is not, and
-//! section 5: the overlay survives a snapshot).
+//! long as its process lives (a session token is covered or it is not, and
+//! the overlay survives a snapshot).
 //!
 //! What one replica alone has seen is lost with it. Broken by: a snapshot whose installation takes
 //! the overlay with it; adopted changes dropped before the log has them.

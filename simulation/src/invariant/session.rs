@@ -1,4 +1,4 @@
-//! Session reads are monotone (design.md section 3): a session never reads a partition at a lower
+//! Session reads are monotone: a session never reads a partition at a lower
 //! sequence than it has read or written there before, whatever node answers.
 //!
 //! Clients keep a session each, and may ask several things at once. What is read at a position is the

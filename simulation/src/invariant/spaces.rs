@@ -1,4 +1,4 @@
-//! Spaces come and go (design.md section 3: space, partition and group ids are never reused). A
+//! Spaces come and go (space, partition and group ids are never reused). A
 //! name is used by one client at a time, so what it was told must fit together: a new space has an
 //! id that no space ever had, holds nothing of an earlier one of the same name, keeps what was
 //! acknowledged, and after the faults it is there, or gone, as the last answer said.

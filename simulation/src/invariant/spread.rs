@@ -1,5 +1,5 @@
 //! An exact spread gives bit-identical activations on any layout, and an answer with something
-//! missing says so (design.md promise 2 and section 6): it never has too much, and never lacks more
+//! missing says so: it never has too much, and never lacks more
 //! than the bound that it gives. So does every answer in `async` mode.
 //!
 //! The oracle is the engine's single-partition reference, run over the graph that the audit read.

@@ -1,4 +1,4 @@
-//! Nobody complains of damage that no disk has done (design.md section 4: what is on disk is what was
+//! Nobody complains of damage that no disk has done (what is on disk is what was
 //! written): crashes, full disks and failed syncs leave records that can be read.
 //!
 //! A replica that meets damaged records is brought back by the others, so a defect that leaves such

@@ -1,5 +1,5 @@
-//! Walks agree with a plain search over the graph that the operations make (design.md section 3, and
-//! promise 2: one answer on any layout): what can be reached by edges that were acknowledged and not
+//! Walks agree with a plain search over the graph that the operations make
+//! (one answer on any layout): what can be reached by edges that were acknowledged and not
 //! taken away is reached, in no more hops than that takes; what is reached can be, by edges that may
 //! have been there.
 //!

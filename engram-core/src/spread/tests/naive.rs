@@ -1,4 +1,4 @@
-//! The reference semantics written a second time, as plainly as possible, from the design alone.
+//! The reference semantics written a second time, as plainly as possible, from docs/protocols/spread.md alone.
 
 use std::collections::BTreeMap;
 
