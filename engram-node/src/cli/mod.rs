@@ -103,6 +103,12 @@ enum Command {
     ExitCodes,
 }
 
+/// The definition of all commands and options, for references and compatibility checks.
+#[must_use]
+pub fn definition() -> clap::Command {
+    Cli::command()
+}
+
 /// Runs the command line of this process.
 #[must_use]
 pub fn main() -> ExitCode {
