@@ -116,7 +116,10 @@ impl Names {
     }
 
     pub fn bytes(&self) -> usize {
-        self.chunks.len() * CHUNK_BYTES + self.cells.len() * size_of::<u64>()
+        // The unused part of the last chunk is not resident.
+        let entries = self.chunks.len().saturating_sub(1) * CHUNK_BYTES;
+        let entries = entries + self.chunks.last().map_or(0, Vec::len);
+        entries + self.cells.len() * size_of::<u64>()
     }
 
     /// Lets go of what finds ids; their entries stay.
