@@ -139,6 +139,8 @@ struct Shared {
     incarnation: u64,
     lost_replicas: AtomicU64,
     watches: Mutex<BTreeMap<NodeId, Watch>>,
+    /// The certificate expiry that each node reported last, this node included.
+    certificates: Mutex<BTreeMap<NodeId, u64>>,
 }
 
 impl Heartbeats {
@@ -155,6 +157,7 @@ impl Heartbeats {
             incarnation,
             lost_replicas,
             watches,
+            certificates: Mutex::default(),
         };
         Self {
             shared: Arc::new(shared),
@@ -164,6 +167,18 @@ impl Heartbeats {
     /// A replica here stopped or lost leadership: the others learn it with the next beat.
     pub fn count_lost_replica(&self) {
         self.shared.lost_replicas.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// When a node's TLS certificate expires, in Unix milliseconds; 0 if it has reported none.
+    #[must_use]
+    pub fn certificate_expiry(&self, node: NodeId) -> u64 {
+        let certificates = self.shared.certificates.lock();
+        certificates.get(&node).copied().unwrap_or(0)
+    }
+
+    /// Records a node's certificate expiry. That of this node goes out with its heartbeats.
+    pub fn set_certificate_expiry(&self, node: NodeId, millis: u64) {
+        self.shared.certificates.lock().insert(node, millis);
     }
 
     /// Whether the node answered lately.
@@ -228,6 +243,7 @@ impl Heartbeats {
                 if !stays {
                     pair.cancel();
                     self.shared.watches.lock().remove(node);
+                    self.shared.certificates.lock().remove(node);
                 }
                 stays
             });
@@ -287,6 +303,7 @@ impl Heartbeats {
     async fn beat(&self, node: NodeId) -> Option<Vitals> {
         let link = self.shared.consensus.link(node);
         let vitals = link.beat(self.vitals(), LOSS_AFTER).await?;
+        self.set_certificate_expiry(node, vitals.certificate_expires_millis);
         Some(Vitals {
             incarnation: vitals.incarnation,
             lost_replicas: vitals.lost_replicas,
@@ -305,6 +322,7 @@ impl Pulse for Heartbeats {
             monotonic_millis: self.shared.seams.clock.monotonic().as_millis() as u64,
             replicas: self.shared.consensus.data_groups() as u64,
             store_failed: self.shared.consensus.has_failed(),
+            certificate_expires_millis: self.certificate_expiry(self.shared.plane.local()),
         }
     }
 }

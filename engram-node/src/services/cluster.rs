@@ -72,6 +72,7 @@ impl Services {
                 version: node.version.clone(),
                 state: api_state(node.state).into(),
                 votes: voters.contains(&node.id),
+                certificate_expires_millis: self.inner.beats.certificate_expiry(node.id),
             }
         });
         Ok(v1::ListNodesResponse {
