@@ -18,7 +18,7 @@ pub use batch::{Batch, BatchOp};
 pub use draft::Draft;
 pub use memory::{Damage, MemoryStorage};
 #[cfg(feature = "rocksdb")]
-pub use rocks::{RocksOptions, RocksStorage};
+pub use rocks::{RocksOptions, RocksSettings, RocksStorage};
 pub use tables::{Fill, TableName, TableReceiver, TableRef, TableSink, Tables};
 
 /// Column families. The names are part of the on-disk format.

@@ -4,6 +4,7 @@
 //! writing it) is dropped, since nothing was acknowledged for it; damage anywhere else fails the
 //! open instead of silently dropping all that follows, which RocksDB's default would do.
 
+mod settings;
 mod tables;
 
 use std::path::Path;
@@ -12,11 +13,13 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 use rocksdb::{
-    BlockBasedOptions, Cache, ColumnFamily, ColumnFamilyDescriptor, DB, DBCompressionType,
-    DBRecoveryMode, IteratorMode, Options, ReadOptions, SnapshotWithThreadMode, WriteBatch,
+    BlockBasedIndexType, BlockBasedOptions, Cache, ColumnFamily, ColumnFamilyDescriptor, DB,
+    DBCompressionType, DBRecoveryMode, IteratorMode, Options, ReadOptions, SnapshotWithThreadMode,
+    WriteBatch,
 };
 use self_cell::self_cell;
 
+pub use self::settings::{RocksOptions, RocksSettings};
 use self::tables::TableFiles;
 use super::{
     Batch, BatchOp, Durability, Family, Order, Reader, Records, Storage, StorageError, Tables,
@@ -26,24 +29,8 @@ use super::{
 const MEMTABLE_BLOOM_RATIO: f64 = 0.02;
 /// Room in a write batch around the key and the value of an operation.
 const OP_FRAME_BYTES: usize = 12;
-
-/// Sizes of one node's database. All in bytes.
-#[derive(Clone, Copy, Debug)]
-pub struct RocksOptions {
-    /// Cache of uncompressed blocks, shared by all families.
-    pub block_cache_bytes: usize,
-    /// Memory table of one family before it is flushed.
-    pub write_buffer_bytes: usize,
-}
-
-impl Default for RocksOptions {
-    fn default() -> Self {
-        Self {
-            block_cache_bytes: 256 << 20,
-            write_buffer_bytes: 64 << 20,
-        }
-    }
-}
+/// Each shard of the table cache rounds its capacity up, so many shards would exceed a small limit.
+const TABLE_CACHE_SHARD_BITS: i32 = 2;
 
 /// A RocksDB database. Clones share it.
 #[derive(Clone)]
@@ -71,11 +58,20 @@ impl RocksStorage {
     /// [`StorageError::Corrupt`] when its log or its list of files is damaged; [`StorageError::Open`] when the
     /// directory cannot be used or another process holds it.
     pub fn open(path: &Path, options: RocksOptions) -> Result<Self, StorageError> {
+        Self::open_with(path, options.into())
+    }
+
+    /// As [`Self::open`], with all resource limits given.
+    ///
+    /// # Errors
+    /// As [`Self::open`].
+    pub fn open_with(path: &Path, settings: RocksSettings) -> Result<Self, StorageError> {
+        let options = settings.sizes;
         let cache = Cache::new_lru_cache(options.block_cache_bytes);
         let families = Family::ALL.map(|family| {
             ColumnFamilyDescriptor::new(family.name(), family_options(family, options, &cache))
         });
-        let db = DB::open_cf_descriptors(&database_options(), path, families);
+        let db = DB::open_cf_descriptors(&database_options(settings), path, families);
         let db = db.map_err(|error| open_error(path, &error))?;
         Ok(Self {
             shared: Arc::new(Shared {
@@ -91,11 +87,13 @@ impl RocksStorage {
     }
 }
 
-fn database_options() -> Options {
+fn database_options(settings: RocksSettings) -> Options {
     let mut options = Options::default();
     options.create_if_missing(true);
     options.create_missing_column_families(true);
     options.set_wal_recovery_mode(DBRecoveryMode::TolerateCorruptedTailRecords);
+    options.set_max_open_files(i32::try_from(settings.open_files()).unwrap_or(i32::MAX));
+    options.set_table_cache_num_shard_bits(TABLE_CACHE_SHARD_BITS);
     options.set_max_background_jobs(2);
     options.set_max_total_wal_size(512 << 20);
     options.set_bytes_per_sync(1 << 20);
@@ -111,6 +109,13 @@ fn family_options(family: Family, sizes: RocksOptions, cache: &Cache) -> Options
     table.set_block_cache(cache);
     table.set_bloom_filter(10.0, false);
     table.set_format_version(6);
+    // Indexes and filters grow with the data, so they count against the cache. They are partitioned because
+    // a whole filter can be larger than a shard of a small cache, and would be read again for every lookup.
+    table.set_cache_index_and_filter_blocks(true);
+    table.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
+    table.set_partition_filters(true);
+    table.set_pin_top_level_index_and_filter(true);
+    table.set_pin_l0_filter_and_index_blocks_in_cache(true);
     let mut options = Options::default();
     options.set_block_based_table_factory(&table);
     options.set_write_buffer_size(sizes.write_buffer_bytes);

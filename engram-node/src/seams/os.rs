@@ -11,7 +11,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use async_trait::async_trait;
-use engram_core::storage::{RocksOptions, RocksStorage, Storage, StorageError};
+use engram_core::storage::{RocksOptions, RocksSettings, RocksStorage, Storage, StorageError};
 use rand::Rng as _;
 use tokio::net::{TcpListener, TcpStream, UdpSocket, lookup_host};
 
@@ -25,6 +25,12 @@ use super::{
 /// The seams of a real process. Call inside a tokio runtime.
 #[must_use]
 pub fn seams(store: RocksOptions) -> Seams {
+    seams_with(store.into())
+}
+
+/// As [`seams`], with all resource limits of the store given.
+#[must_use]
+pub fn seams_with(store: RocksSettings) -> Seams {
     Seams {
         clock: Arc::new(OsClock {
             start: Instant::now(),
@@ -166,7 +172,7 @@ impl Datagrams for OsDatagrams {
 }
 
 struct OsDisk {
-    store: RocksOptions,
+    store: RocksSettings,
 }
 
 impl Disk for OsDisk {
@@ -175,7 +181,7 @@ impl Disk for OsDisk {
             path: directory.display().to_string(),
             reason: error.to_string(),
         })?;
-        Ok(Arc::new(RocksStorage::open(directory, self.store)?))
+        Ok(Arc::new(RocksStorage::open_with(directory, self.store)?))
     }
 
     fn read_file(&self, path: &Path) -> std::io::Result<Vec<u8>> {
