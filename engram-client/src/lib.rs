@@ -13,11 +13,11 @@
 //! # drop(found); Ok(()) }
 //! ```
 //!
-//! What it does for a caller: every call has a deadline; failed attempts are repeated within it when
-//! that is safe (mutations carry a request id, so a repeat applies once); single-memory requests go
-//! straight to the primary of their partition; several endpoints stand in for each other.
-//! Requests and answers are the messages of the `engram.v1` API ([`types`]); the fields `space`,
-//! `request` and `token` are filled in here. Needs a tokio runtime.
+//! Every call has a deadline, and is retried within it when that is safe: writes carry a request id,
+//! so a retry applies once. Single-memory requests go straight to the primary of their partition, and
+//! the client fails over between endpoints. Requests and responses are the messages of the `engram.v1`
+//! API ([`types`]); the client fills in their `space`, `request` and `token` fields. It needs a tokio
+//! runtime. The guide is docs/rust-client.md.
 
 mod builder;
 mod call;
@@ -52,3 +52,8 @@ pub mod types {
 
 /// Largest message that the client accepts, in bytes.
 pub const MESSAGE_BYTES_MAX: usize = 32 << 20;
+
+/// Compiles the examples of the client guide.
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/rust-client.md")]
+struct ClientGuide;

@@ -1,6 +1,6 @@
 //! The Engram server and command line.
 //!
-//! Services hold no logic; only `consensus` speaks openraft; only `membership` speaks foca;
+//! Only `consensus` speaks openraft; only `membership` speaks foca;
 //! everything that touches the machine goes through `seams`. Without the feature `rocksdb` there are
 //! no seams of a real process, and no command line: that is what the simulation builds.
 
@@ -25,3 +25,8 @@ pub mod server;
 pub mod services;
 pub mod staging;
 pub mod transport;
+
+/// Compiles the example of the guide to embedded use, which needs RocksDB.
+#[cfg(all(doctest, feature = "rocksdb"))]
+#[doc = include_str!("../../docs/embedded.md")]
+struct EmbeddedGuide;

@@ -1,0 +1,258 @@
+//! Tests of the manual: its shell sessions run, and its links resolve.
+//!
+//! The Rust examples of the guides are documentation tests of `engram-client` and `engram-node`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, File};
+use std::net::{TcpListener, UdpSocket};
+use std::ops::Range;
+use std::os::unix::process::CommandExt as _;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::sync::mpsc;
+use std::time::Duration;
+
+use rustix::process::{Pid, Signal, kill_process_group};
+
+/// A comment that starts like this excludes the next code block from its page's session.
+const NOT_RUN: &str = "<!-- not run:";
+/// The ports that the manual uses.
+const DOCUMENTED_PORTS: [u16; 9] = [7400, 7401, 7402, 7410, 7411, 7412, 7420, 7421, 7422];
+/// Ends a session that hangs.
+const SESSION_TIME_MAX: Duration = Duration::from_secs(200);
+
+fn workspace() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR"))
+        .parent()
+        .expect("the workspace")
+}
+
+/// A Markdown page, split into prose and shell commands.
+#[derive(Default)]
+struct Page {
+    /// The lines outside code blocks.
+    prose: Vec<String>,
+    /// The `sh` blocks in order, except those marked with [`NOT_RUN`].
+    session: String,
+}
+
+impl Page {
+    fn read(path: &Path) -> Self {
+        Self::parse(&fs::read_to_string(path).expect("a readable page"))
+    }
+
+    fn parse(text: &str) -> Self {
+        let mut page = Self::default();
+        let mut lines = text.lines();
+        while let Some(line) = lines.next() {
+            let Some(language) = line.trim_start().strip_prefix("```") else {
+                page.prose.push(line.to_owned());
+                continue;
+            };
+            let excluded = page.prose.last().is_some_and(|l| l.starts_with(NOT_RUN));
+            for code in lines.by_ref().take_while(|line| line.trim() != "```") {
+                if language == "sh" && !excluded {
+                    page.session.extend([code, "\n"]);
+                }
+            }
+            page.prose.push(String::new());
+        }
+        page
+    }
+
+    /// The anchors of the headings, as GitHub derives them.
+    fn anchors(&self) -> BTreeSet<String> {
+        let mut anchors = BTreeSet::new();
+        for line in self.prose.iter().filter(|line| line.starts_with('#')) {
+            let title = line.trim_start_matches('#').trim().to_lowercase();
+            let mut slug = title.replace(' ', "-");
+            slug.retain(|c| c.is_alphanumeric() || c == '-' || c == '_');
+            let (mut anchor, mut repeats) = (slug.clone(), 0);
+            while !anchors.insert(anchor) {
+                repeats += 1;
+                anchor = format!("{slug}-{repeats}");
+            }
+        }
+        anchors
+    }
+
+    /// The targets of links and images within the repository.
+    fn links(&self) -> Vec<String> {
+        let mut links = Vec::new();
+        for paragraph in self.prose.join("\n").split("\n\n") {
+            let outside_code: String = paragraph.split('`').step_by(2).collect();
+            let targets = outside_code.split("](").skip(1);
+            let targets = targets.filter_map(|rest| rest.split([')', ' ']).next());
+            links.extend(targets.filter(|t| !t.contains("://")).map(str::to_owned));
+        }
+        links
+    }
+}
+
+fn collect_pages(directory: &Path, pages: &mut BTreeMap<PathBuf, Page>) {
+    for entry in fs::read_dir(directory).expect("a readable directory") {
+        let entry = entry.expect("an entry");
+        let path = entry.path();
+        let hidden = entry.file_name().to_string_lossy().starts_with('.');
+        if entry.file_type().expect("a file type").is_dir() {
+            if !hidden && entry.file_name() != "target" {
+                collect_pages(&path, pages);
+            }
+        } else if path.extension().is_some_and(|extension| extension == "md") {
+            pages.insert(path.clone(), Page::read(&path));
+        }
+    }
+}
+
+/// Broken links, and pages under `docs` that no other page links to.
+fn link_problems(root: &Path) -> Vec<String> {
+    let root = root.canonicalize().expect("the root exists");
+    let mut pages = BTreeMap::new();
+    collect_pages(&root, &mut pages);
+    let name = |path: &Path| {
+        path.strip_prefix(&root)
+            .expect("in the root")
+            .display()
+            .to_string()
+    };
+    let (mut problems, mut linked) = (Vec::new(), BTreeSet::new());
+    for (path, page) in &pages {
+        for link in page.links() {
+            let (file, anchor) = link.split_once('#').unwrap_or((&link, ""));
+            let target = match file {
+                "" => Ok(path.clone()),
+                _ => path.with_file_name(file).canonicalize(),
+            };
+            let Ok(target) = target else {
+                problems.push(format!("{}: {link}: no such file", name(path)));
+                continue;
+            };
+            let has_anchor = |page: &Page| page.anchors().contains(anchor);
+            if !anchor.is_empty() && !pages.get(&target).is_some_and(has_anchor) {
+                problems.push(format!("{}: {link}: no such heading", name(path)));
+            }
+            if target != *path {
+                linked.insert(target);
+            }
+        }
+    }
+    let in_docs = pages.keys().filter(|p| p.starts_with(root.join("docs")));
+    let unlinked = in_docs.filter(|path| !linked.contains(*path));
+    problems.extend(unlinked.map(|path| format!("{}: no page links to it", name(path))));
+    problems
+}
+
+/// A free port for each documented one, so that a session never reaches a developer's own node.
+///
+/// `range` lies below the ephemeral ports, which other tests could take before the nodes start.
+fn free_ports(range: Range<u16>) -> BTreeMap<u16, u16> {
+    let offset = std::process::id() as usize * DOCUMENTED_PORTS.len() % range.len();
+    let candidates = range.clone().cycle().skip(offset).take(range.len());
+    let free = candidates.filter(|&port| {
+        TcpListener::bind(("127.0.0.1", port)).is_ok()
+            && UdpSocket::bind(("127.0.0.1", port)).is_ok()
+    });
+    let ports: BTreeMap<_, _> = DOCUMENTED_PORTS.into_iter().zip(free).collect();
+    assert_eq!(ports.len(), DOCUMENTED_PORTS.len(), "too few free ports");
+    ports
+}
+
+/// Runs a page's commands in one shell, with only the ports changed. Returns their standard output.
+fn run_session(page: &str, port_range: Range<u16>) -> String {
+    let ports = free_ports(port_range);
+    let address = |documented: u16| format!("127.0.0.1:{}", ports[&documented]);
+    let mut script = Page::read(&workspace().join(page)).session;
+    for port in DOCUMENTED_PORTS {
+        script = script.replace(&format!("127.0.0.1:{port}"), &address(port));
+    }
+
+    // The reader is in the root of a checkout, where the sample data is.
+    let directory = tempfile::tempdir().expect("a directory");
+    let at = |name: &str| directory.path().join(name);
+    std::os::unix::fs::symlink(workspace().join("engram-node"), at("engram-node")).expect("a link");
+    let binaries = Path::new(env!("CARGO_BIN_EXE_engram"))
+        .parent()
+        .expect("a directory");
+    let path = format!(
+        "{}:{}",
+        binaries.display(),
+        std::env::var("PATH").expect("PATH is set")
+    );
+    let mut shell = Command::new("bash")
+        .args(["-eux", "-o", "pipefail", "-c", &script])
+        .current_dir(directory.path())
+        .env_clear()
+        .env("PATH", path)
+        .env("ENGRAM_ENDPOINT", address(7400))
+        .env("ENGRAM_LISTEN", address(7400))
+        .env("ENGRAM_PEER_LISTEN", address(7401))
+        .env("ENGRAM_HTTP_LISTEN", address(7402))
+        // Other tests run at the same time and may slow the nodes down.
+        .env("ENGRAM_DEADLINE", "60s")
+        .stdin(Stdio::null())
+        .stdout(File::create(at("stdout")).expect("a file"))
+        .stderr(File::create(at("stderr")).expect("a file"))
+        .process_group(0)
+        .spawn()
+        .expect("bash starts");
+
+    let group = Pid::from_child(&shell);
+    let (finished, status) = mpsc::channel();
+    let status = std::thread::scope(|scope| {
+        scope.spawn(|| finished.send(shell.wait().expect("bash ends")));
+        let status = status.recv_timeout(SESSION_TIME_MAX);
+        // Stops the nodes of a failed session. After a complete one the group is already empty.
+        let _ = kill_process_group(group, Signal::KILL);
+        status
+    });
+    let read =
+        |name| String::from_utf8_lossy(&fs::read(at(name)).expect("the output")).into_owned();
+    let (stdout, stderr) = (read("stdout"), read("stderr"));
+    assert!(
+        status.is_ok_and(|status| status.success()),
+        "{page}: {status:?}\n--- stdout\n{stdout}\n--- stderr\n{stderr}"
+    );
+    stdout
+}
+
+#[test]
+fn the_first_session_of_the_readme_runs() {
+    let output = run_session("README.md", 21_000..23_000);
+    // Recall prints the content of the memory that is nearest to `coffee`.
+    assert!(output.contains("tea with Grace"), "{output}");
+}
+
+#[test]
+fn the_quickstart_runs() {
+    let output = run_session("docs/quickstart.md", 23_000..25_000);
+    for content in ["coffee with Ada", "written while a node was down"] {
+        assert!(output.contains(content), "{content} is not in {output}");
+    }
+}
+
+#[test]
+fn all_links_between_pages_resolve() {
+    let problems = link_problems(workspace());
+    assert!(problems.is_empty(), "{}", problems.join("\n"));
+}
+
+#[test]
+fn missing_files_missing_headings_and_unlinked_pages_are_reported() {
+    let root = tempfile::tempdir().unwrap();
+    let write = |name, text| fs::write(root.path().join(name), text).unwrap();
+    fs::create_dir(root.path().join("docs")).unwrap();
+    write(
+        "README.md",
+        "[a](docs/a.md#the-x-flag) [b](docs/a.md#comment) [`c`](docs/c.md) `[d](code)`",
+    );
+    write("docs/a.md", "# The `x` flag\n```sh\n# comment\n```");
+    write("docs/b.md", "# Alone\n[itself](#alone)");
+    assert_eq!(
+        link_problems(root.path()),
+        [
+            "README.md: docs/a.md#comment: no such heading",
+            "README.md: docs/c.md: no such file",
+            "docs/b.md: no page links to it",
+        ]
+    );
+}
