@@ -132,15 +132,15 @@ bench-etcd: bootstrap ## replicated writes beside etcd's, in turns (needs etcd; 
 	@$(CARGO) build $(SELECT) --bins --examples --profile $(PROFILE)
 	@$(TARGET_DIR)/$(PROFILE_DIR)/peer --binary $(TARGET_DIR)/$(PROFILE_DIR)/engram $(ARGS)
 
-bench-import: bootstrap ## a graph without embeddings from JSONL into one node: docs/benchmarks/import.md (ARGS="--memories N --edges N")
+bench-import: bootstrap ## a graph without embeddings from JSONL into one node: target/benchmarks/import.md (ARGS="--memories N --edges N")
 	@$(CARGO) build $(SELECT) --bins --examples --profile $(PROFILE)
 	@scripts/bench_import.py $(TARGET_DIR)/$(PROFILE_DIR) $(ARGS)
 
-bench-spread: bootstrap ## a local spread beside a plain CSR loop, databases and graph libraries: docs/benchmarks/spread.md (ENGRAM_WORDNET=directory with its files)
+bench-spread: bootstrap ## a local spread beside a plain CSR loop, databases and graph libraries: target/benchmarks/spread.md (ENGRAM_WORDNET=directory with its files)
 	@$(CARGO) build --release --locked -p engram-benches --no-default-features --bin spread
 	@scripts/bench_spread.py $(TARGET_DIR)/release/spread $(ARGS)
 
-bench-spread-cluster: bootstrap ## spreads through three real nodes, and one: docs/benchmarks/spread-cluster.md (ENGRAM_DATA=directory that holds wordnet/)
+bench-spread-cluster: bootstrap ## spreads through three real nodes, and one: target/benchmarks/spread-cluster.md (ENGRAM_DATA=directory that holds wordnet/)
 	@$(CARGO) build $(SELECT) --bins --examples --profile $(PROFILE)
 	@scripts/bench_spread_cluster.py $(TARGET_DIR)/$(PROFILE_DIR) $(ARGS)
 
@@ -150,9 +150,9 @@ bench-index: bootstrap ## the vector index beside hnswlib, usearch, faiss and hn
 bench-edges: bootstrap ## bytes of an association after many observations of it were folded
 	@$(CARGO) run --locked --profile simulation -p engram-benches --no-default-features --bin edges -- $(ARGS)
 
-bench-gossip: bootstrap ## clusters of 3 to 300 nodes in virtual time: convergence after a split, bytes of gossip; draws docs/benchmarks/gossip.svg
-	@mkdir -p docs/benchmarks
-	@$(CARGO) run --locked --profile simulation -p engram-simulation --features planted --bin gossip -- --svg docs/benchmarks/gossip.svg $(ARGS)
+bench-gossip: bootstrap ## clusters of 3 to 300 nodes in virtual time: convergence after a split, bytes of gossip; draws target/benchmarks/gossip.svg
+	@mkdir -p target/benchmarks
+	@$(CARGO) run --locked --profile simulation -p engram-simulation --features planted --bin gossip -- --svg target/benchmarks/gossip.svg $(ARGS)
 
 demo-data: ## draw the demo's sample again (ENGRAM_DATA=directory that holds wordnet/)
 	@scripts/make_demo_data.py \

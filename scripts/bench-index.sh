@@ -2,7 +2,7 @@
 # The vector index beside its peers. Builds the workers, installs the Python peers into a directory below
 # the target directory, measures on the real and on the synthetic set, and writes JSON, tables and plots.
 #
-#   scripts/bench-index.sh [OUT]            OUT: docs/benchmarks unless given
+#   scripts/bench-index.sh [OUT]            OUT: target/benchmarks unless given
 #
 # ENGRAM_DATA: directory that holds wordnet/; without it the real set is left out, and beside and open take the
 # synthetic one.  QUIET: a command put before each measurement.
@@ -10,7 +10,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-out=${1:-docs/benchmarks}
+out=${1:-target/benchmarks}
 if [ -n "${ENGRAM_DATA:-}" ]; then
   parts=${PARTS:-real synthetic beside open}
   rest=real

@@ -3,7 +3,7 @@
 
 Writes the graph (an R-MAT one, made from a seed). For each way, through the log and past it: starts a node
 with one partition on a directory of its own, imports, spreads and stops it. Writes
-docs/benchmarks/import.{md,json}.
+target/benchmarks/import.{md,json}.
 """
 
 import argparse
@@ -196,7 +196,7 @@ def text(about, results):
 def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("binaries", type=pathlib.Path)
-    parser.add_argument("--out", type=pathlib.Path, default=pathlib.Path("docs/benchmarks"))
+    parser.add_argument("--out", type=pathlib.Path, default=pathlib.Path("target/benchmarks"))
     parser.add_argument("--memories", type=int, default=500_000)
     parser.add_argument("--edges", type=int, default=2_500_000)
     parser.add_argument("--ways", nargs="+", choices=WAYS, default=list(WAYS))

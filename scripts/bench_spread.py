@@ -6,7 +6,7 @@ PostgreSQL (one query with a common table expression for each hop; an index on t
 personalised PageRank of igraph and networkx. What is not installed is left out and said so. Every
 answer of a database is compared with the engine's before it is timed.
 
-Writes docs/benchmarks/spread.{md,json,svg}.
+Writes target/benchmarks/spread.{md,json,svg}.
 """
 
 import argparse
@@ -241,7 +241,7 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("binary", type=pathlib.Path, help="the spread benchmark")
     parser.add_argument("--wordnet", default=os.environ.get("ENGRAM_WORDNET"))
-    parser.add_argument("--out", type=pathlib.Path, default=pathlib.Path("docs/benchmarks"))
+    parser.add_argument("--out", type=pathlib.Path, default=pathlib.Path("target/benchmarks"))
     parser.add_argument("--scale", type=int, default=20)
     parser.add_argument("--edges", type=int, default=10_000_000)
     parser.add_argument("--threads", type=int, default=1)
@@ -283,7 +283,7 @@ def main():
     lines = [
         "# A spread of three hops",
         "",
-        "Made by `make bench-spread`; do not edit. What is compared, and how: [benchmarks](../benchmarks.md).",
+        "Made by `make bench-spread`; do not edit. The method is in docs/benchmarks.md.",
         "",
         about + ".",
         "",

@@ -4,7 +4,7 @@
 With a replica of each partition on every node no spread leaves the node that is asked. So three nodes are
 also measured with one replica, with memories placed by the hashes of their ids and by their associations.
 
-Writes docs/benchmarks/spread-cluster.{md,json,svg}. ENGRAM_DATA holds wordnet/.
+Writes target/benchmarks/spread-cluster.{md,json,svg}. ENGRAM_DATA holds wordnet/.
 """
 
 import argparse
@@ -106,7 +106,7 @@ def table(name, result):
 def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("binaries", type=pathlib.Path)
-    parser.add_argument("--out", type=pathlib.Path, default=pathlib.Path("docs/benchmarks"))
+    parser.add_argument("--out", type=pathlib.Path, default=pathlib.Path("target/benchmarks"))
     parser.add_argument("--nodes", default="3,1")
     parser.add_argument("--rounds", type=int, default=5, help="runs of each kind, in turns")
     args, rest = parser.parse_known_args()
