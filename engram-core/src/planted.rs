@@ -6,7 +6,7 @@
 //!
 //! What must hold: each name of [`REGISTRY`] has exactly one site, and no site has another name;
 //! a planted bug is one change, of the kind that a review may miss. How to plant one is told in
-//! docs/reliability.md.
+//! simulation/README.md.
 
 /// A bug that can be planted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
