@@ -279,7 +279,7 @@ impl Engram {
             .update(&number.to_be_bytes());
         let mut seed = [0; 8];
         seed.copy_from_slice(&hasher.finalize().as_bytes()[..8]);
-        let index = IndexParameters::new(u64::from_le_bytes(seed));
+        let index = IndexParameters::new(u64::from_le_bytes(seed)).with_algorithm_for(metric);
         let space = SpaceId(number);
         SpaceConfig {
             space,

@@ -33,6 +33,7 @@ use super::codes::CodeBuffer;
 use super::crew::{Crew, gather};
 use super::graph::{Graph, Window};
 use super::order::Scored;
+use super::prune::Chosen;
 use super::scratch::{Scratch, with_scratch};
 use super::vectors::{Measured, Probe};
 use crate::planted;
@@ -267,7 +268,7 @@ impl<'a> Linking<'a> {
         let candidates: Vec<Vec<Scored>> = found.candidates.iter().map(nearest).collect();
         let chosen = candidates
             .iter()
-            .map(|candidates| self.choose(candidates, self.m(), |_| false))
+            .map(|candidates| self.choose(self.members[member], candidates, self.m(), |_| false))
             .collect();
         Found {
             candidates,
@@ -276,11 +277,11 @@ impl<'a> Linking<'a> {
         }
     }
 
-    /// Keeps those that are bound, and of the others, nearest first, each that is not nearer to one
-    /// chosen before than to the owner of the list. Ties are kept: all others are as near to a
-    /// slot's copy as to itself.
+    /// Keeps those that are bound, and of the others, nearest first, each that no earlier choice
+    /// shadows. Ties are kept: all others are as near to a slot's copy as to itself.
     fn choose(
         &self,
+        owner: u32,
         candidates: &[Scored],
         limit: usize,
         is_bound: impl Fn(u32) -> bool,
@@ -292,8 +293,7 @@ impl<'a> Linking<'a> {
             .count();
         let mut left = bound;
         let mut free = limit - bound.min(limit);
-        let mut chosen: Vec<u32> = Vec::with_capacity(limit);
-        let mut codes = CodeBuffer::default();
+        let mut chosen = Chosen::new(self.graph, owner, limit);
         for (place, candidate) in candidates.iter().enumerate() {
             if free == 0 && left == 0 {
                 break;
@@ -306,20 +306,12 @@ impl<'a> Linking<'a> {
                 left -= 1;
                 continue;
             }
-            if free == 0 {
-                continue;
-            }
-            let probe = vectors.probe(candidate.slot(), &mut codes);
-            let is_shadowed = |other: &u32| {
-                let between = vectors.score(probe, *other);
-                between.distance() < candidate.distance()
-            };
-            if !chosen.iter().any(is_shadowed) {
+            if free > 0 && !chosen.shadows(*candidate) {
                 chosen.push(candidate.slot());
                 free -= 1;
             }
         }
-        chosen
+        chosen.into_slots()
     }
 
     /// The parent of a linked slot of the graph. The root has none; its first neighbour came after
@@ -383,7 +375,7 @@ impl<'a> Linking<'a> {
             .collect();
         candidates.sort_unstable();
         let limit = self.graph.links_max(level);
-        let mut chosen = self.choose(&candidates, limit, |other| bound.contains(&other));
+        let mut chosen = self.choose(slot, &candidates, limit, |other| bound.contains(&other));
         if let Some(parent) = parent {
             put_first(&mut chosen, parent);
         }

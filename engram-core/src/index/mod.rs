@@ -9,7 +9,7 @@
 //!
 //! One role per file: `generation` (the record that fixes slots), `level`, `graph` (one generation
 //! in memory), `vectors` and `codes` (and how far they are apart), `beam` (the walk that queries and links
-//! share), `scratch` (what walks need), `link` (what a job computes), `crew` (the threads that
+//! share), `scratch` (what walks need), `link` (what a job computes), `prune`, `crew` (the threads that
 //! compute it), `partition` (the generations of a partition together), `search`, `snapshot`,
 //! `rebuild`.
 
@@ -23,6 +23,7 @@ mod level;
 mod link;
 mod order;
 mod partition;
+mod prune;
 mod rebuild;
 mod scratch;
 mod search;

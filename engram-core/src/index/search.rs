@@ -69,7 +69,12 @@ pub(super) fn search(graph: &Graph, ask: Ask<'_>) -> Vec<Hit> {
         nearest.scan(linked, ask, scratch);
         let found = nearest.finish(ask, row, scratch);
         // That may be all that `accept` takes, or all that the walk could come to.
-        if found.len() < ask.limit.min(live) {
+        let is_short = found.len() < ask.limit.min(live);
+        // Under `dot` links lead to long vectors. Where the products are not positive, the best
+        // vectors are the short ones, which the walk rarely reaches.
+        let points_away = graph.shape.metric == Metric::Dot
+            && found.last().is_some_and(|last| last.distance >= 0.0);
+        if is_short || points_away {
             return scan_all(graph, ask, row, probe, scratch);
         }
         found

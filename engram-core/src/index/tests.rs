@@ -13,6 +13,7 @@ use crate::types::Quantization;
 mod churn;
 mod codes;
 mod crews;
+mod dot;
 mod filters;
 mod frozen;
 #[cfg(feature = "model")]

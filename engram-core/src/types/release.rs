@@ -12,6 +12,8 @@ pub struct Release(u32);
 impl Release {
     /// 0.1
     pub const FIRST: Self = Self::new(0, 1);
+    /// 0.2
+    pub const SECOND: Self = Self::new(0, 2);
 
     #[must_use]
     pub const fn new(major: u16, minor: u16) -> Self {

@@ -84,16 +84,31 @@ pub enum SpaceConfigError {
 }
 
 impl IndexParameters {
-    /// The newest algorithm, M 16, ef_construction 200.
+    /// Prunes the candidates for a list by their distance.
+    pub const ALGORITHM_BY_DISTANCE: u32 = 1;
+    /// Under [`Metric::Dot`], prunes them by their angle. Release 0.1 does not read it.
+    pub const ALGORITHM_BY_ANGLE: u32 = 2;
+
+    /// Algorithm 1, M 16, ef_construction 200.
     #[must_use]
     pub fn new(level_seed: u64) -> Self {
         Self {
-            algorithm: 1,
+            algorithm: Self::ALGORITHM_BY_DISTANCE,
             m: 16,
             ef_construction: 200,
             level_seed,
             quantization: Quantization::None,
         }
+    }
+
+    /// The same parameters with the best algorithm for a new space of this metric.
+    #[must_use]
+    pub fn with_algorithm_for(self, metric: Metric) -> Self {
+        let algorithm = match metric {
+            Metric::Cosine | Metric::L2 => Self::ALGORITHM_BY_DISTANCE,
+            Metric::Dot => Self::ALGORITHM_BY_ANGLE,
+        };
+        Self { algorithm, ..self }
     }
 }
 
@@ -127,6 +142,11 @@ impl SpaceConfig {
         )?;
         in_range("m", self.index.m, 4, 64)?;
         in_range("ef_construction", self.index.ef_construction, 8, 2_000)?;
-        in_range("index algorithm", self.index.algorithm, 1, 1)
+        in_range(
+            "index algorithm",
+            self.index.algorithm,
+            IndexParameters::ALGORITHM_BY_DISTANCE,
+            IndexParameters::ALGORITHM_BY_ANGLE,
+        )
     }
 }

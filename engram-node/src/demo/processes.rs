@@ -58,6 +58,7 @@ fn io_error(what: &str) -> impl FnOnce(io::Error) -> ProcessError {
 ///
 /// # Panics
 /// When `ENGRAM_TEST_ALL` says that nothing may be skipped.
+#[deprecated = "the test is counted as passed: mark it #[ignore] instead"]
 pub fn skip(reason: &str) {
     assert!(std::env::var_os(TEST_ALL).is_none(), "not tested: {reason}");
     eprintln!("SKIPPED, not passed: {reason}");

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use engram_core::limits::{DIMENSION_MAX, DIMENSION_MIN, PARTITIONS_MAX, REPLICAS_MAX};
 use engram_core::planted;
-use engram_core::types::{IndexParameters, SpaceConfig, SpaceId};
+use engram_core::types::{IndexParameters, Release, SpaceConfig, SpaceId};
 use engram_proto::convert::{
     DecodeError, decay_from_api, decay_to_api, metric_from_api, quantization_from_api,
 };
@@ -48,8 +48,11 @@ impl Services {
     ) -> Result<v1::Space, Failure> {
         let mut seed = [0; 8];
         self.router().seams().entropy.fill(&mut seed);
-        let config = config_of(&request, u64::from_le_bytes(seed))?;
+        let mut config = config_of(&request, u64::from_le_bytes(seed))?;
         let map = self.router().map();
+        if map.release >= Release::SECOND {
+            config.index = config.index.with_algorithm_for(config.metric);
+        }
         let liveness = self.hosts();
         let partitions = request.partitions.max(1);
         let replicas = match request.replicas {

@@ -1,4 +1,4 @@
-//! What algorithm 1 makes of a log that any language can make again. A change here is another
+//! What each algorithm makes of a log that any language can make again. A change here is another
 //! algorithm, with a number of its own.
 
 use super::*;
@@ -18,7 +18,12 @@ impl Numbers {
 }
 
 fn topology(kernel: Kernel, metric: Metric, quantization: Quantization) -> String {
-    let mut partition = Partition::new(quantized(shape(kernel, metric), quantization));
+    topology_of(quantized(shape(kernel, metric), quantization))
+}
+
+fn topology_of(shape: IndexShape) -> String {
+    let metric = shape.metric;
+    let mut partition = Partition::new(shape);
     let mut numbers = Numbers(0x9E37_79B9);
     for id in 0..MEMORIES {
         let mut point: Vec<f32> = (0..DIMENSION).map(|_| numbers.next()).collect();
@@ -50,6 +55,23 @@ fn the_topology_is_frozen() {
         assert_eq!(made, golden, "{}", kernel.name());
     }
 }
+
+#[test]
+fn both_topologies_under_dot_are_frozen() {
+    for kernel in Kernel::all_available() {
+        let made = [1, 2].map(|algorithm| {
+            let mut shape = shape(kernel, Metric::Dot);
+            shape.parameters.algorithm = algorithm;
+            topology_of(shape)
+        });
+        assert_eq!(made, GOLDEN_DOT, "{}", kernel.name());
+    }
+}
+
+const GOLDEN_DOT: [&str; 2] = [
+    "52b1f0e21de9ded527e35a7a6a55eeaa",
+    "16e0049df22749dca3f29f9b094c14a9",
+];
 
 const GOLDEN: [(Metric, Quantization, &str); 3] = [
     (
