@@ -33,6 +33,10 @@ build: bootstrap ## the binary, as demo and test use it
 demo: build ## a cluster of three processes on this machine, real data, a guided tour (ARGS=--keep)
 	@$(TARGET_DIR)/debug/engram demo $(ARGS)
 
+# Runs those of the ignored tests in the targets $(1) for which this machine has what they need.
+conditional_tests = names=$$(scripts/conditional-tests.sh); \
+  [ -z "$$names" ] || $(CARGO) test $(SELECT) $(1) --quiet -- --ignored --test-threads=1 $$names
+
 test: bootstrap ## unit, property, model and cluster tests
 	@$(CARGO) test $(SELECT) --doc --quiet
 	@if $(CARGO) nextest --version >/dev/null 2>&1; then \
@@ -41,6 +45,7 @@ test: bootstrap ## unit, property, model and cluster tests
 	  echo "cargo-nextest is not installed: running the same tests with cargo test"; \
 	  $(CARGO) test $(SELECT) $(TESTS) $(ARGS); \
 	fi
+	@$(if $(ARGS),:,$(call conditional_tests,$(TESTS)))
 
 # Without RocksDB, so that the optimised build is a matter of two minutes. Fifty times as many cases, and
 # of whole replicas five hundred times: 100,000 for each property of edges.
@@ -48,17 +53,17 @@ LONG := $(CARGO) test --locked --profile simulation --lib
 test-long: bootstrap ## tests that take minutes: properties on 100,000 cases, spreads whose nodes die, index topology, 100 nodes
 	@ENGRAM_CASES_FACTOR=$${ENGRAM_CASES_FACTOR:-50} $(LONG) -p engram-core --no-default-features -- edges:: spread::tests::push spread::tests::partial
 	@ENGRAM_CASES_FACTOR=$${ENGRAM_REPLICA_CASES_FACTOR:-500} $(LONG) -p engram-core --no-default-features -- partition::tests::converge
-	@$(LONG) -p engram-core --no-default-features -- --ignored index::tests::product
+	@$(LONG) -p engram-core --no-default-features -- --ignored index::tests::product::vectors_of_384
 	@$(LONG) -p engram-simulation --features planted -- --ignored
 
 CLUSTER := --test backup --test cluster --test faults --test moves --test kill --test split --test purge --test load
-test-cluster: export ENGRAM_TEST_ALL = 1
-test-cluster: bootstrap ## tests with real processes only: kills, pauses, moves, growth, backups; nothing is skipped
+test-cluster: bootstrap ## tests with real processes only: kills, pauses, moves, growth, backups; needs the right to mount
 	@if $(CARGO) nextest --version >/dev/null 2>&1; then \
 	  $(CARGO) nextest run $(SELECT) $(CLUSTER) $(ARGS); \
 	else \
 	  $(CARGO) test $(SELECT) $(CLUSTER) $(ARGS) -- --test-threads=1; \
 	fi
+	@$(if $(ARGS),:,$(CARGO) test $(SELECT) --test faults -- --ignored --test-threads=1)
 
 golden: bootstrap ## keep data of this release for the tests of later ones; once, before it is published
 	@$(CARGO) test $(SELECT) --test golden -- --ignored data_of_this_release

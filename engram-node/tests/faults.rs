@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use engram_client::types as v1;
 use engram_core::storage::RocksOptions;
-use engram_node::demo::processes::{Fate, LocalCluster, skip};
+use engram_node::demo::processes::{Fate, LocalCluster};
 use engram_node::seams::os;
 use rig::{Rig, SPACE, nothing_failed, rig};
 
@@ -223,25 +223,17 @@ struct SmallDisk {
 }
 
 impl SmallDisk {
-    /// `None`, with the reason on standard error, where this process may not mount anything.
-    fn mount(path: &Path) -> Option<Self> {
+    fn mount(path: &Path) -> Self {
         std::fs::create_dir_all(path).expect("made");
         let mounted = Command::new("mount")
             .args(["-t", "tmpfs", "-o", "size=160m", "tmpfs"])
             .arg(path)
-            .output();
-        match mounted {
-            Ok(output) if output.status.success() => Some(Self {
-                path: path.to_owned(),
-            }),
-            Ok(output) => {
-                skip(&String::from_utf8_lossy(&output.stderr));
-                None
-            }
-            Err(error) => {
-                skip(&format!("no mount: {error}"));
-                None
-            }
+            .output()
+            .expect("mount runs");
+        let reason = String::from_utf8_lossy(&mounted.stderr);
+        assert!(mounted.status.success(), "cannot mount a tmpfs: {reason}");
+        Self {
+            path: path.to_owned(),
         }
     }
 
@@ -269,15 +261,15 @@ impl Drop for SmallDisk {
 }
 
 /// A cluster whose third node has a small disk.
-async fn with_small_disk(nodes: usize, options: &[&str]) -> Option<(SmallDisk, Rig)> {
+async fn with_small_disk(nodes: usize, options: &[&str]) -> (SmallDisk, Rig) {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let seams = os::seams(RocksOptions::default());
     let binary = Path::new(env!("CARGO_BIN_EXE_engram"));
     let clock = seams.clock.clone();
     let cluster = LocalCluster::new(binary, directory.path(), nodes, Fate::Bound, clock)
         .with_options(options);
-    let disk = SmallDisk::mount(cluster.data_dir(2))?;
-    Some((disk, rig::start(cluster, directory, seams, 3).await))
+    let disk = SmallDisk::mount(cluster.data_dir(2));
+    (disk, rig::start(cluster, directory, seams, 3).await)
 }
 
 /// Writes until no replica of the third node runs any more; answers its id.
@@ -308,10 +300,9 @@ async fn overflow(rig: &Rig, disk: &SmallDisk) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the right to mount: make test runs it where it has that right"]
 async fn a_node_whose_disk_stays_full_is_replaced() {
-    let Some((disk, mut rig)) = with_small_disk(4, &["--replace-after-seconds", "8"]).await else {
-        return;
-    };
+    let (disk, mut rig) = with_small_disk(4, &["--replace-after-seconds", "8"]).await;
     let writers = rig.writers().await;
     let node = overflow(&rig, &disk).await;
     rig.replaced(&[node], 3).await;
@@ -323,10 +314,9 @@ async fn a_node_whose_disk_stays_full_is_replaced() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the right to mount: make test runs it where it has that right"]
 async fn a_full_disk_of_one_node_loses_nothing() {
-    let Some((disk, mut rig)) = with_small_disk(3, &[]).await else {
-        return;
-    };
+    let (disk, mut rig) = with_small_disk(3, &[]).await;
     let writers = rig.writers().await;
     let ledger = writers.ledger.clone();
     rig.writes_flow(&ledger).await;

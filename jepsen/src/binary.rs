@@ -2,8 +2,6 @@
 
 use std::path::{Path, PathBuf};
 
-use engram_node::demo::processes::skip;
-
 /// No binary was found.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("no engram binary at {0}; name one in ENGRAM_BIN, or run: cargo build -p engram-node")]
@@ -31,7 +29,10 @@ pub fn find() -> Result<PathBuf, NoBinary> {
 /// # Panics
 /// Without one, when `ENGRAM_TEST_ALL` says that nothing may be skipped.
 #[must_use]
+#[deprecated = "the test is counted as passed: use `find` and fail"]
+#[allow(deprecated)]
 pub fn find_or_skip() -> Option<PathBuf> {
+    use engram_node::demo::processes::skip;
     let found = find();
     found.inspect_err(|error| skip(&error.to_string())).ok()
 }

@@ -95,9 +95,7 @@ async fn read_all(client: &Client) -> BTreeMap<String, String> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_acknowledged_write_is_lost_when_nodes_are_killed_in_turn() {
-    let Some(binary) = binary::find_or_skip() else {
-        return;
-    };
+    let binary = binary::find().unwrap_or_else(|error| panic!("{error}"));
     let directory = tempfile::tempdir().expect("a temporary directory");
     let seams = os::seams(RocksOptions::default());
     let mut cluster = LocalCluster::new(

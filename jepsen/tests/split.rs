@@ -11,9 +11,7 @@ use engram_node::seams::os;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn both_sides_of_a_split_change_associations_and_nothing_is_lost_or_doubled() {
-    let Some(binary) = binary::find_or_skip() else {
-        return;
-    };
+    let binary = binary::find().unwrap_or_else(|error| panic!("{error}"));
     let directory = tempfile::tempdir().expect("a temporary directory");
     let seams = os::seams(RocksOptions::default());
     let mut cluster = Splittable::start(&binary, directory.path(), &seams)

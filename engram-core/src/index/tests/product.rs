@@ -206,9 +206,7 @@ impl Reference {
 fn kernels(name: &str) -> Vec<Kernel> {
     let mut kernels = Kernel::all_available();
     kernels.retain(|kernel| kernel.name() == name);
-    if kernels.is_empty() {
-        println!("skipped: this CPU has no {name}");
-    }
+    assert!(!kernels.is_empty(), "this CPU has no {name}");
     kernels
 }
 
@@ -259,11 +257,13 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "needs AVX2: make test runs it where the CPU has it"]
     fn one_topology_on_avx2(seed: u64) {
         check_kernel("avx2", seed);
     }
 
     #[test]
+    #[ignore = "needs AVX-512: make test runs it where the CPU has it"]
     fn one_topology_on_avx512(seed: u64) {
         check_kernel("avx512", seed);
     }

@@ -1,0 +1,30 @@
+#!/usr/bin/env bash
+# Prints the names of the tests that need something of the machine, and that this machine can run.
+#
+# Rust's test harness cannot skip a test while it runs, so these tests are marked #[ignore] and fail
+# without what they need. `make test` runs the ones printed here; the others stay reported as skipped.
+set -euo pipefail
+
+cpu_has() {
+  for flag in "$@"; do grep -qw "$flag" /proc/cpuinfo 2>/dev/null || return 1; done
+}
+
+may_mount() {
+  local directory status=0
+  directory="$(mktemp -d)"
+  mount -t tmpfs -o size=1m tmpfs "$directory" 2>/dev/null && umount "$directory" || status=1
+  rmdir "$directory"
+  return "$status"
+}
+
+# offer TEST NEED CHECK...
+offer() {
+  local name=$1 need=$2
+  shift 2
+  if "$@"; then echo "$name"; else echo "SKIPPED $name: it needs $need" >&2; fi
+}
+
+offer one_topology_on_avx2 "a CPU with AVX2" cpu_has avx2 fma
+offer one_topology_on_avx512 "a CPU with AVX-512" cpu_has avx2 fma avx512f avx512bw
+offer a_full_disk_of_one_node_loses_nothing "the right to mount a file system" may_mount
+offer a_node_whose_disk_stays_full_is_replaced "the right to mount a file system" may_mount
