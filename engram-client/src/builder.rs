@@ -47,6 +47,7 @@ impl fmt::Debug for TlsOptions {
 pub struct ClientBuilder {
     endpoints: Vec<String>,
     token: Option<String>,
+    plaintext_token: bool,
     tls: Option<TlsOptions>,
     settings: Settings,
     retries: u32,
@@ -59,6 +60,7 @@ impl Default for ClientBuilder {
         Self {
             endpoints: Vec::new(),
             token: None,
+            plaintext_token: false,
             tls: None,
             settings: Settings {
                 deadline: DEADLINE_DEFAULT,
@@ -86,9 +88,17 @@ impl ClientBuilder {
         self
     }
 
-    /// The bearer token sent with every call.
+    /// The bearer token sent with every call. Without [`Self::tls`] it goes to loopback addresses only; see
+    /// [`Self::allow_plaintext_token`].
     pub fn token(mut self, token: impl Into<String>) -> Self {
         self.token = Some(token.into());
+        self
+    }
+
+    /// Whether the token may be sent without TLS to hosts other than loopback, where anyone on the network path
+    /// can read it. For nodes started with `--insecure`. Default false.
+    pub fn allow_plaintext_token(mut self, allow: bool) -> Self {
+        self.plaintext_token = allow;
         self
     }
 
@@ -148,11 +158,16 @@ impl ClientBuilder {
     /// The client, without a word on the network. Call inside a tokio runtime.
     ///
     /// # Errors
-    /// When an endpoint, the token or the TLS material is malformed.
+    /// When an endpoint, the token or the TLS material is malformed, or the token would be sent in clear to a
+    /// host other than loopback.
     pub fn build(self) -> Result<Client, Error> {
         let source = self.source;
-        let pool = Pool::new(&self.endpoints, self.tls.map(tls_config), source.clone())?;
+        let is_exposed = self.token.is_some() && self.tls.is_none() && !self.plaintext_token;
+        let mut pool = Pool::new(&self.endpoints, self.tls.map(tls_config), source.clone())?;
         let authorization = self.token.as_deref().map(bearer).transpose()?;
+        if is_exposed {
+            pool = pool.loopback_only()?;
+        }
         let inner = Inner {
             pool,
             pipelines: Pipelines::default(),
@@ -194,7 +209,7 @@ fn bearer(token: &str) -> Result<MetadataValue<Ascii>, Error> {
             Error::new(
                 ErrorKind::Invalid,
                 "BAD_TOKEN",
-                "the token holds a byte that no header may hold",
+                "the token contains a character that is not allowed in an HTTP header",
             )
         })?;
     value.set_sensitive(true);
@@ -218,7 +233,7 @@ mod tests {
         );
         let with_token = |token: &str| {
             ClientBuilder::default()
-                .endpoint("a:1")
+                .endpoint("localhost:1")
                 .token(token)
                 .build()
         };

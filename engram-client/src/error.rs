@@ -6,7 +6,6 @@
 use std::fmt;
 
 use engram_proto::v1;
-use prost::Message as _;
 use tonic::{Code, Status};
 
 /// Whether the mutation may have happened. Reads are always `NotApplied`.
@@ -113,16 +112,16 @@ impl Error {
 
     /// A call was answered as if it had been another one.
     pub(crate) fn unfit(what: &str) -> Self {
-        let mut error = Self::protocol(format!("{what} was answered as another call"));
+        let mut error = Self::protocol(format!("the reply to {what} is of the wrong type"));
         error.outcome = Outcome::Unknown;
         error
     }
 
     /// `address` is the node that answered, or did not.
     pub(crate) fn from_status(status: &Status, address: &str) -> Self {
-        match v1::ErrorDetail::decode(status.details()) {
-            Ok(detail) if !detail.code.is_empty() => Self::from_detail(status, detail),
-            _ => Self::from_bare(status, address),
+        match engram_proto::errors::detail(status) {
+            Some(detail) => Self::from_detail(status, detail),
+            None => Self::from_bare(status, address),
         }
     }
 
@@ -167,7 +166,7 @@ impl Error {
         };
         let mut error = Self::new(kind, code, message);
         error.retryable = broken;
-        if broken && !refused {
+        if broken && !refused && !was_not_processed(status) {
             error.outcome = Outcome::Unknown;
         }
         if broken {
@@ -249,6 +248,20 @@ fn connection_refused(status: &Status) -> bool {
     false
 }
 
+/// Whether HTTP/2 guarantees that the node did not start the request: it was never sent, or it lay beyond the
+/// last stream of a GOAWAY. Both happen when a node closes an idle connection just as it is used again.
+fn was_not_processed(status: &Status) -> bool {
+    let first = std::error::Error::source(status);
+    std::iter::successors(first, |error| error.source()).any(|error| {
+        let is_unsent = error.downcast_ref().is_some_and(hyper::Error::is_canceled);
+        let is_declined = error.downcast_ref().is_some_and(|error: &h2::Error| {
+            let is_graceful = error.is_go_away() && error.reason() == Some(h2::Reason::NO_ERROR);
+            error.is_remote() && (is_graceful || error.reason() == Some(h2::Reason::REFUSED_STREAM))
+        });
+        is_unsent || is_declined
+    })
+}
+
 /// The message and its causes, each said once.
 fn causes(status: &Status) -> String {
     let mut text = status.message().to_owned();
@@ -266,6 +279,8 @@ fn causes(status: &Status) -> String {
 
 #[cfg(test)]
 mod tests {
+    use prost::Message as _;
+
     use super::*;
 
     fn with_detail(code: Code, detail: &v1::ErrorDetail) -> Status {
@@ -291,6 +306,21 @@ mod tests {
         assert!(error.retryable && !error.is_connection());
         assert_eq!(error.leader_hint.as_deref(), Some("127.0.0.1:7500"));
         assert_eq!(error.hint, "engram cluster partitions");
+    }
+
+    #[test]
+    fn both_encodings_of_the_details_give_the_same_error() {
+        let detail = v1::ErrorDetail {
+            code: "UNKNOWN_SPACE".into(),
+            outcome: v1::error_detail::Outcome::NotApplied.into(),
+            ..Default::default()
+        };
+        let bare = with_detail(Code::NotFound, &detail);
+        let wrapped = engram_proto::errors::rpc_status(bare.code(), bare.message(), bare.details());
+        let wrapped = Status::with_details(bare.code(), bare.message(), wrapped.into());
+        let error = Error::from_status(&wrapped, "n1");
+        assert_eq!(error.code, "UNKNOWN_SPACE");
+        assert_eq!(error, Error::from_status(&bare, "n1"));
     }
 
     #[test]

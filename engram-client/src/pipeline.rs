@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use engram_proto::errors;
 use engram_proto::v1::{self, call::Request as Asked, call_answer::Answer as Answered};
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
@@ -100,7 +101,7 @@ impl Place {
             answer,
             _room: Arc::clone(&self.room),
         };
-        let gone = || Status::cancelled("the client has ended");
+        let gone = || Status::cancelled("the client was dropped");
         self.entrance.calls.send(waiting).map_err(|_| gone())?;
         self.unanswered = true;
         let outcome = answered.await;
@@ -242,7 +243,7 @@ impl Unanswered {
                 )),
                 Some(answer) => Ok(answer),
                 None => Err(Status::internal(
-                    "an answer of a kind that this client does not know",
+                    "the node sent a reply of an unknown type; upgrade the client",
                 )),
             };
             // Its caller may have gone.
@@ -289,6 +290,11 @@ pub(crate) async fn alone(
     })
 }
 
+/// Whether the node ended the stream in order to close its connection. It started no call that is unanswered.
+fn is_connection_closing(status: &Status) -> bool {
+    errors::detail(status).is_some_and(|detail| detail.code == errors::CONNECTION_CLOSING)
+}
+
 /// One stream, until it ends; why it did.
 async fn converse(
     frames: Frames,
@@ -298,7 +304,7 @@ async fn converse(
     stream: &mut Unanswered,
 ) -> Status {
     if frames.try_send(first).is_err() {
-        return Status::unavailable("the stream has ended at once");
+        return Status::unavailable("the pipeline closed before its first call");
     }
     let mut several_woken = false;
     loop {
@@ -309,10 +315,11 @@ async fn converse(
                     several_woken = frame.answers.len() > 1;
                     stream.take(frame);
                 }
-                Ok(None) => return Status::unavailable("the node has ended the stream"),
+                Ok(None) => return Status::unavailable("the node closed the pipeline"),
+                Err(status) if is_connection_closing(&status) => return status,
                 // Why it did says nothing of the calls on it.
                 Err(status) => {
-                    let why = format!("the stream has ended: {}", status.message());
+                    let why = format!("the pipeline failed: {}", status.message());
                     return Status::unavailable(why);
                 }
             },
@@ -324,7 +331,7 @@ async fn converse(
                     }
                     room.send(stream.gather(first, exit));
                 }
-                None => return Status::cancelled("the stream takes no more calls"),
+                None => return Status::cancelled("the pipeline is closed"),
             },
         }
     }

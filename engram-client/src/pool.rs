@@ -4,6 +4,7 @@
 //! address for a while after its connection failed.
 
 use std::collections::HashMap;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -26,7 +27,12 @@ const WINDOW_BYTES: u32 = 4 << 20;
 /// close it: the server is trusted not to flood its client.
 const GIVEN_UP_CALLS_MAX: usize = 1_024;
 
+/// Nodes send errors in the encoding of release 0.1 to a client without a user agent of its own.
+const USER_AGENT: &str = concat!("engram-client/", env!("CARGO_PKG_VERSION"));
+
 pub(crate) struct Pool {
+    /// Set when calls carry a token in clear.
+    loopback_only: bool,
     tls: Option<ClientTlsConfig>,
     source: Source,
     state: Mutex<State>,
@@ -59,12 +65,13 @@ impl Pool {
         let secure = endpoints.iter().find(|text| text.starts_with("https://"));
         if let Some(endpoint) = secure.filter(|_| tls.is_none()) {
             // In clear the token would be anybody's.
-            let message = format!("{endpoint} asks for TLS, and no authority is given");
+            let message = format!("{endpoint} needs TLS, but no CA certificate is configured");
             let error = Error::new(ErrorKind::Invalid, "TLS_NOT_CONFIGURED", message);
             return Err(error.with_hint("--ca FILE"));
         }
         let addresses: Vec<String> = endpoints.iter().map(|text| strip_scheme(text)).collect();
         let pool = Self {
+            loopback_only: false,
             tls,
             source,
             state: Mutex::new(State {
@@ -88,11 +95,32 @@ impl Pool {
         Ok(pool)
     }
 
+    /// Keeps all calls on this machine. Nodes that advertise another address are reached through the
+    /// configured endpoints, which forward.
+    ///
+    /// # Errors
+    /// When a configured endpoint is not a loopback address.
+    pub(crate) fn loopback_only(mut self) -> Result<Self, Error> {
+        self.loopback_only = true;
+        let addresses = &self.state.get_mut().addresses;
+        let Some(address) = addresses.iter().find(|address| !is_loopback(address)) else {
+            return Ok(self);
+        };
+        let message = format!("refusing to send the token to {address} without TLS");
+        let hint = "--ca FILE, or --allow-plaintext-token if the node runs with --insecure";
+        Err(Error::new(ErrorKind::Invalid, "PLAINTEXT_TOKEN", message).with_hint(hint))
+    }
+
+    fn permits(&self, address: &str) -> bool {
+        !self.loopback_only || is_loopback(address)
+    }
+
     /// Nodes of the cluster map become endpoints to fall back to.
     pub(crate) fn learn(&self, addresses: impl IntoIterator<Item = String>) {
         let mut state = self.state.lock();
         for address in addresses {
-            if !address.is_empty() && !state.addresses.contains(&address) {
+            if !address.is_empty() && self.permits(&address) && !state.addresses.contains(&address)
+            {
                 state.addresses.push(address);
             }
         }
@@ -102,7 +130,7 @@ impl Pool {
     pub(crate) fn pick(&self, preferred: Option<&str>) -> Result<Target, Error> {
         let address = {
             let state = self.state.lock();
-            match preferred.filter(|address| !state.penalised(address)) {
+            match preferred.filter(|address| self.permits(address) && !state.penalised(address)) {
                 Some(address) => address.to_owned(),
                 None => state.first_usable().to_owned(),
             }
@@ -175,6 +203,8 @@ impl Pool {
             return Err(bad("it has no port".to_owned()));
         }
         let endpoint = Endpoint::from(uri)
+            .user_agent(USER_AGENT)
+            .map_err(|error| bad(causes(&error)))?
             .connect_timeout(CONNECT_TIMEOUT)
             .tcp_nodelay(true)
             .http2_keep_alive_interval(KEEP_ALIVE)
@@ -214,6 +244,15 @@ impl State {
         let first = &self.addresses[0];
         self.addresses.iter().min_by_key(remaining).unwrap_or(first)
     }
+}
+
+/// Judges the host that would be dialled. Names other than `localhost` may resolve to anything.
+fn is_loopback(address: &str) -> bool {
+    let uri = format!("http://{address}").parse::<http::Uri>().ok();
+    uri.as_ref().and_then(http::Uri::host).is_some_and(|host| {
+        let ip = host.trim_matches(['[', ']']).parse::<IpAddr>();
+        host.eq_ignore_ascii_case("localhost") || ip.is_ok_and(|ip| ip.to_canonical().is_loopback())
+    })
 }
 
 fn strip_scheme(endpoint: &str) -> String {
@@ -270,6 +309,29 @@ mod tests {
         );
         pool.learn(["d:1".to_owned(), "a:1".to_owned()]);
         assert_eq!(pick(None).as_deref(), Ok("d:1"));
+    }
+
+    #[tokio::test]
+    async fn a_token_in_clear_follows_neither_hints_nor_the_map_beyond_loopback() {
+        let confined = |endpoint| pool(&[endpoint]).and_then(Pool::loopback_only);
+        for local in [
+            "127.0.0.2:1",
+            "[::1]:1",
+            "LOCALHOST:1",
+            "[::ffff:127.0.0.1]:1",
+        ] {
+            assert!(confined(local).is_ok(), "{local}");
+        }
+        for remote in ["a:1", "0.0.0.0:1", "localhost.a:1", "127.0.0.1:1@a:1"] {
+            assert!(confined(remote).is_err(), "{remote}");
+        }
+        let pool = confined("127.0.0.1:1").expect("loopback");
+        pool.learn(["a:1".to_owned()]);
+        pool.failed("127.0.0.1:1");
+        for preferred in [None, Some("b:1")] {
+            let picked = pool.pick(preferred).map(|target| target.address);
+            assert_eq!(picked.as_deref(), Ok("127.0.0.1:1"));
+        }
     }
 
     #[tokio::test]

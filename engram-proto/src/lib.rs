@@ -11,6 +11,7 @@
 )]
 
 pub mod convert;
+pub mod errors;
 
 /// The public API.
 pub mod v1 {

@@ -40,6 +40,9 @@ pub struct ClientArgs {
         global = true
     )]
     pub token_file: Option<PathBuf>,
+    /// Send the token without TLS to hosts other than loopback, for nodes started with --insecure
+    #[arg(long, env = "ENGRAM_ALLOW_PLAINTEXT_TOKEN", value_parser = clap::builder::BoolishValueParser::new(), global = true)]
+    pub allow_plaintext_token: bool,
     /// Certificate (PEM) of the authority that signed the nodes' certificates; switches TLS on
     #[arg(long, env = "ENGRAM_CA", value_name = "FILE", global = true)]
     pub ca: Option<PathBuf>,
@@ -94,7 +97,9 @@ impl ClientArgs {
             .endpoints(self.endpoint.iter().cloned())
             .deadline(self.deadline);
         if let Some(token) = self.token()? {
-            builder = builder.token(token);
+            builder = builder
+                .token(token)
+                .allow_plaintext_token(self.allow_plaintext_token);
         }
         if let Some(tls) = self.tls()? {
             builder = builder.tls(tls);

@@ -5,14 +5,16 @@ use engram_core::storage::StorageError;
 use super::failure::{Exit, Failure};
 use crate::config::StartArgs;
 use crate::seams::Seams;
+use crate::seams::descriptors::Budget;
 use crate::server::{self, ServerError, logging, signals};
 
 /// Runs a node until SIGTERM or SIGINT.
 pub async fn run(args: StartArgs, seams: &Seams) -> Result<Exit, Failure> {
-    let config = args
+    let mut config = args
         .resolve()
         .map_err(|error| Failure::usage(error.to_string(), "engram start --help"))?;
     logging::install(&config);
+    config.connections = config.connections.within(Budget::claim().connections);
     // Installed first: a signal during a long start ends it in order, too.
     let shutdown = signals()?;
     let starting = Box::pin(server::start(config, seams.clone()));

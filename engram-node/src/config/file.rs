@@ -30,6 +30,7 @@ pub(super) struct FileConfig {
     pub log_marks: Option<LogMarks>,
     pub index_tail_max: Option<u32>,
     pub limits: LimitArgs,
+    pub connections: super::ConnectionArgs,
 }
 
 pub(super) fn read(path: &Path) -> Result<FileConfig, ConfigError> {

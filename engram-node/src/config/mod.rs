@@ -4,6 +4,7 @@
 //! [`StartArgs`] holds what the command line and the environment say, [`file`] what the file says,
 //! [`Config`] what is decided. What must hold: a name that is not known is an error, never ignored.
 
+mod connections;
 mod file;
 
 use std::path::PathBuf;
@@ -14,6 +15,8 @@ use serde::Deserialize;
 
 use crate::replica::{INDEX_TAIL_MAX_DEFAULT, INDEX_TAIL_MAX_LEAST};
 use crate::seams::routes::Routes;
+
+pub use connections::{ConnectionArgs, ConnectionLimits};
 
 pub const DEFAULT_LISTEN: &str = "127.0.0.1:7400";
 pub const DEFAULT_PEER_LISTEN: &str = "127.0.0.1:7401";
@@ -115,6 +118,8 @@ pub struct StartArgs {
     pub index_tail_max: Option<u32>,
     #[command(flatten)]
     pub limits: LimitArgs,
+    #[command(flatten)]
+    pub connections: ConnectionArgs,
 }
 
 /// Bounds of the client port.
@@ -179,6 +184,7 @@ pub struct Config {
     /// Embeddings of one partition that may wait for their links before writers wait, too.
     pub index_tail_max: u32,
     pub limits: Limits,
+    pub connections: ConnectionLimits,
     pub raft: RaftOptions,
     /// How long one offer of a spread's message to another node may take before it is offered
     /// again. No option sets it: it is for tests, in which messages shall come twice.
@@ -337,6 +343,7 @@ impl StartArgs {
                 .or(file.index_tail_max)
                 .unwrap_or(INDEX_TAIL_MAX_DEFAULT),
             limits: self.limits.over(&file.limits),
+            connections: self.connections.over(&file.connections)?,
             raft: RaftOptions::default(),
             spread_attempt_wait: SPREAD_ATTEMPT_WAIT,
             backup_cuts: BackupCuts::default(),

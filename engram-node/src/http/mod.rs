@@ -8,7 +8,6 @@ mod metrics;
 use std::future::Future;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
 use axum::Router;
 use axum::extract::State;
@@ -17,11 +16,9 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 
 use crate::seams::{Clock, Listener, Seams, Stream};
+use crate::transport::connections::ACCEPT_PAUSE;
 
 pub use self::metrics::{Metrics, upkeep};
-
-/// Pause after a failed accept, so that a full file table cannot spin.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
 /// What the port reports about its node.
 pub trait Health: Send + Sync + 'static {

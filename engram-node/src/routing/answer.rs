@@ -16,8 +16,10 @@ use engram_proto::convert::{ask_from_peer, expanded_to_peer, memory_to_api};
 use engram_proto::peer::read_query::Query;
 use engram_proto::peer::served::Answer;
 use engram_proto::{peer, v1};
+use prost::Message as _;
 
 use super::refusal::Refusal;
+use super::{MESSAGE_BYTES_MAX, REPLY_TOO_LARGE};
 
 /// Memories, or edges, in one page of an export.
 const EXPORT_PAGE_ITEMS_MAX: usize = planted::bound(4_096, 7);
@@ -26,7 +28,7 @@ const EXPORT_PAGE_BYTES_MAX: usize = 4 << 20;
 
 /// Answers a query from the partition's newest state.
 pub fn execute(partition: &Partition, query: &peer::ReadQuery) -> Result<peer::Served, Refusal> {
-    let invalid = || Refusal::Invalid("the query is of no known kind".into());
+    let invalid = || Refusal::Invalid("unknown query type".into());
     let answer = match query.query.as_ref().ok_or_else(invalid)? {
         Query::Get(query) => Answer::Get(get(&partition.view(), query)?),
         Query::Exists(query) => Answer::Exists(exists(&partition.view(), query)?),
@@ -72,21 +74,25 @@ fn ids(ids: &[String]) -> Result<Vec<MemoryId>, Refusal> {
 
 fn relations(names: &[String]) -> Result<BTreeSet<Relation>, Refusal> {
     let relation = |name: &String| {
-        Relation::new(name).ok_or_else(|| Refusal::Invalid(format!("{name:?} is no relation")))
+        Relation::new(name)
+            .ok_or_else(|| Refusal::Invalid(format!("{name:?} is not a valid relation")))
     };
     names.iter().map(relation).collect()
 }
 
 fn get(view: &PartitionView, query: &peer::GetQuery) -> Result<peer::GetAnswer, Refusal> {
-    let found = view
-        .get(&ids(&query.ids)?, query.with_embedding)
-        .map_err(refuse)?;
-    let memories = found
-        .memories
-        .into_iter()
-        .flatten()
-        .map(api_memory)
-        .collect();
+    // One at a time: all of them together can be a gigabyte.
+    let (mut memories, mut bytes) = (Vec::new(), 0);
+    for id in ids(&query.ids)? {
+        let found = view.get(&[id], query.with_embedding).map_err(refuse)?;
+        for memory in found.memories.into_iter().flatten().map(api_memory) {
+            bytes += memory.encoded_len();
+            memories.push(memory);
+        }
+        if bytes > MESSAGE_BYTES_MAX {
+            return Err(Refusal::Invalid(REPLY_TOO_LARGE.into()));
+        }
+    }
     Ok(peer::GetAnswer { memories })
 }
 
@@ -334,7 +340,7 @@ fn damage(partition: &Partition) -> Result<String, Refusal> {
     }
     let what = parts.join(" and ");
     Ok(format!(
-        "the {what} on disk do not have the digest that the log gave them"
+        "the {what} on disk do not match the digest computed from the log"
     ))
 }
 

@@ -17,6 +17,7 @@ use engram_proto::convert::ChunkBuilder;
 use engram_proto::{peer, v1};
 use parking_lot::Mutex;
 
+use super::STREAMED_BYTES_MAX;
 use super::answer::refuse;
 use super::refusal::Refusal;
 use crate::config::BackupCuts;
@@ -28,8 +29,7 @@ pub const VIEWS_MAX: usize = 16;
 pub const VIEW_IDLE_MAX: Duration = Duration::from_secs(60);
 /// Hashes of chunks that a caller may name as known.
 pub const KNOWN_CHUNKS_MAX: usize = 131_072;
-/// Size and records at which a chunk is cut in any case.
-const CHUNK_BYTES_MAX: usize = 4 << 20;
+/// Records at which a chunk is cut in any case.
 pub const CHUNK_RECORDS_MAX: usize = 16_384;
 /// How much more than a page has in data is read for it, when most of it is known.
 const PAGE_READ_FACTOR: usize = 4;
@@ -98,7 +98,8 @@ impl Backups {
         let mut views = self.inner.views.lock();
         views.let_go_of_idle(now);
         if views.pinned.len() >= VIEWS_MAX {
-            let message = format!("{VIEWS_MAX} backups are under way here, as many as may be");
+            let message =
+                format!("this node is already serving its limit of {VIEWS_MAX} partition backups");
             return Err(Refusal::Overloaded(message));
         }
         let status = partition.status();
@@ -181,8 +182,8 @@ fn known_chunks(bytes: &[u8]) -> Result<BTreeSet<Hash>, Refusal> {
     if !rest.is_empty() || hashes.len() > KNOWN_CHUNKS_MAX {
         let count = hashes.len();
         return Err(Refusal::Invalid(format!(
-            "{count} hashes of 32 bytes and {} bytes more: at most {KNOWN_CHUNKS_MAX} chunks may \
-             be named as known",
+            "the known chunks must be at most {KNOWN_CHUNKS_MAX} hashes of 32 bytes; got {count} hashes \
+             and {} extra bytes",
             rest.len()
         )));
     }
@@ -198,20 +199,18 @@ struct Open {
 }
 
 impl Open {
-    /// Whether the chunk ends with this record.
-    fn push(&mut self, key: &BackupKey, op: &Op, chunk_bytes_mean: usize) -> bool {
+    /// Whether the chunk ends with this record; `None` when the record does not fit and was left out.
+    fn push(&mut self, key: &BackupKey, op: &Op, chunk_bytes_mean: usize) -> Option<bool> {
+        let bytes = self.builder.push_within(op, STREAMED_BYTES_MAX)?;
         match key {
             BackupKey::Memory(_) => self.memories += 1,
             BackupKey::Edge(_) => self.edges += 1,
         }
-        let bytes = self.builder.push(op);
         // A record ends a chunk with a chance that grows with its size, drawn from its key: whatever
         // comes before it, the same record ends a chunk every time.
         let chance = (bytes as u64) << 32;
         let is_cut = u64::from(key.spread()) * (chunk_bytes_mean as u64) < chance;
-        is_cut
-            || self.builder.bytes() >= CHUNK_BYTES_MAX
-            || self.builder.records() >= CHUNK_RECORDS_MAX
+        Some(is_cut || self.builder.records() >= CHUNK_RECORDS_MAX)
     }
 
     fn finish(self, known: &BTreeSet<Hash>) -> v1::BackupChunk {
@@ -252,18 +251,29 @@ fn page_of(
                 BackupRecord::Kept(op) => op,
                 BackupRecord::WithoutSource => {
                     answer.edges_without_source += 1;
+                    next = Some(key);
                     return true;
                 }
             };
-            if !open.push(&key, &op, cuts.chunk_bytes_mean) {
-                return true;
-            }
-            read += open.builder.bytes();
-            let chunk = std::mem::take(&mut open).finish(known);
-            data += chunk.data.len();
-            answer.chunks.push(chunk);
+            // Ends the open chunk; false when the page is full.
+            let mut cut = |open: &mut Open| {
+                read += open.builder.bytes();
+                let chunk = std::mem::take(open).finish(known);
+                data += chunk.data.len();
+                answer.chunks.push(chunk);
+                data < cuts.page_bytes && read < cuts.page_bytes * PAGE_READ_FACTOR
+            };
+            let is_last = loop {
+                match open.push(&key, &op, cuts.chunk_bytes_mean) {
+                    Some(is_last) => break is_last,
+                    // An empty chunk takes any record.
+                    None if cut(&mut open) => {}
+                    // The next page begins with this record.
+                    None => return false,
+                }
+            };
             next = Some(key);
-            data < cuts.page_bytes && read < cuts.page_bytes * PAGE_READ_FACTOR
+            !is_last || cut(&mut open)
         })
         .map_err(refuse)?;
     if ended {

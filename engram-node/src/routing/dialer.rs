@@ -15,6 +15,7 @@ use tonic::{Code, Response, Status};
 
 use super::MESSAGE_BYTES_MAX;
 use super::ports::{LinkError, Links, Remote};
+use super::server::reply_too_large;
 use crate::liveness::{Clocks, expiry};
 use crate::seams::Seams;
 use crate::transport::PeerChannel;
@@ -114,7 +115,16 @@ impl Remote for Dialer {
         wait: Duration,
     ) -> Result<ReadResponse, LinkError> {
         let mut client = self.client(node)?;
-        self.answer(node, wait, client.read(request)).await
+        let asked = async {
+            match client.read(request).await {
+                // A node of release 0.1 leaves it to tonic to refuse a reply of that size.
+                Err(status) if status.code() == Code::OutOfRange => {
+                    Ok(Response::new(reply_too_large()))
+                }
+                answer => answer,
+            }
+        };
+        self.answer(node, wait, asked).await
     }
 
     async fn confirm(

@@ -51,6 +51,11 @@ pub use writes::{LocalWriteError, WriteError};
 
 /// Largest message that is sent or read, in bytes, between nodes and from clients.
 pub const MESSAGE_BYTES_MAX: usize = 16 << 20;
+/// Largest message of a stream that the node can cut: what gRPC clients accept by default, less room for framing.
+pub const STREAMED_BYTES_MAX: usize = (4 << 20) - 1_024;
+/// The reason of the [`Refusal::Invalid`] for a read whose reply exceeds [`MESSAGE_BYTES_MAX`]. It has no variant
+/// of its own, because a node of release 0.1 would retry a refusal that it does not know.
+pub const REPLY_TOO_LARGE: &str = "the reply would exceed the limit of 16 MiB";
 
 /// How long one attempt at one node may take, so that a node that hangs does not eat the whole
 /// time of a request.

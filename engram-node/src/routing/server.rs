@@ -12,12 +12,14 @@ use engram_proto::peer::{
     Served, accept_local_response, confirmed_group, propose_response, read_response,
 };
 use futures::future::join_all;
+use prost::Message as _;
 use tonic::{Request, Response, Status};
 
 use super::follower::CONFIRM_GROUPS_MAX;
 use super::here::Here;
 use super::reads::ReadAt;
 use super::refusal::Refusal;
+use super::{MESSAGE_BYTES_MAX, REPLY_TOO_LARGE};
 use crate::liveness::{Clocks, TOO_LATE, time_left};
 use crate::services::WAIT_MAX;
 
@@ -97,6 +99,14 @@ impl ForwardService {
     }
 }
 
+/// A final refusal: a failed call would be taken for a lost link, and repeated until the deadline.
+pub(super) fn reply_too_large() -> ReadResponse {
+    let refusal = Refusal::Invalid(REPLY_TOO_LARGE.into());
+    ReadResponse {
+        answer: Some(read_response::Answer::NotServed(refusal.into())),
+    }
+}
+
 fn wait(millis: u64) -> Duration {
     Duration::from_millis(millis).min(WAIT_MAX)
 }
@@ -123,9 +133,15 @@ impl Forward for ForwardService {
             Ok(served) => Answer::Served(served),
             Err(refusal) => Answer::NotServed(refusal.into()),
         };
-        Ok(Response::new(ReadResponse {
+        let response = ReadResponse {
             answer: Some(answer),
-        }))
+        };
+        Ok(Response::new(
+            match response.encoded_len() > MESSAGE_BYTES_MAX {
+                true => reply_too_large(),
+                false => response,
+            },
+        ))
     }
 
     async fn confirm(

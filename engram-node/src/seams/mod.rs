@@ -5,6 +5,7 @@
 //! What must hold: nothing else in this crate calls the wall clock, the system RNG, a socket, a
 //! timer or `tokio::spawn` (clippy's `disallowed-methods` keeps it so).
 
+pub mod descriptors;
 #[cfg(feature = "rocksdb")]
 mod lanes;
 #[cfg(feature = "rocksdb")]

@@ -144,11 +144,11 @@ fn bearer(headers: &http::HeaderMap) -> Result<&[u8], Refusal> {
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 enum Refusal {
-    #[error("this cluster asks for a token: send 'authorization: Bearer <token>'")]
+    #[error("this cluster requires a token: send 'authorization: Bearer <token>'")]
     NoToken,
-    #[error("the token is not one of this node's")]
+    #[error("this node does not recognize the token")]
     UnknownToken,
-    #[error("'{name}' has the role {}, this call needs {}", role.name(), needed.name())]
+    #[error("token '{name}' has the role {}, but this call needs {}", role.name(), needed.name())]
     Role {
         name: String,
         role: Role,
@@ -172,7 +172,7 @@ impl From<Refusal> for Status {
             Refusal::Role { .. } => (
                 Code::PermissionDenied,
                 "ROLE_TOO_LOW",
-                "use a token with a greater role",
+                "use a token with a higher role",
             ),
         };
         let detail = ErrorDetail {

@@ -35,6 +35,7 @@ use crate::security::{Security, SecurityOptions, check_exposure, check_tokens};
 use crate::services::{self, Services};
 use crate::staging::{self, Staging};
 use crate::transport::Peers;
+use crate::transport::connections::Port;
 
 /// One attempt of a founder to write the first entry of its cluster.
 const FOUND_WAIT: Duration = Duration::from_secs(2);
@@ -307,6 +308,7 @@ impl Parts {
         self.seams.spawn("metrics-upkeep", upkeep);
         let health: Arc<dyn http::Health> = Arc::clone(health) as _;
         let stop = background.clone().cancelled_owned();
+        let listener = Box::new(self.gate(listener, Port::Http));
         let served = http::serve(self.seams.clone(), listener, health, metrics, stop);
         self.seams.spawn("http-port", served);
     }

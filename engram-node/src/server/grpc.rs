@@ -1,17 +1,29 @@
 //! The two gRPC servers: the client port and the peer port.
+//!
+//! Each connection is served by a clone of its port's tonic server: tonic sends GOAWAY only to all connections of
+//! a server at once, and idle ones have to be closed one by one.
 
+use std::convert::Infallible;
 use std::future::Future;
 
+use bytes::Bytes;
+use futures::{StreamExt as _, stream};
+use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
+use tonic::body::Body;
 use tonic::service::Routes;
 use tonic::transport::Server;
+use tower::{Layer as _, Service};
 
-use super::cut::cut;
+use super::errors::ClientErrors;
+use super::timeout::Timeout;
 use super::together::Together;
+use super::tracked::Tracked;
 use crate::config::Limits;
-use crate::seams::Listener;
+use crate::seams::{BoxFuture, Listener as _, Seams};
 use crate::security::Security;
-use crate::transport::incoming;
+use crate::transport::Incoming;
+use crate::transport::connections::{ACCEPT_PAUSE, Connection, Gate};
 
 /// An idle client connection is probed after this, and closed when it does not answer in as much.
 const KEEP_ALIVE: std::time::Duration = std::time::Duration::from_secs(30);
@@ -47,7 +59,8 @@ pub struct Stops {
 /// # Errors
 /// When the TLS material cannot be used.
 pub fn client_port(
-    listener: Box<dyn Listener>,
+    seams: &Seams,
+    gate: Gate,
     routes: Routes,
     security: &Security,
     limits: Limits,
@@ -56,7 +69,6 @@ pub fn client_port(
     let mut server = Server::builder()
         .initial_stream_window_size(Some(CLIENT_STREAM_WINDOW_BYTES))
         .initial_connection_window_size(Some(CLIENT_STREAM_WINDOW_BYTES * STREAMS_UNREAD_MAX))
-        .timeout(limits.request_timeout)
         .max_concurrent_streams(limits.requests_per_connection_max)
         .concurrency_limit_per_connection(limits.requests_per_connection_max as usize)
         .http2_keepalive_interval(Some(KEEP_ALIVE))
@@ -69,17 +81,20 @@ pub fn client_port(
         })?;
     }
     let span = tracing::Span::current();
-    let mut server = server
-        .trace_fn(move |request| {
-            tracing::debug_span!(parent: &span, "request", path = request.uri().path())
-        })
-        .layer(Together)
-        .layer(security.authenticator());
-    let accepting = stops.accepting.clone().cancelled_owned();
-    let served = server
-        .add_routes(routes)
-        .serve_with_incoming_shutdown(cut(incoming(listener), stops.serving.clone()), accepting);
-    Ok(until("client", served, stops.serving.clone()))
+    let server = server.trace_fn(
+        move |request| tracing::debug_span!(parent: &span, "request", path = request.uri().path()),
+    );
+    let service = Together.layer(ClientErrors(Timeout {
+        inner: security.authenticator().layer(routes.prepare()),
+        seams: seams.clone(),
+        limit: limits.request_timeout,
+    }));
+    Ok(serve(
+        seams.clone(),
+        gate,
+        one_by_one(server, service),
+        stops.clone(),
+    ))
 }
 
 /// As [`client_port`], for the port on which nodes of `cluster` talk to each other.
@@ -87,7 +102,8 @@ pub fn client_port(
 /// # Errors
 /// When the TLS material cannot be used.
 pub fn peer_port(
-    listener: Box<dyn Listener>,
+    seams: &Seams,
+    gate: Gate,
     routes: Routes,
     security: &Security,
     cluster: [u8; 16],
@@ -110,28 +126,75 @@ pub fn peer_port(
         })?;
     }
     let span = tracing::Span::current();
-    let mut server = server
-        .trace_fn(move |request| {
-            tracing::debug_span!(parent: &span, "peer_request", path = request.uri().path())
-        })
-        .layer(security.peer_guard(cluster));
-    let accepting = stops.accepting.clone().cancelled_owned();
-    let served = server
-        .add_routes(routes)
-        .serve_with_incoming_shutdown(cut(incoming(listener), stops.serving.clone()), accepting);
-    Ok(until("peer", served, stops.serving.clone()))
+    let server = server.trace_fn(move |request| {
+        tracing::debug_span!(parent: &span, "peer_request", path = request.uri().path())
+    });
+    let service = security.peer_guard(cluster).layer(routes.prepare());
+    Ok(serve(
+        seams.clone(),
+        gate,
+        one_by_one(server, service),
+        stops.clone(),
+    ))
 }
 
-async fn until(
-    port: &'static str,
-    served: impl Future<Output = Result<(), tonic::transport::Error>> + Send,
-    serving: CancellationToken,
-) {
-    tokio::select! {
-        biased;
-        outcome = served => if let Err(error) = outcome {
-            tracing::error!(port, %error, "the port failed");
-        },
-        () = serving.cancelled() => tracing::debug!(port, "requests in flight were given up"),
+type Served = BoxFuture<Result<(), tonic::transport::Error>>;
+/// Serves one connection until it ends. It gets GOAWAY when it is closing, or when the token is cancelled.
+type ServeOne = Box<dyn Fn(Incoming, Connection, CancellationToken) -> Served + Send>;
+
+fn one_by_one<S, B>(server: Server, service: S) -> ServeOne
+where
+    S: Service<http::Request<Body>, Response = http::Response<B>, Error = Infallible>,
+    S: Clone + Send + 'static,
+    S::Future: Send + 'static,
+    B: http_body::Body<Data = Bytes, Error = tonic::Status> + Send + Unpin + 'static,
+{
+    Box::new(move |incoming, connection, accepting| {
+        let closing = connection.closing().clone();
+        let go_away = async move {
+            closing.run_until_cancelled(accepting.cancelled()).await;
+        };
+        let service = Tracked {
+            inner: service.clone(),
+            connection,
+        };
+        // tonic shuts down when its stream of connections ends.
+        let only = stream::iter([Ok::<_, std::io::Error>(incoming)]).chain(stream::pending());
+        Box::pin(
+            server
+                .clone()
+                .serve_with_incoming_shutdown(service, only, go_away),
+        )
+    })
+}
+
+async fn serve(seams: Seams, gate: Gate, serve_one: ServeOne, stops: Stops) {
+    let mut gate = gate.cut_on(stops.serving.clone());
+    let local = gate.local_addr().ok();
+    let (running, mut all_ended) = mpsc::channel::<()>(1);
+    while let Some(admitted) = stops.accepting.run_until_cancelled(gate.admit()).await {
+        let Ok((socket, remote)) = admitted else {
+            seams.clock.sleep(ACCEPT_PAUSE).await;
+            continue;
+        };
+        let connection = socket.connection().clone();
+        let incoming = Incoming::new(Box::new(socket), local, remote);
+        let served = serve_one(incoming, connection, stops.accepting.clone());
+        let running = running.clone();
+        seams.spawn("connection", async move {
+            if let Err(error) = served.await {
+                tracing::error!(%remote, %error, "cannot serve a connection");
+            }
+            drop(running);
+        });
+    }
+    drop((gate, running));
+    if stops
+        .serving
+        .run_until_cancelled(all_ended.recv())
+        .await
+        .is_none()
+    {
+        tracing::debug!(?local, "requests in flight were abandoned");
     }
 }

@@ -10,8 +10,8 @@
 //! leadership over before the peer port closes.
 
 mod assembly;
-mod cut;
 pub mod entry;
+mod errors;
 mod grpc;
 pub mod identity;
 pub mod logging;
@@ -19,7 +19,9 @@ mod machines;
 pub mod ports;
 mod scope;
 mod serving;
+mod timeout;
 mod together;
+mod tracked;
 mod watchers;
 
 use std::future::Future;

@@ -25,8 +25,8 @@ pub enum PortError {
         source: std::io::Error,
     },
     #[error(
-        "{option} {address} is every address of this machine: say with --advertise-host by which \
-         one others reach it"
+        "{option} {address} listens on all interfaces: use --advertise-host to name the host that \
+         clients and other nodes connect to"
     )]
     NoAdvertisedHost {
         option: &'static str,

@@ -14,15 +14,26 @@ use crate::control::service::ControlService;
 use crate::liveness::Heartbeats;
 use crate::seams::Listener;
 use crate::services::{Services, client_services, peer_services};
+use crate::transport::connections::{Gate, Port};
 
-/// Services of the public API, as reflection lists them.
-const REFLECTED: [&str; 3] = [
+/// Services of the public API. Reflection lists them, and the health service reports on each.
+pub(super) const API_SERVICES: [&str; 3] = [
     "engram.v1.Memories",
     "engram.v1.Spaces",
     "engram.v1.Cluster",
 ];
+/// The standard services that reflection lists as well.
+const STANDARD_SERVICES: [&str; 3] = [
+    "grpc.health.v1.Health",
+    "grpc.reflection.v1.ServerReflection",
+    "grpc.reflection.v1alpha.ServerReflection",
+];
 
 impl Parts {
+    pub(super) fn gate(&self, listener: Box<dyn Listener>, port: Port) -> Gate {
+        Gate::new(&self.seams, listener, port, self.config.connections)
+    }
+
     pub(super) fn serve_peers(
         &self,
         listener: Box<dyn Listener>,
@@ -35,7 +46,8 @@ impl Parts {
         let routes = peer_services(routes, services);
         let stops = Stops::default();
         let cluster = self.member().cluster.0;
-        let port = grpc::peer_port(listener, routes, &self.security, cluster, &stops)?;
+        let gate = self.gate(listener, Port::Peer);
+        let port = grpc::peer_port(&self.seams, gate, routes, &self.security, cluster, &stops)?;
         Ok((stops, self.spawn_port("peer-port", port)))
     }
 
@@ -57,7 +69,8 @@ impl Parts {
         self.seams.spawn("health", report);
         let routes = client_services(reflection()?.add_service(health_service), services);
         let limits = self.config.limits;
-        let port = grpc::client_port(listener, routes, &self.security, limits, stops)?;
+        let gate = self.gate(listener, Port::Client);
+        let port = grpc::client_port(&self.seams, gate, routes, &self.security, limits, stops)?;
         Ok(self.spawn_port("client-port", port))
     }
 
@@ -85,8 +98,14 @@ fn reflection() -> Result<Routes, ServerError> {
     }
     let builder = || {
         let builder = tonic_reflection::server::Builder::configure()
-            .register_encoded_file_descriptor_set(engram_proto::DESCRIPTORS);
-        REFLECTED.into_iter().fold(builder, |builder, service| {
+            .register_encoded_file_descriptor_set(engram_proto::DESCRIPTORS)
+            .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
+            .register_encoded_file_descriptor_set(tonic_reflection::pb::v1::FILE_DESCRIPTOR_SET)
+            .register_encoded_file_descriptor_set(
+                tonic_reflection::pb::v1alpha::FILE_DESCRIPTOR_SET,
+            );
+        let services = API_SERVICES.into_iter().chain(STANDARD_SERVICES);
+        services.fold(builder, |builder, service| {
             builder.with_service_name(service)
         })
     };

@@ -263,19 +263,23 @@ pub async fn report_health(
     reporter: HealthReporter,
     stop: CancellationToken,
 ) {
+    let report = async |status| {
+        reporter.set_service_status("", status).await;
+        for service in super::serving::API_SERVICES {
+            reporter.set_service_status(service, status).await;
+        }
+    };
     while !stop.is_cancelled() {
         let status = match health.ready() {
             Ok(()) => ServingStatus::Serving,
             Err(_) => ServingStatus::NotServing,
         };
-        reporter.set_service_status("", status).await;
+        report(status).await;
         tokio::select! {
             biased;
             () = stop.cancelled() => {}
             () = seams.until_next_look(HEALTH_PERIOD) => {}
         }
     }
-    reporter
-        .set_service_status("", ServingStatus::NotServing)
-        .await;
+    report(ServingStatus::NotServing).await;
 }

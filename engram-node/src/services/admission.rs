@@ -193,7 +193,7 @@ fn wait_of(given: Option<Duration>) -> Duration {
 }
 
 /// At most 8 digits and a unit (the gRPC protocol over HTTP/2).
-fn parse_timeout(text: &str) -> Option<Duration> {
+pub(crate) fn parse_timeout(text: &str) -> Option<Duration> {
     let (digits, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
     if !(1..=8).contains(&digits.len()) || !digits.bytes().all(|byte| byte.is_ascii_digit()) {
         return None;

@@ -68,6 +68,8 @@ pub enum Failure {
         partition: PartitionId,
         waited: Duration,
     },
+    #[error("{}", crate::routing::REPLY_TOO_LARGE)]
+    ReplyTooLarge { applied: bool },
     #[error("this node's disk failed: {0}")]
     Disk(String),
     /// Another node answered something that makes no sense.

@@ -24,17 +24,29 @@ use tonic::{Request, Response, Status, Streaming};
 use super::Services;
 use super::bulk::Answers;
 use super::pipeline::Rights;
+use super::replies;
 use crate::security::{Role, require_role};
+use crate::transport::connections::Connection;
 
 /// Admits a call, runs the method on it with its deadline, and turns a failure into a status.
 macro_rules! serve {
-    ($services:ident, $request:ident, $method:ident) => {{
+    ($services:ident, $request:ident, $method:ident) => {
+        serve!($services, $request, $method, Ok)
+    };
+    ($services:ident, $request:ident, $method:ident, $check:path) => {{
         let admitted = $services
             .admit(&$request)
             .map_err(|failure| $services.status(&failure))?;
         let result = Box::pin($services.$method($request.into_inner(), admitted.deadline)).await;
-        $services.answer(stringify!($method), &admitted, result)
+        $services.answer(stringify!($method), &admitted, result.and_then($check))
     }};
+}
+
+/// As [`serve!`], for a read whose reply can be large.
+macro_rules! serve_large {
+    ($services:ident, $request:ident, $method:ident) => {
+        serve!($services, $request, $method, replies::bounded).map(replies::with_size_hint)
+    };
 }
 
 #[tonic::async_trait]
@@ -54,7 +66,7 @@ impl Memories for Services {
     }
 
     async fn get(&self, request: Request<GetRequest>) -> Result<Response<GetResponse>, Status> {
-        serve!(self, request, get)
+        serve_large!(self, request, get)
     }
 
     async fn forget(
@@ -92,7 +104,8 @@ impl Memories for Services {
         let rights = Rights {
             write: require_role(&request, Role::Write),
         };
-        let answers = self.pipeline_stream(request.into_inner(), rights);
+        let connection = request.extensions().get::<Connection>().cloned();
+        let answers = self.pipeline_stream(request.into_inner(), rights, connection);
         Ok(Response::new(answers))
     }
 
@@ -100,28 +113,28 @@ impl Memories for Services {
         &self,
         request: Request<NeighborsRequest>,
     ) -> Result<Response<NeighborsResponse>, Status> {
-        serve!(self, request, neighbors)
+        serve_large!(self, request, neighbors)
     }
 
     async fn neighborhood(
         &self,
         request: Request<NeighborhoodRequest>,
     ) -> Result<Response<NeighborhoodResponse>, Status> {
-        serve!(self, request, neighborhood)
+        serve_large!(self, request, neighborhood)
     }
 
     async fn find_path(
         &self,
         request: Request<FindPathRequest>,
     ) -> Result<Response<FindPathResponse>, Status> {
-        serve!(self, request, find_path)
+        serve_large!(self, request, find_path)
     }
 
     async fn recall(
         &self,
         request: Request<RecallRequest>,
     ) -> Result<Response<RecallResponse>, Status> {
-        serve!(self, request, recall)
+        serve_large!(self, request, recall)
     }
 
     async fn spread(
@@ -131,14 +144,16 @@ impl Memories for Services {
         if request.get_ref().reinforcement.is_some() {
             require_role(&request, Role::Write)?;
         }
-        serve!(self, request, spread)
+        let response = serve!(self, request, spread)?;
+        Ok(response.map(|events| self.bounded_spread(events)))
     }
 
     async fn import(
         &self,
         request: Request<Streaming<ImportBatch>>,
     ) -> Result<Response<Self::ImportStream>, Status> {
-        Ok(Response::new(self.import_stream(request.into_inner())))
+        let acks = self.import_stream(request.into_inner());
+        Ok(Response::new(replies::bounded_import(acks)))
     }
 
     async fn bulk_load(
@@ -152,7 +167,7 @@ impl Memories for Services {
         &self,
         request: Request<ExportRequest>,
     ) -> Result<Response<Self::ExportStream>, Status> {
-        serve!(self, request, export)
+        Ok(serve!(self, request, export)?.map(replies::bounded_export))
     }
 
     async fn back_up(
@@ -221,14 +236,14 @@ impl Cluster for Services {
         &self,
         request: Request<ListPartitionsRequest>,
     ) -> Result<Response<ListPartitionsResponse>, Status> {
-        serve!(self, request, list_partitions)
+        serve_large!(self, request, list_partitions)
     }
 
     async fn list_conflicts(
         &self,
         request: Request<ListConflictsRequest>,
     ) -> Result<Response<ListConflictsResponse>, Status> {
-        serve!(self, request, list_conflicts)
+        serve_large!(self, request, list_conflicts)
     }
 
     async fn verify(

@@ -23,6 +23,7 @@ mod placement;
 mod probe;
 mod reads;
 mod recall;
+mod replies;
 mod server;
 mod spaces;
 mod spread;
@@ -53,8 +54,10 @@ use crate::seams::Seams;
 use crate::staging::Staging;
 use crate::transport::{Pace, Peers};
 
+pub(crate) use admission::parse_timeout;
 pub use controls::{ControlFailure, Controls};
 pub use server::{client_services, peer_services};
+pub(crate) use status::request_timed_out;
 
 /// How long a call may take that names no deadline, and any call at most.
 pub const WAIT_DEFAULT: Duration = Duration::from_secs(10);

@@ -2,7 +2,7 @@
 //!
 //! A call of its own costs a client and a node more than most of what it asks for. Here each call is still
 //! admitted, carried out, timed and answered as it would be alone; answers come in any order. The stream
-//! ends when the node stops, after it has answered what it had begun.
+//! ends when the node stops or closes the connection, after it has answered what it had begun.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -18,13 +18,16 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
 
 use super::bulk::Answers;
-use super::{REQUESTS_IN_FLIGHT_MAX, Services};
+use super::{REQUESTS_IN_FLIGHT_MAX, Services, replies, status};
+use crate::transport::connections::Connection;
 
 /// Calls of one stream under way, answers that wait for their turn included, above which no more are read. One
 /// client leaves room for others.
 const CALLS_MAX: usize = REQUESTS_IN_FLIGHT_MAX / 2;
 /// Answers in one frame, in bytes; one answer may be greater.
 const FRAME_BYTES_MAX: usize = 1 << 20;
+/// What a frame adds to the size of its only answer, at most.
+const FRAMING_BYTES_MAX: usize = 32;
 /// Frames of answers that wait for the connection.
 const FRAMES_WAITING_MAX: usize = 4;
 
@@ -80,11 +83,14 @@ impl Services {
         &self,
         calls: Streaming<v1::Calls>,
         rights: Rights,
+        connection: Option<Connection>,
     ) -> Answers<v1::CallAnswers> {
         let (answers, outgoing) = mpsc::channel(FRAMES_WAITING_MAX);
         // In a task of its own: what a call holds, it holds no longer than it takes, however slowly its
         // client reads.
-        let answering = self.clone().answer_calls(calls, rights, answers);
+        let answering = self
+            .clone()
+            .answer_calls(calls, rights, connection, answers);
         self.router().seams().spawn("pipeline", answering);
         Box::pin(ReceiverStream::new(outgoing))
     }
@@ -93,19 +99,30 @@ impl Services {
         self,
         mut frames: Streaming<v1::Calls>,
         rights: Rights,
+        connection: Option<Connection>,
         answers: mpsc::Sender<Result<v1::CallAnswers, Status>>,
     ) {
         let stops = self.stops().clone();
         let mut calls = UnderWay::default();
         let mut ready: Vec<v1::CallAnswer> = Vec::new();
-        let (mut is_open, mut is_stopping) = (true, false);
-        while !calls.running.is_empty() || !ready.is_empty() || (is_open && !is_stopping) {
+        let closing = connection.as_ref().map(|it| it.closing().clone());
+        let mut closing = std::pin::pin!(closing.unwrap_or_default().cancelled_owned());
+        let (mut is_open, mut in_use) = (true, None);
+        // Once set, the status of further calls and of the stream.
+        let mut ending: Option<Status> = None;
+        while !calls.running.is_empty() || !ready.is_empty() || (is_open && ending.is_none()) {
+            // Only a pipeline without calls lets its connection be evicted.
+            in_use = match calls.running.is_empty() && ready.is_empty() {
+                true => None,
+                false => in_use.or_else(|| connection.as_ref().map(Connection::call)),
+            };
             let has_room = calls.running.len() + ready.len() < CALLS_MAX;
             tokio::select! {
                 biased;
                 // The client has gone: what is under way is given up, as calls of their own are.
                 () = answers.closed() => return,
-                () = stops.cancelled(), if !is_stopping => is_stopping = true,
+                () = stops.cancelled(), if ending.is_none() => ending = Some(stopping()),
+                () = &mut closing, if ending.is_none() => ending = Some(status::connection_closing()),
                 answer = calls.next(), if !calls.running.is_empty() => {
                     ready.extend(answer);
                     while let Some(Some(answer)) = calls.next().now_or_never() {
@@ -124,9 +141,9 @@ impl Services {
                         frame.given_up.into_iter().for_each(|number| calls.give_up(number));
                         for call in frame.calls {
                             let number = call.number;
-                            match is_stopping {
-                                true => ready.push(answer(number, Err(stopping()))),
-                                false => calls.begin(number, self.clone().answer_call(call, rights.clone())),
+                            match &ending {
+                                Some(status) => ready.push(answer(number, Err(status.clone()))),
+                                None => calls.begin(number, self.clone().answer_call(call, rights.clone())),
                             }
                         }
                     }
@@ -138,8 +155,8 @@ impl Services {
                 },
             }
         }
-        if is_stopping {
-            drop(answers.send(Err(stopping())).await);
+        if let Some(status) = ending {
+            drop(answers.send(Err(status)).await);
         }
     }
 
@@ -179,7 +196,7 @@ impl Services {
         rights: &Rights,
     ) -> Result<Answered, Status> {
         let request = request.ok_or_else(|| {
-            Status::unimplemented("this node does not know such a call on a pipeline")
+            Status::unimplemented("this node does not support this call on a pipeline")
         })?;
         if !matches!(request, Asked::Get(_)) {
             rights.write.clone()?;
@@ -191,6 +208,9 @@ impl Services {
         macro_rules! answer {
             ($method:ident, $request:expr, $answer:ident) => {{
                 let result = Box::pin(self.$method($request, admitted.deadline)).await;
+                let result = result.and_then(|reply| {
+                    replies::check(reply.encoded_len() + FRAMING_BYTES_MAX, false).map(|()| reply)
+                });
                 let answer = self.answer(stringify!($method), &admitted, result)?;
                 Answered::$answer(answer.into_inner())
             }};
@@ -209,12 +229,12 @@ impl Services {
 fn too_many(calls: usize) -> Status {
     metrics::counter!("engram_requests_refused_total").increment(1);
     Status::invalid_argument(format!(
-        "{calls} calls in one message, of which none was begun: send at most {CALLS_MAX} together"
+        "the message holds {calls} calls, and none was started; send at most {CALLS_MAX} per message"
     ))
 }
 
 fn stopping() -> Status {
-    Status::unavailable("the node stops")
+    Status::unavailable("the node is shutting down")
 }
 
 fn answer(number: u64, outcome: Result<Answered, Status>) -> v1::CallAnswer {

@@ -17,7 +17,7 @@ use super::failure::{Failure, InputError};
 use super::input;
 use super::token::{Freshness, Positions};
 use crate::control::{PartitionRecord, SpaceRecord};
-use crate::routing::{Deadline, MESSAGE_BYTES_MAX, Read, ReadAt};
+use crate::routing::{Deadline, Read, ReadAt};
 
 /// Ids of one get.
 const GET_IDS_MAX: usize = 1_024;
@@ -120,7 +120,7 @@ impl Services {
             match found.get(&id) {
                 Some(memory) => {
                     bytes += memory.encoded_len();
-                    input::at_most("the answer", "bytes", bytes, MESSAGE_BYTES_MAX)?;
+                    super::replies::check(bytes, false)?;
                     memories.push(memory.clone());
                 }
                 None => missing.push(id),
@@ -156,7 +156,7 @@ impl Services {
         for (ids, (partition, read)) in try_join_all(asked).await? {
             positions.note(partition, &read.position);
             let Answer::Exists(answer) = read.answer else {
-                return Err(unfit("an exists"));
+                return Err(unfit("an existence check"));
             };
             let there = ids
                 .into_iter()
@@ -294,7 +294,7 @@ impl Services {
                 truncated,
             }) = read.answer
             else {
-                return Err(unfit("a question about neighbours"));
+                return Err(unfit("a neighbors query"));
             };
             let last = some.last().filter(|_| truncated).map(|edge| edge.weight);
             left_out = left_out.into_iter().chain(last).reduce(f64::max);
@@ -323,7 +323,7 @@ fn strongest_first(one: &v1::Edge, other: &v1::Edge) -> std::cmp::Ordering {
 }
 
 pub(super) fn unfit(what: &str) -> Failure {
-    Failure::Internal(format!("{what} was answered with something else"))
+    Failure::Internal(format!("the reply to {what} is of the wrong type"))
 }
 
 /// Ids by the partition that owns them.

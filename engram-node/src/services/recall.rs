@@ -125,7 +125,7 @@ impl Services {
 }
 
 pub(super) fn nothing_to_be_near_to() -> InputError {
-    InputError::Missing("the vector, or the id to be like")
+    InputError::Missing("the query (a vector, or the id of a memory)")
 }
 
 /// A client's vector, as it is compared in this space.

@@ -1,5 +1,7 @@
 //! From a [`Failure`] to a gRPC status: the only place that knows codes. The details of the status
-//! are an encoded `engram.v1.ErrorDetail`.
+//! are an encoded `engram.v1.ErrorDetail`; the client port puts a `google.rpc.Status` around it.
+
+use std::time::Duration;
 
 use engram_core::command::Rejection;
 use engram_core::load::LoadRefusal;
@@ -11,7 +13,7 @@ use tonic::{Code, Status};
 
 use super::failure::{Failure, InputError, SpreadFailure};
 use crate::control::{ClusterMap, ControlRefusal};
-use crate::routing::{LocalWriteError, ReadError, WriteError};
+use crate::routing::{LocalWriteError, REPLY_TOO_LARGE, ReadError, WriteError};
 
 /// What a client is told besides the text.
 struct Verdict {
@@ -29,20 +31,42 @@ struct Verdict {
 pub fn status(failure: &Failure, map: &ClusterMap) -> Status {
     let verdict = judge(failure);
     let leader = verdict.leader.and_then(|node| map.nodes.get(&node));
+    let leader = leader.map(|node| node.client_address.clone());
+    encode(&verdict, failure.to_string(), leader)
+}
+
+/// The status of a request that its service did not answer within the node's request timeout.
+pub(crate) fn request_timed_out(limit: Duration) -> Status {
+    let verdict = Verdict {
+        outcome: Outcome::Unknown,
+        ..passing(Code::DeadlineExceeded, "OUTCOME_UNKNOWN", REPEAT)
+    };
+    let message =
+        format!("the request exceeded the node's limit of {limit:?} (--request-timeout-millis)");
+    encode(&verdict, message, None)
+}
+
+/// The status of calls on a pipeline that were not started because its connection is closing.
+pub(super) fn connection_closing() -> Status {
+    let code = engram_proto::errors::CONNECTION_CLOSING;
+    let verdict = passing(
+        Code::Unavailable,
+        code,
+        "repeat the call on a new connection",
+    );
+    let message = "the node is closing this idle connection".to_owned();
+    encode(&verdict, message, None)
+}
+
+fn encode(verdict: &Verdict, message: String, leader: Option<String>) -> Status {
     let detail = ErrorDetail {
         code: verdict.code.to_owned(),
         outcome: verdict.outcome.into(),
         retryable: verdict.retryable,
-        leader_hint: leader
-            .map(|node| node.client_address.clone())
-            .unwrap_or_default(),
+        leader_hint: leader.unwrap_or_default(),
         hint: verdict.hint.to_owned(),
     };
-    Status::with_details(
-        verdict.grpc,
-        failure.to_string(),
-        detail.encode_to_vec().into(),
-    )
+    Status::with_details(verdict.grpc, message, detail.encode_to_vec().into())
 }
 
 /// The stable name of a failure, for rejected items of a batch.
@@ -73,6 +97,9 @@ fn passing(grpc: Code, code: &'static str, hint: &'static str) -> Verdict {
 
 const WITHOUT_BULK: &str = "engram import without --bulk";
 const SEE_PARTITIONS: &str = "engram cluster partitions";
+const REPEAT: &str = "repeat the call with the same request id; it is applied at most once";
+const ASK_FOR_LESS: &str =
+    "ask for fewer ids or a lower limit, or leave out content and embeddings";
 const SEE_SPACES: &str = "engram space list";
 const SEE_NODES: &str = "engram cluster nodes";
 
@@ -150,6 +177,14 @@ fn judge(failure: &Failure) -> Verdict {
             outcome: Outcome::Unknown,
             ..passing(Code::Unavailable, "NOT_COPIED", SEE_PARTITIONS)
         },
+        Failure::ReplyTooLarge { applied } => Verdict {
+            outcome: if *applied {
+                Outcome::Applied
+            } else {
+                Outcome::NotApplied
+            },
+            ..refused(Code::InvalidArgument, "TOO_LARGE", ASK_FOR_LESS)
+        },
         Failure::Disk(_) => passing(Code::Internal, "DISK_FAILED", SEE_NODES),
         Failure::Internal(_) => passing(Code::Internal, "INTERNAL", SEE_NODES),
     }
@@ -221,11 +256,7 @@ fn judge_write(error: &WriteError) -> Verdict {
         WriteError::Unknown { leader, .. } => Verdict {
             outcome: Outcome::Unknown,
             leader: *leader,
-            ..passing(
-                Code::DeadlineExceeded,
-                "OUTCOME_UNKNOWN",
-                "repeat the call with the same request id: it applies once",
-            )
+            ..passing(Code::DeadlineExceeded, "OUTCOME_UNKNOWN", REPEAT)
         },
         WriteError::Overloaded { .. } => passing(
             Code::ResourceExhausted,
@@ -244,10 +275,13 @@ fn judge_read(error: &ReadError) -> Verdict {
             ..passing(
                 Code::Unavailable,
                 "PARTITION_UNAVAILABLE",
-                "engram cluster partitions; a read with consistency stale needs one replica only",
+                "engram cluster partitions; a read with --consistency stale needs only one replica",
             )
         },
         ReadError::Behind { .. } => passing(Code::Unavailable, "REPLICAS_BEHIND", SEE_PARTITIONS),
+        ReadError::Invalid(reason) if reason == REPLY_TOO_LARGE => {
+            judge(&Failure::ReplyTooLarge { applied: false })
+        }
         ReadError::Invalid(_) => refused(Code::InvalidArgument, "INVALID_REQUEST", ""),
         ReadError::Gone { .. } => refused(Code::NotFound, "UNKNOWN_SPACE", SEE_SPACES),
     }
@@ -334,7 +368,7 @@ fn judge_spread(error: &SpreadFailure) -> Verdict {
         SpreadFailure::Slow => refused(
             Code::DeadlineExceeded,
             "SPREAD_TOO_SLOW",
-            "a longer deadline, fewer hops, a threshold or a fan limit",
+            "use a longer deadline, fewer hops, a threshold or a fan limit",
         ),
         SpreadFailure::TooManyActivated { .. } | SpreadFailure::Exhausted(_) => refused(
             Code::ResourceExhausted,
@@ -346,8 +380,6 @@ fn judge_spread(error: &SpreadFailure) -> Verdict {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use engram_core::types::{MemoryIdError, OutOfUnit, PartitionId};
 
     use super::*;

@@ -16,24 +16,28 @@ pub struct Incoming {
     info: TcpConnectInfo,
 }
 
-/// The connections of a listener, for `serve_with_incoming`. A failed accept does not end it.
+/// The connections of a listener, without bounds, for servers in tests. A failed accept does not end it.
 pub fn incoming(
     listener: Box<dyn Listener>,
 ) -> impl futures::Stream<Item = io::Result<Incoming>> + Send {
     let local_addr = listener.local_addr().ok();
     futures::stream::unfold(listener, move |mut listener| async move {
-        let accepted = listener.accept().await.map(|(stream, remote)| Incoming {
-            stream,
-            info: TcpConnectInfo {
-                local_addr,
-                remote_addr: Some(remote),
-            },
-        });
+        let accepted = listener.accept().await;
+        let accepted = accepted.map(|(stream, remote)| Incoming::new(stream, local_addr, remote));
         Some((accepted, listener))
     })
 }
 
 impl Incoming {
+    #[must_use]
+    pub fn new(stream: Box<dyn Stream>, local: Option<SocketAddr>, remote: SocketAddr) -> Self {
+        let info = TcpConnectInfo {
+            local_addr: local,
+            remote_addr: Some(remote),
+        };
+        Self { stream, info }
+    }
+
     #[must_use]
     pub fn remote(&self) -> Option<SocketAddr> {
         self.info.remote_addr

@@ -213,12 +213,12 @@ impl Link {
         };
         if queue.try_send(message).is_err() {
             metrics::counter!("engram_raft_link_queue_full_total").increment(1);
-            return Err(self.unreachable("too many messages wait for it"));
+            return Err(self.unreachable("its send queue is full"));
         }
         match self.seams.timeout(wait, answer).await {
             Ok(Ok(Ok(body))) => Ok(body),
             Ok(Ok(Err(reason))) => Err(self.unreachable(&reason)),
-            Ok(Err(_)) => Err(self.unreachable("the link has ended")),
+            Ok(Err(_)) => Err(self.unreachable("the link is closed")),
             Err(timed_out) => Err(CallError::Timeout {
                 node: self.node,
                 waited: timed_out.0,
@@ -312,7 +312,7 @@ impl Task {
                     reason = &mut end => return Err(end_reason(reason)),
                     since = silent_after(&mut self.silence, opening_at) => {
                         self.peers.dial_again(self.node, since);
-                        return Err("nobody answers on the stream".to_owned());
+                        return Err("the peer stopped answering".to_owned());
                     }
                     message = next_message(&mut self.small, &mut self.great) => match message {
                         Some(message) => message,
@@ -326,7 +326,7 @@ impl Task {
                 reason = &mut end => return Err(end_reason(reason)),
                 since = silent_after(&mut self.silence, opening_at) => {
                     self.peers.dial_again(self.node, since);
-                    return Err("nobody answers on the stream".to_owned());
+                    return Err("the peer stopped answering".to_owned());
                 }
                 sent = frames.send(frame) => sent.map_err(|_| "the stream was closed")?,
             }

@@ -1,10 +1,11 @@
 //! How nodes reach each other: one shared HTTP/2 connection per node pair and direction, made
 //! through the network seam, and the Raft message streams on it.
 //!
-//! [`Peers`] gives channels to whoever speaks gRPC to another node; [`incoming`] feeds gRPC
-//! servers; [`Links`] and [`RaftService`] carry Raft messages for `consensus` and the heartbeats of
+//! [`Peers`] gives channels to whoever speaks gRPC to another node; [`connections`] bounds what the
+//! ports accept; [`Links`] and [`RaftService`] carry Raft messages for `consensus` and the heartbeats of
 //! `liveness`, in the wire's own types: nothing here knows openraft.
 
+pub mod connections;
 mod incoming;
 mod link;
 mod pace;

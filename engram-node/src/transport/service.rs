@@ -110,7 +110,8 @@ impl RaftService {
     }
 
     fn check(&self, hello: Option<RaftHello>) -> Result<NodeId, Status> {
-        let hello = hello.ok_or_else(|| Status::invalid_argument("the stream said no hello"))?;
+        let hello = hello
+            .ok_or_else(|| Status::invalid_argument("the stream did not start with a hello"))?;
         if hello.cluster[..] != self.local.cluster {
             return Err(Status::failed_precondition(
                 "this node belongs to another cluster",
@@ -188,7 +189,9 @@ impl RaftService {
                 Some(Part::Chunk(chunk)) => receiver.chunk(chunk).await?,
                 Some(Part::End(end)) => return receiver.finish(end).await.map(Response::new),
                 Some(Part::Head(_)) => {
-                    return Err(Status::invalid_argument("a snapshot begins once"));
+                    return Err(Status::invalid_argument(
+                        "the snapshot stream has a second header",
+                    ));
                 }
                 None => {
                     receiver.keep();
@@ -252,7 +255,9 @@ impl Raft for RaftService {
     ) -> Result<Response<RaftSnapshotAnswer>, Status> {
         let mut parts = request.into_inner();
         let Some(Part::Head(head)) = parts.message().await?.and_then(|part| part.part) else {
-            return Err(Status::invalid_argument("a snapshot begins with its head"));
+            return Err(Status::invalid_argument(
+                "the snapshot stream did not start with a header",
+            ));
         };
         let from = self.check(head.hello.clone())?;
         let receiver = self.handler.begin_snapshot(from, head).await?;

@@ -47,6 +47,17 @@ impl ChunkBuilder {
         self.bytes.len() - before
     }
 
+    /// As [`Self::push`], unless the chunk has records and would grow beyond `bytes_max`.
+    pub fn push_within(&mut self, op: &Op, bytes_max: usize) -> Option<usize> {
+        let bytes = self.push(op);
+        if self.records > 1 && self.bytes.len() > bytes_max {
+            self.bytes.truncate(self.bytes.len() - bytes);
+            self.records -= 1;
+            return None;
+        }
+        Some(bytes)
+    }
+
     #[must_use]
     pub fn records(&self) -> usize {
         self.records
