@@ -5,24 +5,25 @@
 //! that, which ends with its process. Here a command puts an object of its own under `locks/` before it
 //! looks for those of others: of two that come at once, at least one sees the other, as stores list what
 //! was written before. No lock ends by itself after a time: who stood still for longer would go on to
-//! delete chunks that others rely on. What killed commands leave is removed by `engram backup unlock`.
+//! delete chunks that others rely on. A lock is void once its process is known to have exited, or once
+//! `locks/NAME.released` exists, which credentials that may not delete write instead. Any other lock
+//! that a killed command left is removed by `engram backup unlock`.
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::future::Future;
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures::TryStreamExt as _;
-use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
 use object_store::path::Path;
-use object_store::{
-    ClientConfigKey, Error, ObjectMeta, ObjectStore, ObjectStoreExt as _, PutMode, RetryConfig,
-};
+use object_store::{Error, ObjectMeta, ObjectStore, ObjectStoreExt as _, PutMode};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
+use tokio_util::sync::CancellationToken;
 
+use super::aws::{self, RegionHint, SettingsError};
 use super::manifest::{BackupId, ChunkHash, Manifest};
+use super::owner::Owner;
 use super::{
     BACKUPS, CHUNK_FILE_BYTES_MAX, CHUNKS, Chunks, Lock, MANIFEST_BYTES_MAX, MARKER, MARKER_TEXT,
     Repository, RepositoryError,
@@ -32,11 +33,10 @@ use crate::seams::{Entropy, Seams};
 const LOCKS: &str = "locks";
 const WRITING: &str = "writing";
 const READING: &str = "reading";
-/// One request, unless AWS_TIMEOUT says something else: a manifest has up to 256 MiB.
-const REQUEST_TIMEOUT: &str = "10 minutes";
-/// A store that does not answer is asked again this often, and for this long.
-const RETRIES_MAX: usize = 6;
-const RETRY_TIME_MAX: Duration = Duration::from_secs(60);
+/// Suffix of the object that voids the lock of the same name.
+const RELEASED: &str = ".released";
+/// Largest lock object that is read, in bytes.
+const LOCK_BYTES_MAX: u64 = 1 << 10;
 
 /// `s3://BUCKET/PREFIX`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -52,6 +52,10 @@ pub struct Bucket {
     store: Arc<dyn ObjectStore>,
     entropy: Arc<dyn Entropy>,
     runtime: Handle,
+    /// Where the credentials come from.
+    credentials: String,
+    /// Ends every request except those that delete or release.
+    interrupt: CancellationToken,
     /// The chunks that are there, and their sizes, once somebody has asked: one list in place of
     /// a request for each.
     there: Mutex<Option<BTreeMap<ChunkHash, u64>>>,
@@ -81,36 +85,19 @@ impl fmt::Display for BucketPlace {
     }
 }
 
-/// Credentials, region and endpoint are taken from the environment, as other tools take them.
-fn connect(place: &BucketPlace) -> Result<Arc<dyn ObjectStore>, Error> {
-    // Refused only where there is one already, which does as well.
-    drop(rustls::crypto::ring::default_provider().install_default());
-    let timeout = AmazonS3ConfigKey::Client(ClientConfigKey::Timeout);
-    let mut builder = AmazonS3Builder::from_env()
-        .with_bucket_name(&place.bucket)
-        // One at a time is all that is deleted, and not every store knows the other request.
-        .with_config(AmazonS3ConfigKey::DisableBulkDelete, "true")
-        .with_retry(RetryConfig {
-            max_retries: RETRIES_MAX,
-            retry_timeout: RETRY_TIME_MAX,
-            ..RetryConfig::default()
-        });
-    if std::env::var_os("AWS_TIMEOUT").is_none() {
-        builder = builder.with_config(timeout, REQUEST_TIMEOUT);
-    }
-    Ok(Arc::new(builder.build()?))
-}
-
 impl Bucket {
     /// Opens a repository.
     ///
     /// # Errors
     /// When there is none, it is of another format, or it cannot be reached.
-    pub fn open(place: &BucketPlace, seams: &Seams) -> Result<Self, RepositoryError> {
-        let bucket = Self::reach(place, seams)?;
-        match bucket.has_marker()? {
-            true => Ok(bucket),
-            false => Err(bucket.not_a_repository()),
+    pub fn open(
+        place: &BucketPlace,
+        seams: &Seams,
+        interrupt: &CancellationToken,
+    ) -> Result<Self, RepositoryError> {
+        match Self::reach(place, seams, interrupt)? {
+            (bucket, true) => Ok(bucket),
+            (bucket, false) => Err(bucket.not_a_repository()),
         }
     }
 
@@ -118,13 +105,45 @@ impl Bucket {
     ///
     /// # Errors
     /// When there are other objects, or it cannot be made.
-    pub fn open_or_create(place: &BucketPlace, seams: &Seams) -> Result<Self, RepositoryError> {
-        Self::reach(place, seams)?.created()
+    pub fn open_or_create(
+        place: &BucketPlace,
+        seams: &Seams,
+        interrupt: &CancellationToken,
+    ) -> Result<Self, RepositoryError> {
+        match Self::reach(place, seams, interrupt)? {
+            (bucket, true) => Ok(bucket),
+            (bucket, false) => bucket.created(),
+        }
     }
 
-    fn reach(place: &BucketPlace, seams: &Seams) -> Result<Self, RepositoryError> {
-        let store = connect(place).map_err(|error| store_error(&place.to_string(), error))?;
-        Ok(Self::over(store, place, seams.entropy.clone()))
+    /// Connects, and says whether a repository is there. Follows the bucket to its region.
+    fn reach(
+        place: &BucketPlace,
+        seams: &Seams,
+        interrupt: &CancellationToken,
+    ) -> Result<(Self, bool), RepositoryError> {
+        let unusable = |error: SettingsError| RepositoryError::Io {
+            path: place.to_string().into(),
+            source: std::io::Error::new(std::io::ErrorKind::InvalidInput, error),
+        };
+        let mut settings = aws::settings().map_err(unusable)?;
+        tracing::info!("AWS credentials: {}", settings.source);
+        let hint = RegionHint::default();
+        let attempt = |settings: &aws::Settings| {
+            let store = aws::connect(&place.bucket, settings, &hint, seams).map_err(unusable)?;
+            let bucket = Self {
+                credentials: settings.source.clone(),
+                interrupt: interrupt.clone(),
+                ..Self::over(store, place, seams.entropy.clone())
+            };
+            bucket.has_marker().map(|exists| (bucket, exists))
+        };
+        let first = attempt(&settings);
+        let region = hint.lock().take().filter(|_| first.is_err());
+        match region.is_some_and(|region| settings.switch_region(region)) {
+            true => attempt(&settings),
+            false => first,
+        }
     }
 
     /// Called on a thread of the runtime that the requests are to run on.
@@ -135,6 +154,8 @@ impl Bucket {
             store,
             entropy,
             runtime: Handle::current(),
+            credentials: String::new(),
+            interrupt: CancellationToken::new(),
             there: Mutex::new(None),
         }
     }
@@ -172,12 +193,20 @@ impl Bucket {
     }
 
     /// Requests are asynchronous, a repository's methods are not.
-    fn wait<T>(&self, request: impl Future<Output = T>) -> T {
-        tokio::task::block_in_place(|| self.runtime.block_on(request))
+    fn wait<T>(&self, request: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
+        let outcome = block_on(&self.runtime, self.interrupt.run_until_cancelled(request));
+        outcome.unwrap_or_else(|| Err(interrupted()))
     }
 
     fn error(&self, error: Error) -> RepositoryError {
-        store_error(&self.place, error)
+        let message = format!("{error} (credentials: {})", self.credentials);
+        RepositoryError::Store {
+            place: self.place.clone(),
+            source: Box::new(StoreError {
+                message,
+                source: error,
+            }),
+        }
     }
 
     /// An object's bytes; `None` when there is none.
@@ -220,7 +249,11 @@ impl Bucket {
 
     /// False when it was not there.
     fn remove(&self, path: &Path) -> Result<bool, RepositoryError> {
-        match self.wait(self.store.delete(path)) {
+        if self.interrupt.is_cancelled() {
+            return Err(self.error(interrupted()));
+        }
+        // Not abandoned on an interrupt: the request could take effect after the lock is released.
+        match block_on(&self.runtime, self.store.delete(path)) {
             Ok(()) => Ok(true),
             Err(Error::NotFound { .. }) => Ok(false),
             Err(error) => Err(self.error(error)),
@@ -273,7 +306,8 @@ impl Bucket {
             store: Arc::clone(&self.store),
             runtime: self.runtime.clone(),
         };
-        match self.wait(self.store.put(&held.path, Vec::new().into())) {
+        let owner = Owner::current().and_then(|owner| serde_json::to_vec(&owner).ok());
+        match self.wait(self.store.put(&held.path, owner.unwrap_or_default().into())) {
             Ok(_) => {}
             // Who may only read cannot tell others of it: what they remove is missed then, and said.
             Err(Error::PermissionDenied { .. }) if kind == READING => {
@@ -282,22 +316,95 @@ impl Bucket {
                     _held: Box::new(held),
                 });
             }
-            Err(error) => return Err(self.error(error)),
+            Err(error) => {
+                held.is_there = !matches!(error, Error::PermissionDenied { .. });
+                return Err(self.error(error));
+            }
         }
         let excludes = |other: &ObjectMeta| {
             let name = other.location.filename().unwrap_or_default();
             other.location != held.path && (kind == WRITING || name.starts_with(WRITING))
         };
-        match self.list(LOCKS)?.iter().find(|other| excludes(other)) {
-            None => Ok(Lock {
-                _held: Box::new(held),
-            }),
-            Some(other) => Err(RepositoryError::LockedSince {
-                place: self.place.clone(),
-                since: other.last_modified.to_rfc3339(),
-            }),
+        for other in self.unreleased_locks()?.iter().filter(|it| excludes(it)) {
+            if !self.is_abandoned(other)? {
+                return Err(RepositoryError::LockedSince {
+                    place: self.place.clone(),
+                    since: other.last_modified.to_rfc3339(),
+                });
+            }
+            tracing::warn!(
+                "ignoring the lock {}: its process has exited",
+                other.location
+            );
+            if let Err(error) = self.wait(release(&*self.store, &other.location)) {
+                tracing::debug!(%error, "an abandoned lock stays");
+            }
         }
+        Ok(Lock {
+            _held: Box::new(held),
+        })
     }
+
+    /// The locks without a release marker. Deletes the others if the credentials allow it.
+    fn unreleased_locks(&self) -> Result<Vec<ObjectMeta>, RepositoryError> {
+        let is_marker = |object: &ObjectMeta| object.location.as_ref().ends_with(RELEASED);
+        let (markers, mut locks): (Vec<_>, Vec<_>) =
+            self.list(LOCKS)?.into_iter().partition(is_marker);
+        let mut may_delete = true;
+        for marker in markers {
+            let name = marker.location.filename().unwrap_or_default();
+            let name = name.trim_end_matches(RELEASED);
+            let lock = self.prefix.clone().join(LOCKS).join(name);
+            locks.retain(|other| other.location != lock);
+            // The marker goes last, or the lock would count again.
+            may_delete =
+                may_delete && self.remove(&lock).is_ok() && self.remove(&marker.location).is_ok();
+        }
+        Ok(locks)
+    }
+
+    /// Whether a lock is gone by now, or its process has exited.
+    fn is_abandoned(&self, lock: &ObjectMeta) -> Result<bool, RepositoryError> {
+        if !(1..=LOCK_BYTES_MAX).contains(&lock.size) {
+            return Ok(false);
+        }
+        Ok(self
+            .read(&lock.location, LOCK_BYTES_MAX)?
+            .is_none_or(|bytes| {
+                serde_json::from_slice::<Owner>(&bytes).is_ok_and(|owner| owner.has_exited())
+            }))
+    }
+}
+
+fn block_on<T>(runtime: &Handle, future: impl Future<Output = T>) -> T {
+    tokio::task::block_in_place(|| runtime.block_on(future))
+}
+
+fn interrupted() -> Error {
+    Error::Generic {
+        store: "S3",
+        source: "the command was interrupted".into(),
+    }
+}
+
+/// Deletes a lock, or marks it as released if the credentials may not delete.
+async fn release(store: &dyn ObjectStore, lock: &Path) -> Result<(), Error> {
+    match store.delete(lock).await {
+        Ok(()) | Err(Error::NotFound { .. }) => Ok(()),
+        Err(Error::PermissionDenied { .. }) => {
+            let marker = Path::parse(format!("{lock}{RELEASED}"))?;
+            store.put(&marker, Vec::new().into()).await.map(drop)
+        }
+        Err(error) => Err(error),
+    }
+}
+
+/// An error of the store, with the source of the credentials in its message.
+#[derive(Debug, thiserror::Error)]
+#[error("{message}")]
+struct StoreError {
+    message: String,
+    source: Error,
 }
 
 /// A lock's object, removed when the lock ends.
@@ -314,18 +421,13 @@ impl Drop for Held {
         if !self.is_there {
             return;
         }
-        let removed = self.store.delete(&self.path);
-        let removed = tokio::task::block_in_place(|| self.runtime.block_on(removed));
-        if let Err(error) = removed {
-            tracing::warn!(place = self.place, %error, "a lock stays: engram backup unlock PLACE");
+        if let Err(error) = block_on(&self.runtime, release(&*self.store, &self.path)) {
+            let (lock, place) = (&self.path, &self.place);
+            tracing::error!(
+                "the lock {lock} could not be released: {error}; it blocks backups from other \
+                 machines until you run: engram backup unlock {place}"
+            );
         }
-    }
-}
-
-fn store_error(place: &str, error: Error) -> RepositoryError {
-    RepositoryError::Store {
-        place: place.to_owned(),
-        source: Box::new(error),
     }
 }
 
@@ -357,6 +459,10 @@ impl Chunks for Bucket {
 }
 
 impl Repository for Bucket {
+    fn credentials_source(&self) -> Option<&str> {
+        Some(&self.credentials)
+    }
+
     fn lock_for_writing(&self) -> Result<Lock, RepositoryError> {
         let lock = self.lock(WRITING)?;
         // Others may have written before.
@@ -370,8 +476,10 @@ impl Repository for Bucket {
 
     fn unlock(&self) -> Result<u64, RepositoryError> {
         let mut removed = 0;
-        for object in self.list(LOCKS)? {
-            removed += u64::from(self.remove(&object.location)?);
+        for lock in self.unreleased_locks()? {
+            let released = self.wait(release(&*self.store, &lock.location));
+            released.map_err(|error| self.error(error))?;
+            removed += 1;
         }
         Ok(removed)
     }

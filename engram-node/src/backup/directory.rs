@@ -152,7 +152,7 @@ impl Directory {
         opened.map_err(|errno| match errno {
             Errno::LOOP | Errno::NOTDIR => RepositoryError::Unsafe {
                 path: path.to_owned(),
-                what: "a link, or no directory",
+                what: "a link or not a directory",
             },
             errno => io_error(path, errno),
         })
@@ -211,10 +211,10 @@ impl Directory {
             source,
         })?;
         if !metadata.is_file() {
-            return Err(unsafe_file("no plain file"));
+            return Err(unsafe_file("not a regular file"));
         }
         if metadata.nlink() > 1 {
-            return Err(unsafe_file("a file with several names (hard links)"));
+            return Err(unsafe_file("a file with hard links"));
         }
         Ok((file, metadata.len()))
     }

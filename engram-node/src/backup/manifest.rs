@@ -9,6 +9,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use super::{CHUNK_FILE_BYTES_MAX, MANIFEST_BYTES_MAX};
+
 /// The word that a manifest begins with, and the format that is written.
 const MAGIC: &str = "engram-backup";
 const FORMAT: u32 = 1;
@@ -28,15 +30,15 @@ pub struct ChunkHash(pub [u8; 32]);
 /// Why a manifest cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ManifestError {
-    #[error("it does not begin as a manifest does")]
+    #[error("the manifest has no valid header")]
     Header,
-    #[error("it is of format {found}, this program knows {FORMAT}")]
+    #[error("the manifest has format {found}; this version supports format {FORMAT}")]
     Format { found: u32 },
-    #[error("it is damaged: its content has another hash")]
+    #[error("the manifest is damaged: its content does not match its hash")]
     Damaged,
-    #[error("line {line}, column {column} cannot be read")]
+    #[error("the manifest is malformed at line {line}, column {column}")]
     Malformed { line: usize, column: usize },
-    #[error("it says that it is backup {found}")]
+    #[error("the manifest belongs to backup {found}")]
     OtherId { found: BackupId },
     #[error("{0}")]
     Impossible(&'static str),
@@ -233,6 +235,11 @@ impl Manifest {
     /// # Errors
     /// See [`ManifestError`].
     pub fn decode(id: &BackupId, bytes: &[u8]) -> Result<Self, ManifestError> {
+        if bytes.len() as u64 > MANIFEST_BYTES_MAX {
+            return Err(ManifestError::Impossible(
+                "the manifest exceeds the size limit",
+            ));
+        }
         let end = bytes.iter().take(128).position(|byte| *byte == b'\n');
         let end = end.ok_or(ManifestError::Header)?;
         let (head, body) = (&bytes[..end], &bytes[end + 1..]);
@@ -272,7 +279,19 @@ impl Manifest {
             .collect();
         names.sort_unstable();
         if names.windows(2).any(|two| two[0] == two[1]) {
-            return Err(ManifestError::Impossible("it has a space twice"));
+            return Err(ManifestError::Impossible(
+                "the manifest lists a space twice",
+            ));
+        }
+        // A record takes at least one byte. With these bounds no total can overflow.
+        let is_possible = |chunk: &ChunkEntry| {
+            chunk.bytes <= CHUNK_FILE_BYTES_MAX
+                && chunk.memories.saturating_add(chunk.edges) <= CHUNK_FILE_BYTES_MAX
+        };
+        if !self.chunks().all(is_possible) {
+            return Err(ManifestError::Impossible(
+                "the manifest lists a chunk that exceeds the size limit",
+            ));
         }
         for partition in self.spaces.iter().flat_map(|space| &space.partitions) {
             let total = |count: fn(&ChunkEntry) -> u64| {
@@ -285,7 +304,9 @@ impl Manifest {
                 && total(|chunk| chunk.edges) == Some(partition.edges)
                 && total(|chunk| chunk.bytes).is_some();
             if !adds_up {
-                return Err(ManifestError::Impossible("its counts do not add up"));
+                return Err(ManifestError::Impossible(
+                    "the counts in the manifest do not add up",
+                ));
             }
         }
         Ok(())
@@ -447,5 +468,22 @@ pub(super) mod tests {
         assert!(with("\"memories\":3", "\"memories\":18446744073709551615").is_err());
         assert!(with("\"id\":\"a\"", "\"id\":\"../a\"").is_err());
         assert!(with("\"version\"", "\"surprise\":1,\"version\"").is_err());
+    }
+
+    #[test]
+    fn impossible_sizes_are_refused() {
+        for (bytes, memories) in [(CHUNK_FILE_BYTES_MAX + 1, 1), (1, u64::MAX)] {
+            let mut manifest = manifest("a");
+            let partition = &mut manifest.spaces[0].partitions[0];
+            partition.chunks = vec![ChunkEntry {
+                hash: ChunkHash::of(b""),
+                bytes,
+                memories,
+                edges: 0,
+            }];
+            (partition.memories, partition.edges) = (memories, 0);
+            let decoded = Manifest::decode(&manifest.id, &manifest.encode());
+            assert!(matches!(decoded, Err(ManifestError::Impossible(_))));
+        }
     }
 }

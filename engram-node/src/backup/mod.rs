@@ -12,9 +12,13 @@
 //! leaves the directory by no name, and allocates no more than the stated bounds.
 
 #[cfg(feature = "object-store")]
+mod aws;
+#[cfg(feature = "object-store")]
 mod bucket;
 mod directory;
 mod manifest;
+#[cfg(feature = "object-store")]
+mod owner;
 mod place;
 mod pull;
 
@@ -38,8 +42,8 @@ const BACKUPS: &str = "backups";
 
 /// What an operator may name.
 const PLACES: &str = match cfg!(feature = "object-store") {
-    true => "give a directory, or s3://BUCKET/PREFIX",
-    false => "give a directory (this program was built without object stores)",
+    true => "expected a directory or s3://BUCKET/PREFIX",
+    false => "expected a directory (this build has no object store support)",
 };
 
 /// Largest file of a chunk, in bytes: chunks are cut at 4 MiB, behind their last record.
@@ -74,6 +78,10 @@ pub struct Lock {
 
 /// Where backups are kept: a directory, or a bucket of an object store.
 pub trait Repository: Chunks {
+    /// Where the credentials for the repository come from, if it needs any.
+    fn credentials_source(&self) -> Option<&str> {
+        None
+    }
     /// Held by who adds or removes backups.
     ///
     /// # Errors
@@ -120,34 +128,34 @@ pub trait Repository: Chunks {
 pub enum RepositoryError {
     #[error("{path}: {source}")]
     Io { path: PathBuf, source: io::Error },
-    #[error("{path} is no repository of backups, and it is not empty")]
+    #[error("{path} is not a backup repository")]
     NotARepository { path: PathBuf },
-    #[error("{path} is of a newer format than this program knows")]
+    #[error("{path} has a newer format than this version supports")]
     Newer { path: PathBuf },
-    #[error("{path} is {what}: only plain files and directories without links are read")]
+    #[error("{path} is {what}: a repository may contain only regular files and directories")]
     Unsafe { path: PathBuf, what: &'static str },
-    #[error("{path} has {bytes} bytes, at most {max} are read")]
+    #[error("{path} has {bytes} bytes; the limit is {max}")]
     TooLarge { path: PathBuf, bytes: u64, max: u64 },
-    #[error("chunk {hash} is not there")]
+    #[error("chunk {hash} is missing")]
     NoChunk { hash: ChunkHash },
-    #[error("chunk {hash} is damaged: its bytes have another hash")]
+    #[error("chunk {hash} is damaged: its content does not match its hash")]
     DamagedChunk { hash: ChunkHash },
-    #[error("there is no backup {id}")]
+    #[error("backup {id} does not exist")]
     NoBackup { id: BackupId },
-    #[error("there is a backup {id} already")]
+    #[error("backup {id} already exists")]
     BackupExists { id: BackupId },
     #[error("backup {id}: {why}")]
     Manifest { id: BackupId, why: ManifestError },
-    #[error("another command is writing to {path}")]
+    #[error("{path} is locked by another command")]
     Locked { path: PathBuf },
-    #[error("another command has been at work in {place} since {since}")]
+    #[error("{place} has been locked by another command since {since}")]
     LockedSince { place: String, since: String },
     #[error("{place}: {source}")]
     Store {
         place: String,
         source: Box<dyn std::error::Error + Send + Sync>,
     },
-    #[error("{place} is no place for backups: {PLACES}")]
+    #[error("{place} is not a valid backup location: {PLACES}")]
     NoSuchPlace { place: String },
 }
 

@@ -5,6 +5,8 @@ use std::path::PathBuf;
 use std::str::FromStr;
 use std::sync::Arc;
 
+use tokio_util::sync::CancellationToken;
+
 #[cfg(feature = "object-store")]
 use super::bucket::{Bucket, BucketPlace};
 use super::{Directory, Repository, RepositoryError};
@@ -51,10 +53,19 @@ impl Place {
     /// # Errors
     /// When there is none, it is of another format, or it cannot be reached.
     pub fn open(&self, seams: &Seams) -> Result<Arc<dyn Repository>, RepositoryError> {
+        self.open_until(seams, &CancellationToken::new())
+    }
+
+    /// As [`Self::open`]; requests to a bucket fail once `interrupt` is cancelled.
+    pub(crate) fn open_until(
+        &self,
+        seams: &Seams,
+        interrupt: &CancellationToken,
+    ) -> Result<Arc<dyn Repository>, RepositoryError> {
         Ok(match self {
             Self::Directory(path) => Arc::new(Directory::open(path)?),
             #[cfg(feature = "object-store")]
-            Self::Bucket(place) => Arc::new(Bucket::open(place, seams)?),
+            Self::Bucket(place) => Arc::new(Bucket::open(place, seams, interrupt)?),
         })
     }
 
@@ -63,10 +74,19 @@ impl Place {
     /// # Errors
     /// When something else is there, or it cannot be made.
     pub fn open_or_create(&self, seams: &Seams) -> Result<Arc<dyn Repository>, RepositoryError> {
+        self.open_or_create_until(seams, &CancellationToken::new())
+    }
+
+    /// As [`Self::open_or_create`]; requests to a bucket fail once `interrupt` is cancelled.
+    pub(crate) fn open_or_create_until(
+        &self,
+        seams: &Seams,
+        interrupt: &CancellationToken,
+    ) -> Result<Arc<dyn Repository>, RepositoryError> {
         Ok(match self {
             Self::Directory(path) => Arc::new(Directory::open_or_create(path)?),
             #[cfg(feature = "object-store")]
-            Self::Bucket(place) => Arc::new(Bucket::open_or_create(place, seams)?),
+            Self::Bucket(place) => Arc::new(Bucket::open_or_create(place, seams, interrupt)?),
         })
     }
 }

@@ -45,7 +45,7 @@ pub enum PullError {
     Client(#[from] Error),
     #[error(transparent)]
     Repository(#[from] RepositoryError),
-    #[error("a node's answer to the backup makes no sense: {0}")]
+    #[error("a node sent invalid backup data: {0}")]
     Unfit(&'static str),
 }
 
@@ -118,7 +118,7 @@ impl Pull {
                     }
                 }
                 Some(Event::Chunk(chunk)) => {
-                    let unfit = PullError::Unfit("a chunk of nothing");
+                    let unfit = PullError::Unfit("a chunk before the start of the stream");
                     let entry = entry.as_mut().ok_or(unfit)?;
                     let kept = self.keep(chunk, known, brought).await?;
                     (self.progress)(Records::Came(kept.memories + kept.edges));
@@ -127,9 +127,13 @@ impl Pull {
                     entry.chunks.push(kept);
                 }
                 Some(Event::Done(done)) => {
-                    let mut entry = entry.ok_or(PullError::Unfit("an end of nothing"))?;
+                    let mut entry = entry.ok_or(PullError::Unfit(
+                        "an end marker before the start of the stream",
+                    ))?;
                     if (done.memories, done.edges) != (entry.memories, entry.edges) {
-                        return Err(PullError::Unfit("fewer chunks than it says"));
+                        return Err(PullError::Unfit(
+                            "record counts that differ from its totals",
+                        ));
                     }
                     entry.edges_without_source = done.edges_without_source;
                     return Ok(entry);
@@ -138,7 +142,7 @@ impl Pull {
                 None => {}
             }
         }
-        Err(PullError::Unfit("no end"))
+        Err(PullError::Unfit("a stream without an end marker"))
     }
 
     async fn keep(
@@ -148,7 +152,7 @@ impl Pull {
         brought: &mut Brought,
     ) -> Result<ChunkEntry, PullError> {
         let hash: Result<[u8; 32], _> = chunk.hash.as_ref().try_into();
-        let hash = hash.map_err(|_| PullError::Unfit("a hash of another length"))?;
+        let hash = hash.map_err(|_| PullError::Unfit("a hash of the wrong length"))?;
         let hash = ChunkHash(hash);
         let entry = ChunkEntry {
             hash,
@@ -162,11 +166,15 @@ impl Pull {
             }
             return Ok(entry);
         }
+        // Such a chunk could be stored, but never read back.
+        if chunk.bytes != chunk.data.len() as u64 || chunk.bytes > super::CHUNK_FILE_BYTES_MAX {
+            return Err(PullError::Unfit("a chunk of an invalid size"));
+        }
         let (chunks, data) = (Arc::clone(&self.chunks), chunk.data);
         let bytes = data.len() as u64;
         let write = move || (ChunkHash::of(&data) == hash).then(|| chunks.put_chunk(hash, &data));
         let written = self.seams.blocking(write).await;
-        let is_new = written.ok_or(PullError::Unfit("a chunk that was damaged on its way"))??;
+        let is_new = written.ok_or(PullError::Unfit("a chunk that does not match its hash"))??;
         if is_new {
             brought.chunks += 1;
             brought.bytes += bytes;

@@ -8,16 +8,17 @@ use clap::Args;
 use engram_client::{Client, types as v1};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use serde_json::json;
+use tokio_util::sync::CancellationToken;
 use v1::decay::Law;
 
 use super::super::bulk::progress::{Progress, rate, thousands};
 use super::super::context::ClientArgs;
 use super::super::failure::{Exit, Failure};
 use super::super::output::{metric_name, quantization_name};
-use super::{RepositoryArgs, backup_id, manifest_json};
+use super::{RepositoryArgs, backup_id, manifest_json, with_credentials};
 use crate::backup::{
-    BackupId, Brought, DecayEntry, Manifest, PartitionEntry, Pull, PullError, Records, Repository,
-    SpaceEntry,
+    BackupId, Brought, DecayEntry, MANIFEST_BYTES_MAX, Manifest, PartitionEntry, Pull, PullError,
+    Records, Repository, RepositoryError, SpaceEntry,
 };
 use crate::seams::Seams;
 
@@ -25,13 +26,13 @@ use crate::seams::Seams;
 pub struct CreateArgs {
     #[command(flatten)]
     pub repository: RepositoryArgs,
-    /// Space to back up, may be repeated [default: all of them]
+    /// Space to back up; may be repeated [default: all spaces]
     #[arg(long = "space", value_name = "NAME")]
     pub spaces: Vec<String>,
-    /// Name of the backup [default: the time, in UTC]
+    /// Name of the backup [default: the current UTC time]
     #[arg(long, value_name = "ID")]
     pub id: Option<String>,
-    /// Partitions that are fetched at once
+    /// Number of partitions to fetch in parallel
     #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u8).range(1..=64))]
     pub parallel: u8,
 }
@@ -40,6 +41,7 @@ pub async fn run(
     args: &CreateArgs,
     client_args: &ClientArgs,
     seams: &Seams,
+    interrupt: &CancellationToken,
 ) -> Result<Exit, Failure> {
     let started = seams.clock.wall_millis();
     let began = seams.clock.monotonic();
@@ -47,10 +49,13 @@ pub async fn run(
         Some(text) => backup_id(text)?,
         None => BackupId::of_time(started),
     };
-    let repository = args.repository.place.open_or_create(seams)?;
+    let repository = args
+        .repository
+        .place
+        .open_or_create_until(seams, interrupt)?;
     let _lock = repository.lock_for_writing()?;
     if repository.backups()?.contains(&id) {
-        return Err(crate::backup::RepositoryError::BackupExists { id }.into());
+        return Err(RepositoryError::BackupExists { id }.into());
     }
     let client = client_args.connect()?;
     let cluster = client.status().await?.cluster_id;
@@ -110,20 +115,26 @@ pub async fn run(
         finished_millis: seams.clock.wall_millis(),
         spaces: spaces.collect(),
     };
+    if manifest.encode().len() as u64 > MANIFEST_BYTES_MAX {
+        let message = format!("the manifest would exceed the limit of {MANIFEST_BYTES_MAX} bytes");
+        let next = "back up fewer spaces at a time with --space";
+        return Err(Failure::new(Exit::Refused, message, next));
+    }
     repository.put_manifest(&manifest)?;
     let time = seams.clock.monotonic() - began;
-    report(&manifest, brought, time, args, client_args)?;
+    report(&*repository, &manifest, brought, time, args, client_args)?;
     Ok(Exit::Ok)
 }
 
 fn report(
+    repository: &dyn Repository,
     manifest: &Manifest,
     brought: Brought,
     time: std::time::Duration,
     args: &CreateArgs,
     client_args: &ClientArgs,
 ) -> Result<(), Failure> {
-    let mut value = manifest_json(manifest);
+    let mut value = with_credentials(manifest_json(manifest), repository);
     let bytes: u64 = manifest.chunks().map(|chunk| chunk.bytes).sum();
     value["bytes"] = json!(bytes);
     value["new_chunks"] = json!(brought.chunks);
@@ -201,8 +212,14 @@ fn space_entry(space: v1::Space, partitions: Vec<PartitionEntry>) -> SpaceEntry 
 
 /// The newest backup that can be read: what it has need not be sent again.
 fn earlier(repository: &dyn Repository) -> Result<Option<Manifest>, Failure> {
-    let ids = repository.backups()?.into_iter().rev();
-    Ok(ids.map(|id| repository.manifest(&id)).find_map(Result::ok))
+    for id in repository.backups()?.iter().rev() {
+        match repository.manifest(id) {
+            Ok(manifest) => return Ok(Some(manifest)),
+            Err(error @ RepositoryError::Store { .. }) => return Err(error.into()),
+            Err(_) => {}
+        }
+    }
+    Ok(None)
 }
 
 impl From<PullError> for Failure {

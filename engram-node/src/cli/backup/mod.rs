@@ -5,9 +5,9 @@
 
 mod create;
 mod restore;
+mod session;
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use clap::{Args, Subcommand};
 use engram_core::command::Op;
@@ -16,6 +16,7 @@ use serde_json::{Value, json};
 
 pub use restore::{RestoreArgs, restore};
 
+use self::session::with_credentials;
 use super::bulk::progress::{Progress, thousands};
 use super::context::ClientArgs;
 use super::failure::{Exit, Failure};
@@ -34,15 +35,15 @@ pub struct BackupArgs {
 
 #[derive(Clone, Debug, Subcommand)]
 pub enum BackupCommand {
-    /// Back up spaces, each partition at one sequence; what an earlier backup has is not sent again
+    /// Back up spaces incrementally, each partition as a consistent snapshot
     Create(create::CreateArgs),
     /// List the backups of a repository
     List(RepositoryArgs),
-    /// Read a backup's chunks and check each
+    /// Read every chunk of a backup and check its integrity
     Verify {
         #[command(flatten)]
         repository: RepositoryArgs,
-        /// Name of the backup [default: all of them]
+        /// Name of the backup [default: all backups]
         #[arg(value_name = "ID")]
         id: Option<String>,
         /// Delete damaged chunks, so that the next backup fetches them again
@@ -57,21 +58,15 @@ pub enum BackupCommand {
         #[arg(value_name = "ID")]
         id: String,
     },
-    /// End the locks that killed commands have left in a bucket; no other command may be at work
+    /// Remove locks that killed commands left in a bucket; no other command may be running
     Unlock(RepositoryArgs),
 }
 
 #[derive(Clone, Debug, Args)]
 pub struct RepositoryArgs {
-    /// Where the backups are: a directory, or s3://BUCKET/PREFIX
+    /// Backup repository: a directory or s3://BUCKET/PREFIX
     #[arg(value_name = "PLACE")]
     pub place: Place,
-}
-
-impl RepositoryArgs {
-    fn open(&self, seams: &Seams) -> Result<Arc<dyn Repository>, Failure> {
-        Ok(self.place.open(seams)?)
-    }
 }
 
 impl From<RepositoryError> for Failure {
@@ -79,23 +74,26 @@ impl From<RepositoryError> for Failure {
         use RepositoryError as E;
         let (exit, next) = match &error {
             E::Io { .. } => (Exit::Usage, ""),
-            E::NotARepository { .. } => (Exit::Usage, "a place that is empty or not there yet"),
+            E::NotARepository { .. } => (
+                Exit::Usage,
+                "check the location; a new repository needs an empty or nonexistent one",
+            ),
             E::NoSuchPlace { .. } => (Exit::Usage, "engram backup --help"),
             E::Store { .. } => (
                 Exit::Unavailable,
-                "AWS_ENDPOINT_URL, AWS_REGION, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
+                "check the credentials (AWS_PROFILE or AWS_ACCESS_KEY_ID), AWS_REGION and AWS_ENDPOINT_URL",
             ),
             E::NoBackup { .. } => (Exit::Refused, "engram backup list PLACE"),
-            E::BackupExists { .. } => (Exit::Refused, "the same again in a second"),
-            E::Locked { .. } => (Exit::Refused, "the same when the other command has ended"),
+            E::BackupExists { .. } => (Exit::Refused, "choose another --id, or retry in a second"),
+            E::Locked { .. } => (Exit::Refused, "retry when the other command has finished"),
             E::LockedSince { .. } => (
                 Exit::Refused,
-                "the same when it has ended; engram backup unlock PLACE if it was killed",
+                "retry when it has finished; if it was killed, run engram backup unlock PLACE",
             ),
-            E::Newer { .. } => (Exit::Refused, "a newer engram"),
+            E::Newer { .. } => (Exit::Refused, "upgrade engram"),
             E::Unsafe { .. } | E::TooLarge { .. } => (
                 Exit::Refused,
-                "a copy of the repository made of plain files",
+                "use an intact copy of the repository that contains only regular files",
             ),
             E::NoChunk { .. } | E::DamagedChunk { .. } | E::Manifest { .. } => {
                 (Exit::Refused, "engram backup verify PLACE")
@@ -110,27 +108,33 @@ pub async fn run(
     client_args: &ClientArgs,
     seams: &Seams,
 ) -> Result<Exit, Failure> {
-    match &args.command {
-        BackupCommand::Create(create) => create::run(create, client_args, seams).await,
-        BackupCommand::List(repository) => list(&*repository.open(seams)?, client_args),
-        BackupCommand::Verify {
-            repository,
-            id,
-            remove_damaged,
-        } => {
-            let repository = repository.open(seams)?;
-            verify(&*repository, id.as_deref(), *remove_damaged, client_args)
+    let place = match &args.command {
+        BackupCommand::Create(create) => &create.repository.place,
+        BackupCommand::List(repository)
+        | BackupCommand::Verify { repository, .. }
+        | BackupCommand::Remove { repository, .. }
+        | BackupCommand::Unlock(repository) => &repository.place,
+    };
+    session::run(place, client_args, seams, async |interrupt| {
+        let open = || place.open_until(seams, interrupt);
+        match &args.command {
+            BackupCommand::Create(create) => {
+                create::run(create, client_args, seams, interrupt).await
+            }
+            BackupCommand::List(_) => list(&*open()?, client_args),
+            BackupCommand::Verify {
+                id, remove_damaged, ..
+            } => verify(&*open()?, id.as_deref(), *remove_damaged, client_args),
+            BackupCommand::Remove { id, .. } => remove(&*open()?, id, client_args),
+            BackupCommand::Unlock(_) => unlock(&*open()?, client_args),
         }
-        BackupCommand::Remove { repository, id } => {
-            remove(&*repository.open(seams)?, id, client_args)
-        }
-        BackupCommand::Unlock(repository) => unlock(&*repository.open(seams)?, client_args),
-    }
+    })
+    .await
 }
 
 fn backup_id(text: &str) -> Result<BackupId, Failure> {
     BackupId::new(text).ok_or_else(|| {
-        let message = format!("{text:?} is not the name of a backup");
+        let message = format!("{text:?} is not a valid backup name");
         Failure::usage(message, "engram backup list PLACE")
     })
 }
@@ -141,12 +145,12 @@ type Listed = (BackupId, Result<Manifest, RepositoryError>);
 /// All manifests, the newest last.
 fn manifests(repository: &dyn Repository) -> Result<Vec<Listed>, Failure> {
     let ids = repository.backups()?.into_iter();
-    Ok(ids
-        .map(|id| {
-            let manifest = repository.manifest(&id);
-            (id, manifest)
-        })
-        .collect())
+    ids.map(|id| match repository.manifest(&id) {
+        // An unreachable store says nothing about the manifest.
+        Err(error @ RepositoryError::Store { .. }) => Err(error.into()),
+        manifest => Ok((id, manifest)),
+    })
+    .collect()
 }
 
 fn list(repository: &dyn Repository, client_args: &ClientArgs) -> Result<Exit, Failure> {
@@ -188,22 +192,21 @@ fn list(repository: &dyn Repository, client_args: &ClientArgs) -> Result<Exit, F
         value["new_bytes"] = json!(new);
         values.push(value);
     }
-    client_args
-        .output
-        .print(&json!({ "backups": values }), || {
-            if rows.is_empty() {
-                return "no backups yet; try: engram backup create PLACE".to_owned();
-            }
-            let headings = [
-                "ID",
-                "SPACES",
-                ">MEMORIES",
-                ">ASSOCIATIONS",
-                ">BYTES",
-                ">NEW",
-            ];
-            table(&headings, rows)
-        })?;
+    let value = with_credentials(json!({ "backups": values }), repository);
+    client_args.output.print(&value, || {
+        if rows.is_empty() {
+            return "no backups yet; try: engram backup create PLACE".to_owned();
+        }
+        let headings = [
+            "ID",
+            "SPACES",
+            ">MEMORIES",
+            ">ASSOCIATIONS",
+            ">BYTES",
+            ">NEW",
+        ];
+        table(&headings, rows)
+    })?;
     Ok(Exit::Ok)
 }
 
@@ -242,6 +245,11 @@ fn checked_chunk(
     entry: &ChunkEntry,
 ) -> Result<(Vec<u8>, Vec<Op>), ChunkDamage> {
     let bytes = repository.chunk(entry.hash)?;
+    if bytes.len() as u64 != entry.bytes {
+        return Err(ChunkDamage::Content(
+            "its size differs from the manifest".to_owned(),
+        ));
+    }
     let ops = decode_chunk(&bytes, CHUNK_RECORDS_MAX)
         .map_err(|error| ChunkDamage::Content(error.to_string()))?;
     let memories = ops
@@ -249,9 +257,9 @@ fn checked_chunk(
         .filter(|op| matches!(op, Op::RestoreMemory(_)))
         .count() as u64;
     let edges = ops.len() as u64 - memories;
-    if (memories, edges, bytes.len() as u64) != (entry.memories, entry.edges, entry.bytes) {
+    if (memories, edges) != (entry.memories, entry.edges) {
         return Err(ChunkDamage::Content(
-            "it does not hold as much as the manifest says".to_owned(),
+            "its record counts differ from the manifest".to_owned(),
         ));
     }
     Ok((bytes, ops))
@@ -267,6 +275,14 @@ enum ChunkDamage {
 }
 
 impl ChunkDamage {
+    /// Separates a failure of the store, which says nothing about the chunk.
+    fn unless_unreachable(self) -> Result<Self, RepositoryError> {
+        match self {
+            Self::Repository(error @ RepositoryError::Store { .. }) => Err(error),
+            damage => Ok(damage),
+        }
+    }
+
     /// Whether the chunk's file is what is wrong, so that another copy would help.
     fn is_of_the_file(&self) -> bool {
         matches!(
@@ -309,6 +325,7 @@ fn verify(
         bar.inc(1);
         bytes += entry.bytes;
         if let Err(error) = checked_chunk(repository, entry) {
+            let error = error.unless_unreachable()?;
             let removed = remove_damaged && error.is_of_the_file();
             if removed {
                 repository.remove_chunk(entry.hash)?;
@@ -327,6 +344,7 @@ fn verify(
         "bytes": bytes,
         "damage": listed.collect::<Vec<_>>(),
     });
+    let value = with_credentials(value, repository);
     client_args.output.print(&value, || {
         let (count, all) = (chunks.len() as u64, thousands(bytes));
         let mut lines = vec![format!(
@@ -334,7 +352,7 @@ fn verify(
             found.len(),
             thousands(count),
             if damage.is_empty() {
-                "whole"
+                "intact"
             } else {
                 "DAMAGED"
             }
@@ -350,10 +368,10 @@ fn verify(
 
 fn unlock(repository: &dyn Repository, client_args: &ClientArgs) -> Result<Exit, Failure> {
     let ended = repository.unlock()?;
-    let value = json!({ "locks_removed": ended });
+    let value = with_credentials(json!({ "locks_removed": ended }), repository);
     client_args
         .output
-        .print(&value, || format!("ended {} locks", thousands(ended)))?;
+        .print(&value, || format!("removed {} locks", thousands(ended)))?;
     Ok(Exit::Ok)
 }
 
@@ -380,6 +398,7 @@ fn remove(
         }
     }
     let value = json!({ "removed": id.as_str(), "chunks_removed": removed });
+    let value = with_credentials(value, repository);
     client_args.output.print(&value, || {
         format!("removed backup {id} and {} chunks", thousands(removed))
     })?;

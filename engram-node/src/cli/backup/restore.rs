@@ -11,7 +11,7 @@ use super::super::bulk::progress::{Progress, rate, thousands};
 use super::super::context::ClientArgs;
 use super::super::failure::{Exit, Failure};
 use super::super::output::table;
-use super::{RepositoryArgs, backup_id, checked_chunk};
+use super::{RepositoryArgs, backup_id, checked_chunk, session, with_credentials};
 use crate::backup::{DecayEntry, Manifest, Repository, SpaceEntry};
 use crate::seams::Seams;
 
@@ -27,22 +27,22 @@ pub struct RestoreArgs {
     /// Name of the backup [default: the newest]
     #[arg(long, value_name = "ID")]
     pub id: Option<String>,
-    /// Space to restore, may be repeated [default: all of the backup]
+    /// Space to restore; may be repeated [default: all spaces in the backup]
     #[arg(long = "space", value_name = "NAME")]
     pub spaces: Vec<String>,
-    /// Name that the space gets; with one --space
+    /// Restore under this name; requires exactly one --space
     #[arg(long = "as", value_name = "NAME", requires = "spaces")]
     pub new_name: Option<String>,
-    /// Partitions that the memories are spread over [default: as in the backup]
+    /// Number of partitions [default: as in the backup]
     #[arg(long)]
     pub partitions: Option<u32>,
-    /// Copies of each partition [default: as in the backup]
+    /// Number of replicas of each partition [default: as in the backup]
     #[arg(long)]
     pub replicas: Option<u32>,
-    /// Go on with a restore that was interrupted, of the same --id: what is there already is left alone
+    /// Resume an interrupted restore of the same --id; existing records are kept
     #[arg(long, requires = "id")]
     pub resume: bool,
-    /// Only check the backup and say what would be restored
+    /// Check the backup and show what would be restored, without changing anything
     #[arg(long)]
     pub dry_run: bool,
 }
@@ -65,17 +65,30 @@ pub async fn restore(
     client_args: &ClientArgs,
     seams: &Seams,
 ) -> Result<Exit, Failure> {
-    let repository = args.repository.open(seams)?;
+    let place = &args.repository.place;
+    session::run(place, client_args, seams, async |interrupt| {
+        let repository = place.open_until(seams, interrupt)?;
+        restore_from(&*repository, args, client_args, seams).await
+    })
+    .await
+}
+
+async fn restore_from(
+    repository: &dyn Repository,
+    args: &RestoreArgs,
+    client_args: &ClientArgs,
+    seams: &Seams,
+) -> Result<Exit, Failure> {
     let _lock = repository.lock_for_reading()?;
-    let manifest = manifest(args, &*repository)?;
+    let manifest = manifest(args, repository)?;
     let spaces = chosen(args, &manifest)?;
     let creations = spaces
         .iter()
         .map(|space| creation(args, space))
         .collect::<Result<Vec<_>, _>>()?;
-    check(&*repository, &spaces)?;
+    check(repository, &spaces)?;
     if args.dry_run {
-        return dry_run(&manifest, &spaces, &creations, client_args);
+        return dry_run(repository, &manifest, &spaces, &creations, client_args);
     }
     let client = client_args.connect()?;
     refuse_existing(args, &client, &creations).await?;
@@ -83,13 +96,13 @@ pub async fn restore(
     for (space, creation) in spaces.iter().zip(creations) {
         let name = creation.name.clone();
         client.create_space(creation).await?;
-        let filled = fill(&client, &*repository, space, &name, seams).await;
+        let filled = fill(&client, repository, space, &name, seams).await;
         restored.push(filled.map_err(|failure| Failure {
-            next: format!("the same with --id {} --resume", manifest.id),
+            next: format!("repeat the command with --id {} --resume", manifest.id),
             ..failure
         })?);
     }
-    report(&manifest, &restored, client_args)?;
+    report(repository, &manifest, &restored, client_args)?;
     let refused = restored.iter().any(|space| space.rejected > 0);
     Ok(if refused { Exit::Negative } else { Exit::Ok })
 }
@@ -106,7 +119,7 @@ fn manifest(args: &RestoreArgs, repository: &dyn Repository) -> Result<Manifest,
     newest.ok_or_else(|| {
         Failure::new(
             Exit::Refused,
-            "there is no backup in it",
+            "the repository contains no backups",
             "engram backup create PLACE",
         )
     })
@@ -114,7 +127,7 @@ fn manifest(args: &RestoreArgs, repository: &dyn Repository) -> Result<Manifest,
 
 fn chosen<'a>(args: &RestoreArgs, manifest: &'a Manifest) -> Result<Vec<&'a SpaceEntry>, Failure> {
     if args.new_name.is_some() && args.spaces.len() != 1 {
-        let message = "--as names one space: give exactly one --space";
+        let message = "--as requires exactly one --space";
         return Err(Failure::usage(message, "engram restore --help"));
     }
     if args.spaces.is_empty() {
@@ -133,10 +146,10 @@ fn chosen<'a>(args: &RestoreArgs, manifest: &'a Manifest) -> Result<Vec<&'a Spac
 fn creation(args: &RestoreArgs, space: &SpaceEntry) -> Result<v1::CreateSpaceRequest, Failure> {
     let unknown = |what: &str, name: &str| {
         let message = format!(
-            "space {}: this program knows no {what} {name:?}",
+            "space {}: this version does not support the {what} {name:?}",
             space.name
         );
-        Failure::new(Exit::Refused, message, "a newer engram")
+        Failure::new(Exit::Refused, message, "upgrade engram")
     };
     let metric = match space.metric.as_str() {
         "cosine" => v1::Metric::Cosine,
@@ -189,14 +202,12 @@ fn check(repository: &dyn Repository, spaces: &[&SpaceEntry]) -> Result<(), Fail
         .sum();
     let bar = Progress::Shown.bar("check", Some(total));
     for chunk in spaces.iter().flat_map(|space| space.chunks()) {
-        checked_chunk(repository, chunk).map_err(|error| {
+        if let Err(error) = checked_chunk(repository, chunk) {
+            let error = error.unless_unreachable()?;
             let message = format!("chunk {}: {error}; nothing was restored", chunk.hash);
-            Failure::new(
-                Exit::Refused,
-                message,
-                "engram backup verify PLACE, or another --id",
-            )
-        })?;
+            let next = "engram backup verify PLACE, or choose another --id";
+            return Err(Failure::new(Exit::Refused, message, next));
+        }
         bar.inc(1);
     }
     bar.finish_and_clear();
@@ -219,9 +230,9 @@ async fn refuse_existing(
         None => Ok(()),
         Some(creation) => {
             let name = &creation.name;
-            let message = format!("there is a space {name:?} already; nothing was restored");
+            let message = format!("space {name:?} already exists; nothing was restored");
             let next = format!(
-                "--space {name} --as NEW-NAME; --id ID --resume to go on with an interrupted restore; \
+                "--space {name} --as NEW-NAME; --id ID --resume to continue an interrupted restore; \
                  or engram space drop {name} --yes"
             );
             Err(Failure::new(Exit::Refused, message, next))
@@ -256,7 +267,7 @@ async fn fill(
     restored.seconds = (seams.clock.monotonic() - began).as_secs_f64();
     let answered = restored.memories + restored.edges + restored.present + restored.rejected;
     if answered != total {
-        let message = format!("{answered} of {total} records were answered");
+        let message = format!("the cluster acknowledged only {answered} of {total} records");
         return Err(Failure::new(Exit::Unavailable, message, ""));
     }
     Ok(restored)
@@ -264,7 +275,10 @@ async fn fill(
 
 fn interrupted(error: engram_client::Error, name: &str) -> Failure {
     let mut failure = Failure::from(error);
-    failure.message = format!("{}; space {name} is restored in part", failure.message);
+    failure.message = format!(
+        "{}; space {name} is only partially restored",
+        failure.message
+    );
     failure
 }
 
@@ -298,6 +312,7 @@ impl Restored {
 }
 
 fn dry_run(
+    repository: &dyn Repository,
     manifest: &Manifest,
     spaces: &[&SpaceEntry],
     creations: &[v1::CreateSpaceRequest],
@@ -314,6 +329,7 @@ fn dry_run(
         })
     });
     let value = json!({ "id": manifest.id.as_str(), "would_restore": planned.collect::<Vec<_>>() });
+    let value = with_credentials(value, repository);
     client_args.output.print(&value, || {
         let rows = pairs().map(|(space, creation)| {
             vec![
@@ -332,7 +348,7 @@ fn dry_run(
             ">REPLICAS",
         ];
         format!(
-            "backup {} is whole; it would restore:\n\n{}",
+            "backup {} is intact; it would restore:\n\n{}",
             manifest.id,
             table(&headings, rows)
         )
@@ -341,6 +357,7 @@ fn dry_run(
 }
 
 fn report(
+    repository: &dyn Repository,
     manifest: &Manifest,
     restored: &[Restored],
     client_args: &ClientArgs,
@@ -349,6 +366,7 @@ fn report(
         "id": manifest.id.as_str(),
         "restored": restored.iter().map(Restored::json).collect::<Vec<_>>(),
     });
+    let value = with_credentials(value, repository);
     client_args.output.print(&value, || {
         let mut lines = vec![format!("from backup {}", manifest.id)];
         for space in restored {
@@ -363,9 +381,7 @@ fn report(
             ));
             if space.present > 0 {
                 let present = thousands(space.present);
-                lines.push(format!(
-                    "  {present} were there already and were left alone"
-                ));
+                lines.push(format!("  {present} already existed and were kept"));
             }
             if space.rejected > 0 {
                 lines.push(format!("  {} were REFUSED:", thousands(space.rejected)));
