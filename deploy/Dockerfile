@@ -5,6 +5,13 @@
 ARG BASE=debian:bookworm-slim
 FROM ${BASE}
 
+# Backups to S3 over HTTPS need CA certificates, which Debian's slim image lacks.
+RUN if [ ! -s /etc/ssl/certs/ca-certificates.crt ]; then \
+        apt-get update \
+        && apt-get install -y --no-install-recommends ca-certificates \
+        && rm -rf /var/lib/apt/lists/*; \
+    fi
+
 RUN groupadd --system --gid 10001 engram \
     && useradd --system --uid 10001 --gid engram --home-dir /var/lib/engram --shell /usr/sbin/nologin engram \
     && install -d -o engram -g engram -m 0750 /var/lib/engram

@@ -17,12 +17,12 @@ while [[ $# -gt 0 ]]; do
   esac
   shift 2
 done
-[[ -x "$binary" ]] || { echo "build-image: --binary names no program: '$binary'" >&2; exit 2; }
-docker version >/dev/null 2>&1 || { echo "build-image: no Docker engine answers" >&2; exit 1; }
+[[ -x "$binary" ]] || { echo "build-image: --binary is not an executable file: '$binary'" >&2; exit 2; }
+docker version >/dev/null 2>&1 || { echo "build-image: cannot reach the Docker engine" >&2; exit 1; }
 
 base="${BASE:-debian:bookworm-slim}"
 if ! docker image inspect "$base" >/dev/null 2>&1 && ! timeout 120s docker pull -q "$base" 2>/dev/null; then
-  [[ -z "${BASE:-}" ]] || { echo "build-image: the base image $base cannot be had" >&2; exit 1; }
+  [[ -z "${BASE:-}" ]] || { echo "build-image: cannot pull the base image $base" >&2; exit 1; }
   echo "build-image: $base cannot be pulled here: making an equivalent base"
   base=engram-base:bookworm
   "$here/make-base.sh" "$base"

@@ -5,13 +5,23 @@
 #
 # TAG chooses the image. The service `material` makes the certificates and a token once, into a
 # volume. That volume also holds the authority's key: on real machines keep it apart, and give each
-# node only its own directory.
+# node only its own directory. The service `founder` founds the cluster in node1's volume if all three
+# data volumes are empty. The nodes themselves only join, so one that loses its volume returns as a new node.
 
 x-node: &node
   image: "engram:${TAG:-latest}"
   restart: unless-stopped
+  # A stopping node finishes requests, hands over its leaderships and saves its indexes.
+  stop_grace_period: 60s
+  # Connections and the store's files share this limit; Docker's default can be as low as 1,024.
+  ulimits:
+    nofile:
+      soft: 65536
+      hard: 65536
   depends_on:
     material:
+      condition: service_completed_successfully
+    founder:
       condition: service_completed_successfully
 
 x-client: &client
@@ -31,6 +41,20 @@ services:
     healthcheck:
       test: ["NONE"]
 
+  founder:
+    image: "engram:${TAG:-latest}"
+    entrypoint: ["bash", "/found-cluster.sh", "/var/lib/engram", "/data2", "/data3"]
+    # Root, to look into the other volumes whoever owns them.
+    user: root
+    network_mode: none
+    volumes:
+      - ./found-cluster.sh:/found-cluster.sh:ro
+      - data1:/var/lib/engram
+      - data2:/data2:ro
+      - data3:/data3:ro
+    healthcheck:
+      test: ["NONE"]
+
   node1:
     <<: *node
     hostname: node1
@@ -44,6 +68,7 @@ services:
       <<: *client
       ENGRAM_ADVERTISE_HOST: node1
       ENGRAM_TLS_DIR: /material/node1
+      ENGRAM_JOIN: "node2:7401,node3:7401"
     volumes:
       - data1:/var/lib/engram
       - material:/material:ro

@@ -11,7 +11,7 @@ name="${1:-engram-base:bookworm}"
 suite=bookworm
 
 if docker image inspect "$name" >/dev/null 2>&1; then
-  echo "make-base: $name is there already"
+  echo "make-base: $name already exists"
   exit 0
 fi
 

@@ -4,7 +4,7 @@ set -euo pipefail
 umask 077
 cd /material
 if [[ -e admin.token ]]; then
-  echo "the certificates and the token are there already"
+  echo "the certificates and the token already exist"
   exit 0
 fi
 

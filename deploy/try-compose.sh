@@ -90,6 +90,10 @@ for node in node1 node2 node3; do
 done
 until_true 60 "all three nodes are members" three_members
 
+say "The image has CA certificates, and nodes may open enough files"
+"${compose[@]}" exec -T node1 test -s /etc/ssl/certs/ca-certificates.crt
+"${compose[@]}" exec -T node1 bash -c '(($(ulimit -n) >= 65536))'
+
 say "Without a token nothing is answered"
 if "${compose[@]}" exec -T node1 engram cluster status --endpoint node1:7400; then
   echo "try-compose: a call without a token was answered" >&2
@@ -120,5 +124,14 @@ until_true 120 "node3 is healthy" healthy node3
 until_true 120 "all replicas are equal" engram node1 verify trial
 engram node3 get trial after | grep "after the kill"
 engram node1 verify trial
+
+say "node1 loses its volume and rejoins the same cluster"
+cluster_id() { engram "$1" cluster status --output json | grep -o '"cluster[a-z_]*": *"[0-9a-f]*"'; }
+"${compose[@]}" rm --stop --force node1 founder
+docker volume rm "${project}_data1"
+"${compose[@]}" up -d
+until_true 120 "node1 is healthy" healthy node1
+before="$(cluster_id node2)"
+[[ "$(cluster_id node1)" == "$before" ]]
 
 say "The compose cluster works"
