@@ -15,6 +15,7 @@ pub mod demo;
 pub mod http;
 pub mod liveness;
 pub mod membership;
+pub mod memory;
 pub mod overlay;
 pub mod placement;
 pub mod replica;

@@ -29,6 +29,8 @@ pub(super) struct FileConfig {
     pub snapshot_bytes_per_second: Option<u64>,
     pub log_marks: Option<LogMarks>,
     pub index_tail_max: Option<u32>,
+    pub memory_limit_bytes: Option<u64>,
+    pub store_memory_bytes: Option<u64>,
     pub limits: LimitArgs,
     pub connections: super::ConnectionArgs,
 }

@@ -13,6 +13,7 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 use serde::Deserialize;
 
+use crate::memory::MemoryOptions;
 use crate::replica::{INDEX_TAIL_MAX_DEFAULT, INDEX_TAIL_MAX_LEAST};
 use crate::seams::routes::Routes;
 
@@ -117,6 +118,8 @@ pub struct StartArgs {
     #[arg(long, env = "ENGRAM_INDEX_TAIL_MAX", value_name = "N")]
     pub index_tail_max: Option<u32>,
     #[command(flatten)]
+    pub memory: MemoryOptions,
+    #[command(flatten)]
     pub limits: LimitArgs,
     #[command(flatten)]
     pub connections: ConnectionArgs,
@@ -183,6 +186,7 @@ pub struct Config {
     pub log_marks: LogMarks,
     /// Embeddings of one partition that may wait for their links before writers wait, too.
     pub index_tail_max: u32,
+    pub memory: MemoryOptions,
     pub limits: Limits,
     pub connections: ConnectionLimits,
     pub raft: RaftOptions,
@@ -342,6 +346,10 @@ impl StartArgs {
                 .index_tail_max
                 .or(file.index_tail_max)
                 .unwrap_or(INDEX_TAIL_MAX_DEFAULT),
+            memory: MemoryOptions {
+                memory_limit_bytes: self.memory.memory_limit_bytes.or(file.memory_limit_bytes),
+                store_memory_bytes: self.memory.store_memory_bytes.or(file.store_memory_bytes),
+            },
             limits: self.limits.over(&file.limits),
             connections: self.connections.over(&file.connections)?,
             raft: RaftOptions::default(),
@@ -414,6 +422,9 @@ impl Config {
         }
         if let Err(error) = tracing_subscriber::EnvFilter::try_new(&self.log_level) {
             return Err(invalid("--log-level", &self.log_level, &error.to_string()));
+        }
+        if let Some((option, value, reason)) = self.memory.invalid() {
+            return Err(invalid(option, value.to_string(), &reason));
         }
         self.limits.check()
     }

@@ -3,6 +3,7 @@
 //! One task owns the protocol's state; another finds the addresses of nodes that are on the map but
 //! not alive here, so that a slow name lookup never delays a probe.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,6 +13,7 @@ use parking_lot::Mutex;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
+use super::addresses::AddressBook;
 use super::seal::ClusterKey;
 use super::swim::{DATAGRAM_BYTES_MAX, Effects, Event, Member, Swim};
 use super::{Liveness, LivenessView, Membership, SwimTiming};
@@ -21,6 +23,10 @@ use crate::seams::{Datagrams, Seams};
 
 /// How often nodes on the map that are not alive here are greeted.
 const GREETING_PERIOD: Duration = Duration::from_millis(1_000);
+/// How often the names of live nodes are looked up again.
+const LOOKUP_PERIOD: Duration = Duration::from_secs(60);
+/// Addresses of one node that are greeted.
+const GREETED_ADDRESSES_MAX: usize = 4;
 /// Greetings and rumours that wait for the protocol's task.
 const GREETINGS_MAX: usize = 256;
 /// Rumours that wait for the replicas here.
@@ -57,9 +63,17 @@ impl Membership {
             tell: greet.clone(),
             rumours: Arc::new(Mutex::new(Some(heard))),
         };
+        let addresses = AddressBook::new(socket.local_addr().ok().map(|local| local.ip()));
         seams.spawn(
             "membership-greeter",
-            greeter(membership.clone(), seams.clone(), map, greet, stop.clone()),
+            greeter(
+                membership.clone(),
+                seams.clone(),
+                addresses.clone(),
+                map,
+                greet,
+                stop.clone(),
+            ),
         );
         let mut seed = [0; 32];
         seams.entropy.fill(&mut seed);
@@ -69,7 +83,7 @@ impl Membership {
             incarnation: options.incarnation,
         };
         let driver = Driver {
-            swim: Swim::new(local, options.timing, seed),
+            swim: Swim::new(local, options.timing, seed).with_addresses(addresses),
             key: options.key,
             seams: seams.clone(),
             socket,
@@ -188,31 +202,53 @@ impl Driver {
 async fn greeter(
     membership: Membership,
     seams: Seams,
+    addresses: AddressBook,
     map: watch::Receiver<Arc<ClusterMap>>,
     greet: mpsc::Sender<Event>,
     stop: CancellationToken,
 ) {
+    // The name that was last looked up for each node, and when.
+    let mut lookups: BTreeMap<NodeId, (String, Duration)> = BTreeMap::new();
     loop {
         let current = map.borrow().clone();
-        for node in current.nodes.values() {
-            if membership.liveness(node.id) == Liveness::Alive {
+        lookups.retain(|node, _| current.nodes.contains_key(node));
+        addresses.retain(|node| current.nodes.contains_key(&node));
+        for node in current
+            .nodes
+            .values()
+            .filter(|it| it.id != membership.local)
+        {
+            let (name, now) = (&node.peer_address, seams.clock.monotonic());
+            let is_due = lookups.get(&node.id).is_none_or(|(before, at)| {
+                before != name || now.saturating_sub(*at) >= LOOKUP_PERIOD
+            });
+            let is_alive = membership.liveness(node.id) == Liveness::Alive;
+            if is_due {
+                lookups.insert(node.id, (name.clone(), now));
+            } else if is_alive {
                 continue;
             }
-            match seams.net.resolve(&node.peer_address).await {
-                Ok(address) => {
-                    if greet
-                        .send(Event::Announce {
-                            node: node.id,
-                            address,
-                        })
-                        .await
-                        .is_err()
-                    {
-                        return;
-                    }
-                }
+            let usable = match seams.net.resolve_all(name).await {
+                Ok(resolved) => addresses.set(node.id, resolved),
                 Err(error) => {
                     tracing::debug!(peer = node.id.0, %error, "no address for a member");
+                    Vec::new()
+                }
+            };
+            if is_alive {
+                continue;
+            }
+            if usable.is_empty() && is_due {
+                tracing::warn!(
+                    peer = node.id.0,
+                    name,
+                    "the node's name does not resolve to an address in the family of --peer-listen"
+                );
+            }
+            for address in usable.into_iter().take(GREETED_ADDRESSES_MAX) {
+                let node = node.id;
+                if greet.send(Event::Announce { node, address }).await.is_err() {
+                    return;
                 }
             }
         }

@@ -4,6 +4,7 @@
 //! plane decides placement. [`swim`] is the protocol as a pure step, [`seal`] keeps strangers out,
 //! [`driver`] joins them to sockets and timers.
 
+pub(crate) mod addresses;
 pub mod driver;
 mod rumours;
 pub mod seal;

@@ -15,6 +15,7 @@ use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 use serde::{Deserialize, Serialize};
 
+use super::addresses::AddressBook;
 use super::rumours;
 use super::seal::SEAL_BYTES;
 use super::{Liveness, SwimTiming};
@@ -87,6 +88,7 @@ pub struct Swim {
     foca: Foca<Member, PostcardCodec, StdRng, rumours::Shared>,
     rumours: rumours::Shared,
     local: NodeId,
+    addresses: AddressBook,
     timers: BinaryHeap<Reverse<Scheduled>>,
     scheduled: u64,
 }
@@ -122,6 +124,7 @@ impl Ord for Scheduled {
 #[derive(Default)]
 struct Collected {
     effects: Effects,
+    datagrams: Vec<(Member, Vec<u8>)>,
     timers: Vec<(Duration, Timer<Member>)>,
 }
 
@@ -150,7 +153,7 @@ impl Runtime<Member> for Collected {
     }
 
     fn send_to(&mut self, to: Member, data: &[u8]) {
-        self.effects.send.push((to.address, data.to_vec()));
+        self.datagrams.push((to, data.to_vec()));
     }
 
     fn submit_after(&mut self, event: Timer<Member>, after: Duration) {
@@ -174,9 +177,15 @@ impl Swim {
             ),
             rumours,
             local: node,
+            addresses: AddressBook::default(),
             timers: BinaryHeap::new(),
             scheduled: 0,
         }
+    }
+
+    /// Corrects gossiped addresses with `addresses`.
+    pub(super) fn with_addresses(self, addresses: AddressBook) -> Self {
+        Self { addresses, ..self }
     }
 
     /// When [`Event::Tick`] is due next.
@@ -219,6 +228,10 @@ impl Swim {
                 timer,
             };
             self.timers.push(Reverse(scheduled));
+        }
+        for (to, payload) in collected.datagrams {
+            let target = self.addresses.target(to.node, to.address);
+            collected.effects.send.push((target, payload));
         }
         let mut rumours = self.rumours.0.lock();
         collected.effects.rumours = rumours.take();

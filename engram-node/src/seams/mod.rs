@@ -103,6 +103,10 @@ pub trait Net: Send + Sync {
     async fn connect(&self, address: &str) -> std::io::Result<Box<dyn Stream>>;
     async fn datagrams(&self, address: &str) -> std::io::Result<Arc<dyn Datagrams>>;
     async fn resolve(&self, address: &str) -> std::io::Result<SocketAddr>;
+    /// Every address of `host:port`, in the resolver's order.
+    async fn resolve_all(&self, address: &str) -> std::io::Result<Vec<SocketAddr>> {
+        Ok(vec![self.resolve(address).await?])
+    }
 }
 
 /// Durable state: the ordered store, and whole files for index snapshots and staging.

@@ -137,6 +137,10 @@ impl Net for OsNet {
             )
         })
     }
+
+    async fn resolve_all(&self, address: &str) -> std::io::Result<Vec<SocketAddr>> {
+        Ok(lookup_host(address).await?.collect())
+    }
 }
 
 struct OsListener(TcpListener);
@@ -163,6 +167,13 @@ impl Datagrams for OsDatagrams {
     }
 
     async fn send_to(&self, bytes: &[u8], target: SocketAddr) -> std::io::Result<()> {
+        // Not every system lets an IPv6 socket send to a plain IPv4 address.
+        let target = match target {
+            SocketAddr::V4(v4) if self.0.local_addr()?.is_ipv6() => {
+                SocketAddr::new(v4.ip().to_ipv6_mapped().into(), v4.port())
+            }
+            other => other,
+        };
         self.0.send_to(bytes, target).await.map(drop)
     }
 

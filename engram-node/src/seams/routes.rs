@@ -44,14 +44,22 @@ impl Net for Routed {
         let inner = self.inner.datagrams(address).await?;
         let mut routes = BTreeMap::new();
         for (advertised, dialled) in &self.routes {
-            let advertised = self.inner.resolve(advertised).await?;
-            routes.insert(advertised, self.inner.resolve(dialled).await?);
+            let (local, mut targets) =
+                (inner.local_addr()?, self.inner.resolve_all(dialled).await?);
+            targets.sort_by_key(|target| target.is_ipv4() != local.is_ipv4());
+            for advertised in self.inner.resolve_all(advertised).await? {
+                routes.extend(targets.first().map(|target| (advertised, *target)));
+            }
         }
         Ok(Arc::new(RoutedDatagrams { inner, routes }))
     }
 
     async fn resolve(&self, address: &str) -> std::io::Result<SocketAddr> {
         self.inner.resolve(address).await
+    }
+
+    async fn resolve_all(&self, address: &str) -> std::io::Result<Vec<SocketAddr>> {
+        self.inner.resolve_all(address).await
     }
 }
 

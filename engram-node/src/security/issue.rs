@@ -39,13 +39,13 @@ pub struct Issued {
 /// Why a certificate cannot be issued.
 #[derive(Debug, thiserror::Error)]
 pub enum IssueError {
-    #[error("a validity of {0} days is not between 1 and {VALID_DAYS_MAX}")]
+    #[error("the validity must be 1 to {VALID_DAYS_MAX} days, not {0}")]
     Validity(u32),
-    #[error("'{0}' is neither a host name nor an address")]
+    #[error("{0:?} is not a valid host name or IP address")]
     Host(String),
-    #[error("the CA's key is not usable: {0}")]
+    #[error("cannot use the CA key: {0}")]
     CaKey(rcgen::Error),
-    #[error("making the certificate: {0}")]
+    #[error("cannot create the certificate: {0}")]
     Make(rcgen::Error),
 }
 

@@ -12,9 +12,12 @@
 //! start and not at the first connection; secrets appear in no log and no error.
 
 pub mod auth;
+pub(crate) mod expiry;
 pub mod exposure;
+mod handshake;
 pub mod issue;
 pub mod peers;
+mod renewal;
 pub mod tls;
 pub mod tokens;
 
@@ -29,10 +32,11 @@ use tonic::transport::{ClientTlsConfig, ServerTlsConfig};
 pub use auth::{Authenticator, Caller, require_role};
 pub use exposure::{ExposureError, Protection, TokensAlone, check_exposure, check_tokens};
 pub use peers::PeerGuard;
+pub(crate) use renewal::LiveTls;
 pub use tls::TlsFiles;
 pub use tokens::{Role, Tokens};
 
-use crate::seams::Disk;
+use crate::seams::{Disk, Seams};
 use tls::TlsMaterial;
 
 /// A shorter cluster key could be guessed.
@@ -129,6 +133,13 @@ impl Security {
         })
     }
 
+    /// Takes the TLS material out, for a node that adds TLS to its sockets and reloads it. What remains
+    /// configures servers that run on those sockets.
+    pub(crate) fn take_tls(&mut self, seams: &Seams) -> Result<Option<LiveTls>, SecurityError> {
+        let live = |tls: TlsMaterial| LiveTls::new(tls.files, tls.loaded, seams);
+        self.tls.take().map(live).transpose()
+    }
+
     /// What stands between the ports and whoever reaches them.
     #[must_use]
     pub fn protection(&self) -> Protection {
@@ -191,7 +202,7 @@ fn cluster_key(
     let secret = read(WHAT, &path, disk)?.trim_ascii().to_vec();
     if secret.len() < CLUSTER_KEY_BYTES_MIN {
         let reason = format!(
-            "it has {} bytes, fewer than {CLUSTER_KEY_BYTES_MIN}",
+            "it has {} bytes; at least {CLUSTER_KEY_BYTES_MIN} are required",
             secret.len()
         );
         return Err(SecurityError::Unusable {

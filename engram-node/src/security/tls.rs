@@ -1,4 +1,4 @@
-//! TLS material of a node: files in, tonic's configurations out (rustls on ring).
+//! TLS material of a node: files in, configurations for rustls (on ring) and for tonic out.
 //!
 //! A node's one certificate serves both ports. Nodes know each other as [`PEER_NAME`], whatever
 //! host or address they run on, so a node that moves keeps its certificate; clients check the host
@@ -6,14 +6,18 @@
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use rustls::crypto::ring::default_provider;
 use rustls::pki_types::pem::PemObject as _;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use rustls::sign::CertifiedKey;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
+use rustls::server::WebPkiClientVerifier;
+use rustls::server::danger::ClientCertVerifier;
+use rustls::{ClientConfig, RootCertStore, ServerConfig};
 use tonic::transport::{Certificate, ClientTlsConfig, Identity, ServerTlsConfig};
 
+use super::expiry::Period;
 use super::peers::is_node;
 use super::{SecurityError, files, read};
 use crate::seams::Disk;
@@ -21,7 +25,14 @@ use crate::seams::Disk;
 /// The name in every node's certificate, and in no client's.
 pub const PEER_NAME: &str = "node.engram.internal";
 /// A handshake that takes longer is given up.
-const HANDSHAKE_LIMIT: Duration = Duration::from_secs(5);
+pub(super) const HANDSHAKE_LIMIT: Duration = Duration::from_secs(5);
+/// The ALPN name of the only protocol that is offered.
+const HTTP2: &[u8] = b"h2";
+/// The files, as error messages name them.
+const CA: &str = "CA certificate";
+const CERTIFICATE: &str = "node certificate";
+const KEY: &str = "node key";
+const CLIENT_CA: &str = "client CA certificate";
 
 /// Where a node's TLS material lies.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -51,42 +62,165 @@ impl TlsFiles {
     /// When one cannot be read, is no PEM of its kind, the key is another certificate's, or the
     /// certificate is not a node's.
     pub fn load(&self, disk: &dyn Disk) -> Result<TlsMaterial, SecurityError> {
-        const CERTIFICATE: &str = "node certificate";
-        let ca = read("CA certificate", &self.ca, disk)?;
-        let certificate = read(CERTIFICATE, &self.certificate, disk)?;
-        let key = read("node key", &self.key, disk)?;
-
-        certificates("CA certificate", &self.ca, &ca)?;
-        let chain = certificates(CERTIFICATE, &self.certificate, &certificate)?;
-        if !is_node(&chain[0]) {
-            let reason =
-                format!("it does not have the name {PEER_NAME} ('engram cert create-node')");
-            return Err(unusable(CERTIFICATE, &self.certificate, reason));
-        }
-        // The reason is fixed: a parser's might quote the key.
-        let parsed = PrivateKeyDer::from_pem_slice(&key)
-            .map_err(|_| unusable("node key", &self.key, "it holds no private key in PEM form"))?;
-        CertifiedKey::from_der(chain, parsed, &default_provider())
-            .map_err(|error| unusable("node key", &self.key, error.to_string()))?;
-
+        let contents = self.read(disk)?;
         Ok(TlsMaterial {
-            ca: Certificate::from_pem(ca),
-            client_ca: self.client_ca(disk)?,
-            identity: Identity::from_pem(certificate, key),
+            files: self.clone(),
+            loaded: Arc::new(self.parse(&contents)?),
+            ca: Certificate::from_pem(contents.ca),
+            client_ca: contents.client_ca.map(Certificate::from_pem),
+            identity: Identity::from_pem(contents.certificate, contents.key),
         })
     }
 
-    fn client_ca(&self, disk: &dyn Disk) -> Result<Option<Certificate>, SecurityError> {
-        const WHAT: &str = "CA certificate of clients";
-        match read(WHAT, &self.client_ca, disk) {
-            Ok(pem) => {
-                certificates(WHAT, &self.client_ca, &pem)?;
-                Ok(Some(Certificate::from_pem(pem)))
-            }
-            Err(SecurityError::Read { source, .. }) if source.kind() == ErrorKind::NotFound => {
-                Ok(None)
-            }
-            Err(error) => Err(error),
+    pub(super) fn read(&self, disk: &dyn Disk) -> Result<Contents, SecurityError> {
+        Ok(Contents {
+            ca: read(CA, &self.ca, disk)?,
+            certificate: read(CERTIFICATE, &self.certificate, disk)?,
+            key: read(KEY, &self.key, disk)?,
+            client_ca: match read(CLIENT_CA, &self.client_ca, disk) {
+                Err(SecurityError::Read { source, .. }) if source.kind() == ErrorKind::NotFound => {
+                    None
+                }
+                pem => Some(pem?),
+            },
+        })
+    }
+
+    pub(super) fn parse(&self, contents: &Contents) -> Result<Loaded, SecurityError> {
+        let ca = Authority::parse(CA, &self.ca, &contents.ca)?;
+        let chain = certificates(CERTIFICATE, &self.certificate, &contents.certificate)?;
+        let period = Period::of(&chain[0]).map_err(|_| {
+            unusable(
+                CERTIFICATE,
+                &self.certificate,
+                "it is not a valid X.509 certificate",
+            )
+        })?;
+        if !is_node(&chain[0]) {
+            let reason =
+                format!("it lacks the name {PEER_NAME}; create it with 'engram cert create-node'");
+            return Err(unusable(CERTIFICATE, &self.certificate, reason));
+        }
+        // The reason is fixed: a parser's might quote the key.
+        let key = PrivateKeyDer::from_pem_slice(&contents.key)
+            .map_err(|_| unusable(KEY, &self.key, "it contains no PEM private key"))?;
+        let client_ca = contents.client_ca.as_ref();
+        let client_ca = client_ca.map(|pem| Authority::parse(CLIENT_CA, &self.client_ca, pem));
+        let client_ca = client_ca.transpose()?;
+
+        let bad_key = |error: rustls::Error| unusable(KEY, &self.key, error.to_string());
+        let server = |clients: Arc<dyn ClientCertVerifier>| {
+            let mut config = ServerConfig::builder_with_provider(Arc::new(default_provider()))
+                .with_safe_default_protocol_versions()?
+                .with_client_cert_verifier(clients)
+                .with_single_cert(chain.clone(), key.clone_key())?;
+            config.alpn_protocols = vec![HTTP2.to_vec()];
+            Ok::<_, rustls::Error>(Arc::new(config))
+        };
+        let mut client = ClientConfig::builder_with_provider(Arc::new(default_provider()))
+            .with_safe_default_protocol_versions()
+            .map_err(bad_key)?
+            .with_root_certificates(ca.roots)
+            .with_client_auth_cert(chain.clone(), key.clone_key())
+            .map_err(bad_key)?;
+        client.alpn_protocols = vec![HTTP2.to_vec()];
+        let clients = match &client_ca {
+            Some(authority) => Arc::clone(&authority.verifier),
+            None => WebPkiClientVerifier::no_client_auth(),
+        };
+        // The dates are checked separately, so any time in the certificate's period will do.
+        let within = UnixTime::since_unix_epoch(Duration::from_millis(
+            period.not_before.midpoint(period.not_after),
+        ));
+        let verified = ca
+            .verifier
+            .verify_client_cert(&chain[0], &chain[1..], within);
+        Ok(Loaded {
+            digest: contents.digest(),
+            period,
+            is_signed_by_ca: verified.is_ok(),
+            ca_expiry: ca.expiry,
+            client_ca_expiry: client_ca.map(|authority| authority.expiry),
+            client_server: server(clients).map_err(bad_key)?,
+            peer_server: server(ca.verifier).map_err(bad_key)?,
+            peer_client: Arc::new(client),
+        })
+    }
+}
+
+/// The bytes of a node's TLS files.
+pub(super) struct Contents {
+    ca: Vec<u8>,
+    certificate: Vec<u8>,
+    key: Vec<u8>,
+    client_ca: Option<Vec<u8>>,
+}
+
+impl Contents {
+    pub fn digest(&self) -> blake3::Hash {
+        let mut hasher = blake3::Hasher::new();
+        for file in [&self.ca, &self.certificate, &self.key]
+            .into_iter()
+            .chain(&self.client_ca)
+        {
+            hasher.update(blake3::hash(file).as_bytes());
+        }
+        hasher.finalize()
+    }
+}
+
+/// What is made of a node's TLS files. Times are Unix milliseconds.
+pub(super) struct Loaded {
+    pub digest: blake3::Hash,
+    /// Of the node's certificate.
+    pub period: Period,
+    pub is_signed_by_ca: bool,
+    ca_expiry: u64,
+    pub client_ca_expiry: Option<u64>,
+    pub client_server: Arc<ServerConfig>,
+    pub peer_server: Arc<ServerConfig>,
+    pub peer_client: Arc<ClientConfig>,
+}
+
+impl Loaded {
+    pub fn expiries(&self) -> impl Iterator<Item = (&'static str, u64)> + use<> {
+        let client_ca = self.client_ca_expiry.map(|millis| ("client_ca", millis));
+        [("node", self.period.not_after), ("ca", self.ca_expiry)]
+            .into_iter()
+            .chain(client_ca)
+    }
+}
+
+/// A file of trusted certificates.
+struct Authority {
+    roots: Arc<RootCertStore>,
+    verifier: Arc<dyn ClientCertVerifier>,
+    /// The latest of the file, which contains the old and the new CA during a rotation.
+    expiry: u64,
+}
+
+impl Authority {
+    fn parse(what: &'static str, path: &Path, pem: &[u8]) -> Result<Self, SecurityError> {
+        let all = certificates(what, path, pem)?;
+        let periods = all
+            .iter()
+            .filter_map(|certificate| Period::of(certificate).ok());
+        let expiry = periods.map(|period| period.not_after).max();
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(all);
+        let (roots, provider) = (Arc::new(roots), Arc::new(default_provider()));
+        let verifier = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), provider);
+        match (verifier.build(), expiry) {
+            (Ok(verifier), Some(expiry)) => Ok(Self {
+                roots,
+                verifier,
+                expiry,
+            }),
+            _ => Err(unusable(
+                what,
+                path,
+                "it contains no valid X.509 certificate",
+            )),
         }
     }
 }
@@ -101,12 +235,16 @@ fn certificates(
         .collect::<Result<_, _>>()
         .map_err(|error| unusable(what, path, error.to_string()))?;
     if chain.is_empty() {
-        return Err(unusable(what, path, "it holds no certificate in PEM form"));
+        return Err(unusable(what, path, "it contains no PEM certificate"));
     }
     Ok(chain)
 }
 
-fn unusable(what: &'static str, path: &Path, reason: impl Into<String>) -> SecurityError {
+pub(super) fn unusable(
+    what: &'static str,
+    path: &Path,
+    reason: impl Into<String>,
+) -> SecurityError {
     SecurityError::Unusable {
         what,
         path: path.into(),
@@ -117,6 +255,8 @@ fn unusable(what: &'static str, path: &Path, reason: impl Into<String>) -> Secur
 /// Checked TLS material.
 #[derive(Clone)]
 pub struct TlsMaterial {
+    pub(super) files: TlsFiles,
+    pub(super) loaded: Arc<Loaded>,
     ca: Certificate,
     client_ca: Option<Certificate>,
     identity: Identity,

@@ -1,6 +1,7 @@
 //! Putting a node together, in the order of its parts' needs.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,6 +23,7 @@ use crate::control::join::refresh;
 use crate::control::{ControlCommand, ControlMachine, ControlPlane, NodeDescription, members};
 use crate::http::{self, Metrics};
 use crate::liveness::Heartbeats;
+use crate::membership::addresses::{is_host_local, own_address};
 use crate::membership::{ClusterKey, Membership, MembershipOptions, SwimTiming};
 use crate::placement::LocalPartitions;
 use crate::placement::leaders::Leaders;
@@ -31,7 +33,7 @@ use crate::placement::reconciler::{Reconciler, control_spec};
 use crate::replica::{Purging, Replicas};
 use crate::seams::routes::Routed;
 use crate::seams::{Datagrams, Listener, Seams};
-use crate::security::{Security, SecurityOptions, check_exposure, check_tokens};
+use crate::security::{LiveTls, Security, SecurityOptions, check_exposure, check_tokens};
 use crate::services::{self, Services};
 use crate::staging::{self, Staging};
 use crate::transport::Peers;
@@ -48,18 +50,20 @@ pub(super) async fn assemble(config: Config, mut seams: Seams) -> Result<Server,
     if !config.peer_routes.is_empty() {
         seams.net = Arc::new(Routed::new(seams.net, config.peer_routes.clone()));
     }
-    let security = load_security(&config, &seams)?;
+    let mut security = load_security(&config, &seams)?;
+    let tls = security.take_tls(&seams)?;
     let (storage, identity) = open_store(&config, &seams).await?;
-    let ports = Ports::bind(seams.net.as_ref(), &config).await?;
+    let mut ports = Ports::bind(seams.net.as_ref(), &config).await?;
+    let gossip_address = gossip_address(&seams, &*ports.datagrams, &ports.advertised.peer).await?;
+    if let Some(tls) = &tls {
+        ports.client = tls.client_port(ports.client);
+        ports.peer = tls.peer_port(ports.peer);
+        seams.net = tls.peer_net(seams.net);
+    }
     let description = describe(&config, seams.version, &identity, &ports.advertised);
     let incarnation = identity.incarnation;
     // Before it has an id, a node only asks; nobody answers to this one.
-    let strangers = Peers::new(
-        seams.clone(),
-        security.peer_client(),
-        Default::default(),
-        None,
-    );
+    let strangers = Peers::new(seams.clone(), None, Default::default(), None);
     let entry = enter(
         &seams,
         &storage,
@@ -76,8 +80,10 @@ pub(super) async fn assemble(config: Config, mut seams: Seams) -> Result<Server,
         config,
         seams,
         security,
+        tls,
         storage,
         description,
+        gossip_address,
         incarnation,
         entry,
         end: end.drop_guard(),
@@ -112,6 +118,28 @@ async fn open_store(
     opened.await.map_err(ServerError::Storage)
 }
 
+/// The address that membership announces for this node.
+async fn gossip_address(
+    seams: &Seams,
+    socket: &dyn Datagrams,
+    name: &str,
+) -> Result<SocketAddr, ServerError> {
+    let unusable = |source| ServerError::Unresolvable {
+        address: name.to_owned(),
+        source,
+    };
+    let bound = socket.local_addr().map_err(unusable)?;
+    let resolved = seams.net.resolve_all(name).await.map_err(unusable)?;
+    let address = own_address(bound, &resolved).map_err(unusable)?;
+    if is_host_local(address.ip()) && !bound.ip().is_loopback() {
+        tracing::warn!(
+            "the advertised address {name} resolves to {address} on this machine; nodes on other \
+             machines can reach this node only if the name resolves to its network address there"
+        );
+    }
+    Ok(address)
+}
+
 fn describe(
     config: &Config,
     version: &str,
@@ -133,8 +161,11 @@ pub(super) struct Parts {
     pub config: Config,
     pub seams: Seams,
     pub security: Security,
+    /// Already applied to the ports and to `seams.net`.
+    tls: Option<LiveTls>,
     storage: Arc<dyn Storage>,
     description: NodeDescription,
+    gossip_address: SocketAddr,
     incarnation: u64,
     entry: Entry,
     /// Dropped: every task of the node is.
@@ -174,6 +205,7 @@ impl Parts {
             consensus: core.consensus.clone(),
             storage: Arc::clone(&self.storage),
             replicas: Arc::clone(&core.replicas),
+            tls: self.tls.clone(),
         });
         self.serve_http(ports.http, &health, &background);
         let beats = Heartbeats::new(
@@ -182,9 +214,13 @@ impl Parts {
             core.consensus.clone(),
         );
         core.plane.go_by(beats.clocks());
-        let membership = self
-            .start_membership(ports.datagrams, &core, &background)
-            .await?;
+        if let Some(tls) = self.tls.clone() {
+            let (beats, node) = (beats.clone(), self.member().node);
+            let report = move |millis| beats.set_certificate_expiry(node, millis);
+            self.seams
+                .spawn("certificates", tls.watch(report, background.clone()));
+        }
+        let membership = self.start_membership(ports.datagrams, &core, &background);
         let stops = Stops::default();
         let services = Services::assemble(services::Parts {
             seams: self.seams.clone(),
@@ -198,6 +234,7 @@ impl Parts {
             spread_attempt_wait: self.config.spread_attempt_wait,
             backup_cuts: self.config.backup_cuts,
             fold_after: self.config.fold_after,
+            memory: self.config.memory.budget(),
             stops: stops.accepting.clone(),
         });
         let (peer, peer_done) = self.serve_peers(ports.peer, &core, &beats, &services)?;
@@ -239,12 +276,7 @@ impl Parts {
 
     async fn core(&self) -> Result<Core, ServerError> {
         let ClusterMember { cluster, node, .. } = self.member();
-        let peers = Peers::new(
-            self.seams.clone(),
-            self.security.peer_client(),
-            node,
-            Some(cluster.0),
-        );
+        let peers = Peers::new(self.seams.clone(), None, node, Some(cluster.0));
         peers.set_address(node, self.description.peer_address.clone());
         let (storage, reads) = (Arc::clone(&self.storage), self.seams.release());
         let control = self
@@ -393,24 +425,21 @@ impl Parts {
         }
     }
 
-    async fn start_membership(
+    fn start_membership(
         &self,
         socket: Arc<dyn Datagrams>,
         core: &Core,
         background: &CancellationToken,
-    ) -> Result<Membership, ServerError> {
-        let address = self.description.peer_address.clone();
-        let resolved = self.seams.net.resolve(&address).await;
-        let resolved = resolved.map_err(|source| ServerError::Unresolvable { address, source })?;
+    ) -> Membership {
         let options = MembershipOptions {
             local: self.member().node,
-            address: resolved,
+            address: self.gossip_address,
             incarnation: self.incarnation,
             key: ClusterKey::derive(self.member().cluster, self.security.cluster_key()),
             timing: SwimTiming::default(),
         };
         let (map, stop) = (core.plane.watch(), background.clone());
-        Ok(Membership::start(options, &self.seams, socket, map, stop))
+        Membership::start(options, &self.seams, socket, map, stop)
     }
 
     fn start_background(

@@ -72,7 +72,7 @@ pub enum ServerError {
     Reflection(#[from] tonic_reflection::server::Error),
     #[error("the state of the control plane cannot be read: {0}")]
     Control(#[from] crate::consensus::MachineError),
-    #[error("no address for {address}, by which others are to reach this node: {source}")]
+    #[error("cannot use the advertised address {address}: {source}")]
     Unresolvable {
         address: String,
         source: std::io::Error,

@@ -18,6 +18,7 @@ use crate::http::Health;
 use crate::liveness::{BEAT_PERIOD, Heartbeats};
 use crate::replica::Replicas;
 use crate::seams::Seams;
+use crate::security::LiveTls;
 use crate::transport::Peers;
 
 /// Longest wait for the control plane to note this node's addresses, before the next attempt.
@@ -181,6 +182,7 @@ pub struct NodeHealth {
     pub consensus: Consensus,
     pub storage: Arc<dyn Storage>,
     pub replicas: Arc<Replicas>,
+    pub tls: Option<LiveTls>,
 }
 
 impl NodeHealth {
@@ -213,6 +215,7 @@ impl NodeHealth {
 
 impl Health for NodeHealth {
     fn ready(&self) -> Result<(), String> {
+        self.tls.as_ref().map_or(Ok(()), LiveTls::ready)?;
         let (map, local) = (self.plane.map(), self.plane.local());
         if !map.nodes.contains_key(&local) {
             return Err("the cluster map is not known yet".into());

@@ -99,6 +99,12 @@ impl Services {
         let deadline = self.router().deadline(BATCH_WAIT);
         let space = self.space(&batch.space, deadline).await?;
         let requester = self.requester(batch.request.as_ref())?;
+        // A repeated batch may have been applied, so a refusal could not say that it was not.
+        let grows_index =
+            !batch.chunk.is_empty() || batch.memories.iter().any(|it| !it.embedding.is_empty());
+        if grows_index && !requester.retried {
+            self.inner.room.admit_embeddings()?;
+        }
         let mut sorted = if batch.chunk.is_empty() {
             sort(&space, requester, batch.memories, batch.edges)
         } else {

@@ -57,8 +57,14 @@ pub enum Failure {
         max: usize,
         hops: u32,
     },
-    #[error("the rows take more than {max} bytes of this node's memory")]
+    #[error(
+        "the load needs more than the {max} bytes that this node's memory limit leaves for a bulk load"
+    )]
     LoadTooLarge { max: usize },
+    #[error(
+        "vector indexes and bulk loads take {used} bytes on this node, and its memory limit leaves {max} for them"
+    )]
+    MemoryFull { used: u64, max: u64 },
     #[error(transparent)]
     Load(#[from] LoadRefusal),
     #[error(

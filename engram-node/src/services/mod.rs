@@ -82,6 +82,7 @@ struct Inner {
     requests: Arc<Semaphore>,
     own: admission::OwnRequests,
     loads: Semaphore,
+    room: Arc<load::Room>,
     staging: Staging,
     /// What bulk transfers to other nodes keep to.
     pace: Pace,
@@ -105,6 +106,7 @@ pub struct Parts {
     pub backup_cuts: BackupCuts,
     /// See [`crate::config::Config::fold_after`].
     pub fold_after: Duration,
+    pub memory: crate::memory::MemoryBudget,
     /// Cancelled when the node takes no new calls.
     pub stops: CancellationToken,
 }
@@ -125,6 +127,7 @@ impl Services {
             spread_attempt_wait,
             backup_cuts,
             fold_after,
+            memory,
             stops,
         } = parts;
         let clocks: Arc<dyn Clocks> = Arc::new(beats.clone());
@@ -137,6 +140,7 @@ impl Services {
             Arc::clone(&clocks),
         ));
         let staging = replicas.staging().clone();
+        let room = Arc::new(load::Room::new(memory, Arc::clone(&replicas)));
         let here = Here::new(
             seams.clone(),
             node,
@@ -160,6 +164,7 @@ impl Services {
                 requests: Arc::new(Semaphore::new(REQUESTS_IN_FLIGHT_MAX)),
                 own: admission::OwnRequests::default(),
                 loads: Semaphore::new(load::LOADS_MAX),
+                room,
                 staging,
                 pace,
                 spreads,

@@ -172,6 +172,11 @@ fn judge(failure: &Failure) -> Verdict {
         Failure::LoadTooLarge { .. } | Failure::Load(LoadRefusal::Full { .. }) => {
             refused(Code::ResourceExhausted, "LOAD_TOO_LARGE", WITHOUT_BULK)
         }
+        Failure::MemoryFull { .. } => refused(
+            Code::ResourceExhausted,
+            "MEMORY_FULL",
+            "give the node more memory (see --memory-limit-bytes), add nodes, or use a quantized space",
+        ),
         Failure::Load(refusal) => judge_load(refusal),
         Failure::NotCopied { .. } => Verdict {
             outcome: Outcome::Unknown,

@@ -130,6 +130,7 @@ fn config(host: Host, peers: usize, around: &Surroundings) -> Config {
             false => LogMarks::Lazy,
         },
         index_tail_max: INDEX_TAIL_MAX_DEFAULT,
+        memory: Default::default(),
         limits: Limits::default(),
         raft: RaftOptions {
             snapshot_every_entries: options.snapshot_every,

@@ -36,44 +36,51 @@ pub async fn health(
 ) -> Result<Exit, Failure> {
     let begun = seams.clock.monotonic();
     let waiting = Progress::Shown.spinner("waiting");
-    let reasons = loop {
-        let reasons = match look(client).await {
-            Ok(reasons) => reasons,
-            Err(error) if args.wait => vec![format!("no answer: {error}")],
+    let (reasons, warnings) = loop {
+        let (reasons, warnings) = match look(client, seams).await {
+            Ok(found) => found,
+            Err(error) if args.wait => (vec![format!("no answer: {error}")], Vec::new()),
             Err(error) => return Err(error.into()),
         };
         let passed = seams.clock.monotonic().saturating_sub(begun);
         if reasons.is_empty() || !args.wait || passed >= args.wait_limit {
-            break reasons;
+            break (reasons, warnings);
         }
         waiting.set_message(reasons.join("; "));
         seams.clock.sleep(POLL).await;
     };
     waiting.finish_and_clear();
-    let value = json!({ "healthy": reasons.is_empty(), "reasons": reasons });
+    let value = json!({ "healthy": reasons.is_empty(), "reasons": reasons, "warnings": warnings });
+    let warnings: String = warnings.iter().flat_map(|it| ["\nwarning: ", it]).collect();
     client_args
         .output
-        .print(&value, || match reasons.is_empty() {
+        .print(&value, || { let verdict = match reasons.is_empty() {
             true => {
                 "healthy: all nodes are alive, every partition has a primary and all its replicas, none \
                  far behind"
                     .to_owned()
             }
             false => format!("NOT healthy:\n  {}", reasons.join("\n  ")),
-        })?;
+        }; verdict + &warnings })?;
     Ok(match reasons.is_empty() {
         true => Exit::Ok,
         false => Exit::Negative,
     })
 }
 
-async fn look(client: &Client) -> Result<Vec<String>, engram_client::Error> {
+/// Why the cluster is not healthy, and warnings.
+async fn look(
+    client: &Client,
+    seams: &Seams,
+) -> Result<(Vec<String>, Vec<String>), engram_client::Error> {
     let status = client.status().await?;
     let nodes = client.nodes().await?;
     let partitions = client.partitions(None).await?;
     let spaces = client.list_spaces().await?;
     let moves = client.moves().await?;
-    Ok(reasons(&status, &nodes, &partitions, &spaces, moves.len()))
+    let (mut found, warnings) = super::certificates::findings(&nodes, seams.clock.wall_millis());
+    found.extend(reasons(&status, &nodes, &partitions, &spaces, moves.len()));
+    Ok((found, warnings))
 }
 
 /// Why not all is well.

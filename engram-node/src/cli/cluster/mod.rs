@@ -2,7 +2,8 @@
 //! it ([`operate`]). What must hold: nothing is done that would cost a partition its majority unless
 //! it was forced; an operation that was begun goes on without this command, or is called off whole.
 
-pub mod health;
+pub mod certificates;
+mod health;
 pub mod operate;
 pub mod show;
 pub mod undo;

@@ -103,3 +103,93 @@ async fn datagrams_of_another_key_are_dropped_and_counted() {
     assert_eq!(members[2].liveness(NodeId(1)), Liveness::Suspect);
     stop.cancel();
 }
+
+/// A network in which `node-N` resolves to an IPv6 address and 10.0.0.N. Only the latter is reachable,
+/// and leads to loopback.
+struct Lan;
+
+struct LanSocket(Arc<dyn Datagrams>);
+
+#[async_trait::async_trait]
+impl crate::seams::Net for Lan {
+    async fn listen(&self, _: &str) -> std::io::Result<Box<dyn crate::seams::Listener>> {
+        Err(std::io::ErrorKind::Unsupported.into())
+    }
+
+    async fn connect(&self, _: &str) -> std::io::Result<Box<dyn crate::seams::Stream>> {
+        Err(std::io::ErrorKind::Unsupported.into())
+    }
+
+    async fn datagrams(&self, address: &str) -> std::io::Result<Arc<dyn Datagrams>> {
+        let socket = os::seams(RocksOptions::default())
+            .net
+            .datagrams(address)
+            .await?;
+        Ok(Arc::new(LanSocket(socket)))
+    }
+
+    async fn resolve(&self, address: &str) -> std::io::Result<SocketAddr> {
+        Ok(self.resolve_all(address).await?[0])
+    }
+
+    async fn resolve_all(&self, address: &str) -> std::io::Result<Vec<SocketAddr>> {
+        let (n, port) = address["node-".len()..].split_once(':').expect("a port");
+        let all = [format!("[fd00::{n}]:{port}"), format!("10.0.0.{n}:{port}")];
+        Ok(all.map(|it| it.parse().expect("an address")).to_vec())
+    }
+}
+
+#[async_trait::async_trait]
+impl Datagrams for LanSocket {
+    fn local_addr(&self) -> std::io::Result<SocketAddr> {
+        self.0.local_addr()
+    }
+
+    async fn send_to(&self, bytes: &[u8], target: SocketAddr) -> std::io::Result<()> {
+        if !target.to_string().starts_with("10.") {
+            return Err(std::io::ErrorKind::HostUnreachable.into());
+        }
+        self.0
+            .send_to(bytes, ([127, 0, 0, 1], target.port()).into())
+            .await
+    }
+
+    async fn receive_from(&self, buffer: &mut [u8]) -> std::io::Result<(usize, SocketAddr)> {
+        self.0.receive_from(buffer).await
+    }
+}
+
+#[tokio::test]
+async fn nodes_that_gossip_a_loopback_address_are_reached_by_name() {
+    let seams = Seams {
+        net: Arc::new(Lan),
+        ..os::seams(RocksOptions::default())
+    };
+    let (mut map, mut sockets) = (ClusterMap::default(), Vec::new());
+    for n in 1..=3 {
+        let socket = seams.net.datagrams("127.0.0.1:0").await.expect("a port");
+        let address = socket.local_addr().expect("an address");
+        let mut node = record(n, address);
+        node.peer_address = format!("node-{n}:{}", address.port());
+        map.nodes.insert(NodeId(n), node);
+        sockets.push((n, address.port(), socket));
+    }
+    let (_keep, full) = watch::channel(Arc::new(map));
+    let stop = CancellationToken::new();
+    let start = |(n, port, socket)| {
+        let options = MembershipOptions {
+            local: NodeId(n),
+            address: ([127, 0, 1, 1], port).into(),
+            incarnation: 1,
+            key: ClusterKey::derive(CLUSTER, None),
+            timing: SwimTiming::default(),
+        };
+        Membership::start(options, &seams, socket, full.clone(), stop.clone())
+    };
+    let members: Vec<_> = sockets.into_iter().map(start).collect();
+    for member in &members {
+        let met = seams.timeout(Duration::from_secs(60), all_alive(member, &[1, 2, 3]));
+        met.await.expect("the nodes meet");
+    }
+    stop.cancel();
+}

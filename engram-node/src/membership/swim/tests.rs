@@ -188,3 +188,30 @@ fn rumours_reach_the_replicas_once() {
         "each once, and only where there is a replica"
     );
 }
+
+#[test]
+fn a_reply_goes_to_the_resolved_address_of_a_node_that_gossips_loopback() {
+    let address = |text: &str| text.parse::<SocketAddr>().expect("an address");
+    let swim = |node, gossiped| {
+        let local = Member {
+            node: NodeId(node),
+            address: address(gossiped),
+            incarnation: 1,
+        };
+        Swim::new(local, SwimTiming::default(), [0; 32])
+    };
+    let book = AddressBook::new(Some(address("0.0.0.0:7401").ip()));
+    book.set(NodeId(1), vec![address("10.0.0.1:7401")]);
+    let greeting = Event::Announce {
+        node: NodeId(2),
+        address: address("10.0.0.2:7401"),
+    };
+    let (_, payload) = swim(1, "127.0.1.1:7401")
+        .step(Duration::ZERO, greeting)
+        .send
+        .remove(0);
+    let mut other = swim(2, "10.0.0.2:7401").with_addresses(book);
+    let replies = other.step(Duration::ZERO, Event::Received(payload)).send;
+    let targets: Vec<_> = replies.into_iter().map(|(target, _)| target).collect();
+    assert_eq!(targets, [address("10.0.0.1:7401")]);
+}

@@ -10,6 +10,7 @@
 //! Metrics: `engram_bulk_loads`, `engram_bulk_load_rows_total`, `engram_bulk_load_bytes`.
 
 mod fill;
+mod room;
 mod rows;
 mod told;
 
@@ -30,6 +31,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
 
 use self::fill::Filling;
+pub(super) use self::room::Room;
 use self::rows::{Rows, Table};
 use self::told::Told;
 use super::Services;
@@ -39,7 +41,7 @@ use super::reads::{Reading, unfit};
 use super::token::{Freshness, Positions};
 use crate::control::{PartitionRecord, SpaceRecord};
 
-/// Loads that a node works on at once: each may hold [`rows::BYTES_MAX`].
+/// Loads that a node works on at once: one may take all of the [`Room`].
 pub const LOADS_MAX: usize = 1;
 /// Answers that wait for the client.
 const ANSWERS_WAITING_MAX: usize = 4;
@@ -62,7 +64,7 @@ impl Services {
                 biased;
                 ended = loading => ended,
                 () = told.every_second(seams) => {
-                    tracing::info!("a bulk load is given up: its client is gone");
+                    tracing::info!("bulk load cancelled: the client disconnected");
                     return;
                 }
             };
@@ -85,7 +87,7 @@ impl Services {
                 limit: LOADS_MAX,
             })
         })?;
-        let _measured = Measured;
+        let _measured = Measured(&self.inner.room);
         let first = parts.message().await?.unwrap_or_default();
         let begun = self.begin_load(&first, told).await.map_err(refuse)?;
         let Begun { space, id, places } = begun;
@@ -135,7 +137,12 @@ impl Services {
         let refuse = |failure: Failure| self.status(&failure);
         let stamp = self.router().here().next_stamp().await;
         let stamp = stamp.map_err(|error| refuse(Failure::Disk(error.to_string())))?;
-        let mut rows = Rows::new(space, places, stamp);
+        let mut rows = Rows::new(
+            space,
+            places,
+            stamp,
+            std::sync::Arc::clone(&self.inner.room),
+        );
         let mut next = Some(first);
         while let Some(part) = next {
             let is_last = part.last;
@@ -152,7 +159,7 @@ impl Services {
             }
             (rows, next) = (back, read?);
         }
-        let missing = InputError::Missing("the part that says that nothing comes after it");
+        let missing = InputError::Missing("the final part of the load");
         Err(refuse(missing.into()))
     }
 
@@ -229,11 +236,11 @@ impl Services {
 }
 
 /// A load under way: when it has ended, no rows take memory.
-struct Measured;
+struct Measured<'a>(&'a Room);
 
-impl Drop for Measured {
+impl Drop for Measured<'_> {
     fn drop(&mut self) {
-        metrics::gauge!("engram_bulk_load_bytes").set(0.0);
+        self.0.set_load_bytes(0);
     }
 }
 

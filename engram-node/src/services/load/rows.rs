@@ -2,19 +2,19 @@
 //!
 //! What is done here is done for every row: nothing is allocated for an association.
 
+use std::sync::Arc;
+
 use engram_core::command::{Expected, Load};
 use engram_core::load::{LoadEdge, LoadRefusal, Loader};
 use engram_core::types::{ClientId, HashSlot, Hlc, MemoryId, SpaceConfig};
 use engram_proto::v1;
 
-use super::Place;
+use super::{Place, Room};
 use crate::control::{PartitionRecord, SpaceRecord};
 use crate::services::failure::Failure;
 use crate::services::input::{self, Requester};
 use crate::staging::Pinned;
 
-/// Memory that the rows of one load may take, in bytes.
-pub const BYTES_MAX: usize = 12 << 30;
 /// Rows of one part.
 const PART_ROWS_MAX: usize = 65_536;
 
@@ -29,6 +29,7 @@ pub struct Table {
 /// Rows that were taken.
 pub struct Rows {
     config: SpaceConfig,
+    room: Arc<Room>,
     /// `None` for a partition that has its rows already.
     loaders: Vec<(PartitionRecord, Option<Loader>)>,
     pub memories: u64,
@@ -36,14 +37,16 @@ pub struct Rows {
 }
 
 impl Rows {
-    pub fn new(space: &SpaceRecord, places: &[Place], stamp: Hlc) -> Self {
+    pub fn new(space: &SpaceRecord, places: &[Place], stamp: Hlc, room: Arc<Room>) -> Self {
+        let bytes_max = room.load_bytes_max();
         let loader = |place: &Place| {
             let PartitionRecord { id, slots, .. } = place.record;
-            let loader = || Loader::new(id, slots, stamp, BYTES_MAX);
+            let loader = || Loader::new(id, slots, stamp, bytes_max);
             (place.record, place.loaded.is_none().then(loader))
         };
         Self {
             config: space.config.clone(),
+            room,
             loaders: places.iter().map(loader).collect(),
             memories: 0,
             edges: 0,
@@ -55,18 +58,17 @@ impl Rows {
         let rows = part.memories.len() + part.edges.len();
         input::at_most("the part", "rows", rows, PART_ROWS_MAX)?;
         metrics::counter!("engram_bulk_load_rows_total").increment(rows as u64);
-        for memory in part.memories {
-            self.memory(memory)?;
+        let taken = part
+            .memories
+            .into_iter()
+            .try_for_each(|memory| self.memory(memory));
+        let taken = taken.and_then(|()| part.edges.iter().try_for_each(|edge| self.edge(edge)));
+        let (bytes, max) = (self.bytes(), self.room.load_bytes_max());
+        self.room.set_load_bytes(bytes);
+        match bytes < max {
+            true => taken,
+            false => Err(Failure::LoadTooLarge { max }),
         }
-        for edge in &part.edges {
-            self.edge(edge)?;
-        }
-        let bytes = self.bytes();
-        metrics::gauge!("engram_bulk_load_bytes").set(bytes as f64);
-        if bytes > BYTES_MAX {
-            return Err(Failure::LoadTooLarge { max: BYTES_MAX });
-        }
-        Ok(())
     }
 
     fn memory(&mut self, memory: v1::Memory) -> Result<(), Failure> {
