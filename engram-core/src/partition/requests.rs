@@ -221,7 +221,7 @@ impl RequestTable {
         }
         entry.last_used = at;
         let evicted = if before.is_none() {
-            self.evict(batch, stamp)
+            self.evict(reader, batch, stamp)?
         } else {
             None
         };
@@ -320,17 +320,30 @@ impl RequestTable {
         self.changed.entry(client).or_insert_with(gave);
     }
 
-    fn evict(&self, batch: &mut Batch, stamp: Hlc) -> Option<ClientId> {
+    fn evict(
+        &self,
+        reader: &dyn Reader,
+        batch: &mut Batch,
+        stamp: Hlc,
+    ) -> Result<Option<ClientId>, StorageError> {
         if self.clients.len() < self.bounds.clients {
-            return None;
+            return Ok(None);
         }
         let has_been = |client: &&ClientId| client.made_millis() <= stamp.millis();
         let mut by_use = self.by_use.values();
-        let client = by_use.find(has_been).or(self.by_use.values().next())?;
-        let outcomes = keys::requests_of(self.partition, *client);
-        batch.delete_range(Family::Metadata, outcomes.start, outcomes.end);
-        batch.delete(Family::Metadata, keys::client(self.partition, *client));
-        Some(*client)
+        let Some(&client) = by_use.find(has_been).or(self.by_use.values().next()) else {
+            return Ok(None);
+        };
+        // Key by key: after each range deletion, RocksDB's next read rebuilds its index of all range
+        // tombstones in the memtable, which is quadratic when every command brings a new client.
+        let floor = self.clients.get(&client).map_or(0, |record| record.floor);
+        let first = keys::request(self.partition, client, floor);
+        let end = keys::requests_of(self.partition, client).end;
+        for outcome in reader.scan(Family::Metadata, &first, &end, Order::Ascending) {
+            batch.delete(Family::Metadata, outcome?.0);
+        }
+        batch.delete(Family::Metadata, keys::client(self.partition, client));
+        Ok(Some(client))
     }
 
     /// The least counters whose outcomes are kept, and what their records give to the sum. Nothing
@@ -413,7 +426,7 @@ impl TableCheck {
 mod tests {
     use super::*;
     use crate::command::OpOutcome;
-    use crate::storage::{Durability, MemoryStorage, Storage};
+    use crate::storage::{BatchOp, Durability, MemoryStorage, Storage};
 
     const P: PartitionId = PartitionId(1);
 
@@ -465,6 +478,8 @@ mod tests {
                 }
                 Admission::Known(_) => (self.table.touch(&mut batch, client, at), "known"),
             };
+            let is_range = |op: &BatchOp| matches!(op, BatchOp::DeleteRange { .. });
+            assert!(!batch.ops().iter().any(is_range), "a range tombstone");
             self.storage
                 .write(batch, Durability::Buffered)
                 .expect("writes");
