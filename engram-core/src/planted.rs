@@ -554,6 +554,16 @@ pub const REGISTRY: &[Bug] = &[
         "votes on disk, one primary per term: a crash lets a node vote twice",
     ),
     bug(
+        "wal-damage-taken-for-torn",
+        "recovery ignores the sync stamps of the records after a gap in the write-ahead log",
+        "one log: damage to a synced record is dropped as a torn tail",
+    ),
+    bug(
+        "wal-replayed-across-gap",
+        "recovery replays a write-ahead log file although the file before it lost its last records",
+        "one log: a crash keeps a batch without the batches before it",
+    ),
+    bug(
         "walk-by-any-replica",
         "the rounds of a walk are answered by any replica, whatever was asked for",
         "walks: what was acknowledged is not reached",

@@ -18,6 +18,8 @@ pub mod membership;
 pub mod memory;
 pub mod overlay;
 pub mod placement;
+#[cfg(feature = "rocksdb")]
+pub mod repair;
 pub mod replica;
 pub mod routing;
 pub mod seams;

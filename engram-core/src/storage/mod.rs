@@ -11,6 +11,7 @@ mod memory;
 #[cfg(feature = "rocksdb")]
 mod rocks;
 mod tables;
+pub mod wal;
 
 use std::sync::Arc;
 
@@ -18,7 +19,7 @@ pub use batch::{Batch, BatchOp};
 pub use draft::Draft;
 pub use memory::{Damage, MemoryStorage};
 #[cfg(feature = "rocksdb")]
-pub use rocks::{RocksOptions, RocksSettings, RocksStorage};
+pub use rocks::{RocksOptions, RocksSettings, RocksStorage, Salvage, StoreLock};
 pub use tables::{Fill, TableName, TableReceiver, TableRef, TableSink, Tables};
 
 /// Column families. The names are part of the on-disk format.

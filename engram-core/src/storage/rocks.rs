@@ -1,9 +1,11 @@
 //! RocksDB behind the storage seam: one database per node, one column family per [`Family`].
 //!
-//! Recovery mode: `TolerateCorruptedTailRecords`. A torn last record (the machine died while
-//! writing it) is dropped, since nothing was acknowledged for it; damage anywhere else fails the
-//! open instead of silently dropping all that follows, which RocksDB's default would do.
+//! RocksDB cannot tell a torn write from damage to acknowledged data, so [`recovery`] decides that before
+//! RocksDB opens the store, from evidence that the write path leaves (ADR 0018).
 
+mod files;
+mod recovery;
+mod salvage;
 mod settings;
 mod tables;
 
@@ -11,7 +13,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
 use rocksdb::{
     BlockBasedIndexType, BlockBasedOptions, Cache, ColumnFamily, ColumnFamilyDescriptor, DB,
     DBCompressionType, DBRecoveryMode, IteratorMode, Options, ReadOptions, SnapshotWithThreadMode,
@@ -19,8 +21,12 @@ use rocksdb::{
 };
 use self_cell::self_cell;
 
+pub use self::files::StoreLock;
+use self::files::{WatermarkFile, io_error};
+pub use self::salvage::Salvage;
 pub use self::settings::{RocksOptions, RocksSettings};
 use self::tables::TableFiles;
+use super::wal::sync_stamp;
 use super::{
     Batch, BatchOp, Durability, Family, Order, Reader, Records, Storage, StorageError, Tables,
 };
@@ -29,6 +35,12 @@ use super::{
 const MEMTABLE_BLOOM_RATIO: f64 = 0.02;
 /// Room in a write batch around the key and the value of an operation.
 const OP_FRAME_BYTES: usize = 12;
+/// Room in a write batch for its header and its sync stamp.
+const BATCH_FRAME_BYTES: usize = 32;
+/// On macOS `fsync` leaves data in the drive's cache, and RocksDB uses `F_FULLFSYNC` only when it is compiled
+/// with the flag in `.cargo/config.toml`. Programs that embed this crate are built without that file.
+const NEEDS_FULL_SYNC: bool =
+    cfg!(target_vendor = "apple") && option_env!("ENGRAM_ROCKSDB_HAS_FULLFSYNC").is_none();
 /// Each shard of the table cache rounds its capacity up, so many shards would exceed a small limit.
 const TABLE_CACHE_SHARD_BITS: i32 = 2;
 
@@ -49,13 +61,21 @@ struct Shared {
     /// Writes that are in the log, and how many of them a sync has covered.
     written: AtomicU64,
     synced: Mutex<u64>,
+    /// RocksDB's sequence number at the last sync. Every batch is stamped with it.
+    synced_sequence: AtomicU64,
+    watermark: WatermarkFile,
+    /// Shared by writers; exclusive during an ingestion, so that its empty record directly follows it.
+    ingestion: RwLock<()>,
+    torn_bytes: u64,
+    /// Declared last, so that it is released after the database has closed.
+    _lock: StoreLock,
 }
 
 impl RocksStorage {
     /// Opens or creates the database in the directory `path`.
     ///
     /// # Errors
-    /// [`StorageError::Corrupt`] when its log or its list of files is damaged; [`StorageError::Open`] when the
+    /// [`StorageError::Corrupt`] when acknowledged data is damaged or missing; [`StorageError::Open`] when the
     /// directory cannot be used or another process holds it.
     pub fn open(path: &Path, options: RocksOptions) -> Result<Self, StorageError> {
         Self::open_with(path, options.into())
@@ -66,6 +86,9 @@ impl RocksStorage {
     /// # Errors
     /// As [`Self::open`].
     pub fn open_with(path: &Path, settings: RocksSettings) -> Result<Self, StorageError> {
+        std::fs::create_dir_all(path).map_err(io_error(path))?;
+        let lock = StoreLock::acquire(path)?;
+        let torn_bytes = recovery::prepare(&lock)?;
         let options = settings.sizes;
         let cache = Cache::new_lru_cache(options.block_cache_bytes);
         let families = Family::ALL.map(|family| {
@@ -82,8 +105,19 @@ impl RocksStorage {
                 poisoned: AtomicBool::new(false),
                 written: AtomicU64::new(0),
                 synced: Mutex::new(0),
+                synced_sequence: AtomicU64::new(0),
+                watermark: WatermarkFile::open(path).map_err(io_error(path))?,
+                ingestion: RwLock::new(()),
+                torn_bytes,
+                _lock: lock,
             }),
         })
+    }
+
+    /// Bytes of incomplete, unacknowledged writes that were dropped when the store was opened.
+    #[must_use]
+    pub fn torn_bytes(&self) -> u64 {
+        self.shared.torn_bytes
     }
 }
 
@@ -136,12 +170,13 @@ fn family_options(family: Family, sizes: RocksOptions, cache: &Cache) -> Options
 
 fn open_error(path: &Path, error: &rocksdb::Error) -> StorageError {
     let (path, reason) = (path.display().to_string(), error.to_string());
-    match error.kind() {
-        rocksdb::ErrorKind::Corruption => StorageError::Corrupt {
-            what: format!("the store at {path}"),
-            reason,
-        },
-        _ => StorageError::Open { path, reason },
+    // RocksDB reports a table that the manifest lists but the directory lacks as an I/O error.
+    let lacks_table = reason.contains("No such file") && reason.contains(files::TABLE_SUFFIX);
+    if error.kind() == rocksdb::ErrorKind::Corruption || lacks_table {
+        let what = format!("the store at {path}");
+        StorageError::Corrupt { what, reason }
+    } else {
+        StorageError::Open { path, reason }
     }
 }
 
@@ -183,14 +218,33 @@ impl Shared {
         self.check()?;
         if *synced < own {
             let covered = self.written.load(Ordering::Acquire);
-            let flushed = self.db.flush_wal(true);
-            flushed.map_err(|error| self.poison(&error))?;
+            self.sync_wal()?;
             *synced = covered;
         }
         Ok(())
     }
 
-    fn poison(&self, error: &rocksdb::Error) -> StorageError {
+    /// Syncs the WAL and records how far. The caller holds `synced`.
+    fn sync_wal(&self) -> Result<(), StorageError> {
+        let sequence = self.db.latest_sequence_number();
+        let flushed = self.db.flush_wal(true);
+        flushed.map_err(|error| self.poison(&error))?;
+        if NEEDS_FULL_SYNC {
+            self.watermark.sync().map_err(|error| self.poison(&error))?;
+        }
+        self.synced_sequence.store(sequence, Ordering::Release);
+        let recorded = self.watermark.write(sequence);
+        recorded.map_err(|error| self.poison(&error))
+    }
+
+    /// An empty batch with the sync stamp, and room for `bytes` of operations.
+    fn stamped_batch(&self, bytes: usize) -> WriteBatch {
+        let mut batch = WriteBatch::with_capacity_bytes(BATCH_FRAME_BYTES + bytes);
+        batch.put_log_data(sync_stamp(self.synced_sequence.load(Ordering::Acquire)));
+        batch
+    }
+
+    fn poison(&self, error: &dyn std::error::Error) -> StorageError {
         self.poisoned.store(true, Ordering::Release);
         StorageError::Write {
             reason: error.to_string(),
@@ -239,8 +293,8 @@ impl Storage for RocksStorage {
 
     fn write(&self, batch: Batch, durability: Durability) -> Result<(), StorageError> {
         self.shared.check()?;
-        let bytes = batch.bytes() + (batch.ops().len() + 1) * OP_FRAME_BYTES;
-        let mut writes = WriteBatch::with_capacity_bytes(bytes);
+        let bytes = batch.bytes() + batch.ops().len() * OP_FRAME_BYTES;
+        let mut writes = self.shared.stamped_batch(bytes);
         let handles = Family::ALL.map(|family| self.shared.family(family));
         for op in batch.into_ops() {
             match op {
@@ -250,12 +304,18 @@ impl Storage for RocksStorage {
                 BatchOp::Delete { family, key } => {
                     writes.delete_cf(handles[family as usize], key);
                 }
+                // It would use a sequence number that no table ever holds, which looks like a lost write.
+                BatchOp::DeleteRange { start, end, .. } if start >= end => {}
                 BatchOp::DeleteRange { family, start, end } => {
                     writes.delete_range_cf(handles[family as usize], start, end);
                 }
             }
         }
+        let no_ingestion = self.shared.ingestion.read();
+        // A failed ingestion may have left a gap that no record explains.
+        self.shared.check()?;
         let written = self.shared.db.write(writes);
+        drop(no_ingestion);
         written.map_err(|error| self.shared.poison(&error))?;
         match durability {
             Durability::Sync => self.shared.sync(),

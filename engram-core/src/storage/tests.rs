@@ -456,39 +456,3 @@ fn a_block_that_has_rotted_is_damage() {
         "{failure:?}"
     );
 }
-
-#[cfg(feature = "rocksdb")]
-#[test]
-fn a_torn_last_record_is_dropped_and_a_damaged_one_is_refused() {
-    let reopened = |harm: fn(&mut Vec<u8>)| {
-        let directory = tempfile::tempdir().expect("a directory");
-        let open = || RocksStorage::open(directory.path(), RocksOptions::default());
-        let storage = open().expect("opens");
-        for key in 1..=3 {
-            put(&storage, &[key], &[key; 100], Durability::Sync);
-        }
-        drop(storage);
-        let files = std::fs::read_dir(directory.path()).expect("a directory");
-        let files = files.map(|entry| entry.expect("an entry").path());
-        let logs = files.filter(|path| path.extension().is_some_and(|it| it == "log"));
-        let log = logs.max().expect("a log");
-        let mut bytes = std::fs::read(&log).expect("read");
-        harm(&mut bytes);
-        std::fs::write(&log, bytes).expect("written");
-        open().map(|storage| contents(&storage, &[], &[9], Order::Ascending).len())
-    };
-    assert_eq!(reopened(|_| ()).expect("opens"), 3);
-    assert_eq!(
-        reopened(|log| log.truncate(log.len() - 10)).expect("opens"),
-        2
-    );
-    let first: fn(&mut Vec<u8>) = |log| log[50] ^= 1;
-    let last: fn(&mut Vec<u8>) = |log| *log.last_mut().expect("a record") ^= 1;
-    for harm in [first, last] {
-        let opened = reopened(harm);
-        assert!(
-            matches!(opened, Err(StorageError::Corrupt { .. })),
-            "{opened:?}"
-        );
-    }
-}

@@ -16,6 +16,7 @@ pub mod import;
 pub mod memory;
 pub mod output;
 pub mod recall;
+pub mod repair;
 pub mod space;
 pub mod spread;
 pub mod start;
@@ -49,6 +50,12 @@ enum Command {
     Demo(DemoArgs),
     /// Run a node
     Start(StartArgs),
+    /// Salvage the data directory of a node that does not start
+    ///
+    /// Without --apply this is a dry run: it reports the damage and what a repair would lose. With --apply
+    /// the original files are kept in the data directory. Stop the node first. A replica that may have lost
+    /// log entries does not vote until the other replicas have restored them.
+    Repair(repair::RepairArgs),
     /// Create, list, describe, alter and drop spaces
     Space(WithClient<space::SpaceArgs>),
     /// Load memories and associations into a space
@@ -153,6 +160,7 @@ async fn run(command: Command, seams: &Seams) -> Result<Exit, Failure> {
     match command {
         Command::Demo(args) => demo::run(&args, seams).await,
         Command::Start(args) => start::run(args, seams).await,
+        Command::Repair(args) => repair::run(&args, seams),
         Command::Space(with) => space::run(&with.args, &with.client, seams).await,
         Command::Import(with) => import::run(&with.args, &with.client, seams).await,
         Command::Export(with) => export::run(&with.args, &with.client, seams).await,
@@ -192,6 +200,9 @@ fn local(ended: Result<String, String>) -> Result<Exit, Failure> {
 impl Command {
     /// How the user wants errors, too.
     fn output(&self) -> Output {
+        if let Self::Repair(args) = self {
+            return args.output;
+        }
         self.client().map_or(Output::Table, |client| client.output)
     }
 
@@ -217,6 +228,7 @@ impl Command {
             Self::Verify(with) => Some(&with.client),
             Self::Demo(_)
             | Self::Start(_)
+            | Self::Repair(_)
             | Self::Cert(_)
             | Self::Token(_)
             | Self::Completions { .. }

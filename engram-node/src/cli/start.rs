@@ -61,7 +61,7 @@ fn plan_memory(options: &mut MemoryOptions, detected: Option<u64>) -> MemoryBudg
 fn no_start(error: &ServerError) -> Failure {
     let next = match error {
         ServerError::Storage(StorageError::Corrupt { .. }) => {
-            "engram start --join PEER with an empty --data-dir, then engram cluster decommission for the damaged node"
+            "engram repair --data-dir DIR (a dry run); or replace the node: engram start --join PEER with an empty --data-dir, then engram cluster decommission"
         }
         _ => "engram start --help",
     };

@@ -61,7 +61,7 @@ impl Damages {
 
 /// Nobody is known to lead a group: to be tried again.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
-#[error("no other member has proved that it leads group {group}")]
+#[error("no other member has confirmed its leadership of group {group}")]
 pub struct NoLeader {
     group: GroupId,
 }
@@ -104,7 +104,7 @@ impl Consensus {
         let reason = "its records are damaged";
         inner.clear_group(group, led, reason).await?;
         metrics::counter!("engram_replicas_repaired_total").increment(1);
-        tracing::warn!(%group, "a damaged replica begins anew: the others bring it back");
+        tracing::warn!(%group, "reset a damaged replica: the leader will restore it");
         let spec = GroupSpec {
             bootstrap: false,
             ..spec.clone()

@@ -17,7 +17,7 @@ use super::config::ConsensusConfig;
 use super::damage::Damages;
 use super::deletion::{Absent, Deletions, groups_on_disk};
 use super::group::{Group, Opened};
-use super::log::{LogStore, LogWriter, Marks};
+use super::log::{Fences, LogStore, LogWriter, Marks};
 use super::network::Networks;
 use super::receive::Parts;
 use super::recovery::Recovery;
@@ -46,6 +46,7 @@ pub(super) struct Inner {
     pub seams: Seams,
     pub snapshots: SnapshotStore,
     pub damages: Damages,
+    pub(super) fences: Fences,
     /// Snapshots of which a part was received.
     pub parts: Arc<Parts>,
     /// Once the heartbeats run.
@@ -93,9 +94,10 @@ impl Consensus {
         let cleared = seams.blocking(move || {
             staging.clear_staging()?;
             let marks = Marks::open(&reading, &dir, before_ack);
-            Ok::<_, std::io::Error>((groups_on_disk(&*store), marks))
+            let fences = Fences::open(&reading, &dir)?;
+            Ok::<_, std::io::Error>((groups_on_disk(&*store), marks, fences))
         });
-        let (absent, marks) = cleared.await.map_err(|error| StartError::Storage {
+        let (absent, marks, fences) = cleared.await.map_err(|error| StartError::Storage {
             group,
             reason: error.to_string(),
         })?;
@@ -108,6 +110,7 @@ impl Consensus {
             raft_config,
             snapshots,
             damages: Damages::default(),
+            fences,
             parts: Arc::default(),
             writer: LogWriter::start(&seams, Arc::clone(&storage), marks),
             links: Links::new(seams.clone(), peers, local),
@@ -424,9 +427,14 @@ impl Inner {
         }
         let last = log.last().map(Into::into);
         let (marks, local) = (&self.writer.marks, self.config.node);
-        let recovery = Recovery::needed(local, marks.of(group), last, spec.electors.clone());
-        if let Some(recovery) = &recovery {
-            marks.require(group, recovery.mark());
+        let (mark, electors) = (marks.of(group), spec.electors.clone());
+        let may_be_lost = last.is_none() && !spec.bootstrap;
+        let recovery = match self.fences.covers(group, may_be_lost) {
+            true => Some(Recovery::fenced(local, mark, electors)),
+            false => Recovery::needed(local, mark, last, electors),
+        };
+        if let Some(mark) = recovery.as_ref().and_then(Recovery::mark) {
+            marks.require(group, mark);
         }
         let returns = self.absent.lock().left.contains(&group);
         // A log that has lost everything is none that never was.

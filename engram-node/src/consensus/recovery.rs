@@ -7,6 +7,9 @@
 //!    `--> a leader has brought the log to the mark: as any other replica (from either state)
 //! ```
 //!
+//! After a repair of the store the mark is only a lower bound, and the replica is fenced: it first learns how
+//! far its log may have reached, from a leader that proves its leadership or from all other voters (ADR 0018).
+//!
 //! While it is short it announces itself to the other members, again and again. A leader then
 //! accepts that this log went back; before that its entries are refused, since openraft takes a log
 //! that went back for a bug. [`Recovery`] decides and knows no network; [`Inner::recover`] drives it.
@@ -16,7 +19,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engram_core::planted;
-use engram_core::types::NodeId;
+use engram_core::types::{GroupId, NodeId};
 use parking_lot::Mutex;
 
 use super::group::Group;
@@ -30,8 +33,8 @@ const ANNOUNCE_TIMEOUT: Duration = Duration::from_secs(1);
 /// What a short replica may do.
 pub struct Recovery {
     local: NodeId,
-    /// Where its log was.
-    mark: Mark,
+    /// The store was repaired: the log may have lost more than its mark shows, and the vote too.
+    is_fenced: bool,
     /// Who may vote, by the cluster map.
     on_the_map: BTreeSet<NodeId>,
     state: Mutex<State>,
@@ -48,6 +51,10 @@ pub struct Told {
 
 #[derive(Default)]
 struct State {
+    /// The position that the log must reach again.
+    mark: Option<Mark>,
+    /// `mark` is only a lower bound so far.
+    is_unbounded: bool,
     told: BTreeMap<NodeId, Told>,
     /// Who has sent entries before it knew.
     refused: BTreeSet<NodeId>,
@@ -72,9 +79,10 @@ impl State {
         electors
     }
 
-    /// Once all of them have told: the furthest of their logs' ends. Never while this log names nobody.
+    /// Once all of them have told: the furthest of their logs' ends. Never while this log names no
+    /// voter, unless it is fenced and the map names them.
     fn floor(&self, recovery: &Recovery, voters: &BTreeSet<NodeId>) -> Option<Option<Mark>> {
-        if voters.is_empty() {
+        if voters.is_empty() && (!recovery.is_fenced || recovery.on_the_map.is_empty()) {
             return None;
         }
         let electors = self.electors(recovery, voters);
@@ -95,14 +103,51 @@ impl Recovery {
         let mark = mark.filter(|mark| last < Some(*mark))?;
         Some(Self {
             local,
-            mark,
+            is_fenced: false,
             on_the_map,
-            state: Mutex::default(),
+            state: Mutex::new(State {
+                mark: Some(mark),
+                ..State::default()
+            }),
         })
     }
 
-    pub fn mark(&self) -> Mark {
-        self.mark
+    /// The recovery of a replica whose log reached `mark` at least, and possibly further.
+    pub fn fenced(local: NodeId, mark: Option<Mark>, on_the_map: BTreeSet<NodeId>) -> Self {
+        Self {
+            local,
+            is_fenced: true,
+            on_the_map,
+            state: Mutex::new(State {
+                mark,
+                is_unbounded: true,
+                ..State::default()
+            }),
+        }
+    }
+
+    pub fn mark(&self) -> Option<Mark> {
+        self.state.lock().mark
+    }
+
+    /// A leader has proved its leadership, so its log, which ends at `last`, holds every committed entry.
+    fn bound_by_leader(&self, last: Option<Mark>) {
+        let mut state = self.state.lock();
+        if std::mem::take(&mut state.is_unbounded) {
+            state.mark = state.mark.max(last);
+        }
+    }
+
+    /// Bounds the mark by the furthest log once all other voters have answered. Returns whether it is bounded.
+    fn bound_by_voters(&self, voters: &BTreeSet<NodeId>) -> bool {
+        let mut state = self.state.lock();
+        if state.is_unbounded
+            && let Some(floor) = state.floor(self, voters)
+        {
+            state.mark = state.mark.max(floor);
+            state.is_unbounded = false;
+        }
+        !state.is_unbounded
     }
 
     /// Whether a leader of this term may be followed. The vote that went with what was lost may be gone,
@@ -110,7 +155,11 @@ impl Recovery {
     /// itself again before all others have told how far they are.
     pub fn admits_term(&self, term: u64, voters: &BTreeSet<NodeId>) -> bool {
         let state = self.state.lock();
-        state.over || term >= self.mark.term || state.floor(self, voters).is_some()
+        let reaches = |mark: Option<Mark>| mark.is_none_or(|mark| term >= mark.term);
+        let floor = state.floor(self, voters);
+        state.over
+            || (!state.is_unbounded && reaches(state.mark))
+            || floor.is_some_and(|floor| !self.is_fenced || reaches(floor))
     }
 
     /// Whether entries may be taken from a node: it knows that this log went back. If not, it will be
@@ -143,7 +192,7 @@ impl Recovery {
     /// Looks whether it is over, now that the log ends at `last`.
     pub fn is_over(&self, last: Option<Mark>) -> bool {
         let mut state = self.state.lock();
-        state.over |= last >= Some(self.mark);
+        state.over |= !state.is_unbounded && last >= state.mark;
         state.over
     }
 
@@ -152,7 +201,9 @@ impl Recovery {
         let state = self.state.lock();
         let mut silent = state.electors(self, voters);
         silent.extend(hosts.iter().chain(&state.refused));
-        silent.retain(|node| *node != self.local && !state.told.contains_key(node));
+        // A node that has answered may have become leader since.
+        let is_wanted = |node: &NodeId| state.is_unbounded || !state.told.contains_key(node);
+        silent.retain(|node| *node != self.local && is_wanted(node));
         silent
     }
 }
@@ -166,31 +217,41 @@ impl Inner {
         };
         let (mark, last) = (recovery.mark(), group.log_end());
         if returns {
-            tracing::info!(group = %group.id, ?mark, "the replica begins anew where there was one");
+            tracing::info!(group = %group.id, ?mark, "a new replica replaces an earlier one on this node");
+        } else if last >= mark {
+            tracing::warn!(group = %group.id, "the store was repaired: this replica does not vote until it has caught up");
         } else {
             metrics::counter!("engram_log_short_total").increment(1);
             tracing::error!(group = %group.id, ?mark, ?last, "the log ends short of what was on disk");
         }
         let (mut campaigns, mut warned) = (false, returns);
+        let mut is_fenced = recovery.is_fenced;
         while group.stopped().is_none() {
             let silent = recovery.silent(&group.voters(), &group.hosts);
             let announced = silent
                 .into_iter()
                 .map(|node| self.announce(&group, recovery, node));
             futures::future::join_all(announced).await;
+            if is_fenced && recovery.bound_by_voters(&group.voters()) {
+                is_fenced = false;
+                self.lift_fence(group.id, recovery.mark()).await;
+            }
             let last = group.log_end();
             if recovery.is_over(last) {
                 group.raft.runtime_config().elect(true);
                 self.writer.marks.release(group.id);
-                tracing::info!(group = %group.id, "the log has what it had lost");
+                tracing::info!(group = %group.id, "the log has recovered its lost entries");
+                if group.id == GroupId::CONTROL {
+                    self.fences.stop_covering_new_groups();
+                }
                 return;
             }
             let may_campaign = recovery.may_campaign(last, &group.voters());
-            if may_campaign && !warned {
+            if may_campaign && !warned && !is_fenced {
                 warned = true;
                 tracing::error!(
                     group = %group.id,
-                    "nobody has what this log has lost: the group goes on without it"
+                    "no replica has the entries that this log lost: the group continues without them"
                 );
                 metrics::counter!("engram_log_tail_lost_total").increment(1);
             }
@@ -202,6 +263,22 @@ impl Inner {
         }
     }
 
+    /// Replaces a group's fence with an ordinary mark, which is on disk first.
+    async fn lift_fence(&self, group: GroupId, mark: Option<Mark>) {
+        let (marks, fences) = (self.writer.marks.clone(), self.fences.clone());
+        let lifted = self.seams.blocking(move || {
+            if let Some(mark) = mark {
+                marks.require(group, mark);
+                marks.reached(&[(group, mark)])?;
+            }
+            marks.save()?;
+            fences.lift(group)
+        });
+        if let Err(error) = lifted.await {
+            tracing::warn!(%group, %error, "cannot record the end of a fence: it applies again after a restart");
+        }
+    }
+
     async fn announce(&self, group: &Group, recovery: &Recovery, node: NodeId) {
         let last = group.log_end_id().map(wire::log_id);
         let asked = self.ask_log_end(group.id, node, last, ANNOUNCE_TIMEOUT);
@@ -210,6 +287,9 @@ impl Inner {
                 last: end.last.map(|id| Mark::from(wire::read_log_id(id))),
                 voters: end.voters.into_iter().map(NodeId).collect(),
             };
+            if end.leads {
+                recovery.bound_by_leader(told.last);
+            }
             recovery.told(node, told);
         }
     }
@@ -339,6 +419,28 @@ mod tests {
         let recovery = short(&[1]);
         recovery.told(NodeId(2), end(8, &[1]));
         assert!(recovery.may_campaign(at(5), &nodes(&[1])));
+    }
+
+    #[test]
+    fn a_fenced_replica_does_not_trust_its_mark() {
+        let all = nodes(&[1, 2, 3]);
+        let recovery = Recovery::fenced(NodeId(1), at(5), all.clone());
+        recovery.told(NodeId(2), end(5, &[1, 2, 3]));
+        assert!(!recovery.bound_by_voters(&all) && !recovery.is_over(at(5)));
+        assert!(!recovery.admits_candidate(at(5), &all) && !recovery.admits_term(2, &all));
+        recovery.told(NodeId(3), end(9, &[1, 2, 3]));
+        assert!(recovery.bound_by_voters(&all) && !recovery.admits_term(1, &all));
+        assert!(!recovery.admits_candidate(at(8), &all) && !recovery.is_over(at(8)));
+        assert!(recovery.is_over(at(9)));
+    }
+
+    #[test]
+    fn a_proven_leader_bounds_a_fence_while_a_voter_is_down() {
+        let all = nodes(&[1, 2, 3, 4, 5]);
+        let recovery = Recovery::fenced(NodeId(1), None, all.clone());
+        recovery.bound_by_leader(at(9));
+        assert!(recovery.admits_term(2, &all) && !recovery.admits_candidate(at(9), &all));
+        assert!(!recovery.is_over(at(8)) && recovery.is_over(at(9)));
     }
 
     #[test]

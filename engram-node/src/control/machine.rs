@@ -22,9 +22,9 @@ use super::wire;
 use crate::consensus::{Machine, MachineError, SnapshotSource};
 
 /// Key of the cluster map in the metadata family.
-const MAP_KEY: &[u8] = &[3];
+pub(crate) const MAP_KEY: &[u8] = &[3];
 /// Key of the map of a replica that began anew and is behind the published one.
-const BEHIND_KEY: &[u8] = &[3, 1];
+pub(crate) const BEHIND_KEY: &[u8] = &[3, 1];
 /// Largest map that a snapshot may carry, in bytes.
 const MAP_BYTES_MAX: u64 = 256 << 20;
 

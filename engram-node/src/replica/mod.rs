@@ -30,7 +30,7 @@ use tokio::sync::Notify;
 
 pub use self::crew::Hands;
 pub use self::gate::{INDEX_TAIL_MAX_DEFAULT, INDEX_TAIL_MAX_LEAST, LinkGate, LinkingLags};
-use self::group::GroupPartitions;
+pub(crate) use self::group::GroupPartitions;
 pub use self::machine::DataMachine;
 pub use self::purging::{Cleared, Purging};
 use crate::consensus::{Machine, MachineError, MachineFactory};

@@ -11,7 +11,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use async_trait::async_trait;
-use engram_core::storage::{RocksOptions, RocksSettings, RocksStorage, Storage, StorageError};
+use engram_core::storage::{RocksOptions, RocksSettings, Storage, StorageError};
 use rand::Rng as _;
 use tokio::net::{TcpListener, TcpStream, UdpSocket, lookup_host};
 
@@ -21,6 +21,7 @@ use super::{
     BoxFuture, Clock, Datagrams, Disk, Entropy, FileWriter, Lane, Listener, Net, Seams, Stream,
     Tasks, Turn, Work,
 };
+use crate::repair;
 
 /// The seams of a real process. Call inside a tokio runtime.
 #[must_use]
@@ -188,11 +189,7 @@ struct OsDisk {
 
 impl Disk for OsDisk {
     fn open_store(&self, directory: &Path) -> Result<Arc<dyn Storage>, StorageError> {
-        create_private(directory).map_err(|error| StorageError::Open {
-            path: directory.display().to_string(),
-            reason: error.to_string(),
-        })?;
-        Ok(Arc::new(RocksStorage::open_with(directory, self.store)?))
+        Ok(Arc::new(repair::open_store(self, directory, self.store)?))
     }
 
     fn read_file(&self, path: &Path) -> std::io::Result<Vec<u8>> {

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::control::ClusterId;
 use crate::seams::Seams;
 
-const KEY: &[u8] = b"\x00node";
+pub(crate) const KEY: &[u8] = b"\x00node";
 const FORMAT: u8 = 1;
 
 /// What the data directory says about its node.
@@ -80,7 +80,7 @@ impl NodeIdentity {
     }
 }
 
-fn decode(bytes: &[u8]) -> Result<NodeIdentity, StorageError> {
+pub(crate) fn decode(bytes: &[u8]) -> Result<NodeIdentity, StorageError> {
     let corrupt = |reason: String| StorageError::Corrupt {
         what: "the node record".into(),
         reason,

@@ -18,7 +18,7 @@ use crate::storage::{
     Family, Fill, StorageError, TableName, TableReceiver, TableRef, TableSink, Tables,
 };
 
-const DIRECTORY: &str = "tables";
+pub const DIRECTORY: &str = "tables";
 const FINISHED: &str = "sst";
 const UNFINISHED: &str = "part";
 
@@ -113,7 +113,7 @@ impl TableReceiver for Receiving {
         if self.received > self.table.bytes {
             return Err(StorageError::Table {
                 what: format!("table {}", self.table.name),
-                reason: "more came than it has".into(),
+                reason: "received more bytes than its announced size".into(),
             });
         }
         self.hasher.update(bytes);
@@ -127,7 +127,7 @@ impl TableReceiver for Receiving {
         if self.received != self.table.bytes || name != self.table.name {
             return Err(StorageError::Corrupt {
                 what: format!("table {}", self.table.name),
-                reason: "what came is not what was announced".into(),
+                reason: "its size or hash differs from the announced one".into(),
             });
         }
         let flushed = self.file.flush();
@@ -236,10 +236,24 @@ impl Tables for Arc<Shared> {
     }
 
     fn ingest(&self, tables: &[TableRef]) -> Result<(), StorageError> {
+        // Ingestion uses sequence numbers without a WAL record. An empty record explains the gap, and no
+        // other write or sync may come before it.
+        let _writes = self.ingestion.write();
+        let _syncing = self.synced.lock();
         self.check()?;
-        Family::ALL
+        self.sync_wal()?;
+        // While a snapshot exists every ingestion takes a sequence number, so recovery notices a lost one.
+        let _snapshot = self.db.snapshot();
+        let ingested = Family::ALL
             .into_iter()
-            .try_for_each(|family| self.ingest_family(family, tables))
+            .try_for_each(|family| self.ingest_family(family, tables));
+        if self.check().is_err() {
+            return ingested;
+        }
+        let written = self.db.write(self.stamped_batch(0));
+        written.map_err(|error| self.poison(&error))?;
+        self.sync_wal()?;
+        ingested
     }
 }
 

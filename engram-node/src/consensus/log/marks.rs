@@ -24,6 +24,7 @@ use tokio::sync::Notify;
 use crate::consensus::runtime::LogId;
 use crate::seams::Seams;
 
+pub(super) const FILE: &str = "log-marks";
 const MAGIC: &[u8; 4] = b"ENGM";
 const VERSION: u8 = 1;
 const HEAD_BYTES: usize = 4 + 1 + 4;
@@ -69,17 +70,17 @@ struct Shared {
 impl Marks {
     /// Blocks while it reads the file.
     pub fn open(seams: &Seams, data_dir: &Path, before_ack: bool) -> Self {
-        let path = data_dir.join("log-marks");
+        let path = data_dir.join(FILE);
         let marks = match seams.disk.read_file(&path) {
             Ok(bytes) => decode(&bytes).unwrap_or_else(|| {
                 // It is written whole or not at all: this is no crash.
                 metrics::counter!("engram_log_marks_damaged_total").increment(1);
-                tracing::error!(path = %path.display(), "the marks of the logs are damaged");
+                tracing::error!(path = %path.display(), "the file of log watermarks is damaged");
                 BTreeMap::new()
             }),
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => BTreeMap::new(),
             Err(error) => {
-                tracing::error!(path = %path.display(), %error, "the marks of the logs cannot be read");
+                tracing::error!(path = %path.display(), %error, "cannot read the log watermarks");
                 BTreeMap::new()
             }
         };
@@ -121,7 +122,7 @@ impl Marks {
         let saving = self.clone();
         if let Err(error) = self.shared.seams.blocking(move || saving.save()).await {
             // No entry is lost by it. At worst a log is taken for short, and waits for the others.
-            tracing::warn!(%error, "the marks of the logs cannot be written");
+            tracing::warn!(%error, "cannot write the log watermarks");
             self.shared.changed.notify_one();
         }
     }
@@ -206,7 +207,7 @@ impl Marks {
     }
 }
 
-fn encode(marks: &BTreeMap<GroupId, Mark>) -> Vec<u8> {
+pub(super) fn encode(marks: &BTreeMap<GroupId, Mark>) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(HEAD_BYTES + marks.len() * ENTRY_BYTES + 4);
     bytes.extend(MAGIC);
     bytes.push(VERSION);
@@ -221,7 +222,7 @@ fn encode(marks: &BTreeMap<GroupId, Mark>) -> Vec<u8> {
     bytes
 }
 
-fn decode(bytes: &[u8]) -> Option<BTreeMap<GroupId, Mark>> {
+pub(super) fn decode(bytes: &[u8]) -> Option<BTreeMap<GroupId, Mark>> {
     let (body, checksum) = bytes.split_last_chunk::<4>()?;
     if crc32c::crc32c(body) != u32::from_be_bytes(*checksum) {
         return None;

@@ -6,14 +6,18 @@
 //! before its fsync; after a failed write every group stops and nothing is retried; a record whose
 //! checksum does not chain to its predecessor's is corruption, never skipped or cut off.
 
+mod fences;
 mod marks;
 mod reader;
 mod record;
+#[cfg(feature = "rocksdb")]
+pub(crate) mod salvage;
 mod store;
 #[cfg(test)]
 mod tests;
 mod writer;
 
+pub(crate) use fences::Fences;
 pub use marks::{Mark, Marks};
 pub use record::Header;
 pub use store::LogStore;

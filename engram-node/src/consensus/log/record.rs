@@ -37,7 +37,8 @@ pub fn encode(previous: u32, entry: &Entry) -> (Vec<u8>, u32) {
 /// [`StorageError::Corrupt`] when the record does not chain to `previous`, or is not of `index`.
 pub fn decode(previous: u32, index: u64, bytes: &[u8]) -> Result<(Entry, u32), StorageError> {
     let what = || format!("log record {index}");
-    let header = Header::read(bytes).ok_or_else(|| corrupt(what(), "too short or unknown"))?;
+    let header = Header::read(bytes)
+        .ok_or_else(|| corrupt(what(), "too short, or of an unknown version"))?;
     let computed = checksum(previous, bytes);
     if computed != header.chain && !planted!("log-chain-unchecked") {
         let reason = format!(
@@ -49,7 +50,7 @@ pub fn decode(previous: u32, index: u64, bytes: &[u8]) -> Result<(Entry, u32), S
     if header.id.index != index {
         return Err(corrupt(
             what(),
-            format!("it says it is record {}", header.id.index),
+            format!("its header has index {}", header.id.index),
         ));
     }
     let payload = decode_payload(&bytes[HEADER_BYTES..]).map_err(|why| corrupt(what(), why))?;

@@ -73,9 +73,9 @@ pub(super) struct Cached {
 }
 
 #[derive(Serialize, Deserialize)]
-struct PurgeMark {
-    last: LogIdRecord,
-    chain: u32,
+pub(super) struct PurgeMark {
+    pub last: LogIdRecord,
+    pub chain: u32,
 }
 
 impl LogStore {

@@ -217,7 +217,7 @@ impl Task {
                 marks
                     .reached(&reached)
                     .map_err(|error| StorageError::Write {
-                        reason: format!("the marks of the logs: {error}"),
+                        reason: format!("cannot write the log watermarks: {error}"),
                     })
             })
             .await;
