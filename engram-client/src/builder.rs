@@ -8,6 +8,7 @@ use tonic::metadata::{Ascii, MetadataValue};
 use tonic::transport::{Certificate, ClientTlsConfig, Identity};
 
 use crate::client::{Client, Inner, Settings};
+use crate::contact::LatestContact;
 use crate::error::{Error, ErrorKind};
 use crate::machine::{Machine, Source};
 use crate::pipeline::Pipelines;
@@ -174,6 +175,7 @@ impl ClientBuilder {
             authorization,
             ids: RequestIds::new(source.clone()),
             routes: Routes::default(),
+            contact: LatestContact::default(),
             budget: Budget::full(self.retries),
             session: self.session.then(Session::default),
             source,

@@ -182,6 +182,7 @@ impl Client {
     {
         let deadline = Deadline::after(self.settings.deadline);
         let mut history = History::default();
+        self.inner.contact.begin();
         loop {
             let followed = history.hint.is_some();
             let target = self
@@ -195,6 +196,7 @@ impl Client {
                 Some(Ok(answer)) => {
                     self.inner.pool.answered(&target.address);
                     self.inner.budget.succeeded();
+                    self.inner.contact.answered();
                     return Ok(answer);
                 }
                 Some(Err(status)) => Error::from_status(&status, &target.address),
@@ -202,6 +204,7 @@ impl Client {
             };
             debug!(what = call.what, node = %target.address, %error, "attempt failed");
             self.note_failure(call.route, &target, &error);
+            self.inner.contact.failed(&error);
             self.settle(call, &mut history, error, followed, deadline)
                 .await?;
         }
@@ -233,7 +236,7 @@ impl Client {
         if !self.inner.budget.take() {
             let limit = self.inner.budget.most();
             error.message = format!(
-                "{}; the client's budget of {limit} retries is spent",
+                "{}; the client's budget of {limit} retries is exhausted",
                 error.message
             );
             return Err(error);

@@ -9,6 +9,7 @@ use tonic::metadata::{Ascii, MetadataValue};
 
 use crate::builder::ClientBuilder;
 use crate::call::{Call, Patience, Route};
+use crate::contact::LatestContact;
 use crate::error::{Error, Outcome};
 use crate::machine::{self, Source};
 use crate::memories::SpaceClient;
@@ -35,6 +36,7 @@ pub(crate) struct Inner {
     pub(crate) ids: Arc<RequestIds>,
     pub(crate) routes: Routes,
     pub(crate) budget: Budget,
+    pub(crate) contact: LatestContact,
     pub(crate) session: Option<Session>,
 }
 

@@ -22,6 +22,8 @@
 mod builder;
 mod call;
 mod client;
+mod contact;
+mod ends;
 mod error;
 mod import;
 mod load;
@@ -38,6 +40,8 @@ mod streams;
 
 pub use builder::{ClientBuilder, TlsOptions};
 pub use client::Client;
+pub use contact::Contact;
+pub use ends::{Checked, Ends, EndsPolicy};
 pub use error::{Error, ErrorKind, Outcome};
 pub use import::{BatchReport, Importer};
 pub use load::BulkLoad;

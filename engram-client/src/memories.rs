@@ -195,7 +195,7 @@ impl SpaceClient {
             .short_call(Call::read("get", route), |_| Asked::Get(request.clone()))
             .await?;
         let Answered::Got(answer) = answer else {
-            return Err(Error::protocol("get was answered as another call"));
+            return Err(Error::protocol("the response to get has the wrong type"));
         };
         self.client.absorb(answer.token.as_ref());
         Ok(answer)

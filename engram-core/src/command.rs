@@ -264,15 +264,15 @@ pub enum Rejection {
     VersionMismatch { expected: String, found: String },
     /// The request id is below what this partition still remembers: the outcome is unknown.
     #[error(
-        "the request id is older than the partition remembers; whether it was applied is unknown"
+        "the request id is older than the partition's deduplication window; it is unknown whether the request was applied"
     )]
     RequestTooOld,
     #[error("the memory's hash slot does not belong to this partition")]
     NotInPartition,
-    #[error("the embedding has {actual} components, the space has dimension {expected}")]
+    #[error("the embedding has {actual} components, but the space has dimension {expected}")]
     WrongDimension { expected: u32, actual: u32 },
-    #[error("the id collides with that of another memory under BLAKE3-128")]
+    #[error("the id has the same BLAKE3-128 hash as another memory's id; use a different id")]
     HashCollision,
-    #[error("only a partition that nobody has written to yet can be loaded")]
+    #[error("a bulk load requires a partition that has never been written to")]
     NotFresh,
 }

@@ -20,7 +20,7 @@ pub struct EdgeRecord {
 /// Why bytes are no edge record.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RecordError {
-    #[error("edge record of format version {found}, this build reads {VERSION}")]
+    #[error("edge record has format version {found}, but this build reads version {VERSION}")]
     Version { found: u8 },
     #[error("edge record cannot be decoded: {reason}")]
     Malformed { reason: String },
@@ -45,7 +45,7 @@ impl EdgeRecord {
         let (record, rest): (Self, _) =
             postcard::take_from_bytes(body).map_err(|error| malformed(error.to_string()))?;
         if !rest.is_empty() {
-            return Err(malformed(format!("{} bytes too many", rest.len())));
+            return Err(malformed(format!("{} trailing bytes", rest.len())));
         }
         record
             .state
@@ -71,10 +71,10 @@ impl EdgeState {
             .as_ref()
             .is_some_and(|base| base.sum_wc > base.sum_c)
         {
-            return Err("the base weighs more than 1");
+            return Err("the base weight is greater than 1");
         }
         if self.base.as_ref().is_some_and(|base| !base.is_possible()) {
-            return Err("the base is of nothing, or from the future");
+            return Err("the base is empty, or its lag exceeds its sequence");
         }
         let covered = |dot| {
             self.removals
@@ -82,7 +82,7 @@ impl EdgeState {
                 .any(|removal| removal.context.covers(dot))
         };
         if self.contributions.keys().any(covered) {
-            return Err("a removed contribution is still there");
+            return Err("a removed contribution is still present");
         }
         Ok(())
     }

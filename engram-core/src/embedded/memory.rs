@@ -28,13 +28,13 @@ pub enum NewMemoryError {
     Id(#[from] MemoryIdError),
     #[error(transparent)]
     Parts(#[from] MemoryError),
-    #[error("a relation has 1 to {max} bytes", max = crate::limits::RELATION_BYTES_MAX)]
+    #[error("a relation must be 1 to {max} bytes long", max = crate::limits::RELATION_BYTES_MAX)]
     Relation,
-    #[error("weights and confidences are in [0, 1]: {0}")]
+    #[error("invalid weight or confidence: {0}")]
     OutOfUnit(#[from] OutOfUnit),
-    #[error("{actual} edges, at most {max} are allowed", max = crate::limits::EDGES_PER_REMEMBER_MAX)]
+    #[error("the memory has {actual} edges; at most {max} are allowed", max = crate::limits::EDGES_PER_REMEMBER_MAX)]
     TooManyEdges { actual: usize },
-    #[error("the edge to {to} with the relation {relation:?} is there twice")]
+    #[error("the edge to {to} with relation {relation:?} is listed twice")]
     EdgeTwice { to: MemoryId, relation: String },
 }
 

@@ -110,9 +110,9 @@ pub enum EngramError {
     Open(#[from] OpenError),
     #[error(transparent)]
     Config(#[from] SpaceConfigError),
-    #[error("space {name} exists with another configuration")]
+    #[error("space {name} already exists with a different configuration")]
     SpaceExists { name: String },
-    #[error("there is no space {name}")]
+    #[error("space {name} does not exist")]
     NoSuchSpace { name: String },
 }
 

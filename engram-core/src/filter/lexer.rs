@@ -106,7 +106,7 @@ impl<'a> Lexer<'a> {
             '>' if self.eat('=') => Token::Comparison(Comparison::GreaterOrEqual),
             '>' => Token::Comparison(Comparison::Greater),
             other => {
-                let expected = "a name, a text, a number, an operator or a parenthesis";
+                let expected = "a name, text in quotes, a number, an operator or a parenthesis";
                 let found = format!("{other:?}");
                 return Err(FilterErrorReason::Unexpected { expected, found });
             }

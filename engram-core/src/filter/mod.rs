@@ -29,7 +29,7 @@ pub struct FilterError {
 /// What is wrong there.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FilterErrorReason {
-    #[error("it has {bytes} bytes, at most {max} are allowed", max = crate::limits::FILTER_BYTES_MAX)]
+    #[error("the filter has {bytes} bytes; at most {max} are allowed", max = crate::limits::FILTER_BYTES_MAX)]
     TooLong { bytes: usize },
     #[error("nested deeper than {max}", max = crate::limits::FILTER_DEPTH_MAX)]
     TooDeep,
@@ -38,13 +38,13 @@ pub enum FilterErrorReason {
         expected: &'static str,
         found: String,
     },
-    #[error("the text is not closed")]
+    #[error("the quoted text is not closed")]
     OpenText,
-    #[error("\\{0} is no escape; there are \\\\ \\\" \\' \\n \\r \\t")]
+    #[error("there is no escape sequence \\{0}; use one of \\\\ \\\" \\' \\n \\r \\t")]
     Escape(char),
     #[error("{0} is not a number")]
     Number(String),
-    #[error("a confidence is in [0, 1]")]
+    #[error("a confidence must be in [0, 1]")]
     Confidence,
 }
 

@@ -231,7 +231,7 @@ impl Parser {
                 self.take();
                 Ok(text)
             }
-            _ => Err(self.unexpected("a text in quotes")),
+            _ => Err(self.unexpected("text in quotes")),
         }
     }
 
@@ -241,7 +241,7 @@ impl Parser {
             Token::Number(number) => Literal::Number(*number),
             Token::Word(word) if word.eq_ignore_ascii_case("true") => Literal::Boolean(true),
             Token::Word(word) if word.eq_ignore_ascii_case("false") => Literal::Boolean(false),
-            _ => return Err(self.unexpected("a text in quotes, a number, true or false")),
+            _ => return Err(self.unexpected("text in quotes, a number, true or false")),
         };
         self.take();
         Ok(literal)

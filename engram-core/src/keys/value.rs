@@ -17,9 +17,9 @@ const RECORD_BYTES_USUAL: usize = 256;
 pub enum BadRecord {
     #[error("the record is empty")]
     Empty,
-    #[error("the record has format version {found}, this program knows {VERSION}")]
+    #[error("the record has format version {found}, but this build reads version {VERSION}")]
     Version { found: u8 },
-    #[error("the record does not decode: {reason}")]
+    #[error("the record cannot be decoded: {reason}")]
     Malformed { reason: String },
 }
 
@@ -59,7 +59,7 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, BadRecord> {
     let malformed = |reason: String| BadRecord::Malformed { reason };
     match postcard::take_from_bytes(body) {
         Ok((record, [])) => Ok(record),
-        Ok((_, rest)) => Err(malformed(format!("{} bytes follow its end", rest.len()))),
+        Ok((_, rest)) => Err(malformed(format!("{} trailing bytes", rest.len()))),
         Err(error) => Err(malformed(error.to_string())),
     }
 }

@@ -49,15 +49,15 @@ pub struct LoadEdge<'a> {
 pub enum LoadRefusal {
     #[error(transparent)]
     Id(#[from] MemoryIdError),
-    #[error("{name:?} is no relation: 1 to {max} bytes are allowed", max = crate::limits::RELATION_BYTES_MAX)]
+    #[error("invalid relation {name:?}: it must be 1 to {max} bytes long", max = crate::limits::RELATION_BYTES_MAX)]
     Relation { name: String },
     #[error("memory {id} does not belong to the partition")]
     NotInPartition { id: String },
-    #[error("memory {id} has an embedding: those go through the log")]
+    #[error("memory {id} has an embedding, which a bulk load does not support")]
     Embedding { id: MemoryId },
-    #[error("memory {id} expects a version: that is checked in the log alone")]
+    #[error("memory {id} has an expected version, which a bulk load does not support")]
     Expected { id: MemoryId },
-    #[error("the rows of one partition take more than {bytes_max} bytes of memory")]
+    #[error("the rows of one partition need more than {bytes_max} bytes of memory")]
     Full { bytes_max: usize },
 }
 

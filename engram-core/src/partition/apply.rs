@@ -42,7 +42,7 @@ pub enum ApplyError {
     Storage(#[from] StorageError),
     #[error("the log creates partition {partition} a second time")]
     CreatedTwice { partition: PartitionId },
-    #[error("the log goes on after it dropped partition {partition}")]
+    #[error("the log has entries for partition {partition} after it was dropped")]
     Dropped { partition: PartitionId },
 }
 

@@ -100,7 +100,7 @@ impl PartitionView {
             if record.vector.is_some() && vector.is_none() {
                 return Err(StorageError::Corrupt {
                     what: format!("memory {}", record.memory.id),
-                    reason: "its embedding is not there".into(),
+                    reason: "its embedding is missing".into(),
                 });
             }
             let embedding = vector

@@ -58,10 +58,10 @@ pub enum LocalError {
     },
     #[error("partition {partition} was dropped")]
     Dropped { partition: PartitionId },
-    #[error("nobody waits for the change any more")]
+    #[error("the request was cancelled before the write was applied")]
     TooLate,
     #[error(
-        "partition {partition} holds {bytes} bytes of edge changes that no majority has taken yet, the most is {}",
+        "partition {partition} holds {bytes} bytes of edge writes that are not yet replicated to a majority; the limit is {}",
         limits::OVERLAY_BYTES_MAX
     )]
     Full {

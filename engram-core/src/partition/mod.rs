@@ -448,7 +448,7 @@ impl Partition {
         };
         let serving_generation =
             Generation::decode(&bytes).map_err(|error| StorageError::Corrupt {
-                what: "a generation".into(),
+                what: "an index generation".into(),
                 reason: error.to_string(),
             })?;
         let mut batch = Batch::new();
@@ -458,7 +458,8 @@ impl Partition {
             &keys::deaths(self.id),
         ) {
             let (key, _) = entry?;
-            let vector = keys::parse_number(&key).ok_or_else(|| read::bad_key("a death"))?;
+            let vector =
+                keys::parse_number(&key).ok_or_else(|| read::bad_key("an index tombstone"))?;
             if serving_generation.slot_of(VectorId(vector)).is_none() {
                 if !planted!("purge-keeps-embeddings") {
                     batch.delete(Family::Vectors, keys::vector(self.id, vector));

@@ -45,10 +45,10 @@ impl Default for PartitionOptions {
 /// Why a partition cannot be opened.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
-    #[error("partition {partition} is not here")]
+    #[error("partition {partition} is not in this store")]
     Missing { partition: PartitionId },
     /// A snapshot has to be installed again; only the overlay is whole.
-    #[error("a snapshot of partition {partition} was not installed to its end")]
+    #[error("a snapshot of partition {partition} was only partly installed")]
     Incomplete { partition: PartitionId },
     #[error(transparent)]
     Storage(#[from] StorageError),
@@ -328,7 +328,7 @@ fn load_generations(reader: &dyn Reader, id: PartitionId) -> Result<Vec<Generati
     let records = read::range(reader, Family::Metadata, &range);
     let decode = |bytes: &[u8]| {
         Generation::decode(bytes).map_err(|error| StorageError::Corrupt {
-            what: "a generation".into(),
+            what: "an index generation".into(),
             reason: error.to_string(),
         })
     };
@@ -342,8 +342,8 @@ fn deaths(
     let range = keys::deaths(id);
     read::range(reader, Family::Metadata, &range).map(|entry| {
         let (key, value) = entry?;
-        let vector = keys::parse_number(&key).ok_or_else(|| read::bad_key("a death"))?;
-        let at = keys::decode(&value).map_err(|error| error.at("a death"))?;
+        let vector = keys::parse_number(&key).ok_or_else(|| read::bad_key("an index tombstone"))?;
+        let at = keys::decode(&value).map_err(|error| error.at("an index tombstone"))?;
         Ok((VectorId(vector), at))
     })
 }
@@ -396,8 +396,9 @@ fn load_marks(reader: &dyn Reader, id: PartitionId) -> Result<VecDeque<MarkId>, 
     let mut noted = Vec::new();
     for entry in read::range(reader, Family::Metadata, &keys::marks(id)) {
         let (key, value) = entry?;
-        let mark = keys::parse_number(&key).ok_or_else(|| read::bad_key("a mark"))?;
-        let record: MarkRecord = keys::decode(&value).map_err(|error| error.at("a mark"))?;
+        let mark = keys::parse_number(&key).ok_or_else(|| read::bad_key("a verification mark"))?;
+        let record: MarkRecord =
+            keys::decode(&value).map_err(|error| error.at("a verification mark"))?;
         noted.push((record.sequence, MarkId(mark)));
     }
     noted.sort_unstable();

@@ -75,7 +75,7 @@ pub fn source_removals(
         reader,
         Family::Edges,
         &key,
-        "the waiting removals of a memory",
+        "the pending removals of a memory",
     )
 }
 
@@ -102,6 +102,6 @@ pub fn range<'a>(reader: &'a dyn Reader, family: Family, range: &KeyRange) -> Re
 pub fn bad_key(what: &str) -> StorageError {
     StorageError::Corrupt {
         what: what.to_owned(),
-        reason: "its key has another form".into(),
+        reason: "its key is malformed".into(),
     }
 }

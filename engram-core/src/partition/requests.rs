@@ -309,7 +309,7 @@ impl RequestTable {
         );
         assert!(
             self.clients.len() <= self.bounds.clients,
-            "more clients than the table may keep"
+            "the client count exceeds the table's limit"
         );
     }
 

@@ -36,8 +36,12 @@ impl Partition {
     /// When storage cannot be read.
     pub fn marked(&self, mark: MarkId) -> Result<Option<MarkDigests>, ReadError> {
         let key = keys::mark(self.id, mark);
-        let record: Option<MarkRecord> =
-            read::record(&*self.storage, Family::Metadata, &key, "a mark")?;
+        let record: Option<MarkRecord> = read::record(
+            &*self.storage,
+            Family::Metadata,
+            &key,
+            "a verification mark",
+        )?;
         Ok(record.map(|record| MarkDigests {
             sequence: record.sequence,
             log_hash: record.log_hash,

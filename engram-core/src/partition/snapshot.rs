@@ -56,7 +56,7 @@ pub enum InstallError {
     /// until another snapshot is installed.
     #[error(transparent)]
     Stream(#[from] StreamError),
-    #[error("the snapshot is of partition {found}, not of {expected}")]
+    #[error("the snapshot belongs to partition {found}, not {expected}")]
     WrongPartition {
         expected: PartitionId,
         found: PartitionId,
@@ -243,12 +243,10 @@ fn family_code(family: Family) -> u8 {
 
 fn check_header(chunks: &mut ChunkReader<'_>, id: PartitionId) -> Result<(), InstallError> {
     let Some((ChunkKind::Header, payload)) = chunks.next()? else {
-        return Err(chunks
-            .damaged("it does not begin with what it is of")
-            .into());
+        return Err(chunks.damaged("it does not start with a header").into());
     };
     let Ok(header) = keys::decode::<Header>(&payload) else {
-        return Err(chunks.damaged("its header does not decode").into());
+        return Err(chunks.damaged("its header cannot be decoded").into());
     };
     if header.partition != id {
         return Err(InstallError::WrongPartition {
@@ -289,8 +287,9 @@ fn receive(
         match kind {
             ChunkKind::Index => index.extend_from_slice(&payload),
             ChunkKind::Records => {
-                let records = take_records(&payload, &allowed)
-                    .ok_or_else(|| chunks.damaged("it holds what is no record of the partition"))?;
+                let records = take_records(&payload, &allowed).ok_or_else(|| {
+                    chunks.damaged("it contains a record that does not belong to the partition")
+                })?;
                 for (family, key, value) in records {
                     if family == Family::Metadata {
                         table.take(id, key, value)?;
@@ -299,7 +298,7 @@ fn receive(
                 }
             }
             ChunkKind::Header | ChunkKind::End => {
-                return Err(chunks.damaged("it begins a second time").into());
+                return Err(chunks.damaged("it contains a second header").into());
             }
         }
         if batch.bytes() >= INSTALL_BATCH_BYTES {

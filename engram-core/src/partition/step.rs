@@ -141,7 +141,7 @@ impl<'a> Step<'a> {
         let stored = super::read::vector(self.reader, self.partition, id)?;
         let record = stored.ok_or_else(|| StorageError::Corrupt {
             what: format!("vector {id}"),
-            reason: "a memory names it, but it is not there".into(),
+            reason: "a memory refers to it, but it is missing".into(),
         })?;
         Ok(record.components)
     }

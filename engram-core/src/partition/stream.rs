@@ -44,9 +44,9 @@ impl ChunkKind {
 pub enum StreamError {
     #[error("reading the snapshot: {0}")]
     Io(#[from] io::Error),
-    #[error("this is no partition snapshot")]
+    #[error("the data is not a partition snapshot")]
     Magic,
-    #[error("the snapshot has format version {found}, this program knows {VERSION}")]
+    #[error("the snapshot has format version {found}, but this build reads version {VERSION}")]
     Version { found: u16 },
     #[error("chunk {chunk} of the snapshot is damaged: {reason}")]
     Damaged { chunk: u64, reason: &'static str },
@@ -72,7 +72,7 @@ impl<'a> ChunkWriter<'a> {
     pub fn chunk(&mut self, kind: ChunkKind, payload: &[u8]) -> io::Result<()> {
         if payload.len() > CHUNK_BYTES_MAX {
             return Err(io::Error::other(
-                "a record is larger than a snapshot chunk may be",
+                "a record exceeds the maximum size of a snapshot chunk",
             ));
         }
         let length = (payload.len() as u32).to_le_bytes();
@@ -131,12 +131,12 @@ impl<'a> ChunkReader<'a> {
             .take(length as u64)
             .read_to_end(&mut payload)?;
         if payload.len() != length {
-            return Err(self.damaged("the stream ends inside it"));
+            return Err(self.damaged("it is truncated"));
         }
         self.hasher.update(&payload);
         let checksum = crc32c::crc32c_append(crc32c::crc32c(&head), &payload);
         if u32::from_le_bytes(self.fixed()?) != checksum {
-            return Err(self.damaged("its checksum differs"));
+            return Err(self.damaged("its checksum does not match"));
         }
         let Some(kind) = ChunkKind::parse(head[0]) else {
             return Err(self.damaged("its kind is unknown"));
@@ -144,7 +144,7 @@ impl<'a> ChunkReader<'a> {
         self.chunks += 1;
         match kind {
             ChunkKind::End if payload == hash_before.as_bytes() => Ok(None),
-            ChunkKind::End => Err(self.damaged("the hash over the whole snapshot differs")),
+            ChunkKind::End => Err(self.damaged("the hash of the whole snapshot does not match")),
             ChunkKind::Header | ChunkKind::Index | ChunkKind::Records => Ok(Some((kind, payload))),
         }
     }

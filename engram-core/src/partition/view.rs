@@ -23,17 +23,17 @@ use crate::types::{
 pub enum ReadError {
     #[error(transparent)]
     Storage(#[from] StorageError),
-    #[error("the query has {actual} components, the space has dimension {expected}")]
+    #[error("the query has {actual} components, but the space has dimension {expected}")]
     WrongDimension { expected: u32, actual: usize },
     #[error("component {position} of the query is not a finite number")]
     NotFinite { position: usize },
-    #[error("{what} is {actual}, at most {max} is allowed")]
+    #[error("{what} is {actual}; the maximum is {max}")]
     TooLarge {
         what: &'static str,
         actual: usize,
         max: usize,
     },
-    #[error("the query was over before all of it was read")]
+    #[error("the query was cancelled before the read finished")]
     CalledOff,
 }
 

@@ -74,13 +74,13 @@ pub struct Finished {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CoordinatorError {
     /// The report is dropped.
-    #[error("node {0} does not take part")]
+    #[error("node {0} is not a participant of the spread")]
     NotAParticipant(NodeId),
     /// The attempt is lost: participants of one query must agree on these.
     #[error("the reports of nodes {0} and {1} contradict each other")]
     Contradiction(NodeId, NodeId),
     /// The attempt is lost.
-    #[error("no report names memory {0:?}")]
+    #[error("no report mentions memory {0:?}")]
     Unnamed(MemoryHash),
 }
 

@@ -51,7 +51,7 @@ pub struct SpreadParameters {
 /// Why parameters are refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SpreadParametersError {
-    #[error("{what} is {actual}, at most {max} is allowed")]
+    #[error("{what} is {actual}; the maximum is {max}")]
     TooLarge {
         what: &'static str,
         actual: u64,

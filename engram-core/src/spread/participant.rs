@@ -134,7 +134,7 @@ pub struct Step {
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ParticipantError<E> {
     /// Nothing was changed.
-    #[error("the frame of node {source_node} makes no sense: {reason}")]
+    #[error("invalid frame from node {source_node}: {reason}")]
     BadFrame {
         source_node: NodeId,
         reason: &'static str,
@@ -402,7 +402,7 @@ impl<A: Adjacency> Participant<A> {
         // One that has ended says so for all hops that are left, when some were excluded.
         let is_ahead = frame.hop > awaited + 1 && !frame.is_empty();
         if frame.hop > self.start.parameters.hops || is_ahead {
-            return Err(bad("it is of a hop that nobody can have reached"));
+            return Err(bad("its hop number is too far ahead"));
         }
         if self
             .inbox
@@ -420,7 +420,7 @@ impl<A: Adjacency> Participant<A> {
         let mut participants = self.start.participants.iter();
         let source = participants
             .find(|participant| participant.node == frame.source)
-            .ok_or("its source does not take part")?;
+            .ok_or("its source is not a participant")?;
         let pairs = source.partitions.iter().flat_map(|from| {
             self.partitions
                 .iter()
@@ -431,12 +431,12 @@ impl<A: Adjacency> Participant<A> {
             .iter()
             .map(|section| (section.from, section.to)))
         {
-            return Err("its partition pairs are not those of the plan");
+            return Err("its partition pairs do not match the plan");
         }
         let explain = self.start.parameters.explain;
         let mut arrivals = frame.sections.iter().flat_map(|section| &section.arrivals);
         if !arrivals.all(|arrival| arrival.best.is_some() == explain) {
-            return Err("its predecessors do not fit the query");
+            return Err("its predecessors do not match the query");
         }
         Ok(())
     }

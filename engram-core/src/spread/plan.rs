@@ -16,25 +16,25 @@ use crate::types::{HashSlot, NodeId, PartitionId};
 pub enum PlanError {
     #[error(transparent)]
     Parameters(#[from] SpreadParametersError),
-    #[error("node {0} takes part twice")]
+    #[error("node {0} is listed twice in the plan")]
     NodeTwice(NodeId),
-    #[error("node {0} takes part without a partition")]
+    #[error("node {0} has no partition in the plan")]
     NoPartition(NodeId),
-    #[error("partition {0} takes part twice")]
+    #[error("partition {0} is listed twice in the plan")]
     PartitionTwice(PartitionId),
     #[error("the partitions do not cover every hash slot exactly once, see slot {slot}")]
     Slots { slot: u16 },
-    #[error("node {0} does not take part")]
+    #[error("node {0} is not a participant of the spread")]
     NotAParticipant(NodeId),
     #[error("a seed belongs to a partition of another node")]
     ForeignSeed,
-    #[error("{actual} seeds, at most {max} are allowed", max = limits::SEEDS_MAX)]
+    #[error("the spread has {actual} seeds; at most {max} are allowed", max = limits::SEEDS_MAX)]
     TooManySeeds { actual: usize },
-    #[error("the caller's partitions are not those of the plan")]
+    #[error("the caller's partitions do not match the plan")]
     WrongPartitions,
     #[error(transparent)]
     NotLinear(#[from] NotLinear),
-    #[error("the start is of the other mode")]
+    #[error("the start message is for a different spread mode")]
     WrongMode,
 }
 

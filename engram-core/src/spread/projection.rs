@@ -40,7 +40,7 @@ const SCRATCH_KEPT: usize = 4;
 /// Why a graph cannot be projected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProjectionError {
-    #[error("a projection numbers at most {PROJECTION_MAX} {what}")]
+    #[error("a projection holds at most {PROJECTION_MAX} {what}")]
     TooMany { what: &'static str },
     #[error("{what} were not given in the order of their hashes")]
     OutOfOrder { what: &'static str },

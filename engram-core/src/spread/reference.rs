@@ -15,10 +15,10 @@ use crate::types::MemoryHash;
 pub enum SpreadError<E> {
     #[error(transparent)]
     Parameters(#[from] SpreadParametersError),
-    #[error("{actual} seeds, at most {max} are allowed", max = limits::SEEDS_MAX)]
+    #[error("the spread has {actual} seeds; at most {max} are allowed", max = limits::SEEDS_MAX)]
     TooManySeeds { actual: usize },
     /// RESOURCE_EXHAUSTED: what was complete is in `complete`.
-    #[error("more memories are active after hop {hop} than a spread may activate")]
+    #[error("the spread exceeded the limit on activated memories after hop {hop}")]
     TooManyActivated {
         hop: u32,
         complete: Box<SpreadOutcome>,

@@ -196,13 +196,13 @@ pub struct Report {
 /// Why bytes are no message of a spread.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum WireError {
-    #[error("{what} of {bytes} bytes, at most {max} are read")]
+    #[error("{what} has {bytes} bytes; the limit is {max}")]
     TooLong {
         what: &'static str,
         bytes: usize,
         max: usize,
     },
-    #[error("{what} of format version {found}, this build reads {VERSION}")]
+    #[error("{what} has format version {found}, but this build reads version {VERSION}")]
     Version { what: &'static str, found: u8 },
     #[error("{what} cannot be decoded: {reason}")]
     Malformed { what: &'static str, reason: String },
@@ -273,7 +273,7 @@ pub(super) fn decode<T: DeserializeOwned>(
     if rest.is_empty() {
         Ok(value)
     } else {
-        Err(malformed(format!("{} bytes too many", rest.len())))
+        Err(malformed(format!("{} trailing bytes", rest.len())))
     }
 }
 

@@ -71,7 +71,7 @@ pub struct MemoryId(Box<str>);
 pub enum MemoryIdError {
     #[error("a memory id must not be empty")]
     Empty,
-    #[error("a memory id has {bytes} bytes, at most {MEMORY_ID_BYTES_MAX} are allowed")]
+    #[error("the memory id has {bytes} bytes; at most {MEMORY_ID_BYTES_MAX} are allowed")]
     TooLong { bytes: usize },
 }
 

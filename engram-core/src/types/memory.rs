@@ -52,13 +52,13 @@ pub struct Embedding(Box<[f32]>);
 /// Why a vector is no embedding of a space.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
 pub enum EmbeddingError {
-    #[error("the embedding has {actual} components, the space has dimension {expected}")]
+    #[error("the embedding has {actual} components, but the space has dimension {expected}")]
     WrongDimension { expected: u32, actual: usize },
     #[error("component {position} of the embedding is {value}, not a finite number")]
     NotFinite { position: usize, value: f32 },
-    #[error("a zero vector has no direction, so it cannot be compared by cosine")]
+    #[error("a zero vector has no direction and cannot be used with the cosine metric")]
     ZeroVector,
-    #[error("the embedding was made by model {actual:?}, the space holds {expected:?}")]
+    #[error("the embedding is from model {actual:?}, but the space uses {expected:?}")]
     WrongModel { expected: String, actual: String },
 }
 
@@ -112,7 +112,7 @@ impl Embedding {
 /// Why a memory is refused.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
 pub enum MemoryError {
-    #[error("the {what} has {actual} {unit}, at most {limit} are allowed")]
+    #[error("the {what} has {actual} {unit}; at most {limit} are allowed")]
     TooLarge {
         what: &'static str,
         actual: usize,

@@ -72,9 +72,9 @@ pub struct SpaceConfig {
 /// Why a configuration is refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SpaceConfigError {
-    #[error("a space name has 1 to {max} bytes of a-z, A-Z, 0-9, '_', '-', '.', '/', not starting with '.'", max = limits::SPACE_NAME_BYTES_MAX)]
+    #[error("a space name must be 1 to {max} characters from a-z, A-Z, 0-9, '_', '-', '.' and '/', and must not start with '.'", max = limits::SPACE_NAME_BYTES_MAX)]
     Name,
-    #[error("{what} is {actual}, allowed are {min} to {max}")]
+    #[error("{what} is {actual}; it must be between {min} and {max}")]
     OutOfRange {
         what: &'static str,
         actual: u64,

@@ -185,7 +185,7 @@ pub struct WalkOutcome {
 /// Why the answers of a round cannot be used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum WalkError {
-    #[error("partition {0} was not asked, or has not answered what it was asked")]
+    #[error("the response from partition {0} is missing or does not match the request")]
     Unfit(PartitionId),
     #[error("no partition owns slot {0:?}")]
     NoPartition(HashSlot),

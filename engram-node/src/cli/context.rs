@@ -104,7 +104,9 @@ impl ClientArgs {
         if let Some(tls) = self.tls()? {
             builder = builder.tls(tls);
         }
-        Ok(builder.build()?)
+        let client = builder.build()?;
+        super::waiting::watch(&client, self);
+        Ok(client)
     }
 
     fn token(&self) -> Result<Option<String>, Failure> {

@@ -1,13 +1,15 @@
 //! `engram associate|strengthen|dissociate|neighbors`.
 
 use clap::{Args, ValueEnum};
-use engram_client::types as v1;
+use engram_client::{Ends, types as v1};
 use serde_json::json;
 
 use super::context::ClientArgs;
+use super::ends::{self, EndsArgs};
 use super::failure::{Exit, Failure};
 use super::memory::consistency;
 use super::output::{decimal, edge_json, table};
+use super::text::escape;
 use super::walk::{Around, RuleArgs, around};
 
 #[derive(Clone, Debug, Args)]
@@ -45,6 +47,8 @@ pub struct AssociateArgs {
     /// How sure, in [0, 1]
     #[arg(long, default_value_t = 1.0)]
     pub confidence: f64,
+    #[command(flatten)]
+    pub ends: EndsArgs,
 }
 
 #[derive(Clone, Debug, Args)]
@@ -54,6 +58,8 @@ pub struct StrengthenArgs {
     /// How sure, in [0, 1]
     #[arg(long, default_value_t = 1.0)]
     pub confidence: f64,
+    #[command(flatten)]
+    pub ends: EndsArgs,
 }
 
 #[derive(Clone, Debug, Args)]
@@ -115,23 +121,26 @@ impl EdgeArgs {
         args: &ClientArgs,
         verb: &str,
         answer: &v1::EdgeChangeResponse,
+        ends: Option<&Ends>,
     ) -> Result<Exit, Failure> {
         let achieved = match answer.durability() {
             v1::Durability::Local => "local",
             v1::Durability::Majority | v1::Durability::Unspecified => "majority",
         };
-        let value = json!({
+        let mut value = json!({
             "from": self.from, "to": self.to, "relation": self.relation, "durability": achieved,
         });
+        if let Some(ends) = ends {
+            ends::add_json(&mut value, ends);
+        }
         args.output.print(&value, || {
-            let Self {
-                from, to, relation, ..
-            } = self;
+            let [from, to, relation] = [&self.from, &self.to, &self.relation].map(|it| escape(it));
+            let ends = ends.map_or_else(String::new, |ends| ends::text(ends, &self.from));
             let note = match achieved {
                 "local" => " (on one replica so far; the others hear of it later)",
                 _ => "",
             };
-            format!("{verb} {from} -{relation}-> {to}{note}")
+            format!("{verb} {from} -{relation}-> {to}{note}{ends}")
         })?;
         Ok(Exit::Ok)
     }
@@ -145,12 +154,10 @@ pub async fn associate(args: &AssociateArgs, client_args: &ClientArgs) -> Result
         durability: args.edge.durability(),
         ..Default::default()
     };
-    let answer = client_args
-        .connect()?
-        .space(&args.edge.space)
-        .associate(request)
-        .await?;
-    args.edge.report(client_args, "associated", &answer)
+    let space = client_args.connect()?.space(&args.edge.space);
+    let done = space.associate_checked(request, args.ends.policy()).await?;
+    args.edge
+        .report(client_args, "associated", &done.answer, Some(&done.ends))
 }
 
 pub async fn strengthen(args: &StrengthenArgs, client_args: &ClientArgs) -> Result<Exit, Failure> {
@@ -160,12 +167,12 @@ pub async fn strengthen(args: &StrengthenArgs, client_args: &ClientArgs) -> Resu
         durability: args.edge.durability(),
         ..Default::default()
     };
-    let answer = client_args
-        .connect()?
-        .space(&args.edge.space)
-        .strengthen(request)
+    let space = client_args.connect()?.space(&args.edge.space);
+    let done = space
+        .strengthen_checked(request, args.ends.policy())
         .await?;
-    args.edge.report(client_args, "strengthened", &answer)
+    args.edge
+        .report(client_args, "strengthened", &done.answer, Some(&done.ends))
 }
 
 pub async fn dissociate(args: &EdgeArgs, client_args: &ClientArgs) -> Result<Exit, Failure> {
@@ -179,7 +186,7 @@ pub async fn dissociate(args: &EdgeArgs, client_args: &ClientArgs) -> Result<Exi
         .space(&args.space)
         .dissociate(request)
         .await?;
-    args.report(client_args, "dissociated", &answer)
+    args.report(client_args, "dissociated", &answer, None)
 }
 
 pub async fn neighbors(args: &NeighborsArgs, client_args: &ClientArgs) -> Result<Exit, Failure> {
@@ -223,7 +230,7 @@ pub async fn neighbors(args: &NeighborsArgs, client_args: &ClientArgs) -> Result
 
 fn neighbors_text(args: &NeighborsArgs, answer: &v1::NeighborsResponse) -> String {
     if answer.edges.is_empty() {
-        return format!("{} has no such associations", args.id);
+        return format!("{} has no such associations", escape(&args.id));
     }
     let rows = answer.edges.iter().map(|edge| {
         vec![

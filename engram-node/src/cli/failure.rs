@@ -5,6 +5,7 @@ use std::fmt;
 use engram_client::{Error, ErrorKind, Outcome};
 
 use super::bulk::load::LoadError;
+use super::text::{escape, escape_lines, shell_word};
 
 /// Exit codes; stable, since scripts branch on them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -75,12 +76,18 @@ impl Failure {
 
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "error: {}", self.message)?;
+        let message = match self.outcome {
+            // A node's message is one line.
+            Some(_) => escape(&self.message).into_owned(),
+            // Further lines are indented, so that none can pass for a message or a suggestion.
+            None => escape_lines(&self.message).replace('\n', "\n  | "),
+        };
+        write!(f, "error: {message}")?;
         if self.outcome == Some(Outcome::Unknown) {
             f.write_str("\n  It is unknown whether the change was applied.")?;
         }
         if !self.next.is_empty() {
-            write!(f, "\n  try: {}", self.next)?;
+            write!(f, "\n  try: {}", escape(&self.next))?;
         }
         Ok(())
     }
@@ -136,7 +143,8 @@ impl From<LoadError> for Failure {
 
 /// A bulk load applies once to each partition, however often it is repeated.
 fn again(load: &str) -> String {
-    format!("the same command with --load {load}, which fills what is not filled yet")
+    let load = shell_word(load);
+    format!("the same command with --load {load}, which loads only the remaining partitions")
 }
 
 impl From<std::io::Error> for Failure {

@@ -5,9 +5,12 @@ use engram_client::types as v1;
 use serde_json::{Value, json};
 
 use super::bulk::jsonl::{Embeddings, MemoryLine};
+use super::compound::{Numbered, Resolver, number};
 use super::context::ClientArgs;
+use super::ends::{self, EndsArgs};
 use super::failure::{Exit, Failure};
 use super::output::{brief, decimal, memory_json, table};
+use super::text::{escape, shell_word};
 use super::vector::{VectorFile, metric_of};
 
 #[derive(Clone, Debug, Args)]
@@ -29,12 +32,30 @@ pub struct RememberArgs {
     /// Property; the value is read as JSON where it is any, else as text; may be repeated
     #[arg(long = "property", value_name = "KEY=VALUE", value_parser = parse_property)]
     pub properties: Vec<(String, Value)>,
+    /// Property with a text value; both are taken exactly as given. Repeatable
+    #[arg(long, num_args = 2, value_names = ["KEY", "TEXT"], allow_hyphen_values = true)]
+    pub property_text: Vec<String>,
+    /// Property with a JSON value; the key is taken exactly as given. Repeatable
+    #[arg(long, num_args = 2, value_names = ["KEY", "JSON"], allow_hyphen_values = true)]
+    pub property_json: Vec<String>,
     /// How sure it is, in [0, 1]
     #[arg(long)]
     pub confidence: Option<f64>,
-    /// Association that the memory begins with; may be repeated
+    /// Association from this memory. Repeatable
+    ///
+    /// The relation ends at the first ':'. If a memory has the rest as its id, that memory is the
+    /// target; otherwise a trailing =NUMBER is the weight. Scripts should use --edge-to or
+    /// --weighted-edge, which never split an argument.
     #[arg(long = "edge", value_name = "RELATION:TO[=WEIGHT]", value_parser = parse_edge)]
-    pub edges: Vec<v1::OutEdge>,
+    pub edges: Vec<(String, String)>,
+    /// Association of weight 1, with relation and id taken exactly as given. Repeatable
+    #[arg(long, num_args = 2, value_names = ["RELATION", "ID"], allow_hyphen_values = true)]
+    pub edge_to: Vec<String>,
+    /// As --edge-to, with a weight in [0, 1]. Repeatable
+    #[arg(long, num_args = 3, value_names = ["RELATION", "ID", "WEIGHT"], allow_hyphen_values = true)]
+    pub weighted_edge: Vec<String>,
+    #[command(flatten)]
+    pub ends: EndsArgs,
     /// Write only over this version; 0: only when there is none
     #[arg(long, value_name = "VERSION")]
     pub expected_version: Option<u64>,
@@ -76,18 +97,60 @@ fn parse_property(text: &str) -> Result<(String, Value), String> {
     Ok((key.to_owned(), value))
 }
 
-fn parse_edge(text: &str) -> Result<v1::OutEdge, String> {
+fn parse_edge(text: &str) -> Result<(String, String), String> {
     let (relation, target) = text
         .split_once(':')
         .ok_or("an edge is RELATION:TO or RELATION:TO=WEIGHT")?;
-    let (to, weight) = split_number(target);
-    let relation = relation.to_owned();
-    Ok(v1::OutEdge {
-        to,
-        relation,
+    Ok((relation.to_owned(), target.to_owned()))
+}
+
+fn out_edge(relation: &str, to: &str, weight: Option<f64>) -> v1::OutEdge {
+    v1::OutEdge {
+        to: to.to_owned(),
+        relation: relation.to_owned(),
         weight,
         confidence: None,
-    })
+    }
+}
+
+impl RememberArgs {
+    fn all_properties(&self) -> Result<Vec<(String, Value)>, Failure> {
+        let mut properties = self.properties.clone();
+        for words in self.property_text.chunks_exact(2) {
+            properties.push((words[0].clone(), json!(words[1])));
+        }
+        for words in self.property_json.chunks_exact(2) {
+            let value = serde_json::from_str(&words[1]).map_err(|error| {
+                let message = format!("the value of property {:?} is not JSON: {error}", words[0]);
+                Failure::usage(message, "--property-text KEY TEXT")
+            })?;
+            properties.push((words[0].clone(), value));
+        }
+        Ok(properties)
+    }
+
+    /// The edges of `--edge-to` and `--weighted-edge`.
+    fn exact_edges(&self) -> Result<Vec<v1::OutEdge>, Failure> {
+        let plain = self.edge_to.chunks_exact(2);
+        let plain = plain.map(|words| Ok(out_edge(&words[0], &words[1], None)));
+        let weighted = self.weighted_edge.chunks_exact(3).map(|words| {
+            let weight = number("--weighted-edge", &words[2])?;
+            Ok(out_edge(&words[0], &words[1], Some(weight)))
+        });
+        plain.chain(weighted).collect()
+    }
+
+    /// The targets of `--edge`, before any lookup. The memory's own id counts as existing.
+    fn targets(&self) -> Vec<Numbered> {
+        let target = |(_, text): &(String, String)| {
+            let mut target = Numbered::split(text);
+            if *text == self.id {
+                target.keep_whole();
+            }
+            target
+        };
+        self.edges.iter().map(target).collect()
+    }
 }
 
 /// `TEXT=NUMBER` in its parts; a text whose end is no number is taken whole, since ids may hold '='.
@@ -109,6 +172,7 @@ pub fn consistency(stale: bool) -> i32 {
 
 pub async fn remember(args: &RememberArgs, client_args: &ClientArgs) -> Result<Exit, Failure> {
     let client = client_args.connect()?;
+    let exact_edges = args.exact_edges()?;
     let line = MemoryLine {
         // An empty id is filled in by the client; for the check it has to be one.
         id: if args.id.is_empty() {
@@ -118,7 +182,7 @@ pub async fn remember(args: &RememberArgs, client_args: &ClientArgs) -> Result<E
         },
         content: args.content.clone(),
         labels: args.labels.clone(),
-        properties: args.properties.iter().cloned().collect(),
+        properties: args.all_properties()?.into_iter().collect(),
         confidence: args.confidence,
         ..Default::default()
     };
@@ -140,22 +204,45 @@ pub async fn remember(args: &RememberArgs, client_args: &ClientArgs) -> Result<E
     let mut memory =
         checked.map_err(|bad| Failure::new(Exit::Refused, bad.reason, "engram remember --help"))?;
     memory.id.clone_from(&args.id);
+    let resolver = Resolver {
+        client: &client,
+        args: client_args,
+        space: &args.space,
+        stale: false,
+        exact_flags: "--edge-to RELATION ID or --weighted-edge RELATION ID WEIGHT",
+    };
+    let mut targets = args.targets();
+    let resolved = resolver.resolve(&mut targets).await;
+    resolved.map_err(|error| resolver.undecided(error))?;
+    let edges = args.edges.iter().zip(&targets);
+    let edges = edges.map(|((relation, _), to)| out_edge(relation, &to.id, to.number));
     let request = v1::RememberRequest {
         memory: Some(memory),
-        edges: args.edges.clone(),
+        edges: edges.chain(exact_edges).collect(),
         expected_version: args.expected_version,
         ..Default::default()
     };
-    let answer = client.space(&args.space).remember_with(request).await?;
-    let value = json!({ "id": answer.id, "version": answer.version, "created": answer.created });
+    let space = client.space(&args.space);
+    let done = space.remember_checked(request, args.ends.policy()).await;
+    let done = done.map_err(|error| resolver.refused(&targets, error))?;
+    let answer = &done.answer;
+    let mut value =
+        json!({ "id": answer.id, "version": answer.version, "created": answer.created });
+    ends::add_json(&mut value, &done.ends);
     client_args.output.print(&value, || {
         let verb = if answer.created {
             "remembered"
         } else {
             "replaced"
         };
-        format!("{verb} {} (version {})", answer.id, answer.version)
+        let ends = ends::text(&done.ends, &answer.id);
+        format!(
+            "{verb} {} (version {}){ends}",
+            escape(&answer.id),
+            answer.version
+        )
     })?;
+    resolver.explain_missing(&targets, ends::missing(&done.ends).unwrap_or_default());
     Ok(Exit::Ok)
 }
 
@@ -189,7 +276,7 @@ fn get_text(answer: &v1::GetResponse) -> String {
         answer
             .missing
             .iter()
-            .map(|id| format!("{id}: no such memory")),
+            .map(|id| format!("{}: no such memory", escape(id))),
     );
     parts.join("\n\n")
 }
@@ -212,7 +299,7 @@ fn memory_text(memory: &v1::Memory) -> String {
     ]);
     rows.push(vec!["version".to_owned(), memory.version.to_string()]);
     rows.iter()
-        .map(|row| format!("{:<12} {}", row[0], row[1]))
+        .map(|row| format!("{:<12} {}", escape(&row[0]), escape(&row[1])))
         .collect::<Vec<_>>()
         .join("\n")
 }
@@ -232,13 +319,13 @@ pub async fn forget(args: &ForgetArgs, client_args: &ClientArgs) -> Result<Exit,
     let value = json!({ "id": args.id, "existed": answer.existed, "purging": args.purge });
     client_args.output.print(&value, || {
         let forgot = match answer.existed {
-            true => format!("forgot {}", args.id),
-            false => format!("{}: no such memory", args.id),
+            true => format!("forgot {}", escape(&args.id)),
+            false => format!("{}: no such memory", escape(&args.id)),
         };
         match args.purge {
             true => format!(
                 "{forgot}\nthe purge is under way; try: engram space describe {}\nbackups are not covered",
-                args.space
+                shell_word(&args.space)
             ),
             false => forgot,
         }

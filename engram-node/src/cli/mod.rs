@@ -3,13 +3,17 @@
 //! Commands talk to a cluster through the client library alone, so whatever they can do a program
 //! can do. What must hold: answers go to standard output, everything else to standard error; exit
 //! codes are stable ([`failure::Exit`]); an error says what to try next.
+//! All output goes through [`output`], which escapes control characters.
+#![warn(clippy::print_stdout, clippy::print_stderr)]
 
 pub mod backup;
 pub mod bulk;
 pub mod cert;
 pub mod cluster;
+mod compound;
 pub mod context;
 pub mod edge;
+pub mod ends;
 pub mod export;
 pub mod failure;
 pub mod import;
@@ -20,8 +24,10 @@ pub mod repair;
 pub mod space;
 pub mod spread;
 pub mod start;
+pub mod text;
 pub mod token;
 pub mod vector;
+mod waiting;
 pub mod walk;
 
 use std::process::ExitCode;
@@ -119,7 +125,10 @@ pub fn definition() -> clap::Command {
 /// Runs the command line of this process.
 #[must_use]
 pub fn main() -> ExitCode {
-    let cli = Cli::parse();
+    let cli = match Cli::try_parse() {
+        Ok(cli) => cli,
+        Err(error) => return usage_error(error),
+    };
     let mut runtime = tokio::runtime::Builder::new_multi_thread();
     if matches!(cli.command, Command::Start(_)) {
         runtime.worker_threads(os::async_threads());
@@ -127,7 +136,7 @@ pub fn main() -> ExitCode {
     let runtime = match runtime.enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => {
-            eprintln!("error: no async runtime: {error}");
+            output::note(&format!("error: cannot start the async runtime: {error}"));
             return ExitCode::from(Exit::Unavailable as u8);
         }
     };
@@ -141,13 +150,28 @@ pub fn main() -> ExitCode {
     match ended {
         Ok(exit) => ExitCode::from(exit as u8),
         Err(failure) => {
-            match output {
-                Output::Json => eprintln!("{}", failure.json()),
-                Output::Table | Output::Dot => eprintln!("{failure}"),
-            }
+            output.fail(&failure);
             ExitCode::from(failure.exit as u8)
         }
     }
+}
+
+/// Prints help or a usage error. clap quotes the offending value as it is, so a command line with
+/// control characters is parsed again in escaped form.
+fn usage_error(error: clap::Error) -> ExitCode {
+    let lossy = |text: std::ffi::OsString| text.to_string_lossy().into_owned();
+    let words: Vec<String> = std::env::args_os().map(lossy).collect();
+    let settings = std::env::vars_os()
+        .filter(|(name, _)| name.as_encoded_bytes().starts_with(b"ENGRAM_"))
+        .map(|(_, value)| lossy(value));
+    let mut inputs = words.iter().cloned().chain(settings);
+    if !error.use_stderr() || !inputs.any(|input| input.contains(text::is_control)) {
+        error.exit();
+    }
+    let escaped = words.iter().map(|word| text::escape(word).into_owned());
+    let error = Cli::try_parse_from(escaped).err().unwrap_or(error);
+    output::note(error.render().to_string().trim_end());
+    ExitCode::from(Exit::Usage as u8)
 }
 
 async fn run(command: Command, seams: &Seams) -> Result<Exit, Failure> {

@@ -1,6 +1,6 @@
 //! Printing answers: tables for people, JSON for programs.
 
-use std::io::Write as _;
+use std::io::{self, IsTerminal, Write, stderr, stdout};
 
 use clap::ValueEnum;
 use comfy_table::{CellAlignment, Table};
@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 
 use super::bulk::jsonl::property_json;
 use super::failure::Failure;
+use super::text::{escape, escape_json, escape_lines};
 
 /// How to print the answer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
@@ -26,20 +27,53 @@ const CONTENT_CHARACTERS: usize = 72;
 impl Output {
     /// Prints `value` as JSON, or what `table` makes of the answer.
     pub fn print(self, value: &Value, table: impl FnOnce() -> String) -> Result<(), Failure> {
-        let text = match self {
-            Self::Json => serde_json::to_string_pretty(value).unwrap_or_default(),
+        match self {
+            Self::Json => {
+                let json = serde_json::to_string_pretty(value).unwrap_or_default();
+                Ok(write_json(stdout().lock(), &json)?)
+            }
             // Commands that draw do it themselves; others do not get here with it.
-            Self::Table | Self::Dot => table(),
-        };
-        line(&text)
+            Self::Table | Self::Dot => line(&table()),
+        }
+    }
+
+    /// Prints the error that ends a command to standard error.
+    pub fn fail(self, failure: &Failure) {
+        match self {
+            Self::Json => drop(write_json(stderr().lock(), &failure.json().to_string())),
+            Self::Table | Self::Dot => note(&failure.to_string()),
+        }
+    }
+
+    /// Prints a warning to standard error, unless a program reads JSON errors from there.
+    pub fn warn(self, message: &str) {
+        if self != Self::Json || stderr().is_terminal() {
+            note(&format!("warning: {}", escape(message)));
+        }
     }
 }
 
-/// Prints a line to standard output. A reader that has gone away is no error of ours.
+/// Prints lines to standard output, with control characters other than newline escaped.
 pub fn line(text: &str) -> Result<(), Failure> {
-    let mut out = std::io::stdout().lock();
+    Ok(write(stdout().lock(), &escape_lines(text))?)
+}
+
+/// As [`line`], to standard error. A failure to write there cannot be reported.
+pub fn note(text: &str) {
+    drop(write(stderr().lock(), &escape_lines(text)));
+}
+
+fn write_json(out: impl Write + IsTerminal, json: &str) -> io::Result<()> {
+    match out.is_terminal() {
+        true => write(out, &escape_json(json)),
+        false => write(out, json),
+    }
+}
+
+/// A reader that has gone away is not an error.
+fn write(mut out: impl Write, text: &str) -> io::Result<()> {
     match writeln!(out, "{text}").and_then(|()| out.flush()) {
-        Err(error) if error.kind() != std::io::ErrorKind::BrokenPipe => Err(error.into()),
+        Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(error),
         _ => Ok(()),
     }
 }
@@ -55,7 +89,7 @@ pub fn table(headings: &[&str], rows: impl IntoIterator<Item = Vec<String>>) -> 
             .map(|heading| heading.trim_start_matches('>')),
     );
     for row in rows {
-        table.add_row(row);
+        table.add_row(row.iter().map(|cell| escape(cell)));
     }
     for (position, heading) in headings.iter().enumerate() {
         if let Some(column) = table.column_mut(position) {
@@ -75,7 +109,7 @@ pub fn quoted(text: &str) -> String {
         .replace('\\', "\\\\")
         .replace('"', "\\\"")
         .replace('\n', "\\n");
-    format!("\"{escaped}\"")
+    format!("\"{}\"", escape(&escaped))
 }
 
 /// The beginning of a text, on one line.
@@ -86,16 +120,12 @@ pub fn brief(text: &str) -> String {
 
 #[must_use]
 pub fn shorten(text: &str, characters: usize) -> String {
-    let mut short: String = text
-        .chars()
-        .take(characters)
-        .map(|letter| if letter.is_control() { ' ' } else { letter })
-        .collect();
+    let mut short: String = text.chars().take(characters).collect();
     if text.chars().nth(characters).is_some() {
         short.pop();
         short.push('…');
     }
-    short
+    escape(&short).into_owned()
 }
 
 /// A number with as many digits as a reader needs.
@@ -236,7 +266,7 @@ mod tests {
     fn texts_are_shortened_by_characters() {
         assert_eq!(shorten("héllo", 5), "héllo");
         assert_eq!(shorten("héllo!", 5), "héll…");
-        assert_eq!(shorten("a\nb", 5), "a b");
+        assert_eq!(shorten("a\nb", 5), r"a\nb");
     }
 
     #[test]

@@ -10,6 +10,7 @@ use super::cluster::watch::WaitArgs;
 use super::context::{ClientArgs, parse_half_life};
 use super::failure::{Exit, Failure};
 use super::output::{line, metric_name, partition_json, quantization_name, space_json, table};
+use super::text::{escape, shell_word};
 use crate::seams::Seams;
 
 #[derive(Clone, Debug, Args)]
@@ -173,10 +174,10 @@ pub async fn run(
         SpaceCommand::Describe { name } => describe(&client, client_args, name).await?,
         SpaceCommand::Drop { name, yes } => {
             if !yes {
-                let message = format!("dropping {name} deletes everything in it");
+                let message = format!("dropping {} deletes everything in it", escape(name));
                 return Err(Failure::usage(
                     message,
-                    format!("engram space drop {name} --yes"),
+                    format!("engram space drop {} --yes", shell_word(name)),
                 ));
             }
             client.drop_space(name).await?;
@@ -311,7 +312,8 @@ async fn describe(client: &Client, args: &ClientArgs, name: &str) -> Result<(), 
     }
     if answer.memories == 0 && args.output == super::output::Output::Table {
         line(&format!(
-            "\nempty; try: engram import {name} --memories FILE.jsonl"
+            "\nempty; try: engram import {} --memories FILE.jsonl",
+            shell_word(name)
         ))?;
     }
     Ok(())

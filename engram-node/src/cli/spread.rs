@@ -9,10 +9,12 @@ use engram_client::types as v1;
 use serde_json::{Value, json};
 
 use super::bulk::progress::thousands;
+use super::compound::{Numbered, Resolver, is_outage, number};
 use super::context::{ClientArgs, parse_half_life};
 use super::failure::{Exit, Failure};
 use super::memory::{consistency, split_number};
 use super::output::{Output, brief, line, memory_json, quoted, table};
+use super::text::escape;
 use super::vector::VectorFile;
 
 /// Activation that a seed of 1.0 injects.
@@ -22,14 +24,23 @@ const UNIT: f64 = 4_294_967_296.0;
 pub struct SpreadArgs {
     /// Name of the space
     pub space: String,
-    /// Memory to start from, with its activation; may be repeated
+    /// Memory to start from, optionally with its activation. Repeatable
+    ///
+    /// If a memory has the whole argument as its id, that memory is the seed; otherwise a trailing
+    /// =NUMBER is the activation. Scripts should use --seed-id or --weighted-seed, which never split
+    /// an argument.
     #[arg(
         long = "seed",
         value_name = "ID[=A]",
-        required_unless_present_any = ["vector_file", "like"],
-        value_parser = parse_seed
+        required_unless_present_any = ["vector_file", "like", "seed_id", "weighted_seed"]
     )]
-    pub seeds: Vec<v1::Seed>,
+    pub seeds: Vec<String>,
+    /// Seed of activation 1, with the id taken exactly as given. Repeatable
+    #[arg(long, value_name = "ID", allow_hyphen_values = true)]
+    pub seed_id: Vec<String>,
+    /// As --seed-id, with an activation. Repeatable
+    #[arg(long, num_args = 2, value_names = ["ID", "ACTIVATION"], allow_hyphen_values = true)]
+    pub weighted_seed: Vec<String>,
     #[command(flatten)]
     pub nearest: NearestArgs,
     /// Hops that the activation travels
@@ -183,10 +194,9 @@ pub enum NormalizationArg {
     None,
 }
 
-#[allow(clippy::unnecessary_wraps, reason = "the shape of a value parser")]
-fn parse_seed(text: &str) -> Result<v1::Seed, String> {
-    let (id, activation) = split_number(text);
-    Ok(v1::Seed { id, activation })
+fn seed(id: &str, activation: Option<f64>) -> v1::Seed {
+    let id = id.to_owned();
+    v1::Seed { id, activation }
 }
 
 fn parse_factor(text: &str) -> Result<(String, f64), String> {
@@ -204,9 +214,42 @@ fn edge_decay(half_life: Duration) -> v1::Decay {
 }
 
 impl SpreadArgs {
+    /// The seeds of `--seed-id` and `--weighted-seed`.
+    fn exact_seeds(&self) -> Result<Vec<v1::Seed>, Failure> {
+        let plain = self.seed_id.iter().map(|id| Ok(seed(id, None)));
+        let weighted = self.weighted_seed.chunks_exact(2).map(|words| {
+            let activation = number("--weighted-seed", &words[1])?;
+            Ok(seed(&words[0], Some(activation)))
+        });
+        plain.chain(weighted).collect()
+    }
+
+    /// The seeds of `--seed`.
+    async fn resolved_seeds(&self, resolver: &Resolver<'_>) -> Result<Vec<Numbered>, Failure> {
+        let mut seeds: Vec<_> = self.seeds.iter().map(|it| Numbered::split(it)).collect();
+        if !seeds.iter().any(Numbered::is_ambiguous) {
+            return Ok(seeds);
+        }
+        // Waits for a node with the full deadline; the lookup has less.
+        resolver.client.list_spaces().await?;
+        match resolver.resolve(&mut seeds).await {
+            Ok(()) => {}
+            // A spread answers without the partitions that have no reachable replica.
+            Err(error) if is_outage(&error) && !self.require_complete => {
+                resolver.args.output.warn(&format!(
+                    "reading \"=NUMBER\" in --seed as the activation, because the ids could not be looked up: {}",
+                    error.message
+                ));
+            }
+            Err(error) => return Err(resolver.undecided(error)),
+        }
+        Ok(seeds)
+    }
+
+    /// The request without the seeds of `--seed`.
     fn request(&self, explain: bool) -> Result<v1::SpreadRequest, Failure> {
         Ok(v1::SpreadRequest {
-            seeds: self.seeds.clone(),
+            seeds: self.exact_seeds()?,
             nearest: self.nearest.seeds()?,
             hops: self.hops,
             mode: match self.mode {
@@ -244,12 +287,22 @@ pub async fn run(args: &SpreadArgs, client_args: &ClientArgs) -> Result<Exit, Fa
     // A drawing is made of the paths, where there are any.
     let is_drawing = client_args.output == Output::Dot && args.mode == ModeArg::Exact;
     let explain = args.explain || is_drawing;
-    let request = args.request(explain)?;
-    let answer = client_args
-        .connect()?
-        .space(&args.space)
-        .spread(request)
-        .await?;
+    let mut request = args.request(explain)?;
+    let client = client_args.connect()?;
+    let resolver = Resolver {
+        client: &client,
+        args: client_args,
+        space: &args.space,
+        stale: args.stale,
+        exact_flags: "--seed-id ID or --weighted-seed ID ACTIVATION",
+    };
+    let seeds = args.resolved_seeds(&resolver).await?;
+    request
+        .seeds
+        .extend(seeds.iter().map(|it| seed(&it.id, it.number)));
+    let answer = client.space(&args.space).spread(request).await;
+    let answer = answer.map_err(|error| resolver.refused(&seeds, error))?;
+    resolver.explain_missing(&seeds, &answer.missing_seeds);
     show(&answer, client_args, args.explain)
 }
 
@@ -418,7 +471,7 @@ pub fn text(result: &v1::SpreadResult, explain: bool) -> String {
         let _ = write!(text, "\n{} associations strengthened", result.reinforced);
     }
     for seed in &result.missing_seeds {
-        let _ = write!(text, "\nseed {seed}: no such memory");
+        let _ = write!(text, "\nseed {}: no such memory", escape(seed));
     }
     if let Some(loss) = result.accounting.as_ref().and_then(loss) {
         let _ = write!(text, "\n{loss}");
@@ -441,7 +494,7 @@ pub fn path(steps: &[v1::PathStep]) -> String {
             let _ = write!(text, " -{}-> {}", step.relation, step.id);
         }
     }
-    text
+    escape(&text).into_owned()
 }
 
 /// The strongest paths as a graph: memories by activation, edges by what they carried.

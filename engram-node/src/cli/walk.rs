@@ -12,6 +12,7 @@ use super::edge::DirectionArg;
 use super::failure::{Exit, Failure};
 use super::memory::consistency;
 use super::output::{Output, decimal, line, quoted, table};
+use super::text::escape;
 
 #[derive(Clone, Debug, Args)]
 pub struct PathArgs {
@@ -139,17 +140,15 @@ fn path_json(answer: &v1::FindPathResponse) -> Value {
 
 fn path_text(args: &PathArgs, answer: &v1::FindPathResponse) -> String {
     if !answer.missing.is_empty() {
-        return format!("no such memory: {}", answer.missing.join(", "));
+        return format!("no such memory: {}", escape(&answer.missing.join(", ")));
     }
     if answer.steps.is_empty() {
-        let PathArgs {
-            from, to, max_hops, ..
-        } = args;
+        let (from, to, max_hops) = (escape(&args.from), escape(&args.to), args.max_hops);
         return format!("no path from {from} to {to} within {max_hops} hops");
     }
     let mut text = String::new();
     for step in &answer.steps {
-        let (relation, id) = (&step.relation, &step.id);
+        let (relation, id) = (escape(&step.relation), escape(&step.id));
         let _ = match (relation.is_empty(), step.reversed) {
             (true, _) => write!(text, "{id}"),
             (false, false) => write!(text, " -{relation}-> {id}"),
@@ -228,7 +227,7 @@ pub async fn around(asked: Around<'_>, client_args: &ClientArgs) -> Result<Exit,
 
 fn around_text(answer: &v1::NeighborhoodResponse) -> String {
     if !answer.missing.is_empty() {
-        return format!("no such memory: {}", answer.missing.join(", "));
+        return format!("no such memory: {}", escape(&answer.missing.join(", ")));
     }
     let members = answer.members.iter();
     let rows = members.map(|member| vec![member.hops.to_string(), member.id.clone()]);

@@ -17,7 +17,8 @@ use self::processes::{Fate, LocalCluster, ProcessError};
 use self::tour::Tour;
 use self::wait::Late;
 use crate::cli::failure::{Exit, Failure};
-use crate::cli::output::{hex, line};
+use crate::cli::output::{hex, line, note};
+use crate::cli::text::shell_word;
 use crate::seams::Seams;
 
 #[derive(Clone, Debug, Args)]
@@ -53,7 +54,7 @@ pub async fn run(args: &DemoArgs, seams: &Seams) -> Result<Exit, Failure> {
             line(&format!(
                 "\nThe cluster goes on running. To stop it and remove its data:\n   kill {}; rm -r {}",
                 pids.join(" "),
-                directory.path.display()
+                shell_word(&directory.path.to_string_lossy())
             ))?;
             Ok(Exit::Ok)
         }
@@ -66,10 +67,10 @@ pub async fn run(args: &DemoArgs, seams: &Seams) -> Result<Exit, Failure> {
         }
         Err(failure) => {
             drop(tour);
-            eprintln!(
-                "\nThe nodes' data and logs stay in {}",
+            note(&format!(
+                "\nThe nodes' data and logs are kept in {}",
                 directory.path.display()
-            );
+            ));
             Err(failure)
         }
     }
@@ -131,7 +132,10 @@ impl Directory {
             false => remove_entries(&self.path),
         };
         if let Err(error) = removed {
-            eprintln!("{} could not be removed: {error}", self.path.display());
+            note(&format!(
+                "{} could not be removed: {error}",
+                self.path.display()
+            ));
         }
     }
 }

@@ -35,6 +35,7 @@ const METHODS: &[(&str, Role)] = &[
     ("/engram.v1.Memories/BulkLoad", Role::Write),
     ("/engram.v1.Memories/Export", Role::Read),
     ("/engram.v1.Memories/BackUp", Role::Admin),
+    ("/engram.v1.Lookup/Missing", Role::Read),
     ("/engram.v1.Spaces/CreateSpace", Role::Admin),
     ("/engram.v1.Spaces/ListSpaces", Role::Read),
     ("/engram.v1.Spaces/DescribeSpace", Role::Read),

@@ -17,8 +17,9 @@ use crate::services::{Services, client_services, peer_services};
 use crate::transport::connections::{Gate, Port};
 
 /// Services of the public API. Reflection lists them, and the health service reports on each.
-pub(super) const API_SERVICES: [&str; 3] = [
+pub(super) const API_SERVICES: [&str; 4] = [
     "engram.v1.Memories",
+    "engram.v1.Lookup",
     "engram.v1.Spaces",
     "engram.v1.Cluster",
 ];

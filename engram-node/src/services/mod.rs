@@ -17,6 +17,7 @@ mod edges;
 mod failure;
 mod input;
 mod load;
+mod lookup;
 mod memories;
 mod pipeline;
 mod placement;

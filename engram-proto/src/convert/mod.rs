@@ -22,28 +22,30 @@ pub enum DecodeError {
     #[error("malformed protobuf: {0}")]
     Malformed(String),
     /// A newer node may have written it; whoever must act on it whole has to stop.
-    #[error("{0} is of a kind that this version does not know")]
+    #[error("{0} has a value that this version does not support")]
     NotUnderstood(&'static str),
-    #[error("{unknown} bytes belong to fields that this version does not know")]
+    #[error("{unknown} bytes belong to fields that this version does not support")]
     UnknownFields { unknown: usize },
-    #[error("it is written by release {release}, and this program reads {reads}: run a newer one")]
+    #[error(
+        "the data was written by release {release}, and this program reads only up to release {reads}; run a newer release"
+    )]
     Release { release: Release, reads: Release },
     #[error("{0} is missing")]
     Missing(&'static str),
-    #[error("{what} has {actual} bytes, it must have {expected}")]
+    #[error("{what} has {actual} bytes; expected {expected}")]
     Length {
         what: &'static str,
         expected: usize,
         actual: usize,
     },
-    #[error("{what} is {actual}, which is out of its range")]
+    #[error("{what} is {actual}, which is out of range")]
     OutOfRange { what: &'static str, actual: u64 },
     #[error("{what}: {why}")]
     MemoryId {
         what: &'static str,
         why: MemoryIdError,
     },
-    #[error("{0:?} is no relation: 1 to 128 bytes are allowed")]
+    #[error("invalid relation {0:?}: it must be 1 to 128 bytes long")]
     Relation(String),
     #[error(transparent)]
     Embedding(#[from] EmbeddingError),

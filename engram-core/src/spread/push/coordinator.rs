@@ -63,10 +63,10 @@ struct Peer {
 /// Why a report cannot be used: it is dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PushReportError {
-    #[error("node {0} does not take part")]
+    #[error("node {0} is not a participant of the spread")]
     NotAParticipant(NodeId),
     /// The query cannot end before its deadline any more.
-    #[error("{REPORTS_AHEAD_MAX} reports of node {0} wait for an earlier one already")]
+    #[error("{REPORTS_AHEAD_MAX} reports from node {0} are already waiting for an earlier one")]
     TooManyAhead(NodeId),
 }
 

@@ -24,7 +24,7 @@ use crate::types::Unit;
 
 /// Why `async` does not take these rules.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{rule} is no linear rule: `async` cannot follow it, `exact` can")]
+#[error("async mode supports only linear rules, which excludes {rule}; use exact mode")]
 pub struct NotLinear {
     pub rule: &'static str,
 }
@@ -43,13 +43,13 @@ pub fn check_rules(parameters: &SpreadParameters) -> Result<(), NotLinear> {
         return not("a revisit factor");
     }
     if parameters.refractory_hops > 0 {
-        return not("a refractory time");
+        return not("a refractory period");
     }
     if parameters.fan_limit.is_some() {
-        return not("a limit on the edges of a memory");
+        return not("a fan limit");
     }
     if parameters.explain {
-        return not("telling paths");
+        return not("explaining paths");
     }
     Ok(())
 }

@@ -86,7 +86,7 @@ pub struct PushStep {
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PusherError<E> {
     /// Nothing was changed.
-    #[error("the push of node {source_node} makes no sense: {reason}")]
+    #[error("invalid push from node {source_node}: {reason}")]
     BadPush {
         source_node: NodeId,
         reason: &'static str,
@@ -95,7 +95,7 @@ pub enum PusherError<E> {
     #[error("reading the graph failed")]
     Adjacency(E),
     /// The participant is lost; the query reaches too much for one node.
-    #[error("the activation of more than {max} memories waits on one node", max = limits::SPREAD_TARGETS_MAX)]
+    #[error("more than {max} memories have pending activation on one node", max = limits::SPREAD_TARGETS_MAX)]
     TooManyTargets,
 }
 
@@ -208,13 +208,13 @@ impl<A: Adjacency> Pusher<A> {
         let source = participants
             .find(|participant| participant.node == push.source)
             .filter(|participant| participant.node != self.node())
-            .ok_or("its source does not take part")?;
+            .ok_or("its source is not a participant")?;
         if push.credit == 0 {
             return Err("it carries no credit");
         }
         let target = |section: &PushSection| {
             if section.remaining >= self.start.parameters.hops {
-                return Err("it has more hops to go than the query has");
+                return Err("its remaining hops exceed the query's hop limit");
             }
             let mut theirs = source.partitions.iter().map(|plan| plan.partition);
             if !theirs.any(|partition| partition == section.from) {

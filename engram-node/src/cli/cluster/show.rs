@@ -7,6 +7,7 @@ use crate::cli::bulk::progress::thousands;
 use crate::cli::context::ClientArgs;
 use crate::cli::failure::{Exit, Failure};
 use crate::cli::output::{hex, partition_json, table};
+use crate::cli::text::escape;
 
 pub async fn partitions(
     client: &Client,
@@ -280,7 +281,7 @@ pub fn partition_table(partitions: &[v1::Partition]) -> String {
             .iter()
             .filter(|it| !it.stopped.is_empty())
         {
-            let (id, node, why) = (partition.id, replica.node, &replica.stopped);
+            let (id, node, why) = (partition.id, replica.node, escape(&replica.stopped));
             text += &format!("\npartition {id} on node {node} has stopped: {why}");
         }
     }

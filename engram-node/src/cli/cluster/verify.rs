@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use crate::cli::context::ClientArgs;
 use crate::cli::failure::{Exit, Failure};
 use crate::cli::output::{hex, table};
+use crate::cli::text::escape;
 
 #[derive(Clone, Debug, Args)]
 pub struct VerifyArgs {
@@ -110,7 +111,7 @@ fn verdict(replica: &v1::ReplicaDigests) -> String {
     match (replica.agrees, replica.error.as_str()) {
         (true, _) => "equal".to_owned(),
         (false, "") => "DIFFERS".to_owned(),
-        (false, error) => format!("no digests: {error}"),
+        (false, error) => format!("no digests: {}", escape(error)),
     }
 }
 

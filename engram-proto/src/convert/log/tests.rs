@@ -450,7 +450,7 @@ fn parts_out_of_range_are_refused() {
             write_of(associate(one, "", "r")),
             "from: a memory id must not be empty",
         ),
-        (write_of(associate(one, "a", "")), "is no relation"),
+        (write_of(associate(one, "a", "")), "invalid relation"),
         (
             write_of(wire::op::Op::Remember(wire::Remember {
                 id: "a".into(),
