@@ -14,6 +14,7 @@ use std::io;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
+use super::text::shell_word;
 use crate::seams::Seams;
 use crate::seams::private::create_private;
 use crate::security::files;
@@ -30,35 +31,42 @@ pub struct CertArgs {
 
 #[derive(Clone, Debug, clap::Subcommand)]
 enum CertCommand {
-    /// Make a certificate authority and a cluster key in DIR: once per cluster
+    /// Create a certificate authority and a cluster key in DIR; run once per cluster
     #[command(name = "create-ca")]
     Ca {
+        /// Directory of the certificate authority
         #[arg(long, value_name = "DIR")]
         dir: PathBuf,
-        /// Days that the authority is valid
+        /// Validity of the CA certificate, in days
         #[arg(long, default_value_t = CA_VALID_DAYS)]
         days: u32,
     },
-    /// Make what one node needs, in DIR/NAME, with the authority in DIR
+    /// Create a node's certificate and keys in DIR/NAME, signed by the CA in DIR
     #[command(name = "create-node")]
     Node {
+        /// Directory of the certificate authority
         #[arg(long, value_name = "DIR")]
         dir: PathBuf,
+        /// Name in the certificate, and of the directory that is created for it
         #[arg(long)]
         name: String,
-        /// Host name or address that clients dial; repeat it for each one
+        /// Host name or IP address that clients connect to. Repeatable
         #[arg(long = "host", value_name = "HOST", required = true)]
         hosts: Vec<String>,
+        /// Validity of the certificate, in days
         #[arg(long, default_value_t = LEAF_VALID_DAYS)]
         days: u32,
     },
-    /// Make a client's certificate, in DIR/NAME, with the authority in DIR
+    /// Create a client certificate in DIR/NAME, signed by the CA in DIR
     #[command(name = "create-client")]
     Client {
+        /// Directory of the certificate authority
         #[arg(long, value_name = "DIR")]
         dir: PathBuf,
+        /// Name in the certificate, and of the directory that is created for it
         #[arg(long)]
         name: String,
+        /// Validity of the certificate, in days
         #[arg(long, default_value_t = LEAF_VALID_DAYS)]
         days: u32,
     },
@@ -67,11 +75,11 @@ enum CertCommand {
 /// Why no certificate was made.
 #[derive(Debug, thiserror::Error)]
 pub enum CertError {
-    #[error("{} exists already, and nothing is overwritten: choose another --dir or --name, or move it away", .0.display())]
+    #[error("{} already exists and will not be overwritten: choose another --dir or --name, or move it away", .0.display())]
     Exists(PathBuf),
-    #[error("there is no certificate authority in {}: make one with 'engram cert create-ca --dir {}'", .0.display(), .0.display())]
+    #[error("there is no certificate authority in {}; create one with: engram cert create-ca --dir {}", .0.display(), shell_word(&.0.to_string_lossy()))]
     NoAuthority(PathBuf),
-    #[error("'{name}' cannot be a name here: {reason}")]
+    #[error("invalid name {name:?}: {reason}")]
     Name { name: String, reason: &'static str },
     #[error("{action} {}: {source}", path.display())]
     Io {
@@ -119,7 +127,7 @@ fn create_ca(dir: &Path, validity: Validity, seams: &Seams) -> Result<String, Ce
     )?;
     Ok(format!(
         "{written}Next, for each node: engram cert create-node --dir {} --name NAME --host HOST\n",
-        dir.display()
+        shell_word(&dir.to_string_lossy())
     ))
 }
 
@@ -144,7 +152,7 @@ fn create_node(
     )?;
     Ok(format!(
         "{written}Next: copy {0} to that node, and start it with: engram start --tls-dir {0} ...\n",
-        target.display()
+        shell_word(&target.to_string_lossy())
     ))
 }
 
@@ -188,7 +196,7 @@ fn target(dir: &Path, name: &str) -> Result<PathBuf, CertError> {
     };
     check_name(name).map_err(refused)?;
     if name.starts_with(['.', '-']) {
-        return Err(refused("it begins with a letter, a digit, _ or @"));
+        return Err(refused("it must start with a letter, a digit, _ or @"));
     }
     Ok(dir.join(name))
 }

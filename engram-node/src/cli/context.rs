@@ -13,7 +13,7 @@ use super::output::Output;
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Cluster")]
 pub struct ClientArgs {
-    /// Client address of a node; several, separated by commas, stand in for each other
+    /// Client address of a node; separate several with commas for failover
     #[arg(
         long,
         env = "ENGRAM_ENDPOINT",
@@ -32,7 +32,7 @@ pub struct ClientArgs {
         global = true
     )]
     pub token: Option<String>,
-    /// File that holds the bearer token
+    /// File containing the bearer token
     #[arg(
         long,
         env = "ENGRAM_CLIENT_TOKEN_FILE",
@@ -43,10 +43,10 @@ pub struct ClientArgs {
     /// Send the token without TLS to hosts other than loopback, for nodes started with --insecure
     #[arg(long, env = "ENGRAM_ALLOW_PLAINTEXT_TOKEN", value_parser = clap::builder::BoolishValueParser::new(), global = true)]
     pub allow_plaintext_token: bool,
-    /// Certificate (PEM) of the authority that signed the nodes' certificates; switches TLS on
+    /// CA certificate (PEM) used to verify the nodes; enables TLS
     #[arg(long, env = "ENGRAM_CA", value_name = "FILE", global = true)]
     pub ca: Option<PathBuf>,
-    /// This client's certificate (PEM)
+    /// Client certificate (PEM)
     #[arg(
         long,
         env = "ENGRAM_CERT",
@@ -55,7 +55,7 @@ pub struct ClientArgs {
         global = true
     )]
     pub cert: Option<PathBuf>,
-    /// This client's private key (PEM)
+    /// Client private key (PEM)
     #[arg(
         long,
         env = "ENGRAM_KEY",
@@ -64,11 +64,11 @@ pub struct ClientArgs {
         global = true
     )]
     pub key: Option<PathBuf>,
-    /// Time that a call may take, retries included, for example 500ms, 10s, 2m
+    /// Time limit for each request, including retries, for example 500ms, 10s or 2m
     #[arg(long, env = "ENGRAM_DEADLINE", value_name = "TIME", default_value = "10s",
           value_parser = parse_duration, global = true)]
     pub deadline: Duration,
-    /// How to print the answer
+    /// Output format
     #[arg(
         long,
         short,
@@ -112,8 +112,12 @@ impl ClientArgs {
     fn token(&self) -> Result<Option<String>, Failure> {
         if let Some(path) = &self.token_file {
             let bytes = read(path)?;
-            let text = String::from_utf8(bytes)
-                .map_err(|_| Failure::usage(format!("{}: it is not text", path.display()), ""))?;
+            let text = String::from_utf8(bytes).map_err(|_| {
+                Failure::usage(
+                    format!("{}: the file is not valid UTF-8", path.display()),
+                    "",
+                )
+            })?;
             return Ok(Some(text.trim().to_owned()));
         }
         Ok(self.token.clone())
@@ -122,7 +126,7 @@ impl ClientArgs {
     fn tls(&self) -> Result<Option<TlsOptions>, Failure> {
         let Some(ca) = &self.ca else {
             if self.cert.is_some() {
-                return Err(Failure::usage("--cert needs --ca", "--ca FILE"));
+                return Err(Failure::usage("--cert requires --ca", "--ca FILE"));
             }
             return Ok(None);
         };
@@ -150,17 +154,21 @@ pub fn parse_duration(text: &str) -> Result<Duration, String> {
         "s" => 1_000,
         "m" => 60_000,
         "h" => 3_600_000,
-        _ => return Err("a time has a unit: ms, s, m or h, for example 10s".to_owned()),
+        _ => {
+            return Err(
+                "expected a whole number with a unit (ms, s, m or h), for example 10s".to_owned(),
+            );
+        }
     };
     let count: u64 = digits
         .parse()
-        .map_err(|_| format!("{digits:?} is no whole number"))?;
+        .map_err(|_| format!("{digits:?} is not a whole number"))?;
     match count
         .checked_mul(millis)
         .filter(|total| (1..=86_400_000).contains(total))
     {
         Some(total) => Ok(Duration::from_millis(total)),
-        None => Err("a time is between 1ms and 24h".to_owned()),
+        None => Err("the duration must be between 1ms and 24h".to_owned()),
     }
 }
 
@@ -178,16 +186,21 @@ pub fn parse_half_life(text: &str) -> Result<Duration, String> {
         "m" => 60,
         "h" => 3_600,
         "d" => 86_400,
-        _ => return Err("a half-life has a unit: s, m, h or d, for example 24h; or none".into()),
+        _ => {
+            return Err(
+                "expected a whole number with a unit (s, m, h or d), for example 24h, or none"
+                    .into(),
+            );
+        }
     };
     let count: u64 = digits
         .parse()
-        .map_err(|_| format!("{digits:?} is no whole number"))?;
+        .map_err(|_| format!("{digits:?} is not a whole number"))?;
     count
         .checked_mul(seconds)
         .filter(|total| (1..=HALF_LIFE_DAYS_MAX * 86_400).contains(total))
         .map(Duration::from_secs)
-        .ok_or_else(|| format!("a half-life is between 1s and {HALF_LIFE_DAYS_MAX}d"))
+        .ok_or_else(|| format!("the half-life must be between 1s and {HALF_LIFE_DAYS_MAX}d"))
 }
 
 #[cfg(test)]

@@ -16,24 +16,24 @@ use super::walk::{Around, RuleArgs, around};
 pub struct EdgeArgs {
     /// Name of the space
     pub space: String,
-    /// Id of the memory that the association leaves
+    /// Id of the source memory
     pub from: String,
-    /// Id of the memory that it leads to
+    /// Id of the target memory
     pub to: String,
-    /// Type of the association
+    /// Relation (type) of the association
     #[arg(long)]
     pub relation: String,
-    /// How durable an acknowledged change is
+    /// Durability required before the write is acknowledged
     #[arg(long, value_enum, default_value_t)]
     pub durability: DurabilityArg,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum DurabilityArg {
-    /// On disk at a majority of the replicas
+    /// Written to disk on a majority of the replicas
     #[default]
     Majority,
-    /// On disk at the replica that answers; the others hear of it later
+    /// Written to disk on one replica, and replicated asynchronously
     Local,
 }
 
@@ -41,10 +41,10 @@ pub enum DurabilityArg {
 pub struct AssociateArgs {
     #[command(flatten)]
     pub edge: EdgeArgs,
-    /// How strong, in [0, 1]
+    /// Weight of the association, in [0, 1]
     #[arg(long, default_value_t = 1.0)]
     pub weight: f64,
-    /// How sure, in [0, 1]
+    /// Confidence of this evidence, in [0, 1]
     #[arg(long, default_value_t = 1.0)]
     pub confidence: f64,
     #[command(flatten)]
@@ -55,7 +55,7 @@ pub struct AssociateArgs {
 pub struct StrengthenArgs {
     #[command(flatten)]
     pub edge: EdgeArgs,
-    /// How sure, in [0, 1]
+    /// Confidence of this evidence, in [0, 1]
     #[arg(long, default_value_t = 1.0)]
     pub confidence: f64,
     #[command(flatten)]
@@ -68,13 +68,13 @@ pub struct NeighborsArgs {
     pub space: String,
     /// Id of the memory
     pub id: String,
-    /// Which associations
+    /// Direction of the associations to follow
     #[arg(long, value_enum, default_value_t)]
     pub direction: DirectionArg,
-    /// Show the memories within so many hops, instead of the associations
+    /// List the memories within this many hops instead of the associations
     #[arg(long)]
     pub hops: Option<std::num::NonZeroU32>,
-    /// At most so many
+    /// Maximum number of results
     #[arg(long, default_value_t = 100)]
     pub limit: u32,
     #[command(flatten)]
@@ -137,7 +137,7 @@ impl EdgeArgs {
             let [from, to, relation] = [&self.from, &self.to, &self.relation].map(|it| escape(it));
             let ends = ends.map_or_else(String::new, |ends| ends::text(ends, &self.from));
             let note = match achieved {
-                "local" => " (on one replica so far; the others hear of it later)",
+                "local" => " (on one replica so far; replication is asynchronous)",
                 _ => "",
             };
             format!("{verb} {from} -{relation}-> {to}{note}{ends}")
@@ -202,7 +202,7 @@ pub async fn neighbors(args: &NeighborsArgs, client_args: &ClientArgs) -> Result
         return around(asked, client_args).await;
     }
     if !args.rules.filter.is_empty() {
-        let message = "a filter belongs to a walk over several hops";
+        let message = "--filter requires --hops";
         return Err(Failure::usage(message, "engram neighbors --hops"));
     }
     let request = v1::NeighborsRequest {
@@ -230,7 +230,7 @@ pub async fn neighbors(args: &NeighborsArgs, client_args: &ClientArgs) -> Result
 
 fn neighbors_text(args: &NeighborsArgs, answer: &v1::NeighborsResponse) -> String {
     if answer.edges.is_empty() {
-        return format!("{} has no such associations", escape(&args.id));
+        return format!("{} has no matching associations", escape(&args.id));
     }
     let rows = answer.edges.iter().map(|edge| {
         vec![
@@ -244,7 +244,7 @@ fn neighbors_text(args: &NeighborsArgs, answer: &v1::NeighborsResponse) -> Strin
     let mut text = table(&[">WEIGHT", ">EVIDENCE", "FROM", "RELATION", "TO"], rows);
     if answer.truncated {
         text.push_str(&format!(
-            "\n\nthere are more; try: --limit {}",
+            "\n\nthere are more results; try: --limit {}",
             args.limit.saturating_mul(10)
         ));
     }

@@ -24,12 +24,12 @@ pub enum Exit {
 /// Shown by `engram help exit-codes`.
 pub const EXIT_CODES: &str = "\
 Exit codes:
-  0  done; the answer is yes
-  1  done; the answer is no (verify found a difference, get found no such memory)
-  2  the command line, or a file or directory that it names, cannot be used
-  3  no node could answer in time, or it is unknown whether the change was applied
-  4  refused: invalid, already there, not there, or not allowed; nothing was changed, but for
-     what import --on-error stop had loaded before";
+  0  success
+  1  negative result (for example, verify found a difference or get found no such memory)
+  2  invalid command line, or an unusable file or directory
+  3  no node responded in time, or it is unknown whether the change was applied
+  4  request refused (invalid, already exists, not found or not permitted); nothing was changed,
+     except for rows that import --on-error stop had already loaded";
 
 /// A command that did not get its answer.
 #[derive(Clone, Debug)]
@@ -175,15 +175,19 @@ fn exit_of(error: &Error) -> Exit {
 
 fn next_step(error: &Error) -> String {
     let next = match error.kind {
-        ErrorKind::Unavailable => "engram cluster status, or name another node with --endpoint",
+        ErrorKind::Unavailable => "engram cluster status, or use another node with --endpoint",
         ErrorKind::DeadlineExceeded => "a longer --deadline, or engram cluster partitions",
         ErrorKind::NotFound => "engram space list",
         ErrorKind::AlreadyExists => "engram space describe NAME",
-        ErrorKind::Unauthenticated => "--token or --token-file (engram token create makes one)",
-        ErrorKind::PermissionDenied => "a token with more rights",
-        ErrorKind::Conflict => "read it again (engram get) and repeat with its version",
+        ErrorKind::Unauthenticated => {
+            "--token or --token-file (create a token with engram token create)"
+        }
+        ErrorKind::PermissionDenied => "a token with a higher role",
+        ErrorKind::Conflict => {
+            "read the memory again (engram get) and retry with its current version"
+        }
         ErrorKind::Unsupported => "engram cluster nodes, to compare versions",
-        ErrorKind::Exhausted => "the same again later, or with less",
+        ErrorKind::Exhausted => "the same command later, or a smaller request",
         ErrorKind::Invalid => "the same command with --help",
         _ => "engram cluster status",
     };

@@ -17,19 +17,20 @@ use super::vector::{VectorFile, metric_of};
 pub struct RememberArgs {
     /// Name of the space
     pub space: String,
-    /// What to remember
+    /// Content of the memory
     #[arg(default_value = "", hide_default_value = true)]
     pub content: String,
-    /// Id of the memory, 1 to 512 bytes [default: a new one]
+    /// Id of the memory, 1 to 512 bytes [default: a generated UUID]
     #[arg(long, default_value = "", hide_default_value = true)]
     pub id: String,
-    /// File with the embedding: a JSON array or a .npy
+    /// File containing the embedding: a JSON array or a .npy file
     #[arg(long, value_name = "FILE")]
     pub vector_file: Option<VectorFile>,
-    /// Label; may be repeated
+    /// Label to attach. Repeatable
     #[arg(long = "label", value_name = "LABEL")]
     pub labels: Vec<String>,
-    /// Property; the value is read as JSON where it is any, else as text; may be repeated
+    /// Property; the key ends at the first '=', and the value is JSON if valid, otherwise text.
+    /// Repeatable
     #[arg(long = "property", value_name = "KEY=VALUE", value_parser = parse_property)]
     pub properties: Vec<(String, Value)>,
     /// Property with a text value; both are taken exactly as given. Repeatable
@@ -38,7 +39,7 @@ pub struct RememberArgs {
     /// Property with a JSON value; the key is taken exactly as given. Repeatable
     #[arg(long, num_args = 2, value_names = ["KEY", "JSON"], allow_hyphen_values = true)]
     pub property_json: Vec<String>,
-    /// How sure it is, in [0, 1]
+    /// Confidence of the memory, in [0, 1]
     #[arg(long)]
     pub confidence: Option<f64>,
     /// Association from this memory. Repeatable
@@ -56,7 +57,7 @@ pub struct RememberArgs {
     pub weighted_edge: Vec<String>,
     #[command(flatten)]
     pub ends: EndsArgs,
-    /// Write only over this version; 0: only when there is none
+    /// Write only if the memory has this version; 0 means that it must not exist
     #[arg(long, value_name = "VERSION")]
     pub expected_version: Option<u64>,
 }
@@ -68,10 +69,10 @@ pub struct GetArgs {
     /// Ids of the memories
     #[arg(required = true)]
     pub ids: Vec<String>,
-    /// Also the embedding (with --output json)
+    /// Include the embedding (with --output json)
     #[arg(long)]
     pub with_embedding: bool,
-    /// Answer from any replica, however far behind
+    /// Read from any replica; the result may be out of date
     #[arg(long)]
     pub stale: bool,
 }
@@ -82,17 +83,17 @@ pub struct ForgetArgs {
     pub space: String,
     /// Id of the memory
     pub id: String,
-    /// Forget only this version
+    /// Remove the memory only if it has this version
     #[arg(long, value_name = "VERSION")]
     pub expected_version: Option<u64>,
-    /// Remove it from index, log and snapshots of every replica, too; `engram space describe` tells
-    /// when that is done. Backups are not covered
+    /// Also erase it from the index, log and snapshots of every replica, but not from backups;
+    /// `engram space describe` shows when the purge is complete
     #[arg(long)]
     pub purge: bool,
 }
 
 fn parse_property(text: &str) -> Result<(String, Value), String> {
-    let (key, value) = text.split_once('=').ok_or("a property is KEY=VALUE")?;
+    let (key, value) = text.split_once('=').ok_or("expected KEY=VALUE")?;
     let value = serde_json::from_str(value).unwrap_or_else(|_| Value::String(value.to_owned()));
     Ok((key.to_owned(), value))
 }
@@ -100,7 +101,7 @@ fn parse_property(text: &str) -> Result<(String, Value), String> {
 fn parse_edge(text: &str) -> Result<(String, String), String> {
     let (relation, target) = text
         .split_once(':')
-        .ok_or("an edge is RELATION:TO or RELATION:TO=WEIGHT")?;
+        .ok_or("expected RELATION:TO or RELATION:TO=WEIGHT")?;
     Ok((relation.to_owned(), target.to_owned()))
 }
 
@@ -324,7 +325,7 @@ pub async fn forget(args: &ForgetArgs, client_args: &ClientArgs) -> Result<Exit,
         };
         match args.purge {
             true => format!(
-                "{forgot}\nthe purge is under way; try: engram space describe {}\nbackups are not covered",
+                "{forgot}\nthe purge is in progress; try: engram space describe {}\nbackups are not purged",
                 shell_word(&args.space)
             ),
             false => forgot,

@@ -52,7 +52,7 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Start a local cluster of real processes and be shown around
+    /// Start a local cluster and run a guided tour
     Demo(DemoArgs),
     /// Run a node
     Start(StartArgs),
@@ -70,7 +70,7 @@ enum Command {
     /// "properties": {..}, "confidence"}; EDGES: {"from", "to", "relation", "weight",
     /// "confidence"}. Row i of EMBEDDINGS (float16 or float32 .npy) belongs to line i of MEMORIES.
     Import(WithClient<import::ImportArgs>),
-    /// Write a space to a directory that `engram import` reads back
+    /// Export a space to a directory that `engram import` can read
     Export(WithClient<export::ExportArgs>),
     /// Back up spaces to a directory; list, check and remove backups
     Backup(WithClient<backup::BackupArgs>),
@@ -80,7 +80,7 @@ enum Command {
     Remember(WithClient<memory::RememberArgs>),
     /// Show memories by id
     Get(WithClient<memory::GetArgs>),
-    /// Remove a memory and the associations that leave it
+    /// Remove a memory and its outgoing associations
     Forget(WithClient<memory::ForgetArgs>),
     /// Associate one memory with another
     Associate(WithClient<edge::AssociateArgs>),
@@ -88,30 +88,30 @@ enum Command {
     Strengthen(WithClient<edge::StrengthenArgs>),
     /// Remove an association
     Dissociate(WithClient<edge::EdgeArgs>),
-    /// Show the associations of a memory, or the memories within some hops
+    /// Show a memory's associations, or the memories within a number of hops
     Neighbors(WithClient<edge::NeighborsArgs>),
     /// Find the shortest or the strongest path between two memories
     Path(WithClient<walk::PathArgs>),
-    /// Show the memories that are connected with one
+    /// Show the connected component of a memory
     Component(WithClient<walk::ComponentArgs>),
     /// Find the memories nearest to a vector or to another memory
     Recall(WithClient<recall::RecallArgs>),
     /// Spread activation along associations
     Spread(WithClient<spread::SpreadArgs>),
-    /// Look at nodes and partitions, and steer them
+    /// Inspect and manage nodes and partitions
     Cluster(WithClient<cluster::ClusterArgs>),
     /// Compare the digests of every replica of a space
     Verify(WithClient<cluster::VerifyArgs>),
-    /// Make certificates for a cluster with TLS
+    /// Create TLS certificates for a cluster
     Cert(cert::CertArgs),
-    /// Make bearer tokens for clients
+    /// Create bearer tokens for clients
     Token(token::TokenArgs),
     /// Print a completion script for a shell
     Completions {
-        /// The shell
+        /// Shell to generate the script for
         shell: clap_complete::Shell,
     },
-    /// What the exit codes mean
+    /// Explain the exit codes
     #[command(long_about = EXIT_CODES)]
     ExitCodes,
 }
@@ -178,7 +178,7 @@ async fn run(command: Command, seams: &Seams) -> Result<Exit, Failure> {
     // Before anything is sent: a change would be made, and nothing said of it.
     if command.output() == Output::Dot && !matches!(command, Command::Spread(_) | Command::Path(_))
     {
-        let message = "--output dot draws spreads and paths, and nothing else";
+        let message = "--output dot is supported only by spread and path";
         return Err(Failure::usage(message, "--output table or --output json"));
     }
     match command {

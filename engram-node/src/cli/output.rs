@@ -17,7 +17,7 @@ pub enum Output {
     #[default]
     Table,
     Json,
-    /// A graph in Graphviz' language; `spread` and `path` only
+    /// Graphviz DOT; `spread` and `path` only
     Dot,
 }
 

@@ -16,7 +16,7 @@ use super::vector::VectorFile;
 pub struct RecallArgs {
     /// Name of the space
     pub space: String,
-    /// File with the query: a JSON array of numbers, or a .npy with one row
+    /// File containing the query vector: a JSON array of numbers, or a .npy file with one row
     #[arg(
         long,
         value_name = "FILE",
@@ -24,13 +24,13 @@ pub struct RecallArgs {
         conflicts_with = "like"
     )]
     pub vector_file: Option<VectorFile>,
-    /// The nearest of this memory
+    /// Use this memory's embedding as the query
     #[arg(long, value_name = "ID")]
     pub like: Option<String>,
-    /// At most so many
+    /// Maximum number of results
     #[arg(long, default_value_t = 10)]
     pub limit: u32,
-    /// Only memories for which this holds, for example 'label = "noun.animal"'
+    /// Return only memories that match this filter, for example 'label = "noun.animal"'
     #[arg(
         long,
         value_name = "EXPR",
@@ -38,10 +38,10 @@ pub struct RecallArgs {
         hide_default_value = true
     )]
     pub filter: String,
-    /// Search effort; more finds more and takes longer [default: chosen by the server]
+    /// Search effort (HNSW ef); higher is more accurate and slower [default: chosen by the server]
     #[arg(long, default_value_t = 0, hide_default_value = true)]
     pub effort: u32,
-    /// Model that made the query's embedding
+    /// Model that produced the query vector
     #[arg(
         long,
         value_name = "NAME",
@@ -52,16 +52,16 @@ pub struct RecallArgs {
     /// Multiply each score by the memory's confidence
     #[arg(long, conflicts_with = "spread")]
     pub scale_by_confidence: bool,
-    /// Spread activation from what is found, and order by similarity and activation together
+    /// Spread activation from the results, and rank by similarity and activation combined
     #[arg(long)]
     pub spread: bool,
-    /// With --spread: hops that the activation travels
+    /// Number of hops to spread; requires --spread
     #[arg(long, default_value_t = 3, requires = "spread")]
     pub hops: u32,
     /// With --spread: how it is scored
     #[command(flatten)]
     pub scoring: ScoringArgs,
-    /// Answer from any replica, however far behind
+    /// Read from any replica; the result may be out of date
     #[arg(long)]
     pub stale: bool,
 }
@@ -78,7 +78,7 @@ pub async fn run(args: &RecallArgs, client_args: &ClientArgs) -> Result<Exit, Fa
         return spread(args, query, client_args).await;
     }
     if args.scoring != ScoringArgs::default() {
-        let message = "--nearest and the weights belong to a spread";
+        let message = "--nearest, --similarity-weight and --activation-weight require --spread";
         return Err(Failure::usage(message.to_owned(), "engram recall --spread"));
     }
     let request = v1::RecallRequest {

@@ -30,24 +30,24 @@ pub enum SpaceCommand {
         /// Name of the space
         name: String,
     },
-    /// Change how many replicas each partition of a space has
+    /// Change the replica count of a space
     Alter {
         /// Name of the space
         name: String,
-        /// Copies of each partition
+        /// Number of replicas of each partition
         #[arg(long)]
         replicas: u32,
-        /// Only say what would be moved
+        /// Show the planned moves without starting them
         #[arg(long)]
         dry_run: bool,
         #[command(flatten)]
         wait: WaitArgs,
     },
-    /// Drop a space with everything in it
+    /// Delete a space and all its data
     Drop {
         /// Name of the space
         name: String,
-        /// Confirm that everything in it is to be deleted
+        /// Confirm the deletion
         #[arg(long)]
         yes: bool,
     },
@@ -73,12 +73,12 @@ impl From<MetricArg> for v1::Metric {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum QuantizationArg {
-    /// Compare embeddings as they are
+    /// Search on full-precision embeddings
     #[default]
     None,
-    /// Compare codes of a byte for each component, then the full embeddings of what is found
+    /// Search on 8-bit codes, then rescore the candidates at full precision
     Int8,
-    /// As int8, with the full embeddings on disk alone
+    /// Like int8, but keep the full-precision embeddings only on disk
     Int8OnDisk,
 }
 
@@ -95,16 +95,16 @@ impl From<QuantizationArg> for v1::Quantization {
 // What shapes a space, whoever creates it. (A doc comment would become the help of its users.)
 #[derive(Clone, Debug, Args)]
 pub struct ShapeArgs {
-    /// How embeddings are compared
+    /// Similarity metric for embeddings
     #[arg(long, value_enum, default_value_t)]
     pub metric: MetricArg,
-    /// Partitions that the memories are spread over
+    /// Number of partitions
     #[arg(long, default_value_t = 1)]
     pub partitions: u32,
-    /// Copies of each partition [default: 3, or 1 on fewer than 3 nodes]
+    /// Number of replicas of each partition [default: 3, or 1 on fewer than 3 nodes]
     #[arg(long, default_value_t = 0, hide_default_value = true)]
     pub replicas: u32,
-    /// Model that makes the embeddings, for example all-MiniLM-L6-v2@1
+    /// Name of the embedding model, for example all-MiniLM-L6-v2@1
     #[arg(
         long,
         value_name = "NAME",
@@ -118,28 +118,28 @@ pub struct ShapeArgs {
 pub struct CreateArgs {
     /// Name of the space
     pub name: String,
-    /// Components of an embedding
+    /// Number of components in an embedding
     #[arg(long)]
     pub dimension: u32,
     #[command(flatten)]
     pub shape: ShapeArgs,
-    /// Links of a memory in the index [default: 16]
+    /// Links per memory in the HNSW index [default: 16]
     #[arg(long, default_value_t = 0, hide_default_value = true)]
     pub m: u32,
-    /// Effort when the index is built [default: 200]
+    /// Search effort used to build the HNSW index [default: 200]
     #[arg(long, default_value_t = 0, hide_default_value = true)]
     pub ef_construction: u32,
-    /// In which form the index compares embeddings
+    /// Vector quantization used by the index
     #[arg(long, value_enum, default_value_t)]
     pub quantization: QuantizationArg,
-    /// Associations lose half their weight in this time, for example 24h
+    /// Half-life of association weights, for example 24h
     #[arg(long, value_name = "TIME", value_parser = parse_half_life)]
     pub half_life: Option<std::time::Duration>,
-    /// Changes of associations fail when no majority answers, instead of being accepted by one
+    /// Fail association writes that cannot reach a majority instead of accepting them on one
     /// replica
     #[arg(long)]
     pub refuse_local_fallback: bool,
-    /// Succeed when the space exists with this configuration
+    /// Succeed if the space already exists with the same configuration
     #[arg(long)]
     pub if_not_exists: bool,
 }
@@ -274,7 +274,7 @@ fn purging(partitions: &[u64]) -> String {
     let ids: Vec<String> = partitions.iter().map(u64::to_string).collect();
     match ids.is_empty() {
         true => String::new(),
-        false => format!("\npurges under way in partitions {}", ids.join(", ")),
+        false => format!("\npurges in progress in partitions {}", ids.join(", ")),
     }
 }
 
@@ -307,7 +307,7 @@ async fn describe(client: &Client, args: &ClientArgs, name: &str) -> Result<(), 
     })?;
     if !answer.confirmed && args.output == super::output::Output::Table {
         line(
-            "\nnot confirmed by a majority: this is what one node knows; try: engram cluster status",
+            "\nnot confirmed by a majority: this is one node's view and may be out of date; try: engram cluster status",
         )?;
     }
     if answer.memories == 0 && args.output == super::output::Output::Table {

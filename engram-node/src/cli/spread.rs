@@ -43,37 +43,37 @@ pub struct SpreadArgs {
     pub weighted_seed: Vec<String>,
     #[command(flatten)]
     pub nearest: NearestArgs,
-    /// Hops that the activation travels
+    /// Number of hops to spread
     #[arg(long, default_value_t = 3)]
     pub hops: u32,
-    /// How to compute it
+    /// Algorithm used to compute the spread
     #[arg(long, value_enum, default_value_t)]
     pub mode: ModeArg,
-    /// Share of a memory's activation that travels on, in [0, 1] [default: 0.5]
+    /// Fraction of a memory's activation that is passed on at each hop, in [0, 1] [default: 0.5]
     #[arg(long)]
     pub decay: Option<f64>,
-    /// Activation below which a memory neither counts nor sends
+    /// Minimum activation for a memory to be counted and to pass activation on
     #[arg(long, default_value_t = 0.0)]
     pub threshold: f64,
-    /// How a memory's activation is shared out
+    /// How a memory's activation is divided among its associations
     #[arg(long, value_enum, default_value_t)]
     pub normalization: NormalizationArg,
-    /// Follow only this relation; may be repeated
+    /// Follow only this relation. Repeatable
     #[arg(long = "relation", value_name = "RELATION")]
     pub relations: Vec<String>,
-    /// Factor in [0, 1] on a relation; may be repeated
+    /// Scale a relation by a factor in [0, 1], given after the last '='. Repeatable
     #[arg(long = "relation-factor", value_name = "RELATION=F", value_parser = parse_factor)]
     pub relation_factors: Vec<(String, f64)>,
-    /// Factor in [0, 1] on a memory that was activated in an earlier hop
+    /// Scale activation that reaches an already activated memory by this factor in [0, 1]
     #[arg(long, value_name = "F")]
     pub revisit_factor: Option<f64>,
-    /// Hops during which a memory that has sent does not send again
+    /// Number of hops before a memory may pass activation on again
     #[arg(long, value_name = "HOPS", default_value_t = 0)]
     pub refractory_hops: u32,
-    /// Strongest associations of a memory that are followed; 0: all
+    /// Follow only this many of each memory's strongest associations; 0 follows all
     #[arg(long, value_name = "EDGES", default_value_t = 0)]
     pub fan_limit: u32,
-    /// Activate only memories for which this holds
+    /// Activate only memories that match this filter
     #[arg(
         long,
         value_name = "EXPR",
@@ -81,26 +81,26 @@ pub struct SpreadArgs {
         hide_default_value = true
     )]
     pub filter: String,
-    /// Memories shown
+    /// Maximum number of memories to show
     #[arg(long, default_value_t = 20)]
     pub limit: u32,
     /// Show the strongest path to each memory
     #[arg(long)]
     pub explain: bool,
-    /// Answer from any replicas, however far behind
+    /// Read from any replicas; the result may be out of date
     #[arg(long)]
     pub stale: bool,
-    /// Async: an activation below it counts and does not travel on
+    /// In async mode, count activation below this value but do not pass it on
     #[arg(long, value_name = "A", default_value_t = 0.0)]
     pub cut_off: f64,
-    /// Fail when a partition cannot be reached, instead of answering without it
+    /// Fail if a partition is unreachable instead of returning a partial result
     #[arg(long)]
     pub require_complete: bool,
-    /// Associations lose half their weight in this time, whatever the space says; none: they keep it
+    /// Half-life of association weights, overriding the space's setting; `none` disables decay
     #[arg(long, value_name = "TIME", value_parser = parse_half_life)]
     pub half_life: Option<Duration>,
-    /// Strengthen the associations that carried the activation; C is the confidence for the one
-    /// that carried most [default: 0.05]
+    /// Strengthen the associations that carried activation; C is the confidence added to the one
+    /// that carried the most [default: 0.05]
     #[arg(long, value_name = "C", num_args = 0..=1, default_missing_value = "0.05")]
     pub reinforce: Option<f64>,
 }
@@ -110,7 +110,7 @@ pub struct SpreadArgs {
 #[group(skip)]
 pub struct NearestArgs {
     /// Start from the memories nearest to the vector in this file: a JSON array of numbers, or a
-    /// .npy with one row
+    /// .npy file with one row
     #[arg(long, value_name = "FILE", conflicts_with = "like")]
     pub vector_file: Option<VectorFile>,
     /// Start from the memories nearest to this one
@@ -118,10 +118,10 @@ pub struct NearestArgs {
     pub like: Option<String>,
     #[command(flatten)]
     pub scoring: ScoringArgs,
-    /// Search effort; more finds more and takes longer [default: chosen by the server]
+    /// Search effort (HNSW ef); higher is more accurate and slower [default: chosen by the server]
     #[arg(long, default_value_t = 0, hide_default_value = true)]
     pub effort: u32,
-    /// Model that made the query's embedding
+    /// Model that produced the query vector
     #[arg(
         long,
         value_name = "NAME",
@@ -135,7 +135,7 @@ pub struct NearestArgs {
 #[derive(Clone, Debug, Default, PartialEq, Args)]
 #[group(skip)]
 pub struct ScoringArgs {
-    /// Nearest memories that the activation starts from [default: 10]
+    /// Number of nearest memories to use as seeds [default: 10]
     #[arg(long, value_name = "N", default_value_t = 0, hide_default_value = true)]
     pub nearest: u32,
     /// Weight of similarity in the combined score, in [0, 1] [default: 0.5]
@@ -178,16 +178,16 @@ impl NearestArgs {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum ModeArg {
-    /// Hop by hop: the same answer on every layout
+    /// Synchronous hops; the result does not depend on the cluster layout
     #[default]
     Exact,
-    /// Without waiting for each other: linear rules only, with a bound on what the answer lacks
+    /// No barrier between hops; supports only linear rules and reports an error bound
     Async,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum NormalizationArg {
-    /// Split over the associations by weight
+    /// Divide activation among the associations in proportion to their weights
     #[default]
     Fan,
     /// Every association carries activation times weight
@@ -202,7 +202,7 @@ fn seed(id: &str, activation: Option<f64>) -> v1::Seed {
 fn parse_factor(text: &str) -> Result<(String, f64), String> {
     match split_number(text) {
         (relation, Some(factor)) => Ok((relation, factor)),
-        _ => Err("a factor is RELATION=NUMBER".to_owned()),
+        _ => Err("expected RELATION=NUMBER".to_owned()),
     }
 }
 
@@ -398,8 +398,8 @@ fn loss(accounting: &v1::SpreadAccounting) -> Option<String> {
     let partitions = accounting.excluded_partitions.iter();
     let partitions: Vec<String> = partitions.map(u64::to_string).collect();
     let bound = match accounting.error_bound {
-        Some(bound) => format!("all totals together lack at most {bound:.6}"),
-        None => "these rules allow no bound".to_owned(),
+        Some(bound) => format!("the total error is at most {bound:.6}"),
+        None => "no error bound exists for these rules".to_owned(),
     };
     Some(format!(
         "partial: confidence {:.4}; {:.6} of {:.6} is missing; without partitions {}; {bound}",
@@ -577,7 +577,7 @@ mod tests {
             ..Default::default()
         });
         let text = text(&result, false);
-        let expected = "partial: confidence 0.7500; 0.250000 of 1.000000 is missing; without partitions 7; all totals together lack at most 0.437500";
+        let expected = "partial: confidence 0.7500; 0.250000 of 1.000000 is missing; without partitions 7; the total error is at most 0.437500";
         assert!(text.ends_with(expected), "{text}");
     }
 

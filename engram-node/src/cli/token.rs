@@ -19,15 +19,15 @@ pub struct TokenArgs {
 
 #[derive(Clone, Debug, clap::Subcommand)]
 enum TokenCommand {
-    /// Make a token: print it once, and add its hash to a token file
+    /// Create a token, print it once, and add its hash to a token file
     Create {
-        /// The file that nodes are started with (--token-file); made if it does not exist
+        /// Token file that the nodes read (engram start --token-file); created if missing
         #[arg(long, value_name = "FILE")]
         token_file: PathBuf,
-        /// Who it is for; appears in logs
+        /// Name of the token's holder; appears in logs
         #[arg(long)]
         name: String,
-        /// What its holder may do
+        /// Role that the token grants
         #[arg(long, value_enum)]
         role: Role,
     },
@@ -36,11 +36,11 @@ enum TokenCommand {
 /// Why no token was made.
 #[derive(Debug, thiserror::Error)]
 pub enum TokenError {
-    #[error("'{name}' cannot be a token's name: {reason}")]
+    #[error("invalid token name {name:?}: {reason}")]
     Name { name: String, reason: &'static str },
-    #[error("{} has a token named '{name}' already: choose another --name, or remove its line", path.display())]
+    #[error("{} already has a token named '{name}': choose another --name, or remove its line", path.display())]
     Exists { name: String, path: PathBuf },
-    #[error("{} has {TOKENS_MAX} tokens, which is the limit: remove those not used any more", .0.display())]
+    #[error("{} has {TOKENS_MAX} tokens, which is the limit: remove unused tokens", .0.display())]
     Full(PathBuf),
     #[error("{}: line {line}: {reason}", path.display())]
     Line {

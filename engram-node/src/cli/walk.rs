@@ -18,17 +18,17 @@ use super::text::escape;
 pub struct PathArgs {
     /// Name of the space
     pub space: String,
-    /// Id of the memory where the path begins
+    /// Id of the start memory
     pub from: String,
-    /// Id of the memory where it ends
+    /// Id of the end memory
     pub to: String,
-    /// Which path is the best
+    /// Criterion for choosing the path
     #[arg(long, value_enum, default_value_t)]
     pub by: ByArg,
-    /// Which way associations are followed
+    /// Direction in which to follow associations
     #[arg(long, value_enum, default_value_t)]
     pub direction: DirectionArg,
-    /// At most so many hops
+    /// Maximum path length
     #[arg(long, value_name = "HOPS", default_value_t = 8)]
     pub max_hops: u32,
     #[command(flatten)]
@@ -37,10 +37,10 @@ pub struct PathArgs {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum ByArg {
-    /// The fewest hops; of these the strongest
+    /// Fewest hops; ties go to the strongest path
     #[default]
     Hops,
-    /// The greatest product of weights
+    /// Highest product of weights
     Strength,
 }
 
@@ -48,12 +48,12 @@ pub enum ByArg {
 pub struct ComponentArgs {
     /// Name of the space
     pub space: String,
-    /// Id of a memory of the component
+    /// Id of any memory in the component
     pub id: String,
-    /// Which way associations are followed
+    /// Direction in which to follow associations
     #[arg(long, value_enum, default_value_t = DirectionArg::Both)]
     pub direction: DirectionArg,
-    /// At most so many memories
+    /// Maximum number of memories to show
     #[arg(long, default_value_t = 1_000)]
     pub limit: u32,
     #[command(flatten)]
@@ -64,10 +64,10 @@ pub struct ComponentArgs {
 #[derive(Clone, Debug, Args)]
 #[group(skip)]
 pub struct RuleArgs {
-    /// Only this relation; may be repeated
+    /// Follow only this relation. Repeatable
     #[arg(long = "relation", value_name = "RELATION")]
     pub relations: Vec<String>,
-    /// Only through memories for which this holds
+    /// Visit only memories that match this filter
     #[arg(
         long,
         value_name = "EXPR",
@@ -75,7 +75,7 @@ pub struct RuleArgs {
         hide_default_value = true
     )]
     pub filter: String,
-    /// Answer from any replica, however far behind
+    /// Read from any replica; the result may be out of date
     #[arg(long)]
     pub stale: bool,
 }
@@ -239,7 +239,7 @@ fn around_text(answer: &v1::NeighborhoodResponse) -> String {
         let hops = answer.complete_hops;
         let _ = write!(
             text,
-            "; there are more (read completely within {hops} hops)"
+            "; there are more (the result is complete within {hops} hops)"
         );
     }
     text

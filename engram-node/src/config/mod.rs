@@ -35,19 +35,19 @@ const ZONE_BYTES_MAX: usize = 128;
 /// Options of `engram start`.
 #[derive(Args, Clone, Debug, Default)]
 pub struct StartArgs {
-    /// Directory of this node's data; made when it does not exist.
+    /// Data directory of this node; created if missing.
     #[arg(long, env = "ENGRAM_DATA_DIR", value_name = "DIR")]
     pub data_dir: Option<PathBuf>,
-    /// Where clients connect; port 0 takes a free one. [default: 127.0.0.1:7400]
+    /// Listen address for clients; port 0 picks a free port. [default: 127.0.0.1:7400]
     #[arg(long, env = "ENGRAM_LISTEN", value_name = "HOST:PORT")]
     pub listen: Option<String>,
-    /// Where other nodes connect, TCP and UDP on the same number. [default: 127.0.0.1:7401]
+    /// Listen address for other nodes; TCP and UDP use the same port. [default: 127.0.0.1:7401]
     #[arg(long, env = "ENGRAM_PEER_LISTEN", value_name = "HOST:PORT")]
     pub peer_listen: Option<String>,
-    /// Where /livez, /readyz and /metrics are. [default: 127.0.0.1:7402]
+    /// Listen address for /livez, /readyz and /metrics. [default: 127.0.0.1:7402]
     #[arg(long, env = "ENGRAM_HTTP_LISTEN", value_name = "HOST:PORT")]
     pub http_listen: Option<String>,
-    /// Peer addresses of nodes of the cluster to join; without it an empty node founds a cluster.
+    /// Peer addresses of the cluster to join; without it, an empty node creates a new cluster.
     #[arg(
         long,
         env = "ENGRAM_JOIN",
@@ -55,10 +55,10 @@ pub struct StartArgs {
         value_delimiter = ','
     )]
     pub join: Option<Vec<String>>,
-    /// Host by which others reach this node. [default: the host of each listen address]
+    /// Host name or address that this node advertises. [default: the host of each listen address]
     #[arg(long, env = "ENGRAM_ADVERTISE_HOST", value_name = "HOST")]
     pub advertise_host: Option<String>,
-    /// What to dial instead of the peer address that another node advertises; may be repeated.
+    /// Connect to DIALLED instead of the peer address ADVERTISED; repeatable.
     #[arg(
         long = "peer-route",
         env = "ENGRAM_PEER_ROUTES",
@@ -69,10 +69,10 @@ pub struct StartArgs {
     /// Failure domain; replicas of a partition are spread over zones.
     #[arg(long, env = "ENGRAM_ZONE", value_name = "NAME")]
     pub zone: Option<String>,
-    /// TOML file with the same names as these options, dashes as underscores.
+    /// TOML configuration file; its keys are these options with underscores for dashes.
     #[arg(long, env = "ENGRAM_CONFIG", value_name = "FILE")]
     pub config: Option<PathBuf>,
-    /// Serve beyond loopback without TLS and tokens.
+    /// Allow listening on non-loopback addresses without TLS and tokens.
     #[arg(
         long,
         env = "ENGRAM_INSECURE",
@@ -85,35 +85,35 @@ pub struct StartArgs {
     /// Directory with ca.crt, node.crt, node.key and client-ca.crt.
     #[arg(long, env = "ENGRAM_TLS_DIR", value_name = "DIR")]
     pub tls_dir: Option<PathBuf>,
-    /// File with the hashes of the tokens that clients may present.
+    /// File containing the hashes of accepted client tokens.
     #[arg(long, env = "ENGRAM_TOKEN_FILE", value_name = "FILE")]
     pub token_file: Option<PathBuf>,
-    /// File with the secret that membership datagrams are authenticated with.
+    /// File containing the secret that authenticates membership gossip.
     #[arg(long, env = "ENGRAM_CLUSTER_KEY_FILE", value_name = "FILE")]
     pub cluster_key_file: Option<PathBuf>,
-    /// Form of the log on standard error. [default: text]
+    /// Format of the log written to standard error. [default: text]
     #[arg(long, env = "ENGRAM_LOG_FORMAT", value_enum)]
     pub log_format: Option<LogFormat>,
-    /// Level, or directives such as `info,engram_node=debug`. [default: info]
+    /// Log level, or filter directives such as `info,engram_node=debug`. [default: info]
     #[arg(long, env = "ENGRAM_LOG_LEVEL", value_name = "LEVEL")]
     pub log_level: Option<String>,
-    /// How long a node may be down before its replicas are created elsewhere, in seconds.
+    /// Seconds that a node may be down before its replicas are recreated on other nodes.
     /// [default: 600]
     #[arg(long, env = "ENGRAM_REPLACE_AFTER_SECONDS", value_name = "SECONDS")]
     pub replace_after_seconds: Option<u64>,
-    /// How long evidence of associations keeps the name of its call before it is added up, in seconds: a
-    /// call that is repeated within that time counts once. [default: 15]
+    /// Deduplication window for retried edge writes, in seconds: a write that is retried within it
+    /// counts once. [default: 15]
     #[arg(long, env = "ENGRAM_FOLD_AFTER_SECONDS", value_name = "SECONDS")]
     pub fold_after_seconds: Option<u64>,
-    /// Bytes of snapshots that this node sends to others per second, all together.
+    /// Total rate limit for the snapshots that this node sends, in bytes per second.
     /// [default: 16777216]
     #[arg(long, env = "ENGRAM_SNAPSHOT_BYTES_PER_SECOND", value_name = "BYTES")]
     pub snapshot_bytes_per_second: Option<u64>,
-    /// When the mark of what is on disk of a log is written itself: soon after, or before anything is
-    /// acknowledged (a second sync for each write). [default: lazy]
+    /// When to persist the log's durable watermark: shortly after a write, or before acknowledging
+    /// it (one extra fsync per write). [default: lazy]
     #[arg(long, env = "ENGRAM_LOG_MARKS", value_enum)]
     pub log_marks: Option<LogMarks>,
-    /// Embeddings of one partition that may wait for their links before writers wait, too.
+    /// Unindexed embeddings allowed per partition before writes are throttled.
     /// [default: 16384]
     #[arg(long, env = "ENGRAM_INDEX_TAIL_MAX", value_name = "N")]
     pub index_tail_max: Option<u32>,
@@ -129,13 +129,13 @@ pub struct StartArgs {
 #[derive(Args, Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct LimitArgs {
-    /// Requests that one client connection may have in flight. [default: 1024]
+    /// Maximum number of concurrent requests per client connection. [default: 1024]
     #[arg(long, env = "ENGRAM_REQUESTS_PER_CONNECTION_MAX", value_name = "N")]
     pub requests_per_connection_max: Option<u32>,
-    /// Time after which a request without an answer is given up, in milliseconds. [default: 60000]
+    /// Server-side time limit for a request, in milliseconds. [default: 60000]
     #[arg(long, env = "ENGRAM_REQUEST_TIMEOUT_MILLIS", value_name = "MILLIS")]
     pub request_timeout_millis: Option<u64>,
-    /// Time a stopping node gives its last requests, in milliseconds. [default: 5000]
+    /// Time allowed for requests in flight to finish at shutdown, in milliseconds. [default: 5000]
     #[arg(long, env = "ENGRAM_SHUTDOWN_GRACE_MILLIS", value_name = "MILLIS")]
     pub shutdown_grace_millis: Option<u64>,
 }
@@ -276,7 +276,7 @@ pub enum ConfigError {
     Read { path: String, reason: String },
     #[error("configuration file {path}: {reason}")]
     File { path: String, reason: String },
-    #[error("no data directory is given: use --data-dir DIR")]
+    #[error("no data directory is set: use --data-dir DIR")]
     NoDataDir,
     #[error("{option} {value:?}: {reason}")]
     Invalid {
@@ -400,24 +400,28 @@ impl Config {
             return Err(invalid(
                 "--advertise-host",
                 host,
-                "a host name or address is expected",
+                "expected a host name or address",
             ));
         }
         if self.zone.len() > ZONE_BYTES_MAX {
-            return Err(invalid("--zone", &self.zone, "it is longer than 128 bytes"));
+            return Err(invalid(
+                "--zone",
+                &self.zone,
+                "must be at most 128 bytes long",
+            ));
         }
         if self.index_tail_max < INDEX_TAIL_MAX_LEAST {
             return Err(invalid(
                 "--index-tail-max",
                 self.index_tail_max.to_string(),
-                "at least four windows are expected: 1024",
+                "must be at least 1024 (four index windows)",
             ));
         }
         if self.snapshot_bytes_per_second == 0 {
             return Err(invalid(
                 "--snapshot-bytes-per-second",
                 "0",
-                "at least 1 is needed",
+                "must be at least 1",
             ));
         }
         if let Err(error) = tracing_subscriber::EnvFilter::try_new(&self.log_level) {
@@ -436,14 +440,14 @@ impl Limits {
             return Err(invalid(
                 "--requests-per-connection-max",
                 "0",
-                "at least 1 is needed",
+                "must be at least 1",
             ));
         }
         if self.request_timeout.is_zero() {
             return Err(invalid(
                 "--request-timeout-millis",
                 "0",
-                "at least 1 is needed",
+                "must be at least 1",
             ));
         }
         Ok(())
@@ -455,13 +459,13 @@ fn parse_routes(given: Option<Vec<String>>) -> Result<Routes, ConfigError> {
     let mut routes = Routes::new();
     for route in given.unwrap_or_default() {
         let Some((advertised, dialled)) = route.split_once('=') else {
-            return Err(invalid(OPTION, route, "ADVERTISED=DIALLED is expected"));
+            return Err(invalid(OPTION, route, "expected ADVERTISED=DIALLED"));
         };
         check_address(OPTION, advertised, PortZero::Refused)?;
         check_address(OPTION, dialled, PortZero::Refused)?;
         let before = routes.insert(advertised.to_owned(), dialled.to_owned());
         if before.is_some() {
-            return Err(invalid(OPTION, route, "this address has a route already"));
+            return Err(invalid(OPTION, route, "this address already has a route"));
         }
     }
     Ok(routes)
@@ -480,21 +484,21 @@ fn check_address(
     port_zero: PortZero,
 ) -> Result<(), ConfigError> {
     let Some((host, port)) = address.rsplit_once(':') else {
-        return Err(invalid(option, address, "HOST:PORT is expected"));
+        return Err(invalid(option, address, "expected HOST:PORT"));
     };
     let is_v6 = host.starts_with('[') && host.ends_with(']');
     if host.is_empty() || host.contains(['/', ' ']) || (host.contains(':') && !is_v6) {
         return Err(invalid(
             option,
             address,
-            "HOST:PORT is expected, an IPv6 host in brackets",
+            "expected HOST:PORT, with an IPv6 host in brackets",
         ));
     }
     match port.parse::<u16>() {
         Ok(0) if port_zero == PortZero::Refused => Err(invalid(
             option,
             address,
-            "the port of another node is not 0",
+            "the port of another node must not be 0",
         )),
         Ok(_) => Ok(()),
         Err(_) => Err(invalid(option, address, "the port must be 0 to 65535")),

@@ -79,12 +79,12 @@ fn init_cluster(
     founder: &NodeDescription,
 ) -> Result<ControlOutcome, ControlRefusal> {
     if map.is_founded() && map.cluster != cluster {
-        let reason = format!("it is {}, not {cluster}", map.cluster);
+        let reason = format!("this cluster is {}, not {cluster}", map.cluster);
         return Err(ControlRefusal::OtherCluster { reason });
     }
     if cluster == ClusterId::default() {
         return Err(ControlRefusal::OtherCluster {
-            reason: "a cluster id is not zero".into(),
+            reason: "a cluster id must not be zero".into(),
         });
     }
     check_node(founder)?;
@@ -146,7 +146,7 @@ fn finish_upgrade(map: &mut ClusterMap, to: Release) -> Result<ControlOutcome, C
 fn check_node(node: &NodeDescription) -> Result<(), ControlRefusal> {
     let invalid = |reason: String| Err(ControlRefusal::InvalidNode { reason });
     if node.identity == [0; 16] {
-        return invalid("a node's identity is not zero".into());
+        return invalid("a node's identity must not be zero".into());
     }
     let addresses = [&node.client_address, &node.peer_address, &node.http_address];
     for address in addresses {
@@ -154,7 +154,7 @@ fn check_node(node: &NodeDescription) -> Result<(), ControlRefusal> {
             .rsplit_once(':')
             .map(|(host, port)| (host, port.parse::<u16>()));
         if !matches!(port, Some((host, Ok(1..))) if !host.is_empty()) {
-            return invalid(format!("{address:?} is no host:port"));
+            return invalid(format!("{address:?} is not of the form HOST:PORT"));
         }
     }
     let texts = addresses.into_iter().chain([&node.zone, &node.version]);
@@ -175,7 +175,7 @@ fn register_node(
     check_node(node)?;
     if let Some((id, _)) = map.left.iter().find(|(_, it)| **it == node.identity) {
         let reason = format!(
-            "node {id} was taken out of the cluster: start it with an empty data directory"
+            "node {id} was removed from the cluster: start it with an empty data directory"
         );
         return Err(ControlRefusal::InvalidNode { reason });
     }
@@ -184,7 +184,7 @@ fn register_node(
     let known = known.map(|record| record.id);
     if known.is_none() && map.nodes.len() >= NODES_MAX {
         return Err(ControlRefusal::Limit {
-            reason: format!("a cluster has {NODES_MAX} nodes"),
+            reason: format!("a cluster can have at most {NODES_MAX} nodes"),
         });
     }
     let id = known.unwrap_or(NodeId(map.next_node));
@@ -201,7 +201,8 @@ fn register_node(
     };
     if record.release() < map.release {
         let (version, of) = (record.version, map.release);
-        let reason = format!("it runs {version}, and the cluster is of release {of}: upgrade it");
+        let reason =
+            format!("the node runs {version}, but the cluster is at release {of}: upgrade it");
         return Err(ControlRefusal::InvalidNode { reason });
     }
     if known.is_none() {
@@ -237,11 +238,11 @@ fn create_space(map: &mut ClusterMap, space: &NewSpace) -> Result<ControlOutcome
     }
     if map.spaces.len() + map.dropping.len() >= SPACES_MAX {
         return Err(ControlRefusal::Limit {
-            reason: format!("a cluster has {SPACES_MAX} spaces"),
+            reason: format!("a cluster can have at most {SPACES_MAX} spaces"),
         });
     }
     if map.partitions().count() + space.placement.len() > CLUSTER_PARTITIONS_MAX {
-        let reason = format!("a cluster has {CLUSTER_PARTITIONS_MAX} partitions");
+        let reason = format!("a cluster can have at most {CLUSTER_PARTITIONS_MAX} partitions");
         return Err(ControlRefusal::Limit { reason });
     }
     let id = SpaceId(take(&mut map.next_space));
@@ -284,13 +285,13 @@ fn check_space(map: &ClusterMap, space: &NewSpace) -> Result<(), ControlRefusal>
     let partitions = space.placement.len();
     if !(1..=PARTITIONS_MAX as usize).contains(&partitions) {
         return Err(config(format!(
-            "partitions is {partitions}, allowed are 1 to {PARTITIONS_MAX}"
+            "partitions is {partitions}; it must be between 1 and {PARTITIONS_MAX}"
         )));
     }
     if !(1..=REPLICAS_MAX).contains(&space.replicas) {
         let replicas = space.replicas;
         return Err(config(format!(
-            "replicas is {replicas}, allowed are 1 to {REPLICAS_MAX}"
+            "replicas is {replicas}; it must be between 1 and {REPLICAS_MAX}"
         )));
     }
     let placement = |reason: String| Err(ControlRefusal::InvalidPlacement { reason });
@@ -303,10 +304,10 @@ fn check_space(map: &ClusterMap, space: &NewSpace) -> Result<(), ControlRefusal>
             ));
         }
         if nodes.iter().collect::<BTreeSet<_>>().len() != nodes.len() {
-            return placement("two replicas of a partition on one node".into());
+            return placement("a node cannot hold two replicas of one partition".into());
         }
         if let Some(node) = nodes.iter().find(|node| !takes_replicas(map, **node)) {
-            return placement(format!("node {node} takes no replicas"));
+            return placement(format!("node {node} does not accept new replicas"));
         }
     }
     Ok(())

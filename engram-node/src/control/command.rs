@@ -149,20 +149,20 @@ pub enum ControlOutcome {
 /// Why a command changed nothing.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ControlRefusal {
-    #[error("the cluster is not founded yet")]
+    #[error("the cluster is not initialized yet")]
     NotInitialized,
-    #[error("this is another cluster: {reason}")]
+    #[error("cluster id mismatch: {reason}")]
     OtherCluster { reason: String },
-    #[error("a space of this name exists with another configuration: {reason}")]
+    #[error("a space with this name already exists: {reason}")]
     SpaceExistsDifferent { reason: String },
-    #[error("no space is named {name:?}")]
+    #[error("space {name:?} does not exist")]
     UnknownSpace { name: String },
     /// Until all replicas know.
     #[error("a space named {name:?} is still being dropped")]
     SpaceBeingDropped { name: String },
     #[error("{reason}")]
     InvalidConfig { reason: String },
-    #[error("the placement is not possible: {reason}")]
+    #[error("invalid placement: {reason}")]
     InvalidPlacement { reason: String },
     #[error("{reason}")]
     InvalidNode { reason: String },

@@ -35,7 +35,7 @@ pub struct Joined {
 pub enum JoinError {
     #[error("{peer} refused this node: {reason}")]
     Refused { peer: String, reason: String },
-    #[error("the answer of {peer} is not understood: {reason}")]
+    #[error("invalid response from {peer}: {reason}")]
     NotUnderstood { peer: String, reason: String },
 }
 
@@ -145,7 +145,7 @@ fn understood(peer: &str, response: &JoinResponse) -> Result<Joined, JoinError> 
     let node = NodeId(response.node);
     if !map.nodes.contains_key(&node) {
         return Err(not_understood(format!(
-            "node {node} is not on the map that came with it"
+            "node {node} is missing from the cluster map in the response"
         )));
     }
     Ok(Joined {

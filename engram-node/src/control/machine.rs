@@ -117,7 +117,7 @@ fn check_release(map: &ClusterMap, reads: Release) -> Result<(), MachineError> {
     }
     let of = map.release;
     Err(MachineError::NotUnderstood(format!(
-        "the cluster is of release {of}, and this program reads {reads}: start it with {of} or later"
+        "the cluster is at release {of}, and this program reads only up to release {reads}; start the node with {of} or later"
     )))
 }
 

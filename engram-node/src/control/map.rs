@@ -30,7 +30,7 @@ const NEW_FIELDS: [u8; 2] = [0, 1];
 pub enum MapError {
     #[error("the cluster map is empty")]
     Empty,
-    #[error("the cluster map has format {0}, this version reads {MAP_FORMAT}")]
+    #[error("the cluster map has format {0}, but this version reads {MAP_FORMAT}")]
     Format(u8),
     #[error("the cluster map is damaged: {0}")]
     Damaged(String),
@@ -324,13 +324,13 @@ impl ClusterMap {
             for partition in &space.partitions {
                 assert!(
                     partitions.last().is_none_or(|last| *last < partition.id),
-                    "partition {} behind a later one",
+                    "partition {} is out of order",
                     partition.id
                 );
                 partitions.insert(partition.id);
                 assert!(
                     partition.id.0 < self.next_partition,
-                    "partition id was never given out"
+                    "a partition id was never assigned"
                 );
                 assert!(
                     self.groups.contains_key(&partition.group),
@@ -378,7 +378,7 @@ impl ClusterMap {
                 assert!(change.id.0 < self.next_move, "move id was never given out");
                 assert!(
                     !change.goal.is_empty() && distinct(&change.goal),
-                    "a move to nowhere, or twice to one node"
+                    "a move has no target or a duplicate target"
                 );
                 let nodes = group.replicas.iter().chain(&change.goal);
                 assert!(
@@ -391,7 +391,7 @@ impl ClusterMap {
             self.nodes
                 .values()
                 .all(|node| node.release() >= self.release),
-            "a node that does not read what the others write"
+            "a node is older than the cluster's release"
         );
         for node in self.left.keys() {
             assert!(!self.nodes.contains_key(node), "a node that left is there");
@@ -400,7 +400,7 @@ impl ClusterMap {
             self.control
                 .iter()
                 .all(|node| self.nodes.contains_key(node)),
-            "a node that left votes"
+            "a removed node is still a voter"
         );
     }
 

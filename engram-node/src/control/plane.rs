@@ -35,7 +35,7 @@ pub enum ControlError {
     #[error("the control plane has no reachable leader: {reason}")]
     NoLeader { reason: String },
     /// It may have been applied, or may yet be.
-    #[error("the control plane did not answer in {waited:?}: {reason}")]
+    #[error("the control plane did not respond within {waited:?}: {reason}")]
     Unknown { waited: Duration, reason: String },
 }
 
@@ -233,7 +233,7 @@ impl ControlPlane {
             self.forward(leader, command.clone(), wait).await?
         };
         wire::decode_reply(&reply).map_err(|error| Failed {
-            reason: format!("the reply is not understood: {error}"),
+            reason: format!("invalid response: {error}"),
             applied: MayBeApplied::Yes,
             hint: None,
         })
@@ -304,7 +304,7 @@ impl ControlPlane {
                 },
                 hint: (not.leader != 0).then_some(NodeId(not.leader)),
             }),
-            None => Err(unknown(format!("node {leader} answered with nothing"))),
+            None => Err(unknown(format!("node {leader} sent an empty response"))),
         }
     }
 
@@ -346,7 +346,8 @@ fn answered(
 ) -> Result<ControlReply, ControlError> {
     match &reply.outcome {
         Err(refusal) if earlier == MayBeApplied::Yes => {
-            let reason = format!("an attempt had no answer, and the next one: {refusal}");
+            let reason =
+                format!("one attempt got no response, and the retry was refused: {refusal}");
             Err(ControlError::Unknown { waited, reason })
         }
         _ => Ok(reply),

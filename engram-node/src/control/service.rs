@@ -41,7 +41,7 @@ fn check_cluster(ours: ClusterId, theirs: &[u8]) -> Result<(), Status> {
     }
     metrics::counter!("engram_peer_requests_of_other_clusters_total").increment(1);
     Err(Status::failed_precondition(format!(
-        "this node belongs to cluster {ours}, not to yours"
+        "this node belongs to a different cluster, {ours}"
     )))
 }
 
@@ -82,7 +82,11 @@ impl Control for ControlService {
             })?;
         let node = match reply.outcome {
             Ok(ControlOutcome::NodeRegistered { node, .. }) => node,
-            Ok(other) => return Err(Status::internal(format!("registering answered {other:?}"))),
+            Ok(other) => {
+                return Err(Status::internal(format!(
+                    "unexpected response to registration: {other:?}"
+                )));
+            }
             // The founder has not got to it yet.
             Err(refusal @ ControlRefusal::NotInitialized) => {
                 return Err(Status::unavailable(refusal.to_string()));

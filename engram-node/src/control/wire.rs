@@ -21,9 +21,9 @@ use super::map::{ClusterId, LocalFallback, MoveCause, MoveId, NodeState};
 pub enum WireError {
     #[error("malformed: {0}")]
     Malformed(String),
-    #[error("{0} is missing or of an unknown kind")]
+    #[error("{0} is missing or has an unknown type")]
     Missing(&'static str),
-    #[error("it has fields that this version does not know")]
+    #[error("it has fields that this version does not support")]
     UnknownFields,
 }
 

@@ -23,13 +23,13 @@ use crate::seams::Seams;
 
 #[derive(Clone, Debug, Args)]
 pub struct DemoArgs {
-    /// Processes to start, 3 to 9
+    /// Number of nodes to start, 3 to 9
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(3..=9))]
     pub nodes: u64,
     /// Leave the cluster running
     #[arg(long)]
     pub keep: bool,
-    /// Directory for the nodes' data, empty or not there yet [default: a temporary one]
+    /// Data directory for the nodes; must be empty or absent [default: a temporary directory]
     #[arg(long, value_name = "DIR")]
     pub data: Option<PathBuf>,
 }
@@ -52,7 +52,7 @@ pub async fn run(args: &DemoArgs, seams: &Seams) -> Result<Exit, Failure> {
             let pids: Vec<String> = tour.process_ids().iter().map(ToString::to_string).collect();
             tour.leave_running();
             line(&format!(
-                "\nThe cluster goes on running. To stop it and remove its data:\n   kill {}; rm -r {}",
+                "\nThe cluster is still running. To stop it and remove its data:\n   kill {}; rm -r {}",
                 pids.join(" "),
                 shell_word(&directory.path.to_string_lossy())
             ))?;

@@ -223,9 +223,12 @@ impl Mover {
             ChangeStep::Wait(_) => Ok(()),
             ChangeStep::AddLearner(node) => {
                 if !self.has_snapshot(record).await {
-                    return Err("a snapshot for the new replica is being made".to_owned());
+                    return Err("creating a snapshot for the new replica".to_owned());
                 }
-                let record = map.nodes.get(node).ok_or("it is not on the map")?;
+                let record = map
+                    .nodes
+                    .get(node)
+                    .ok_or("the node is not in the cluster map")?;
                 let address = record.peer_address.clone();
                 let added = self.consensus.add_learner(group, *node, address, STEP_WAIT);
                 added.await.map_err(text)
@@ -273,10 +276,10 @@ impl Mover {
         let leads = self.consensus.read_barrier(record.id, STEP_WAIT).await;
         leads.map_err(|error| error.to_string())?;
         let members = self.consensus.members(record.id);
-        let members = members.ok_or("this node leads no more")?;
+        let members = members.ok_or("this node is no longer the primary")?;
         match self.choose(map, record, &members) {
             ChangeStep::Done => Ok(()),
-            step => Err(format!("the members are others by now: {step:?}")),
+            step => Err(format!("the group's membership has changed: {step:?}")),
         }
     }
 

@@ -238,7 +238,9 @@ impl Here {
                 }
                 // Its caller may have gone on: what it sees from now on is not for it.
                 if clock.monotonic() > until {
-                    return Err(Refusal::Stopped("its time passed before it began".into()));
+                    return Err(Refusal::Stopped(
+                        "the deadline passed before the write started".into(),
+                    ));
                 }
                 removals = Some(self.removal_starts(&replica, write));
             }
@@ -252,18 +254,23 @@ impl Here {
         let _tables = match self.inner.locals.staging() {
             None => None,
             Some(staging) => Some(staging.admits(&entry, self.inner.node).await.ok_or_else(
-                || Refusal::Overloaded("the tables of the bulk load are still on their way".into()),
+                || {
+                    Refusal::Overloaded(
+                        "the tables of the bulk load are still being transferred".into(),
+                    )
+                },
             )?),
         };
         if entry.len() > COMMAND_BYTES_MAX {
             let bytes = entry.len();
             return Err(Refusal::Invalid(format!(
-                "the request takes {bytes} bytes in the log, at most {COMMAND_BYTES_MAX} are allowed"
+                "the request needs {bytes} bytes in the log; at most {COMMAND_BYTES_MAX} are allowed"
             )));
         }
         let reply = self.inner.groups.propose(group, entry, wait).await?;
         drop(removals);
-        decode_applied(&reply).map_err(|error| Refusal::Unknown(format!("the answer: {error}")))
+        decode_applied(&reply)
+            .map_err(|error| Refusal::Unknown(format!("invalid response: {error}")))
     }
 
     /// A write with embeddings waits while linking lags.

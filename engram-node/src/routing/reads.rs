@@ -47,7 +47,7 @@ pub enum ReadError {
     },
     #[error("{0}")]
     Invalid(String),
-    #[error("partition {partition} is gone")]
+    #[error("partition {partition} no longer exists")]
     Gone { partition: PartitionId },
 }
 
@@ -217,7 +217,7 @@ impl Router {
 }
 
 fn unknown_answer() -> Refusal {
-    Refusal::Unknown("its answer is of no known kind".into())
+    Refusal::Unknown("its response has an unknown type".into())
 }
 
 fn read_request(

@@ -9,7 +9,7 @@ use crate::consensus::{BarrierError, ProposeError};
 /// A refusal says what the caller may do next; only [`Refusal::Unknown`] leaves the outcome open.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
-    #[error("it does not lead the partition's group")]
+    #[error("it is not the partition's primary")]
     NotLeader { hint: Option<NodeId> },
     #[error("it holds no replica of the partition")]
     NoReplica,
@@ -24,7 +24,7 @@ pub enum Refusal {
     Unknown(String),
     #[error("{0}")]
     NoQuorum(String),
-    #[error("its replica has not reached the position asked for")]
+    #[error("its replica has not reached the requested position")]
     Behind,
     /// Asking again is of no use.
     #[error("{0}")]

@@ -50,7 +50,7 @@ impl ForwardService {
         let invalid = |reason: String| Refusal::Invalid(reason);
         let command = request
             .command
-            .ok_or_else(|| invalid("no command".into()))?;
+            .ok_or_else(|| invalid("the request has no command".into()))?;
         let command = PartitionCommand::try_from(command).map_err(|e| invalid(e.to_string()))?;
         let partition = PartitionId(request.partition);
         let wait = self.in_time(wait(request.wait_millis), request.expires.as_ref())?;
@@ -64,12 +64,14 @@ impl ForwardService {
         let at = match ReadLevel::try_from(request.level) {
             Ok(ReadLevel::Leader) => ReadAt::Linearizable,
             Ok(ReadLevel::Covering) => {
-                ReadAt::Session(position.ok_or_else(|| invalid("no position"))?)
+                ReadAt::Session(position.ok_or_else(|| invalid("the request has no position"))?)
             }
             Ok(ReadLevel::Any) => ReadAt::Stale,
             Ok(ReadLevel::Unspecified) | Err(_) => return Err(invalid("unknown read level")),
         };
-        let query = request.query.ok_or_else(|| invalid("no query"))?;
+        let query = request
+            .query
+            .ok_or_else(|| invalid("the request has no query"))?;
         let partition = PartitionId(request.partition);
         self.here
             .read(partition, query, &at, wait(request.wait_millis))
@@ -83,7 +85,7 @@ impl ForwardService {
         wait: Duration,
     ) -> Result<u64, Refusal> {
         let vote = followed.vote;
-        let vote = vote.ok_or_else(|| Refusal::Invalid("no vote".into()))?;
+        let vote = vote.ok_or_else(|| Refusal::Invalid("the request has no vote".into()))?;
         let group = GroupId(followed.group);
         self.here.read_position(group, follower, vote, wait).await
     }
@@ -91,7 +93,7 @@ impl ForwardService {
     async fn accept_here(&self, request: AcceptLocalRequest) -> Result<EdgeContext, Refusal> {
         let write = request
             .write
-            .ok_or_else(|| Refusal::Invalid("no write".into()))?;
+            .ok_or_else(|| Refusal::Invalid("the request has no write".into()))?;
         let write = Write::try_from(write).map_err(|error| Refusal::Invalid(error.to_string()))?;
         let wait = self.in_time(WAIT_MAX, request.expires.as_ref())?;
         let partition = PartitionId(request.partition);

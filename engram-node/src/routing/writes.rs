@@ -18,14 +18,14 @@ use crate::control::PartitionRecord;
 /// Why a write was not answered with what it did.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum WriteError {
-    #[error("partition {partition} took no write: {cause}")]
+    #[error("partition {partition} did not accept the write: {cause}")]
     NotApplied {
         partition: PartitionId,
         cause: String,
         leader: Option<NodeId>,
     },
     #[error(
-        "partition {partition} did not answer in {waited:?}, so whether the write happened is unknown: {cause}"
+        "partition {partition} did not respond within {waited:?}, so the write may or may not have been applied: {cause}"
     )]
     Unknown {
         partition: PartitionId,
@@ -34,7 +34,7 @@ pub enum WriteError {
         leader: Option<NodeId>,
     },
     /// Not applied.
-    #[error("partition {partition} takes no more writes at once: {cause}")]
+    #[error("partition {partition} is overloaded: {cause}")]
     Overloaded {
         partition: PartitionId,
         cause: String,
@@ -43,14 +43,14 @@ pub enum WriteError {
     #[error("{0}")]
     Invalid(String),
     /// Its space was dropped. Not applied by this attempt.
-    #[error("partition {partition} is gone")]
+    #[error("partition {partition} no longer exists")]
     Gone { partition: PartitionId },
 }
 
 /// Why no replica accepted an edge change on its own. Nothing was kept.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LocalWriteError {
-    #[error("no replica of partition {partition} accepted the change: {cause}")]
+    #[error("no replica of partition {partition} accepted the write: {cause}")]
     NotAccepted {
         partition: PartitionId,
         /// A replica that gave no answer may have kept the change all the same.
@@ -221,12 +221,16 @@ impl Router {
         {
             Ok(Some(propose_response::Answer::Applied(applied))) => match applied.try_into() {
                 Ok(applied) => Attempt::Applied(applied),
-                Err(error) => Attempt::Refused(Refusal::Unknown(format!("its answer: {error}"))),
+                Err(error) => {
+                    Attempt::Refused(Refusal::Unknown(format!("invalid response: {error}")))
+                }
             },
             Ok(Some(propose_response::Answer::NotServed(refusal))) => {
                 Attempt::Refused(refusal.into())
             }
-            Ok(None) => Attempt::Refused(Refusal::Unknown("its answer is of no known kind".into())),
+            Ok(None) => {
+                Attempt::Refused(Refusal::Unknown("its response has an unknown type".into()))
+            }
             Err(error) => Attempt::Link(error),
         }
     }
@@ -299,9 +303,9 @@ impl Router {
         match answer.answer {
             Some(Answer::Position(position)) => position
                 .try_into()
-                .map_err(|error| Refusal::Unknown(format!("its answer: {error}"))),
+                .map_err(|error| Refusal::Unknown(format!("invalid response: {error}"))),
             Some(Answer::NotServed(refusal)) => Err(refusal.into()),
-            None => Err(Refusal::Unknown("its answer is of no known kind".into())),
+            None => Err(Refusal::Unknown("its response has an unknown type".into())),
         }
     }
 }

@@ -146,7 +146,7 @@ impl Services {
                 .wait_for_map(deadline, |map| map.next_partition > partition.0)
                 .await
         {
-            let cause = "this node's map does not know it yet".into();
+            let cause = "the partition is not in this node's cluster map yet".into();
             return Err(Failure::Read(ReadError::Behind { partition, cause }));
         }
         self.space(name, deadline).await

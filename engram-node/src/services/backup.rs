@@ -60,12 +60,14 @@ impl Services {
         let hashes = request.known.len().div_ceil(32);
         super::input::at_most("known chunks", "chunks", hashes, KNOWN_CHUNKS_MAX)?;
         if !request.known.len().is_multiple_of(32) {
-            return Err(InputError::Missing("a part of a known chunk's hash").into());
+            return Err(InputError::Missing("part of the hash of a known chunk").into());
         }
         let space = self.space(&request.space, deadline).await?;
         let id = PartitionId(request.partition);
         let place = space.partitions.iter().find(|place| place.id == id);
-        let place = *place.ok_or(InputError::Missing("the partition of that space"))?;
+        let place = *place.ok_or(InputError::Missing(
+            "a partition id that belongs to the space",
+        ))?;
         let walk = Walk {
             services: self.clone(),
             space,
@@ -157,7 +159,9 @@ impl Walk {
                 ATTEMPT_MAX,
             );
             let why = match asked.await.map(|read| read.answer) {
-                Ok(Answer::BackUpPage(page)) if page.gone => "it has let go of the view".to_owned(),
+                Ok(Answer::BackUpPage(page)) if page.gone => {
+                    "it released the backup's snapshot".to_owned()
+                }
                 Ok(Answer::BackUpPage(page)) => return Ok(page),
                 Ok(_) => return Err(unfit("a page of a backup")),
                 Err(refusal) => {

@@ -22,15 +22,15 @@ use crate::routing::{LocalWriteError, ReadError, WriteError};
 pub enum Failure {
     #[error(transparent)]
     Input(#[from] InputError),
-    #[error("no space is named {name:?}")]
+    #[error("space {name:?} does not exist")]
     UnknownSpace { name: String },
     #[error("no memory has the id {id:?}")]
     UnknownMemory { id: String },
-    #[error("memory {id:?} has no embedding, so nothing is near it")]
+    #[error("memory {id:?} has no embedding to search with")]
     NoEmbedding { id: String },
     #[error(transparent)]
     Write(#[from] WriteError),
-    #[error("neither a majority nor a single replica took the change: {majority}; {local}")]
+    #[error("neither a majority nor a single replica accepted the write: {majority}; {local}")]
     NowhereAccepted {
         majority: WriteError,
         local: LocalWriteError,
@@ -47,11 +47,11 @@ pub enum Failure {
     Refused(#[from] ControlRefusal),
     #[error(transparent)]
     Placement(#[from] PlanError),
-    #[error("{limit} {what} are under way on this node already")]
+    #[error("this node has reached its limit of {limit} concurrent {what}")]
     Busy { what: &'static str, limit: usize },
     #[error(transparent)]
     Spread(#[from] SpreadFailure),
-    #[error("the walk met more than {max} {what}; it is complete within {hops} hops")]
+    #[error("the traversal exceeded the limit of {max} {what} after completing {hops} hops")]
     WalkTooLarge {
         what: &'static str,
         max: usize,
@@ -68,7 +68,7 @@ pub enum Failure {
     #[error(transparent)]
     Load(#[from] LoadRefusal),
     #[error(
-        "too few replicas of partition {partition} have fetched the tables; nothing came for {waited:?}"
+        "too few replicas of partition {partition} have fetched the tables; no progress for {waited:?}"
     )]
     NotCopied {
         partition: PartitionId,
@@ -79,7 +79,7 @@ pub enum Failure {
     #[error("this node's disk failed: {0}")]
     Disk(String),
     /// Another node answered something that makes no sense.
-    #[error("the answer of another node cannot be used: {0}")]
+    #[error("invalid response from another node: {0}")]
     Internal(String),
 }
 
@@ -91,9 +91,9 @@ pub enum InputError {
         what: &'static str,
         why: MemoryIdError,
     },
-    #[error("relation {0:?}: 1 to 128 bytes are allowed")]
+    #[error("invalid relation {0:?}: it must be 1 to 128 bytes long")]
     Relation(String),
-    #[error("the memory names the edge {relation:?} to {to:?} twice; add evidence by associate")]
+    #[error("the edge {relation:?} to {to:?} is listed twice; use associate to add more evidence")]
     EdgeTwice { to: String, relation: String },
     #[error("{what}: {why}")]
     Unit { what: &'static str, why: OutOfUnit },
@@ -101,24 +101,24 @@ pub enum InputError {
     Memory(#[from] MemoryError),
     #[error(transparent)]
     Embedding(#[from] EmbeddingError),
-    #[error("the request id is not usable: {0}")]
+    #[error("invalid request id: {0}")]
     RequestId(&'static str),
     #[error("{0} is missing")]
     Missing(&'static str),
-    #[error("{what}: {actual} {unit}, at most {max} are allowed")]
+    #[error("{what}: {actual} {unit} exceed the limit of {max}")]
     TooMany {
         what: &'static str,
         actual: usize,
         max: usize,
         unit: &'static str,
     },
-    #[error("the filter cannot be read: {0}")]
+    #[error("invalid {0}")]
     Filter(#[from] FilterError),
     #[error(transparent)]
     Config(#[from] SpaceConfigError),
     #[error(transparent)]
     Spread(#[from] SpreadParametersError),
-    #[error("{what} is {actual}, allowed are {min} to {max}")]
+    #[error("{what} is {actual}; it must be between {min} and {max}")]
     OutOfRange {
         what: &'static str,
         actual: f64,
@@ -129,19 +129,19 @@ pub enum InputError {
     Decode(#[from] DecodeError),
     #[error(transparent)]
     NotLinear(#[from] NotLinear),
-    #[error("a cut-off belongs to async mode; exact mode has a threshold")]
+    #[error("a cut-off requires async mode; in exact mode, use a threshold")]
     CutOff,
-    #[error("a reinforcement follows the strongest paths, which async mode does not record")]
+    #[error("reinforcement requires exact mode, because async mode does not record paths")]
     ReinforcedAsync,
 }
 
 /// Why a spread has no answer.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SpreadFailure {
-    #[error("the spread did not finish in time, {attempts} attempts were made: {cause}")]
+    #[error("the spread did not finish in time after {attempts} attempts: {cause}")]
     Lost { attempts: u32, cause: String },
     /// Nobody was lost: it is a matter of its size.
-    #[error("the spread takes longer than the call may")]
+    #[error("the spread exceeded the request deadline")]
     Slow,
     #[error("more than {max} memories were activated; hops 0 to {hop} are complete")]
     TooManyActivated { hop: u32, max: usize },

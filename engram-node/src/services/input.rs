@@ -44,18 +44,18 @@ impl Requester {
             .client
             .as_ref()
             .try_into()
-            .map_err(|_| InputError::RequestId("the client must be a UUIDv7 of 16 bytes"))?;
+            .map_err(|_| InputError::RequestId("the client id must be a 16-byte UUIDv7"))?;
         if uuid::Uuid::from_bytes(bytes).get_version_num() != 7 {
-            return Err(InputError::RequestId("the client must be a UUIDv7"));
+            return Err(InputError::RequestId("the client id must be a UUIDv7"));
         }
         let client = ClientId(bytes);
         if client.made_millis() > now_millis.saturating_add(CLIENT_AHEAD_MAX_MILLIS) {
             return Err(InputError::RequestId(
-                "the client's UUIDv7 is of a time in the future",
+                "the client's UUIDv7 has a timestamp in the future",
             ));
         }
         if id.counter == 0 {
-            return Err(InputError::RequestId("the counter begins at 1"));
+            return Err(InputError::RequestId("the counter must be at least 1"));
         }
         Ok(Self {
             client,

@@ -519,7 +519,7 @@ fn not_possible(reason: String) -> Failure {
 fn group_of(map: &ClusterMap, partition: u64) -> Result<&GroupRecord, Failure> {
     let found = map.partition(PartitionId(partition));
     let group = found.and_then(|(_, record): (_, PartitionRecord)| map.groups.get(&record.group));
-    group.ok_or_else(|| not_possible(format!("there is no partition {partition}")))
+    group.ok_or_else(|| not_possible(format!("partition {partition} does not exist")))
 }
 
 fn check_move(
@@ -547,7 +547,7 @@ fn check_move(
     if living * 2 <= replicas {
         let id = group.id;
         return Err(not_possible(format!(
-            "{living} of {replicas} replicas of group {id} are alive, which is no majority"
+            "{living} of {replicas} replicas of group {id} are alive, which is not a majority"
         )));
     }
     Ok(())

@@ -121,7 +121,7 @@ impl Services {
                         .await => {}
                 Ok(_) => {
                     return Err(Failure::Internal(
-                        "a creation was answered with else".into(),
+                        "unexpected response to creating a space".into(),
                     ));
                 }
                 Err(refusal) => return Err(refusal.into()),
@@ -245,7 +245,9 @@ impl Services {
         let command = ControlCommand::DropSpace { name: request.name };
         let reply = self.inner.controls.execute(command, wait).await?;
         let ControlOutcome::SpaceDropped { space } = reply.outcome? else {
-            return Err(Failure::Internal("a drop was answered with else".into()));
+            return Err(Failure::Internal(
+                "unexpected response to dropping a space".into(),
+            ));
         };
         // Who hears that it is gone may make it again, through any node. So no node may serve it any
         // more, however old its map is.
@@ -258,7 +260,7 @@ impl Services {
         Err(Failure::Control(ControlFailure {
             unknown: true,
             leader: self.inner.controls.leader(),
-            reason: "the space is being dropped, not all of its groups have learned it yet".into(),
+            reason: "the space is being dropped, but not all of its Raft groups have applied the drop yet".into(),
         }))
     }
 
@@ -270,7 +272,8 @@ impl Services {
 }
 
 fn exists(name: &str) -> Failure {
-    let reason = format!("{name:?}; ask with if_not_exists to have it as it is");
+    let reason =
+        format!("{name:?}; set if_not_exists (--if-not-exists) to accept the existing space");
     ControlRefusal::SpaceExistsDifferent { reason }.into()
 }
 

@@ -37,7 +37,7 @@ impl Services {
             .await?;
         let ControlOutcome::MarkAllocated { mark } = reply.outcome? else {
             return Err(Failure::Internal(
-                "a mark was asked for, something else came".into(),
+                "unexpected response to a verification request".into(),
             ));
         };
         let partitions = space
@@ -109,12 +109,12 @@ impl Services {
                     Answer::Mark(answer) => match answer.digests {
                         Some(digests) if digests.sequence >= sequence => return Ok(digests),
                         _ => format!(
-                            "it is at sequence {} and has not applied and linked everything up to \
+                            "the replica is at sequence {} and has not applied and indexed everything up to \
                              sequence {sequence}",
                             read.position.sequence
                         ),
                     },
-                    _ => return Err("its answer is of no known kind".into()),
+                    _ => return Err("its response has an unknown type".into()),
                 },
                 Err(refusal) => refusal.to_string(),
             };

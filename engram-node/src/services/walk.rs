@@ -53,7 +53,7 @@ impl Services {
         deadline: Deadline,
     ) -> Result<v1::NeighborhoodResponse, Failure> {
         if request.ids.is_empty() {
-            return Err(InputError::Missing("the ids").into());
+            return Err(InputError::Missing("the list of start ids").into());
         }
         input::at_most("the ids", "ids", request.ids.len(), SEEDS_MAX)?;
         let limit = match request.limit as usize {
@@ -108,7 +108,7 @@ impl Services {
             Ok(By::Unspecified | By::Hops) => PathBy::Hops,
             Ok(By::Strength) => PathBy::Strength,
             Err(_) => {
-                let error = DecodeError::NotUnderstood("what the path is chosen by");
+                let error = DecodeError::NotUnderstood("the path criterion");
                 return Err(InputError::Decode(error).into());
             }
         };

@@ -106,11 +106,11 @@ pub fn only_outcome(
         Some((_, OpOutcome::Rejected(rejection))) => Err(rejection.into()),
         Some((_, outcome)) => Ok(outcome),
         None => Err(Failure::Internal(format!(
-            "partition {partition} applied nothing"
+            "partition {partition} returned no result for the write"
         ))),
     }
 }
 
 pub fn unfit(outcome: &OpOutcome) -> Failure {
-    Failure::Internal(format!("the operation was answered with {outcome:?}"))
+    Failure::Internal(format!("unexpected result for the operation: {outcome:?}"))
 }

@@ -10,6 +10,7 @@ use crate::cli::bulk::progress::Progress;
 use crate::cli::context::{ClientArgs, parse_duration};
 use crate::cli::failure::{Exit, Failure};
 use crate::cli::output::table;
+use crate::cli::text::escape;
 use crate::seams::Seams;
 
 /// How often the cluster is asked while it is waited for.
@@ -20,10 +21,10 @@ const BEHIND_MAX: u64 = 4_096;
 
 #[derive(Clone, Debug, Args)]
 pub struct HealthArgs {
-    /// Wait until all is well
+    /// Wait until the cluster is healthy
     #[arg(long)]
     pub wait: bool,
-    /// Longest wait
+    /// Maximum time to wait
     #[arg(long, value_name = "TIME", default_value = "2m", value_parser = parse_duration)]
     pub wait_limit: Duration,
 }
@@ -39,7 +40,7 @@ pub async fn health(
     let (reasons, warnings) = loop {
         let (reasons, warnings) = match look(client, seams).await {
             Ok(found) => found,
-            Err(error) if args.wait => (vec![format!("no answer: {error}")], Vec::new()),
+            Err(error) if args.wait => (vec![format!("no response: {error}")], Vec::new()),
             Err(error) => return Err(error.into()),
         };
         let passed = seams.clock.monotonic().saturating_sub(begun);
@@ -56,8 +57,8 @@ pub async fn health(
         .output
         .print(&value, || { let verdict = match reasons.is_empty() {
             true => {
-                "healthy: all nodes are alive, every partition has a primary and all its replicas, none \
-                 far behind"
+                "healthy: all nodes are alive, every partition has a primary and all its replicas, and \
+                 no replica is far behind"
                     .to_owned()
             }
             false => format!("NOT healthy:\n  {}", reasons.join("\n  ")),
@@ -119,7 +120,7 @@ fn reasons(
         let replicas = partition.replicas.iter();
         let stopped = replicas.filter(|it| !it.stopped.is_empty());
         reasons.extend(stopped.map(|it| {
-            let (node, why) = (it.node, &it.stopped);
+            let (node, why) = (it.node, escape(&it.stopped));
             format!("partition {id} of {space} has stopped on node {node}: {why}")
         }));
         let serving = || partition.replicas.iter().filter(serves);
@@ -131,7 +132,7 @@ fn reasons(
         }));
     }
     if moves > 0 {
-        reasons.push(format!("{moves} moves are under way"));
+        reasons.push(format!("{moves} moves are in progress"));
     }
     reasons
 }
@@ -216,7 +217,7 @@ mod tests {
             )
         };
         assert!(ask(&partition, 0).is_empty());
-        assert_eq!(ask(&partition, 2), ["2 moves are under way"]);
+        assert_eq!(ask(&partition, 2), ["2 moves are in progress"]);
         partition.replicas[0].sequence = BEHIND_MAX;
         assert!(ask(&partition, 0).is_empty());
         partition.replicas[0].sequence += 1;

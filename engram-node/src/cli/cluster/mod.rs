@@ -28,52 +28,52 @@ pub struct ClusterArgs {
 
 #[derive(Clone, Debug, Subcommand)]
 pub enum ClusterCommand {
-    /// The cluster at a glance
+    /// Show a summary of the cluster
     Status,
-    /// Every node: address, liveness, replicas, primaries
+    /// List nodes with their addresses, liveness, replicas and primaries
     Nodes,
-    /// Every partition: slots, primary, replicas and how far they are
+    /// List partitions with their slots, primary and replica progress
     Partitions {
-        /// Only this space
+        /// Restrict to this space
         space: Option<String>,
     },
-    /// Changes of associations that came too late to be decided, the newest first
+    /// List edge writes that arrived too late to be merged exactly, newest first
     Conflicts {
         /// Name of the space
         space: String,
-        /// At most so many of each partition
+        /// Maximum number of conflicts per partition
         #[arg(long, default_value_t = 100)]
         limit: u32,
     },
-    /// Moves of replicas that are under way or wait for their turn
+    /// List running and queued replica moves
     Moves,
-    /// Whether all is well: nodes alive, every partition with a primary and all its replicas
+    /// Check that all nodes are alive and every partition has a primary and all its replicas
     Health(health::HealthArgs),
-    /// One write and one read through every partition, with how long they took
+    /// Time one write and one read on every partition
     Probe {
-        /// Only this space
+        /// Restrict to this space
         space: Option<String>,
     },
-    /// Take leadership away from a node and give it no new replicas
+    /// Transfer a node's primaries away and stop placing new replicas on it
     Drain(NodeArgs),
-    /// End a drain, a maintenance or a decommission that has not finished
+    /// Return a node to service after a drain, maintenance or unfinished decommission
     Undrain {
         /// Id of the node
         node: u64,
     },
-    /// Drain a node for a while: its replicas are not created elsewhere while it is down
+    /// Drain a node temporarily; its replicas are not replaced while it is down
     Maintenance {
-        /// Begin or end
+        /// Start or end maintenance
         #[arg(value_enum)]
         switch: Switch,
         #[command(flatten)]
         args: NodeArgs,
     },
-    /// Move a node's replicas elsewhere and take it out of the cluster
+    /// Move a node's replicas to other nodes and remove it from the cluster
     Decommission(NodeArgs),
-    /// Spread replicas, primaries and bytes evenly
+    /// Distribute replicas, primaries and data evenly across nodes
     Rebalance {
-        /// Only say what would be moved
+        /// Show the planned moves without starting them
         #[arg(long)]
         dry_run: bool,
         #[command(flatten)]
@@ -85,21 +85,21 @@ pub enum ClusterCommand {
     Transfer {
         /// Id of the partition
         partition: u64,
-        /// Node that is to lead it
+        /// Id of the node that becomes the primary
         #[arg(long)]
         to: u64,
         #[command(flatten)]
         wait: WaitArgs,
     },
-    /// Finish an upgrade: all nodes run a later release, and none will go back
+    /// Finalize an upgrade once all nodes run the new release; prevents a downgrade
     Upgrade {
-        /// Only say what the cluster's release would be
+        /// Show the resulting release without changing anything
         #[arg(long)]
         dry_run: bool,
     },
-    /// Call moves off: replicas go back to where they were
+    /// Cancel moves and return replicas to their original nodes
     Cancel {
-        /// Groups whose moves are called off [default: all]
+        /// Ids of the Raft groups whose moves to cancel [default: all]
         groups: Vec<u64>,
     },
 }
@@ -108,10 +108,10 @@ pub enum ClusterCommand {
 pub struct NodeArgs {
     /// Id of the node
     pub node: u64,
-    /// Only say what stands in the way and what would be moved
+    /// Show blockers and planned moves without changing anything
     #[arg(long)]
     pub dry_run: bool,
-    /// Although partitions may lose their majority
+    /// Proceed even if a partition would lose quorum
     #[arg(long)]
     pub force: bool,
     #[command(flatten)]
@@ -122,13 +122,13 @@ pub struct NodeArgs {
 pub struct MoveArgs {
     /// Id of the partition; the partitions that share its group move with it
     pub partition: u64,
-    /// Node that gives up its replica
+    /// Id of the source node
     #[arg(long)]
     pub from: u64,
-    /// Node that gets one
+    /// Id of the destination node
     #[arg(long)]
     pub to: u64,
-    /// Only say what would be moved
+    /// Show the planned moves without starting them
     #[arg(long)]
     pub dry_run: bool,
     #[command(flatten)]

@@ -142,9 +142,9 @@ impl Operator<'_> {
                 format!("node {node} has left the cluster: its process can be stopped")
             }
             _ if keeps_control => format!(
-                "node {node} leads no partition: it can be stopped, but the control plane stops with it"
+                "node {node} has no primaries: it can be stopped, but the control plane will stop with it"
             ),
-            _ => format!("node {node} leads nothing: it can be stopped"),
+            _ => format!("node {node} has no primaries: it can be stopped"),
         };
         if state == v1::NodeState::Leaving && matches!(waited, Waited::Left | Waited::Late) {
             // An earlier call of the same command may have begun them.
@@ -243,7 +243,7 @@ impl Operator<'_> {
             }
         };
         let (partition, to) = (args.partition, args.to);
-        let done = format!("partition {partition} has its replica on node {to}");
+        let done = format!("the replica of partition {partition} is now on node {to}");
         self.end(waited, args.wait.no_wait, &done, Undo::moves(groups))
             .await
     }
@@ -273,7 +273,7 @@ impl Operator<'_> {
                     .await?
             }
         };
-        let done = format!("partition {partition} is led by node {to}");
+        let done = format!("node {to} is now the primary of partition {partition}");
         let undo = Undo {
             before: Before::Primaries(Vec::from_iter(preferred)),
             groups: BTreeSet::new(),
@@ -288,7 +288,7 @@ impl Operator<'_> {
         let cancelled = self.client.cancel_moves(request).await?.cancelled;
         let value = json!({ "cancelled": cancelled });
         self.args.output.print(&value, || {
-            format!("{cancelled} moves were called off; replicas go back to where they were")
+            format!("{cancelled} moves cancelled; replicas return to their original nodes")
         })?;
         Ok(Exit::Ok)
     }
@@ -392,11 +392,11 @@ impl Operator<'_> {
                 ("running", undo.advice(), exit)
             }
             Waited::CalledOff => {
-                let text = "somebody called it off, or a node that it needs is lost";
+                let text = "the operation was cancelled elsewhere, or a node that it needs is down";
                 ("cancelled", text.to_owned(), Exit::Negative)
             }
             Waited::ToCancel => {
-                let text = "called off: what is on its way goes back to where it was";
+                let text = "cancelled: moves in progress are being rolled back";
                 ("cancelled", text.to_owned(), Exit::Negative)
             }
         };
@@ -579,7 +579,7 @@ pub fn blocked_lines(blocked: &[v1::Blocked]) -> Vec<String> {
             true => "the control plane".to_owned(),
             false => names_text(&it.partitions),
         };
-        format!("in the way: {what}: {}", it.reason)
+        format!("blocked: {what}: {}", it.reason)
     };
     blocked.iter().map(line).collect()
 }
@@ -589,22 +589,22 @@ fn state_plan_text(node: u64, command: &str, answer: &v1::SetNodeStateResponse) 
     lines.extend(answer.moves.iter().map(planned_line));
     if answer.primaries > 0 {
         lines.push(format!(
-            "{} primaries would go to other nodes",
+            "{} primaries would be transferred to other nodes",
             answer.primaries
         ));
     }
     if answer.blocked.is_empty() {
         lines.push(format!(
-            "nothing is in the way\n\ntry: engram cluster {command} {node}"
+            "nothing blocks the operation\n\ntry: engram cluster {command} {node}"
         ));
     } else {
         // Replicas that have nowhere to go keep the node from leaving, forced or not.
         let fewer = match command {
-            "decommission" => ", lower the replicas of a space (engram space alter)",
+            "decommission" => ", reduce the replica count of a space (engram space alter)",
             _ => "",
         };
         lines.push(format!(
-            "nothing was changed\n\ntry: bring nodes back or add some{fewer}, or engram cluster {command} {node} --force"
+            "nothing was changed\n\ntry: restart or add nodes{fewer}, or engram cluster {command} {node} --force"
         ));
     }
     lines.join("\n")
@@ -633,7 +633,7 @@ fn moves_table(moves: &[v1::Move]) -> String {
         "CAUSE",
         "PHASE",
         ">SENT",
-        ">OF ABOUT",
+        ">EST. TOTAL",
         ">ENTRIES LEFT",
     ];
     let rows = moves.iter().map(|it| {
@@ -647,7 +647,7 @@ fn moves_table(moves: &[v1::Move]) -> String {
             ids(&it.to),
             cause_name(it.cause()).to_owned(),
             match it.cancelled {
-                true => format!("{phase}, called off"),
+                true => format!("{phase}, cancelled"),
                 false => phase.to_owned(),
             },
             it.bytes_sent.to_string(),
@@ -759,9 +759,6 @@ mod tests {
             cancelled: true,
             ..Default::default()
         }]);
-        assert!(
-            text.contains("5,6") && text.contains("called off"),
-            "{text}"
-        );
+        assert!(text.contains("5,6") && text.contains("cancelled"), "{text}");
     }
 }

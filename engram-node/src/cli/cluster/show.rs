@@ -41,7 +41,7 @@ fn conflict_kind(conflict: &v1::EdgeConflict) -> &'static str {
         Kind::RemovalTooLate => "removal too late, evidence kept",
         Kind::RetryCounted => "retry counted, perhaps twice",
         Kind::RetryDropped => "retry dropped, counted before",
-        Kind::MarkReused => "mark reused, not merged",
+        Kind::MarkReused => "write id reused, not merged",
     }
 }
 
@@ -76,7 +76,7 @@ fn conflict_table(found: &v1::ListConflictsResponse) -> String {
         "FROM",
         "RELATION",
         "TO",
-        "WHAT",
+        "CONFLICT",
     ];
     let rows = found.conflicts.iter().map(|conflict| {
         let from = match conflict.from.as_str() {
@@ -128,7 +128,7 @@ pub fn status_text(status: &v1::StatusResponse) -> String {
             status.nodes_alive, status.nodes
         ),
         match status.control_leader {
-            0 => "control plane   no leader: nothing can be created or moved now".to_owned(),
+            0 => "control plane   no leader: spaces and placement cannot be changed".to_owned(),
             leader => format!(
                 "control plane   led by node {leader}, at position {}",
                 thousands(status.control_index)

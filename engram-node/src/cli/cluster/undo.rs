@@ -38,17 +38,17 @@ impl Undo {
     pub fn advice(&self) -> String {
         let mut commands = Vec::from_iter(self.before.command());
         let shows = match (&self.before, self.groups.is_empty()) {
-            (Before::Replicas(..), _) | (_, false) => "engram cluster moves shows how far it is",
-            (_, true) => "engram cluster partitions shows who leads",
+            (Before::Replicas(..), _) | (_, false) => "engram cluster moves shows its progress",
+            (_, true) => "engram cluster partitions shows the primaries",
         };
         if !self.groups.is_empty() {
             let groups: Vec<String> = self.groups.iter().map(u64::to_string).collect();
             commands.push(format!("engram cluster cancel {}", groups.join(" ")));
         }
         match commands.is_empty() {
-            true => format!("it goes on; {shows}"),
+            true => format!("the operation continues; {shows}"),
             false => format!(
-                "it goes on; {shows}; to call it off: {}",
+                "the operation continues; {shows}; to cancel it: {}",
                 commands.join(", then ")
             ),
         }
@@ -105,7 +105,7 @@ impl Before {
                 format!("engram space alter {name} --replicas {replicas} --no-wait")
             }
             Self::Replicas(name, None) => format!(
-                "engram space alter {name} --replicas N (an earlier command began it: this one does not know the former number)"
+                "engram space alter {name} --replicas N (the previous count is unknown, because an earlier command started the change)"
             ),
         })
     }

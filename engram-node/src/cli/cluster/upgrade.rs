@@ -26,14 +26,14 @@ pub async fn upgrade(client: &Client, args: &ClientArgs, dry_run: bool) -> Resul
                 let who: Vec<String> = behind.iter().map(runs).collect();
                 format!("the cluster stays at release {before}: {}", who.join(", "))
             }
-            (true, _) => format!("the cluster is of release {before}, as all its nodes"),
+            (true, _) => format!("the cluster and all its nodes are at release {before}"),
             (false, true) => {
                 format!(
-                    "the cluster would be of release {after}, and no node could go back to {before}"
+                    "the cluster would be at release {after}, and no node could be downgraded to {before}"
                 )
             }
             (false, false) => {
-                format!("the cluster is of release {after} now: no node can go back to {before}")
+                format!("the cluster is now at release {after}: no node can be downgraded to {before}")
             }
         })?;
     Ok(match is_stuck {

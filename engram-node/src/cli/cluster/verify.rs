@@ -13,7 +13,7 @@ use crate::cli::text::escape;
 pub struct VerifyArgs {
     /// Name of the space
     pub space: String,
-    /// Also recompute the digests of records from disk
+    /// Also recompute record digests from the data on disk
     #[arg(long)]
     pub deep: bool,
 }

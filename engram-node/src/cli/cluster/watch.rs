@@ -23,23 +23,23 @@ const MAP_SPREADS: Duration = Duration::from_secs(5);
 // Options of commands that wait. (A doc comment would become the help of its users.)
 #[derive(Clone, Debug, Args)]
 pub struct WaitArgs {
-    /// Return when the operation has begun
+    /// Return as soon as the operation has started
     #[arg(long)]
     pub no_wait: bool,
-    /// Stop waiting after this time; the operation goes on
+    /// Stop waiting after this time; the operation continues
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     pub wait_limit: Option<Duration>,
     /// What Ctrl-C does to the operation
-    #[arg(long, value_enum, default_value_t, value_name = "WHAT")]
+    #[arg(long, value_enum, default_value_t, value_name = "ACTION")]
     pub on_interrupt: OnInterrupt,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum OnInterrupt {
-    /// It goes on without this command
+    /// Stop waiting and let the operation continue
     #[default]
     Leave,
-    /// It is called off, and undone
+    /// Cancel the operation and roll it back
     Cancel,
 }
 

@@ -25,7 +25,7 @@ fn not_possible(reason: impl Into<String>) -> Outcome {
 
 fn group_of(map: &mut ClusterMap, group: GroupId) -> Result<&mut GroupRecord, ControlRefusal> {
     map.groups.get_mut(&group).ok_or(ControlRefusal::Conflict {
-        reason: format!("group {group} is gone"),
+        reason: format!("group {group} no longer exists"),
     })
 }
 
@@ -48,13 +48,13 @@ pub fn remove_node(map: &mut ClusterMap, node: NodeId) -> Outcome {
         return not_possible(format!("node {node} is not leaving"));
     }
     if let Some(group) = map.group_on(node) {
-        return not_possible(format!("node {node} has a replica of group {group}"));
+        return not_possible(format!("node {node} still has a replica of group {group}"));
     }
     if map.nodes.len() == 1 {
-        return not_possible("the last node stays");
+        return not_possible("the last node cannot be removed");
     }
     if map.control.contains(&node) {
-        return not_possible(format!("node {node} votes in the control group"));
+        return not_possible(format!("node {node} is still a voter in the control group"));
     }
     map.left.insert(node, record.identity);
     map.nodes.remove(&node);
@@ -71,12 +71,14 @@ pub fn start(map: &mut ClusterMap, new: &NewMove) -> Outcome {
         }
         let (id, move_id) = (group.id, running.id);
         return conflict(format!(
-            "group {id} is being moved already (move {move_id})"
+            "group {id} is already being moved (move {move_id})"
         ));
     }
     if group.replicas != new.expected {
         let id = group.id;
-        return conflict(format!("the replicas of group {id} are elsewhere by now"));
+        return conflict(format!(
+            "the replicas of group {id} have changed since the move was planned"
+        ));
     }
     check_goal(map, &group, &new.goal)?;
     let id = MoveId(take(&mut map.next_move));
@@ -104,17 +106,17 @@ fn check_goal(
     let wanted: BTreeSet<NodeId> = goal.iter().copied().collect();
     let existing: BTreeSet<NodeId> = group.replicas.iter().copied().collect();
     if goal.is_empty() || goal.len() > REPLICAS_MAX as usize {
-        return refused(format!("a group has 1 to {REPLICAS_MAX} replicas"));
+        return refused(format!("a group must have 1 to {REPLICAS_MAX} replicas"));
     }
     if wanted.len() != goal.len() {
-        return refused("two replicas of a partition on one node".into());
+        return refused("a node cannot hold two replicas of one partition".into());
     }
     if wanted == existing {
-        return refused("the replicas are there already".into());
+        return refused("the replicas are already on those nodes".into());
     }
     let mut added = wanted.difference(&existing);
     if let Some(node) = added.find(|node| !takes_replicas(map, **node)) {
-        return refused(format!("node {node} takes no replicas"));
+        return refused(format!("node {node} does not accept new replicas"));
     }
     Ok(())
 }
@@ -151,7 +153,9 @@ pub fn finish(map: &mut ClusterMap, group: GroupId, id: MoveId) -> ControlOutcom
 
 pub fn prefer(map: &mut ClusterMap, group: GroupId, node: NodeId) -> Outcome {
     if !takes_replicas(map, node) {
-        return not_possible(format!("node {node} takes no leadership now"));
+        return not_possible(format!(
+            "node {node} cannot become a primary in its current state"
+        ));
     }
     let group = group_of(map, group)?;
     if !group.settled().contains(&node) {
@@ -177,12 +181,12 @@ pub fn alter_space(map: &mut ClusterMap, name: &str, replicas: u32) -> Outcome {
         return Err(ControlRefusal::UnknownSpace { name });
     };
     if !(1..=REPLICAS_MAX).contains(&replicas) {
-        let reason = format!("replicas is {replicas}, allowed are 1 to {REPLICAS_MAX}");
+        let reason = format!("replicas is {replicas}; it must be between 1 and {REPLICAS_MAX}");
         return Err(ControlRefusal::InvalidConfig { reason });
     }
     if replicas > space.replicas && replicas as usize > nodes {
         return not_possible(format!(
-            "{replicas} replicas need {replicas} nodes, not {nodes}"
+            "{replicas} replicas need {replicas} nodes, but the cluster has {nodes}"
         ));
     }
     space.replicas = replicas;

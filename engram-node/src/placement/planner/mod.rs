@@ -89,13 +89,13 @@ pub struct Blocked {
 pub enum BlockReason {
     /// Now, or where the replicas would be.
     #[error(
-        "{alive} of {replicas} replicas are alive, which is no majority: nothing can be changed"
+        "{alive} of {replicas} replicas are alive; with no majority, the replica set cannot be changed"
     )]
     NoMajority { alive: usize, replicas: usize },
-    #[error("{wanted} replicas need {wanted} usable nodes, there are {usable}")]
+    #[error("{wanted} replicas need {wanted} usable nodes, but there are only {usable}")]
     TooFewNodes { wanted: usize, usable: usize },
     #[error(
-        "without node {node}, {alive} of its {replicas} replicas would be in service (not down, stopped, drained or in maintenance), which is no majority"
+        "without node {node}, {alive} of its {replicas} replicas would be in service (not down, stopped, drained or in maintenance), leaving no majority"
     )]
     WouldLoseMajority {
         node: NodeId,
@@ -103,7 +103,7 @@ pub enum BlockReason {
         replicas: usize,
     },
     #[error(
-        "no living node can take the vote of node {node}: bring back the nodes that are down or decommission them first, or add one"
+        "no live node can replace node {node} as a control plane voter: restart or decommission the nodes that are down, or add a node"
     )]
     NoHeir { node: NodeId },
 }

@@ -15,7 +15,7 @@ use crate::membership::{Liveness, LivenessView};
 /// Why there is no plan.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PlanError {
-    #[error("{replicas} replicas need {replicas} nodes, {usable} of {known} are usable")]
+    #[error("{replicas} replicas need {replicas} nodes, but only {usable} of {known} are usable")]
     TooFewNodes {
         replicas: u32,
         usable: usize,

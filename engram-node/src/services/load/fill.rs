@@ -218,6 +218,6 @@ fn counts(applied: Applied) -> Result<Counts, Failure> {
             sequence: applied.sequence,
         }),
         Some((_, OpOutcome::Rejected(rejection))) => Err(rejection.into()),
-        _ => Err(Failure::Internal("a load has no outcome".into())),
+        _ => Err(Failure::Internal("the bulk load returned no result".into())),
     }
 }

@@ -382,7 +382,7 @@ impl Services {
             let Ok(Some(heard)) = heard else {
                 let silent: Vec<String> =
                     lead.outstanding().iter().map(NodeId::to_string).collect();
-                causes.push(format!("no report of nodes {}", silent.join(", ")));
+                causes.push(format!("no report from nodes {}", silent.join(", ")));
                 let cause = causes.join("; ");
                 if is_alone && !allows_loss {
                     return Err(Lost::Final(SpreadFailure::Slow.into()));

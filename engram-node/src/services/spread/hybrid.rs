@@ -77,14 +77,14 @@ impl Weights {
             })
         };
         let weights = Self {
-            similarity: weight("the weight of similarity", nearest.similarity_weight)?,
-            activation: weight("the weight of activation", nearest.activation_weight)?,
+            similarity: weight("the similarity weight", nearest.similarity_weight)?,
+            activation: weight("the activation weight", nearest.activation_weight)?,
         };
         if weights.similarity + weights.activation > 0.0 {
             return Ok(weights);
         }
         Err(InputError::Missing(
-            "a weight: those of similarity and activation are both 0",
+            "a non-zero similarity weight or activation weight",
         ))
     }
 
@@ -161,7 +161,12 @@ impl Services {
             count => count,
         };
         let seeds_max = SEEDS_MAX.min(RECALL_LIMIT_MAX);
-        input::at_most("the nearest", "memories", count as usize, seeds_max)?;
+        input::at_most(
+            "the number of nearest seeds",
+            "memories",
+            count as usize,
+            seeds_max,
+        )?;
         let effort = nearest.effort;
         input::at_most(
             "the effort",

@@ -52,14 +52,14 @@ impl Slot {
         let carried = word.amounts();
         let waiting = self.amounts.load(Ordering::Relaxed);
         if waiting > 0 && waiting + carried > AMOUNTS_MAX {
-            return Err(format!("{waiting} amounts wait in its inbox already"));
+            return Err(format!("{waiting} activation updates are already queued"));
         }
         // First, since it may be taken out at once.
         self.amounts.fetch_add(carried, Ordering::Relaxed);
         match self.words.try_send(word) {
             Err(mpsc::error::TrySendError::Full(_)) => {
                 self.amounts.fetch_sub(carried, Ordering::Relaxed);
-                Err(format!("{WORDS_MAX} words wait in its inbox already"))
+                Err(format!("{WORDS_MAX} messages are already queued"))
             }
             Ok(()) | Err(mpsc::error::TrySendError::Closed(_)) => Ok(()),
         }

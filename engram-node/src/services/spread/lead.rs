@@ -69,7 +69,7 @@ impl Lead {
     /// # Errors
     /// When it is of no use.
     pub fn on_report(&mut self, told: Told) -> Result<Option<Finished>, BadReport> {
-        let unfit = || BadReport::Dropped("it is of the other mode".into());
+        let unfit = || BadReport::Dropped("the message is for a different spread mode".into());
         match (&mut self.machine, told) {
             (_, Told::Nonsense(reason)) => Err(BadReport::Fatal(reason)),
             (Machine::Exact(machine), Told::Report(report)) => {

@@ -48,7 +48,7 @@ pub fn query(request: &v1::SpreadRequest) -> Result<Query, Failure> {
     }
     input::filter(&request.filter)?;
     if request.seeds.is_empty() && request.nearest.is_none() {
-        return Err(InputError::Missing("the seeds").into());
+        return Err(InputError::Missing("the list of seeds").into());
     }
     input::at_most("the seeds", "seeds", request.seeds.len(), SEEDS_MAX)?;
     let seed = |seed: &v1::Seed| {

@@ -74,7 +74,7 @@ impl Word {
             Some(WordContent::Frame(bytes)) => Frame::decode(bytes).map(Self::Frame),
             Some(WordContent::Push(bytes)) => Push::decode(bytes).map(Self::Push),
             Some(WordContent::Control(bytes)) => Control::decode(bytes).map(Self::Control),
-            None => return Err("it says nothing known".into()),
+            None => return Err("the message has an unknown type".into()),
         };
         word.map_err(|error| error.to_string())
     }
@@ -111,7 +111,7 @@ impl From<Option<Content>> for Told {
                 PushReport::decode(&bytes).map(|report| Self::Step(Box::new(report)))
             }
             Some(Content::Fault(fault)) => Ok(Self::Fault(fault)),
-            None => return Self::Nonsense("it says nothing known".into()),
+            None => return Self::Nonsense("the message has an unknown type".into()),
         };
         told.unwrap_or_else(|error| Self::Nonsense(error.to_string()))
     }
@@ -169,7 +169,9 @@ impl Part {
                 .get(&id)
                 .is_some_and(|position| !here.covers(&replica, position))
             {
-                return Err(format!("the replica of partition {id} fell back"));
+                return Err(format!(
+                    "the replica of partition {id} fell back behind the requested position"
+                ));
             }
             let relations = start.parameters.relations.clone();
             let ages = EdgeAges {
@@ -181,7 +183,7 @@ impl Part {
             partitions.push((id, adjacency.until(Arc::clone(called_off))));
             if replica.is_retired() {
                 // Its records may have been replaced before they were pinned.
-                return Err(format!("the replica of partition {id} has gone"));
+                return Err(format!("the replica of partition {id} was removed"));
             }
         }
         let unfit = |error: PlanError| error.to_string();
@@ -283,7 +285,7 @@ fn take_in(part: &mut Pusher<PartitionAdjacency>, word: Word) -> Result<(), Trou
 fn other_mode(source: NodeId) -> Trouble {
     Trouble::BadWord {
         source,
-        reason: "it is of the other mode".into(),
+        reason: "the message is for a different spread mode".into(),
     }
 }
 

@@ -205,7 +205,7 @@ impl Registry {
         let mut state = self.inner.state.lock();
         if state.coordinators.len() >= COORDINATORS_MAX {
             return Err(format!(
-                "the node coordinates {COORDINATORS_MAX} spreads already"
+                "the node is already coordinating {COORDINATORS_MAX} spreads"
             ));
         }
         state.coordinators.insert(query, sender);
@@ -264,7 +264,7 @@ impl Registry {
             }
             if held.is_none() && state.running.len() >= PARTICIPANTS_MAX {
                 return Err(format!(
-                    "{PARTICIPANTS_MAX} spreads run on the node already"
+                    "the node is already running {PARTICIPANTS_MAX} spreads"
                 ));
             }
             let early = state.early.remove(&(start.query, start.attempt));
@@ -325,17 +325,17 @@ impl Registry {
         if let Word::Frame(frame) = &word
             && frame.hop > 1
         {
-            return Err("its part in the query is gone".into());
+            return Err("the query's state on this node is gone".into());
         }
         if state.early_amounts() + word.amounts() > EARLY_AMOUNTS_MAX {
             return Err(format!(
-                "{EARLY_AMOUNTS_MAX} amounts wait for the start of their queries already"
+                "{EARLY_AMOUNTS_MAX} activation updates are already waiting for their queries to start"
             ));
         }
         if let Some(early) = state.early.get_mut(&(query, attempt)) {
             if early.words.len() >= EARLY_WORDS_MAX {
                 return Err(format!(
-                    "{EARLY_WORDS_MAX} words wait for the start already"
+                    "{EARLY_WORDS_MAX} messages are already waiting for the query to start"
                 ));
             }
             early.words.push(word);
@@ -343,7 +343,7 @@ impl Registry {
         }
         if state.early.len() >= EARLY_QUERIES_MAX {
             return Err(format!(
-                "{EARLY_QUERIES_MAX} queries wait for their start already"
+                "{EARLY_QUERIES_MAX} queries are already waiting to start"
             ));
         }
         let until = Deadline::after(seams, EARLY_WAIT);
@@ -382,7 +382,9 @@ impl Registry {
             .coordinator(QueryId(query))
             .map(|it| it.try_send(heard))
         {
-            Some(Err(mpsc::error::TrySendError::Full(_))) => Err("too many reports wait".into()),
+            Some(Err(mpsc::error::TrySendError::Full(_))) => {
+                Err("too many reports are queued".into())
+            }
             None | Some(Ok(()) | Err(mpsc::error::TrySendError::Closed(_))) => Ok(()),
         }
     }
@@ -485,7 +487,7 @@ impl Registry {
             self.seams().spawn("spread word", async move {
                 let messenger = &registry.inner.messenger;
                 if let Err(reason) = messenger.word(node, message, deadline).await {
-                    let reason = format!("node {node} takes no words: {reason}");
+                    let reason = format!("node {node} rejected a spread message: {reason}");
                     registry.give_up(&start, node, reason, false, deadline);
                 }
             });
@@ -599,8 +601,8 @@ impl Registry {
 /// Why a query ends whose message no node would take.
 fn too_large() -> String {
     format!(
-        "what it reaches does not fit a message of {} MiB between nodes; lower its hops or the \
-         memories that it may activate, or ask without an explanation",
+        "the spread exceeds the limit of {} MiB for a message between nodes; use fewer hops, \
+         activate fewer memories, or turn off the explanation",
         SPREAD_MESSAGE_BYTES_MAX >> 20
     )
 }
