@@ -4,7 +4,7 @@
 SHELL := bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help bootstrap build demo test test-cluster golden test-s3 test-long test-model test-neon test-split check fix deny simulate simulate-mutants simulate-determinism bench bench-failover bench-idle bench-move bench-etcd bench-import bench-spread bench-spread-cluster bench-index bench-edges bench-gossip demo-data image compose-test
+.PHONY: help bootstrap build demo test test-cluster test-compat golden references test-s3 test-long test-model test-neon test-split check fix deny simulate simulate-mutants simulate-determinism bench bench-failover bench-idle bench-move bench-etcd bench-import bench-spread bench-spread-cluster bench-index bench-edges bench-gossip demo-data image compose-test
 
 CARGO ?= cargo
 TARGET_DIR := $(or $(CARGO_TARGET_DIR),target)
@@ -66,7 +66,14 @@ test-cluster: bootstrap ## tests with real processes only: kills, pauses, moves,
 	@$(if $(ARGS),:,$(CARGO) test $(SELECT) --test faults -- --ignored --test-threads=1)
 
 golden: bootstrap ## keep data of this release for the tests of later ones; once, before it is published
-	@$(CARGO) test $(SELECT) --test golden -- --ignored data_of_this_release
+	@$(CARGO) test $(SELECT) --test contract -- --ignored freeze_this_release
+
+references: bootstrap ## regenerate docs/reference from the code
+	@ENGRAM_WRITE_REFERENCES=1 $(CARGO) test $(SELECT) --test contract -- reference::the_
+
+test-compat: bootstrap ## release 0.1 against this version: its command line, its libraries, a rolling upgrade
+	@CARGO=$(CARGO) scripts/test-compat.sh $(CARGO) test $(SELECT) --test contract -- \
+	  --include-ignored --test-threads=1 released_binary:: $(ARGS)
 
 test-s3: bootstrap ## backups in a bucket of a local server (moto, from PyPI) that speaks S3's protocol
 	@scripts/test-s3.sh $(CARGO) test $(SELECT) -p engram-node --test backup -- --ignored

@@ -1,14 +1,13 @@
-//! Data directories that earlier releases wrote, kept as they were: this one must read them.
+//! Data directories that earlier releases wrote must open whole.
 //!
-//! Each release adds one, with `make golden`, and none is changed once its release is published: `golden/VERSION/node` is the
-//! directory of a node that was stopped, `golden/VERSION/digests` says what state it is in. Equal digests
-//! are equal memories, associations and indexes, so nothing else has to be compared.
+//! `golden/VERSION/node` is the directory of a stopped node, and `golden/VERSION/digests` records its
+//! state. Equal digests mean equal memories, associations and indexes, so nothing else is compared.
 //!
-//! `engram-core/tests/golden` keeps the records of one partition as text: what a change of format changed is
-//! seen there.
+//! `engram-core/tests/golden` keeps the records of one partition as text, which shows what a change
+//! of format changed.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 use engram_client::{Client, types as v1};
@@ -19,17 +18,13 @@ use engram_node::seams::os;
 use engram_node::server::{self, Server};
 use futures::future::join_all;
 
+use crate::{copy, frozen};
+
 const SPACE: &str = "kept";
 const PARTITIONS: u32 = 2;
 /// So many that windows of the index are linked.
 const MEMORIES: usize = 600;
-/// Files that say something of the machine, and that the store does not need.
-const LEFT_OUT: [&str; 3] = ["LOG", "OPTIONS", "LOCK"];
 const LIMIT: Duration = Duration::from_secs(120);
-
-fn golden() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden")
-}
 
 async fn start(directory: &Path, join: Vec<String>) -> Server {
     let free = || Some("127.0.0.1:0".to_owned());
@@ -60,20 +55,6 @@ fn client(server: &Server) -> Client {
     let endpoint = format!("http://{}", server.addresses().client);
     let client = Client::builder().endpoint(endpoint).deadline(LIMIT).build();
     client.expect("a client")
-}
-
-fn copy(from: &Path, to: &Path) {
-    fs::create_dir_all(to).expect("created");
-    for entry in fs::read_dir(from).expect("a directory") {
-        let entry = entry.expect("an entry");
-        let (path, name) = (entry.path(), entry.file_name());
-        let is_left_out = |name: &str| LEFT_OUT.iter().any(|it| name.starts_with(it));
-        if path.is_dir() {
-            copy(&path, &to.join(name));
-        } else if !is_left_out(&name.to_string_lossy()) {
-            fs::copy(&path, to.join(name)).expect("copied");
-        }
-    }
 }
 
 /// The state of every partition, a line for each. Not its log, in which each look leaves a mark.
@@ -188,9 +169,7 @@ async fn ask(client: &Client) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_earlier_releases_wrote_is_read() {
     let seams = os::seams(RocksOptions::default());
-    let mut releases = 0;
-    for release in fs::read_dir(golden()).expect("there are some") {
-        let release = release.expect("an entry").path();
+    for release in frozen::releases() {
         let directories = [(); 3].map(|()| tempfile::tempdir().expect("a directory"));
         copy(&release.join("node"), directories[0].path());
         let first = start(directories[0].path(), Vec::new()).await;
@@ -230,18 +209,11 @@ async fn what_earlier_releases_wrote_is_read() {
         for server in [third, second, first] {
             server.stop().await;
         }
-        releases += 1;
     }
-    assert!(releases > 0);
 }
 
-/// `make golden`, once for each release. The store writes the name of the machine into its tables: use one
-/// whose name says nothing.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "writes the data of this release into the repository"]
-async fn data_of_this_release() {
-    let release = golden().join(env!("CARGO_PKG_VERSION"));
-    assert!(!release.exists(), "what was released stays as it is");
+/// Writes `node` and `digests` of the current version into `release`.
+pub async fn write(release: &Path) {
     let directory = tempfile::tempdir().expect("a directory");
     let server = start(directory.path(), Vec::new()).await;
     fill(&client(&server)).await;

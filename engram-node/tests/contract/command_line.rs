@@ -1,0 +1,99 @@
+//! Runs an `engram` binary of any release against a cluster, and compares its JSON answers.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use engram_core::storage::RocksOptions;
+use engram_node::demo::processes::{Fate, LocalCluster};
+use engram_node::seams::os;
+use serde_json::Value;
+
+use crate::rig::{self, Rig};
+
+/// Starts `nodes` processes of `binary`, with a space that has a replica on each.
+pub async fn cluster_of(binary: &Path, nodes: u32) -> Rig {
+    let directory = tempfile::tempdir().expect("a directory");
+    let seams = os::seams(RocksOptions::default());
+    let clock = seams.clock.clone();
+    let cluster = LocalCluster::new(binary, directory.path(), nodes as usize, Fate::Bound, clock);
+    Box::pin(rig::start(cluster, directory, seams, nodes)).await
+}
+
+pub struct CommandLine {
+    binary: PathBuf,
+    endpoints: String,
+    /// The working directory of the commands.
+    pub directory: PathBuf,
+}
+
+impl CommandLine {
+    pub fn new(binary: impl Into<PathBuf>, rig: &Rig) -> Self {
+        Self {
+            binary: binary.into(),
+            endpoints: rig.cluster.endpoints().join(","),
+            directory: rig.directory.path().to_owned(),
+        }
+    }
+
+    /// Runs `line`, split at spaces, and returns its answer or else its error.
+    pub fn expect(&self, exit: i32, line: &str) -> Value {
+        let output = Command::new(&self.binary)
+            .args(line.split_whitespace())
+            .args(["--endpoint", &self.endpoints])
+            .args(["--output", "json", "--deadline", "60s"])
+            .current_dir(&self.directory)
+            .output()
+            .expect("the binary runs");
+        let [answer, errors] =
+            [&output.stdout, &output.stderr].map(|it| String::from_utf8_lossy(it));
+        let context = format!("{} {line}\n{answer}{errors}", self.binary.display());
+        assert_eq!(output.status.code(), Some(exit), "{context}");
+        let json = match answer.trim() {
+            "" => errors.lines().last().unwrap_or_default(),
+            answer => answer,
+        };
+        serde_json::from_str(json).unwrap_or_else(|error| panic!("{error}: {context}"))
+    }
+
+    pub fn run(&self, line: &str) -> Value {
+        self.expect(0, line)
+    }
+}
+
+/// The first part of `old` that `new` lacks or has with another value. `new` may have more keys.
+/// Keys for which `varies` holds must exist but may differ.
+pub fn difference(old: &Value, new: &Value, varies: &dyn Fn(&str) -> bool) -> Option<String> {
+    match (old, new) {
+        (Value::Object(old), Value::Object(new)) => old.iter().find_map(|(key, old)| {
+            let inner = match new.get(key) {
+                None => " is missing".to_owned(),
+                Some(_) if varies(key) => return None,
+                Some(new) => difference(old, new, varies)?,
+            };
+            Some(format!(".{key}{inner}"))
+        }),
+        (Value::Array(old), Value::Array(new)) if old.len() == new.len() => {
+            let mut pairs = old.iter().zip(new).enumerate();
+            pairs.find_map(|(at, (old, new))| {
+                Some(format!("[{at}]{}", difference(old, new, varies)?))
+            })
+        }
+        _ => (old != new).then(|| format!(" was {old}, is {new}")),
+    }
+}
+
+#[test]
+fn a_lost_key_or_changed_value_is_a_difference_and_a_new_key_is_not() {
+    use serde_json::json;
+    let old = json!({"hits": [{"id": "a", "score": 0.5, "version": 1}]});
+    let compare = |hits| difference(&old, &json!({ "hits": hits }), &|key| key == "version");
+    assert_eq!(
+        compare(json!([{"id": "a", "score": 0.5, "version": 2, "new": 1}])),
+        None
+    );
+    let lost = compare(json!([{"id": "a", "score": 0.5}]));
+    assert_eq!(lost.as_deref(), Some(".hits[0].version is missing"));
+    let changed = compare(json!([{"id": "a", "score": 0.6, "version": 1}]));
+    assert_eq!(changed.as_deref(), Some(".hits[0].score was 0.5, is 0.6"));
+    assert!(compare(json!([])).is_some());
+}

@@ -1,0 +1,88 @@
+//! Error codes: the upper-case string literals of the server, the client and the command line.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::source::{SourceFile, quoted_words};
+
+/// Elsewhere an upper-case word without an underscore is a table heading or a placeholder.
+const FILES_OF_CODES: [&str; 3] = ["/status.rs", "/error.rs", "/failure.rs"];
+const VARIABLE_PREFIXES: [&str; 4] = ["ENGRAM_", "AWS_", "CARGO_", "OUT_DIR"];
+
+/// How the server reports a code. Empty for codes of the client and the command line.
+#[derive(Default)]
+pub struct Reported {
+    pub statuses: BTreeSet<String>,
+    pub outcomes: BTreeSet<&'static str>,
+    pub retryable: bool,
+}
+
+pub fn codes(sources: &[SourceFile]) -> BTreeMap<String, Reported> {
+    let mut codes: BTreeMap<String, Reported> = BTreeMap::new();
+    for file in sources
+        .iter()
+        .filter(|it| !it.path.starts_with("engram-core/"))
+    {
+        let is_server = file.path.starts_with("engram-node/") && !file.path.contains("/cli/");
+        for (at, word) in quoted_words(&file.text).filter(|(at, word)| is_code(file, *at, word)) {
+            let reported = codes.entry(word.to_owned()).or_default();
+            if is_server {
+                reported.add(&file.text, at);
+            }
+        }
+    }
+    codes
+}
+
+fn is_code(file: &SourceFile, at: usize, word: &str) -> bool {
+    let before = &file.text[..at];
+    word.starts_with(|it: char| it.is_ascii_uppercase())
+        && !word.contains(|it: char| it.is_ascii_lowercase())
+        && (word.contains('_') || FILES_OF_CODES.iter().any(|it| file.path.ends_with(it)))
+        && !VARIABLE_PREFIXES.iter().any(|it| word.starts_with(it))
+        && !["value_name = ", "env = ", "var(", "var_os("]
+            .iter()
+            .any(|it| before.ends_with(it))
+}
+
+impl Reported {
+    /// Reads the verdict around the code at `at`, in the style of `services/status.rs`.
+    fn add(&mut self, text: &str, at: usize) {
+        let before = &text[text[..at].rfind("fn ").unwrap_or(0)..at];
+        let after = text[at..].split("\n}\n").next().unwrap_or_default();
+        let status = before
+            .rsplit_once("Code::")
+            .or_else(|| after.split_once("Code::"));
+        let Some((_, status)) = status else {
+            return;
+        };
+        self.statuses.insert(upper_snake_case(status));
+
+        let (passing, refused) = (before.rfind("passing("), before.rfind("refused("));
+        self.retryable |= passing > refused;
+        // `Verdict { outcome: …, ..passing(…) }` overrides the usual outcome.
+        let head = &before[..passing.max(refused).unwrap_or(0)];
+        let fields = head
+            .strip_suffix("..")
+            .and_then(|it| it.rsplit_once("Verdict {"));
+        let fields = fields.map_or("", |(_, fields)| fields);
+        let unknown = fields.contains("Outcome::Unknown");
+        if unknown {
+            self.outcomes.insert("unknown");
+        }
+        if !unknown || fields.contains("Outcome::NotApplied") {
+            self.outcomes.insert("not applied");
+        }
+    }
+}
+
+/// Converts the identifier at the start of `text`.
+fn upper_snake_case(text: &str) -> String {
+    let mut name = String::new();
+    for letter in text.chars().take_while(char::is_ascii_alphabetic) {
+        if letter.is_ascii_uppercase() && !name.is_empty() {
+            name.push('_');
+        }
+        name.push(letter.to_ascii_uppercase());
+    }
+    name
+}

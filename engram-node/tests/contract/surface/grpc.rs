@@ -1,0 +1,155 @@
+//! The `engram.v1` API, from the descriptors that the server serves.
+
+use std::collections::BTreeSet;
+
+use prost::Message as _;
+use prost_types::field_descriptor_proto::Label;
+use prost_types::{
+    DescriptorProto, EnumDescriptorProto, FieldDescriptorProto, FileDescriptorProto,
+    FileDescriptorSet,
+};
+
+pub fn descriptor() -> FileDescriptorProto {
+    let set = FileDescriptorSet::decode(engram_proto::DESCRIPTORS).expect("descriptors");
+    let mut files = set
+        .file
+        .into_iter()
+        .filter(|it| it.package() == "engram.v1");
+    let file = files.next().expect("the public API");
+    assert!(files.next().is_none(), "only one file of engram.v1 is read");
+    file
+}
+
+/// A message or enum with its qualified name and its path in the file's source information.
+pub struct Declared<'a, T> {
+    pub name: String,
+    pub path: Vec<i32>,
+    pub item: &'a T,
+}
+
+// Field numbers in descriptor.proto, which make up those paths.
+const FILE_MESSAGES: i32 = 4;
+const FILE_ENUMS: i32 = 5;
+const NESTED_MESSAGES: i32 = 3;
+const NESTED_ENUMS: i32 = 4;
+
+fn declare<'a, T>(
+    items: &'a [T],
+    name: fn(&T) -> &str,
+    prefix: &str,
+    path: &[i32],
+) -> Vec<Declared<'a, T>> {
+    let declared = |(index, item): (i32, &'a T)| Declared {
+        name: format!("{prefix}{}", name(item)),
+        path: [path, &[index]].concat(),
+        item,
+    };
+    (0..).zip(items).map(declared).collect()
+}
+
+/// All messages, nested ones and map entries included.
+pub fn messages(file: &FileDescriptorProto) -> Vec<Declared<'_, DescriptorProto>> {
+    let mut pending = declare(
+        &file.message_type,
+        DescriptorProto::name,
+        "",
+        &[FILE_MESSAGES],
+    );
+    let mut all = Vec::new();
+    while let Some(message) = pending.pop() {
+        let prefix = format!("{}.", message.name);
+        let path = [message.path.as_slice(), &[NESTED_MESSAGES]].concat();
+        pending.extend(declare(
+            &message.item.nested_type,
+            DescriptorProto::name,
+            &prefix,
+            &path,
+        ));
+        all.push(message);
+    }
+    all.sort_by(|a, b| a.name.cmp(&b.name));
+    all
+}
+
+pub fn enums(file: &FileDescriptorProto) -> Vec<Declared<'_, EnumDescriptorProto>> {
+    let mut all = declare(
+        &file.enum_type,
+        EnumDescriptorProto::name,
+        "",
+        &[FILE_ENUMS],
+    );
+    for message in messages(file) {
+        let prefix = format!("{}.", message.name);
+        let path = [message.path.as_slice(), &[NESTED_ENUMS]].concat();
+        all.extend(declare(
+            &message.item.enum_type,
+            EnumDescriptorProto::name,
+            &prefix,
+            &path,
+        ));
+    }
+    all.sort_by(|a, b| a.name.cmp(&b.name));
+    all
+}
+
+pub fn short_name(qualified: &str) -> &str {
+    qualified.trim_start_matches(".engram.v1.")
+}
+
+pub fn type_name(field: &FieldDescriptorProto) -> String {
+    match field.type_name() {
+        "" => field
+            .r#type()
+            .as_str_name()
+            .trim_start_matches("TYPE_")
+            .to_lowercase(),
+        name => short_name(name).to_owned(),
+    }
+}
+
+/// What precedes the type: `repeated `, `optional `, `oneof NAME ` or nothing.
+pub fn modifier(message: &DescriptorProto, field: &FieldDescriptorProto) -> String {
+    match field.oneof_index {
+        _ if field.label() == Label::Repeated => "repeated ".to_owned(),
+        _ if field.proto3_optional() => "optional ".to_owned(),
+        Some(index) => format!("oneof {} ", message.oneof_decl[index as usize].name()),
+        None => String::new(),
+    }
+}
+
+pub fn stream(is_stream: bool) -> &'static str {
+    if is_stream { "stream " } else { "" }
+}
+
+pub fn facts(file: &FileDescriptorProto) -> BTreeSet<String> {
+    let mut facts = BTreeSet::new();
+    for service in &file.service {
+        for method in &service.method {
+            facts.insert(format!(
+                "rpc {}.{}({}{}) returns ({}{})",
+                service.name(),
+                method.name(),
+                stream(method.client_streaming()),
+                short_name(method.input_type()),
+                stream(method.server_streaming()),
+                short_name(method.output_type()),
+            ));
+        }
+    }
+    for Declared { name, item, .. } in messages(file) {
+        for field in &item.field {
+            let kind = modifier(item, field) + &type_name(field);
+            facts.insert(format!(
+                "field {name}.{} = {}: {kind}",
+                field.name(),
+                field.number()
+            ));
+        }
+        facts.insert(format!("message {name}"));
+    }
+    for Declared { name, item, .. } in enums(file) {
+        let values = item.value.iter();
+        facts.extend(values.map(|it| format!("enum {name}.{} = {}", it.name(), it.number())));
+    }
+    facts
+}
