@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use engram_client::{Client, Outcome, types as v1};
 use engram_core::storage::RocksOptions;
+use engram_node::config::StartArgs;
 use engram_node::demo::processes::{Addresses, Fate, LocalCluster};
 use engram_node::demo::wait::until;
 use engram_node::seams::descriptors::Budget;
@@ -91,17 +92,9 @@ impl Nodes {
 
     /// Creates the space with one partition, and returns the position of the node that has it.
     async fn create_space(&self) -> usize {
-        let request = v1::CreateSpaceRequest {
-            name: SPACE.into(),
-            dimension: 2,
-            partitions: 1,
-            replicas: 1,
-            if_not_exists: true,
-            ..Default::default()
-        };
         let client = self.client();
         self.wait("the space had no primary", async || {
-            client.create_space(request.clone()).await.ok()?;
+            client.create_space(new_space()).await.ok()?;
             let partitions = client.partitions(Some(SPACE)).await.ok()?;
             self.cluster.index_of(partitions.first()?.primary)
         })
@@ -143,6 +136,17 @@ async fn open(address: &str, greeting: &[u8]) -> TcpStream {
     let mut stream = TcpStream::connect(address).await.expect("it listens");
     stream.write_all(greeting).await.expect("sent");
     stream
+}
+
+fn new_space() -> v1::CreateSpaceRequest {
+    v1::CreateSpaceRequest {
+        name: SPACE.into(),
+        dimension: 2,
+        partitions: 1,
+        replicas: 1,
+        if_not_exists: true,
+        ..Default::default()
+    }
 }
 
 fn memory(id: impl Into<String>, content_bytes: usize) -> v1::Memory {
@@ -562,6 +566,62 @@ async fn streams_stay_within_what_stock_clients_accept() {
         .collect()
         .await;
     assert_eq!(edges.iter().sum::<usize>(), 4_096);
+}
+
+#[tokio::test]
+async fn backup_chunks_stay_within_what_stock_clients_accept() {
+    let directory = tempfile::tempdir().unwrap();
+    let free = || Some("127.0.0.1:0".to_owned());
+    let args = StartArgs {
+        data_dir: Some(directory.path().into()),
+        listen: free(),
+        peer_listen: free(),
+        http_listen: free(),
+        ..StartArgs::default()
+    };
+    let mut config = args.resolve().unwrap();
+    // Only its size ends a chunk.
+    config.backup_cuts.chunk_bytes_mean = 1 << 31;
+    let starting = engram_node::server::start(config, os::seams(RocksOptions::default()));
+    let server = Box::pin(starting).await.unwrap();
+    let address = server.addresses().client.clone();
+    let client = Client::builder()
+        .endpoint(&address)
+        .deadline(LIMIT)
+        .build()
+        .unwrap();
+    client.create_space(new_space()).await.unwrap();
+    let space = client.space(SPACE);
+    for id in 0..10 {
+        space
+            .remember(memory(format!("{id}"), 1_000_000))
+            .await
+            .unwrap();
+    }
+
+    let request = v1::BackUpRequest {
+        space: SPACE.into(),
+        partition: client.partitions(Some(SPACE)).await.unwrap()[0].id,
+        ..Default::default()
+    };
+    let channel = Endpoint::from_shared(format!("http://{address}"))
+        .unwrap()
+        .connect_lazy();
+    let mut events = MemoriesClient::new(channel)
+        .back_up(request)
+        .await
+        .unwrap()
+        .into_inner();
+    let mut memories = Vec::new();
+    while let Some(event) = events.message().await.unwrap() {
+        if let Some(v1::back_up_event::Event::Chunk(chunk)) = event.event {
+            memories.push(chunk.memories);
+        }
+    }
+    // The first page ends between the second chunk and the third.
+    assert_eq!(memories, [4, 4, 2]);
+    drop(events);
+    Box::pin(server.stop()).await;
 }
 
 #[tokio::test]

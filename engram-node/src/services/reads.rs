@@ -17,7 +17,7 @@ use super::failure::{Failure, InputError};
 use super::input;
 use super::token::{Freshness, Positions};
 use crate::control::{PartitionRecord, SpaceRecord};
-use crate::routing::{Deadline, Read, ReadAt};
+use crate::routing::{Deadline, REPLY_TOO_LARGE, Read, ReadAt, ReadError};
 
 /// Ids of one get.
 const GET_IDS_MAX: usize = 1_024;
@@ -45,7 +45,13 @@ impl Services {
         let read = self
             .router()
             .read(place, &query, &at, reading.deadline)
-            .await?;
+            .await
+            .map_err(|error| match error {
+                ReadError::Invalid(reason) if reason == REPLY_TOO_LARGE => {
+                    Failure::ReplyTooLarge { applied: false }
+                }
+                error => Failure::Read(error),
+            })?;
         Ok((place.id, read))
     }
 

@@ -13,7 +13,7 @@ use tonic::{Code, Status};
 
 use super::failure::{Failure, InputError, SpreadFailure};
 use crate::control::{ClusterMap, ControlRefusal};
-use crate::routing::{LocalWriteError, REPLY_TOO_LARGE, ReadError, WriteError};
+use crate::routing::{LocalWriteError, ReadError, WriteError};
 
 /// What a client is told besides the text.
 struct Verdict {
@@ -284,9 +284,6 @@ fn judge_read(error: &ReadError) -> Verdict {
             )
         },
         ReadError::Behind { .. } => passing(Code::Unavailable, "REPLICAS_BEHIND", SEE_PARTITIONS),
-        ReadError::Invalid(reason) if reason == REPLY_TOO_LARGE => {
-            judge(&Failure::ReplyTooLarge { applied: false })
-        }
         ReadError::Invalid(_) => refused(Code::InvalidArgument, "INVALID_REQUEST", ""),
         ReadError::Gone { .. } => refused(Code::NotFound, "UNKNOWN_SPACE", SEE_SPACES),
     }

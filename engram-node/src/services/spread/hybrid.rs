@@ -275,7 +275,12 @@ impl Services {
                 ids: ids(result),
                 with_content: true,
             };
-            let mut compared = self.compare(reading, query, asked, &mut positions).await?;
+            let compared = self.compare(reading, query, asked, &mut positions).await;
+            let applied = result.reinforced > 0;
+            let mut compared = compared.map_err(|failure| match failure {
+                Failure::ReplyTooLarge { .. } => Failure::ReplyTooLarge { applied },
+                failure => failure,
+            })?;
             for one in &mut result.activated {
                 let found = compared.remove(&one.id).and_then(|found| found.memory);
                 one.memory = found.map(Box::new);
@@ -307,6 +312,8 @@ impl Services {
                     positions.note(partition, &read.position);
                     read
                 }
+                // Its partition is not lost, so leaving the content out would be a wrong answer.
+                Err(failure @ Failure::ReplyTooLarge { .. }) => return Err(failure),
                 Err(failure) if query.require_complete => return Err(failure),
                 Err(_) => continue,
             };
