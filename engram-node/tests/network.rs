@@ -454,7 +454,9 @@ async fn idle_pipelines_make_room_and_busy_connections_do_not() {
     let mut imports = Vec::new();
     for _ in 0..2 {
         let mut stock = MemoriesClient::new(nodes.stock(0));
-        imports.push(stock.import(stream::pending()).await.unwrap());
+        let (batches, outgoing) = mpsc::channel(1);
+        let acks = stock.import(ReceiverStream::new(outgoing)).await.unwrap();
+        imports.push((batches, acks));
     }
     assert!(nodes.client_without_retries().status().await.is_err());
     assert!(nodes.closed("client", "refused").await > 0);
