@@ -13,11 +13,12 @@ x-node: &node
   restart: unless-stopped
   # A stopping node finishes requests, hands over its leaderships and saves its indexes.
   stop_grace_period: 60s
-  # Connections and the store's files share this limit; Docker's default can be as low as 1,024.
+  # Connections and the store's files share this limit; Docker's default can be as low as 1,024. A
+  # container does not start if the value exceeds the hard limit of a Docker daemon that may not raise it.
   ulimits:
     nofile:
-      soft: 65536
-      hard: 65536
+      soft: 16384
+      hard: 16384
   depends_on:
     material:
       condition: service_completed_successfully
