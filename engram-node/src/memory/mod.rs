@@ -15,8 +15,8 @@ pub const LIMIT_BYTES_MIN: u64 = 128 << 20;
 /// The store's largest share unless an option sets it, and the smallest that an option may set, in bytes.
 const STORE_BYTES_DEFAULT_MAX: u64 = 896 << 20;
 const STORE_BYTES_MIN: u64 = 16 << 20;
-/// The reserve is this many bytes plus a sixteenth of the limit, and at most half of the limit.
-const RESERVE_BYTES_BASE: u64 = 128 << 20;
+/// The reserve is this many bytes plus a sixteenth of the limit, and at most five eighths of the limit.
+const RESERVE_BYTES_BASE: u64 = 192 << 20;
 /// What the rows of a bulk load may take when the limit is unknown, in bytes.
 const LOAD_BYTES_DEFAULT: u64 = 12 << 30;
 
@@ -76,7 +76,7 @@ impl MemoryOptions {
             .store_memory_bytes
             .unwrap_or(share.min(STORE_BYTES_DEFAULT_MAX));
         let data = limit.map(|limit| {
-            let reserve = (RESERVE_BYTES_BASE + limit / 16).min(limit / 2);
+            let reserve = (RESERVE_BYTES_BASE + limit / 16).min(limit / 8 * 5);
             (limit - reserve).saturating_sub(store)
         });
         MemoryBudget { store, data }

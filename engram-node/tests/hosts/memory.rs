@@ -4,7 +4,7 @@ use engram_client::{Client, Error, types as v1};
 
 use crate::{Node, run};
 
-/// The smallest limit leaves 32 MiB for data.
+/// The smallest limit leaves 16 MiB for data.
 async fn small_node(space: &str) -> (Node, Client) {
     let node = Node::start(&["--memory-limit-bytes", "134217728"]).await;
     run(&mut node.command(&format!("space create s --replicas 1 {space}")))

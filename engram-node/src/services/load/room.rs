@@ -46,6 +46,8 @@ impl Room {
         let Some(max) = self.budget.data_bytes() else {
             return Ok(());
         };
+        // An index grows in steps of up to a quarter of its size.
+        let max = max / 5 * 4;
         let used = self.index_bytes() + self.load_bytes.load(Ordering::Relaxed);
         match used < max {
             true => Ok(()),
