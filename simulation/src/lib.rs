@@ -32,5 +32,6 @@ pub mod run;
 pub mod shrink;
 pub mod swarm;
 pub mod thread;
+mod wal;
 pub mod workload;
 pub mod world;

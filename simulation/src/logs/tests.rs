@@ -69,6 +69,8 @@ fn planted_bugs_are_found() {
         "purge-one-too-many",
         "truncation-keeps-records",
         "vote-before-fsync",
+        "wal-damage-taken-for-torn",
+        "wal-replayed-across-gap",
     ];
     let broken = |seed| of(seed).violations.into_iter().next();
     crate::hunt::each_is_found(&names, PLANTED_SEEDS, broken);

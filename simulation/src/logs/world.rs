@@ -20,6 +20,7 @@ use rand::{Rng as _, RngExt as _, SeedableRng as _};
 use super::Report;
 use super::machine::{GROUP, Machine, MarksFile};
 use super::model::{Content, Model};
+use crate::wal;
 
 /// Bytes of the key of a log entry.
 const RECORD_KEY_BYTES: usize = 17;
@@ -377,7 +378,11 @@ impl World {
     }
 
     async fn crash(&mut self) {
-        let kept = self.rng.random_range(0..=self.storage.unsynced_batches());
+        let recovered = wal::power_cut(self.storage.unsynced_batches(), &mut self.rng);
+        let kept = recovered.unwrap_or_else(|wrong| {
+            self.violation(wrong);
+            0
+        });
         self.storage = self.storage.crash(kept);
         self.reports.clear();
         self.report.crashes += 1;
@@ -428,6 +433,9 @@ impl World {
     /// A record reads wrong under a process that has just started, until it reads right again.
     async fn damage(&mut self) -> Result<(), Died> {
         self.crash().await;
+        if let Err(wrong) = wal::damage(&mut self.rng) {
+            self.violation(wrong);
+        }
         let mut keys = self.storage.keys_on_disk(Family::Log);
         keys.retain(|key| key.len() == RECORD_KEY_BYTES);
         if keys.is_empty() || !self.report.violations.is_empty() {

@@ -23,6 +23,7 @@ use rand::rngs::StdRng;
 use super::seams::{Ledger, Life};
 use super::trace::digest;
 use crate::observe::DiskEntry;
+use crate::wal;
 
 /// Bytes of the key of a log entry: group, tag, index.
 const LOG_RECORD_KEY_BYTES: usize = 17;
@@ -46,6 +47,8 @@ struct Platters {
     was_damaged: bool,
     /// What is damaged stays so when the process is started again.
     lasts: bool,
+    /// Recovery from a power cut went wrong, so the store does not open.
+    unrecoverable: Option<String>,
 }
 
 /// From when on the writes before a trap count.
@@ -73,11 +76,15 @@ pub struct Trap {
 pub struct Platter(Arc<Mutex<Platters>>);
 
 impl Platter {
-    /// The machine dies; a drawn part of what was not synced is kept. How many batches were lost.
+    /// The machine dies; unsynced pages are lost in any order, and production's recovery decides which batches
+    /// are kept. Returns how many were lost.
     pub fn crash(&self, generator: &mut StdRng) -> usize {
         let mut platters = self.0.lock();
         let unsynced = platters.store.unsynced_batches();
-        let kept = generator.random_range(0..=unsynced);
+        let kept = wal::power_cut(unsynced, generator).unwrap_or_else(|reason| {
+            platters.unrecoverable = Some(reason);
+            0
+        });
         let store = platters.store.crash(kept);
         platters.open_again(store);
         unsynced - kept
@@ -394,6 +401,10 @@ impl SimDisk {
 
 impl Disk for SimDisk {
     fn open_store(&self, _directory: &Path) -> std::result::Result<Arc<dyn Storage>, StorageError> {
+        if let Some(reason) = self.platter.0.lock().unrecoverable.clone() {
+            let what = "the write-ahead log".into();
+            return Err(StorageError::Corrupt { what, reason });
+        }
         Ok(Arc::new(SimStore {
             store: self.platter.store(),
             disk: self.clone(),
