@@ -132,6 +132,7 @@ fn config(host: Host, peers: usize, around: &Surroundings) -> Config {
         index_tail_max: INDEX_TAIL_MAX_DEFAULT,
         memory: Default::default(),
         limits: Limits::default(),
+        connections: engram_node::config::ConnectionLimits::default(),
         raft: RaftOptions {
             snapshot_every_entries: options.snapshot_every,
             small_snapshot_bytes: options.small_snapshot,
