@@ -47,7 +47,7 @@ pub use import::{BatchReport, Importer};
 pub use load::BulkLoad;
 pub use machine::{Connecting, Connection, Machine};
 pub use memories::SpaceClient;
-pub use streams::{BackUpStream, ExportStream, SpreadStream};
+pub use streams::{BackUpStream, DANGLING_EDGES_HEADER, ExportStream, SpreadStream};
 
 /// The messages of the `engram.v1` API.
 pub mod types {

@@ -8,6 +8,10 @@ use crate::error::Error;
 use crate::machine;
 use crate::memories::SpaceClient;
 
+/// Request header that, set to `true`, makes `Export` include associations whose target does not
+/// exist. A field would break programs that write `ExportRequest` in full.
+pub const DANGLING_EDGES_HEADER: &str = "engram-export-dangling-edges";
+
 /// The parts of a spread as they arrive: hops as long as it takes, then the result.
 #[derive(Debug)]
 pub struct SpreadStream {
@@ -142,7 +146,27 @@ impl SpaceClient {
     ///
     /// # Errors
     /// See [`Error`].
-    pub async fn export(&self, mut request: v1::ExportRequest) -> Result<ExportStream, Error> {
+    pub async fn export(&self, request: v1::ExportRequest) -> Result<ExportStream, Error> {
+        self.open_export(request, false).await
+    }
+
+    /// As [`Self::export`], including the associations whose target does not exist. A 0.1 node
+    /// leaves them out regardless.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn export_with_dangling_edges(
+        &self,
+        request: v1::ExportRequest,
+    ) -> Result<ExportStream, Error> {
+        self.open_export(request, true).await
+    }
+
+    async fn open_export(
+        &self,
+        mut request: v1::ExportRequest,
+        with_dangling_edges: bool,
+    ) -> Result<ExportStream, Error> {
         request.space.clone_from(&self.name);
         let call = Call::read("export", Route::Any);
         // The attempt's time limit is sent along and would end a long export: so none is.
@@ -153,6 +177,10 @@ impl SpaceClient {
                 |_| request.clone(),
                 |channel, mut request| async move {
                     request.metadata_mut().remove("grpc-timeout");
+                    if with_dangling_edges {
+                        let yes = tonic::metadata::MetadataValue::from_static("true");
+                        request.metadata_mut().insert(DANGLING_EDGES_HEADER, yes);
+                    }
                     memories(channel).export(request).await
                 },
             )

@@ -204,7 +204,7 @@ impl PartitionView {
         if self.may_show(query.id)? {
             for key in self.edge_keys(hash, query.direction)? {
                 let wanted = query.relations.is_empty() || query.relations.contains(&key.relation);
-                if wanted && let Some(edge) = self.edge(&key, None, query.now_millis)? {
+                if wanted && let Some(edge) = self.edge(&key, None, query.now_millis, false)? {
                     edges.push(edge);
                 }
             }
@@ -262,6 +262,7 @@ impl PartitionView {
         key: &EdgeKey,
         record: Option<EdgeRecord>,
         now_millis: u64,
+        with_dangling: bool,
     ) -> Result<Option<FoundEdge>, StorageError> {
         let record = match record {
             Some(record) => Some(record),
@@ -279,7 +280,7 @@ impl PartitionView {
         let Some(from) = self.record(key.from)? else {
             return Ok(None);
         };
-        if !self.may_show(&to)? {
+        if !with_dangling && !self.may_show(&to)? {
             return Ok(None);
         }
         Ok(Some(FoundEdge {
@@ -366,11 +367,24 @@ impl PartitionView {
         after: Option<&EdgeKey>,
         limit: usize,
     ) -> Result<EdgePage, ReadError> {
+        self.export_edges_with(after, limit, false)
+    }
+
+    /// As [`Self::export_edges`]; `with_dangling` includes the edges whose target does not exist.
+    ///
+    /// # Errors
+    /// When storage cannot be read.
+    pub fn export_edges_with(
+        &self,
+        after: Option<&EdgeKey>,
+        limit: usize,
+        with_dangling: bool,
+    ) -> Result<EdgePage, ReadError> {
         let (mut edges, mut last, mut cut) = (Vec::new(), None, false);
         self.walk_edges(after, |key, record| {
             cut = edges.len() == limit;
             if !cut {
-                edges.extend(self.edge(&key, record, 0)?);
+                edges.extend(self.edge(&key, record, 0, with_dangling)?);
                 last = Some(key);
             }
             Ok(!cut)

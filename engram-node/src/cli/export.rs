@@ -1,5 +1,6 @@
 //! `engram export`: a directory that `engram import` reads back.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{BufWriter, Write as _};
 use std::path::{Path, PathBuf};
@@ -10,27 +11,24 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::bulk::jsonl::{EdgeLine, MemoryLine};
+use super::bulk::layout::{
+    BARE_MEMORIES, DANGLING_EDGES, EDGES, EMBEDDINGS, FILES, MANIFEST, MEMORIES, Manifest, Settings,
+};
 use super::bulk::npy::NpyWriter;
 use super::bulk::progress::{Progress, rate, thousands};
 use super::context::ClientArgs;
 use super::failure::{Exit, Failure};
+use super::text::shell_word;
 use crate::seams::Seams;
-
-const MEMORIES: &str = "memories.jsonl";
-const EMBEDDINGS: &str = "embeddings.f32.npy";
-/// Memories that have no embedding: they have no row, so they cannot share a file with those that
-/// have one.
-const BARE_MEMORIES: &str = "memories-without-embedding.jsonl";
-const EDGES: &str = "edges.jsonl";
 
 #[derive(Clone, Debug, Args)]
 pub struct ExportArgs {
     /// Name of the space
     pub space: String,
-    /// Directory to write to; made when it does not exist
+    /// Directory to write to; created if it does not exist
     #[arg(long, value_name = "DIR")]
     pub output_dir: PathBuf,
-    /// Overwrite files that are there
+    /// Overwrite an earlier export in the directory
     #[arg(long)]
     pub force: bool,
 }
@@ -42,8 +40,11 @@ pub async fn run(
 ) -> Result<Exit, Failure> {
     let client = client_args.connect()?;
     let described = client.describe_space(&args.space).await?;
-    let dimension = described.space.unwrap_or_default().dimension as usize;
-    let mut writer = Writer::new(&args.output_dir, dimension, args.force)?;
+    let mut writer = Writer::new(
+        &args.output_dir,
+        &described.space.unwrap_or_default(),
+        args.force,
+    )?;
     let request = v1::ExportRequest {
         memories: true,
         embeddings: true,
@@ -52,58 +53,91 @@ pub async fn run(
     };
     let started = seams.clock.monotonic();
     let bar = Progress::Shown.bar("export", Some(described.memories + described.edges));
-    let mut stream = client.space(&args.space).export(request).await?;
+    let space = client.space(&args.space);
+    let mut stream = space.export_with_dangling_edges(request).await?;
     while let Some(batch) = stream.next().await? {
         bar.inc((batch.memories.len() + batch.edges.len()) as u64);
         batch
             .memories
             .into_iter()
             .try_for_each(|memory| writer.memory(memory))?;
-        batch.edges.iter().try_for_each(|edge| writer.edge(edge))?;
+        let targets: BTreeSet<String> = batch.edges.iter().map(|edge| edge.to.clone()).collect();
+        let targets = Vec::from_iter(targets);
+        let missing = space
+            .missing(&targets, v1::Consistency::Linearizable)
+            .await?;
+        let missing = BTreeSet::from_iter(missing);
+        for edge in &batch.edges {
+            writer.edge(edge, missing.contains(&edge.to))?;
+        }
     }
     let written = writer.finish()?;
     bar.finish();
     let time = seams.clock.monotonic() - started;
     let directory = args.output_dir.display().to_string();
+    let command = import_command(&directory);
     let value = json!({
         "directory": directory,
         "memories": written.memories + written.bare,
         "edges": written.edges,
+        "edges_without_target": written.dangling,
+        "import_command": command,
         "seconds": time.as_secs_f64(),
     });
     client_args
         .output
-        .print(&value, || summary(&directory, &written, time))?;
+        .print(&value, || summary(&command, &written, time))?;
     Ok(Exit::Ok)
 }
 
-fn summary(dir: &str, written: &Written, time: std::time::Duration) -> String {
+fn import_command(directory: &str) -> String {
+    // Otherwise the directory would be read as an option.
+    let prefix = if directory.starts_with('-') { "./" } else { "" };
+    let directory = format!("{prefix}{directory}");
+    format!(
+        "engram import NEW-NAME --create --from {}",
+        shell_word(&directory)
+    )
+}
+
+fn summary(command: &str, written: &Written, time: std::time::Duration) -> String {
     let memories = written.memories + written.bare;
-    let mut text = format!(
-        "{} memories and {} associations in {:.1} s ({})\n\nto read it back:\n  \
-         engram import NEW-NAME --create --memories {dir}/{MEMORIES} --embeddings {dir}/{EMBEDDINGS} \
-         --edges {dir}/{EDGES}",
+    let dangling = match written.dangling {
+        0 => String::new(),
+        count => format!(
+            "\nassociations whose target does not exist: {} more, in {DANGLING_EDGES}",
+            thousands(count)
+        ),
+    };
+    format!(
+        "{} memories and {} associations in {:.1} s ({}){dangling}\n\nto read it back:\n  {command}",
         thousands(memories),
         thousands(written.edges),
         time.as_secs_f64(),
         rate(memories + written.edges, time),
-    );
-    if written.bare > 0 {
-        text.push_str(&format!(
-            "\n  engram import NEW-NAME --memories {dir}/{BARE_MEMORIES}"
-        ));
-    }
-    text
+    )
+}
+
+/// A line with the timestamps that `--keep-times` reads.
+#[derive(Serialize)]
+struct WithTimes<'a, T> {
+    #[serde(flatten)]
+    line: &'a T,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    created_millis: Option<i64>,
+    updated_millis: i64,
 }
 
 /// The files of an export.
 struct Writer {
     directory: PathBuf,
     dimension: usize,
+    manifest: Manifest,
     memories: BufWriter<File>,
     embeddings: NpyWriter<BufWriter<File>>,
     bare: Option<BufWriter<File>>,
     edges: BufWriter<File>,
+    dangling: Option<BufWriter<File>>,
     written: Written,
 }
 
@@ -114,36 +148,55 @@ struct Written {
     memories: u64,
     /// Memories without one.
     bare: u64,
+    /// Associations whose target exists.
     edges: u64,
+    dangling: u64,
 }
 
 impl Writer {
-    fn new(directory: &Path, dimension: usize, force: bool) -> Result<Self, Failure> {
+    fn new(directory: &Path, space: &v1::Space, force: bool) -> Result<Self, Failure> {
         std::fs::create_dir_all(directory).map_err(|error| at(directory, &error))?;
-        for name in [MEMORIES, EMBEDDINGS, BARE_MEMORIES, EDGES] {
+        for name in FILES {
             let path = directory.join(name);
             if path.exists() && !force {
-                let message = format!("{} is there already", path.display());
+                let message = format!("{} already exists", path.display());
                 return Err(Failure::usage(message, "another --output-dir, or --force"));
             }
         }
-        // What an earlier export left, and this one may not need.
-        drop(std::fs::remove_file(directory.join(BARE_MEMORIES)));
+        let manifest = Manifest {
+            complete: false,
+            files: [MEMORIES, EMBEDDINGS, EDGES].map(String::from).into(),
+            settings: Settings::of(space),
+        };
+        manifest
+            .write(directory)
+            .map_err(|error| at(&directory.join(MANIFEST), &error))?;
+        // An earlier export may have left files that this one does not write.
+        for name in [BARE_MEMORIES, DANGLING_EDGES] {
+            drop(std::fs::remove_file(directory.join(name)));
+        }
         let embeddings = create(directory, EMBEDDINGS)?;
+        let dimension = space.dimension as usize;
         Ok(Self {
             directory: directory.to_owned(),
             dimension,
+            manifest,
             memories: create(directory, MEMORIES)?,
             embeddings: NpyWriter::new(embeddings, dimension)?,
             bare: None,
             edges: create(directory, EDGES)?,
+            dangling: None,
             written: Written::default(),
         })
     }
 
     fn memory(&mut self, mut memory: v1::Memory) -> Result<(), Failure> {
         let embedding = std::mem::take(&mut memory.embedding);
-        let line = MemoryLine::of(memory);
+        let line = WithTimes {
+            created_millis: Some(memory.created_millis),
+            updated_millis: memory.updated_millis,
+            line: &MemoryLine::of(memory),
+        };
         if embedding.is_empty() {
             self.written.bare += 1;
             let file = match &mut self.bare {
@@ -155,8 +208,8 @@ impl Writer {
         if embedding.len() != self.dimension {
             let (actual, expected) = (embedding.len(), self.dimension);
             let message = format!(
-                "memory {} has {actual} components, its space {expected}",
-                line.id
+                "the embedding of memory {:?} has dimension {actual}, but the space has {expected}",
+                line.line.id
             );
             return Err(Failure::new(
                 Exit::Unavailable,
@@ -169,20 +222,46 @@ impl Writer {
         write_line(&mut self.memories, &line)
     }
 
-    fn edge(&mut self, edge: &v1::Edge) -> Result<(), Failure> {
-        self.written.edges += 1;
-        EdgeLine::of(edge)
-            .iter()
-            .try_for_each(|line| write_line(&mut self.edges, line))
+    fn edge(&mut self, edge: &v1::Edge, is_dangling: bool) -> Result<(), Failure> {
+        let file = if is_dangling {
+            self.written.dangling += 1;
+            match &mut self.dangling {
+                Some(file) => file,
+                None => self
+                    .dangling
+                    .insert(create(&self.directory, DANGLING_EDGES)?),
+            }
+        } else {
+            self.written.edges += 1;
+            &mut self.edges
+        };
+        EdgeLine::of(edge).iter().try_for_each(|line| {
+            let line = WithTimes {
+                line,
+                created_millis: None,
+                updated_millis: edge.updated_millis,
+            };
+            write_line(file, &line)
+        })
     }
 
     fn finish(mut self) -> Result<Written, Failure> {
-        self.memories.flush()?;
-        self.edges.flush()?;
-        self.embeddings.finish()?;
-        if let Some(bare) = &mut self.bare {
-            bare.flush()?;
+        let mut files = vec![self.memories, self.edges, self.embeddings.finish()?];
+        for (name, file) in [(BARE_MEMORIES, self.bare), (DANGLING_EDGES, self.dangling)] {
+            if let Some(file) = file {
+                self.manifest.files.push(name.to_owned());
+                files.push(file);
+            }
         }
+        // The manifest must not claim data that a power cut could still take.
+        for mut file in files {
+            let synced = file.flush().and_then(|()| file.get_ref().sync_all());
+            synced.map_err(|error| at(&self.directory, &error))?;
+        }
+        self.manifest.complete = true;
+        self.manifest
+            .write(&self.directory)
+            .map_err(|error| at(&self.directory, &error))?;
         Ok(self.written)
     }
 }
@@ -229,7 +308,11 @@ mod tests {
     #[test]
     fn an_export_reads_back_row_by_line() {
         let directory = tempfile::tempdir().expect("a temporary directory");
-        let mut writer = Writer::new(directory.path(), 2, false).expect("an empty directory");
+        let space = v1::Space {
+            dimension: 2,
+            ..Default::default()
+        };
+        let mut writer = Writer::new(directory.path(), &space, false).expect("an empty directory");
         let memories = [
             memory("a", vec![1.0, 2.0]),
             memory("b", vec![]),
@@ -246,14 +329,15 @@ mod tests {
             evidence: 1.5,
             ..Default::default()
         };
-        writer.edge(&edge).expect("writable");
+        writer.edge(&edge, false).expect("writable");
         let written = writer.finish().expect("writable");
         assert_eq!(
             written,
             Written {
                 memories: 2,
                 bare: 1,
-                edges: 1
+                edges: 1,
+                dangling: 0
             }
         );
 
@@ -278,7 +362,7 @@ mod tests {
             assert_eq!(line.into_memory(row, embeddings).as_ref(), Ok(expected));
         }
         assert!(rows.next_row().expect("the end").is_none());
-        let again = Writer::new(directory.path(), 2, false)
+        let again = Writer::new(directory.path(), &space, false)
             .err()
             .map(|failure| failure.exit);
         assert_eq!(
@@ -286,6 +370,6 @@ mod tests {
             Some(Exit::Usage),
             "files are not overwritten unasked"
         );
-        assert!(Writer::new(directory.path(), 2, true).is_ok());
+        assert!(Writer::new(directory.path(), &space, true).is_ok());
     }
 }

@@ -5,18 +5,24 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use engram_client::{Client, types as v1};
 use engram_core::types::SlotRange;
-use serde_json::json;
+use serde_json::{Value, json};
 
-use super::bulk::colocate::{Colocated, colocate};
+use super::bulk::colocate::{Colocated, colocate_sources};
+use super::bulk::ends::EndsRule;
 use super::bulk::fill::{Filled, Filler};
-use super::bulk::jsonl::{Embeddings, MemoryLine, parse};
-use super::bulk::lines::Lines;
-use super::bulk::load::{IN_FLIGHT_DEFAULT, Input, Loaded, Loader, OnError};
+use super::bulk::jsonl::Embeddings;
+use super::bulk::layout::{self, Manifest};
+use super::bulk::load::{
+    Findings, IN_FLIGHT_DEFAULT, Input, LoadError, Loaded, Loader, OnError, Rules, Source,
+};
 use super::bulk::progress::{Progress, rate, thousands};
+use super::bulk::record::{MemoryRecord, read};
 use super::bulk::rejects::Rejects;
+use super::bulk::source::is_same;
 use super::context::ClientArgs;
 use super::failure::{Exit, Failure};
 use super::space::ShapeArgs;
+use super::text::{escape, shell_word};
 use super::vector::metric_of;
 use crate::seams::Seams;
 
@@ -24,40 +30,53 @@ use crate::seams::Seams;
 pub struct ImportArgs {
     /// Name of the space
     pub space: String,
-    /// Memories, one JSON object per line
-    #[arg(long, value_name = "FILE.jsonl", required_unless_present = "edges")]
+    /// Memories, as JSON Lines or a JSON array; - reads standard input
+    #[arg(long, value_name = "FILE.jsonl", required_unless_present_any = ["edges", "from"])]
     pub memories: Option<PathBuf>,
-    /// Their embeddings, row by row
+    /// Embeddings, one row for each memory
     #[arg(long, value_name = "FILE.npy", requires = "memories")]
     pub embeddings: Option<PathBuf>,
-    /// Associations, one JSON object per line
+    /// Associations, as JSON Lines or a JSON array; - reads standard input
     #[arg(long, value_name = "FILE.jsonl")]
     pub edges: Option<PathBuf>,
-    /// Place memories that are associated in one partition: ids become {tag}id, in memories and
-    /// associations alike; the files that are imported, and one that says what became of each id,
-    /// are written to this directory
+    /// Import a directory that `engram export` wrote. Implies --keep-times; with --create, the
+    /// space gets the exported settings, of which --replicas can be overridden
+    #[arg(long, value_name = "DIR", conflicts_with_all = [
+        "memories", "embeddings", "edges", "colocate", "bulk", "dimension", "metric", "partitions",
+        "embedding_model",
+    ])]
+    pub from: Option<PathBuf>,
+    /// Store each record's created_millis and updated_millis instead of the current time. Records
+    /// that already exist are left unchanged
+    #[arg(long, conflicts_with = "bulk")]
+    pub keep_times: bool,
+    /// Reject an association unless both of its memories exist or are in this import
+    #[arg(long)]
+    pub require_ends: bool,
+    /// Place associated memories in the same partition by renaming their ids to {tag}id. The
+    /// rewritten files and the mapping of ids are written to this directory
     #[arg(long, value_name = "DIR", requires = "memories", requires = "edges")]
     pub colocate: Option<PathBuf>,
-    /// Load past the log, which is faster: only into a space that nobody has written to, and
-    /// without embeddings
+    /// Bypass the Raft log, which is faster. Requires a space that has never been written to, and
+    /// memories without embeddings
     #[arg(long, conflicts_with_all = ["embeddings", "in_flight"])]
     pub bulk: bool,
-    /// Complete the bulk load of this name, whose outcome is not known, with the same files
+    /// Resume the interrupted bulk load with this id, using the same files
     #[arg(long, value_name = "UUID", requires = "bulk")]
     pub load: Option<uuid::Uuid>,
-    /// What to do with a line that is refused
+    /// What to do when a record is rejected
     #[arg(long, value_enum, default_value_t)]
     pub on_error: OnError,
-    /// Where refused lines are written [default: SPACE-rejected.jsonl]
+    /// File to write rejected records to [default: SPACE-rejected.jsonl]
     #[arg(long, value_name = "FILE")]
     pub report: Option<PathBuf>,
-    /// Batches that may be unanswered
+    /// Maximum number of unacknowledged batches
     #[arg(long, value_name = "BATCHES", default_value_t = IN_FLIGHT_DEFAULT)]
     pub in_flight: usize,
-    /// Create the space when there is none
+    /// Create the space if it does not exist
     #[arg(long)]
     pub create: bool,
-    /// Components of an embedding, with --create [default: as in the data]
+    /// Embedding dimension, with --create [default: taken from the data]
     #[arg(long, requires = "create")]
     pub dimension: Option<u32>,
     #[command(flatten)]
@@ -69,34 +88,46 @@ pub async fn run(
     client_args: &ClientArgs,
     seams: &Seams,
 ) -> Result<Exit, Failure> {
-    let input = Input::open(
-        args.memories.as_deref(),
-        args.embeddings.as_deref(),
-        args.edges.as_deref(),
-    )?;
+    let mut rejects = Rejects::new(report_path(args)?);
+    let (mut input, more, exported) = match &args.from {
+        Some(directory) => {
+            let (input, more, request) = open_export(args, directory)?;
+            (input, Some(more), Some(request))
+        }
+        None => {
+            let (memories, edges) = (args.memories.as_deref(), args.edges.as_deref());
+            (
+                Input::open(memories, args.embeddings.as_deref(), edges)?,
+                None,
+                None,
+            )
+        }
+    };
+    // A bulk load stores nothing unless all of its input can be read.
+    if !args.bulk {
+        input.check()?;
+    }
     let client = client_args.connect()?;
     if args.create {
-        create(args, &client, &input).await?;
+        create(args, &client, &mut input, exported).await?;
     }
     let described = client.describe_space(&args.space).await?;
     let space = described.space.unwrap_or_default();
-    let colocated = colocated(args, &described.partitions)?;
-    let input = match &colocated {
-        None => input,
-        Some(written) => Input::open(
-            Some(&written.memories),
-            args.embeddings.as_deref(),
-            Some(&written.edges),
-        )?,
-    };
+    let colocated = colocated(args, &described.partitions, &mut input)?;
     let embeddings = Embeddings {
         dimension: space.dimension,
         metric: metric_of(space.metric()),
     };
-    let default_report =
-        || PathBuf::from(format!("{}-rejected.jsonl", args.space.replace('/', "_")));
-    let mut rejects = Rejects::new(args.report.clone().unwrap_or_else(default_report));
-    if args.bulk {
+    let rules = Rules {
+        missing_ends: match (args.require_ends, has_edges(args)) {
+            (_, false) => EndsRule::Ignore,
+            (true, true) => EndsRule::Reject,
+            (false, true) => EndsRule::Count,
+        },
+        keep_times: args.keep_times || args.from.is_some(),
+        embedding_model: space.embedding_model,
+    };
+    let (counts, findings) = if args.bulk {
         let filler = Filler {
             space: client.space(&args.space),
             embeddings,
@@ -107,38 +138,119 @@ pub async fn run(
                 .load
                 .map_or_else(|| seams.random_id(), uuid::Uuid::into_bytes),
         };
-        let filled = filler.fill(input, &mut rejects).await?;
-        report_filled(args, client_args, &filled, &rejects, colocated.as_ref())?;
-        return Ok(exit(&rejects));
-    }
-    let loader = Loader {
-        space: client.space(&args.space),
-        embeddings,
-        on_error: args.on_error,
-        in_flight: args.in_flight,
-        progress: Progress::Shown,
-        seams: seams.clone(),
+        let (filled, findings) = filler.fill_with(input, &rules, &mut rejects).await?;
+        (Counts::of_bulk_load(&filled), findings)
+    } else {
+        let loader = Loader {
+            space: client.space(&args.space),
+            embeddings,
+            on_error: args.on_error,
+            in_flight: args.in_flight,
+            progress: Progress::Shown,
+            seams: seams.clone(),
+        };
+        let inputs = std::iter::once(input).chain(more).collect();
+        let (loaded, findings) = loader.load_all(inputs, &rules, &mut rejects).await?;
+        (Counts::of_import(args, &loaded), findings)
     };
-    let loaded = loader.load(input, &mut rejects).await?;
-    report(args, client_args, &loaded, &rejects, colocated.as_ref())?;
-    Ok(exit(&rejects))
-}
-
-fn exit(rejects: &Rejects) -> Exit {
-    match rejects.count() {
+    // An empty input is often a failed command before the pipe. An export may well have one.
+    for file in findings.empty_files.iter().filter(|_| args.from.is_none()) {
+        client_args.output.warn(&format!("{file} has no records"));
+    }
+    report(
+        args,
+        client_args,
+        counts,
+        &findings,
+        &rejects,
+        colocated.as_ref(),
+    )?;
+    Ok(match rejects.count() + findings.present {
         0 => Exit::Ok,
         _ => Exit::Negative,
-    }
+    })
 }
 
-/// The files rewritten for the partitions that there are, where it is asked for.
+fn has_edges(args: &ImportArgs) -> bool {
+    args.edges.is_some() || args.from.is_some()
+}
+
+fn report_path(args: &ImportArgs) -> Result<PathBuf, Failure> {
+    let default = || PathBuf::from(format!("{}-rejected.jsonl", args.space.replace('/', "_")));
+    let path = args.report.clone().unwrap_or_else(default);
+    let inputs = [&args.memories, &args.embeddings, &args.edges];
+    if path.is_file()
+        && inputs
+            .into_iter()
+            .flatten()
+            .any(|input| is_same(input, &path))
+    {
+        let message = format!(
+            "{} is an input; the report would overwrite it",
+            path.display()
+        );
+        return Err(Failure::usage(message, "another --report FILE"));
+    }
+    Ok(path)
+}
+
+/// The main files of an export, its optional ones, and the request that creates a copy of its space.
+fn open_export(
+    args: &ImportArgs,
+    directory: &Path,
+) -> Result<(Input, Input, v1::CreateSpaceRequest), Failure> {
+    let path = |name: &str| directory.join(name);
+    let Some(manifest) = Manifest::read(directory)? else {
+        let word = |name: &str| shell_word(&path(name).to_string_lossy()).into_owned();
+        return Err(Failure::usage(
+            format!("{} does not exist", path(layout::MANIFEST).display()),
+            format!(
+                "for an export of Engram 0.1, which has no settings: --memories {} --embeddings {} --edges {}",
+                word(layout::MEMORIES),
+                word(layout::EMBEDDINGS),
+                word(layout::EDGES),
+            ),
+        ));
+    };
+    let mut request = manifest.settings.request(&args.space).map_err(|reason| {
+        let message = format!("{}: {reason}", path(layout::MANIFEST).display());
+        Failure::usage(message, "the release of engram that wrote the export")
+    })?;
+    if args.shape.replicas != 0 {
+        request.replicas = args.shape.replicas;
+    }
+    let main = Input::open(
+        Some(&path(layout::MEMORIES)),
+        Some(&path(layout::EMBEDDINGS)),
+        Some(&path(layout::EDGES)),
+    )?;
+    let listed = |name: &str| {
+        manifest
+            .files
+            .iter()
+            .any(|file| file == name)
+            .then(|| path(name))
+    };
+    let more = Input::open(
+        listed(layout::BARE_MEMORIES).as_deref(),
+        None,
+        listed(layout::DANGLING_EDGES).as_deref(),
+    )?;
+    Ok((main, more, request))
+}
+
+/// With `--colocate`, rewrites the memories and associations of `input` for these partitions.
 fn colocated(
     args: &ImportArgs,
     partitions: &[v1::Partition],
+    input: &mut Input,
 ) -> Result<Option<Colocated>, Failure> {
     let (Some(directory), Some(memories), Some(edges)) =
         (&args.colocate, &args.memories, &args.edges)
     else {
+        return Ok(None);
+    };
+    let Some(sources) = input.memories.take().zip(input.edges.take()) else {
         return Ok(None);
     };
     let range = |partition: &v1::Partition| {
@@ -150,24 +262,39 @@ fn colocated(
     let ranges = ranges.filter(|ranges| !ranges.is_empty());
     let ranges = ranges.ok_or_else(|| {
         Failure::usage(
-            "the partitions of the space are not known",
+            "the cluster did not report the partitions of the space",
             "engram cluster partitions",
         )
     })?;
-    let written = colocate(memories, edges, &ranges, directory);
+    let written = colocate_sources((memories, edges), sources, &ranges, directory);
     let written = written.map_err(|error| Failure::usage(error.to_string(), ""))?;
+    input.memories = Some(Source::open(&written.memories)?);
+    input.edges = Some(Source::open(&written.edges)?);
     Ok(Some(written))
 }
 
-async fn create(args: &ImportArgs, client: &Client, input: &Input) -> Result<(), Failure> {
-    let from_data = match (&input.embeddings, &args.memories) {
-        (Some(rows), _) => Some(rows.dimension() as u32),
-        (None, Some(path)) => dimension_of_first(path)?,
-        (None, None) => None,
-    };
-    let Some(dimension) = args.dimension.or(from_data) else {
-        let message = "the data does not tell the dimension of its embeddings";
-        return Err(Failure::usage(message, "--dimension N"));
+async fn create(
+    args: &ImportArgs,
+    client: &Client,
+    input: &mut Input,
+    exported: Option<v1::CreateSpaceRequest>,
+) -> Result<(), Failure> {
+    if let Some(request) = exported {
+        let replicas = request.replicas;
+        if let Err(error) = client.create_space(request).await {
+            let mut failure = Failure::from(error);
+            if failure.code == "TOO_FEW_NODES" {
+                failure.next = format!("--replicas N, with fewer than the {replicas} requested");
+            }
+            return Err(failure);
+        }
+        return Ok(());
+    }
+    let dimension = match (args.dimension, &input.embeddings, &mut input.memories) {
+        (Some(dimension), _, _) => dimension,
+        (None, Some(rows), _) => rows.dimension() as u32,
+        (None, None, Some(source)) => dimension_of_first(source)?,
+        (None, None, None) => return Err(unknown_dimension("there are no memories")),
     };
     let request = v1::CreateSpaceRequest {
         if_not_exists: true,
@@ -177,134 +304,192 @@ async fn create(args: &ImportArgs, client: &Client, input: &Input) -> Result<(),
     Ok(())
 }
 
-/// The dimension of the first line that has an embedding and can be read.
-fn dimension_of_first(path: &Path) -> Result<Option<u32>, Failure> {
-    let mut lines = Lines::new(std::fs::File::open(path)?);
-    while let Some(line) = lines.next_line()? {
-        let memory = line
-            .text
-            .ok()
-            .and_then(|text| parse::<MemoryLine>(text).ok());
-        match memory.map(|memory| memory.embedding.len() as u32) {
-            None | Some(0) => {}
-            dimension => return Ok(dimension),
+fn unknown_dimension(cause: &str) -> Failure {
+    let message = format!("cannot infer the embedding dimension: {cause}");
+    Failure::usage(message, "--dimension N")
+}
+
+/// The dimension of the first embedding. If there is none, a record that cannot be read may hide
+/// it, and is reported as the cause.
+fn dimension_of_first(source: &mut Source) -> Result<u32, Failure> {
+    let file = source.name.clone();
+    let unreadable = |error| LoadError::Io {
+        file: file.clone(),
+        error,
+    };
+    let mut lines = source.preview().map_err(unreadable)?;
+    let (mut malformed, mut is_empty) = (None, true);
+    while let Some(line) = lines.next_line().map_err(unreadable)? {
+        is_empty = false;
+        let text = line.text.map_err(|error| error.to_string());
+        match text.and_then(|text| read::<MemoryRecord>(text).map_err(|bad| bad.reason)) {
+            Ok(memory) if memory.embedding.is_empty() => {}
+            Ok(memory) => return Ok(memory.embedding.len() as u32),
+            Err(reason) => {
+                malformed.get_or_insert((line.number, reason));
+            }
         }
     }
-    Ok(None)
+    Err(match malformed {
+        Some((line, reason)) => Failure::usage(
+            format!("{file}, line {line}: {reason}"),
+            "correct the line; `engram help import` describes the format",
+        ),
+        None if is_empty => unknown_dimension(&format!("{file} is empty")),
+        None => unknown_dimension(&format!("no memory in {file} has an embedding")),
+    })
+}
+
+/// The part of the summary in which a bulk load differs from an import through the log.
+struct Counts {
+    json: Value,
+    lines: Vec<String>,
+}
+
+impl Counts {
+    fn of_import(args: &ImportArgs, loaded: &Loaded) -> Self {
+        let has_memories = args.memories.is_some() || args.from.is_some();
+        let parts = [
+            (
+                "memories",
+                has_memories,
+                loaded.memories,
+                loaded.memories_time,
+            ),
+            (
+                "associations",
+                has_edges(args),
+                loaded.edges,
+                loaded.edges_time,
+            ),
+        ];
+        let asked = parts.into_iter().filter(|(_, asked, ..)| *asked);
+        let lines = asked.map(|(what, _, count, time)| {
+            let (seconds, rate) = (time.as_secs_f64(), rate(count, time));
+            format!("{} {what} in {seconds:.1} s ({rate})", thousands(count))
+        });
+        Self {
+            json: json!({
+                "memories": loaded.memories,
+                "memories_seconds": loaded.memories_time.as_secs_f64(),
+                "edges": loaded.edges,
+                "edges_seconds": loaded.edges_time.as_secs_f64(),
+            }),
+            lines: lines.collect(),
+        }
+    }
+
+    fn of_bulk_load(filled: &Filled) -> Self {
+        let stored = filled.memories + filled.edges;
+        Self {
+            json: json!({
+                "memories": filled.memories,
+                "edges": filled.edges,
+                "seconds": filled.time.as_secs_f64(),
+                "reading_seconds": filled.reading_time.as_secs_f64(),
+            }),
+            lines: vec![format!(
+                "{} memories and {} associations in {:.1} s ({})",
+                thousands(filled.memories),
+                thousands(filled.edges),
+                filled.time.as_secs_f64(),
+                rate(stored, filled.time),
+            )],
+        }
+    }
 }
 
 fn report(
     args: &ImportArgs,
     client_args: &ClientArgs,
-    loaded: &Loaded,
+    counts: Counts,
+    findings: &Findings,
     rejects: &Rejects,
     colocated: Option<&Colocated>,
 ) -> Result<(), Failure> {
-    let rejected = rejects.count();
-    let value = json!({
-        "space": args.space,
-        "memories": loaded.memories,
-        "memories_seconds": loaded.memories_time.as_secs_f64(),
-        "edges": loaded.edges,
-        "edges_seconds": loaded.edges_time.as_secs_f64(),
-        "rejected": rejected,
-        "report": (rejected > 0).then(|| rejects.path()),
-        "colocated": colocated,
-    });
-    client_args.output.print(&value, || {
-        let mut text = summary(args, loaded, rejects);
-        if let Some(colocated) = colocated {
-            text.push('\n');
-            text += &placement(colocated);
-        }
-        text
-    })
+    let (mut value, mut lines) = (counts.json, counts.lines);
+    let is_checked = findings.ends.unchecked.is_none();
+    value["space"] = json!(args.space);
+    value["rejected"] = json!(rejects.count());
+    value["report"] = json!((rejects.count() > 0).then(|| rejects.path().to_string_lossy()));
+    value["colocated"] = json!(colocated);
+    value["ends_checked"] = json!(is_checked);
+    value["edges_with_missing_end"] = json!(is_checked.then_some(findings.ends.count));
+    value["first_missing_end"] = json!(findings.ends.first);
+    value["empty_files"] = json!(findings.empty_files);
+    value["present"] = json!(findings.present);
+    value["timestamps_ignored"] = json!(findings.dropped_times);
+    lines.extend(remarks(args, findings));
+    lines.push(refusals(rejects));
+    lines.extend(colocated.map(placement));
+    client_args.output.print(&value, || lines.join("\n"))
 }
 
-fn report_filled(
-    args: &ImportArgs,
-    client_args: &ClientArgs,
-    filled: &Filled,
-    rejects: &Rejects,
-    colocated: Option<&Colocated>,
-) -> Result<(), Failure> {
-    let rejected = rejects.count();
-    let value = json!({
-        "space": args.space,
-        "memories": filled.memories,
-        "edges": filled.edges,
-        "seconds": filled.time.as_secs_f64(),
-        "reading_seconds": filled.reading_time.as_secs_f64(),
-        "rejected": rejected,
-        "report": (rejected > 0).then(|| rejects.path()),
-        "colocated": colocated,
-    });
-    client_args.output.print(&value, || {
-        let mut text = format!(
-            "{} memories and {} associations in {:.1} s ({})\n{}",
-            thousands(filled.memories),
-            thousands(filled.edges),
-            filled.time.as_secs_f64(),
-            rate(filled.memories + filled.edges, filled.time),
-            refusals(rejects)
-        );
-        if let Some(colocated) = colocated {
-            text.push('\n');
-            text += &placement(colocated);
-        }
-        text
-    })
+fn remarks(args: &ImportArgs, findings: &Findings) -> Vec<String> {
+    let mut lines = Vec::new();
+    if let Some(first) = &findings.ends.first {
+        let count = counted(findings.ends.count, "association has", "associations have");
+        let effect = match args.require_ends {
+            true => "rejected",
+            false => "stored, but hidden until the memory exists; --require-ends rejects these",
+        };
+        let (file, line, id) = (escape(&first.file), first.line, escape(&first.id));
+        lines.push(format!("{count} a missing end ({effect})"));
+        lines.push(format!(
+            "the first: {file}, line {line}: memory \"{id}\" does not exist"
+        ));
+    }
+    if let Some(cause) = &findings.ends.unchecked {
+        lines.push(format!(
+            "not all associations were checked for missing ends: {}",
+            escape(cause)
+        ));
+    }
+    if findings.present > 0 {
+        let count = counted(findings.present, "record was", "records were");
+        lines.push(format!(
+            "{count} not stored: the space already has that memory or association"
+        ));
+    }
+    if findings.dropped_times > 0 {
+        lines.push(format!(
+            "the timestamps of {} were replaced by the current time; --keep-times or --from DIR keeps them",
+            counted(findings.dropped_times, "record", "records"),
+        ));
+    }
+    lines
+}
+
+fn counted(count: u64, one: &str, many: &str) -> String {
+    format!(
+        "{} {}",
+        thousands(count),
+        if count == 1 { one } else { many }
+    )
 }
 
 fn placement(colocated: &Colocated) -> String {
     let all = colocated.associations.max(1) as f64;
     let share = |crossing: u64| crossing as f64 * 100.0 / all;
     format!(
-        "{:.1} % of the associations join two partitions, {:.1} % by the hash of ids; the fullest partition has {:.2} of the mean\nwhat became of each id: {}",
+        "{:.1} % of the associations cross partitions ({:.1} % without --colocate); the largest partition has {:.2} times the mean number of memories\nold and new ids: {}",
         share(colocated.crossing),
         share(colocated.crossing_by_hash),
         colocated.fullest,
-        colocated.mapping.display(),
+        escape(&colocated.mapping.to_string_lossy()),
     )
-}
-
-fn summary(args: &ImportArgs, loaded: &Loaded, rejects: &Rejects) -> String {
-    let mut lines = Vec::new();
-    let parts = [
-        (
-            "memories",
-            args.memories.is_some(),
-            loaded.memories,
-            loaded.memories_time,
-        ),
-        (
-            "associations",
-            args.edges.is_some(),
-            loaded.edges,
-            loaded.edges_time,
-        ),
-    ];
-    for (what, asked, count, time) in parts {
-        if asked {
-            let (count_text, seconds) = (thousands(count), time.as_secs_f64());
-            lines.push(format!(
-                "{count_text} {what} in {seconds:.1} s ({})",
-                rate(count, time)
-            ));
-        }
-    }
-    lines.push(refusals(rejects));
-    lines.join("\n")
 }
 
 fn refusals(rejects: &Rejects) -> String {
     let Some(first) = rejects.first() else {
         return "nothing was refused".to_owned();
     };
-    let (count, report) = (thousands(rejects.count()), rejects.path().display());
-    let (file, line, reason) = (&first.file, first.line, &first.reason);
+    let count = counted(rejects.count(), "line was", "lines were");
+    let report = rejects.path().to_string_lossy();
+    let (file, line, reason) = (escape(&first.file), first.line, escape(&first.reason));
     format!(
-        "{count} lines were refused; they are in {report}\nthe first: {file}, line {line}: {reason}"
+        "{count} refused; see {}\nthe first: {file}, line {line}: {reason}",
+        escape(&report)
     )
 }
 
@@ -314,11 +499,8 @@ mod tests {
 
     #[test]
     fn the_dimension_is_that_of_the_first_embedding() {
-        let directory = tempfile::tempdir().expect("a temporary directory");
-        let path = directory.path().join("m.jsonl");
-        let dimension = |text: &str| {
-            std::fs::write(&path, text).expect("writable");
-            dimension_of_first(&path).expect("readable")
+        let dimension = |text: &'static str| {
+            dimension_of_first(&mut Source::embedded("m.jsonl", text.as_bytes())).ok()
         };
         assert_eq!(
             dimension("nonsense\n{\"id\":\"a\"}\n{\"id\":\"b\",\"embedding\":[1,2,3]}\n"),

@@ -66,9 +66,11 @@ enum Command {
     Space(WithClient<space::SpaceArgs>),
     /// Load memories and associations into a space
     ///
-    /// MEMORIES has one JSON object per line: {"id", "content", "embedding": [..], "labels": [..],
-    /// "properties": {..}, "confidence"}; EDGES: {"from", "to", "relation", "weight",
-    /// "confidence"}. Row i of EMBEDDINGS (float16 or float32 .npy) belongs to line i of MEMORIES.
+    /// A memory is a JSON object: {"id", "content", "embedding": [..], "labels": [..],
+    /// "properties": {..}, "confidence"}. An association is {"from", "to", "relation", "weight",
+    /// "confidence"}. A file holds one object per line, or a JSON array of objects. Row i of the
+    /// .npy file (float16, float32 or float64) belongs to memory i; blank lines do not count. Any
+    /// input may be a pipe, - for standard input, or compressed with gzip.
     Import(WithClient<import::ImportArgs>),
     /// Export a space to a directory that `engram import` can read
     Export(WithClient<export::ExportArgs>),

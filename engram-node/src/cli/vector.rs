@@ -1,13 +1,18 @@
-//! A query vector from a file: a JSON array of numbers, or a `.npy` with one row.
+//! A query vector from a file or a pipe: a JSON array of numbers, or a `.npy` with one row.
 
-use std::io::BufReader;
+use std::io::Read as _;
 use std::path::PathBuf;
 use std::str::FromStr;
 
 use engram_client::types as v1;
+use engram_core::limits::DIMENSION_MAX;
 use engram_core::types::Metric;
 
-use super::bulk::npy::NpyReader;
+use super::bulk::decode::{peek, utf8};
+use super::bulk::lines::LINE_BYTES_MAX;
+use super::bulk::load::Source;
+use super::bulk::npy::{MAGIC, NpyReader};
+use super::bulk::source::name_of;
 use super::failure::{Exit, Failure};
 
 #[derive(Clone, Debug)]
@@ -21,37 +26,68 @@ impl FromStr for VectorFile {
 }
 
 impl VectorFile {
+    /// Reads the file once, and recognises its format by content; `-` is standard input.
+    ///
     /// # Errors
-    /// When the file holds no vector.
+    /// When the file does not hold exactly one vector.
     pub fn read(&self) -> Result<Vec<f32>, Failure> {
-        let bad = |reason: String| {
-            let message = format!("{}: {reason}", self.0.display());
-            Failure::new(
-                Exit::Usage,
-                message,
-                "a file with a JSON array of numbers, or a .npy",
-            )
-        };
-        if self
-            .0
-            .extension()
-            .is_some_and(|extension| extension == "npy")
-        {
-            let file = std::fs::File::open(&self.0).map_err(|error| bad(error.to_string()))?;
-            let mut reader =
-                NpyReader::new(BufReader::new(file)).map_err(|error| bad(error.to_string()))?;
-            if reader.rows() != 1 {
-                return Err(bad(format!(
-                    "it has {} rows; one vector is expected",
-                    reader.rows()
-                )));
-            }
-            let row = reader.next_row().map_err(|error| bad(error.to_string()))?;
-            return row.ok_or_else(|| bad("it has no row".to_owned()));
+        let next = "a file with a JSON array of numbers, or a .npy with one row";
+        let usage = |message| Failure::new(Exit::Usage, message, next);
+        if self.0.is_dir() {
+            return Err(usage(format!("{}: it is a directory", self.0.display())));
         }
-        let text = std::fs::read_to_string(&self.0).map_err(|error| bad(error.to_string()))?;
-        serde_json::from_str(&text).map_err(|error| bad(error.to_string()))
+        let source = Source::open(&self.0).map_err(|error| usage(error.to_string()))?;
+        read_vector(source).map_err(|error| usage(format!("{}: {error}", name_of(&self.0))))
     }
+}
+
+fn read_vector(source: Source) -> anyhow::Result<Vec<f32>> {
+    let (head, bytes) = peek(source.into_bytes()?)?;
+    let vector = if head.starts_with(MAGIC) {
+        let mut reader = NpyReader::new(bytes)?;
+        let rows = reader.rows();
+        anyhow::ensure!(rows == 1, "it has {rows} rows; expected one vector");
+        let row = reader.next_row()?;
+        // Reading to the end verifies the length and a gzip checksum.
+        reader.next_row()?;
+        row.unwrap_or_default()
+    } else {
+        let mut text = Vec::new();
+        utf8(bytes)?
+            .take(LINE_BYTES_MAX as u64 + 1)
+            .read_to_end(&mut text)?;
+        anyhow::ensure!(
+            text.len() <= LINE_BYTES_MAX,
+            "it is longer than {LINE_BYTES_MAX} bytes"
+        );
+        parse_json(text.trim_ascii_end())?
+    };
+    // An empty vector would be taken for no embedding at all.
+    anyhow::ensure!(
+        (1..=DIMENSION_MAX as usize).contains(&vector.len()),
+        "the vector has {} components; expected 1 to {DIMENSION_MAX}",
+        vector.len()
+    );
+    Ok(vector)
+}
+
+/// An array of numbers, or an array of one such array, as models return for a batch of one.
+fn parse_json(text: &[u8]) -> anyhow::Result<Vec<f32>> {
+    anyhow::ensure!(!text.is_empty(), "it is empty");
+    let invalid = |error: serde_json::Error| {
+        anyhow::anyhow!("it is not a JSON array of finite numbers: {error}")
+    };
+    let inner = text.trim_ascii_start().strip_prefix(b"[");
+    if !inner.is_some_and(|inner| inner.trim_ascii_start().starts_with(b"[")) {
+        return serde_json::from_slice(text).map_err(invalid);
+    }
+    let mut rows: Vec<Vec<f32>> = serde_json::from_slice(text).map_err(invalid)?;
+    anyhow::ensure!(
+        rows.len() == 1,
+        "it has {} rows; expected one vector",
+        rows.len()
+    );
+    Ok(rows.remove(0))
 }
 
 #[must_use]

@@ -409,7 +409,7 @@ fn export(view: &PartitionView, query: &peer::ExportQuery) -> Result<peer::Expor
         }
         Cursor::Edges(after) => {
             let page = view
-                .export_edges(after.as_ref(), EXPORT_PAGE_ITEMS_MAX)
+                .export_edges_with(after.as_ref(), EXPORT_PAGE_ITEMS_MAX, query.dangling_edges)
                 .map_err(refuse)?;
             answer.edges = page.edges.iter().map(api_edge).collect();
             page.next

@@ -86,7 +86,7 @@ impl Services {
             drop(done.send(ended.map_err(|failure| services.status(&failure))));
         });
         let ended = acknowledged.await;
-        ended.unwrap_or_else(|_| Err(Status::unavailable("the node stops")))
+        ended.unwrap_or_else(|_| Err(Status::unavailable("the node is shutting down")))
     }
 
     async fn import_batch(&self, batch: v1::ImportBatch) -> Result<v1::ImportAck, Failure> {
@@ -164,10 +164,11 @@ impl Services {
     pub(super) async fn export(
         &self,
         request: v1::ExportRequest,
+        with_dangling_edges: bool,
         deadline: Deadline,
     ) -> Result<Answers<v1::ExportBatch>, Failure> {
         let space = self.space(&request.space, deadline).await?;
-        let flags = request_flags(&request);
+        let flags = request_flags(&request, with_dangling_edges);
         let first = Some((0, bytes::Bytes::new()));
         let (services, space) = (self.clone(), std::sync::Arc::new(space));
         let pages = stream::try_unfold(first, move |cursor| {
@@ -213,11 +214,13 @@ impl Services {
         else {
             return Err(unfit("an export"));
         };
-        let targets = edges.iter().map(|edge| edge.to.clone());
-        let there = self
-            .existing(&reading, targets, &mut Positions::default())
-            .await?;
-        edges.retain(|edge| there.contains(&edge.to));
+        if !flags.dangling_edges {
+            let targets = edges.iter().map(|edge| edge.to.clone());
+            let there = self
+                .existing(&reading, targets, &mut Positions::default())
+                .await?;
+            edges.retain(|edge| there.contains(&edge.to));
+        }
         let next = if next.is_empty() {
             (position + 1, next)
         } else {
@@ -227,7 +230,7 @@ impl Services {
     }
 }
 
-fn request_flags(request: &v1::ExportRequest) -> ExportQuery {
+fn request_flags(request: &v1::ExportRequest, dangling_edges: bool) -> ExportQuery {
     ExportQuery {
         memories: request.memories || request.embeddings,
         embeddings: request.embeddings,
@@ -235,6 +238,7 @@ fn request_flags(request: &v1::ExportRequest) -> ExportQuery {
         after: bytes::Bytes::new(),
         bytes_max: EXPORT_PAGE_BYTES,
         now_millis: 0,
+        dangling_edges,
     }
 }
 

@@ -167,7 +167,14 @@ impl Memories for Services {
         &self,
         request: Request<ExportRequest>,
     ) -> Result<Response<Self::ExportStream>, Status> {
-        Ok(serve!(self, request, export)?.map(replies::bounded_export))
+        let admitted = self
+            .admit(&request)
+            .map_err(|failure| self.status(&failure))?;
+        let header = request.metadata().get(engram_client::DANGLING_EDGES_HEADER);
+        let with_dangling_edges = header.is_some_and(|value| value == "true");
+        let pages = self.export(request.into_inner(), with_dangling_edges, admitted.deadline);
+        let answer = self.answer("export", &admitted, Box::pin(pages).await)?;
+        Ok(answer.map(replies::bounded_export))
     }
 
     async fn back_up(

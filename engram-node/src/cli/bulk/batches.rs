@@ -10,8 +10,9 @@ use engram_client::types as v1;
 use tokio::sync::mpsc;
 
 use super::jsonl::BadLine;
-use super::lines::{Line, Lines};
+use super::lines::Line;
 use super::load::{LoadError, OnError, Rows, Source, io_error};
+use super::record::Times;
 use crate::seams::Seams;
 
 /// Items in one batch: what fits one log entry of a partition.
@@ -23,8 +24,8 @@ pub(super) const AHEAD_MAX: usize = 2;
 
 /// What a line says.
 pub(super) enum Item {
-    Memory(v1::Memory),
-    Edge(v1::ImportEdge),
+    Memory(v1::Memory, Times),
+    Edge(v1::ImportEdge, Times),
 }
 
 /// A line by itself.
@@ -42,7 +43,7 @@ pub(super) struct Origins {
 }
 
 impl Origins {
-    fn push(&mut self, number: u64, line: &str) {
+    pub fn push(&mut self, number: u64, line: &str) {
         self.text.push_str(line);
         self.lines.push((number, self.text.len()));
     }
@@ -76,10 +77,14 @@ pub(super) struct Refused {
 pub(super) struct Batch {
     pub memories: Vec<v1::Memory>,
     pub edges: Vec<v1::ImportEdge>,
+    /// One for each item.
+    pub times: Vec<Times>,
     pub origins: Origins,
     pub refused: Vec<Refused>,
     /// Nothing comes after it.
     pub is_last: bool,
+    /// The source has no records at all.
+    pub is_source_empty: bool,
     /// Of its lines and rows.
     pub bytes: usize,
 }
@@ -87,13 +92,48 @@ pub(super) struct Batch {
 impl Batch {
     fn add(&mut self, item: Item, number: u64, line: &str) {
         match item {
-            Item::Memory(memory) => {
+            Item::Memory(memory, times) => {
                 self.bytes += memory.embedding.len() * size_of::<f32>();
                 self.memories.push(memory);
+                self.times.push(times);
             }
-            Item::Edge(edge) => self.edges.push(edge),
+            Item::Edge(edge, times) => {
+                self.edges.push(edge);
+                self.times.push(times);
+            }
         }
         self.origins.push(number, line);
+    }
+
+    /// Moves the associations that have a reason to be rejected to `refused`.
+    pub fn refuse_edges(&mut self, code: &str, reason: impl Fn(&v1::ImportEdge) -> Option<String>) {
+        let origins = std::mem::take(&mut self.origins);
+        let edges = std::mem::take(&mut self.edges).into_iter();
+        let edges = edges.zip(std::mem::take(&mut self.times));
+        let origins = (0..).map_while(|position| origins.get(position));
+        for ((edge, times), origin) in edges.zip(origins) {
+            match reason(&edge) {
+                None => self.add(Item::Edge(edge, times), origin.line, &origin.text),
+                Some(reason) => self.refused.push(Refused {
+                    origin,
+                    code: code.to_owned(),
+                    reason,
+                }),
+            }
+        }
+        self.refused.sort_by_key(|refused| refused.origin.line);
+    }
+
+    /// Drops the associations and rejections that come after the first rejection.
+    pub fn stop_at_first_refusal(&mut self) {
+        self.refused.truncate(1);
+        if let Some(first) = self.refused.first() {
+            let lines = &self.origins.lines;
+            let before = lines.partition_point(|(line, _)| *line < first.origin.line);
+            self.origins.lines.truncate(before);
+            self.edges.truncate(before);
+            self.times.truncate(before);
+        }
     }
 
     fn is_full(&self) -> bool {
@@ -129,7 +169,7 @@ pub(super) fn batches(
 fn changed(file: String) -> LoadError {
     LoadError::Io {
         file,
-        error: std::io::Error::other("it changed while it was read"),
+        error: std::io::Error::other("the file changed while it was being read"),
     }
 }
 
@@ -146,10 +186,16 @@ impl<R: Fn(&str, Option<Vec<f32>>) -> Result<Item, BadLine>> Maker<R> {
         source: Source,
         sender: &mpsc::Sender<Result<Batch, LoadError>>,
     ) -> Result<(), LoadError> {
-        let mut lines = Lines::new(source.reader);
-        let mut batch = Batch::default();
+        let mut lines = source.into_lines().map_err(io_error(&self.file))?;
+        let mut batch = Batch {
+            is_source_empty: true,
+            ..Batch::default()
+        };
         while let Some(line) = lines.next_line().map_err(io_error(&self.file))? {
             let row = self.next_row()?;
+            if self.rows.is_some() && row.is_none() {
+                return Err(changed(self.file));
+            }
             self.take(&mut batch, line, row);
             batch.is_last = self.on_error == OnError::Stop && !batch.refused.is_empty();
             let stops = batch.is_last;
@@ -166,7 +212,6 @@ impl<R: Fn(&str, Option<Vec<f32>>) -> Result<Item, BadLine>> Maker<R> {
         }
         if self.next_row()?.is_some() {
             // The file grew or shrank since its lines were counted.
-            drop(sender.blocking_send(Ok(batch)));
             return Err(changed(self.file));
         }
         batch.is_last = true;
@@ -176,6 +221,7 @@ impl<R: Fn(&str, Option<Vec<f32>>) -> Result<Item, BadLine>> Maker<R> {
 
     fn take(&self, batch: &mut Batch, line: Line<'_>, row: Option<Vec<f32>>) {
         let text = line.text.unwrap_or_default();
+        batch.is_source_empty = false;
         batch.bytes += text.len();
         let read = match line.text {
             Ok(text) => (self.read)(text, row).map_err(|bad| (bad.code, bad.reason)),

@@ -19,8 +19,9 @@ use engram_core::limits::MEMORY_ID_BYTES_MAX;
 use engram_core::types::{HashSlot, MemoryId, SlotRange};
 use serde::Serialize;
 
-use super::jsonl::{EdgeLine, MemoryLine, parse};
-use super::lines::Lines;
+use super::load::LoadError;
+use super::record::{EdgeRecord, MemoryRecord, read};
+use super::source::{Source, is_same, name_of};
 
 /// How much fuller than the mean a partition may become.
 const BALANCE: f64 = 1.02;
@@ -37,11 +38,11 @@ const UNPLACED: u32 = u32::MAX;
 pub enum ColocateError {
     #[error("{file}: {error}")]
     Io { file: String, error: std::io::Error },
-    #[error("{file} is to be read and would be written: choose another directory")]
+    #[error("{file} is an input and would be overwritten; choose another directory")]
     Overwrites { file: String },
-    #[error("{0} memories are more than can be placed")]
+    #[error("too many records for --colocate: {0}")]
     TooMany(u64),
-    #[error("the space has partitions so small that no tags could be found for them")]
+    #[error("the partitions of the space have too few hash slots for --colocate")]
     NoTags,
 }
 
@@ -63,7 +64,7 @@ pub struct Colocated {
 }
 
 fn at(path: &Path) -> impl Fn(std::io::Error) -> ColocateError {
-    let file = path.display().to_string();
+    let file = name_of(path);
     move |error| ColocateError::Io {
         file: file.clone(),
         error,
@@ -80,8 +81,26 @@ pub fn colocate(
     partitions: &[SlotRange],
     directory: &Path,
 ) -> Result<Colocated, ColocateError> {
-    let (ids, numbers) = read_ids(memories)?;
-    let graph = Graph::read(edges, &numbers)?;
+    let sources = (open(memories)?, open(edges)?);
+    colocate_sources((memories, edges), sources, partitions, directory)
+}
+
+fn open(path: &Path) -> Result<Source, ColocateError> {
+    Source::open(path).map_err(|error| match error {
+        LoadError::Io { file, error } => ColocateError::Io { file, error },
+        other => at(path)(std::io::Error::other(other)),
+    })
+}
+
+/// As [`colocate`], for memories and associations that were opened from these paths.
+pub(in crate::cli) fn colocate_sources(
+    (memories, edges): (&Path, &Path),
+    (mut memory_source, mut edge_source): (Source, Source),
+    partitions: &[SlotRange],
+    directory: &Path,
+) -> Result<Colocated, ColocateError> {
+    let (ids, numbers) = read_ids(memories, &mut memory_source)?;
+    let graph = Graph::read(edges, &mut edge_source, &numbers)?;
     let by_hash: Vec<u32> = ids.iter().map(|id| home(id, partitions)).collect();
     let fixed: Vec<bool> = ids.iter().map(|id| keeps_name(id)).collect();
     let homes = place(&graph, partitions.len(), &by_hash, &fixed);
@@ -110,13 +129,23 @@ pub fn colocate(
         }
     }
     let name = |id: &str| numbers.get(id).and_then(|number| names(*number as usize));
-    rewrite(memories, &written.memories, |line: &mut MemoryLine| {
-        rename(&mut line.id, name);
-    })?;
-    rewrite(edges, &written.edges, |line: &mut EdgeLine| {
-        rename(&mut line.from, name);
-        rename(&mut line.to, name);
-    })?;
+    rewrite(
+        memories,
+        memory_source,
+        &written.memories,
+        |line: &mut MemoryRecord| {
+            rename(&mut line.id, name);
+        },
+    )?;
+    rewrite(
+        edges,
+        edge_source,
+        &written.edges,
+        |line: &mut EdgeRecord| {
+            rename(&mut line.from, name);
+            rename(&mut line.to, name);
+        },
+    )?;
     let file = File::create(&written.mapping).map_err(at(&written.mapping))?;
     let mut mapping = BufWriter::new(file);
     for (number, id) in ids.iter().enumerate() {
@@ -129,11 +158,6 @@ pub fn colocate(
     Ok(written)
 }
 
-fn is_same(one: &Path, other: &Path) -> bool {
-    let whole = |path: &Path| path.canonicalize().ok();
-    whole(other).is_some_and(|other| whole(one) == Some(other))
-}
-
 fn rename(id: &mut String, name: impl Fn(&str) -> Option<String>) {
     if let Some(new) = name(id) {
         *id = new;
@@ -141,15 +165,19 @@ fn rename(id: &mut String, name: impl Fn(&str) -> Option<String>) {
 }
 
 /// Ids of the lines that have one, each once, and their numbers.
-fn read_ids(path: &Path) -> Result<(Vec<String>, HashMap<String, u32>), ColocateError> {
+fn read_ids(
+    path: &Path,
+    source: &mut Source,
+) -> Result<(Vec<String>, HashMap<String, u32>), ColocateError> {
     let (mut ids, mut numbers) = (Vec::new(), HashMap::new());
-    let mut lines = Lines::new(File::open(path).map_err(at(path))?);
+    let mut lines = source.preview().map_err(at(path))?;
     while let Some(line) = lines.next_line().map_err(at(path))? {
         let memory = line
             .text
             .ok()
-            .and_then(|text| parse::<MemoryLine>(text).ok());
-        let Some(MemoryLine { id, .. }) = memory else {
+            .and_then(|text| read::<MemoryRecord>(text).ok());
+        let id = memory.map(|memory| memory.id);
+        let Some(id) = id.filter(|id| id.len() <= MEMORY_ID_BYTES_MAX) else {
             continue;
         };
         let next = u32::try_from(ids.len())
@@ -164,21 +192,30 @@ fn read_ids(path: &Path) -> Result<(Vec<String>, HashMap<String, u32>), Colocate
     Ok((ids, numbers))
 }
 
-/// A line that cannot be read stays as it is: the import says what is wrong with it.
-fn rewrite<T: for<'de> serde::Deserialize<'de> + Serialize>(
+/// Writes one line for each record, so that rows of embeddings still match. The import rejects a
+/// record that cannot be read, so it is kept; if it is not text, its error stands in for it.
+fn rewrite<T: serde::de::DeserializeOwned + Serialize>(
     from: &Path,
+    source: Source,
     to: &Path,
     change: impl Fn(&mut T),
 ) -> Result<(), ColocateError> {
-    let mut lines = Lines::new(File::open(from).map_err(at(from))?);
+    let mut lines = source.into_lines().map_err(at(from))?;
     let mut out = BufWriter::new(File::create(to).map_err(at(to))?);
     while let Some(line) = lines.next_line().map_err(at(from))? {
-        let text = line.text.unwrap_or_default();
-        let changed = parse::<T>(text).ok().and_then(|mut parsed| {
-            change(&mut parsed);
-            serde_json::to_string(&parsed).ok()
-        });
-        writeln!(out, "{}", changed.as_deref().unwrap_or(text)).map_err(at(to))?;
+        let changed = |text: &str| {
+            let mut record = read::<T>(text).ok()?;
+            change(&mut record);
+            serde_json::to_string(&record).ok()
+        };
+        let text = match line.text {
+            Ok(text) => changed(text).unwrap_or_else(|| text.to_owned()),
+            Err(error) => {
+                let cause = format!("{}, line {}: {error}", name_of(from), line.number);
+                serde_json::Value::from(cause).to_string()
+            }
+        };
+        writeln!(out, "{}", text.replace(['\n', '\r'], " ")).map_err(at(to))?;
     }
     out.flush().map_err(at(to))
 }
@@ -239,11 +276,18 @@ struct Graph {
 }
 
 impl Graph {
-    fn read(path: &Path, numbers: &HashMap<String, u32>) -> Result<Self, ColocateError> {
+    fn read(
+        path: &Path,
+        source: &mut Source,
+        numbers: &HashMap<String, u32>,
+    ) -> Result<Self, ColocateError> {
         let mut pairs = Vec::new();
-        let mut lines = Lines::new(File::open(path).map_err(at(path))?);
+        let mut lines = source.preview().map_err(at(path))?;
         while let Some(line) = lines.next_line().map_err(at(path))? {
-            let edge = line.text.ok().and_then(|text| parse::<EdgeLine>(text).ok());
+            let edge = line
+                .text
+                .ok()
+                .and_then(|text| read::<EdgeRecord>(text).ok());
             let ends =
                 edge.and_then(|edge| Some((numbers.get(&edge.from)?, numbers.get(&edge.to)?)));
             pairs.extend(ends.map(|(from, to)| (*from, *to)));
@@ -387,6 +431,7 @@ fn fullest(homes: &[u32], partitions: usize) -> f64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cli::bulk::jsonl::{EdgeLine, MemoryLine, parse};
 
     /// Groups of memories joined in rings, and one association from each group to the next.
     fn files(directory: &Path, groups: usize, each: usize) -> (PathBuf, PathBuf) {

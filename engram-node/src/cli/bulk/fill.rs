@@ -11,8 +11,11 @@ use engram_client::{BulkLoad, Outcome, SpaceClient};
 use indicatif::ProgressBar;
 
 use super::batches::{Item, batches};
+use super::ends::{Ends, id_key};
 use super::jsonl::{BadLine, Embeddings};
-use super::load::{Input, LoadError, OnError, Source, edge, io_error, memory, report, unfinished};
+use super::load::{
+    Findings, Input, LoadError, OnError, Rules, Source, edge, io_error, memory, report, unfinished,
+};
 use super::progress::Progress;
 use super::rejects::Rejects;
 use crate::seams::Seams;
@@ -48,27 +51,44 @@ impl Filler {
     /// # Errors
     /// See [`LoadError`].
     pub async fn fill(&self, input: Input, rejects: &mut Rejects) -> Result<Filled, LoadError> {
+        let filled = self.fill_with(input, &Rules::default(), rejects).await?;
+        Ok(filled.0)
+    }
+
+    pub(in crate::cli) async fn fill_with(
+        &self,
+        input: Input,
+        rules: &Rules,
+        rejects: &mut Rejects,
+    ) -> Result<(Filled, Findings), LoadError> {
         let started = self.seams.clock.monotonic();
         let mut load = self.space.bulk_load(self.load).await?;
+        let mut ends = Ends::of_empty_space(rules.missing_ends);
+        let mut findings = Findings::default();
         if let Some(source) = input.memories {
-            let read = memory(self.embeddings);
-            self.send("memories", source, read, &mut load, rejects)
+            let read = memory(self.embeddings, None);
+            let checks = (&mut ends, &mut findings);
+            self.send("memories", source, read, &mut load, checks, rejects)
                 .await?;
         }
         if let Some(source) = input.edges {
-            self.send("edges", source, edge, &mut load, rejects).await?;
+            let checks = (&mut ends, &mut findings);
+            self.send("edges", source, edge, &mut load, checks, rejects)
+                .await?;
         }
+        findings.ends = ends.into_missing();
         rejects
             .flush()
             .map_err(io_error(&rejects.path().display().to_string()))?;
         let reading_time = self.seams.clock.monotonic() - started;
         let done = self.finish(load).await?;
-        Ok(Filled {
+        let filled = Filled {
             memories: done.memories,
             edges: done.edges,
             time: self.seams.clock.monotonic() - started,
             reading_time,
-        })
+        };
+        Ok((filled, findings))
     }
 
     async fn send(
@@ -77,14 +97,19 @@ impl Filler {
         source: Source,
         read: impl Fn(&str, Option<Vec<f32>>) -> Result<Item, BadLine> + Send + 'static,
         load: &mut BulkLoad,
+        (ends, findings): (&mut Ends, &mut Findings),
         rejects: &mut Rejects,
     ) -> Result<(), LoadError> {
         let (file, bytes) = (source.name.clone(), source.bytes);
-        let bar = self.progress.bar(what, Some(0));
+        let bar = self.progress.bar(what, (bytes > 0).then_some(0));
         let mut batches = batches(&self.seams, source, None, self.on_error, read);
         let mut bytes_read = 0;
         loop {
-            let batch = batches.recv().await.ok_or_else(|| unfinished(&file))??;
+            let mut batch = batches.recv().await.ok_or_else(|| unfinished(&file))??;
+            findings.note_empty_source(&file, &batch);
+            ends.add(batch.memories.iter().map(|memory| id_key(&memory.id)));
+            ends.check(&file, &mut batch, self.on_error).await?;
+            findings.note_dropped_times(&batch);
             let lines = (batch.origins.len() + batch.refused.len()) as u64;
             for refused in batch.refused {
                 let reject = refused.in_file(&file);

@@ -14,35 +14,36 @@ use engram_core::types::{
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::record::{EdgeRecord, MemoryRecord, check_exact};
+
 /// A memory as a line of JSON.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(try_from = "MemoryRecord")]
 pub struct MemoryLine {
     pub id: String,
-    #[serde(default)]
     pub content: String,
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub embedding: Vec<f32>,
-    #[serde(default, skip_serializing_if = "String::is_empty")]
+    #[serde(skip_serializing_if = "String::is_empty")]
     pub embedding_model: String,
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub labels: Vec<String>,
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub properties: BTreeMap<String, Value>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub confidence: Option<f64>,
 }
 
 /// An association as a line of JSON.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(from = "EdgeRecord")]
 pub struct EdgeLine {
     pub from: String,
     pub to: String,
     pub relation: String,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub weight: Option<f64>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub confidence: Option<f64>,
 }
 
@@ -62,7 +63,7 @@ pub struct BadLine {
     pub reason: String,
 }
 
-fn bad(code: &'static str, reason: impl std::fmt::Display) -> BadLine {
+pub(super) fn bad(code: &'static str, reason: impl std::fmt::Display) -> BadLine {
     BadLine {
         code,
         reason: reason.to_string(),
@@ -75,13 +76,21 @@ fn bad(code: &'static str, reason: impl std::fmt::Display) -> BadLine {
 /// When it is not the JSON of a `T`.
 pub fn parse<'a, T: Deserialize<'a>>(line: &'a str) -> Result<T, BadLine> {
     serde_json::from_str(line).map_err(|error| {
-        // Its own line number is always 1; the caller names the line of the file.
+        // Its line number counts within the record; the caller names the line of the file.
         let text = error.to_string();
-        let reason = text.split(" at line ").next().unwrap_or(&text);
-        bad(
-            "MALFORMED_LINE",
-            format!("column {}: {reason}", error.column()),
-        )
+        let reason = text
+            .rsplit_once(" at line ")
+            .map_or(&*text, |parts| parts.0);
+        let place = match (error.line(), error.column()) {
+            (0, _) => String::new(),
+            (1, column) => format!("column {column}: "),
+            (line, column) => format!("line {line} of the record, column {column}: "),
+        };
+        let expected = match line.starts_with('{') {
+            true => "",
+            false => "expected a JSON object: ",
+        };
+        bad("MALFORMED_LINE", format!("{expected}{place}{reason}"))
     })
 }
 
@@ -101,7 +110,7 @@ impl MemoryLine {
             if !self.embedding.is_empty() {
                 return Err(bad(
                     "TWO_EMBEDDINGS",
-                    "it has an embedding, and so has the .npy file",
+                    "the record has an embedding and a row in the .npy file; use only one",
                 ));
             }
             self.embedding = row;
@@ -110,6 +119,10 @@ impl MemoryLine {
         check_unit("confidence", self.confidence)?;
         let mut properties = BTreeMap::new();
         for (key, value) in self.properties {
+            // pandas writes null for a column that a row does not have.
+            if value.is_null() {
+                continue;
+            }
             properties.insert(key.clone(), property(&key, value)?);
         }
         let labels: BTreeSet<String> = self.labels.iter().cloned().collect();
@@ -178,7 +191,7 @@ fn check_unit(what: &str, value: Option<f64>) -> Result<(), BadLine> {
 
 fn property(key: &str, value: Value) -> Result<v1::PropertyValue, BadLine> {
     use v1::property_value::Value as Wire;
-    let kinds = "text, a number, a boolean or a list of texts";
+    let kinds = "a string, a number, a boolean or a list of strings";
     let unfit = || {
         bad(
             "INVALID_PROPERTY",
@@ -188,7 +201,10 @@ fn property(key: &str, value: Value) -> Result<v1::PropertyValue, BadLine> {
     let wire = match value {
         Value::String(text) => Wire::Text(text),
         Value::Bool(boolean) => Wire::Boolean(boolean),
-        Value::Number(number) => Wire::Number(number.as_f64().ok_or_else(unfit)?),
+        Value::Number(number) => {
+            check_exact(key, &number.to_string())?;
+            Wire::Number(number.as_f64().ok_or_else(unfit)?)
+        }
         Value::Array(items) => {
             let texts = items.into_iter().map(|item| match item {
                 Value::String(text) => Ok(text),
@@ -247,7 +263,7 @@ impl EdgeLine {
             let max = limits::RELATION_BYTES_MAX;
             return Err(bad(
                 "INVALID_RELATION",
-                format!("a relation has 1 to {max} bytes"),
+                format!("a relation must have 1 to {max} bytes"),
             ));
         }
         check_unit("weight", self.weight)?;
@@ -332,7 +348,7 @@ mod tests {
         assert!(code(r#"{"id":"a","embedding":[1e39,0]}"#).is_some());
         assert_eq!(code(r#"{"id":"a","confidence":1.5}"#), Some("OUT_OF_RANGE"));
         assert_eq!(
-            code(r#"{"id":"a","properties":{"p":null}}"#),
+            code(r#"{"id":"a","properties":{"p":{}}}"#),
             Some("INVALID_PROPERTY")
         );
         assert_eq!(

@@ -1,148 +1,250 @@
-//! Lines of a JSONL source, numbered and bounded.
+//! Splits JSON text into numbered records of bounded size.
+//!
+//! A record is a line, an object that spans several lines, or an element of a top-level array.
+//! Invariants: blank lines are not records; outside an array, a malformed line never takes the
+//! lines after it with it; at most two windows of text are in memory.
 
-use std::io::Read;
+use std::io::{self, Read};
 
-use memchr::memchr;
+use memchr::{memchr2, memchr2_iter};
 
-/// Longest line that is read, in bytes: content, properties and a textual embedding together.
+use super::decode::invalid;
+
+/// Longest record that is read, in bytes: content, properties and a textual embedding together.
 pub const LINE_BYTES_MAX: usize = 4 << 20;
-/// Read at once: large enough that the calls do not count.
-const READ_BYTES: usize = 1 << 20;
+/// Text that is searched for the end of a record.
+const WINDOW_BYTES: usize = LINE_BYTES_MAX + 1;
+/// Deepest nesting in a record that spans lines. A valid record has three levels.
+const DEPTH_MAX: usize = 16;
+/// Concatenated files have one at the start of each part.
+const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 
-/// A line without its line break.
+/// A record without the white space around it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Line<'a> {
-    /// Counted from 1.
+    /// The line on which the record starts, counted from 1.
     pub number: u64,
-    /// What is wrong with the line as such, or its text.
+    /// The text, or the reason why there is none.
     pub text: Result<&'a str, LineError>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LineError {
+    /// No longer returned: blank lines are skipped.
     #[error("the line is empty")]
     Empty,
-    #[error("the line is not UTF-8")]
+    #[error("the line is not valid UTF-8; save the file as UTF-8")]
     NotUtf8,
     #[error("the line is longer than {LINE_BYTES_MAX} bytes")]
     TooLong,
 }
 
-/// Numbered lines of a source, which needs no buffer of its own.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Layout {
+    /// At the start, or after an array: an array may begin.
+    Open,
+    Array,
+    Lines,
+}
+
+/// The records of a source, which needs no buffer of its own.
 pub struct Lines<R> {
     source: R,
-    number: u64,
-    /// What was read and not given out yet is `buffer[begin..end]`.
+    ended: bool,
+    layout: Layout,
+    /// `buffer[begin..]` is unread, and starts on line `number`.
     buffer: Vec<u8>,
     begin: usize,
-    end: usize,
+    number: u64,
+    /// The last byte consumed: `\r\n` is one line break even when it is consumed in two steps.
+    previous: u8,
 }
 
 impl<R: Read> Lines<R> {
     pub fn new(source: R) -> Self {
         Self {
             source,
-            number: 0,
-            buffer: vec![0; READ_BYTES],
+            ended: false,
+            layout: Layout::Open,
+            buffer: Vec::new(),
             begin: 0,
-            end: 0,
+            number: 1,
+            previous: 0,
         }
     }
 
-    /// The next line; none at the end. A line break at the very end begins no further line.
+    /// The next record, or `None` at the end.
     ///
     /// # Errors
-    /// When the source cannot be read.
-    pub fn next_line(&mut self) -> std::io::Result<Option<Line<'_>>> {
-        let Some(length) = self.find_end()? else {
+    /// When the source cannot be read, or is an array whose elements cannot be told apart.
+    pub fn next_line(&mut self) -> io::Result<Option<Line<'_>>> {
+        if !self.skip_separators()? {
             return Ok(None);
-        };
-        self.number += 1;
+        }
         let number = self.number;
-        if length > LINE_BYTES_MAX + 1 {
-            self.skip_rest()?;
+        let length = if self.layout == Layout::Array {
+            value_length(self.window(), true).ok_or_else(|| {
+                invalid(format!(
+                    "line {number}: an element of the JSON array is incomplete, has unbalanced \
+                     quotes or brackets, or is longer than {LINE_BYTES_MAX} bytes"
+                ))
+            })?
+        } else {
+            self.layout = Layout::Lines;
+            record_length(self.window())
+        };
+        if length > LINE_BYTES_MAX {
+            self.skip_line()?;
             let text = Err(LineError::TooLong);
             return Ok(Some(Line { number, text }));
         }
-        let line = &self.buffer[self.begin..self.begin + length];
-        self.begin += length;
-        let text = match std::str::from_utf8(line.trim_ascii()) {
-            Ok("") => Err(LineError::Empty),
-            Ok(text) => Ok(text),
-            Err(_) => Err(LineError::NotUtf8),
-        };
+        self.consume(length);
+        let record = self.buffer[self.begin - length..self.begin].trim_ascii_end();
+        let text = std::str::from_utf8(record).map_err(|_| LineError::NotUtf8);
         Ok(Some(Line { number, text }))
     }
 
-    /// Length of the next line with its line break, or of as much of it as shows that it is too
-    /// long; none at the end of the source.
-    fn find_end(&mut self) -> std::io::Result<Option<usize>> {
-        let mut searched = 0;
+    /// Moves to the start of a record; returns false at the end of the source.
+    fn skip_separators(&mut self) -> io::Result<bool> {
         loop {
-            let unread = &self.buffer[self.begin..self.end];
-            if let Some(at) = memchr(b'\n', &unread[searched..]) {
-                return Ok(Some(searched + at + 1));
-            }
-            searched = unread.len();
-            if searched > LINE_BYTES_MAX + 1 {
-                return Ok(Some(searched));
-            }
-            if self.fill()? == 0 {
-                return Ok((searched > 0).then_some(searched));
-            }
+            self.fill()?;
+            let window = self.window();
+            let blank = window.len() - window.trim_ascii_start().len();
+            let (length, layout) = match (window, self.layout) {
+                ([], Layout::Array) => {
+                    return Err(invalid(format!(
+                        "line {}: the JSON array has no closing bracket; the file is truncated",
+                        self.number
+                    )));
+                }
+                ([], _) => return Ok(false),
+                (_, layout) if blank > 0 => (blank, layout),
+                (_, layout) if window.starts_with(BYTE_ORDER_MARK) => {
+                    (BYTE_ORDER_MARK.len(), layout)
+                }
+                ([b',', ..], layout) => (1, layout),
+                ([b']', ..], Layout::Array) => (1, Layout::Open),
+                ([b'[', rest @ ..], Layout::Open)
+                    if matches!(rest.trim_ascii_start(), [b'{' | b']', ..]) =>
+                {
+                    (1, Layout::Array)
+                }
+                _ => return Ok(true),
+            };
+            self.layout = layout;
+            self.consume(length);
         }
     }
 
-    /// Reads more behind what is there, which moves to the front; how much.
-    fn fill(&mut self) -> std::io::Result<usize> {
-        self.buffer.copy_within(self.begin..self.end, 0);
-        self.end -= self.begin;
+    fn window(&self) -> &[u8] {
+        let unread = &self.buffer[self.begin..];
+        &unread[..unread.len().min(WINDOW_BYTES)]
+    }
+
+    /// Makes the window full, unless the source ends first.
+    fn fill(&mut self) -> io::Result<()> {
+        if self.ended || self.window().len() == WINDOW_BYTES {
+            return Ok(());
+        }
+        self.buffer.drain(..self.begin);
         self.begin = 0;
-        if self.buffer.len() - self.end < READ_BYTES / 2 {
-            self.buffer.resize(self.end + READ_BYTES, 0);
-        }
-        let read = loop {
-            match self.source.read(&mut self.buffer[self.end..]) {
-                Err(error) if error.kind() == std::io::ErrorKind::Interrupted => {}
-                read => break read?,
-            }
-        };
-        self.end += read;
-        Ok(read)
+        let wanted = 2 * WINDOW_BYTES - self.buffer.len();
+        let mut source = self.source.by_ref().take(wanted as u64);
+        self.ended = source.read_to_end(&mut self.buffer)? < wanted;
+        Ok(())
     }
 
-    fn skip_rest(&mut self) -> std::io::Result<()> {
+    fn consume(&mut self, length: usize) {
+        let bytes = &self.buffer[self.begin..self.begin + length];
+        for at in memchr2_iter(b'\n', b'\r', bytes) {
+            let before = at.checked_sub(1).map_or(self.previous, |at| bytes[at]);
+            self.number += u64::from((before, bytes[at]) != (b'\r', b'\n'));
+        }
+        self.previous = bytes.last().copied().unwrap_or(self.previous);
+        self.begin += length;
+    }
+
+    fn skip_line(&mut self) -> io::Result<()> {
         loop {
-            if let Some(at) = memchr(b'\n', &self.buffer[self.begin..self.end]) {
-                self.begin += at + 1;
-                return Ok(());
+            match line_length(self.window()) {
+                0 => return Ok(()),
+                length => self.consume(length),
             }
-            self.begin = self.end;
-            if self.fill()? == 0 {
-                return Ok(());
-            }
+            self.fill()?;
         }
     }
 }
 
-/// Number of lines as [`Lines`] counts them.
+fn line_length(text: &[u8]) -> usize {
+    memchr2(b'\n', b'\r', text).unwrap_or(text.len())
+}
+
+/// Length of the record at the start of `text`, outside an array.
+fn record_length(text: &[u8]) -> usize {
+    let line = line_length(text);
+    if !text.starts_with(b"{") || text[..line].trim_ascii_end().ends_with(b"}") {
+        return line;
+    }
+    let stands_alone = |length: &usize| {
+        let rest = &text[*length..];
+        let next = rest.iter().find(|byte| !b" \t,".contains(byte));
+        matches!(next, None | Some(b'\n' | b'\r' | b'{'))
+    };
+    value_length(text, false)
+        .filter(stands_alone)
+        .unwrap_or(line)
+}
+
+/// Length of the JSON value at the start of `text`, judged by quotes and brackets alone, so that a
+/// value with another error in it is still one record.
+fn value_length(text: &[u8], in_array: bool) -> Option<usize> {
+    let (mut depth, mut previous, mut at) = (0, b':', 0);
+    let mut starts_line = false;
+    while let Some(&byte) = text.get(at) {
+        match byte {
+            b'"' => at += string_length(&text[at..])? - 1,
+            // This is the next record: the one before it was cut off.
+            b'{' if !in_array && starts_line && previous != b':' => return None,
+            b'{' | b'[' if depth == DEPTH_MAX => return None,
+            b'{' | b'[' => depth += 1,
+            b',' | b']' | b'}' if depth == 0 => return (at > 0).then_some(at),
+            b'}' | b']' if depth == 1 => return Some(at + 1),
+            b'}' | b']' => depth -= 1,
+            _ => {}
+        }
+        if byte.is_ascii_whitespace() {
+            starts_line |= matches!(byte, b'\n' | b'\r');
+        } else {
+            (previous, starts_line) = (byte, false);
+        }
+        at += 1;
+    }
+    None
+}
+
+/// Length, with both quotes, of the JSON string at the start of `text`.
+pub(super) fn string_length(text: &[u8]) -> Option<usize> {
+    let mut at = 1;
+    loop {
+        match text.get(at)? {
+            b'"' => return Some(at + 1),
+            b'\\' => at += 2,
+            b'\n' | b'\r' => return None,
+            _ => at += 1,
+        }
+    }
+}
+
+/// Number of records as [`Lines`] returns them.
 ///
 /// # Errors
-/// When the source cannot be read.
-pub fn count(mut source: impl Read) -> std::io::Result<u64> {
-    let mut buffer = vec![0; READ_BYTES];
-    let (mut lines, mut open) = (0, false);
-    loop {
-        let read = match source.read(&mut buffer) {
-            Err(error) if error.kind() == std::io::ErrorKind::Interrupted => continue,
-            read => read?,
-        };
-        let Some(last) = buffer[..read].last() else {
-            return Ok(lines + u64::from(open));
-        };
-        open = *last != b'\n';
-        lines += memchr::memchr_iter(b'\n', &buffer[..read]).count() as u64;
+/// See [`Lines::next_line`].
+pub fn count(source: impl Read) -> io::Result<u64> {
+    let (mut lines, mut records) = (Lines::new(source), 0);
+    while lines.next_line()?.is_some() {
+        records += 1;
     }
+    Ok(records)
 }
 
 #[cfg(test)]
@@ -153,34 +255,29 @@ mod tests {
         let mut lines = Lines::new(text);
         let mut found = Vec::new();
         while let Some(line) = lines.next_line().expect("in memory") {
-            let number = line.number;
             found.push(line.text.map(str::to_owned));
-            assert_eq!(number, found.len() as u64);
         }
         assert_eq!(count(text).expect("in memory"), found.len() as u64);
         found
     }
 
     #[test]
-    fn lines_are_numbered_and_trimmed() {
+    fn lines_are_trimmed_and_blank_ones_skipped() {
         assert_eq!(all(b""), []);
         assert_eq!(all(b"a\r\nb"), [Ok("a".into()), Ok("b".into())]);
-        assert_eq!(
-            all(b"a\n\nb\n"),
-            [Ok("a".into()), Err(LineError::Empty), Ok("b".into())]
-        );
+        assert_eq!(all(b"a\n\nb\n"), [Ok("a".into()), Ok("b".into())]);
         assert_eq!(all(b"\xff\nb\n"), [Err(LineError::NotUtf8), Ok("b".into())]);
     }
 
     #[test]
-    fn lines_longer_than_what_is_read_at_once_are_whole() {
-        let long = "y".repeat(READ_BYTES + READ_BYTES / 3);
+    fn long_lines_are_whole() {
+        let long = "y".repeat(LINE_BYTES_MAX / 3);
         let text = format!("{long}\nb\n{long}{long}\n\nc");
         let found = all(text.as_bytes());
-        assert_eq!(found.len(), 5);
+        assert_eq!(found.len(), 4);
         assert_eq!(found[0].as_deref(), Ok(long.as_str()));
         assert_eq!(found[2].as_deref().map(str::len), Ok(2 * long.len()));
-        assert_eq!(found[4], Ok("c".into()));
+        assert_eq!(found[3], Ok("c".into()));
     }
 
     #[test]

@@ -3,8 +3,6 @@
 //! What must hold: memory is bounded by the batches in flight and those that wait for their turn.
 
 use std::collections::{HashSet, VecDeque};
-use std::fs::File;
-use std::hash::{BuildHasher as _, RandomState};
 use std::io::{BufReader, Read};
 use std::path::Path;
 use std::time::Duration;
@@ -14,23 +12,19 @@ use indicatif::ProgressBar;
 use tokio::sync::mpsc;
 
 use super::batches::{Batch, Item, Origin, Origins, Refused, batches};
-use super::jsonl::{BadLine, EdgeLine, Embeddings, MemoryLine, parse};
-use super::lines::count;
+use super::ends::{Ends, EndsRule, IdKey, MissingEnds, id_key};
+use super::jsonl::{BadLine, EdgeLine, Embeddings, MemoryLine, bad};
 use super::npy::{NpyError, NpyReader};
 use super::progress::Progress;
+use super::record::{EdgeRecord, MemoryRecord, Times, read};
 use super::rejects::{Reject, Rejects};
+pub use super::source::Source;
+use super::source::is_same;
+use super::timed::Timed;
 use crate::seams::Seams;
 
 /// Batches that may be unanswered, unless the caller says otherwise.
 pub const IN_FLIGHT_DEFAULT: usize = 8;
-
-/// Lines to load.
-pub struct Source {
-    pub name: String,
-    pub bytes: u64,
-    pub(super) reader: Box<dyn Read + Send>,
-    counting: Box<dyn Read + Send>,
-}
 
 /// Rows to load.
 pub struct Rows {
@@ -49,10 +43,10 @@ pub struct Input {
 /// What to do with a line that is refused.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
 pub enum OnError {
-    /// Write it to the report and go on.
+    /// Write the record to the report and continue
     #[default]
     Skip,
-    /// Finish what is on its way, then stop.
+    /// Stop at the first rejected record; records before it stay
     Stop,
 }
 
@@ -65,6 +59,40 @@ pub struct Loaded {
     pub edges_time: Duration,
 }
 
+/// Choices beyond those of [`Loader`].
+#[derive(Clone, Debug, Default)]
+pub(in crate::cli) struct Rules {
+    pub missing_ends: EndsRule,
+    /// Store the timestamps of the records, and leave existing records unchanged.
+    pub keep_times: bool,
+    /// The embedding model of the space; empty if it has none.
+    pub embedding_model: String,
+}
+
+/// What an import noticed beyond its counts.
+#[derive(Debug, Default)]
+pub(in crate::cli) struct Findings {
+    pub ends: MissingEnds,
+    /// Records that were not stored because they exist and timestamps are kept.
+    pub present: u64,
+    /// Records whose timestamps were replaced by the time of the import.
+    pub dropped_times: u64,
+    pub empty_files: Vec<String>,
+}
+
+impl Findings {
+    pub(super) fn note_empty_source(&mut self, file: &str, batch: &Batch) {
+        if batch.is_source_empty {
+            self.empty_files.push(file.to_owned());
+        }
+    }
+
+    pub(super) fn note_dropped_times(&mut self, batch: &Batch) {
+        let timed = batch.times.iter().filter(|times| **times != Times::NONE);
+        self.dropped_times += timed.count() as u64;
+    }
+}
+
 /// Why loading ended early. What was acknowledged before stays.
 #[derive(Debug, thiserror::Error)]
 pub enum LoadError {
@@ -73,7 +101,7 @@ pub enum LoadError {
     #[error("{file}: {error}")]
     Npy { file: String, error: NpyError },
     #[error(
-        "{embeddings} has {rows} rows, but {memories} has {lines} lines: row i belongs to line i"
+        "{embeddings} has {rows} rows, but {memories} has {lines} lines with a record; each record needs one row"
     )]
     RowCount {
         embeddings: String,
@@ -81,7 +109,7 @@ pub enum LoadError {
         memories: String,
         lines: u64,
     },
-    #[error("{embeddings} has rows of dimension {actual}, the space has dimension {expected}")]
+    #[error("{embeddings} has rows of dimension {actual}, but the space has dimension {expected}")]
     Dimension {
         embeddings: String,
         actual: usize,
@@ -97,7 +125,9 @@ pub enum LoadError {
     #[error("{error}")]
     Client { error: engram_client::Error },
     /// A bulk load is all or nothing in each partition, and this one has filled some of them.
-    #[error("{failed} of {partitions} partitions may not be filled; the first: {reason}")]
+    #[error(
+        "{failed} of {partitions} partitions may not have been loaded; the first error: {reason}"
+    )]
     Partly {
         load: String,
         failed: usize,
@@ -128,60 +158,35 @@ pub(super) fn io_error(file: &str) -> impl Fn(std::io::Error) -> LoadError {
 /// The thread that reads a file is gone, and has not said why.
 pub(super) fn unfinished(file: &str) -> LoadError {
     io_error(file)(std::io::Error::other(
-        "reading it ended before its end: a defect",
+        "internal error: the reader stopped before the end of the file",
     ))
 }
 
-impl Source {
-    /// # Errors
-    /// When the file cannot be opened.
-    pub fn open(path: &Path) -> Result<Self, LoadError> {
-        let name = path.display().to_string();
-        let open = || File::open(path).map_err(io_error(&name));
-        let reader = open()?;
-        let bytes = reader.metadata().map_err(io_error(&name))?.len();
-        Ok(Self {
-            bytes,
-            reader: Box::new(reader),
-            counting: Box::new(open()?),
-            name,
-        })
-    }
-
-    /// Lines that are part of the program.
-    #[must_use]
-    pub fn embedded(name: &str, bytes: &'static [u8]) -> Self {
-        Self {
-            name: name.to_owned(),
-            bytes: bytes.len() as u64,
-            reader: Box::new(bytes),
-            counting: Box::new(bytes),
-        }
-    }
-
-    /// Reads all of it once, to know how many lines there are.
-    fn count(&mut self) -> Result<u64, LoadError> {
-        count(&mut self.counting).map_err(io_error(&self.name))
-    }
-}
-
 impl Rows {
+    /// Opens a file or a pipe; `-` is standard input.
+    ///
     /// # Errors
-    /// When the file cannot be read or is no `.npy` of embeddings.
+    /// When the file cannot be read or is not a `.npy` of embeddings.
     pub fn open(path: &Path) -> Result<Self, LoadError> {
-        let name = path.display().to_string();
-        let file = File::open(path).map_err(io_error(&name))?;
-        Self::new(name, Box::new(BufReader::new(file)))
+        Self::new(Source::open(path)?)
     }
 
     /// # Errors
-    /// When the bytes are no `.npy` of embeddings.
+    /// When the bytes are not a `.npy` of embeddings.
     pub fn embedded(name: &str, bytes: &'static [u8]) -> Result<Self, LoadError> {
-        Self::new(name.to_owned(), Box::new(bytes))
+        Self::new(Source::embedded(name, bytes))
     }
 
-    fn new(name: String, source: Box<dyn Read + Send>) -> Result<Self, LoadError> {
-        match NpyReader::new(source) {
+    fn new(mut source: Source) -> Result<Self, LoadError> {
+        let name = source.name.clone();
+        let open = || -> Result<_, NpyError> {
+            let length = source.length()?;
+            let bytes: Box<dyn Read + Send> = Box::new(BufReader::new(source.into_bytes()?));
+            let reader = NpyReader::new(bytes)?;
+            length.map_or(Ok(()), |length| reader.check_length(length))?;
+            Ok(reader)
+        };
+        match open() {
             Ok(reader) => Ok(Self { name, reader }),
             Err(error) => Err(LoadError::Npy { file: name, error }),
         }
@@ -208,56 +213,101 @@ impl Input {
         embeddings: Option<&Path>,
         edges: Option<&Path>,
     ) -> Result<Self, LoadError> {
+        let paths: Vec<&Path> = [memories, embeddings, edges]
+            .into_iter()
+            .flatten()
+            .collect();
+        for (position, path) in paths.iter().enumerate() {
+            if !path.is_file() && paths[..position].iter().any(|other| is_same(path, other)) {
+                let error = std::io::Error::other(
+                    "a pipe can be read only once, but it is given for two inputs",
+                );
+                return Err(io_error(&super::source::name_of(path))(error));
+            }
+        }
+        let mut memories = memories.map(Source::open).transpose()?;
+        let embeddings = embeddings.map(Source::open).transpose()?;
+        let edges = edges.map(Source::open).transpose()?;
+        // The count is needed anyway. Taking it now serves a writer that fills one pipe after the other.
+        if let (Some(memories), Some(_)) = (&mut memories, &embeddings) {
+            memories.count()?;
+        }
         Ok(Self {
-            memories: memories.map(Source::open).transpose()?,
-            embeddings: embeddings.map(Rows::open).transpose()?,
-            edges: edges.map(Source::open).transpose()?,
+            memories,
+            embeddings: embeddings.map(Rows::new).transpose()?,
+            edges,
         })
     }
 
-    /// What can be known before anything is sent; `lines` is the number of memories.
-    fn check(&self, embeddings: Embeddings, lines: u64) -> Result<(), LoadError> {
+    /// Finds damaged files, and rows that do not match the records, before anything is sent.
+    pub(in crate::cli) fn check(&mut self) -> Result<(), LoadError> {
+        for source in [&mut self.memories, &mut self.edges].into_iter().flatten() {
+            count_unless_pipe(source)?;
+        }
         let Some(rows) = &self.embeddings else {
             return Ok(());
         };
-        if rows.dimension() != embeddings.dimension as usize {
-            return Err(LoadError::Dimension {
-                embeddings: rows.name.clone(),
-                actual: rows.dimension(),
-                expected: embeddings.dimension,
-            });
-        }
-        let memories = match &self.memories {
-            Some(source) => source.name.clone(),
-            None => "(no memories file)".to_owned(),
+        let (memories, lines) = match &mut self.memories {
+            Some(source) => (source.name.clone(), source.count()?),
+            None => ("(no memories file)".to_owned(), 0),
         };
         if rows.reader.rows() as u64 == lines {
             return Ok(());
         }
-        let embeddings = rows.name.clone();
         Err(LoadError::RowCount {
-            embeddings,
+            embeddings: rows.name.clone(),
             rows: rows.reader.rows(),
             memories,
             lines,
         })
     }
-}
 
-/// Reads a line, and its row of the embeddings, as a memory.
-pub(super) fn memory(
-    embeddings: Embeddings,
-) -> impl Fn(&str, Option<Vec<f32>>) -> Result<Item, BadLine> {
-    move |line, row| {
-        parse::<MemoryLine>(line)?
-            .into_memory(row, embeddings)
-            .map(Item::Memory)
+    fn check_dimension(&self, expected: u32) -> Result<(), LoadError> {
+        match &self.embeddings {
+            Some(rows) if rows.dimension() != expected as usize => Err(LoadError::Dimension {
+                embeddings: rows.name.clone(),
+                actual: rows.dimension(),
+                expected,
+            }),
+            _ => Ok(()),
+        }
     }
 }
 
-/// Reads a line as an association.
+/// A pipe is streamed: counting it first would take a temporary copy of all of it.
+fn count_unless_pipe(source: &mut Source) -> Result<Option<u64>, LoadError> {
+    (!source.is_pipe()).then(|| source.count()).transpose()
+}
+
+/// Reads a record, and its row of the embeddings, as a memory. With `model`, the embedding must be
+/// of that model.
+pub(super) fn memory(
+    embeddings: Embeddings,
+    model: Option<String>,
+) -> impl Fn(&str, Option<Vec<f32>>) -> Result<Item, BadLine> {
+    move |line, row| {
+        let record = read::<MemoryRecord>(line)?;
+        let times = record.times();
+        let memory = MemoryLine::try_from(record)?.into_memory(row, embeddings)?;
+        let actual = &memory.embedding_model;
+        match &model {
+            Some(model)
+                if !memory.embedding.is_empty() && !actual.is_empty() && actual != model =>
+            {
+                let reason =
+                    format!("the embedding is of model {actual:?}, the space uses {model:?}");
+                Err(bad("WRONG_MODEL", reason))
+            }
+            _ => Ok(Item::Memory(memory, times)),
+        }
+    }
+}
+
+/// Reads a record as an association.
 pub(super) fn edge(line: &str, _row: Option<Vec<f32>>) -> Result<Item, BadLine> {
-    parse::<EdgeLine>(line)?.into_edge().map(Item::Edge)
+    let record = read::<EdgeRecord>(line)?;
+    let times = record.times();
+    Ok(Item::Edge(EdgeLine::from(record).into_edge()?, times))
 }
 
 /// How to load.
@@ -275,92 +325,133 @@ impl Loader {
     ///
     /// # Errors
     /// See [`LoadError`].
-    pub async fn load(&self, mut input: Input, rejects: &mut Rejects) -> Result<Loaded, LoadError> {
-        let count = |source: &mut Option<Source>| source.as_mut().map_or(Ok(0), Source::count);
-        let lines = (count(&mut input.memories)?, count(&mut input.edges)?);
-        input.check(self.embeddings, lines.0)?;
-        let mut loaded = Loaded::default();
-        let Input {
-            memories,
-            embeddings: rows,
-            edges,
-        } = input;
-        if let Some(source) = memories {
-            let started = self.seams.clock.monotonic();
-            let run = Run::new(self, "memories", &source, lines.0, rejects);
-            let batches = batches(
-                &self.seams,
-                source,
-                rows,
-                self.on_error,
-                memory(self.embeddings),
-            );
-            loaded.memories = run.through(batches).await?;
-            loaded.memories_time = self.seams.clock.monotonic() - started;
-        }
-        if let Some(source) = edges {
-            let started = self.seams.clock.monotonic();
-            let run = Run::new(self, "edges", &source, lines.1, rejects);
-            let batches = batches(&self.seams, source, None, self.on_error, edge);
-            loaded.edges = run.through(batches).await?;
-            loaded.edges_time = self.seams.clock.monotonic() - started;
-        }
-        Ok(loaded)
+    pub async fn load(&self, input: Input, rejects: &mut Rejects) -> Result<Loaded, LoadError> {
+        let loaded = self
+            .load_all(vec![input], &Rules::default(), rejects)
+            .await?;
+        Ok(loaded.0)
     }
+
+    /// Loads the memories of all inputs, then their associations, so that an end that arrives in
+    /// the same import is not missing.
+    pub(in crate::cli) async fn load_all(
+        &self,
+        mut inputs: Vec<Input>,
+        rules: &Rules,
+        rejects: &mut Rejects,
+    ) -> Result<(Loaded, Findings), LoadError> {
+        for input in &mut inputs {
+            input.check_dimension(self.embeddings.dimension)?;
+            input.check()?;
+        }
+        // Without associations no end is looked up, and no id needs to be cached.
+        let has_edges = inputs.iter().any(|input| input.edges.is_some());
+        let rule = if has_edges {
+            rules.missing_ends
+        } else {
+            EndsRule::Ignore
+        };
+        let mut totals = Totals {
+            ends: Ends::of_space(rule, self.space.clone()),
+            findings: Findings::default(),
+            stored: 0,
+            rejects,
+        };
+        let mut loaded = Loaded::default();
+        let model = Some(rules.embedding_model.clone()).filter(|model| !model.is_empty());
+        for input in &mut inputs {
+            let Some(mut source) = input.memories.take() else {
+                continue;
+            };
+            let started = self.seams.clock.monotonic();
+            let run = Run::new(self, rules, "memories", &mut source, &mut totals)?;
+            let (rows, read) = (
+                input.embeddings.take(),
+                memory(self.embeddings, model.clone()),
+            );
+            run.through(batches(&self.seams, source, rows, self.on_error, read))
+                .await?;
+            loaded.memories_time += self.seams.clock.monotonic() - started;
+        }
+        loaded.memories = totals.stored;
+        for mut source in inputs.into_iter().filter_map(|input| input.edges) {
+            let started = self.seams.clock.monotonic();
+            let run = Run::new(self, rules, "edges", &mut source, &mut totals)?;
+            run.through(batches(&self.seams, source, None, self.on_error, edge))
+                .await?;
+            loaded.edges_time += self.seams.clock.monotonic() - started;
+        }
+        loaded.edges = totals.stored - loaded.memories;
+        totals.findings.ends = totals.ends.into_missing();
+        Ok((loaded, totals.findings))
+    }
+}
+
+/// State that outlives one source.
+struct Totals<'a> {
+    ends: Ends,
+    findings: Findings,
+    stored: u64,
+    rejects: &'a mut Rejects,
 }
 
 /// A batch without its answer.
 #[derive(Default)]
 struct Sent {
     origins: Origins,
-    /// Hashes of the ids of its memories.
-    ids: HashSet<u64>,
+    /// The ids of its memories, in order.
+    ids: Vec<IdKey>,
 }
 
 /// One source on its way into the space.
-struct Run<'a> {
+struct Run<'a, 'b> {
     file: String,
     importer: Importer,
     on_error: OnError,
-    rejects: &'a mut Rejects,
+    totals: &'a mut Totals<'b>,
+    /// Present when timestamps are kept.
+    timed: Option<Timed>,
     bar: ProgressBar,
     /// The unanswered batches, in order.
     sent: VecDeque<Sent>,
-    hasher: RandomState,
-    loaded: u64,
     /// The first refused line, when lines may not be skipped.
     stopped: Option<Reject>,
 }
 
-impl<'a> Run<'a> {
+impl<'a, 'b> Run<'a, 'b> {
     fn new(
         loader: &Loader,
+        rules: &Rules,
         what: &'static str,
-        source: &Source,
-        lines: u64,
-        rejects: &'a mut Rejects,
-    ) -> Self {
-        Self {
+        source: &mut Source,
+        totals: &'a mut Totals<'b>,
+    ) -> Result<Self, LoadError> {
+        let timed = || Timed::new(loader.embeddings, loader.seams.clock.wall_millis());
+        Ok(Self {
             file: source.name.clone(),
             importer: loader.space.importer().in_flight(loader.in_flight),
             on_error: loader.on_error,
-            rejects,
-            bar: loader.progress.bar(what, Some(lines)),
+            totals,
+            timed: rules.keep_times.then(timed),
+            bar: loader.progress.bar(what, count_unless_pipe(source)?),
             sent: VecDeque::new(),
-            hasher: RandomState::new(),
-            loaded: 0,
             stopped: None,
-        }
+        })
     }
 
-    /// Sends all batches; answers with the number of items that were applied.
+    /// Sends all batches and waits for their answers.
     async fn through(
         mut self,
         mut batches: mpsc::Receiver<Result<Batch, LoadError>>,
-    ) -> Result<u64, LoadError> {
+    ) -> Result<(), LoadError> {
         loop {
-            let batch = batches.recv().await;
-            let batch = batch.ok_or_else(|| unfinished(&self.file))??;
+            let batch = match batches.recv().await.ok_or_else(|| unfinished(&self.file))? {
+                Ok(batch) => batch,
+                Err(error) => {
+                    self.drain().await?;
+                    return Err(after_storing(error, self.totals.stored));
+                }
+            };
             let is_last = batch.is_last;
             self.send(batch).await?;
             if is_last || self.stopped.is_some() {
@@ -370,49 +461,76 @@ impl<'a> Run<'a> {
         self.finish().await
     }
 
-    async fn send(&mut self, batch: Batch) -> Result<(), LoadError> {
-        for refused in batch.refused {
+    async fn send(&mut self, mut batch: Batch) -> Result<(), LoadError> {
+        self.totals.findings.note_empty_source(&self.file, &batch);
+        let ends = &mut self.totals.ends;
+        ends.check(&self.file, &mut batch, self.on_error).await?;
+        for refused in std::mem::take(&mut batch.refused) {
             self.bar.inc(1);
             self.reject(refused)?;
         }
-        if batch.origins.is_empty() {
+        if batch.origins.is_empty() && self.timed.is_none() {
             return Ok(());
         }
-        let named = batch.memories.iter().filter(|memory| !memory.id.is_empty());
-        let ids: HashSet<u64> = named
-            .map(|memory| self.hasher.hash_one(&memory.id))
+        let ids: Vec<IdKey> = batch
+            .memories
+            .iter()
+            .map(|memory| id_key(&memory.id))
             .collect();
         // Batches under way have no order among each other, and of two lines with one id the later counts.
-        if self.sent.iter().any(|sent| !sent.ids.is_disjoint(&ids)) {
-            let reports = self.importer.finish().await?;
-            reports
-                .into_iter()
-                .try_for_each(|report| self.report(report))?;
+        let distinct: HashSet<&IdKey> = ids.iter().collect();
+        let mut under_way = self.sent.iter().flat_map(|sent| &sent.ids);
+        if under_way.any(|id| distinct.contains(id)) {
+            self.drain().await?;
         }
-        let origins = batch.origins;
-        self.sent.push_back(Sent { origins, ids });
-        let reports = self.importer.send(batch.memories, batch.edges).await?;
+        let reports = if let Some(timed) = &mut self.timed {
+            batch.is_last |= self.stopped.is_some();
+            let (chunk, origins) = timed
+                .chunk(batch)
+                .map_err(|bad| io_error(&self.file)(std::io::Error::other(bad)))?;
+            if origins.is_empty() {
+                return Ok(());
+            }
+            self.sent.push_back(Sent { origins, ids });
+            self.importer.send_chunk(chunk).await?
+        } else {
+            self.totals.findings.note_dropped_times(&batch);
+            let origins = batch.origins;
+            self.sent.push_back(Sent { origins, ids });
+            self.importer.send(batch.memories, batch.edges).await?
+        };
         reports
             .into_iter()
             .try_for_each(|report| self.report(report))
     }
 
-    async fn finish(mut self) -> Result<u64, LoadError> {
-        for report in self.importer.finish().await? {
-            self.report(report)?;
-        }
+    /// Waits for the answers to all batches under way.
+    async fn drain(&mut self) -> Result<(), LoadError> {
+        let reports = self.importer.finish().await?;
+        reports
+            .into_iter()
+            .try_for_each(|report| self.report(report))
+    }
+
+    async fn finish(mut self) -> Result<(), LoadError> {
+        self.drain().await?;
         self.bar.finish();
-        self.rejects
+        let rejects = &mut *self.totals.rejects;
+        rejects
             .flush()
-            .map_err(io_error(&self.rejects.path().display().to_string()))?;
-        self.stopped
-            .map_or(Ok(self.loaded), |reject| Err(reject.into()))
+            .map_err(io_error(&rejects.path().display().to_string()))?;
+        self.stopped.map_or(Ok(()), |reject| Err(reject.into()))
     }
 
     fn report(&mut self, report: BatchReport) -> Result<(), LoadError> {
-        let origins = self.sent.pop_front().unwrap_or_default().origins;
+        let Sent { origins, ids } = self.sent.pop_front().unwrap_or_default();
         self.bar.inc(origins.len() as u64);
-        self.loaded += report.memories + report.edges;
+        self.totals.stored += report.memories + report.edges;
+        self.totals.findings.present += report.present;
+        // After a rejection the server is asked about these ids instead.
+        if report.rejected.is_empty() {
+            self.totals.ends.add(ids);
+        }
         for refused in report.rejected {
             let origin = origins.get(refused.position as usize);
             let origin = origin.unwrap_or_else(|| Origin {
@@ -433,8 +551,20 @@ impl<'a> Run<'a> {
         if self.on_error == OnError::Stop {
             self.stopped.get_or_insert_with(|| reject.clone());
         }
-        report(self.rejects, reject)
+        report(self.totals.rejects, reject)
     }
+}
+
+/// Adds to an error in the middle of an input that the import was stored in part.
+fn after_storing(error: LoadError, stored: u64) -> LoadError {
+    let (file, cause) = match error {
+        LoadError::Io { file, error } if stored > 0 => (file, error.to_string()),
+        LoadError::Npy { file, error } if stored > 0 => (file, error.to_string()),
+        other => return other,
+    };
+    let message = format!("{cause}; {stored} records were stored before this error");
+    let error = std::io::Error::other(message);
+    LoadError::Io { file, error }
 }
 
 impl Refused {

@@ -4,10 +4,16 @@
 
 mod batches;
 pub mod colocate;
+pub(super) mod decode;
+pub(super) mod ends;
 pub mod fill;
 pub mod jsonl;
+pub(super) mod layout;
 pub mod lines;
 pub mod load;
 pub mod npy;
 pub mod progress;
+pub(super) mod record;
 pub mod rejects;
+pub(super) mod source;
+mod timed;

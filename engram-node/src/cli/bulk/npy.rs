@@ -1,14 +1,18 @@
-//! Reading and writing NumPy's `.npy` files, as far as embeddings need them: float16 or float32,
-//! little-endian, C order, one or two dimensions.
+//! Reads and writes NumPy's `.npy` files of embeddings: floats or integers of either byte order, in
+//! C or Fortran order. Values are converted to float32.
 //!
 //! Layout: `\x93NUMPY`, version (1.0 to 3.0), length of the header (u16 for 1.0, u32 after), the
 //! header (a Python dict literal padded with spaces to a line break), then the rows.
 
 use std::io::{Read, Seek, SeekFrom, Write};
 
+use engram_core::limits::DIMENSION_MAX;
+
+/// Largest array in Fortran order, in bytes. Its rows are scattered, so it is held in memory.
+const FORTRAN_BYTES_MAX: usize = 1 << 30;
 /// Longest header that is read, in bytes.
 const HEADER_BYTES_MAX: usize = 64 << 10;
-const MAGIC: &[u8; 6] = b"\x93NUMPY";
+pub(in crate::cli) const MAGIC: &[u8; 6] = b"\x93NUMPY";
 /// Magic, version and length of a version 1.0 file.
 const PREFIX_BYTES: usize = 10;
 /// Where the data of a file written here begins: room for any row count, and 64-byte aligned.
@@ -19,36 +23,70 @@ const DATA_START: usize = 128;
 pub enum NpyError {
     #[error("{0}")]
     Io(#[from] std::io::Error),
-    #[error("it does not begin like a .npy file")]
+    #[error("it is not a .npy file; write it with numpy.save")]
     Magic,
-    #[error("format version {0}.{1} is not known")]
+    #[error(".npy format version {0}.{1} is not supported")]
     Version(u8, u8),
-    #[error("its header is malformed: {0}")]
+    #[error("its .npy header is malformed: {0}")]
     Header(&'static str),
-    #[error("its values are {0:?}; float16 ('<f2') and float32 ('<f4') are read")]
+    #[error("its dtype is {0:?}; expected float16, float32, float64 or integers")]
     Type(String),
-    #[error("it is in Fortran order; save it with numpy.ascontiguousarray")]
+    #[error("it is in Fortran order and larger than 1 GiB; save it with numpy.ascontiguousarray")]
     FortranOrder,
-    #[error("its shape is {0:?}; one row per memory is expected: (rows, dimension)")]
+    #[error(
+        "its shape is {0:?}; expected (rows, dimension) with a dimension of 1 to {DIMENSION_MAX}"
+    )]
     Shape(Vec<usize>),
-    #[error("it ends within row {row} of {rows}")]
+    #[error("it is truncated: its header declares {rows} rows, but only {row} are complete")]
     Truncated { row: usize, rows: usize },
-    #[error("it goes on after its {rows} rows")]
+    #[error("it has more data than the {rows} rows that its header declares")]
     Trailing { rows: usize },
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Element {
-    Float16,
-    Float32,
+/// The dtype of an array.
+#[derive(Clone, Copy, Debug)]
+struct Element {
+    bytes: usize,
+    big_endian: bool,
+    /// From the bits of one value.
+    convert: fn(u64) -> f32,
 }
 
 impl Element {
-    fn bytes(self) -> usize {
-        match self {
-            Self::Float16 => 2,
-            Self::Float32 => 4,
-        }
+    fn parse(description: &str) -> Option<Self> {
+        let (order, kind) = description.split_at_checked(1)?;
+        let big_endian = match order {
+            "<" | "|" => false,
+            ">" => true,
+            _ => return None,
+        };
+        let (bytes, convert): (usize, fn(u64) -> f32) = match kind {
+            "f2" => (2, |bits| half::f16::from_bits(bits as u16).to_f32()),
+            "f4" => (4, |bits| f32::from_bits(bits as u32)),
+            "f8" => (8, |bits| f64::from_bits(bits) as f32),
+            "i1" => (1, |bits| f32::from(bits as i8)),
+            "i2" => (2, |bits| f32::from(bits as i16)),
+            "i4" => (4, |bits| bits as i32 as f32),
+            "i8" => (8, |bits| bits as i64 as f32),
+            "u1" => (1, |bits| bits as f32),
+            "u2" => (2, |bits| bits as f32),
+            "u4" => (4, |bits| bits as f32),
+            "u8" => (8, |bits| bits as f32),
+            _ => return None,
+        };
+        Some(Self {
+            bytes,
+            big_endian,
+            convert,
+        })
+    }
+
+    fn decode(self, bytes: &[u8]) -> f32 {
+        let append = |bits: u64, byte: &u8| bits << 8 | u64::from(*byte);
+        (self.convert)(match self.big_endian {
+            true => bytes.iter().fold(0, append),
+            false => bytes.iter().rev().fold(0, append),
+        })
     }
 }
 
@@ -59,7 +97,11 @@ pub struct NpyReader<R> {
     element: Element,
     rows: usize,
     dimension: usize,
+    fortran_order: bool,
+    /// Bytes before the first value.
+    data_start: u64,
     next: usize,
+    /// One row; in Fortran order, the whole array.
     buffer: Vec<u8>,
 }
 
@@ -69,31 +111,57 @@ impl<R: Read> NpyReader<R> {
     /// # Errors
     /// When the file is no `.npy` of a kind that is read here.
     pub fn new(mut source: R) -> Result<Self, NpyError> {
-        let header = read_header(&mut source)?;
+        let (header, data_start) = read_header(&mut source)?;
+        let header = header.replace('"', "'");
         let description = field(&header, "descr").ok_or(NpyError::Header("no 'descr'"))?;
-        let element = match description.trim_matches(['\'', '"']) {
-            "<f2" => Element::Float16,
-            "<f4" => Element::Float32,
-            other => return Err(NpyError::Type(other.to_owned())),
-        };
-        match field(&header, "fortran_order") {
-            Some("False") => {}
-            Some("True") => return Err(NpyError::FortranOrder),
+        let description = description.trim_matches('\'');
+        let element =
+            Element::parse(description).ok_or_else(|| NpyError::Type(description.to_owned()))?;
+        let fortran_order = match field(&header, "fortran_order") {
+            Some("False") => false,
+            Some("True") => true,
             _ => return Err(NpyError::Header("no 'fortran_order'")),
-        }
+        };
         let (rows, dimension) = rows_and_dimension(shape(&header)?)?;
-        let row_bytes = dimension
-            .checked_mul(element.bytes())
-            .ok_or(NpyError::Header("a row does not fit in memory"))?;
-        let buffer = vec![0; row_bytes];
+        let data_bytes = rows
+            .checked_mul(dimension * element.bytes)
+            .ok_or(NpyError::Header("'shape' is larger than any file"))?;
+        if fortran_order && data_bytes > FORTRAN_BYTES_MAX {
+            return Err(NpyError::FortranOrder);
+        }
         Ok(Self {
             source,
             element,
             rows,
             dimension,
+            fortran_order,
+            data_start,
             next: 0,
-            buffer,
+            buffer: Vec::new(),
         })
+    }
+
+    /// Compares the header with the size of the whole file, to find damage before any row is used.
+    pub(super) fn check_length(&self, file_bytes: u64) -> Result<(), NpyError> {
+        let data_bytes = file_bytes.saturating_sub(self.data_start);
+        match data_bytes.cmp(&((self.rows * self.row_bytes()) as u64)) {
+            std::cmp::Ordering::Less => Err(self.truncated(data_bytes as usize)),
+            std::cmp::Ordering::Equal => Ok(()),
+            std::cmp::Ordering::Greater => Err(NpyError::Trailing { rows: self.rows }),
+        }
+    }
+
+    fn row_bytes(&self) -> usize {
+        self.dimension * self.element.bytes
+    }
+
+    fn truncated(&self, data_bytes: usize) -> NpyError {
+        let rows = self.rows;
+        let row = match self.fortran_order {
+            true => (data_bytes / self.element.bytes).saturating_sub(rows * (self.dimension - 1)),
+            false => data_bytes / self.row_bytes(),
+        };
+        NpyError::Truncated { row, rows }
     }
 
     pub fn rows(&self) -> usize {
@@ -112,58 +180,59 @@ impl<R: Read> NpyReader<R> {
         if self.next == self.rows {
             return self.expect_end().map(|()| None);
         }
-        if let Err(error) = self.source.read_exact(&mut self.buffer) {
-            return Err(match error.kind() {
-                std::io::ErrorKind::UnexpectedEof => NpyError::Truncated {
-                    row: self.next,
-                    rows: self.rows,
-                },
-                _ => error.into(),
-            });
-        }
+        let (first, stride) = if self.fortran_order {
+            if self.next == 0 {
+                self.read_rows(self.rows)?;
+            }
+            (self.next, self.rows)
+        } else {
+            self.read_rows(1)?;
+            (0, 1)
+        };
         self.next += 1;
-        Ok(Some(decode(self.element, &self.buffer)))
+        let values = self.buffer.chunks_exact(self.element.bytes);
+        let row = values.skip(first).step_by(stride);
+        Ok(Some(row.map(|bytes| self.element.decode(bytes)).collect()))
+    }
+
+    /// The buffer grows with the data that arrives, not with what the header claims.
+    fn read_rows(&mut self, rows: usize) -> Result<(), NpyError> {
+        let wanted = rows * self.row_bytes();
+        self.buffer.clear();
+        let mut source = self.source.by_ref().take(wanted as u64);
+        let read = source.read_to_end(&mut self.buffer)?;
+        if read < wanted {
+            return Err(self.truncated(self.next * self.row_bytes() + read));
+        }
+        Ok(())
     }
 
     fn expect_end(&mut self) -> Result<(), NpyError> {
-        let mut byte = [0];
-        match self.source.read(&mut byte)? {
+        match self.source.by_ref().take(1).read_to_end(&mut Vec::new())? {
             0 => Ok(()),
             _ => Err(NpyError::Trailing { rows: self.rows }),
         }
     }
 }
 
-fn decode(element: Element, bytes: &[u8]) -> Vec<f32> {
-    match element {
-        Element::Float16 => bytes
-            .chunks_exact(2)
-            .map(|pair| half::f16::from_le_bytes([pair[0], pair[1]]).to_f32())
-            .collect(),
-        Element::Float32 => bytes
-            .chunks_exact(4)
-            .map(|quad| f32::from_le_bytes([quad[0], quad[1], quad[2], quad[3]]))
-            .collect(),
-    }
-}
-
-fn read_header(source: &mut impl Read) -> Result<String, NpyError> {
+/// The header, and the offset at which it ends.
+fn read_header(source: &mut impl Read) -> Result<(String, u64), NpyError> {
     let mut prefix = [0; 8];
     read_or(source, &mut prefix, NpyError::Magic)?;
     if &prefix[..6] != MAGIC {
         return Err(NpyError::Magic);
     }
     let cut = || NpyError::Header("the file ends within it");
-    let length = match (prefix[6], prefix[7]) {
+    let (length, prefix_bytes) = match (prefix[6], prefix[7]) {
         (1, 0) => {
             let mut length = [0; 2];
             read_or(source, &mut length, cut())?;
-            usize::from(u16::from_le_bytes(length))
+            (usize::from(u16::from_le_bytes(length)), PREFIX_BYTES)
         }
         (2 | 3, 0) => {
             let mut length = [0; 4];
             read_or(source, &mut length, cut())?;
-            u32::from_le_bytes(length) as usize
+            (u32::from_le_bytes(length) as usize, PREFIX_BYTES + 2)
         }
         (major, minor) => return Err(NpyError::Version(major, minor)),
     };
@@ -172,7 +241,8 @@ fn read_header(source: &mut impl Read) -> Result<String, NpyError> {
     }
     let mut header = vec![0; length];
     read_or(source, &mut header, cut())?;
-    String::from_utf8(header).map_err(|_| NpyError::Header("it is not text"))
+    let header = String::from_utf8(header).map_err(|_| NpyError::Header("it is not text"))?;
+    Ok((header, (prefix_bytes + length) as u64))
 }
 
 fn read_or(source: &mut impl Read, buffer: &mut [u8], short: NpyError) -> Result<(), NpyError> {
@@ -205,23 +275,29 @@ fn shape(header: &str) -> Result<Vec<usize>, NpyError> {
     let inner = text
         .strip_prefix('(')
         .and_then(|text| text.strip_suffix(')'))
-        .ok_or(NpyError::Header("'shape' is no tuple"))?;
+        .ok_or(NpyError::Header("'shape' is not a tuple"))?;
     let sizes = inner
         .split(',')
         .map(str::trim)
         .filter(|size| !size.is_empty());
     sizes
         .map(|size| {
-            size.parse()
-                .map_err(|_| NpyError::Header("'shape' is no tuple of sizes"))
+            // Python 2 wrote sizes as `3L`.
+            size.trim_end_matches('L')
+                .parse()
+                .map_err(|_| NpyError::Header("'shape' is not a tuple of sizes"))
         })
         .collect()
 }
 
 fn rows_and_dimension(shape: Vec<usize>) -> Result<(usize, usize), NpyError> {
-    match shape.as_slice() {
-        [dimension] if *dimension > 0 => Ok((1, *dimension)),
-        [rows, dimension] if *dimension > 0 => Ok((*rows, *dimension)),
+    let allowed = 1..=DIMENSION_MAX as usize;
+    match *shape.as_slice() {
+        [dimension] if allowed.contains(&dimension) => Ok((1, dimension)),
+        // Stacking the outputs of a model, one batch of one at a time, gives the second form.
+        [rows, dimension] | [rows, 1, dimension] if allowed.contains(&dimension) => {
+            Ok((rows, dimension))
+        }
         _ => Err(NpyError::Shape(shape)),
     }
 }
@@ -343,12 +419,7 @@ mod tests {
             read(&file(9, ONE_BY_TWO, &[])),
             Err(NpyError::Version(9, 0))
         ));
-        assert!(matches!(read(&with("<f2", "<f8")), Err(NpyError::Type(t)) if t == "<f8"));
-        assert!(matches!(read(&with("<f2", ">f2")), Err(NpyError::Type(_))));
-        assert!(matches!(
-            read(&with("False", "True")),
-            Err(NpyError::FortranOrder)
-        ));
+        assert!(matches!(read(&with("<f2", "<c8")), Err(NpyError::Type(t)) if t == "<c8"));
         assert!(matches!(
             read(&with("(1, 2)", "(1, 2, 3)")),
             Err(NpyError::Shape(_))
