@@ -8,6 +8,7 @@ use engram_client::{Client, TlsOptions};
 
 use super::failure::Failure;
 use super::output::Output;
+use super::text::escape;
 
 // Options of every command that talks to a cluster. No doc comment, for the same reason as below.
 #[derive(Clone, Debug, Args)]
@@ -113,10 +114,7 @@ impl ClientArgs {
         if let Some(path) = &self.token_file {
             let bytes = read(path)?;
             let text = String::from_utf8(bytes).map_err(|_| {
-                Failure::usage(
-                    format!("{}: the file is not valid UTF-8", path.display()),
-                    "",
-                )
+                Failure::usage(format!("{}: the file is not valid UTF-8", shown(path)), "")
             })?;
             return Ok(Some(text.trim().to_owned()));
         }
@@ -143,7 +141,11 @@ impl ClientArgs {
 }
 
 fn read(path: &Path) -> Result<Vec<u8>, Failure> {
-    std::fs::read(path).map_err(|error| Failure::usage(format!("{}: {error}", path.display()), ""))
+    std::fs::read(path).map_err(|error| Failure::usage(format!("{}: {error}", shown(path)), ""))
+}
+
+fn shown(path: &Path) -> String {
+    escape(&path.to_string_lossy()).into_owned()
 }
 
 /// A number with a unit: ms, s, m or h.

@@ -118,7 +118,7 @@ impl From<LoadError> for Failure {
                 let mut failure = Self::from(error);
                 if failure.outcome == Some(Outcome::Unknown) {
                     failure.next = "engram cluster status; then import again (memories are \
-                        replaced by the same ones, associations would be counted again)"
+                        overwritten unchanged, but associations are counted again)"
                         .to_owned();
                 }
                 failure
@@ -131,7 +131,7 @@ impl From<LoadError> for Failure {
             LoadError::Stopped { .. } => Self::new(
                 Exit::Refused,
                 message,
-                "mend the line, or import with --on-error skip",
+                "fix the line, or import with --on-error skip",
             ),
             LoadError::Io { .. }
             | LoadError::Npy { .. }
