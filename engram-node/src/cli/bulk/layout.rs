@@ -32,7 +32,7 @@ pub const FILES: [&str; 6] = [
     MANIFEST,
 ];
 
-const MANIFEST_BYTES_MAX: u64 = 1 << 20;
+const SPACE_FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// An unknown field is an error: it may be a setting that the copy would lose.
 #[derive(Debug, Serialize, Deserialize)]
@@ -77,7 +77,7 @@ impl Manifest {
             }
             let mut text = Vec::new();
             let file = utf8(Box::new(std::fs::File::open(&path)?))?;
-            file.take(MANIFEST_BYTES_MAX).read_to_end(&mut text)?;
+            file.take(SPACE_FILE_BYTES_MAX).read_to_end(&mut text)?;
             let manifest: Self = serde_json::from_slice(&text)?;
             if !manifest.complete {
                 return Err(invalid("the export did not finish; export the space again"));
