@@ -352,6 +352,22 @@ fn salvage_keeps_the_records_around_a_rotten_block() {
 }
 
 #[test]
+fn a_rotten_block_of_deleted_records_is_reported() {
+    let store = Store::new();
+    let storage = store.open().expect("opens");
+    (0..20).for_each(|key| put(&storage, Family::Log, key, 5_000, true));
+    drop(storage);
+    let mut batch = Batch::new();
+    batch.delete_range(Family::Log, [0], [18]);
+    let written = store.open().expect("opens").write(batch, Durability::Sync);
+    written.expect("written");
+    edit(&store.files(".sst")[0], |bytes| bytes[52_000] ^= 1);
+    let (salvage, _workspace) = store.salvage();
+    assert_eq!(salvage.findings.len(), 1);
+    assert_eq!(keys(&salvage.storage, Family::Log), [18, 19]);
+}
+
+#[test]
 fn a_record_of_merged_batches_decodes() {
     let header = RecordHeader {
         previous: 0,

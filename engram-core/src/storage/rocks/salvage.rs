@@ -8,13 +8,13 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use rocksdb::{DB, Options};
+use rocksdb::{DB, IteratorMode, Options, ReadOptions};
 
 use super::files::{
     CURRENT, MANIFEST_PREFIX, StoreLock, TABLE_SUFFIX, WAL_SUFFIX, io_error, numbered, truncate,
 };
 use super::recovery::{Baseline, current_manifest, cut_wal, describe_loss, torn_manifest_tail};
-use super::{RocksSettings, RocksStorage, open_error, tables};
+use super::{RocksSettings, RocksStorage, open_error, read_error, tables};
 use crate::storage::wal::{Side, decode_batch};
 use crate::storage::{
     Batch, Durability, Family, Order, Reader as _, Storage as _, StorageError, prefix_end,
@@ -66,6 +66,7 @@ impl Salvage {
                 });
             }
             Ok((storage, baseline, _)) => {
+                findings.push("a table file has unreadable blocks".into());
                 drop(storage);
                 fs::rename(&target, &scratch).map_err(io_error(&target))?;
                 (RocksStorage::open_with(&scratch, settings)?, Some(baseline))
@@ -83,7 +84,7 @@ impl Salvage {
         for family in Family::ALL {
             if !copy_family(&readable, &storage, family)? {
                 let family = family.name();
-                findings.push(format!("a table of family {family} has unreadable blocks"));
+                findings.push(format!("some records of family {family} are unreadable"));
             }
         }
         drop(readable);
@@ -239,10 +240,21 @@ fn keys_end() -> Vec<u8> {
     prefix_end(&[u8::MAX; 8])
 }
 
+/// Whether every block can be read. That includes blocks of deleted records, which a compaction fails on.
 fn is_readable(storage: &RocksStorage) -> Result<bool, StorageError> {
+    let shared = &storage.shared;
     for family in Family::ALL {
-        let mut records = storage.scan(family, &[], &keys_end(), Order::Ascending);
-        match records.find_map(Result::err) {
+        let mut options = ReadOptions::default();
+        #[allow(
+            deprecated,
+            reason = "no other option reads blocks under a range deletion"
+        )]
+        options.set_ignore_range_deletions(true);
+        let mut records =
+            shared
+                .db
+                .iterator_cf_opt(shared.family(family), options, IteratorMode::Start);
+        match records.find_map(Result::err).map(read_error(family)) {
             None => {}
             Some(StorageError::Corrupt { .. }) => return Ok(false),
             Some(error) => return Err(error),
