@@ -124,6 +124,14 @@ simulate-mutants: SEEDS ?= 500
 simulate-mutants: bootstrap ## planted bugs, each of which the simulation must find (ARGS="--name X")
 	@$(SIMULATE) mutants --seeds $(SEEDS) --jobs $(JOBS) $(ARGS)
 
+.PHONY: fuzz
+fuzz: TARGETS ?= npy filter snapshot backup log-record wal
+fuzz: FUZZ_SECONDS ?= 300
+fuzz: bootstrap ## coverage-guided fuzzing of the parsers: fuzz/README.md (TARGETS=snapshot FUZZ_SECONDS=300)
+	@RUSTC_WORKSPACE_WRAPPER=$(CURDIR)/fuzz/instrument.sh $(CARGO) build $(SELECT) --example fuzz \
+	  --features engram-fuzz/libfuzzer --config profile.dev.package.engram-core.opt-level=1
+	@fuzz/run.sh $(TARGET_DIR)/debug/examples/fuzz $(TARGET_DIR)/fuzz $(FUZZ_SECONDS) $(TARGETS)
+
 bench: bootstrap ## WordNet through three nodes: import, recall, spread (ENGRAM_DATA=directory that holds wordnet/)
 	@$(CARGO) build $(SELECT) --bins --examples --profile $(PROFILE)
 	@scripts/bench-cluster.sh $(TARGET_DIR)/$(PROFILE_DIR) wordnet $(ARGS)

@@ -53,6 +53,8 @@ pub use node::Consensus;
 use node::Inner;
 pub use rest::{Pulse, Pulses};
 pub use snapshot::TransferCounts;
+#[doc(hidden)] // Public for the fuzz targets.
+pub use snapshot::{FrameReader, FrameWriter};
 pub use tokio_rt::seed_this_thread;
 
 use crate::staging::Staging;

@@ -464,14 +464,14 @@ impl FileHash {
 }
 
 /// Frames and hashes what the machine writes.
-struct FrameWriter {
+pub struct FrameWriter {
     file: Box<dyn FileWriter>,
     hash: blake3::Hasher,
     frame: Vec<u8>,
 }
 
 impl FrameWriter {
-    fn begin(file: Box<dyn FileWriter>, meta: &SnapshotMeta) -> io::Result<Self> {
+    pub fn begin(file: Box<dyn FileWriter>, meta: &SnapshotMeta) -> io::Result<Self> {
         let mut writer = Self {
             file,
             hash: blake3::Hasher::new(),
@@ -502,7 +502,7 @@ impl FrameWriter {
         Ok(())
     }
 
-    fn finish(mut self) -> io::Result<()> {
+    pub fn finish(mut self) -> io::Result<()> {
         self.end_frame()?;
         self.put(&0u32.to_be_bytes())?;
         let hash = self.hash.finalize();
@@ -539,7 +539,7 @@ pub struct FrameReader {
 }
 
 impl FrameReader {
-    fn begin(mut file: Box<dyn Read + Send>) -> io::Result<Self> {
+    pub fn begin(mut file: Box<dyn Read + Send>) -> io::Result<Self> {
         let mut hash = blake3::Hasher::new();
         let mut head = [0; 9];
         take(&mut file, &mut hash, &mut head)?;

@@ -9,7 +9,8 @@
 mod fences;
 mod marks;
 mod reader;
-mod record;
+#[doc(hidden)] // Public for the fuzz targets.
+pub mod record;
 #[cfg(feature = "rocksdb")]
 pub(crate) mod salvage;
 mod store;
