@@ -324,6 +324,11 @@ pub const REGISTRY: &[Bug] = &[
         "linearizability: a read that is older than a write at the new primary",
     ),
     bug(
+        "one-follower-confirms-five",
+        "one follower's vote confirms the leader of a group in which the two are no majority",
+        "linearizability: reads at a follower that was cut off together with its leader",
+    ),
+    bug(
         "one-observation-a-request",
         "several observations of one request count as one",
         "backups: a space that was imported from rows lacks evidence",

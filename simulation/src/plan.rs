@@ -133,6 +133,8 @@ pub enum Fault {
         both: bool,
         length: Duration,
     },
+    /// The leader of a group of five and one of its followers are cut off from all other nodes.
+    MinorityLeader { choice: u32, length: Duration },
     /// Messages between the two wait until the end, then all arrive.
     Clog {
         between: (Host, Host),
@@ -249,6 +251,7 @@ impl Fault {
             Self::Pause { .. } => "pause",
             Self::Cut { both: true, .. } => "cut",
             Self::Cut { both: false, .. } => "cut-one-way",
+            Self::MinorityLeader { .. } => "minority-leader",
             Self::Clog { .. } => "clog",
             Self::Reset { .. } => "reset",
             Self::Weather { .. } => "weather",
@@ -300,6 +303,7 @@ impl Fault {
             Self::Cut { from, to, .. } => from.iter().chain(to).copied().collect(),
             Self::Clog { between, .. } => vec![between.0, between.1],
             Self::Weather { .. }
+            | Self::MinorityLeader { .. }
             | Self::Join
             | Self::Transfer { .. }
             | Self::Move { .. }
@@ -323,6 +327,7 @@ impl Fault {
             | Self::CorruptRecord { down, .. } => *down,
             Self::Pause { length, .. }
             | Self::Cut { length, .. }
+            | Self::MinorityLeader { length, .. }
             | Self::Clog { length, .. }
             | Self::Weather { length, .. }
             | Self::SlowDisk { length, .. }

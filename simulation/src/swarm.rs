@@ -82,6 +82,10 @@ const DEAR_SNAPSHOTS: f64 = 0.2;
 /// and their rate in bytes a second.
 const SLOW_TRANSFERS: f64 = 0.25;
 const SLOW_RATE: u64 = 32 << 10;
+/// Share of the seeds with five nodes in which a leader is cut off together with one follower.
+const MINORITY_LEADERS: f64 = 0.6;
+/// Long enough for the majority to elect a leader and for clients to find it.
+const MINORITY_MILLIS: std::ops::RangeInclusive<u64> = 8_000..=12_000;
 /// Nodes that may join in one run.
 const JOINS_MAX: usize = 2;
 
@@ -144,6 +148,7 @@ pub fn plan(seed: u64) -> Plan {
     let mut plan = earlier_plan(seed);
     let rng = &mut generator(b"later plan", seed);
     add_workloads(rng, &mut plan);
+    add_minority_leader(&mut generator(b"minority leader", seed), &mut plan);
     add_departure(rng, &mut plan);
     add_loads(&mut generator(b"bulk loads", seed), &mut plan);
     if generator(b"snapshots", seed).random_bool(SNAPSHOTS) {
@@ -394,6 +399,30 @@ fn draw_faults(
     }
     faults.sort_by_key(|event| event.at);
     faults
+}
+
+/// Registers get five replicas, and their leader is cut off with one follower, once in each half of the run.
+/// If the plan has no registers, they replace its first workload.
+fn add_minority_leader(rng: &mut StdRng, plan: &mut Plan) {
+    // Seeds with growing spaces begin with a long cut of their own; two cuts at once may leave no majority.
+    let grows = generator(b"growth", plan.seed).random_bool(GROWTH);
+    if !rng.random_bool(MINORITY_LEADERS) || plan.nodes < 5 || grows {
+        return;
+    }
+    let kind = WorkloadKind::Register;
+    let registers = plan.workloads.iter().position(|one| one.kind == kind);
+    let place = registers.unwrap_or(0);
+    plan.workloads[place].kind = kind;
+    let space = &mut plan.spaces[place];
+    kind.name().clone_into(&mut space.name);
+    space.replicas = 5;
+    for begins in [5_000..=20_000, 35_000..=48_000] {
+        let fault = Fault::MinorityLeader {
+            choice: rng.random_range(0..1_024),
+            length: millis(rng, MINORITY_MILLIS),
+        };
+        insert(plan, millis(rng, begins), fault);
+    }
 }
 
 /// A node leaves for good; where there would be too few, another one has joined before.
@@ -832,9 +861,9 @@ mod tests {
                 .collect()
         };
         let all: BTreeSet<_> = (0..200).flat_map(kinds).collect();
-        // A power cut is a crash of every node, and named so; departures, losses, cut repairs, slow receivers
-        // and the three of an upgrade are drawn apart.
-        assert_eq!(all.len(), KINDS.len() + 6);
+        // A power cut is a crash of every node, and named so; departures, losses, cut repairs, slow receivers,
+        // minority leaders and the three of an upgrade are drawn apart.
+        assert_eq!(all.len(), KINDS.len() + 7);
         let few = (0..200).filter(|seed| kinds(*seed).len() <= 6).count();
         let many = (0..200).filter(|seed| kinds(*seed).len() >= 10).count();
         assert!(few > 10 && many > 10);

@@ -77,7 +77,9 @@ impl Standing {
         let is_majority = |voters: &BTreeSet<u64>| {
             let both = [leader, follower];
             let agree = both.iter().filter(|node| voters.contains(node)).count();
-            leader != follower && agree > voters.len() / 2
+            leader != follower
+                && (agree > voters.len() / 2
+                    || (agree == 2 && planted!("one-follower-confirms-five")))
         };
         // Before its first own entry is committed, a leader may not know all that is.
         let committed = self.committed.filter(|last| last.term == self.vote.term)?;

@@ -18,7 +18,7 @@ use futures::future::{join, join_all};
 use super::reads::{Read, ReadAt};
 use super::refusal::Refusal;
 use super::{Deadline, Router};
-use crate::control::PartitionRecord;
+use crate::control::{ClusterMap, PartitionRecord};
 
 /// Groups of one question: a space has no more.
 pub const CONFIRM_GROUPS_MAX: usize = PARTITIONS_MAX as usize;
@@ -28,7 +28,8 @@ const CATCH_UP_MAX: Duration = Duration::from_millis(20);
 /// How long leaders may take to say it, where another way is left.
 const CONFIRM_MAX: Duration = Duration::from_millis(250);
 
-/// Members of a group of which two are a majority.
+/// Members of a group of which two are a majority. A larger group asks its majority at once instead of
+/// waiting for one vote first. Safety does not depend on this: `read_position` counts the voters itself.
 const WITNESSED_MAX: usize = 3;
 
 /// What another node is asked about: groups that it leads, and groups that it follows this node in.
@@ -78,17 +79,7 @@ impl Router {
             }
         }
         let own = by_leader.remove(&self.local()).unwrap_or_default();
-        let mut unwitnessed = Vec::new();
-        let map = self.map();
-        for group in own.followed {
-            let members = map.replicas(group);
-            // Only one that is asked anyway: it leads, so it was there a moment ago.
-            let mut asked = by_leader.iter_mut();
-            match asked.find(|(node, _)| members.contains(node)) {
-                Some((_, question)) if members.len() <= WITNESSED_MAX => question.led.push(group),
-                _ => unwitnessed.push(group),
-            }
-        }
+        let unwitnessed = assign_witnesses(&self.map(), own.followed, &mut by_leader);
         let asked = by_leader.iter().map(async |(leader, groups)| {
             let answers = self.catch_up_with(*leader, groups, wait).await;
             let answers = groups.followed.iter().chain(&groups.led).zip(answers);
@@ -207,6 +198,26 @@ impl Router {
     }
 }
 
+/// Adds each group that this node leads to the question for one of its followers, where that follower's
+/// vote is enough. Returns the other groups.
+fn assign_witnesses(
+    map: &ClusterMap,
+    led: Vec<GroupId>,
+    questions: &mut BTreeMap<NodeId, Question>,
+) -> Vec<GroupId> {
+    let mut unwitnessed = Vec::new();
+    for group in led {
+        let members = map.replicas(group);
+        // Only one that is asked anyway: it leads, so it was there a moment ago.
+        let mut asked = questions.iter_mut();
+        match asked.find(|(node, _)| members.contains(node)) {
+            Some((_, question)) if members.len() <= WITNESSED_MAX => question.led.push(group),
+            _ => unwitnessed.push(group),
+        }
+    }
+    unwitnessed
+}
+
 /// A leader of the version before answers nothing.
 fn position(answer: Option<ConfirmedGroup>) -> Result<u64, Refusal> {
     match answer.and_then(|answer| answer.answer) {
@@ -237,5 +248,35 @@ fn is_of_state(query: &ReadQuery) -> bool {
             | Query::BackUpPage(_),
         )
         | None => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::control::GroupRecord;
+
+    #[test]
+    fn one_follower_is_asked_to_confirm_only_groups_of_up_to_three() {
+        let group = |size: u64| {
+            let replicas: Vec<NodeId> = (1..=size).map(NodeId).collect();
+            let record = GroupRecord {
+                id: GroupId(size),
+                founders: replicas.clone(),
+                replicas,
+                shared: false,
+                change: None,
+            };
+            (record.id, record)
+        };
+        let map = ClusterMap {
+            groups: (1..=5).map(group).collect(),
+            ..ClusterMap::default()
+        };
+        let mut questions = BTreeMap::from([(NodeId(2), Question::default())]);
+        let led = map.groups.keys().copied().collect();
+        let unwitnessed = assign_witnesses(&map, led, &mut questions);
+        assert_eq!(questions[&NodeId(2)].led, [2, 3].map(GroupId));
+        assert_eq!(unwitnessed, [1, 4, 5].map(GroupId));
     }
 }

@@ -422,6 +422,12 @@ impl Actor {
             .await;
     }
 
+    /// Reads a memory linearizably through every node at once.
+    pub async fn get_everywhere(&self, space: &str, id: &str) {
+        let get = |client| self.get_through(client, space, id, Level::Linearizable);
+        futures::future::join_all(self.through.iter().map(get)).await;
+    }
+
     /// Its own client, or one that begins with any node.
     pub fn asked(&mut self, anywhere: bool) -> Asked {
         let client = match anywhere {

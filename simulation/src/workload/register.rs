@@ -1,5 +1,6 @@
 //! Few memories, many writers: reads at every level, blind writes, compare-and-set on what was just
-//! read, and now and then a forgetting.
+//! read, and now and then a forgetting. With more than three replicas, every node is asked for the value
+//! after a blind write.
 
 use rand::RngExt as _;
 
@@ -22,11 +23,15 @@ pub async fn turn(actor: &mut Actor, task: &Task) {
         45..=69 => {
             let value = actor.fresh_value();
             let wanted = Remember {
-                id,
+                id: id.clone(),
                 value,
                 ..Remember::default()
             };
-            actor.remember(space, wanted).await;
+            let written = actor.remember(space, wanted).await;
+            // Clients send linearizable reads to the leader, so only these reach a follower.
+            if written.is_some() && task.space.replicas > 3 {
+                actor.get_everywhere(space, &id).await;
+            }
         }
         70..=94 => compare_and_set(actor, space, id).await,
         _ if number >= KEPT => {

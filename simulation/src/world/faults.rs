@@ -233,6 +233,9 @@ impl World {
                 };
                 self.break_links(cut, length)
             }
+            Fault::MinorityLeader { choice, length } => {
+                self.isolate_leader_with_follower(choice, length)
+            }
             Fault::Clog { between, length } => {
                 let clog = network::Fault::Clog(place(between.0), place(between.1));
                 self.break_links(clog, length)

@@ -19,6 +19,7 @@ mod coverage;
 mod departures;
 mod disk;
 mod faults;
+mod minority;
 mod network;
 mod node;
 mod observe;
