@@ -10,7 +10,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use engram_core::types::{GroupId, NodeId};
+use engram_core::types::{GroupId, NodeId, PartitionId};
 
 use super::{Findings, Moment, Watcher};
 use crate::observe::{GroupObservation, MapObservation, NodeObservation};
@@ -22,6 +22,8 @@ pub struct Placement {
     here: BTreeMap<(NodeId, u64), BTreeSet<GroupId>>,
     /// The newest term in which somebody led a group.
     terms: BTreeMap<GroupId, u64>,
+    /// By partition and wanted number of replicas: the lowest map index at which it was seen with that many.
+    full_since: BTreeMap<(PartitionId, u32), u64>,
 }
 
 impl Watcher for Placement {
@@ -40,7 +42,11 @@ impl Watcher for Placement {
             let term = self.terms.entry(group.group).or_default();
             *term = group.term.max(*term);
         }
+        for (_, map) in &maps {
+            self.note_full_partitions(map);
+        }
         for (node, map) in &maps {
+            self.check_replica_counts(node, map, findings);
             self.check_voters(node, map, findings);
             self.check_kept(node, map, findings);
             check(node, map, findings);
@@ -58,6 +64,37 @@ impl Watcher for Placement {
 }
 
 impl Placement {
+    fn note_full_partitions(&mut self, map: &MapObservation) {
+        for (partition, (group, _, wanted)) in &map.partitions {
+            if map.groups.get(group).map_or(0, Vec::len) >= *wanted as usize {
+                let since = self.full_since.entry((*partition, *wanted));
+                let since = since.or_insert(map.index);
+                *since = map.index.min(*since);
+            }
+        }
+    }
+
+    /// A space that is altered asks for more replicas before it has them. Spaces finish growing before the
+    /// watchers start, but a node that replays the control log, after a crash or a join, shows those earlier maps.
+    fn check_replica_counts(
+        &self,
+        node: &NodeObservation,
+        map: &MapObservation,
+        findings: &mut Findings<'_>,
+    ) {
+        for (partition, (group, space, wanted)) in &map.partitions {
+            let held = map.groups.get(group).map_or(0, Vec::len);
+            let full_since = self.full_since.get(&(*partition, *wanted));
+            let is_growing = full_since.is_some_and(|since| map.index < *since);
+            if held < *wanted as usize && !is_growing {
+                findings.report(format!(
+                    "map of node {}: partition {partition} of space {space} has {held} replicas of {wanted}",
+                    node.node
+                ));
+            }
+        }
+    }
+
     /// Who leads a group now counts no votes of nodes that have left. One that was deposed may not
     /// know better; and a group that the map does not have any more is about to be removed.
     fn check_voters(
@@ -121,15 +158,6 @@ fn check(node: &NodeObservation, map: &MapObservation, findings: &mut Findings<'
             ));
         }
     }
-    for (partition, (group, space, wanted)) in &map.partitions {
-        let held = map.groups.get(group).map_or(0, Vec::len);
-        if held < *wanted as usize {
-            findings.report(format!(
-                "map of node {}: partition {partition} of space {space} has {held} replicas of {wanted}",
-                node.node
-            ));
-        }
-    }
 }
 
 #[cfg(test)]
@@ -170,6 +198,20 @@ mod tests {
         assert_eq!(found(&[knowing(0, map(&[1, 2, 2]))]), 1);
         assert_eq!(found(&[knowing(0, map(&[1, 2]))]), 1);
         assert_eq!(found(&[knowing(0, map(&[1, 2, 9]))]), 1);
+    }
+
+    #[test]
+    fn a_replayed_map_may_show_a_space_growing_but_no_map_shows_it_shrinking() {
+        let replaying = |index, replicas: &[u64], wanted| {
+            let mut replayed = map(replicas);
+            replayed.index = index;
+            replayed.partitions = [(PartitionId(1), (GroupId(1), SpaceId(1), wanted))].into();
+            [knowing(0, replayed), knowing(1, map(&[1, 2, 3]))]
+        };
+        let mut watcher = Placement::default();
+        assert_eq!(watch(&mut watcher, &replaying(4, &[1], 1)), []);
+        assert_eq!(watch(&mut watcher, &replaying(5, &[1], 3)), []);
+        assert_eq!(watch(&mut watcher, &replaying(8, &[1, 2], 3)).len(), 1);
     }
 
     #[test]
