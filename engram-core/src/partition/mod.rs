@@ -34,6 +34,7 @@ mod record;
 mod requests;
 mod scrub;
 mod snapshot;
+mod snapshot_check;
 mod step;
 mod step_edges;
 mod stream;

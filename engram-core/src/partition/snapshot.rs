@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use super::open::{OpenError, PartitionOptions};
 use super::requests::TableCheck;
+use super::snapshot_check::contradiction;
 use super::stream::{
     CHUNK_BYTES, ChunkKind, ChunkReader, ChunkWriter, StreamError, push_record, take_record,
 };
@@ -274,7 +275,7 @@ fn clear(storage: &dyn Storage, id: PartitionId) -> Result<(), StorageError> {
 }
 
 /// Writes the records in bounded batches and returns the links of the index. When it returns, the
-/// hash over the whole stream was right, and the request table is whole.
+/// hash over the whole stream was right, the claimed sizes fit the records, and the request table is whole.
 fn receive(
     storage: &dyn Storage,
     id: PartitionId,
@@ -283,6 +284,7 @@ fn receive(
     let allowed = ranges(id);
     let (mut index, mut batch) = (Vec::new(), Batch::new());
     let mut table = TableCheck::default();
+    let mut vectors = 0;
     while let Some((kind, payload)) = chunks.next()? {
         match kind {
             ChunkKind::Index => index.extend_from_slice(&payload),
@@ -294,6 +296,7 @@ fn receive(
                     if family == Family::Metadata {
                         table.take(id, key, value)?;
                     }
+                    vectors += u64::from(family == Family::Vectors);
                     batch.put(family, key, value);
                 }
             }
@@ -306,6 +309,9 @@ fn receive(
         }
     }
     storage.write(batch, Durability::Buffered)?;
+    if let Some(reason) = contradiction(&*storage.view(), id, vectors)? {
+        return Err(chunks.damaged(reason).into());
+    }
     match table.incomplete() {
         None => Ok(index),
         Some(client) => Err(InstallError::Requests { client }),
