@@ -136,7 +136,7 @@ impl World {
             faults_by_kind: BTreeMap::new(),
             panics: Vec::new(),
             healed: false,
-            installed: upgrades::FIRST,
+            installed: upgrades::initial_version(plan),
             plan: plan.clone(),
         };
         for _ in 0..plan.nodes {

@@ -12,9 +12,9 @@ use engram_node::server::Server;
 use super::World;
 use super::faults::{Action, OPERATOR};
 use super::network::End;
-use crate::plan::{Fault, Host};
+use crate::plan::{Fault, Host, Plan};
 
-/// What every node runs at first.
+/// What every node runs at first in a run with an upgrade.
 pub const FIRST: &str = "0.1.0";
 const NEXT: &str = "0.2.0";
 /// How often the operator tries to finish the upgrade after the faults.
@@ -24,6 +24,16 @@ const FINISH_WAIT: Duration = Duration::from_secs(10);
 /// How long a node takes to stop, start and catch up, and leadership to go to it.
 const BACK_WITHIN: Duration = Duration::from_millis(1_500);
 const TRANSFER_WAIT: Duration = Duration::from_secs(2);
+
+/// A run without an upgrade uses the newer release throughout, as a new cluster does. Otherwise it would
+/// never reach the code that waits for a finished upgrade.
+pub fn initial_version(plan: &Plan) -> &'static str {
+    let mut faults = plan.faults.iter();
+    match faults.any(|event| matches!(event.fault, Fault::Upgrade { .. })) {
+        true => FIRST,
+        false => NEXT,
+    }
+}
 
 impl World {
     /// Whether a node was stopped, to be started as the next release.
