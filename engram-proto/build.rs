@@ -4,6 +4,9 @@ use std::path::PathBuf;
 
 const FILES: &[&str] = &[
     "engram/v1/engram.proto",
+    "engram/v1/edits.proto",
+    "engram/v1/lookup.proto",
+    "engram/v1/value.proto",
     "engram/log/v1/log.proto",
     "engram/control/v1/control.proto",
     "engram/peer/v1/cluster.proto",
@@ -26,6 +29,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     tonic_prost_build::configure()
         .bytes(".")
         .btree_map(".engram.log.v1")
+        .btree_map(".engram.v1.ValueObject")
         // Answers have a hundred of them, mostly without content.
         .boxed(".engram.v1.Activated.memory")
         .compile_fds(descriptors)?;

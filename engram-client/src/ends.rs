@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use engram_core::types::MemoryId;
 use engram_proto::v1;
-use engram_proto::v1::lookup_client::LookupClient;
 
 use crate::call::{Call, Route};
 use crate::error::{Error, ErrorKind};
+use crate::lookup::lookup;
 use crate::memories::SpaceClient;
 
 /// Ids in one `Lookup.Missing` request.
@@ -141,7 +141,7 @@ impl SpaceClient {
             .call(
                 call,
                 |_| request.clone(),
-                |channel, request| async move { LookupClient::new(channel).missing(request).await },
+                |channel, request| async move { lookup(channel).missing(request).await },
             )
             .await?;
         self.client.absorb(answer.token.as_ref());

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use crate::storage::TableRef;
 use crate::types::{
     ClientId, EdgeContext, EdgeKey, Embedding, Hlc, MarkId, MemoryId, OverlayDot, PropertyValue,
-    Relation, RequestId, Sequence, SlotRange, SpaceConfig, Unit,
+    Relation, Release, RequestId, Sequence, SlotRange, SpaceConfig, Unit, Values,
 };
 
 /// One entry of a partition's log. Each applied command, whatever its outcome, takes one sequence.
@@ -98,6 +98,72 @@ pub enum Op {
     Dissociate(Dissociate),
     RestoreMemory(RestoreMemory),
     RestoreEdge(RestoreEdge),
+    Update(Update),
+    /// Removes a memory and its out-edges if it has expired by the stamp of the write.
+    Expire(MemoryId),
+}
+
+/// What routing and applying need to know about an operation. Each match is exhaustive, so a new
+/// operation does not compile before it has answered all of them.
+impl Op {
+    /// The memory whose partition takes the operation.
+    #[must_use]
+    pub fn home(&self) -> &MemoryId {
+        match self {
+            Self::Remember(Remember { id, .. })
+            | Self::Forget(Forget { id, .. })
+            | Self::Update(Update { id, .. })
+            | Self::Expire(id) => id,
+            Self::Associate(Associate { from, .. })
+            | Self::Dissociate(Dissociate { from, .. })
+            | Self::RestoreEdge(RestoreEdge { from, .. }) => from,
+            Self::RestoreMemory(restore) => &restore.memory.id,
+        }
+    }
+
+    /// The first release that can apply it.
+    #[must_use]
+    pub fn release(&self) -> Release {
+        match self {
+            Self::Remember(memory) | Self::RestoreMemory(RestoreMemory { memory, .. }) => {
+                memory.release()
+            }
+            Self::Update(_) | Self::Expire(_) => Release::SECOND,
+            Self::Forget(_) | Self::Associate(_) | Self::Dissociate(_) | Self::RestoreEdge(_) => {
+                Release::FIRST
+            }
+        }
+    }
+
+    /// Whether it removes evidence under a context that the proposing leader fills in.
+    #[must_use]
+    pub fn needs_context(&self) -> bool {
+        match self {
+            Self::Forget(_) | Self::Dissociate(_) => true,
+            Self::Remember(_)
+            | Self::Associate(_)
+            | Self::RestoreMemory(_)
+            | Self::RestoreEdge(_)
+            | Self::Update(_)
+            | Self::Expire(_) => false,
+        }
+    }
+
+    /// Whether it gives the vector index work.
+    #[must_use]
+    pub fn has_embedding(&self) -> bool {
+        match self {
+            Self::Remember(memory) | Self::RestoreMemory(RestoreMemory { memory, .. }) => {
+                memory.embedding.is_some()
+            }
+            Self::Update(update) => matches!(update.embedding, Some(Some(_))),
+            Self::Forget(_)
+            | Self::Associate(_)
+            | Self::Dissociate(_)
+            | Self::RestoreEdge(_)
+            | Self::Expire(_) => false,
+        }
+    }
 }
 
 /// Stores a memory, replacing the one with the same id, and adds its out-edges' evidence in the
@@ -113,6 +179,64 @@ pub struct Remember {
     pub confidence: Unit,
     pub edges: Vec<OutEdge>,
     pub expected: Expected,
+    /// The properties that are no [`PropertyValue`].
+    pub values: Values,
+    pub expires_at_millis: Option<u64>,
+}
+
+impl Remember {
+    /// The first release that can store it.
+    #[must_use]
+    pub fn release(&self) -> Release {
+        match self.values.is_empty() && self.expires_at_millis.is_none() {
+            true => Release::FIRST,
+            false => Release::SECOND,
+        }
+    }
+}
+
+/// Changes the named parts of a memory and keeps the rest. Removals apply before additions.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub struct Update {
+    pub id: MemoryId,
+    pub expected: Expected,
+    pub content: Option<String>,
+    /// `Some(None)` removes the embedding.
+    pub embedding: Option<Option<Embedding>>,
+    /// The model of a new embedding.
+    pub embedding_model: String,
+    pub clear_labels: bool,
+    pub remove_labels: BTreeSet<String>,
+    pub add_labels: BTreeSet<String>,
+    pub clear_properties: bool,
+    pub unset_properties: BTreeSet<String>,
+    pub set_properties: Values,
+    pub confidence: Option<Unit>,
+    /// `Some(None)` removes the expiry.
+    pub expires_at_millis: Option<Option<u64>>,
+}
+
+impl Update {
+    /// An update that names no part yet.
+    #[must_use]
+    pub fn new(id: MemoryId) -> Self {
+        Self {
+            id,
+            expected: Expected::Anything,
+            content: None,
+            embedding: None,
+            embedding_model: String::new(),
+            clear_labels: false,
+            remove_labels: BTreeSet::new(),
+            add_labels: BTreeSet::new(),
+            clear_properties: false,
+            unset_properties: BTreeSet::new(),
+            set_properties: Values::new(),
+            confidence: None,
+            expires_at_millis: None,
+        }
+    }
 }
 
 /// An out-edge that travels with its memory.
@@ -254,6 +378,10 @@ pub enum OpOutcome {
         memories: u64,
         edges: u64,
     },
+    /// An [`Update`] of a memory that does not exist. One that applies is `Remembered`.
+    NoSuchMemory,
+    /// An [`Update`] that would leave too many labels or properties; nothing changed.
+    OverLimit,
 }
 
 /// Why an operation changed nothing. Only what depends on state is decided at apply; the form of

@@ -16,6 +16,19 @@ pub const LABEL_BYTES_MAX: usize = 256;
 pub const PROPERTIES_MAX: usize = 256;
 /// All property keys and values of one memory, in bytes.
 pub const PROPERTIES_BYTES_MAX: usize = 256 << 10;
+/// Levels of lists and objects in one property value.
+pub const VALUE_DEPTH_MAX: usize = 16;
+/// Memories in one page of a listing.
+pub const LIST_LIMIT_MAX: usize = 1_000;
+/// Memory for the property values in the attribute index of one partition, in bytes. Filters read
+/// the memories beyond it from storage.
+pub const INDEXED_BYTES_MAX: usize = 1 << 30;
+/// Distinct property paths in the attribute index of one partition. Filters read further ones from storage.
+pub const INDEXED_PATHS_MAX: usize = 4_096;
+/// Indexed values within one property of one memory. Filters read a larger property from storage.
+pub const INDEXED_VALUES_MAX: usize = 256;
+/// Longest indexed text and property path, in bytes. Filters read longer ones from storage.
+pub const INDEXED_TEXT_BYTES_MAX: usize = 256;
 /// Smallest and greatest dimension of a space's embeddings.
 pub const DIMENSION_MIN: u32 = 1;
 pub const DIMENSION_MAX: u32 = 4096;

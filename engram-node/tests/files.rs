@@ -321,7 +321,10 @@ async fn bad_input_is_refused_with_its_cause_and_nothing_is_stored() {
 
     shell.write("e", "");
     for (field, code) in [
-        (r#""properties":{"n":9007199254740993}"#, "INEXACT_INTEGER"),
+        (
+            r#""properties":{"n":["1",18446744073709551617]}"#,
+            "INEXACT_INTEGER",
+        ),
         (
             r#""properties":{"n":-123456789012345678901234567890}"#,
             "INEXACT_INTEGER",

@@ -20,11 +20,11 @@ pub mod v1 {
 
 /// Log entries.
 pub mod log {
-    tonic::include_proto!("engram.log.v1");
+    pub use v1::*;
 
     /// The path by which generated code of other packages names these messages.
     pub mod v1 {
-        pub use super::*;
+        tonic::include_proto!("engram.log.v1");
     }
 }
 

@@ -87,6 +87,8 @@ fn memory(number: u64) -> Result<Remember> {
         confidence: Unit::ONE,
         edges: Vec::new(),
         expected: Expected::Anything,
+        values: Default::default(),
+        expires_at_millis: None,
     })
 }
 

@@ -165,6 +165,8 @@ impl Space {
                 embedding_model: memory.embedding_model,
                 labels: memory.labels,
                 properties: memory.properties,
+                values: Default::default(),
+                expires_at_millis: None,
                 confidence: memory.confidence,
                 edges: memory.edges,
                 expected: memory.expected,

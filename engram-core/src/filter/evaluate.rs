@@ -1,26 +1,44 @@
-//! Whether a memory passes.
+//! Whether one memory passes a filter. This is the definition; the attribute index must agree.
 
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Comparison, Expression, Filter, Literal, Test};
-use crate::types::{Memory, PropertyValue, Unit};
+use super::scalar::{Number, Scalar};
+use super::{Comparison, EdgeTest, Expression, Filter, Literal, Test};
+use crate::types::{Memory, PropertyValue, Unit, Value, Values};
 
 /// What a filter looks at.
 #[derive(Clone, Copy)]
 struct Parts<'a> {
     labels: &'a BTreeSet<String>,
     properties: &'a BTreeMap<String, PropertyValue>,
+    values: &'a Values,
     confidence: Unit,
+    has_edge: &'a dyn Fn(&EdgeTest) -> bool,
 }
 
 impl Filter {
+    /// Whether the memory passes, taken by itself: as if it had no associations.
     #[must_use]
     pub fn matches(&self, memory: &Memory) -> bool {
-        self.matches_parts(&memory.labels, &memory.properties, memory.confidence)
+        self.matches_with_edges(memory, &|_| false)
     }
 
-    /// As [`Self::matches`], from the parts of a memory that filters look at.
+    pub(crate) fn matches_with_edges(
+        &self,
+        memory: &Memory,
+        has_edge: &dyn Fn(&EdgeTest) -> bool,
+    ) -> bool {
+        self.expression.holds(Parts {
+            labels: &memory.labels,
+            properties: &memory.properties,
+            values: &memory.values,
+            confidence: memory.confidence,
+            has_edge,
+        })
+    }
+
+    /// As [`Self::matches`], for a memory that has these parts only.
     #[must_use]
     pub fn matches_parts(
         &self,
@@ -31,7 +49,9 @@ impl Filter {
         self.expression.holds(Parts {
             labels,
             properties,
+            values: &Values::new(),
             confidence,
+            has_edge: &|_| false,
         })
     }
 }
@@ -50,38 +70,73 @@ impl Expression {
 
 impl Test {
     fn holds(&self, parts: Parts<'_>) -> bool {
-        let property = |key: &String| parts.properties.get(key);
+        let compares = |path: &str, comparison: Comparison, value: &Literal| {
+            let holds = |held: Scalar<'_>| comparison.holds(held.order(value.scalar()));
+            let simple = parts.properties.get(path).and_then(simple_scalar);
+            simple.is_some_and(holds)
+                || any_in(parts.values, path, &|held| {
+                    Scalar::of(held).is_some_and(holds)
+                })
+        };
         match self {
             Self::Label(any) => any.iter().any(|label| parts.labels.contains(label)),
-            Self::Exists(key) => property(key).is_some(),
-            Self::Has { key, item } => {
-                matches!(property(key), Some(PropertyValue::List(items)) if items.contains(item))
+            Self::Exists(key) => {
+                parts.properties.contains_key(key) || any_in(parts.values, key, &|_| true)
             }
-            Self::In { key, values } => property(key).is_some_and(|held| {
-                values
-                    .iter()
-                    .any(|value| order(held, value) == Some(Ordering::Equal))
-            }),
+            Self::Has { key, item } => has(parts, key, item.scalar()),
+            Self::In { key, values } => {
+                (values.iter()).any(|value| compares(key, Comparison::Equal, value))
+            }
+            Self::Compare {
+                key,
+                comparison: Comparison::NotEqual,
+                value,
+            } => !compares(key, Comparison::Equal, value),
             Self::Compare {
                 key,
                 comparison,
                 value,
-            } => comparison.holds(property(key).and_then(|held| order(held, value))),
+            } => compares(key, *comparison, value),
             Self::Confidence { comparison, value } => {
                 comparison.holds(Some(parts.confidence.cmp(value)))
             }
+            Self::Edge(test) => (parts.has_edge)(test),
         }
     }
 }
 
-/// Order of values of one type: texts by bytes, numbers as IEEE 754 doubles, false before true.
-/// `None` between types, and for lists.
-fn order(held: &PropertyValue, value: &Literal) -> Option<Ordering> {
-    match (held, value) {
-        (PropertyValue::Text(held), Literal::Text(value)) => Some(held.cmp(value)),
-        (PropertyValue::Number(held), Literal::Number(value)) => held.partial_cmp(value),
-        (PropertyValue::Boolean(held), Literal::Boolean(value)) => Some(held.cmp(value)),
-        _ => None,
+fn has(parts: Parts<'_>, path: &str, item: Scalar<'_>) -> bool {
+    let is_item = |held: Scalar<'_>| held.order(item) == Some(Ordering::Equal);
+    let in_texts = matches!(parts.properties.get(path), Some(PropertyValue::List(texts))
+        if texts.iter().any(|text| is_item(Scalar::Text(text))));
+    let in_list = |held: &Value| matches!(held, Value::List(items) if items.iter().filter_map(Scalar::of).any(is_item));
+    in_texts || any_in(parts.values, path, &in_list)
+}
+
+fn simple_scalar(value: &PropertyValue) -> Option<Scalar<'_>> {
+    match value {
+        PropertyValue::Text(text) => Some(Scalar::Text(text)),
+        PropertyValue::Number(number) => Some(Scalar::Number(Number::float(*number))),
+        PropertyValue::Boolean(boolean) => Some(Scalar::Boolean(*boolean)),
+        PropertyValue::List(_) => None,
+    }
+}
+
+/// Whether any value at `path` passes. A dot separates two keys or is part of one key.
+fn any_in(object: &Values, path: &str, passes: &dyn Fn(&Value) -> bool) -> bool {
+    let below = |(dot, _)| {
+        let inner = object.get(&path[..dot]);
+        inner.is_some_and(|inner| any_below(inner, &path[dot + 1..], passes))
+    };
+    object.get(path).is_some_and(passes) || path.match_indices('.').any(below)
+}
+
+/// A path goes through a list into each of its members.
+fn any_below(value: &Value, path: &str, passes: &dyn Fn(&Value) -> bool) -> bool {
+    match value {
+        Value::Object(fields) => any_in(fields, path, passes),
+        Value::List(items) => items.iter().any(|item| any_below(item, path, passes)),
+        _ => false,
     }
 }
 

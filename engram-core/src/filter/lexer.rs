@@ -1,6 +1,7 @@
 //! From text to tokens, each with its byte position.
 
 use super::{Comparison, FilterError, FilterErrorReason};
+use crate::types::is_64_bits;
 
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Token {
@@ -8,6 +9,7 @@ pub(super) enum Token {
     Word(String),
     Text(String),
     Number(f64),
+    Integer(i128),
     Comparison(Comparison),
     Open,
     Close,
@@ -23,6 +25,7 @@ impl Token {
             Self::Word(word) => word.clone(),
             Self::Text(text) => format!("text {text:?}"),
             Self::Number(number) => format!("{number:?}"),
+            Self::Integer(integer) => integer.to_string(),
             Self::Comparison(comparison) => comparison.symbol().into(),
             Self::Open => "(".into(),
             Self::Close => ")".into(),
@@ -123,6 +126,9 @@ impl<'a> Lexer<'a> {
             self.skip(|c| c.is_ascii_digit());
         }
         let written = &self.text[start..self.position];
+        if let Some(integer) = written.parse().ok().filter(|integer| is_64_bits(*integer)) {
+            return Ok(Token::Integer(integer));
+        }
         match written.parse::<f64>() {
             Ok(number) if number.is_finite() => Ok(Token::Number(number)),
             _ => Err(FilterErrorReason::Number(written.into())),

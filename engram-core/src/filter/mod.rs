@@ -1,21 +1,23 @@
 //! The one filter grammar: which memories a recall returns and a spread activates.
 //!
 //! [`Filter::parse`] is called where a request enters and wherever a filter arrives over the
-//! wire; [`Filter::matches`] inside the search and the spread. The grammar is in
-//! docs/protocols/filter.md. Parsing is bounded in bytes and depth and never panics; matching
-//! depends on the memory alone.
+//! wire. [`Filter::matches`] defines what passes; a partition answers from its attribute index. The
+//! grammar is in docs/protocols/filter.md. Parsing is bounded in bytes and depth and never panics.
 
 mod evaluate;
 mod lexer;
 mod parser;
 mod render;
+mod scalar;
 
-use crate::types::Unit;
+pub(crate) use scalar::{Number, Scalar};
+
+use crate::types::{MemoryId, Relation, Unit};
 
 /// A parsed filter.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Filter {
-    expression: Expression,
+    pub(crate) expression: Expression,
 }
 
 /// Why a text is no filter, and at which byte of it.
@@ -49,7 +51,7 @@ pub enum FilterErrorReason {
 }
 
 #[derive(Clone, Debug, PartialEq)]
-enum Expression {
+pub(crate) enum Expression {
     /// At least two, none of them an `And`.
     And(Vec<Expression>),
     /// At least two, none of them an `Or`.
@@ -59,7 +61,7 @@ enum Expression {
 }
 
 #[derive(Clone, Debug, PartialEq)]
-enum Test {
+pub(crate) enum Test {
     /// The memory has one of these labels; never empty.
     Label(Vec<String>),
     /// The property is there.
@@ -67,7 +69,7 @@ enum Test {
     /// The property is a list with this item.
     Has {
         key: String,
-        item: String,
+        item: Literal,
     },
     /// The property equals one of these; never empty.
     In {
@@ -83,17 +85,28 @@ enum Test {
         comparison: Comparison,
         value: Unit,
     },
+    Edge(EdgeTest),
+}
+
+/// The memory has an out-edge of this relation: any, or the one to `to`.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct EdgeTest {
+    pub(crate) relation: Relation,
+    pub(crate) to: Option<MemoryId>,
 }
 
 #[derive(Clone, Debug, PartialEq)]
-enum Literal {
+pub(crate) enum Literal {
     Text(String),
     Number(f64),
+    /// A number written without a fraction or an exponent that fits in 64 bits.
+    Integer(i128),
     Boolean(bool),
+    Null,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Comparison {
+pub(crate) enum Comparison {
     Equal,
     /// Exactly where `Equal` is false.
     NotEqual,

@@ -1,9 +1,11 @@
 //! From tokens to a filter, by recursive descent of bounded depth.
 
 use super::lexer::{Token, tokens};
-use super::{Comparison, Expression, Filter, FilterError, FilterErrorReason, Literal, Test};
+use super::{
+    Comparison, EdgeTest, Expression, Filter, FilterError, FilterErrorReason, Literal, Test,
+};
 use crate::limits::{FILTER_BYTES_MAX, FILTER_DEPTH_MAX};
-use crate::types::Unit;
+use crate::types::{MemoryId, Relation, Unit};
 
 impl Filter {
     /// Parses a filter. An empty text is no filter: callers take it as "all" before this.
@@ -129,6 +131,8 @@ impl Parser {
             self.label()
         } else if self.eat_word("confidence") {
             self.confidence()
+        } else if self.eat_word("edge") {
+            self.edge()
         } else if self.eat_word("exists") {
             self.expect(&Token::Open, "'('")?;
             let key = self.property()?;
@@ -138,7 +142,8 @@ impl Parser {
         {
             self.property_test()
         } else {
-            Err(self.unexpected("'label', 'property', 'confidence', 'exists', 'not' or '('"))
+            Err(self
+                .unexpected("'label', 'property', 'confidence', 'edge', 'exists', 'not' or '('"))
         }
     }
 
@@ -152,8 +157,10 @@ impl Parser {
 
     fn confidence(&mut self) -> Parsed<Test> {
         let comparison = self.comparison("a comparison")?;
-        let Token::Number(number) = *self.peek() else {
-            return Err(self.unexpected("a number"));
+        let number = match *self.peek() {
+            Token::Number(number) => number,
+            Token::Integer(integer) => integer as f64,
+            _ => return Err(self.unexpected("a number")),
         };
         let value =
             Unit::from_f64(number).map_err(|_| self.error(FilterErrorReason::Confidence))?;
@@ -161,12 +168,35 @@ impl Parser {
         Ok(Test::Confidence { comparison, value })
     }
 
+    /// `edge("relation")`, or `edge("relation") = "id"`.
+    fn edge(&mut self) -> Parsed<Test> {
+        self.expect(&Token::Open, "'('")?;
+        let relation = self.text_as("a relation name in quotes", Relation::new)?;
+        self.expect(&Token::Close, "')'")?;
+        let mut to = None;
+        if *self.peek() == Token::Comparison(Comparison::Equal) {
+            self.take();
+            to = Some(self.text_as("a memory id in quotes", |id| MemoryId::new(id).ok())?);
+        }
+        Ok(Test::Edge(EdgeTest { relation, to }))
+    }
+
+    fn text_as<T>(&mut self, expected: &'static str, make: fn(&str) -> Option<T>) -> Parsed<T> {
+        let made = match self.peek() {
+            Token::Text(text) => make(text),
+            _ => None,
+        };
+        let made = made.ok_or_else(|| self.unexpected(expected))?;
+        self.take();
+        Ok(made)
+    }
+
     fn property_test(&mut self) -> Parsed<Test> {
         let key = self.property()?;
         if self.eat_word("has") {
             return Ok(Test::Has {
                 key,
-                item: self.text()?,
+                item: self.literal()?,
             });
         }
         if self.eat_word("in") {
@@ -183,17 +213,12 @@ impl Parser {
         })
     }
 
-    /// `property.name`, `property.name.with.dots` or `property."any name"`.
+    /// `property.name`, `property.nested.name` or `property."any name".inner`.
     fn property(&mut self) -> Parsed<String> {
         if !self.eat_word("property") {
             return Err(self.unexpected("'property'"));
         }
         self.expect(&Token::Dot, "'.'")?;
-        if let Token::Text(key) = self.peek() {
-            let key = key.clone();
-            self.take();
-            return Ok(key);
-        }
         let mut key = self.name()?;
         while *self.peek() == Token::Dot {
             self.take();
@@ -205,7 +230,7 @@ impl Parser {
 
     fn name(&mut self) -> Parsed<String> {
         match self.peek() {
-            Token::Word(word) => {
+            Token::Word(word) | Token::Text(word) => {
                 let word = word.clone();
                 self.take();
                 Ok(word)
@@ -239,9 +264,11 @@ impl Parser {
         let literal = match self.peek() {
             Token::Text(text) => Literal::Text(text.clone()),
             Token::Number(number) => Literal::Number(*number),
+            Token::Integer(integer) => Literal::Integer(*integer),
+            Token::Word(word) if word.eq_ignore_ascii_case("null") => Literal::Null,
             Token::Word(word) if word.eq_ignore_ascii_case("true") => Literal::Boolean(true),
             Token::Word(word) if word.eq_ignore_ascii_case("false") => Literal::Boolean(false),
-            _ => return Err(self.unexpected("text in quotes, a number, true or false")),
+            _ => return Err(self.unexpected("text in quotes, a number, true, false or null")),
         };
         self.take();
         Ok(literal)

@@ -41,9 +41,14 @@ impl Display for Test {
                 f.write_char(')')
             }
             Self::Exists(key) => write!(f, "exists({})", Key(key)),
-            Self::Has { key, item } => {
-                write!(f, "{} has ", Key(key))?;
-                quoted(f, item)
+            Self::Has { key, item } => write!(f, "{} has {item}", Key(key)),
+            Self::Edge(test) => {
+                f.write_str("edge(")?;
+                quoted(f, test.relation.as_str())?;
+                f.write_char(')')?;
+                let Some(to) = &test.to else { return Ok(()) };
+                f.write_str(" = ")?;
+                quoted(f, to.as_str())
             }
             Self::In { key, values } => {
                 write!(f, "{} in (", Key(key))?;
@@ -69,6 +74,8 @@ impl Display for Literal {
         match self {
             Self::Text(text) => quoted(f, text),
             Self::Number(number) => write!(f, "{number:?}"),
+            Self::Integer(integer) => integer.fmt(f),
+            Self::Null => f.write_str("null"),
             Self::Boolean(boolean) => boolean.fmt(f),
         }
     }

@@ -4,7 +4,11 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::limits::{FILTER_BYTES_MAX, FILTER_DEPTH_MAX};
-use crate::types::{Hlc, Memory, MemoryId, PropertyValue, Sequence};
+use crate::types::{Hlc, Memory, MemoryId, PropertyValue, Sequence, Value};
+
+fn object(key: &str, value: Value) -> Value {
+    Value::Object([(key.to_owned(), value)].into())
+}
 
 fn memory() -> Memory {
     let text = |text: &str| PropertyValue::Text(text.into());
@@ -30,6 +34,25 @@ fn memory() -> Memory {
         version: Sequence(1),
         created: Hlc::default(),
         updated: Hlc::default(),
+        values: [
+            ("owner", Value::Integer(1_300_000_000_000_000_001)),
+            ("gone", Value::Null),
+            (
+                "sizes",
+                Value::List(vec![Value::Integer(1), Value::Float(2.5)]),
+            ),
+            ("a", object("c", object("d e", Value::Integer(7)))),
+            (
+                "parts",
+                Value::List(vec![
+                    object("n", Value::Integer(1)),
+                    object("n", Value::Integer(5)),
+                ]),
+            ),
+        ]
+        .map(|(key, value)| (key.to_string(), value))
+        .into(),
+        expires_at_millis: None,
     }
 }
 
@@ -56,6 +79,11 @@ fn these_hold() {
         "label = 'x' or label = 'common' and property.pos = 'v'",
         "not (label = 'x' or label = 'y')",
         "property.pos > 'a'",
+        "property.owner = 1300000000000000001 and property.owner > 1.3e18",
+        "property.gone = null and exists(property.gone) and property.absent != null",
+        "property.sizes has 1.0 and property.sizes has 2.5",
+        "property.a.c.'d e' = 7 and exists(property.a.c)",
+        "property.parts.n = 1 and property.parts.n > 4",
         "((((label = 'common'))))",
         "property.in = 1 or property.not != true",
     ] {
@@ -75,6 +103,12 @@ fn these_do_not_hold() {
         "property.pos has 'v'",
         "property.words = 'respire'",
         "confidence > 0.8",
+        "property.owner = 1300000000000000002",
+        "property.owner = 1.3e18",
+        "property.absent = null",
+        "property.sizes = 1",
+        "property.parts.n != 5",
+        "edge('r')",
         "(label = 'x' or label = 'common') and property.pos = 'n'",
     ] {
         assert!(!matches(text), "{text}");
@@ -91,7 +125,9 @@ fn errors_say_where_and_what() {
         ("label = 'a", 8, "not closed"),
         (r"label = '\q'", 8, "no escape"),
         ("property = 1", 9, "'.'"),
-        ("property.x has 1", 15, "text in quotes"),
+        ("property.x has y", 15, "text in quotes"),
+        ("edge('')", 5, "relation name"),
+        ("edge('r') = 1", 12, "memory id"),
         ("property.x in ()", 15, "text in quotes"),
         ("property.x = 1.2.3", 13, "not a number"),
         ("property.x = -", 13, "not a number"),
@@ -148,7 +184,8 @@ fn parentheses_are_kept_only_where_needed() {
             "NOT (label='a' and label='b')",
             r#"not (label = "a" and label = "b")"#,
         ),
-        ("property.'x y' = 1", r#"property."x y" = 1.0"#),
+        ("property.'x y' = 1", r#"property."x y" = 1"#),
+        ("EDGE ('r')='to'", r#"edge("r") = "to""#),
     ] {
         assert_eq!(
             Filter::parse(text).map(|filter| filter.to_string()),
@@ -176,6 +213,8 @@ fn literal() -> impl Strategy<Value = Literal> {
             .prop_filter("finite", |n| n.is_finite())
             .prop_map(Literal::Number),
         any::<bool>().prop_map(Literal::Boolean),
+        any::<i64>().prop_map(|integer| Literal::Integer(integer.into())),
+        Just(Literal::Null),
     ]
 }
 
@@ -187,7 +226,7 @@ fn test() -> impl Strategy<Value = Test> {
     prop_oneof![
         prop::collection::vec(any::<String>(), 1..4).prop_map(Test::Label),
         key().prop_map(Test::Exists),
-        (key(), any::<String>()).prop_map(|(key, item)| Test::Has { key, item }),
+        (key(), literal()).prop_map(|(key, item)| Test::Has { key, item }),
         (key(), prop::collection::vec(literal(), 1..4))
             .prop_map(|(key, values)| Test::In { key, values }),
         (key(), comparison(), literal()).prop_map(|(key, comparison, value)| Test::Compare {
@@ -239,7 +278,7 @@ proptest! {
     /// Texts made of the grammar's own words reach deeper than random ones.
     #[test]
     fn no_soup_of_tokens_makes_it_panic(words in prop::collection::vec(prop::sample::select(vec![
-        "label", "property", "confidence", "exists", "and", "or", "not", "in", "has", "true", ".",
+        "label", "property", "confidence", "exists", "and", "or", "not", "in", "has", "true", "null", "edge", ".",
         "(", ")", ",", "=", "!=", "<=", ">", "'a'", "\"é", "1", "-", "1e", "0.5", "\\", "'", "x", "→",
     ]), 0..40), spaced in any::<bool>()) {
         let text = words.join(if spaced { " " } else { "" });

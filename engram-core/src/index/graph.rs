@@ -321,6 +321,26 @@ impl Graph {
         }
     }
 
+    /// The slot of a vector. A binary search, which is faster than the rank in the base's bitmap.
+    #[inline]
+    pub(super) fn slot_of(&self, id: VectorId) -> Option<u32> {
+        let published = self.published();
+        if id >= self.generation.first {
+            let slot = u32::try_from(self.generation.slot_of(id)?).ok();
+            return slot.filter(|slot| *slot < published);
+        }
+        let (mut low, mut high) = (0, published.min(self.generation.base_len() as u32));
+        while low < high {
+            let middle = low.midpoint(high);
+            match self.base_ids.at(middle).load(Ordering::Relaxed).cmp(&id.0) {
+                std::cmp::Ordering::Less => low = middle + 1,
+                std::cmp::Ordering::Equal => return Some(middle),
+                std::cmp::Ordering::Greater => high = middle,
+            }
+        }
+        None
+    }
+
     #[inline]
     pub(super) fn level(&self, slot: u32) -> u8 {
         self.flags.at(slot).load(Ordering::Relaxed) & LEVEL

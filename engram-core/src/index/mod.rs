@@ -40,6 +40,7 @@ pub use generation::{Generation, GenerationError};
 pub use link::{Job, LinkedWindow};
 pub use partition::PartitionIndex;
 pub use rebuild::{RebuildError, Rebuilt, SnapshotUse};
+pub(crate) use search::Ask;
 pub use snapshot::SnapshotError;
 
 use crate::kernel::Kernel;

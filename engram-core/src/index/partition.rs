@@ -295,6 +295,17 @@ impl PartitionIndex {
         search::search(&self.serving(), ask)
     }
 
+    /// As [`search_stored`](Self::search_stored), when all that is accepted is among `count`
+    /// candidates.
+    pub(crate) fn search_among(
+        &self,
+        ask: Ask<'_>,
+        count: usize,
+        candidates: &mut dyn Iterator<Item = VectorId>,
+    ) -> Vec<Hit> {
+        search::search_among(&self.serving(), ask, count, candidates)
+    }
+
     /// As [`search`](Self::search), exactly, by comparing with all accepted live vectors. Where the
     /// index keeps codes alone, exactly by these.
     ///

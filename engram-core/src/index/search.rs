@@ -8,13 +8,17 @@ use super::graph::Graph;
 use super::order::Scored;
 use super::scratch::{Scratch, with_scratch};
 use super::vectors::Probe;
-use super::{Hit, SCAN_LIVE_MAX, VectorId};
+use super::{DEFAULT_EFFORT, Hit, SCAN_LIVE_MAX, VectorId};
 use crate::types::Metric;
 
 /// A walk that scored so many slots per result that it keeps, or so large a share of the live
 /// ones, without an end is hindered by its filter: a scan that asks the filter first is cheaper.
 const SCORED_PER_EFFORT: usize = 48;
 const SCORED_SHARE: usize = 8;
+/// Accepted slots that a filtered walk keeps for each result, at least, at the default effort.
+const KEPT_PER_RESULT: usize = 3;
+/// What a walk costs for each slot nearer than its worst result, in slots of a scan.
+const SCORED_PER_COVERED: usize = 20;
 /// Slots that a scan scores at once.
 const SCAN_BATCH: usize = 256;
 /// For each result so many of those nearest by their codes are scored again.
@@ -24,61 +28,110 @@ const RESCORED_OF_SCAN: usize = 4;
 
 /// What is asked.
 #[derive(Clone, Copy)]
-pub(super) struct Ask<'a> {
-    pub(super) query: &'a [f32],
-    pub(super) limit: usize,
-    pub(super) effort: usize,
-    pub(super) accept: &'a dyn Fn(VectorId) -> bool,
+pub(crate) struct Ask<'a> {
+    pub(crate) query: &'a [f32],
+    pub(crate) limit: usize,
+    pub(crate) effort: usize,
+    pub(crate) accept: &'a dyn Fn(VectorId) -> bool,
     /// Reads full vectors that are not in memory.
-    pub(super) stored: &'a dyn Fn(VectorId) -> Option<Vec<f32>>,
+    pub(crate) stored: &'a dyn Fn(VectorId) -> Option<Vec<f32>>,
 }
 
 pub(super) fn search(graph: &Graph, ask: Ask<'_>) -> Vec<Hit> {
     with_query(graph, ask, |row, probe, scratch| {
-        // Read first: what is committed meanwhile is found in the tail.
-        let linked = graph.linked();
-        let live = graph.published().saturating_sub(graph.dead()) as usize;
-        let Some(entry) = graph.entry().filter(|_| live > SCAN_LIVE_MAX) else {
-            return scan_all(graph, ask, row, probe, scratch);
-        };
-        let effort = ask.effort.max(ask.limit).max(1);
+        let (effort, live) = (ask.effort.max(ask.limit).max(1), live_slots(graph));
         let bounds = Bounds {
             level: 0,
             effort,
             budget: (effort * SCORED_PER_EFFORT).max(live / SCORED_SHARE),
         };
-        let entries = [descend(graph, probe, entry, 0, scratch)];
-        let walked = walk(graph, probe, &entries, bounds, scratch, |slot| {
-            match graph.is_live(slot) && (ask.accept)(graph.id(slot)) {
-                true => Fate::Keep,
-                false => Fate::Through,
-            }
-        });
-        if walked == Walked::OverBudget {
-            return scan_all(graph, ask, row, probe, scratch);
-        }
-        let keep = match graph.vectors.are_coded() {
-            true => ask.limit * RESCORED_PER_RESULT,
-            false => ask.limit,
-        };
-        let mut nearest = Nearest::new(graph, probe, keep, scratch);
-        let results = scratch.pool.results();
-        // The others are in the tail.
-        let found = results.filter(|found| found.slot() < linked).take(keep);
-        nearest.found.extend(found);
-        nearest.scan(linked, ask, scratch);
-        let found = nearest.finish(ask, row, scratch);
-        // That may be all that `accept` takes, or all that the walk could come to.
-        let is_short = found.len() < ask.limit.min(live);
-        // Under `dot` links lead to long vectors. Where the products are not positive, the best
-        // vectors are the short ones, which the walk rarely reaches.
-        let points_away = graph.shape.metric == Metric::Dot
-            && found.last().is_some_and(|last| last.distance >= 0.0);
-        if is_short || points_away {
-            return scan_all(graph, ask, row, probe, scratch);
-        }
-        found
+        walk_and_tail(graph, ask, bounds, (row, probe), scratch)
+            .unwrap_or_else(|| scan_all(graph, ask, row, probe, scratch))
     })
+}
+
+/// Searches when `accept` takes nothing but some of `count` candidates: it compares the query with
+/// each of them, or walks the graph if that is expected to score fewer slots.
+pub(super) fn search_among(
+    graph: &Graph,
+    ask: Ask<'_>,
+    count: usize,
+    candidates: &mut dyn Iterator<Item = VectorId>,
+) -> Vec<Hit> {
+    with_query(graph, ask, |row, probe, scratch| {
+        let live = live_slots(graph).max(count).max(1);
+        let effort = ask.effort.max(ask.limit).max(1);
+        // A walk sees all slots that are nearer than its worst result, accepted or not. So it covers
+        // as much of the graph as an unfiltered one with fewer results.
+        let fewest = ask.limit * (KEPT_PER_RESULT * effort).div_ceil(DEFAULT_EFFORT);
+        let kept = (effort * count / live).max(fewest).clamp(1, effort);
+        let covered = kept * live / count.max(1);
+        let bounds = Bounds {
+            level: 0,
+            effort: kept,
+            budget: count,
+        };
+        if count > covered * SCORED_PER_COVERED
+            && let Some(found) = walk_and_tail(graph, ask, bounds, (row, probe), scratch)
+        {
+            return found;
+        }
+        let slots = candidates.filter_map(|id| graph.slot_of(id));
+        let mut nearest = Nearest::for_scan(graph, ask, (row, probe), scratch);
+        nearest.look_at(
+            slots.filter(|slot| graph.is_live(*slot)),
+            ask.accept,
+            scratch,
+        );
+        nearest.finish(ask, row, scratch)
+    })
+}
+
+fn live_slots(graph: &Graph) -> usize {
+    graph.published().saturating_sub(graph.dead()) as usize
+}
+
+/// Walks what is linked and scans the tail. `None` when a scan of everything is cheaper, or needed
+/// for a complete answer.
+fn walk_and_tail(
+    graph: &Graph,
+    ask: Ask<'_>,
+    bounds: Bounds,
+    (row, probe): (&[f32], Probe<'_>),
+    scratch: &mut Scratch,
+) -> Option<Vec<Hit>> {
+    // Read first: what is committed meanwhile is found in the tail.
+    let linked = graph.linked();
+    let live = live_slots(graph);
+    let entry = graph.entry().filter(|_| live > SCAN_LIVE_MAX)?;
+    let entries = [descend(graph, probe, entry, 0, scratch)];
+    let walked = walk(graph, probe, &entries, bounds, scratch, |slot| {
+        match graph.is_live(slot) && (ask.accept)(graph.id(slot)) {
+            true => Fate::Keep,
+            false => Fate::Through,
+        }
+    });
+    if walked == Walked::OverBudget {
+        return None;
+    }
+    let keep = match graph.vectors.are_coded() {
+        true => ask.limit * RESCORED_PER_RESULT,
+        false => ask.limit,
+    };
+    let mut nearest = Nearest::new(graph, probe, keep, scratch);
+    let results = scratch.pool.results();
+    // The others are in the tail.
+    let found = results.filter(|found| found.slot() < linked).take(keep);
+    nearest.found.extend(found);
+    nearest.scan(linked, ask, scratch);
+    let found = nearest.finish(ask, row, scratch);
+    // That may be all that `accept` takes, or all that the walk could come to.
+    let is_short = found.len() < ask.limit.min(live);
+    // Under `dot` links lead to long vectors. Where the products are not positive, the best
+    // vectors are the short ones, which the walk rarely reaches.
+    let points_away =
+        graph.shape.metric == Metric::Dot && found.last().is_some_and(|last| last.distance >= 0.0);
+    (!is_short && !points_away).then_some(found)
 }
 
 pub(super) fn scan(graph: &Graph, ask: Ask<'_>) -> Vec<Hit> {
@@ -87,7 +140,6 @@ pub(super) fn scan(graph: &Graph, ask: Ask<'_>) -> Vec<Hit> {
     })
 }
 
-/// Compares with the full vectors where they are in memory, else with the codes.
 fn scan_all(
     graph: &Graph,
     ask: Ask<'_>,
@@ -95,10 +147,7 @@ fn scan_all(
     probe: Probe<'_>,
     scratch: &mut Scratch,
 ) -> Vec<Hit> {
-    let mut nearest = match graph.vectors.full_query(row) {
-        Some(full) => Nearest::new(graph, full, ask.limit, scratch),
-        None => Nearest::new(graph, probe, ask.limit * RESCORED_OF_SCAN, scratch),
-    };
+    let mut nearest = Nearest::for_scan(graph, ask, (row, probe), scratch);
     nearest.scan(0, ask, scratch);
     nearest.finish(ask, row, scratch)
 }
@@ -148,22 +197,45 @@ impl<'a> Nearest<'a> {
         }
     }
 
+    /// Compares with the full vectors where they are in memory, else with the codes.
+    fn for_scan(
+        graph: &'a Graph,
+        ask: Ask<'_>,
+        (row, probe): (&'a [f32], Probe<'a>),
+        scratch: &mut Scratch,
+    ) -> Self {
+        match graph.vectors.full_query(row) {
+            Some(full) => Self::new(graph, full, ask.limit, scratch),
+            None => Self::new(graph, probe, ask.limit * RESCORED_OF_SCAN, scratch),
+        }
+    }
+
     /// Looks at the slots from `start` on.
     fn scan(&mut self, start: u32, ask: Ask<'_>, scratch: &mut Scratch) {
         let graph = self.graph;
-        scratch.batch.clear();
-        for slot in start..graph.published() {
-            if graph.is_live(slot) && (ask.accept)(graph.id(slot)) {
-                scratch.batch.push(slot);
-            }
-            if scratch.batch.len() == SCAN_BATCH {
-                self.score(scratch);
-            }
-        }
-        self.score(scratch);
+        let live = (start..graph.published()).filter(|slot| graph.is_live(*slot));
+        let accepted = live.filter(|slot| (ask.accept)(graph.id(*slot)));
+        self.look_at(accepted, &|_| true, scratch);
     }
 
-    fn score(&mut self, scratch: &mut Scratch) {
+    /// Asks `confirm` only about slots that are near enough, since it may read storage.
+    fn look_at(
+        &mut self,
+        slots: impl Iterator<Item = u32>,
+        confirm: &dyn Fn(VectorId) -> bool,
+        scratch: &mut Scratch,
+    ) {
+        scratch.batch.clear();
+        for slot in slots {
+            scratch.batch.push(slot);
+            if scratch.batch.len() == SCAN_BATCH {
+                self.score(confirm, scratch);
+            }
+        }
+        self.score(confirm, scratch);
+    }
+
+    fn score(&mut self, confirm: &dyn Fn(VectorId) -> bool, scratch: &mut Scratch) {
         let Scratch {
             batch, measured, ..
         } = scratch;
@@ -171,9 +243,11 @@ impl<'a> Nearest<'a> {
         for (slot, distance) in batch.drain(..).zip(&measured.distances) {
             let found = Scored::new(*distance, slot);
             if self.found.len() < self.keep {
-                self.found.push(found);
+                self.found
+                    .extend(confirm(self.graph.id(slot)).then_some(found));
             } else if let Some(mut worst) = self.found.peek_mut()
                 && found < *worst
+                && confirm(self.graph.id(slot))
             {
                 *worst = found;
             }

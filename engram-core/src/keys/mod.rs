@@ -34,6 +34,7 @@ use crate::types::{
 };
 
 pub use value::{BadRecord, decode, encode};
+pub(crate) use value::{decode_as, encode_as};
 
 /// First byte of every key of the program itself in the metadata family; 01 is a group's.
 const PROGRAM: u8 = 0x00;

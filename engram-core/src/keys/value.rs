@@ -6,7 +6,7 @@ use serde::de::DeserializeOwned;
 
 use crate::storage::StorageError;
 
-/// The only version so far.
+/// The version of all records that name no other.
 const VERSION: u8 = 1;
 
 /// Most records fit into so many bytes, which are taken at once.
@@ -37,8 +37,13 @@ impl BadRecord {
 /// The bytes of a record.
 #[must_use]
 pub fn encode<T: Serialize>(record: &T) -> Vec<u8> {
+    encode_as(VERSION, record)
+}
+
+/// As [`encode`], under a later version of the record's format.
+pub(crate) fn encode_as<T: Serialize>(version: u8, record: &T) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(RECORD_BYTES_USUAL);
-    bytes.push(VERSION);
+    bytes.push(version);
     let encoded = postcard::to_extend(record, bytes);
     assert!(
         encoded.is_ok(),
@@ -52,8 +57,13 @@ pub fn encode<T: Serialize>(record: &T) -> Vec<u8> {
 /// # Errors
 /// When they are not exactly one record of a known version.
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, BadRecord> {
+    decode_as(VERSION, bytes)
+}
+
+/// As [`decode`], for what [`encode_as`] wrote.
+pub(crate) fn decode_as<T: DeserializeOwned>(expected: u8, bytes: &[u8]) -> Result<T, BadRecord> {
     let (version, body) = bytes.split_first().ok_or(BadRecord::Empty)?;
-    if *version != VERSION {
+    if *version != expected {
         return Err(BadRecord::Version { found: *version });
     }
     let malformed = |reason: String| BadRecord::Malformed { reason };

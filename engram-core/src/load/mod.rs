@@ -124,6 +124,8 @@ impl Loader {
             embedding_model: row.embedding_model,
             labels: row.labels,
             properties: row.properties,
+            values: row.values,
+            expires_at_millis: row.expires_at_millis,
             confidence: row.confidence,
             version: LOAD_SEQUENCE,
             created: self.stamp,

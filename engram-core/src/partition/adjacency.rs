@@ -7,11 +7,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 
-use super::Partition;
 use super::graph::{GraphVersion, InEdge};
 use super::names::Names;
 use super::read;
 use super::view::{Direction, PartitionView, ReadError};
+use super::{Partition, Selection};
 use crate::edges::EdgeRecord;
 use crate::filter::Filter;
 use crate::keys;
@@ -24,7 +24,8 @@ pub struct PartitionAdjacency {
     view: PartitionView,
     graph: GraphVersion,
     projected: Option<Arc<Projected>>,
-    filter: Option<Filter>,
+    /// `None` when the query sees every memory.
+    selection: Option<Arc<Selection>>,
     /// `None` follows all.
     relations: Option<BTreeSet<Relation>>,
     ages: EdgeAges,
@@ -61,9 +62,11 @@ impl Partition {
         ages: impl Into<EdgeAges>,
     ) -> PartitionAdjacency {
         let ages: EdgeAges = ages.into();
-        let (view, graph) = {
+        let (selection, view, graph) = {
             let published = self.published.read();
-            (self.view_of(&published), published.graph.clone())
+            let view = self.view_of(&published);
+            let selection = published.selection(&view, filter).map(Arc::new);
+            (selection, view, published.graph.clone())
         };
         let decay = ages.decay.unwrap_or(view.state.config.decay);
         if graph.arrays().is_none() {
@@ -79,7 +82,7 @@ impl Partition {
                 slots: view.state.slots,
                 decay,
                 now_millis: ages.now_millis,
-                filtered: filter.is_some(),
+                filtered: selection.is_some(),
             })
         });
         let resolved = Mutex::default();
@@ -88,7 +91,7 @@ impl Partition {
             names: Arc::clone(&self.names),
             graph,
             projected,
-            filter,
+            selection,
             relations,
             ages,
             resolved,
@@ -124,7 +127,7 @@ impl PartitionAdjacency {
             names: Arc::default(),
             graph: GraphVersion::default(),
             projected: None,
-            filter: self.filter.clone(),
+            selection: self.selection.clone(),
             relations: self.relations.clone(),
             ages: self.ages,
             resolved: Mutex::default(),
@@ -136,13 +139,10 @@ impl PartitionAdjacency {
         if let Some(known) = self.resolved.lock().get(&memory) {
             return Ok(known.clone());
         }
-        let record = self.view.record(memory)?;
-        let seen = record.map(|record| record.memory).filter(|memory| {
-            self.filter
-                .as_ref()
-                .is_none_or(|filter| filter.matches(memory))
-        });
-        let id = seen.map(|memory| memory.id);
+        let id = match &self.selection {
+            Some(selection) if !selection.has_memory(memory)? => None,
+            _ => self.view.id_of(memory)?,
+        };
         self.resolved.lock().insert(memory, id.clone());
         Ok(id)
     }
@@ -223,10 +223,13 @@ impl Adjacency for PartitionAdjacency {
     type Error = ReadError;
 
     fn resolve(&self, memory: MemoryHash) -> Result<bool, ReadError> {
+        if let Some(selection) = &self.selection {
+            self.check()?;
+            return Ok(selection.has_memory(memory)?);
+        }
         match self.graph.exists(&self.view, memory)? {
-            Some(false) => Ok(false),
-            Some(true) if self.filter.is_none() => Ok(true),
-            Some(true) | None => {
+            Some(exists) => Ok(exists),
+            None => {
                 self.check()?;
                 Ok(self.look_up(memory)?.is_some())
             }

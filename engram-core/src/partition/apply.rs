@@ -9,30 +9,24 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use super::apply_memory::{apply_forget, apply_remember, apply_update, expire, restore_memory};
+use super::attributes::{Attributes, MemoryChange};
 use super::load::Loading;
 use super::overlay::Received;
-use super::record::{
-    MarkRecord, MemoryRecord, PurgeRecord, RequestRecord, StateRecord, VectorRecord,
-};
+use super::record::{MarkRecord, PurgeRecord, RequestRecord, StateRecord, VectorRecord};
 use super::requests::{Admission, TableChange};
 use super::step::Step;
 use super::step_edges::Evidence;
 use super::{Applier, Newest, Partition, Published, digest};
-use crate::command::{
-    Applied, Expected, Forget, Op, OpOutcome, OverlayDelta, PartitionCommand, Rejection, Remember,
-    RestoreMemory, Write,
-};
+use crate::command::{Applied, Op, OpOutcome, OverlayDelta, PartitionCommand, Rejection, Write};
 use crate::index::{
     GENERATION_DEAD_PERCENT, GENERATION_SLOTS_MIN, Generation, IndexPosition, NewVector, VectorId,
 };
-use crate::kernel;
 use crate::keys;
 use crate::limits;
 use crate::planted;
 use crate::storage::{Batch, Draft, Durability, Family, Reader, StorageError};
-use crate::types::{
-    EdgeContext, MarkId, Memory, MemoryHash, MemoryId, Metric, OverlayDot, PartitionId, Sequence,
-};
+use crate::types::{EdgeContext, MarkId, MemoryHash, OverlayDot, PartitionId, Sequence};
 
 /// Why a command was not applied. All of these stop the replica: the log holds what this program
 /// or this disk cannot follow.
@@ -62,6 +56,7 @@ struct Done {
     renews: bool,
     inserted: Vec<(VectorId, VectorRecord)>,
     killed: Vec<VectorId>,
+    changes: Vec<MemoryChange>,
     adopting: Vec<OverlayDot>,
     conflicts: u64,
     graph_touched: Vec<MemoryHash>,
@@ -221,6 +216,7 @@ impl Partition {
             renews: step.renews,
             inserted: step.inserted,
             killed: step.killed,
+            changes: step.changes,
             adopting: step.adopting,
             conflicts: step.conflicts.len() as u64,
             graph_touched: step.graph_touched,
@@ -256,8 +252,10 @@ impl Partition {
         batch.append(std::mem::take(&mut last.batch));
         let state = keys::encode(&*last.state);
         batch.put(Family::Metadata, keys::state(self.id), state);
+        let mut loaded = None;
         if let Some(loading) = &last.load {
             self.ingest(loading)?;
+            loaded = Some(Attributes::read(&*self.storage, self.id)?);
             durability = Durability::Sync;
         }
         let mut published = self.published.write();
@@ -272,6 +270,9 @@ impl Partition {
         self.storage.write(batch, durability)?;
         applier.advance(last);
         published.before_load = None;
+        if let Some(attributes) = loaded {
+            published.attributes = Arc::new(attributes);
+        }
         published.conflicts = applier.conflicts;
         published.requests = applier.requests.digest();
         published.clients = applier.requests.clients();
@@ -286,6 +287,9 @@ impl Partition {
     fn show(&self, mut done: Done, published: &mut Published) -> Applied {
         let sequence = done.state.sequence;
         self.index_step(&mut done);
+        for change in &done.changes {
+            Arc::make_mut(&mut published.attributes).apply(change);
+        }
         if !done.killed.is_empty() {
             published.last_kill = sequence;
         }
@@ -508,14 +512,7 @@ fn apply_op(
     index: u32,
     op: &Op,
 ) -> Result<OpOutcome, StorageError> {
-    let owner = match op {
-        Op::Remember(Remember { id, .. }) | Op::Forget(Forget { id, .. }) => id,
-        Op::Associate(associate) => &associate.from,
-        Op::Dissociate(dissociate) => &dissociate.from,
-        Op::RestoreMemory(restore) => &restore.memory.id,
-        Op::RestoreEdge(restore) => &restore.from,
-    };
-    if !step.state.slots.contains(owner.hash_slot()) {
+    if !step.state.slots.contains(op.home().hash_slot()) {
         return Ok(OpOutcome::Rejected(Rejection::NotInPartition));
     }
     let evidence = Evidence {
@@ -534,193 +531,16 @@ fn apply_op(
         Op::Dissociate(dissociate) => step
             .dissociate(dissociate, evidence)?
             .map(|()| OpOutcome::EdgeChanged),
-        Op::RestoreMemory(restore) => restore_memory(step, restore)?,
+        Op::RestoreMemory(restore) => restore_memory(step, evidence, restore)?,
+        Op::Update(update) => apply_update(step, evidence, update)?,
+        Op::Expire(id) => Ok(OpOutcome::Forgotten {
+            existed: expire(step, evidence, id)?,
+        }),
         Op::RestoreEdge(restore) => step
             .restore_edge(restore)?
             .map(|fresh| OpOutcome::Restored { fresh }),
     };
     Ok(outcome.unwrap_or_else(OpOutcome::Rejected))
-}
-
-fn check_expected(expected: Expected, found: Option<&MemoryRecord>) -> Result<(), Rejection> {
-    let version = found.map(|record| record.memory.version);
-    let fits = match expected {
-        Expected::Anything => true,
-        Expected::Absent => version.is_none(),
-        Expected::Version(wanted) if planted!("expected-version-too-lax") => {
-            version >= Some(wanted)
-        }
-        Expected::Version(wanted) => version == Some(wanted),
-    };
-    if fits {
-        return Ok(());
-    }
-    let expected = match expected {
-        Expected::Version(wanted) => format!("version {wanted}"),
-        Expected::Anything | Expected::Absent => "no memory".to_owned(),
-    };
-    let found = version.map_or("is absent".to_owned(), |found| {
-        format!("has version {found}")
-    });
-    Err(Rejection::VersionMismatch { expected, found })
-}
-
-/// The memory stored under an operation's id, when the operation may go on.
-fn admit_memory(
-    step: &mut Step<'_>,
-    (id, hash): (&MemoryId, MemoryHash),
-    expected: Expected,
-) -> Result<Result<Option<MemoryRecord>, Rejection>, StorageError> {
-    let found = step.memory(hash)?;
-    if found.is_some_and(|record| record.memory.id != *id) {
-        return Ok(Err(Rejection::HashCollision));
-    }
-    Ok(check_expected(expected, found).map(|()| found.cloned()))
-}
-
-/// The components as they were given, when they are as many as the space has.
-fn given_components(step: &Step<'_>, remember: &Remember) -> Result<Option<Vec<f32>>, Rejection> {
-    let Some(embedding) = &remember.embedding else {
-        return Ok(None);
-    };
-    let (expected, actual) = (step.state.config.dimension, embedding.components().len());
-    if actual != expected as usize {
-        let actual = actual as u32;
-        return Err(Rejection::WrongDimension { expected, actual });
-    }
-    Ok(Some(embedding.components().to_vec()))
-}
-
-/// The components as the index compares them.
-fn stored_components(step: &Step<'_>, remember: &Remember) -> Result<Option<Vec<f32>>, Rejection> {
-    let Some(mut components) = given_components(step, remember)? else {
-        return Ok(None);
-    };
-    let config = &step.state.config;
-    // A vector without direction was refused before it was proposed; if one is in the log all the
-    // same, it is stored as it is, and is far from everything.
-    let normalises = config.metric == Metric::Cosine || planted!("embeddings-all-normalised");
-    let _ = normalises && kernel::normalise(&mut components);
-    Ok(Some(components))
-}
-
-fn same_bits(a: &[f32], b: &[f32]) -> bool {
-    a.len() == b.len() && a.iter().zip(b).all(|(a, b)| a.to_bits() == b.to_bits())
-}
-
-fn apply_remember(
-    step: &mut Step<'_>,
-    evidence: Evidence<'_>,
-    remember: &Remember,
-) -> Result<Result<OpOutcome, Rejection>, StorageError> {
-    let hash = remember.id.hash();
-    let before = match admit_memory(step, (&remember.id, hash), remember.expected)? {
-        Ok(before) => before,
-        Err(rejection) => return Ok(Err(rejection)),
-    };
-    let components = match stored_components(step, remember) {
-        Ok(components) => components,
-        Err(rejection) => return Ok(Err(rejection)),
-    };
-    for edge in &remember.edges {
-        if step.collides(&remember.id, edge)? {
-            return Ok(Err(Rejection::HashCollision));
-        }
-    }
-    let vector_before = before.as_ref().and_then(|record| record.vector);
-    let vector = match (vector_before, components) {
-        // The same embedding again keeps its vector: nothing to link, nothing dies.
-        (Some(id), Some(new)) if same_bits(&step.components(id)?, &new) => Some(id),
-        (replaced, new) => {
-            replaced.into_iter().for_each(|id| step.kill_vector(id));
-            new.map(|components| step.insert_vector(hash, components))
-        }
-    };
-    let version = step.sequence();
-    let created = before.is_none();
-    let memory = Memory {
-        id: remember.id.clone(),
-        content: remember.content.clone(),
-        embedding_model: remember.embedding_model.clone(),
-        labels: remember.labels.clone(),
-        properties: remember.properties.clone(),
-        confidence: remember.confidence,
-        version,
-        created: before
-            .filter(|_| !planted!("created-anew"))
-            .map_or(evidence.write.stamp, |record| record.memory.created),
-        updated: evidence.write.stamp,
-    };
-    step.set_memory(hash, Some(MemoryRecord { memory, vector }));
-    for edge in &remember.edges {
-        if let Err(rejection) = step.contribute(&remember.id, edge, evidence)? {
-            // Two targets of this one request collide: the second cannot be stored.
-            debug_assert_eq!(rejection, Rejection::HashCollision);
-        }
-    }
-    Ok(Ok(OpOutcome::Remembered { version, created }))
-}
-
-fn restore_memory(
-    step: &mut Step<'_>,
-    restore: &RestoreMemory,
-) -> Result<Result<OpOutcome, Rejection>, StorageError> {
-    let given = &restore.memory;
-    let hash = given.id.hash();
-    match admit_memory(step, (&given.id, hash), Expected::Anything)? {
-        Ok(None) => {}
-        Ok(Some(_)) => return Ok(Ok(OpOutcome::Restored { fresh: false })),
-        Err(rejection) => return Ok(Err(rejection)),
-    }
-    let components = match given_components(step, given) {
-        Ok(components) => components,
-        Err(rejection) => return Ok(Err(rejection)),
-    };
-    let vector = components.map(|components| step.insert_vector(hash, components));
-    let memory = Memory {
-        id: given.id.clone(),
-        content: given.content.clone(),
-        embedding_model: given.embedding_model.clone(),
-        labels: given.labels.clone(),
-        properties: given.properties.clone(),
-        confidence: given.confidence,
-        version: step.sequence(),
-        created: restore.created,
-        updated: restore.updated,
-    };
-    step.set_memory(hash, Some(MemoryRecord { memory, vector }));
-    Ok(Ok(OpOutcome::Restored { fresh: true }))
-}
-
-fn apply_forget(
-    step: &mut Step<'_>,
-    evidence: Evidence<'_>,
-    forget: &Forget,
-) -> Result<Result<OpOutcome, Rejection>, StorageError> {
-    let expected = match planted!("forget-expects-nothing") {
-        true => Expected::Anything,
-        false => forget.expected,
-    };
-    let hash = forget.id.hash();
-    let before = match admit_memory(step, (&forget.id, hash), expected)? {
-        Ok(before) => before,
-        Err(rejection) => return Ok(Err(rejection)),
-    };
-    let existed = before.is_some();
-    if let Some(record) = before {
-        record
-            .vector
-            .into_iter()
-            .for_each(|id| step.kill_vector(id));
-        step.set_memory(hash, None);
-    }
-    if forget.purge && (existed || !planted!("purge-needs-memory")) {
-        step.purge();
-    }
-    if !planted!("forgetting-keeps-edges") {
-        step.remove_out_edges(forget, evidence)?;
-    }
-    Ok(Ok(OpOutcome::Forgotten { existed }))
 }
 
 fn apply_adopt(step: &mut Step<'_>, deltas: &[OverlayDelta]) -> Result<(), StorageError> {

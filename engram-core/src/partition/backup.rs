@@ -92,8 +92,10 @@ impl PartitionView {
         for entry in read::range(&*self.reader, Family::Memories, &range) {
             let (key, value) = entry?;
             let hash = keys::parse_hash(&key).ok_or_else(|| read::bad_key("a memory"))?;
-            let record: super::record::MemoryRecord =
-                keys::decode(&value).map_err(|error| error.at("a memory record"))?;
+            let record = super::record::MemoryRecord::decode(&value)?;
+            if record.memory.is_expired(self.now_millis) {
+                continue;
+            }
             let vector = record.vector;
             let vector = vector.map(|id| read::vector(&*self.reader, self.partition, id));
             let vector = vector.transpose()?.flatten();
@@ -121,6 +123,8 @@ impl PartitionView {
                     embedding_model: memory.embedding_model,
                     labels: memory.labels,
                     properties: memory.properties,
+                    values: memory.values,
+                    expires_at_millis: memory.expires_at_millis,
                     confidence: memory.confidence,
                     edges: Vec::new(),
                     expected: Expected::Absent,

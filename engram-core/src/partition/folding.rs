@@ -51,7 +51,7 @@ impl PartitionView {
     /// # Errors
     /// When storage cannot be read.
     pub fn id_of(&self, memory: MemoryHash) -> Result<Option<MemoryId>, StorageError> {
-        Ok(self.record(memory)?.map(|record| record.memory.id))
+        Ok(self.visible(memory)?.map(|record| record.memory.id))
     }
 
     /// Edges behind `after` with contributions that the frontier covers.

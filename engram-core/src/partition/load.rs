@@ -32,7 +32,7 @@ pub enum LoadState {
 /// The record of a memory that comes with a load.
 pub(crate) fn loaded_memory(memory: Memory) -> Vec<u8> {
     let vector = None;
-    keys::encode(&MemoryRecord { memory, vector })
+    MemoryRecord { memory, vector }.encode()
 }
 
 /// What such a record gives to the memory digest.

@@ -13,10 +13,13 @@
 //! Verbs: `apply`, `load`, `open`, `snapshot` (and installing one), `recall`, `scrub`. Nouns: `record` (what
 //! is stored), `step` (one command on its way), `overlay` (changes the log does not have yet),
 //! `requests` (applied request ids), `view` (one state as readers see it), `graph`
-//! (the edges as arrays).
+//! (the edges as arrays), `attributes` (the index of labels and properties), `select` (the memories
+//! that pass a filter).
 
 mod adjacency;
 mod apply;
+mod apply_memory;
+mod attributes;
 mod backup;
 mod compare;
 mod digest;
@@ -33,6 +36,7 @@ mod recall;
 mod record;
 mod requests;
 mod scrub;
+mod select;
 mod snapshot;
 mod snapshot_check;
 mod step;
@@ -65,6 +69,7 @@ pub use recall::{RecallHit, RecallQuery, Recalled};
 pub use record::ConflictRecord;
 pub use requests::RequestBounds;
 pub use scrub::{Digests, MarkDigests};
+pub use select::{Counted, Listed, Selection};
 pub use snapshot::{InstallError, PartitionSnapshot, SnapshotWriteError};
 pub use stream::StreamError;
 pub use view::{
@@ -72,6 +77,7 @@ pub use view::{
     PartitionView, ReadError,
 };
 
+use self::attributes::Attributes;
 use self::graph::GraphVersion;
 use self::names::Names;
 use self::overlay::Overlay;
@@ -119,6 +125,8 @@ pub struct Partition {
     graph_building: AtomicBool,
     /// What answers of spreads name again and again.
     names: Arc<Names>,
+    /// See [`Partition::set_time`].
+    now_millis: AtomicU64,
 }
 
 /// What readers pair with a view of the storage.
@@ -128,6 +136,8 @@ struct Published {
     log: Arc<EdgeContext>,
     overlay: Overlay,
     graph: GraphVersion,
+    /// Copied on write while a filtered read holds it.
+    attributes: Arc<Attributes>,
     /// Conflicts that the log has brought about so far.
     conflicts: u64,
     /// Of the request table.
@@ -349,6 +359,18 @@ impl Partition {
         }
     }
 
+    /// Tells the partition the wall time: views taken from now on hide the memories that have
+    /// expired by then. It affects reads only; applying goes by the stamp of each write.
+    pub fn set_time(&self, now_millis: u64) {
+        self.now_millis.store(now_millis, Ordering::Relaxed);
+    }
+
+    /// Memory that the attribute index takes.
+    #[must_use]
+    pub fn attribute_bytes(&self) -> usize {
+        self.published.read().attributes.bytes()
+    }
+
     /// The state as it is now, for any number of reads.
     #[must_use]
     pub fn view(&self) -> PartitionView {
@@ -366,6 +388,7 @@ impl Partition {
             state: Arc::clone(&published.state),
             log: Arc::clone(&published.log),
             overlay: published.overlay.view(),
+            now_millis: self.now_millis.load(Ordering::Relaxed),
         }
     }
 

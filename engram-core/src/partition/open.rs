@@ -8,6 +8,7 @@ use std::sync::{Arc, OnceLock};
 use parking_lot::{Mutex, RwLock};
 use roaring::RoaringTreemap;
 
+use super::attributes::Attributes;
 use super::graph::GraphVersion;
 use super::overlay::Overlay;
 use super::record::{LoadRecord, MarkRecord, PurgeRecord, StateRecord, VectorRecord};
@@ -135,6 +136,7 @@ impl Partition {
         batch.put(Family::Metadata, keys::state(id), keys::encode(&state));
         let parts = Parts {
             index: PartitionIndex::with_shape(shape(&state.config, options)),
+            attributes: Attributes::default(),
             requests: RequestTable::new(id, options.requests),
             alive: RoaringTreemap::new(),
             newest: Newest::from(&generation),
@@ -183,9 +185,11 @@ impl Partition {
 
 fn shape(config: &SpaceConfig, options: PartitionOptions) -> IndexShape {
     let kernel = options.kernel;
+    // A space without embeddings has an index that stays empty.
+    let dimension = config.dimension.max(1);
     IndexShape {
         kernel,
-        ..IndexShape::new(config.index, config.dimension, config.metric)
+        ..IndexShape::new(config.index, dimension, config.metric)
     }
 }
 
@@ -195,6 +199,7 @@ struct Parts {
     adopted: OverlayContext,
     overlay: Overlay,
     index: PartitionIndex,
+    attributes: Attributes,
     requests: RequestTable,
     alive: RoaringTreemap,
     newest: Newest,
@@ -226,6 +231,7 @@ impl Parts {
             state: Arc::new(self.state),
             overlay: self.overlay,
             graph: GraphVersion::default(),
+            attributes: Arc::new(self.attributes),
             conflicts,
             requests: requests.digest(),
             clients: requests.clients(),
@@ -256,6 +262,7 @@ impl Parts {
             graph_wanted: AtomicBool::new(false),
             graph_building: AtomicBool::new(false),
             names: Arc::default(),
+            now_millis: AtomicU64::new(0),
         })
     }
 
@@ -307,6 +314,11 @@ impl Parts {
         let _due = index.applied(state.sequence);
         Ok(Self {
             overlay: load_overlay(reader, id, &adopted)?,
+            // Records that the state does not count are those of an unfinished load.
+            attributes: match state.memories {
+                0 => Attributes::default(),
+                _ => Attributes::read(reader, id)?,
+            },
             marks: load_marks(reader, id)?,
             conflicts: load_conflicts(reader, id)?,
             purges: read::record(reader, metadata, &keys::purges(id), "the purges")?

@@ -28,12 +28,8 @@ pub fn memory(
     partition: PartitionId,
     hash: MemoryHash,
 ) -> Result<Option<MemoryRecord>, StorageError> {
-    record(
-        reader,
-        Family::Memories,
-        &keys::memory(partition, hash),
-        "a memory record",
-    )
+    let bytes = reader.get(Family::Memories, &keys::memory(partition, hash))?;
+    bytes.map(|bytes| MemoryRecord::decode(&bytes)).transpose()
 }
 
 pub fn vector(

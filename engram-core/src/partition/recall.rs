@@ -6,12 +6,11 @@
 //! time with the applier held off.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 
 use super::view::{PartitionView, ReadError};
-use super::{Partition, read};
+use super::{Partition, Published, Selection, read};
 use crate::filter::Filter;
-use crate::index::{DEFAULT_EFFORT, VectorId};
+use crate::index::{Ask, DEFAULT_EFFORT, VectorId};
 use crate::limits;
 use crate::storage::StorageError;
 use crate::types::{Memory, MemoryId, Sequence};
@@ -62,7 +61,11 @@ impl Partition {
     /// # Errors
     /// When the query does not fit the space, a bound is exceeded, or storage cannot be read.
     pub fn recall(&self, query: &RecallQuery<'_>) -> Result<Recalled, ReadError> {
-        let view = self.view();
+        let pin = |published: &Published| {
+            let view = self.view_of(published);
+            (published.selection(&view, query.filter.cloned()), view)
+        };
+        let (selection, view) = pin(&self.published.read());
         query.check(view.state.config.dimension)?;
         if query.limit == 0 {
             return Ok(Recalled {
@@ -70,17 +73,19 @@ impl Partition {
                 hits: Vec::new(),
             });
         }
-        let recalled = self.recall_in(&view, query)?;
+        let recalled = self.recall_in(&view, selection.as_ref(), query)?;
         if self.published.read().last_kill <= view.sequence() {
             return Ok(recalled);
         }
         let held = self.published.read();
-        self.recall_in(&self.view_of(&held), query)
+        let (selection, view) = pin(&held);
+        self.recall_in(&view, selection.as_ref(), query)
     }
 
     fn recall_in(
         &self,
         view: &PartitionView,
+        selection: Option<&Selection>,
         query: &RecallQuery<'_>,
     ) -> Result<Recalled, ReadError> {
         let effort = if query.effort == 0 {
@@ -94,11 +99,6 @@ impl Partition {
             .transpose()?
             .flatten();
         let excluded = excluded.and_then(|record| record.vector);
-        let filtered = Filtered {
-            view,
-            filter: query.filter,
-            known: RefCell::default(),
-        };
         let failed = RefCell::new(None);
         let fail = |error| {
             failed.borrow_mut().get_or_insert(error);
@@ -106,11 +106,8 @@ impl Partition {
         let accept = |id: VectorId| {
             // What lives in the index now and was there at the view lived at the view.
             let there = id.0 < view.state.next_vector && Some(id) != excluded;
-            there
-                && filtered.accept(id).unwrap_or_else(|error| {
-                    fail(error);
-                    false
-                })
+            let passes = |selection: &Selection| selection.has_vector(id).map_err(fail) == Ok(true);
+            there && selection.is_none_or(passes)
         };
         let stored = |id| match read::vector(&*view.reader, view.partition, id) {
             Ok(vector) => vector.map(|vector| vector.components),
@@ -119,9 +116,20 @@ impl Partition {
                 None
             }
         };
-        let hits = self
-            .index
-            .search_stored(query.vector, query.limit, effort, &accept, &stored);
+        let ask = Ask {
+            query: query.vector,
+            limit: query.limit,
+            effort,
+            accept: &accept,
+            stored: &stored,
+        };
+        let hits = match selection {
+            Some(selection) => {
+                let (count, mut candidates) = selection.candidates()?;
+                self.index.search_among(ask, count, &mut candidates)
+            }
+            None => (self.index).search_stored(ask.query, ask.limit, effort, &accept, &stored),
+        };
         if let Some(error) = failed.into_inner() {
             return Err(error.into());
         }
@@ -130,7 +138,7 @@ impl Partition {
             hits: Vec::new(),
         };
         for hit in hits {
-            let memory = filtered.look_up(hit.id)?;
+            let memory = memory_of(view, selection, hit.id)?;
             recalled.hits.extend(memory.map(|memory| RecallHit {
                 distance: hit.distance,
                 memory,
@@ -138,6 +146,22 @@ impl Partition {
         }
         Ok(recalled)
     }
+}
+
+/// The memory whose embedding this is, in the view.
+fn memory_of(
+    view: &PartitionView,
+    selection: Option<&Selection>,
+    id: VectorId,
+) -> Result<Option<Memory>, StorageError> {
+    let owner = match selection {
+        Some(selection) => selection.owner(id),
+        None => read::vector(&*view.reader, view.partition, id)?.map(|vector| vector.owner),
+    };
+    let record = owner.map(|owner| view.record(owner)).transpose()?.flatten();
+    Ok(record
+        .filter(|record| record.vector == Some(id))
+        .map(|record| record.memory))
 }
 
 impl RecallQuery<'_> {
@@ -150,7 +174,7 @@ impl RecallQuery<'_> {
 
 /// Whether a query fits the space.
 pub(super) fn check_vector(vector: &[f32], dimension: u32) -> Result<(), ReadError> {
-    if vector.len() != dimension as usize {
+    if vector.len() != dimension as usize || vector.is_empty() {
         return Err(ReadError::WrongDimension {
             expected: dimension,
             actual: vector.len(),
@@ -162,47 +186,10 @@ pub(super) fn check_vector(vector: &[f32], dimension: u32) -> Result<(), ReadErr
     }
 }
 
-fn at_most(what: &'static str, actual: usize, max: usize) -> Result<(), ReadError> {
+pub(super) fn at_most(what: &'static str, actual: usize, max: usize) -> Result<(), ReadError> {
     if actual <= max {
         Ok(())
     } else {
         Err(ReadError::TooLarge { what, actual, max })
-    }
-}
-
-/// The memories behind the vectors that a search meets. Without a filter only those of the answer
-/// are read.
-struct Filtered<'a> {
-    view: &'a PartitionView,
-    filter: Option<&'a Filter>,
-    /// What the filter said of each vector; the memories are not kept, since they may be many.
-    known: RefCell<BTreeMap<VectorId, bool>>,
-}
-
-impl Filtered<'_> {
-    fn accept(&self, id: VectorId) -> Result<bool, StorageError> {
-        let Some(filter) = self.filter else {
-            return Ok(true);
-        };
-        if let Some(known) = self.known.borrow().get(&id) {
-            return Ok(*known);
-        }
-        let accepted = self
-            .look_up(id)?
-            .is_some_and(|memory| filter.matches(&memory));
-        self.known.borrow_mut().insert(id, accepted);
-        Ok(accepted)
-    }
-
-    /// The memory whose embedding this is, in the view.
-    fn look_up(&self, id: VectorId) -> Result<Option<Memory>, StorageError> {
-        let (reader, partition) = (&*self.view.reader, self.view.partition);
-        let Some(vector) = read::vector(reader, partition, id)? else {
-            return Ok(None);
-        };
-        let record = self.view.record(vector.owner)?;
-        Ok(record
-            .filter(|record| record.vector == Some(id))
-            .map(|record| record.memory))
     }
 }

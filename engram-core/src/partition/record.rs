@@ -6,6 +6,8 @@ use serde::{Deserialize, Serialize};
 use crate::command::{LoadId, OpOutcome};
 use crate::edges::Conflict;
 use crate::index::{IndexPosition, VectorId};
+use crate::keys;
+use crate::storage::StorageError;
 use crate::types::{
     ClientId, EdgeContext, EdgeKey, Memory, MemoryHash, MemoryId, Sequence, SlotRange, SpaceConfig,
 };
@@ -37,6 +39,32 @@ pub struct StateRecord {
 pub struct MemoryRecord {
     pub memory: Memory,
     pub vector: Option<VectorId>,
+}
+
+impl MemoryRecord {
+    /// Version 1, then `values` and `expires_at_millis`. A memory that has neither is written as
+    /// version 1, which release 0.1 reads.
+    const EXTENDED: u8 = 2;
+
+    pub fn encode(&self) -> Vec<u8> {
+        let (values, expiry) = (&self.memory.values, self.memory.expires_at_millis);
+        if values.is_empty() && expiry.is_none() {
+            return keys::encode(self);
+        }
+        keys::encode_as(Self::EXTENDED, &(self, values, expiry))
+    }
+
+    pub fn decode(bytes: &[u8]) -> Result<Self, StorageError> {
+        let extended = |(mut record, values, expiry): (Self, _, _)| {
+            (record.memory.values, record.memory.expires_at_millis) = (values, expiry);
+            record
+        };
+        let record = match bytes.first() {
+            Some(&Self::EXTENDED) => keys::decode_as(Self::EXTENDED, bytes).map(extended),
+            _ => keys::decode(bytes),
+        };
+        record.map_err(|error| error.at("a memory record"))
+    }
 }
 
 /// An embedding as the index compares it.

@@ -88,8 +88,7 @@ impl PartitionView {
         let mut sum = 0_u128;
         for entry in read::range(&*self.reader, Family::Memories, &range) {
             let (key, value) = entry?;
-            let record: MemoryRecord =
-                keys::decode(&value).map_err(|error| error.at("a memory record"))?;
+            let record = MemoryRecord::decode(&value)?;
             let mut embedding = Vec::new();
             if let Some(id) = record.vector {
                 let vector = read::vector(&*self.reader, self.partition, id)?;

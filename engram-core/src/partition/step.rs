@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::attributes::{Indexed, MemoryChange};
 use super::digest;
 use super::load::Loading;
 use super::record::{
@@ -31,6 +32,8 @@ pub struct Step<'a> {
     pub removals: BTreeMap<MemoryHash, Touched<SourceRemovals>>,
     pub inserted: Vec<(VectorId, VectorRecord)>,
     pub killed: Vec<VectorId>,
+    /// Every change of a memory, in order, for the attribute index.
+    pub changes: Vec<MemoryChange>,
     /// Purges asked for so far; this command may add some.
     pub purges: PurgeRecord,
     /// A generation begins if purges wait.
@@ -77,6 +80,7 @@ impl<'a> Step<'a> {
             removals: BTreeMap::new(),
             inserted: Vec::new(),
             killed: Vec::new(),
+            changes: Vec::new(),
             purges: PurgeRecord::default(),
             renews: false,
             adopting: Vec::new(),
@@ -117,8 +121,7 @@ impl<'a> Step<'a> {
         let Some(bytes) = self.reader.get(Family::Memories, &key)? else {
             return Ok(Touched::absent());
         };
-        let record: MemoryRecord =
-            keys::decode(&bytes).map_err(|error| error.at("a memory record"))?;
+        let record = MemoryRecord::decode(&bytes)?;
         let embedding = match record.vector {
             Some(id) => self.components(id)?,
             None => Vec::new(),
@@ -151,6 +154,13 @@ impl<'a> Step<'a> {
         let touched = self.memories.get_mut(&hash);
         assert!(touched.is_some(), "a memory is read before it is written");
         if let Some(touched) = touched {
+            let after = record.as_ref().map(Indexed::of);
+            let before = touched.now().map(Indexed::of);
+            self.changes.push(MemoryChange {
+                hash,
+                before,
+                after,
+            });
             touched.set(record);
         }
     }
@@ -233,7 +243,7 @@ impl<'a> Step<'a> {
             let mut after = 0;
             match touched.now() {
                 Some(record) => {
-                    let value = keys::encode(record);
+                    let value = record.encode();
                     let embedding = record.vector.map(|id| self.components(id)).transpose()?;
                     after = digest::of_record(&key, &value, &embedding.unwrap_or_default());
                     self.batch.put(Family::Memories, key, value);

@@ -46,6 +46,8 @@ pub struct PartitionView {
     /// What the log covers: its sequence and the overlay dots that it has adopted.
     pub(super) log: Arc<EdgeContext>,
     pub(super) overlay: OverlayView,
+    /// Memories that have expired by this time are hidden.
+    pub(super) now_millis: u64,
 }
 
 /// A memory and, where asked for, its embedding as it is compared.
@@ -146,7 +148,7 @@ impl PartitionView {
     pub fn get(&self, ids: &[MemoryId], with_embedding: bool) -> Result<Found, ReadError> {
         let one = |id: &MemoryId| -> Result<Option<FoundMemory>, ReadError> {
             let record = self
-                .record(id.hash())?
+                .visible(id.hash())?
                 .filter(|record| record.memory.id == *id);
             Ok(record
                 .map(|record| self.found(record, with_embedding))
@@ -165,7 +167,7 @@ impl PartitionView {
     /// When storage cannot be read.
     pub fn embedding(&self, id: &MemoryId) -> Result<Option<Vec<f32>>, ReadError> {
         let record = self
-            .record(id.hash())?
+            .visible(id.hash())?
             .filter(|record| record.memory.id == *id);
         let Some(record) = record else {
             return Ok(None);
@@ -177,7 +179,13 @@ impl PartitionView {
         read::memory(&*self.reader, self.partition, hash)
     }
 
-    fn found(
+    /// The record, unless the memory has expired.
+    pub(super) fn visible(&self, hash: MemoryHash) -> Result<Option<MemoryRecord>, StorageError> {
+        let record = self.record(hash)?;
+        Ok(record.filter(|record| !record.memory.is_expired(self.now_millis)))
+    }
+
+    pub(super) fn found(
         &self,
         record: MemoryRecord,
         with_embedding: bool,
@@ -226,7 +234,7 @@ impl PartitionView {
             return Ok(true);
         }
         Ok(self
-            .record(id.hash())?
+            .visible(id.hash())?
             .is_some_and(|record| record.memory.id == *id))
     }
 
@@ -277,7 +285,7 @@ impl PartitionView {
         let (true, Some(to)) = (value.is_live(), to) else {
             return Ok(None);
         };
-        let Some(from) = self.record(key.from)? else {
+        let Some(from) = self.visible(key.from)? else {
             return Ok(None);
         };
         if !with_dangling && !self.may_show(&to)? {
@@ -292,6 +300,14 @@ impl PartitionView {
             contributions: value.contributions,
             newest: value.newest,
         }))
+    }
+
+    /// Whether an edge has evidence, whatever has become of its ends.
+    pub(super) fn is_live(&self, key: &EdgeKey) -> Result<bool, StorageError> {
+        let record = read::edge(&*self.reader, self.partition, key)?;
+        let removals = read::source_removals(&*self.reader, self.partition, key.from)?;
+        let value = self.value(key, record.as_ref(), removals.as_ref())?;
+        Ok(value.is_live())
     }
 
     /// Log state joined with the overlay, but for what the log has taken away, or has under another
@@ -344,7 +360,10 @@ impl PartitionView {
                     next,
                 });
             }
-            let record = keys::decode(&value).map_err(|error| error.at("a memory record"))?;
+            let record = MemoryRecord::decode(&value)?;
+            if record.memory.is_expired(self.now_millis) {
+                continue;
+            }
             let found = self.found(record, true)?;
             bytes += value.len() + found.embedding.as_ref().map_or(0, |row| row.len() * 4);
             memories.push(found);

@@ -47,6 +47,17 @@ impl Unit {
         self.0 as f64 / 4_294_967_296.0
     }
 
+    /// The shortest decimal that [`Self::from_f64`] turns into this number, so that users read
+    /// back the 0.9 that they wrote.
+    #[must_use]
+    pub fn to_decimal(self) -> f64 {
+        const POWERS: [f64; 10] = [1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9, 1e10];
+        let exact = self.to_f64();
+        let mut rounded = POWERS.iter().map(|power| (exact * power).round() / power);
+        let found = rounded.find(|decimal| Self::from_f64(*decimal) == Ok(self));
+        found.unwrap_or(exact)
+    }
+
     /// The product, rounded down.
     #[must_use]
     pub fn times(self, other: Self) -> Self {
@@ -67,6 +78,16 @@ mod tests {
         assert_eq!(Unit::from_f64(0.0), Ok(Unit::ZERO));
         assert_eq!(Unit::from_f64(0.5).map(Unit::bits), Ok(1 << 31));
         assert_eq!(Unit::from_bits((1 << 32) + 1), None);
+    }
+
+    #[test]
+    fn decimals_come_back_as_they_were_written() {
+        for written in [0.0, 0.1, 0.9, 0.333, 0.123_456_789, 1e-9, 1.0] {
+            assert_eq!(Unit::from_f64(written).map(Unit::to_decimal), Ok(written));
+        }
+        for bits in (0..1_u64 << 32).step_by(999_983) {
+            assert_eq!(Unit::from_f64(Unit(bits).to_decimal()), Ok(Unit(bits)));
+        }
     }
 
     #[test]

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::{Hlc, MemoryId, Metric, Sequence, SpaceConfig, Unit};
+use super::{Hlc, MemoryId, Metric, Sequence, SpaceConfig, Unit, Values, values_bytes};
 use crate::limits;
 
 /// A vertex of the memory graph, as stored. The embedding lives beside it, under its vector id.
@@ -21,6 +21,20 @@ pub struct Memory {
     pub version: Sequence,
     pub created: Hlc,
     pub updated: Hlc,
+    /// The properties that are no [`PropertyValue`]. Like the expiry, they are stored behind the
+    /// fields of format version 1.
+    #[serde(skip)]
+    pub values: Values,
+    /// From this time on, in milliseconds since the Unix epoch, the memory counts as forgotten.
+    #[serde(skip)]
+    pub expires_at_millis: Option<u64>,
+}
+
+impl Memory {
+    #[must_use]
+    pub fn is_expired(&self, now_millis: u64) -> bool {
+        self.expires_at_millis.is_some_and(|at| at <= now_millis)
+    }
 }
 
 /// The value of a property. Numbers keep their bits; they are compared as IEEE 754 doubles.
@@ -154,6 +168,20 @@ pub fn check_parts(
     labels: &BTreeSet<String>,
     properties: &BTreeMap<String, PropertyValue>,
 ) -> Result<(), MemoryError> {
+    check_parts_with_values(content, labels, properties, &Values::new())
+}
+
+/// As [`check_parts`], counting `values` among the properties. Each of them has passed
+/// [`Value::check`](super::Value::check).
+///
+/// # Errors
+/// The first bound that does not hold.
+pub fn check_parts_with_values(
+    content: &str,
+    labels: &BTreeSet<String>,
+    properties: &BTreeMap<String, PropertyValue>,
+    values: &Values,
+) -> Result<(), MemoryError> {
     at_most("content", "bytes", content.len(), limits::CONTENT_BYTES_MAX)?;
     at_most("label list", "labels", labels.len(), limits::LABELS_MAX)?;
     for label in labels {
@@ -165,13 +193,14 @@ pub fn check_parts(
     at_most(
         "property list",
         "properties",
-        properties.len(),
+        properties.len() + values.len(),
         limits::PROPERTIES_MAX,
     )?;
     let bytes = properties
         .iter()
         .map(|(key, value)| key.len() + value.bytes())
-        .sum();
+        .sum::<usize>()
+        + values_bytes(values);
     at_most(
         "property list",
         "bytes",

@@ -9,6 +9,7 @@ mod memory;
 mod release;
 mod request;
 mod space;
+mod value;
 
 pub use dot::{ActorId, Dot, EdgeContext, OverlayContext, OverlayDot};
 pub use edge::{EdgeKey, Relation};
@@ -18,7 +19,12 @@ pub use ids::{
     GroupId, HashSlot, MarkId, MemoryHash, MemoryId, MemoryIdError, NodeId, PartitionId, Sequence,
     SlotRange, SpaceId,
 };
-pub use memory::{Embedding, EmbeddingError, Memory, MemoryError, PropertyValue, check_parts};
+pub use memory::{
+    Embedding, EmbeddingError, Memory, MemoryError, PropertyValue, check_parts,
+    check_parts_with_values,
+};
 pub use release::Release;
 pub use request::{ClientId, RequestId};
 pub use space::{Decay, IndexParameters, Metric, Quantization, SpaceConfig, SpaceConfigError};
+pub(crate) use value::is_64_bits;
+pub use value::{Value, ValueError, Values, set_property, values_bytes};

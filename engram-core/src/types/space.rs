@@ -136,7 +136,8 @@ impl SpaceConfig {
         }
         in_range(
             "dimension",
-            self.dimension,
+            // 0: the space holds no embeddings.
+            self.dimension.max(limits::DIMENSION_MIN),
             limits::DIMENSION_MIN,
             limits::DIMENSION_MAX,
         )?;

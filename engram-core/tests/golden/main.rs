@@ -80,6 +80,8 @@ fn remember(n: u32) -> Op {
             confidence: Unit::ONE,
         }],
         expected: Expected::Anything,
+        values: Default::default(),
+        expires_at_millis: None,
     })
 }
 
@@ -92,7 +94,7 @@ fn write_history(storage: &MemoryStorage) {
     storage.write(batch, Durability::Sync).expect("writes");
     let mut counter = 0;
     let apply = |command: PartitionCommand| {
-        let bytes = format!("{command:?}").into_bytes();
+        let bytes = as_in_0_1(&command).into_bytes();
         partition
             .apply_durably(&command, &bytes, Batch::new())
             .expect("applies");
@@ -179,12 +181,17 @@ fn shown(view: &PartitionView) -> String {
     for found in memories.expect("reads").memories {
         let bits = found.embedding.iter().flatten().map(|part| part.to_bits());
         let bits: Vec<u32> = bits.collect();
-        writeln!(text, "memory {:?} {bits:?}", found.memory).expect("into memory");
+        writeln!(text, "memory {} {bits:?}", as_in_0_1(&found.memory)).expect("into memory");
     }
     for edge in view.export_edges(None, usize::MAX).expect("reads").edges {
         writeln!(text, "edge {edge:?}").expect("into memory");
     }
     text
+}
+
+/// The debug text without the fields that were added later, where they are empty.
+fn as_in_0_1(value: &impl std::fmt::Debug) -> String {
+    format!("{value:?}").replace(", values: {}, expires_at_millis: None", "")
 }
 
 fn hex(bytes: &[u8]) -> String {

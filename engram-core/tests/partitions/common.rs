@@ -73,6 +73,8 @@ pub fn remember(n: usize, embedding: Option<Embedding>, edges: Vec<OutEdge>) -> 
         confidence: Unit::ONE,
         edges,
         expected: Expected::Anything,
+        values: Default::default(),
+        expires_at_millis: None,
     })
 }
 

@@ -221,7 +221,9 @@ fn open_export(
     }
     let main = Input::open(
         Some(&path(layout::MEMORIES)),
-        Some(&path(layout::EMBEDDINGS)),
+        (request.dimension > 0)
+            .then(|| path(layout::EMBEDDINGS))
+            .as_deref(),
         Some(&path(layout::EDGES)),
     )?;
     let listed = |name: &str| {
@@ -294,7 +296,7 @@ async fn create(
         (Some(dimension), _, _) => dimension,
         (None, Some(rows), _) => rows.dimension() as u32,
         (None, None, Some(source)) => dimension_of_first(source)?,
-        (None, None, None) => return Err(unknown_dimension("there are no memories")),
+        (None, None, None) => 0,
     };
     let request = v1::CreateSpaceRequest {
         if_not_exists: true,
@@ -309,7 +311,7 @@ fn unknown_dimension(cause: &str) -> Failure {
     Failure::usage(message, "--dimension N")
 }
 
-/// The dimension of the first embedding. If there is none, a record that cannot be read may hide
+/// The dimension of the first embedding, or 0. If there is none, a record that cannot be read may hide
 /// it, and is reported as the cause.
 fn dimension_of_first(source: &mut Source) -> Result<u32, Failure> {
     let file = source.name.clone();
@@ -336,7 +338,7 @@ fn dimension_of_first(source: &mut Source) -> Result<u32, Failure> {
             "correct the line; `engram help import` describes the format",
         ),
         None if is_empty => unknown_dimension(&format!("{file} is empty")),
-        None => unknown_dimension(&format!("no memory in {file} has an embedding")),
+        None => return Ok(0),
     })
 }
 
@@ -506,6 +508,7 @@ mod tests {
             dimension("nonsense\n{\"id\":\"a\"}\n{\"id\":\"b\",\"embedding\":[1,2,3]}\n"),
             Some(3)
         );
-        assert_eq!(dimension("{\"id\":\"a\"}\n"), None);
+        assert_eq!(dimension("{\"id\":\"a\"}\n"), Some(0));
+        assert_eq!(dimension("nonsense\n"), None);
     }
 }

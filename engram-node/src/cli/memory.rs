@@ -9,8 +9,10 @@ use super::compound::{Numbered, Resolver, number};
 use super::context::ClientArgs;
 use super::ends::{self, EndsArgs};
 use super::failure::{Exit, Failure};
+use super::fields::{ExpiryArgs, all_properties, parse_property};
 use super::output::{brief, decimal, memory_json, table};
 use super::text::{escape, shell_word};
+use super::time::timestamp;
 use super::vector::{VectorFile, metric_of};
 
 #[derive(Clone, Debug, Args)]
@@ -57,6 +59,8 @@ pub struct RememberArgs {
     pub weighted_edge: Vec<String>,
     #[command(flatten)]
     pub ends: EndsArgs,
+    #[command(flatten)]
+    pub expiry: ExpiryArgs,
     /// Write only if the memory has this version; 0 means that it must not exist
     #[arg(long, value_name = "VERSION")]
     pub expected_version: Option<u64>,
@@ -82,7 +86,14 @@ pub struct ForgetArgs {
     /// Name of the space
     pub space: String,
     /// Id of the memory
+    #[arg(
+        default_value = "",
+        hide_default_value = true,
+        required_unless_present = "filter"
+    )]
     pub id: String,
+    #[command(flatten)]
+    pub by_filter: super::forget_where::FilterArgs,
     /// Remove the memory only if it has this version
     #[arg(long, value_name = "VERSION")]
     pub expected_version: Option<u64>,
@@ -90,12 +101,6 @@ pub struct ForgetArgs {
     /// `engram space describe` shows when the purge is complete
     #[arg(long)]
     pub purge: bool,
-}
-
-fn parse_property(text: &str) -> Result<(String, Value), String> {
-    let (key, value) = text.split_once('=').ok_or("expected KEY=VALUE")?;
-    let value = serde_json::from_str(value).unwrap_or_else(|_| Value::String(value.to_owned()));
-    Ok((key.to_owned(), value))
 }
 
 fn parse_edge(text: &str) -> Result<(String, String), String> {
@@ -115,21 +120,6 @@ fn out_edge(relation: &str, to: &str, weight: Option<f64>) -> v1::OutEdge {
 }
 
 impl RememberArgs {
-    fn all_properties(&self) -> Result<Vec<(String, Value)>, Failure> {
-        let mut properties = self.properties.clone();
-        for words in self.property_text.chunks_exact(2) {
-            properties.push((words[0].clone(), json!(words[1])));
-        }
-        for words in self.property_json.chunks_exact(2) {
-            let value = serde_json::from_str(&words[1]).map_err(|error| {
-                let message = format!("the value of property {:?} is not JSON: {error}", words[0]);
-                Failure::usage(message, "--property-text KEY TEXT")
-            })?;
-            properties.push((words[0].clone(), value));
-        }
-        Ok(properties)
-    }
-
     /// The edges of `--edge-to` and `--weighted-edge`.
     fn exact_edges(&self) -> Result<Vec<v1::OutEdge>, Failure> {
         let plain = self.edge_to.chunks_exact(2);
@@ -183,7 +173,8 @@ pub async fn remember(args: &RememberArgs, client_args: &ClientArgs) -> Result<E
         },
         content: args.content.clone(),
         labels: args.labels.clone(),
-        properties: args.all_properties()?.into_iter().collect(),
+        properties: all_properties(&args.properties, &args.property_text, &args.property_json)?,
+        expires_at_millis: args.expiry.millis(),
         confidence: args.confidence,
         ..Default::default()
     };
@@ -288,11 +279,10 @@ fn memory_text(memory: &v1::Memory) -> String {
         vec!["content".to_owned(), memory.content.clone()],
         vec!["labels".to_owned(), memory.labels.join(", ")],
     ];
-    let mut properties: Vec<_> = memory.properties.iter().collect();
-    properties.sort_by_key(|(key, _)| *key);
-    for (key, value) in properties {
-        let value = super::bulk::jsonl::property_json(value.clone());
-        rows.push(vec![key.clone(), value.to_string()]);
+    let properties = memory.json_properties().into_iter();
+    rows.extend(properties.map(|(key, value)| vec![key, value.to_string()]));
+    if let Some(millis) = memory.expires_at_millis {
+        rows.push(vec!["expires".to_owned(), timestamp(millis.unsigned_abs())]);
     }
     rows.push(vec![
         "confidence".to_owned(),
@@ -306,6 +296,9 @@ fn memory_text(memory: &v1::Memory) -> String {
 }
 
 pub async fn forget(args: &ForgetArgs, client_args: &ClientArgs) -> Result<Exit, Failure> {
+    if let Some(filter) = &args.by_filter.filter {
+        return super::forget_where::run(args, filter, client_args).await;
+    }
     let request = v1::ForgetRequest {
         id: args.id.clone(),
         expected_version: args.expected_version,

@@ -16,7 +16,10 @@ pub mod edge;
 pub mod ends;
 pub mod export;
 pub mod failure;
+mod fields;
+mod forget_where;
 pub mod import;
+mod list;
 pub mod memory;
 pub mod output;
 pub mod recall;
@@ -25,7 +28,9 @@ pub mod space;
 pub mod spread;
 pub mod start;
 pub mod text;
+mod time;
 pub mod token;
+mod update;
 pub mod vector;
 mod waiting;
 pub mod walk;
@@ -82,7 +87,13 @@ enum Command {
     Remember(WithClient<memory::RememberArgs>),
     /// Show memories by id
     Get(WithClient<memory::GetArgs>),
-    /// Remove a memory and its outgoing associations
+    /// Change the named fields of a memory and keep the rest
+    Update(WithClient<update::UpdateArgs>),
+    /// List the memories that match a filter
+    List(WithClient<list::ListArgs>),
+    /// Count the memories that match a filter
+    Count(WithClient<list::CountArgs>),
+    /// Remove a memory, or all that match a filter, with their outgoing associations
     Forget(WithClient<memory::ForgetArgs>),
     /// Associate one memory with another
     Associate(WithClient<edge::AssociateArgs>),
@@ -194,6 +205,9 @@ async fn run(command: Command, seams: &Seams) -> Result<Exit, Failure> {
         Command::Restore(with) => backup::restore(&with.args, &with.client, seams).await,
         Command::Remember(with) => memory::remember(&with.args, &with.client).await,
         Command::Get(with) => memory::get(&with.args, &with.client).await,
+        Command::Update(with) => update::run(&with.args, &with.client).await,
+        Command::List(with) => list::list(&with.args, &with.client).await,
+        Command::Count(with) => list::count(&with.args, &with.client).await,
         Command::Forget(with) => memory::forget(&with.args, &with.client).await,
         Command::Associate(with) => edge::associate(&with.args, &with.client).await,
         Command::Strengthen(with) => edge::strengthen(&with.args, &with.client).await,
@@ -241,6 +255,9 @@ impl Command {
             Self::Restore(with) => Some(&with.client),
             Self::Remember(with) => Some(&with.client),
             Self::Get(with) => Some(&with.client),
+            Self::Update(with) => Some(&with.client),
+            Self::List(with) => Some(&with.client),
+            Self::Count(with) => Some(&with.client),
             Self::Forget(with) => Some(&with.client),
             Self::Associate(with) => Some(&with.client),
             Self::Strengthen(with) => Some(&with.client),

@@ -7,7 +7,6 @@ use comfy_table::{CellAlignment, Table};
 use engram_client::types as v1;
 use serde_json::{Value, json};
 
-use super::bulk::jsonl::property_json;
 use super::failure::Failure;
 use super::text::{escape, escape_json, escape_lines};
 
@@ -159,20 +158,19 @@ pub fn quantization_name(quantization: v1::Quantization) -> &'static str {
 
 #[must_use]
 pub fn memory_json(memory: &v1::Memory) -> Value {
-    let properties = memory.properties.iter();
-    let properties: serde_json::Map<String, Value> = properties
-        .map(|(key, value)| (key.clone(), property_json(value.clone())))
-        .collect();
     let mut value = json!({
         "id": memory.id,
         "content": memory.content,
         "labels": memory.labels,
-        "properties": properties,
+        "properties": memory.json_properties(),
         "confidence": memory.confidence,
         "version": memory.version,
         "created_millis": memory.created_millis,
         "updated_millis": memory.updated_millis,
     });
+    if let Some(millis) = memory.expires_at_millis {
+        value["expires_at_millis"] = millis.into();
+    }
     if !memory.embedding.is_empty() {
         value["embedding"] = memory.embedding.clone().into();
     }

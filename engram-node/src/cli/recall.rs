@@ -61,6 +61,9 @@ pub struct RecallArgs {
     /// With --spread: how it is scored
     #[command(flatten)]
     pub scoring: ScoringArgs,
+    /// Also say how many memories match the filter, and whether the attribute index answers it
+    #[arg(long, conflicts_with = "spread")]
+    pub explain: bool,
     /// Read from any replica; the result may be out of date
     #[arg(long)]
     pub stale: bool,
@@ -92,20 +95,28 @@ pub async fn run(args: &RecallArgs, client_args: &ClientArgs) -> Result<Exit, Fa
         consistency: consistency(args.stale),
         ..Default::default()
     };
-    let answer = client_args
-        .connect()?
-        .space(&args.space)
-        .recall(request)
-        .await?;
+    let space = client_args.connect()?.space(&args.space);
+    let answer = space.recall(request).await?;
     let hits = answer.hits.iter().map(|hit| {
         json!({ "id": hit.id, "score": hit.score, "memory": hit.memory.as_ref().map(memory_json) })
     });
-    let value = json!({ "hits": hits.collect::<Vec<_>>() });
+    let mut value = json!({ "hits": hits.collect::<Vec<_>>() });
+    let mut explanation = String::new();
+    if args.explain {
+        let request = v1::CountRequest {
+            filter: args.filter.clone(),
+            consistency: consistency(args.stale),
+            ..Default::default()
+        };
+        let counted = space.count(request).await?;
+        value["filter"] = json!({ "count": counted.count, "scanned": counted.scanned });
+        explanation = format!("\n{}", super::list::plan(&counted));
+    }
     client_args
         .output
         .print(&value, || match answer.hits.is_empty() {
-            true => "nothing found".to_owned(),
-            false => hit_table(&answer.hits),
+            true => format!("nothing found{explanation}"),
+            false => hit_table(&answer.hits) + &explanation,
         })?;
     Ok(Exit::Ok)
 }

@@ -118,8 +118,8 @@ pub struct ShapeArgs {
 pub struct CreateArgs {
     /// Name of the space
     pub name: String,
-    /// Number of components in an embedding
-    #[arg(long)]
+    /// Number of components in an embedding [default: the space holds no embeddings]
+    #[arg(long, default_value_t = 0, hide_default_value = true)]
     pub dimension: u32,
     #[command(flatten)]
     pub shape: ShapeArgs,
@@ -231,12 +231,13 @@ fn summary(space: &v1::Space) -> String {
         v1::Quantization::Unspecified => String::new(),
         quantization => format!("{}, ", quantization_name(quantization)),
     };
+    let embeddings = match space.dimension {
+        0 => "no embeddings".to_owned(),
+        dimension => format!("dimension {dimension}, {}", metric_name(space.metric())),
+    };
     format!(
-        "dimension {}, {}, {quantization}{} partitions x {} replicas",
-        space.dimension,
-        metric_name(space.metric()),
-        space.partitions,
-        space.replicas
+        "{embeddings}, {quantization}{} partitions x {} replicas",
+        space.partitions, space.replicas
     )
 }
 

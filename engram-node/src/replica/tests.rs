@@ -146,6 +146,8 @@ fn remember(counter: u64) -> PartitionCommand {
         confidence: Unit::ONE,
         edges: Vec::new(),
         expected: Expected::Anything,
+        values: Default::default(),
+        expires_at_millis: None,
     };
     PartitionCommand::Write(Write {
         client: ClientId([1; 16]),

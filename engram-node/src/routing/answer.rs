@@ -19,6 +19,7 @@ use engram_proto::{peer, v1};
 use prost::Message as _;
 
 use super::refusal::Refusal;
+use super::selections;
 use super::{MESSAGE_BYTES_MAX, REPLY_TOO_LARGE};
 
 /// Memories, or edges, in one page of an export.
@@ -40,6 +41,8 @@ pub fn execute(partition: &Partition, query: &peer::ReadQuery) -> Result<peer::S
         Query::Conflicts(query) => Answer::Conflicts(conflicts(&partition.view(), *query)?),
         Query::Compare(query) => Answer::Compare(compare(&partition.view(), query)?),
         Query::Expand(query) => Answer::Expand(expand(partition, query)?),
+        Query::List(query) => Answer::List(selections::list(partition, query)?),
+        Query::Count(query) => Answer::Count(selections::count(partition, query)?),
         // Asked of the pinned views.
         Query::BackUpOpen(_) | Query::BackUpPage(_) => return Err(invalid()),
     };
@@ -177,7 +180,7 @@ fn expand(partition: &Partition, query: &peer::ExpandQuery) -> Result<peer::Expa
     Ok(expanded_to_peer(&ask, &expanded))
 }
 
-fn filter(text: &str) -> Result<Option<Filter>, Refusal> {
+pub(super) fn filter(text: &str) -> Result<Option<Filter>, Refusal> {
     let filter = (!text.is_empty()).then(|| Filter::parse(text)).transpose();
     filter.map_err(|error| Refusal::Invalid(error.to_string()))
 }

@@ -108,6 +108,11 @@ impl Here {
         }
     }
 
+    /// Makes the next reads of a replica hide what has expired by this node's clock.
+    pub fn hide_expired(&self, replica: &Partition) {
+        replica.set_time(self.inner.seams.clock.wall_millis());
+    }
+
     /// Changes that were accepted here alone.
     #[must_use]
     pub fn accepted(&self) -> &Arc<Accepted> {
@@ -228,11 +233,7 @@ impl Here {
         if let PartitionCommand::Write(write) = &mut command {
             self.pass_gate(&replica, write, wait).await?;
             write.stamp = self.next_stamp().await?;
-            if write
-                .ops
-                .iter()
-                .any(|(_, op)| matches!(op, Op::Forget(_) | Op::Dissociate(_)))
-            {
+            if write.ops.iter().any(|(_, op)| op.needs_context()) {
                 if !planted!("removal-without-barrier") {
                     self.inner.groups.read_barrier(group, wait).await?;
                 }
@@ -250,6 +251,12 @@ impl Here {
             // It may be behind: then older rules hold for a while longer.
             false => self.inner.map.borrow().release,
         };
+        if let PartitionCommand::Write(write) = &command
+            && write.ops.iter().any(|(_, op)| op.release() > release)
+        {
+            let reason = "it has not learned yet that the cluster's upgrade is finished";
+            return Err(Refusal::Stopped(reason.into()));
+        }
         let entry = encode_group_command(release, partition, &command);
         let _tables = match self.inner.locals.staging() {
             None => None,
@@ -280,11 +287,7 @@ impl Here {
         write: &Write,
         wait: Duration,
     ) -> Result<(), Refusal> {
-        let embeds = |(_, op): &(u32, Op)| match op {
-            Op::Remember(memory) => memory.embedding.is_some(),
-            Op::RestoreMemory(restored) => restored.memory.embedding.is_some(),
-            _ => false,
-        };
+        let embeds = |(_, op): &(u32, Op)| op.has_embedding();
         match self.inner.locals.gate() {
             // Half of the time is left for the log.
             Some(gate) if write.ops.iter().any(embeds) => gate
@@ -321,6 +324,7 @@ impl Here {
             }
             ReadAt::Session(_) | ReadAt::Stale => {}
         }
+        self.hide_expired(&replica);
         let (reader, backups) = (Arc::clone(&replica), self.inner.backups.clone());
         if let Some(Query::BackUpOpen(query)) = &query.query {
             let opened = backups.open(&reader, query)?;
@@ -448,7 +452,7 @@ fn fill_contexts(write: &mut Write, replica: &Partition) {
                 };
                 edge.context = replica.removal_context(&key);
             }
-            Op::Remember(_) | Op::Associate(_) | Op::RestoreMemory(_) | Op::RestoreEdge(_) => {}
+            other => assert!(!other.needs_context(), "a removal without a context"),
         }
     }
 }
@@ -468,7 +472,7 @@ fn local_changes(write: &Write, stamp: Hlc) -> Result<Vec<LocalChange>, Refusal>
                 };
                 (&edge.from, &edge.to, &edge.relation, change)
             }
-            Op::Remember(_) | Op::Forget(_) | Op::RestoreMemory(_) | Op::RestoreEdge(_) => {
+            _ => {
                 let reason = "only changes of edges can be accepted by one replica alone";
                 return Err(Refusal::Invalid(reason.into()));
             }

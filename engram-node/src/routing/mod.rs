@@ -21,6 +21,7 @@ mod ports;
 mod pursuit;
 mod reads;
 mod refusal;
+mod selections;
 mod server;
 mod stamps;
 #[cfg(test)]

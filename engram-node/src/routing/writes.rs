@@ -289,7 +289,7 @@ impl Router {
         };
         let expires = self.deadline(wait);
         let answer = self.inner.remote.accept_local(target, request, wait).await;
-        let removes = |(_, op): &(u32, Op)| matches!(op, Op::Dissociate(_));
+        let removes = |(_, op): &(u32, Op)| op.needs_context();
         if matches!(answer, Err(LinkError::Lost { .. })) && write.ops.iter().any(removes) {
             // The connection broke early. Until it expires the removal may still be carried out there, and
             // would take along what is written after another replica has acknowledged it.

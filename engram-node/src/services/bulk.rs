@@ -6,7 +6,7 @@ use std::pin::Pin;
 use engram_core::command::{Associate, Expected, Op, OpOutcome, Remember};
 use engram_core::limits::OPS_PER_COMMAND_MAX;
 use engram_core::planted;
-use engram_core::types::PartitionId;
+use engram_core::types::{PartitionId, Release, values_bytes};
 use engram_proto::peer::read_query::Query;
 use engram_proto::peer::served::Answer;
 use engram_proto::peer::{ExportAnswer, ExportQuery};
@@ -20,6 +20,7 @@ use super::Services;
 use super::failure::{Failure, InputError};
 use super::input::{self, Requester};
 use super::reads::{Reading, unfit};
+use super::releases::op_for;
 use super::status;
 use super::token::{Freshness, Positions};
 use super::writes::{home_of, write_of};
@@ -105,10 +106,13 @@ impl Services {
         if grows_index && !requester.retried {
             self.inner.room.admit_embeddings()?;
         }
+        let release = self.router().map().release;
         let mut sorted = if batch.chunk.is_empty() {
-            sort(&space, requester, batch.memories, batch.edges)
+            sort(&space, release, requester, batch.memories, batch.edges)
         } else {
-            sort_chunk(&space, input::restore(&space.config, &batch.chunk)?)
+            let ops = input::restore(&space.config, &batch.chunk)?.into_iter();
+            let ops: Result<_, _> = ops.map(|op| op_for(release, op)).collect();
+            sort_chunk(&space, ops?)
         };
         let parts = std::mem::take(&mut sorted.by_place).into_values();
         let parts = parts.map(|(place, ops)| self.import_part(requester, place, ops, deadline));
@@ -272,6 +276,7 @@ impl Sorted {
 /// depends on its place in the batch only, so a repeated batch repeats its request ids.
 fn sort(
     space: &SpaceRecord,
+    release: Release,
     requester: Requester,
     memories: Vec<v1::Memory>,
     edges: Vec<v1::ImportEdge>,
@@ -284,7 +289,8 @@ fn sort(
     for memory in memories {
         let request = requester.request_id(index);
         let op = input::remember(&space.config, request, memory, &[], Expected::Anything);
-        sorted.take(space, index, op.map(Op::Remember));
+        let op = op.and_then(|memory| op_for(release, Op::Remember(memory)));
+        sorted.take(space, index, op);
         index += 1;
     }
     for edge in edges {
@@ -356,7 +362,9 @@ fn estimated_bytes(op: &Op) -> usize {
         let properties = memory.properties.iter();
         let properties: usize = properties
             .map(|(key, value)| key.len() + value.bytes() + 16)
-            .sum();
+            .sum::<usize>()
+            // A value that counts one byte takes up to six in the log.
+            + 6 * values_bytes(&memory.values);
         FIXED + memory.id.as_str().len() + memory.content.len() + embedding + labels + properties
     };
     match op {
@@ -364,7 +372,7 @@ fn estimated_bytes(op: &Op) -> usize {
         Op::RestoreMemory(restore) => memory(&restore.memory),
         Op::Associate(edge) => FIXED + edge.from.as_str().len() + edge.to.as_str().len(),
         Op::RestoreEdge(edge) => 2 * FIXED + edge.from.as_str().len() + edge.to.as_str().len(),
-        Op::Forget(_) | Op::Dissociate(_) => FIXED,
+        Op::Forget(_) | Op::Dissociate(_) | Op::Update(_) | Op::Expire(_) => FIXED,
     }
 }
 
@@ -438,7 +446,7 @@ mod tests {
             memory("c", vec![]),
         ];
         let edges = vec![edge("a", ""), edge("a", "r")];
-        let mut sorted = sort(&space(4), requester(), memories, edges);
+        let mut sorted = sort(&space(4), Release::SECOND, requester(), memories, edges);
         let mut indexes: Vec<u32> = Vec::new();
         for (place, ops) in sorted.by_place.values() {
             assert!(
@@ -476,7 +484,13 @@ mod tests {
                 ..memory(&n.to_string(), vec![])
             })
             .collect();
-        let mut sorted = sort(&space(1), requester(), memories, Vec::new());
+        let mut sorted = sort(
+            &space(1),
+            Release::SECOND,
+            requester(),
+            memories,
+            Vec::new(),
+        );
         let (_, (_, ops)) = sorted.by_place.pop_first().unwrap();
         let parts = cut(ops);
         let sizes: Vec<usize> = parts.iter().map(Vec::len).collect();
@@ -494,7 +508,13 @@ mod tests {
             properties: [("p".to_owned(), text.clone())].into(),
             ..memory(&n.to_string(), vec![])
         });
-        let mut sorted = sort(&space(1), requester(), memories.collect(), Vec::new());
+        let mut sorted = sort(
+            &space(1),
+            Release::SECOND,
+            requester(),
+            memories.collect(),
+            Vec::new(),
+        );
         assert!(sorted.rejected.is_empty());
         let (_, (_, ops)) = sorted.by_place.pop_first().unwrap();
         assert!(cut(ops).len() >= 60 * 100_000 / COMMAND_BYTES_TARGET);

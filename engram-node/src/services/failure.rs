@@ -5,10 +5,12 @@ use std::time::Duration;
 
 use engram_core::command::Rejection;
 use engram_core::filter::FilterError;
+use engram_core::limits::{LABELS_MAX, PROPERTIES_BYTES_MAX, PROPERTIES_MAX};
 use engram_core::load::LoadRefusal;
 use engram_core::spread::{NotLinear, SpreadParametersError};
 use engram_core::types::{
     EmbeddingError, MemoryError, MemoryIdError, OutOfUnit, PartitionId, SpaceConfigError,
+    ValueError,
 };
 use engram_proto::convert::DecodeError;
 
@@ -133,6 +135,20 @@ pub enum InputError {
     CutOff,
     #[error("reinforcement requires exact mode, because async mode does not record paths")]
     ReinforcedAsync,
+    #[error(transparent)]
+    Value(#[from] ValueError),
+    #[error("the update both sets and unsets the {0}")]
+    SetAndUnset(&'static str),
+    #[error(
+        "the update would leave more than {LABELS_MAX} labels, {PROPERTIES_MAX} properties or {PROPERTIES_BYTES_MAX} bytes of properties"
+    )]
+    UpdateOverLimit,
+    #[error("page_token is not the next_page_token of a listing")]
+    PageToken,
+    #[error("the space has no dimension, so it holds no embeddings")]
+    NoDimension,
+    #[error("{0} needs release 0.2, and the cluster has not finished its upgrade")]
+    UpgradePending(&'static str),
 }
 
 /// Why a spread has no answer.

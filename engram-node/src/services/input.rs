@@ -1,16 +1,16 @@
 //! From what a client sent to what is proposed and asked: every check of a request's form happens
 //! here, before anything is done. What depends on state is decided where it is applied.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use engram_core::command::{Associate, Dissociate, Expected, Forget, Op, OutEdge, Remember};
 use engram_core::filter::Filter;
 use engram_core::limits;
 use engram_core::types::{
-    ClientId, EdgeContext, Embedding, MemoryId, Metric, PropertyValue, Relation, RequestId,
-    Sequence, SpaceConfig, Unit, check_parts,
+    ClientId, EdgeContext, Embedding, MemoryId, Metric, Relation, RequestId, Sequence, SpaceConfig,
+    Unit, Values, check_parts_with_values,
 };
-use engram_proto::convert::decode_chunk;
+use engram_proto::convert::{decode_chunk, properties_from_api};
 use engram_proto::v1;
 
 use super::failure::InputError;
@@ -144,18 +144,16 @@ pub fn remember(
         limits::EDGES_PER_REMEMBER_MAX,
     )?;
     let labels: BTreeSet<String> = memory.labels.into_iter().collect();
-    let property = |(key, value): (String, v1::PropertyValue)| {
-        Ok::<_, InputError>((key, PropertyValue::try_from(value)?))
-    };
-    let properties: BTreeMap<String, PropertyValue> = memory
-        .properties
-        .into_iter()
-        .map(property)
-        .collect::<Result<_, _>>()?;
-    check_parts(&memory.content, &labels, &properties)?;
+    let (properties, values) = properties_from_api(memory.properties, memory.values)?;
+    check_values(&values)?;
+    check_parts_with_values(&memory.content, &labels, &properties, &values)?;
     let embedding = match memory.embedding.is_empty() {
         true => None,
-        false => Some(config.embedding(memory.embedding, &memory.embedding_model)?),
+        false => Some(embedding(
+            config,
+            memory.embedding,
+            &memory.embedding_model,
+        )?),
     };
     let edges: Vec<OutEdge> = edges.iter().map(out_edge).collect::<Result<_, _>>()?;
     // All of them share one request id, under which an edge counts one contribution.
@@ -177,7 +175,40 @@ pub fn remember(
         confidence: unit("the memory's confidence", memory.confidence)?,
         edges,
         expected,
+        values,
+        expires_at_millis: expiry(memory.expires_at_millis)?,
     })
+}
+
+pub fn embedding(
+    config: &SpaceConfig,
+    components: Vec<f32>,
+    model: &str,
+) -> Result<Embedding, InputError> {
+    if config.dimension == 0 {
+        return Err(InputError::NoDimension);
+    }
+    Ok(config.embedding(components, model)?)
+}
+
+pub fn check_values(values: &Values) -> Result<(), InputError> {
+    Ok(values
+        .iter()
+        .try_for_each(|(key, value)| value.check(key))?)
+}
+
+/// A time of expiry; 0 is refused, since a caller who sends it most likely means "never".
+pub fn expiry(millis: Option<i64>) -> Result<Option<u64>, InputError> {
+    let checked = |millis: i64| match u64::try_from(millis) {
+        Ok(millis) if millis > 0 => Ok(millis),
+        _ => Err(InputError::OutOfRange {
+            what: "expires_at_millis",
+            actual: millis as f64,
+            min: 1.0,
+            max: i64::MAX as f64,
+        }),
+    };
+    millis.map(checked).transpose()
 }
 
 fn out_edge(edge: &v1::OutEdge) -> Result<OutEdge, InputError> {
@@ -243,7 +274,9 @@ pub fn restore(config: &SpaceConfig, chunk: &[u8]) -> Result<Vec<Op>, InputError
         if let Op::RestoreMemory(restore) = op {
             let memory = &restore.memory;
             at_most("labels", "labels", memory.labels.len(), limits::LABELS_MAX)?;
-            check_parts(&memory.content, &memory.labels, &memory.properties)?;
+            check_values(&memory.values)?;
+            let (properties, values) = (&memory.properties, &memory.values);
+            check_parts_with_values(&memory.content, &memory.labels, properties, values)?;
             if let Some(row) = &memory.embedding {
                 let row = config.embedding(row.components().to_vec(), &memory.embedding_model)?;
                 check_direction(config, &row)?;
@@ -269,19 +302,6 @@ fn check_direction(config: &SpaceConfig, row: &Embedding) -> Result<(), InputErr
         min: 1.0,
         max: 1.0,
     })
-}
-
-/// The memory whose partition takes the operation.
-#[must_use]
-pub fn home(op: &Op) -> &MemoryId {
-    match op {
-        Op::Remember(remember) => &remember.id,
-        Op::Forget(forget) => &forget.id,
-        Op::Associate(edge) => &edge.from,
-        Op::Dissociate(edge) => &edge.from,
-        Op::RestoreMemory(restore) => &restore.memory.id,
-        Op::RestoreEdge(restore) => &restore.from,
-    }
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! The services of `engram.v1` as tonic calls them: admit, carry out, answer. Nothing else.
 
+use engram_proto::v1;
 use engram_proto::v1::cluster_server::Cluster;
 use engram_proto::v1::memories_server::Memories;
 use engram_proto::v1::spaces_server::Spaces;
@@ -314,5 +315,46 @@ impl Cluster for Services {
         request: Request<ProbeRequest>,
     ) -> Result<Response<ProbeResponse>, Status> {
         serve!(self, request, probe)
+    }
+}
+
+#[tonic::async_trait]
+impl v1::lookup_server::Lookup for Services {
+    async fn list(
+        &self,
+        request: Request<v1::ListRequest>,
+    ) -> Result<Response<v1::ListResponse>, Status> {
+        serve_large!(self, request, list)
+    }
+
+    async fn count(
+        &self,
+        request: Request<v1::CountRequest>,
+    ) -> Result<Response<v1::CountResponse>, Status> {
+        serve!(self, request, count)
+    }
+
+    async fn missing(
+        &self,
+        request: Request<v1::MissingRequest>,
+    ) -> Result<Response<v1::MissingResponse>, Status> {
+        serve!(self, request, missing)
+    }
+}
+
+#[tonic::async_trait]
+impl v1::edits_server::Edits for Services {
+    async fn update(
+        &self,
+        request: Request<v1::UpdateRequest>,
+    ) -> Result<Response<v1::UpdateResponse>, Status> {
+        serve!(self, request, update)
+    }
+
+    async fn forget_where(
+        &self,
+        request: Request<v1::ForgetWhereRequest>,
+    ) -> Result<Response<v1::ForgetWhereResponse>, Status> {
+        serve!(self, request, forget_where)
     }
 }

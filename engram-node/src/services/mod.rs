@@ -13,17 +13,22 @@ mod bulk;
 mod cluster;
 mod conflicts;
 mod controls;
+mod count;
 mod edges;
+mod expiry;
 mod failure;
+mod forget_where;
 mod input;
+mod list;
 mod load;
-mod lookup;
 mod memories;
+mod missing;
 mod pipeline;
 mod placement;
 mod probe;
 mod reads;
 mod recall;
+mod releases;
 mod replies;
 mod server;
 mod spaces;
@@ -31,6 +36,7 @@ mod spread;
 mod status;
 mod survey;
 mod token;
+mod update;
 mod verify;
 mod walk;
 mod writes;
@@ -201,7 +207,8 @@ impl Services {
         Arc::new(Handover::new(overlay, Arc::clone(links)))
     }
 
-    /// Starts what runs beside the calls: the exchange, adoption and folding of edge changes.
+    /// Starts what runs beside the calls: the exchange, adoption and folding of edge changes, and
+    /// the expiry sweep.
     pub fn start(&self) {
         let Inner {
             overlay,
@@ -210,5 +217,7 @@ impl Services {
             ..
         } = &*self.inner;
         crate::overlay::start(overlay, Arc::clone(links), membership.clone());
+        let sweep = self.clone().sweep_expired();
+        self.router().seams().spawn("expiry", sweep);
     }
 }

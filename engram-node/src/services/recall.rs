@@ -134,7 +134,7 @@ pub(super) fn compared_with(
     vector: v1::Vector,
     model: &str,
 ) -> Result<Vec<f32>, InputError> {
-    let embedding = config.embedding(vector.components, model)?;
+    let embedding = input::embedding(config, vector.components, model)?;
     Ok(embedding.components().to_vec())
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use engram_core::limits::{DIMENSION_MAX, DIMENSION_MIN, PARTITIONS_MAX, REPLICAS_MAX};
+use engram_core::limits::{DIMENSION_MAX, PARTITIONS_MAX, REPLICAS_MAX};
 use engram_core::planted;
 use engram_core::types::{IndexParameters, Release, SpaceConfig, SpaceId};
 use engram_proto::convert::{
@@ -50,6 +50,9 @@ impl Services {
         self.router().seams().entropy.fill(&mut seed);
         let mut config = config_of(&request, u64::from_le_bytes(seed))?;
         let map = self.router().map();
+        if config.dimension == 0 {
+            self.require_finished_upgrade("a space without a dimension")?;
+        }
         if map.release >= Release::SECOND {
             config.index = config.index.with_algorithm_for(config.metric);
         }
@@ -306,12 +309,8 @@ fn local_fallback_of(request: &v1::CreateSpaceRequest) -> Result<LocalFallback, 
 
 /// The configuration that a request asks for, checked.
 fn config_of(request: &v1::CreateSpaceRequest, seed: u64) -> Result<SpaceConfig, InputError> {
-    in_range(
-        "the dimension",
-        request.dimension,
-        DIMENSION_MIN,
-        DIMENSION_MAX,
-    )?;
+    // 0: the space holds no embeddings.
+    in_range("the dimension", request.dimension, 0, DIMENSION_MAX)?;
     let mut index = IndexParameters::new(seed);
     if request.m != 0 {
         index.m = request.m;
@@ -401,7 +400,7 @@ mod tests {
         });
         assert_eq!(nameless, InputError::Config(SpaceConfigError::Name));
         let flat = check(v1::CreateSpaceRequest {
-            dimension: 0,
+            dimension: DIMENSION_MAX + 1,
             ..request()
         });
         assert!(matches!(flat, InputError::OutOfRange { .. }));

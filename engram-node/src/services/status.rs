@@ -210,6 +210,20 @@ fn judge_input(input: &InputError) -> Verdict {
         }
         InputError::Memory(MemoryError::EmptyLabel) => invalid("EMPTY_LABEL"),
         InputError::Memory(MemoryError::PropertyNotFinite { .. }) => invalid("NOT_FINITE"),
+        InputError::Value(_) => invalid("INVALID_PROPERTY"),
+        InputError::SetAndUnset(_) => invalid("INVALID_REQUEST"),
+        InputError::UpdateOverLimit => invalid("TOO_LARGE"),
+        InputError::PageToken => invalid("INVALID_PAGE_TOKEN"),
+        InputError::NoDimension => refused(
+            Code::InvalidArgument,
+            "WRONG_DIMENSION",
+            "engram space create NAME --dimension N",
+        ),
+        InputError::UpgradePending(_) => refused(
+            Code::FailedPrecondition,
+            "UPGRADE_PENDING",
+            "upgrade every node, then run: engram cluster upgrade",
+        ),
         InputError::RequestId(_) => invalid("INVALID_REQUEST_ID"),
         InputError::Missing(_) | InputError::Decode(_) => invalid("INVALID_REQUEST"),
         InputError::Filter(_) => refused(

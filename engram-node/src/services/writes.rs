@@ -8,6 +8,7 @@ use engram_proto::v1;
 use super::Services;
 use super::failure::{Failure, InputError};
 use super::input::{self, Requester};
+use super::releases::op_for;
 use super::token::Positions;
 use crate::control::{PartitionRecord, SpaceRecord};
 use crate::routing::Deadline;
@@ -61,13 +62,14 @@ impl Services {
     }
 
     /// The outcome of a request's only operation.
-    async fn write_one(
+    pub(super) async fn write_one(
         &self,
         space: &SpaceRecord,
         requester: Requester,
         op: Op,
         deadline: Deadline,
     ) -> Result<(OpOutcome, v1::SessionToken), Failure> {
+        let op = op_for(self.router().map().release, op)?;
         let place = home_of(space, &op);
         let write = write_of(requester, vec![(0, op)]);
         let applied = self.router().write(place, write, deadline).await?;
@@ -78,7 +80,7 @@ impl Services {
 
 /// The partition that takes an operation.
 pub fn home_of(space: &SpaceRecord, op: &Op) -> PartitionRecord {
-    space.partition_of(input::home(op).hash_slot())
+    space.partition_of(op.home().hash_slot())
 }
 
 /// A write whose stamp and contexts the proposing leader fills in.

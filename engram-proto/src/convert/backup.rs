@@ -105,7 +105,7 @@ pub fn decode_chunk(chunk: &[u8], records_max: usize) -> Result<Vec<Op>, DecodeE
         let op = record.op.ok_or(DecodeError::NotUnderstood("a record"))?;
         match Op::try_from(op)? {
             op @ (Op::RestoreMemory(_) | Op::RestoreEdge(_)) => ops.push(op),
-            Op::Remember(_) | Op::Forget(_) | Op::Associate(_) | Op::Dissociate(_) => {
+            _ => {
                 return Err(DecodeError::NotUnderstood("a record that restores nothing"));
             }
         }
@@ -140,6 +140,8 @@ mod tests {
                 confidence: Unit::ONE,
                 edges: Vec::new(),
                 expected: Expected::Absent,
+                values: Default::default(),
+                expires_at_millis: None,
             },
             created: Hlc::from_millis(5),
             updated: Hlc::from_millis(7),

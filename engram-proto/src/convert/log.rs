@@ -6,6 +6,7 @@
 //! that applied different parts of it would drift apart.
 
 mod load;
+mod update;
 
 use bytes::Bytes;
 use engram_core::command::{
@@ -23,7 +24,7 @@ use engram_core::types::{
 use prost::Message as _;
 use prost::encoding::{WireType, decode_key, decode_varint};
 
-use super::{DecodeError, fixed};
+use super::{DecodeError, fixed, values_from_api, values_to_api};
 use crate::log as wire;
 
 /// The bytes of a log entry that is applied by the rules of `release`.
@@ -428,6 +429,8 @@ impl From<&Op> for wire::op::Op {
                 updated: restore.updated.0,
             }),
             Op::RestoreEdge(restore) => Self::RestoreEdge(restore.into()),
+            Op::Update(update) => Self::Update(update.into()),
+            Op::Expire(id) => Self::Expire(id.as_str().to_owned()),
         }
     }
 }
@@ -464,6 +467,8 @@ impl TryFrom<wire::op::Op> for Op {
                 updated: Hlc(restore.updated),
             }),
             Wire::RestoreEdge(restore) => Self::RestoreEdge(restore.try_into()?),
+            Wire::Update(update) => Self::Update(update.try_into()?),
+            Wire::Expire(id) => Self::Expire(memory_id("id", id)?),
         })
     }
 }
@@ -541,6 +546,8 @@ impl From<&Remember> for wire::Remember {
             confidence: remember.confidence.bits(),
             edges: remember.edges.iter().map(edge).collect(),
             expected: expected_to_wire(remember.expected),
+            values: values_to_api(&remember.values),
+            expires_at_millis: remember.expires_at_millis,
         }
     }
 }
@@ -565,6 +572,8 @@ impl TryFrom<wire::Remember> for Remember {
                 .collect::<Result<_, DecodeError>>()?,
             confidence: unit("confidence", message.confidence)?,
             edges: all(message.edges)?,
+            values: values_from_api(message.values)?,
+            expires_at_millis: message.expires_at_millis,
             expected: expected_from_wire(message.expected)?,
         })
     }
@@ -837,6 +846,8 @@ impl From<&OpOutcome> for wire::outcome::Outcome {
                 Self::Forgotten(wire::Forgotten { existed: *existed })
             }
             OpOutcome::EdgeChanged => Self::EdgeChanged(wire::Nothing {}),
+            OpOutcome::NoSuchMemory => Self::NoSuchMemory(wire::Nothing {}),
+            OpOutcome::OverLimit => Self::OverLimit(wire::Nothing {}),
             OpOutcome::Rejected(rejection) => Self::Rejected(rejection.into()),
             OpOutcome::Restored { fresh } => Self::Restored(wire::Restored { fresh: *fresh }),
             OpOutcome::Loaded { memories, edges } => Self::Loaded(wire::Loaded {
@@ -861,6 +872,8 @@ impl TryFrom<wire::outcome::Outcome> for OpOutcome {
                 existed: forgotten.existed,
             },
             Outcome::EdgeChanged(wire::Nothing {}) => Self::EdgeChanged,
+            Outcome::NoSuchMemory(wire::Nothing {}) => Self::NoSuchMemory,
+            Outcome::OverLimit(wire::Nothing {}) => Self::OverLimit,
             Outcome::Rejected(rejection) => Self::Rejected(rejection.try_into()?),
             Outcome::Restored(restored) => Self::Restored {
                 fresh: restored.fresh,

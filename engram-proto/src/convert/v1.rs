@@ -2,7 +2,7 @@
 
 use engram_core::types::{Decay, Memory, Metric, PropertyValue, Quantization};
 
-use super::DecodeError;
+use super::{DecodeError, values_to_api};
 use crate::v1 as api;
 
 impl From<&PropertyValue> for api::PropertyValue {
@@ -42,18 +42,20 @@ impl TryFrom<api::PropertyValue> for PropertyValue {
 /// A memory as the API shows it.
 #[must_use]
 pub fn memory_to_api(memory: &Memory, embedding: Option<Vec<f32>>) -> api::Memory {
+    let simple = (memory.properties.iter()).map(|(key, value)| (key.clone(), value.into()));
+    // So that clients of 0.1 read the integers that they could read before.
+    let repeated = (memory.values.iter())
+        .filter_map(|(key, value)| Some((key.clone(), (&value.to_simple()?).into())));
     api::Memory {
         id: memory.id.as_str().to_owned(),
         content: memory.content.clone(),
         embedding: embedding.unwrap_or_default(),
         embedding_model: memory.embedding_model.clone(),
         labels: memory.labels.iter().cloned().collect(),
-        properties: memory
-            .properties
-            .iter()
-            .map(|(key, value)| (key.clone(), value.into()))
-            .collect(),
-        confidence: Some(memory.confidence.to_f64()),
+        properties: simple.chain(repeated).collect(),
+        values: values_to_api(&memory.values),
+        expires_at_millis: memory.expires_at_millis.map(|at| at as i64),
+        confidence: Some(memory.confidence.to_decimal()),
         version: memory.version.0,
         created_millis: memory.created.millis() as i64,
         updated_millis: memory.updated.millis() as i64,

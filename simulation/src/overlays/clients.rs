@@ -44,6 +44,8 @@ fn remember(id: MemoryId) -> Op {
         confidence: Unit::ONE,
         edges: Vec::new(),
         expected: Expected::Anything,
+        values: Default::default(),
+        expires_at_millis: None,
     })
 }
 

@@ -86,7 +86,11 @@ pub fn worth(partition: PartitionId, log: &[PartitionCommand]) -> BTreeMap<EdgeK
                             let of_source = forgotten.entry(memory.id.hash()).or_default();
                             of_source.push(memory.context.clone());
                         }
-                        Op::Remember(_) | Op::RestoreMemory(_) | Op::RestoreEdge(_) => {}
+                        Op::Remember(_)
+                        | Op::RestoreMemory(_)
+                        | Op::RestoreEdge(_)
+                        | Op::Update(_)
+                        | Op::Expire(_) => {}
                     }
                 }
             }

@@ -53,6 +53,8 @@ fn remember(rng: &mut StdRng) -> Remember {
         embedding_model: String::new(),
         labels: BTreeSet::from([["a", "b"][rng.random_range(0..2)].to_owned()]),
         properties: BTreeMap::new(),
+        values: BTreeMap::new(),
+        expires_at_millis: None,
         confidence: unit(rng),
         edges: (0..edges).map(|_| out_edge(rng)).collect(),
         expected: if rng.random_bool(0.1) {

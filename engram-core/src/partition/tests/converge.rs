@@ -661,7 +661,7 @@ impl Truth {
                 Op::Remember(memory) => {
                     self.memories.insert(memory.id.to_string());
                 }
-                Op::RestoreMemory(_) | Op::RestoreEdge(_) => {}
+                Op::RestoreMemory(_) | Op::RestoreEdge(_) | Op::Update(_) | Op::Expire(_) => {}
             }
         }
     }

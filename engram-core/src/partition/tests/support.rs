@@ -60,6 +60,8 @@ pub fn remember(name: &str, vector: Option<[f32; 4]>) -> Remember {
         confidence: Unit::ONE,
         edges: Vec::new(),
         expected: Expected::Anything,
+        values: Default::default(),
+        expires_at_millis: None,
     }
 }
 

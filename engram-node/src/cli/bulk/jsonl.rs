@@ -1,7 +1,7 @@
 //! One memory or one association per line: the JSON that import reads and export writes.
 //!
-//! `{"id","content","embedding","embedding_model","labels","properties","confidence"}` and
-//! `{"from","to","relation","weight","confidence"}`. An unknown field is an error, since it is most
+//! `{"id","content","embedding","embedding_model","labels","properties","confidence",
+//! "expires_at_millis"}` and `{"from","to","relation","weight","confidence"}`. An unknown field is an error, since it is most
 //! often a misspelt one.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,12 +9,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use engram_client::types as v1;
 use engram_core::limits;
 use engram_core::types::{
-    EmbeddingError, MemoryError, MemoryId, Metric, Relation, Unit, check_parts,
+    EmbeddingError, MemoryError, MemoryId, Metric, Relation, Unit, check_parts_with_values,
 };
+use engram_proto::convert::properties_from_api;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::record::{EdgeRecord, MemoryRecord, check_exact};
+use super::record::{EdgeRecord, MemoryRecord};
 
 /// A memory as a line of JSON.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -32,6 +33,8 @@ pub struct MemoryLine {
     pub properties: BTreeMap<String, Value>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub confidence: Option<f64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub expires_at_millis: Option<i64>,
 }
 
 /// An association as a line of JSON.
@@ -117,43 +120,35 @@ impl MemoryLine {
         }
         check_embedding(&self.embedding, embeddings)?;
         check_unit("confidence", self.confidence)?;
-        let mut properties = BTreeMap::new();
-        for (key, value) in self.properties {
-            // pandas writes null for a column that a row does not have.
-            if value.is_null() {
-                continue;
-            }
-            properties.insert(key.clone(), property(&key, value)?);
-        }
-        let labels: BTreeSet<String> = self.labels.iter().cloned().collect();
-        check_parts(&self.content, &labels, &core_properties(&properties))
-            .map_err(|error| bad(code_of(&error), error))?;
-        Ok(v1::Memory {
+        let mut memory = v1::Memory {
             id: self.id,
             content: self.content,
             embedding: self.embedding,
             embedding_model: self.embedding_model,
             labels: self.labels,
-            properties: properties.into_iter().collect(),
             confidence: self.confidence,
+            expires_at_millis: self.expires_at_millis,
             ..Default::default()
-        })
+        };
+        for (key, value) in self.properties {
+            memory.set_property(key, value);
+        }
+        check_properties(&memory)?;
+        Ok(memory)
     }
 
     /// The line that imports as this memory.
     #[must_use]
     pub fn of(memory: v1::Memory) -> Self {
-        let properties = memory.properties.into_iter();
         Self {
+            properties: memory.json_properties().into_iter().collect(),
             id: memory.id,
             content: memory.content,
             embedding: memory.embedding,
             embedding_model: memory.embedding_model,
             labels: memory.labels,
-            properties: properties
-                .map(|(key, value)| (key, property_json(value)))
-                .collect(),
             confidence: memory.confidence,
+            expires_at_millis: memory.expires_at_millis,
         }
     }
 }
@@ -189,34 +184,16 @@ fn check_unit(what: &str, value: Option<f64>) -> Result<(), BadLine> {
     }
 }
 
-fn property(key: &str, value: Value) -> Result<v1::PropertyValue, BadLine> {
-    use v1::property_value::Value as Wire;
-    let kinds = "a string, a number, a boolean or a list of strings";
-    let unfit = || {
-        bad(
-            "INVALID_PROPERTY",
-            format!("property {key:?} is not {kinds}"),
-        )
-    };
-    let wire = match value {
-        Value::String(text) => Wire::Text(text),
-        Value::Bool(boolean) => Wire::Boolean(boolean),
-        Value::Number(number) => {
-            check_exact(key, &number.to_string())?;
-            Wire::Number(number.as_f64().ok_or_else(unfit)?)
-        }
-        Value::Array(items) => {
-            let texts = items.into_iter().map(|item| match item {
-                Value::String(text) => Ok(text),
-                _ => Err(unfit()),
-            });
-            Wire::List(v1::TextList {
-                items: texts.collect::<Result<_, _>>()?,
-            })
-        }
-        Value::Null | Value::Object(_) => return Err(unfit()),
-    };
-    Ok(v1::PropertyValue { value: Some(wire) })
+fn check_properties(memory: &v1::Memory) -> Result<(), BadLine> {
+    let invalid = |reason: &dyn std::fmt::Display| bad("INVALID_PROPERTY", reason);
+    let stored = properties_from_api(memory.properties.clone(), memory.values.clone());
+    let (properties, values) = stored.map_err(|error| invalid(&error))?;
+    for (key, value) in &values {
+        value.check(key).map_err(|error| invalid(&error))?;
+    }
+    let labels: BTreeSet<String> = memory.labels.iter().cloned().collect();
+    check_parts_with_values(&memory.content, &labels, &properties, &values)
+        .map_err(|error| bad(code_of(&error), error))
 }
 
 /// The value as JSON; a value of a newer server that is not known here is null.
@@ -230,23 +207,6 @@ pub fn property_json(value: v1::PropertyValue) -> Value {
         Some(Wire::List(list)) => list.items.into(),
         None => Value::Null,
     }
-}
-
-fn core_properties(
-    properties: &BTreeMap<String, v1::PropertyValue>,
-) -> BTreeMap<String, engram_core::types::PropertyValue> {
-    use engram_core::types::PropertyValue as Core;
-    use v1::property_value::Value as Wire;
-    let known = properties.iter().filter_map(|(key, value)| {
-        let core = match value.value.clone()? {
-            Wire::Text(text) => Core::Text(text),
-            Wire::Boolean(boolean) => Core::Boolean(boolean),
-            Wire::Number(number) => Core::Number(number),
-            Wire::List(list) => Core::List(list.items),
-        };
-        Some((key.clone(), core))
-    });
-    known.collect()
 }
 
 impl EdgeLine {
@@ -347,14 +307,10 @@ mod tests {
         assert_eq!(code(r#"{"id":"a","embedding":[0,0]}"#), Some("ZERO_VECTOR"));
         assert!(code(r#"{"id":"a","embedding":[1e39,0]}"#).is_some());
         assert_eq!(code(r#"{"id":"a","confidence":1.5}"#), Some("OUT_OF_RANGE"));
-        assert_eq!(
-            code(r#"{"id":"a","properties":{"p":{}}}"#),
-            Some("INVALID_PROPERTY")
-        );
-        assert_eq!(
-            code(r#"{"id":"a","properties":{"p":[1]}}"#),
-            Some("INVALID_PROPERTY")
-        );
+        assert_eq!(code(r#"{"id":"a","properties":{"p":[1,{}]}}"#), None);
+        let deep = format!("{}{}", "[".repeat(17), "]".repeat(17));
+        let deep = format!(r#"{{"id":"a","properties":{{"p":{deep}}}}}"#);
+        assert_eq!(memory(&deep).unwrap_err().code, "INVALID_PROPERTY");
         assert_eq!(code(r#"{"id":"a","labels":[""]}"#), Some("EMPTY_LABEL"));
         let error = memory("{\"id\": 3}").expect_err("a number is no id");
         assert!(error.reason.contains("column"), "{error}");

@@ -12,8 +12,6 @@ use super::lines::string_length;
 
 /// Latest timestamp that can be stored, in milliseconds since the Unix epoch.
 const MILLIS_MAX: u64 = (1 << 48) - 1;
-/// Every integer of up to this many digits is exact as a 64-bit float.
-const EXACT_DIGITS: usize = 15;
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, expecting = "a memory")]
@@ -48,6 +46,12 @@ pub(in crate::cli) struct MemoryRecord {
     properties: BTreeMap<String, Box<RawValue>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     confidence: Option<f64>,
+    #[serde(
+        default,
+        deserialize_with = "millis",
+        skip_serializing_if = "Option::is_none"
+    )]
+    expires_at_millis: Option<u64>,
     #[serde(
         default,
         deserialize_with = "millis",
@@ -136,7 +140,13 @@ impl TryFrom<MemoryRecord> for MemoryLine {
 
     fn try_from(record: MemoryRecord) -> Result<Self, BadLine> {
         let mut properties = BTreeMap::new();
+        // pandas writes null for a column that a row does not have. In a record of an export, which
+        // has a timestamp, null is a value that was stored.
+        let is_exported = record.updated_millis.is_some();
         for (key, raw) in record.properties {
+            if raw.get() == "null" && !is_exported {
+                continue;
+            }
             check_exact(&key, raw.get())?;
             let value = serde_json::from_str(raw.get())
                 .map_err(|error| bad("INVALID_PROPERTY", format!("property {key:?}: {error}")))?;
@@ -150,6 +160,7 @@ impl TryFrom<MemoryRecord> for MemoryLine {
             labels: record.labels,
             properties,
             confidence: record.confidence,
+            expires_at_millis: record.expires_at_millis.map(|millis| millis as i64),
         })
     }
 }
@@ -166,22 +177,35 @@ impl From<EdgeRecord> for EdgeLine {
     }
 }
 
-/// Rejects JSON that is an integer which a property would round.
-pub(super) fn check_exact(key: &str, json: &str) -> Result<(), BadLine> {
-    let digits = json.strip_prefix('-').unwrap_or(json);
-    if digits.len() <= EXACT_DIGITS || !digits.bytes().all(|byte| byte.is_ascii_digit()) {
-        return Ok(());
+/// Rejects JSON that holds an integer beyond 64 bits which a float would round.
+pub(in crate::cli) fn check_exact(key: &str, json: &str) -> Result<(), BadLine> {
+    let mut rest = json;
+    while let Some(start) = rest.find(|c: char| c == '"' || c == '-' || c.is_ascii_digit()) {
+        rest = &rest[start..];
+        let is_number = |c: char| c.is_ascii_digit() || "+-.eE".contains(c);
+        let length = match rest.starts_with('"') {
+            true => string_length(rest.as_bytes()),
+            false => rest.find(|c| !is_number(c)),
+        };
+        let token;
+        (token, rest) = rest.split_at(length.unwrap_or(rest.len()));
+        if is_rounded(token) {
+            let reason = format!(
+                "property {key:?}: the integer {token:.40} does not fit in 64 bits; write it as a string"
+            );
+            return Err(bad("INEXACT_INTEGER", reason));
+        }
     }
-    match digits.parse::<f64>() {
-        Ok(stored) if format!("{stored:.0}") == digits => Ok(()),
-        _ => Err(bad(
-            "INEXACT_INTEGER",
-            format!(
-                "property {key:?}: the integer {json:.40} cannot be stored exactly as a 64-bit \
-                 float; write it as a string"
-            ),
-        )),
-    }
+    Ok(())
+}
+
+fn is_rounded(token: &str) -> bool {
+    let is_integer = token
+        .bytes()
+        .all(|byte| byte.is_ascii_digit() || byte == b'-');
+    let fits = token.parse::<i64>().is_ok() || token.parse::<u64>().is_ok();
+    let is_float = |float: f64| format!("{float:.0}") == token;
+    is_integer && !fits && !token.parse().is_ok_and(is_float)
 }
 
 /// Parses a record that may hold the `NaN` that Python's `json` module writes for a missing value.

@@ -9,8 +9,8 @@ use std::fmt::Display;
 use engram_client::types as v1;
 use engram_core::command::{EvidenceSums, Expected, Op, Remember, RestoreEdge, RestoreMemory};
 use engram_core::kernel::normalise;
-use engram_core::types::{Embedding, Hlc, MemoryId, Metric, PropertyValue, Relation, Unit};
-use engram_proto::convert::ChunkBuilder;
+use engram_core::types::{Embedding, Hlc, MemoryId, Metric, Relation, Unit};
+use engram_proto::convert::{ChunkBuilder, properties_from_api};
 
 use super::batches::{Batch, Origin, Origins};
 use super::jsonl::{BadLine, Embeddings, bad};
@@ -99,9 +99,8 @@ impl Timed {
             }
             Some(Embedding::from_log(components).map_err(invalid)?)
         };
-        let properties = memory.properties.into_iter();
-        let properties =
-            properties.map(|(key, value)| PropertyValue::try_from(value).map(|value| (key, value)));
+        let (properties, values) =
+            properties_from_api(memory.properties, memory.values).map_err(invalid)?;
         let updated = times.updated.or(times.created).unwrap_or(self.now_millis);
         Ok(Op::RestoreMemory(RestoreMemory {
             memory: Remember {
@@ -110,7 +109,9 @@ impl Timed {
                 embedding,
                 embedding_model: memory.embedding_model,
                 labels: memory.labels.into_iter().collect(),
-                properties: properties.collect::<Result<_, _>>().map_err(invalid)?,
+                properties,
+                values,
+                expires_at_millis: memory.expires_at_millis.map(i64::unsigned_abs),
                 confidence: unit(memory.confidence)?,
                 edges: Vec::new(),
                 expected: Expected::Absent,

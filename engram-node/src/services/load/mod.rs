@@ -140,7 +140,7 @@ impl Services {
         let mut rows = Rows::new(
             space,
             places,
-            stamp,
+            (stamp, self.router().map().release),
             std::sync::Arc::clone(&self.inner.room),
         );
         let mut next = Some(first);

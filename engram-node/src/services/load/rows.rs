@@ -6,13 +6,14 @@ use std::sync::Arc;
 
 use engram_core::command::{Expected, Load};
 use engram_core::load::{LoadEdge, LoadRefusal, Loader};
-use engram_core::types::{ClientId, HashSlot, Hlc, MemoryId, SpaceConfig};
+use engram_core::types::{ClientId, HashSlot, Hlc, MemoryId, Release, SpaceConfig};
 use engram_proto::v1;
 
 use super::{Place, Room};
 use crate::control::{PartitionRecord, SpaceRecord};
 use crate::services::failure::Failure;
 use crate::services::input::{self, Requester};
+use crate::services::releases::fit_memory;
 use crate::staging::Pinned;
 
 /// Rows of one part.
@@ -29,6 +30,7 @@ pub struct Table {
 /// Rows that were taken.
 pub struct Rows {
     config: SpaceConfig,
+    release: Release,
     room: Arc<Room>,
     /// `None` for a partition that has its rows already.
     loaders: Vec<(PartitionRecord, Option<Loader>)>,
@@ -37,7 +39,12 @@ pub struct Rows {
 }
 
 impl Rows {
-    pub fn new(space: &SpaceRecord, places: &[Place], stamp: Hlc, room: Arc<Room>) -> Self {
+    pub fn new(
+        space: &SpaceRecord,
+        places: &[Place],
+        (stamp, release): (Hlc, Release),
+        room: Arc<Room>,
+    ) -> Self {
         let bytes_max = room.load_bytes_max();
         let loader = |place: &Place| {
             let PartitionRecord { id, slots, .. } = place.record;
@@ -46,6 +53,7 @@ impl Rows {
         };
         Self {
             config: space.config.clone(),
+            release,
             room,
             loaders: places.iter().map(loader).collect(),
             memories: 0,
@@ -80,7 +88,8 @@ impl Rows {
             retried: false,
         };
         let request = request.request_id(0);
-        let memory = input::remember(&self.config, request, memory, &[], Expected::Anything)?;
+        let mut memory = input::remember(&self.config, request, memory, &[], Expected::Anything)?;
+        fit_memory(self.release, &mut memory)?;
         self.memories += 1;
         match self.loader(memory.id.hash_slot()) {
             Some(loader) => Ok(loader.memory(memory)?),

@@ -178,6 +178,7 @@ impl Part {
                 now_millis: start.now_millis,
                 decay: start.parameters.edge_decay,
             };
+            here.hide_expired(&replica);
             let adjacency = replica.adjacency(filter.clone(), relations, ages);
             here.want_arrays(&replica);
             partitions.push((id, adjacency.until(Arc::clone(called_off))));

@@ -48,6 +48,8 @@ fn graph() -> Arc<Partition> {
             confidence: Unit::ONE,
             edges: Vec::new(),
             expected: Expected::Anything,
+            values: Default::default(),
+            expires_at_millis: None,
         })
     };
     let edge = |from: &str, to: &str, weight: f64| {

@@ -89,6 +89,8 @@ fn arb_remember() -> impl Strategy<Value = Remember> {
                     confidence,
                     edges,
                     expected,
+                    values: Default::default(),
+                    expires_at_millis: None,
                 }
             },
         )

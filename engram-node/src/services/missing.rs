@@ -1,11 +1,6 @@
-//! `engram.v1.Lookup`: which ids have no memory.
-//!
-//! A service of its own, because a method added to `Memories` would break every program that
-//! implements the generated server trait.
+//! Missing: which ids have no memory.
 
-use engram_proto::v1::lookup_server::Lookup;
 use engram_proto::v1::{MissingRequest, MissingResponse};
-use tonic::{Request, Response, Status};
 
 use super::Services;
 use super::failure::Failure;
@@ -17,22 +12,8 @@ use crate::routing::Deadline;
 /// Ids in one request.
 const LOOKUP_IDS_MAX: usize = 4_096;
 
-#[tonic::async_trait]
-impl Lookup for Services {
-    async fn missing(
-        &self,
-        request: Request<MissingRequest>,
-    ) -> Result<Response<MissingResponse>, Status> {
-        let admitted = self
-            .admit(&request)
-            .map_err(|failure| self.status(&failure))?;
-        let result = Box::pin(self.missing_ids(request.into_inner(), admitted.deadline)).await;
-        self.answer("missing", &admitted, result)
-    }
-}
-
 impl Services {
-    async fn missing_ids(
+    pub(crate) async fn missing(
         &self,
         request: MissingRequest,
         deadline: Deadline,

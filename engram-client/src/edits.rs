@@ -1,0 +1,63 @@
+//! Changing a part of a memory, and forgetting by filter.
+
+use engram_proto::v1;
+use engram_proto::v1::edits_client::EditsClient;
+
+use crate::call::{Call, Route};
+use crate::error::Error;
+use crate::memories::SpaceClient;
+
+impl SpaceClient {
+    /// Changes the named fields of a memory and keeps the rest.
+    ///
+    /// # Errors
+    /// See [`Error`]; among them `NotFound` when the memory does not exist, and `Conflict` when
+    /// `expected_version` does not hold.
+    pub async fn update(
+        &self,
+        mut request: v1::UpdateRequest,
+    ) -> Result<v1::UpdateResponse, Error> {
+        let ticket = self.client.ticket("update").await?;
+        request.space.clone_from(&self.name);
+        let route = Route::Memory {
+            space: &self.name,
+            id: &request.id,
+        };
+        let answer = (self.client)
+            .call(
+                Call::write("update", route),
+                |retried| v1::UpdateRequest {
+                    request: Some(ticket.id(retried)),
+                    ..request.clone()
+                },
+                |channel, request| async move { EditsClient::new(channel).update(request).await },
+            )
+            .await?;
+        self.client.absorb(answer.token.as_ref());
+        Ok(answer)
+    }
+
+    /// Removes memories that pass a filter, as many as fit into one call. Repeat it until the answer
+    /// is `complete`. `forgotten` does not count what an attempt removed whose answer was lost.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn forget_where(
+        &self,
+        mut request: v1::ForgetWhereRequest,
+    ) -> Result<v1::ForgetWhereResponse, Error> {
+        request.space.clone_from(&self.name);
+        let answer =
+            (self.client)
+                .call(
+                    Call::write("forget by filter", Route::Any).large(),
+                    |_| request.clone(),
+                    |channel, request| async move {
+                        EditsClient::new(channel).forget_where(request).await
+                    },
+                )
+                .await?;
+        self.client.absorb(answer.token.as_ref());
+        Ok(answer)
+    }
+}

@@ -1,0 +1,53 @@
+//! Finding memories by filter: listing and counting.
+
+use engram_proto::v1;
+use engram_proto::v1::lookup_client::LookupClient;
+use tonic::transport::Channel;
+
+use crate::MESSAGE_BYTES_MAX;
+use crate::call::{Call, Route};
+use crate::error::Error;
+use crate::memories::SpaceClient;
+
+pub(crate) fn lookup(channel: Channel) -> LookupClient<Channel> {
+    LookupClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX)
+}
+
+impl SpaceClient {
+    /// One page of the memories that pass a filter. For the next page, pass the answer's
+    /// `next_page_token` as `page_token`, until it is empty.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn list(&self, mut request: v1::ListRequest) -> Result<v1::ListResponse, Error> {
+        request.space.clone_from(&self.name);
+        request.token = self.session_for(request.token, request.consistency);
+        let answer = (self.client)
+            .call(
+                Call::read("list", Route::Any).large(),
+                |_| request.clone(),
+                |channel, request| async move { lookup(channel).list(request).await },
+            )
+            .await?;
+        self.client.absorb(answer.token.as_ref());
+        Ok(answer)
+    }
+
+    /// How many memories pass a filter.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn count(&self, mut request: v1::CountRequest) -> Result<v1::CountResponse, Error> {
+        request.space.clone_from(&self.name);
+        request.token = self.session_for(request.token, request.consistency);
+        let answer = (self.client)
+            .call(
+                Call::read("count", Route::Any).large(),
+                |_| request.clone(),
+                |channel, request| async move { lookup(channel).count(request).await },
+            )
+            .await?;
+        self.client.absorb(answer.token.as_ref());
+        Ok(answer)
+    }
+}

@@ -1,0 +1,94 @@
+//! The values that memories have at one property path, by type.
+
+use std::sync::Arc;
+
+use super::rows::Row;
+use super::sorted::Sorted;
+use crate::filter::{Number, Scalar};
+use crate::limits::INDEXED_TEXT_BYTES_MAX;
+
+/// Whether an entry comes or goes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Edit {
+    Insert,
+    Remove,
+}
+
+impl Edit {
+    /// Applies the edit and accounts for it in `bytes`.
+    pub fn apply<K: Clone + Ord>(
+        self,
+        sorted: &mut Sorted<K>,
+        key: K,
+        row: Row,
+        bytes: &mut usize,
+    ) {
+        match self {
+            Self::Insert => {
+                *bytes += usize::from(sorted.insert(key, row)) * Sorted::<K>::PAIR_BYTES
+            }
+            Self::Remove => {
+                *bytes -= usize::from(sorted.remove(&key, row)) * Sorted::<K>::PAIR_BYTES
+            }
+        }
+    }
+
+    /// As [`Self::apply`]; the pairs of one text share its characters.
+    pub fn apply_text(self, sorted: &mut Texts, text: &str, row: Row, bytes: &mut usize) {
+        let shared_bytes = (2 * size_of::<usize>() + text.len()).next_multiple_of(16);
+        let known = sorted.get(text).map(|(held, _)| Arc::clone(held));
+        match (self, known) {
+            (Self::Insert, None) => {
+                *bytes += shared_bytes;
+                self.apply(sorted, text.into(), row, bytes);
+            }
+            (Self::Remove, None) => {}
+            (_, Some(known)) => {
+                self.apply(sorted, known, row, bytes);
+                if self == Self::Remove && sorted.get(text).is_none() {
+                    *bytes -= shared_bytes;
+                }
+            }
+        }
+    }
+}
+
+pub type Texts = Sorted<Arc<str>>;
+
+/// A value of which the index keeps only the kind.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Unvalued {
+    LongText,
+    ListOrObject,
+}
+
+#[derive(Clone, Default)]
+pub struct Column {
+    pub numbers: Sorted<Number>,
+    pub texts: Texts,
+    pub booleans: Sorted<bool>,
+    pub nulls: Sorted<()>,
+    pub others: Sorted<Unvalued>,
+}
+
+impl Column {
+    /// `None` is a list or an object.
+    pub fn edit(&mut self, edit: Edit, value: Option<Scalar<'_>>, row: Row, bytes: &mut usize) {
+        match value {
+            Some(Scalar::Number(number)) => edit.apply(&mut self.numbers, number, row, bytes),
+            Some(Scalar::Boolean(boolean)) => edit.apply(&mut self.booleans, boolean, row, bytes),
+            Some(Scalar::Null) => edit.apply(&mut self.nulls, (), row, bytes),
+            Some(Scalar::Text(text)) if text.len() <= INDEXED_TEXT_BYTES_MAX => {
+                edit.apply_text(&mut self.texts, text, row, bytes);
+            }
+            Some(Scalar::Text(_)) => edit.apply(&mut self.others, Unvalued::LongText, row, bytes),
+            None => edit.apply(&mut self.others, Unvalued::ListOrObject, row, bytes),
+        }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        let scalars =
+            self.numbers.len() + self.texts.len() + self.booleans.len() + self.nulls.len();
+        scalars + self.others.len() == 0
+    }
+}

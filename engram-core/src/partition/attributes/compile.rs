@@ -1,0 +1,311 @@
+//! From a filter to the rows that pass it, by the attribute index.
+
+use std::borrow::Borrow;
+
+use super::Attributes;
+use super::column::{Column, Unvalued};
+use super::properties::{ANY_KEY, Path};
+use super::rows::{Row, RowSet};
+use super::sorted::{Place, Sorted};
+use crate::filter::{Comparison, Expression, Filter, Literal, Scalar, Test};
+use crate::limits::INDEXED_TEXT_BYTES_MAX;
+use crate::storage::StorageError;
+use crate::types::{MemoryHash, MemoryId, Relation};
+
+/// The memories of this partition that have an association of a relation to a memory.
+pub type Sources<'a> = &'a dyn Fn(&Relation, &MemoryId) -> Result<Vec<MemoryHash>, StorageError>;
+
+/// What the index knows about who passes a filter.
+pub struct Matches {
+    /// The rows that pass or may pass.
+    possible: RowSet,
+    /// Those of them for which only the stored memory can tell; `None` when there are none.
+    undecided: Option<RowSet>,
+}
+
+impl Matches {
+    fn exactly(possible: RowSet) -> Self {
+        Self {
+            possible,
+            undecided: None,
+        }
+    }
+
+    /// Whether a row passes; `None` when the index cannot tell.
+    #[inline]
+    pub fn decide(&self, row: Row) -> Option<bool> {
+        let is_undecided = |undecided: &RowSet| undecided.contains(row);
+        (!self.undecided.as_ref().is_some_and(is_undecided)).then(|| self.possible.contains(row))
+    }
+
+    pub fn possible(&self) -> impl Iterator<Item = Row> + '_ {
+        self.possible.iter()
+    }
+
+    pub fn possible_count(&self) -> usize {
+        self.possible.count()
+    }
+
+    pub fn undecided(&self) -> impl Iterator<Item = Row> + '_ {
+        self.undecided.iter().flat_map(RowSet::iter)
+    }
+
+    /// Takes in rows that may pass, unless they are known to.
+    fn doubt(&mut self, rows: impl Iterator<Item = Row>) {
+        for row in rows {
+            if !self.possible.contains(row) {
+                let undecided = self
+                    .undecided
+                    .get_or_insert_with(|| self.possible.emptied());
+                undecided.insert(row);
+                self.possible.insert(row);
+            }
+        }
+    }
+
+    fn not(mut self, live: &RowSet) -> Self {
+        self.possible.complement(live);
+        if let Some(undecided) = &self.undecided {
+            self.possible.unite(undecided);
+        }
+        self
+    }
+
+    fn and(mut self, other: Self) -> Self {
+        self.possible.intersect(&other.possible);
+        if let Some(others) = other.undecided {
+            match &mut self.undecided {
+                Some(undecided) => undecided.unite(&others),
+                None => self.undecided = Some(others),
+            }
+        }
+        if let Some(undecided) = &mut self.undecided {
+            undecided.intersect(&self.possible);
+        }
+        self
+    }
+
+    fn or(self, other: Self, live: &RowSet) -> Self {
+        self.not(live).and(other.not(live)).not(live)
+    }
+}
+
+/// Whether a memory has at most one entry in a [`Sorted`].
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum PerRow {
+    One,
+    Many,
+}
+
+impl Attributes {
+    /// The rows that pass the filter and have not expired.
+    pub fn matches(
+        &self,
+        filter: Option<&Filter>,
+        now_millis: u64,
+        sources: Sources<'_>,
+    ) -> Result<Matches, StorageError> {
+        let mut matches = match filter {
+            Some(filter) => self.expression(&filter.expression, sources)?,
+            None => Matches::exactly(self.live.clone()),
+        };
+        for row in self.expired(now_millis) {
+            matches.possible.remove(row);
+            (matches.undecided.iter_mut()).for_each(|undecided| undecided.remove(row));
+        }
+        Ok(matches)
+    }
+
+    /// Recursion is as deep as the parser allows.
+    fn expression(
+        &self,
+        expression: &Expression,
+        sources: Sources<'_>,
+    ) -> Result<Matches, StorageError> {
+        let live = &self.live;
+        let part = |part| self.expression(part, sources);
+        match expression {
+            Expression::And(parts) => (parts.iter())
+                .try_fold(Matches::exactly(live.clone()), |all, next| {
+                    Ok(all.and(part(next)?))
+                }),
+            Expression::Or(parts) => (parts.iter())
+                .try_fold(Matches::exactly(live.emptied()), |any, next| {
+                    Ok(any.or(part(next)?, live))
+                }),
+            Expression::Not(inner) => Ok(part(inner)?.not(live)),
+            Expression::Test(test) => self.test(test, sources),
+        }
+    }
+
+    fn test(&self, test: &Test, sources: Sources<'_>) -> Result<Matches, StorageError> {
+        let mut rows = self.live.emptied();
+        match test {
+            Test::Label(labels) => {
+                for label in labels {
+                    let label = label.as_str();
+                    self.add(
+                        &mut rows,
+                        &self.labels,
+                        PerRow::Many,
+                        Comparison::Equal,
+                        label,
+                    );
+                }
+            }
+            Test::Confidence { comparison, value } => {
+                self.add(
+                    &mut rows,
+                    &self.confidences,
+                    PerRow::One,
+                    *comparison,
+                    value,
+                );
+            }
+            Test::Exists(path) => return Ok(self.exists(path)),
+            Test::Has { key, item } => {
+                let items = std::slice::from_ref(item);
+                return Ok(self.compare(key, Side::Members, Comparison::Equal, items));
+            }
+            Test::In { key, values } => {
+                return Ok(self.compare(key, Side::Values, Comparison::Equal, values));
+            }
+            Test::Compare {
+                key,
+                comparison,
+                value,
+            } => {
+                let compare =
+                    |how| self.compare(key, Side::Values, how, std::slice::from_ref(value));
+                return Ok(match comparison {
+                    Comparison::NotEqual => compare(Comparison::Equal).not(&self.live),
+                    other => compare(*other),
+                });
+            }
+            Test::Edge(edge) => {
+                let Some(to) = &edge.to else {
+                    return Ok(Matches {
+                        possible: self.live.clone(),
+                        undecided: Some(self.live.clone()),
+                    });
+                };
+                let found = sources(&edge.relation, to)?.into_iter();
+                (found.filter_map(|hash| self.row_of(hash))).for_each(|row| rows.insert(row));
+            }
+        }
+        Ok(Matches::exactly(rows))
+    }
+
+    fn exists(&self, name: &str) -> Matches {
+        fn add_all<K: Clone + Ord>(rows: &mut RowSet, sorted: &Sorted<K>) {
+            let all = sorted.rows(Place::default(), sorted.end());
+            all.flatten().for_each(|row| rows.insert(*row));
+        }
+        let mut rows = self.live.emptied();
+        if let Some(path) = self.properties.paths.get(name) {
+            add_all(&mut rows, &path.values.numbers);
+            add_all(&mut rows, &path.values.texts);
+            add_all(&mut rows, &path.values.booleans);
+            add_all(&mut rows, &path.values.nulls);
+            add_all(&mut rows, &path.values.others);
+        }
+        self.with_unindexed(Matches::exactly(rows), name)
+    }
+
+    /// The rows with an entry at a path that compares so with any of the literals.
+    fn compare(&self, name: &str, side: Side, how: Comparison, literals: &[Literal]) -> Matches {
+        let mut found = Matches::exactly(self.live.emptied());
+        if let Some(path) = self.properties.paths.get(name) {
+            let (column, per_row) = side.of(path);
+            let mut long_text_may_pass = false;
+            for literal in literals {
+                let rows = &mut found.possible;
+                match literal.scalar() {
+                    Scalar::Null => self.add(rows, &column.nulls, per_row, how, &()),
+                    Scalar::Boolean(key) => self.add(rows, &column.booleans, per_row, how, &key),
+                    Scalar::Number(key) => self.add(rows, &column.numbers, per_row, how, &key),
+                    Scalar::Text(key) => {
+                        self.add(rows, &column.texts, per_row, how, key);
+                        long_text_may_pass |=
+                            how != Comparison::Equal || key.len() > INDEXED_TEXT_BYTES_MAX;
+                    }
+                }
+            }
+            if long_text_may_pass {
+                found.doubt(rows_of(&column.others, &Unvalued::LongText));
+            }
+        }
+        self.with_unindexed(found, name)
+    }
+
+    /// Adds the doubt about memories that may have unindexed values at a path.
+    fn with_unindexed(&self, mut found: Matches, path: &str) -> Matches {
+        let outer_keys = path.match_indices('.').map(|(dot, _)| &path[..dot]);
+        for key in outer_keys.chain([path, ANY_KEY]) {
+            found.doubt(rows_of(&self.properties.unindexed, key));
+        }
+        found
+    }
+
+    /// Adds the rows with an entry that compares so with `key`.
+    fn add<K, Q>(
+        &self,
+        rows: &mut RowSet,
+        sorted: &Sorted<K>,
+        per_row: PerRow,
+        how: Comparison,
+        key: &Q,
+    ) where
+        K: Clone + Ord + Borrow<Q>,
+        Q: Ord + ?Sized,
+    {
+        let (start, end) = (Place::default(), sorted.end());
+        let (before, after) = (sorted.before(key), sorted.after(key));
+        let (less, equal, greater) = ((start, before), (before, after), (after, end));
+        let (wanted, unwanted): (&[_], &[_]) = match how {
+            Comparison::Equal => (&[equal], &[less, greater]),
+            Comparison::NotEqual => (&[less, greater], &[equal]),
+            Comparison::Less => (&[less], &[equal, greater]),
+            Comparison::LessOrEqual => (&[less, equal], &[greater]),
+            Comparison::Greater => (&[greater], &[less, equal]),
+            Comparison::GreaterOrEqual => (&[equal, greater], &[less]),
+        };
+        let runs = |(from, to): &(Place, Place)| sorted.rows(*from, *to);
+        let count: usize = wanted.iter().flat_map(runs).map(<[Row]>::len).sum();
+        // Where every memory has exactly one entry, the smaller side is the cheaper one to visit.
+        if per_row == PerRow::One && sorted.len() == self.len() && count > sorted.len() / 2 {
+            let mut most = self.live.clone();
+            let others = unwanted.iter().flat_map(runs).flatten();
+            others.for_each(|row| most.remove(*row));
+            rows.unite(&most);
+        } else {
+            (wanted.iter().flat_map(runs).flatten()).for_each(|row| rows.insert(*row));
+        }
+    }
+}
+
+/// Which entries of a path a test looks at.
+#[derive(Clone, Copy)]
+enum Side {
+    Values,
+    Members,
+}
+
+impl Side {
+    fn of(self, path: &Path) -> (&Column, PerRow) {
+        match self {
+            Self::Values if !path.is_nested => (&path.values, PerRow::One),
+            Self::Values => (&path.values, PerRow::Many),
+            Self::Members => (&path.members, PerRow::Many),
+        }
+    }
+}
+
+fn rows_of<'a, K, Q>(sorted: &'a Sorted<K>, key: &Q) -> impl Iterator<Item = Row> + use<'a, K, Q>
+where
+    K: Clone + Ord + Borrow<Q>,
+    Q: Ord + ?Sized,
+{
+    let runs = sorted.rows(sorted.before(key), sorted.after(key));
+    runs.flatten().copied()
+}

@@ -1,0 +1,208 @@
+//! The attribute index: which memories have which labels, property values, confidence and expiry.
+//!
+//! It lives in memory only. It is read from the memory records when the partition opens and follows
+//! every applied command, so it adds nothing to digests, snapshots or backups. Readers keep the
+//! version that belongs to their view. See ADR 0020.
+
+mod column;
+mod compile;
+mod properties;
+mod rows;
+mod sorted;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use self::column::{Edit, Texts};
+pub(super) use self::compile::Matches;
+#[cfg(test)]
+pub(super) use self::properties::Budget;
+use self::properties::Properties;
+pub(super) use self::rows::Row;
+use self::rows::RowSet;
+use self::sorted::{Place, Sorted};
+use super::read;
+use super::record::MemoryRecord;
+use crate::index::VectorId;
+use crate::keys;
+use crate::storage::{Family, Reader, StorageError};
+use crate::types::{MemoryHash, PartitionId, PropertyValue, Unit, Values};
+
+/// Rows in one shared block of the row table.
+const BLOCK_ROWS: usize = 512;
+const NO_VECTOR: VectorId = VectorId(u64::MAX);
+
+/// The parts of a memory that the index holds.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Indexed {
+    labels: BTreeSet<String>,
+    properties: BTreeMap<String, PropertyValue>,
+    values: Values,
+    confidence: Unit,
+    expires_at_millis: Option<u64>,
+    vector: Option<VectorId>,
+}
+
+impl Indexed {
+    pub fn of(record: &MemoryRecord) -> Self {
+        let memory = &record.memory;
+        Self {
+            labels: memory.labels.clone(),
+            properties: memory.properties.clone(),
+            values: memory.values.clone(),
+            confidence: memory.confidence,
+            expires_at_millis: memory.expires_at_millis,
+            vector: record.vector,
+        }
+    }
+}
+
+/// A memory is written or removed.
+#[derive(Clone, Debug)]
+pub struct MemoryChange {
+    pub hash: MemoryHash,
+    pub before: Option<Indexed>,
+    pub after: Option<Indexed>,
+}
+
+#[derive(Clone, Default)]
+pub struct Attributes {
+    /// The memory and the vector of each row.
+    table: Vec<Arc<Vec<(MemoryHash, VectorId)>>>,
+    live: RowSet,
+    /// Rows of removed memories.
+    free: Sorted<()>,
+    by_hash: Sorted<MemoryHash>,
+    by_vector: Sorted<VectorId>,
+    confidences: Sorted<Unit>,
+    expiries: Sorted<u64>,
+    labels: Texts,
+    properties: Properties,
+    /// Memory of all the above but `properties`.
+    bytes: usize,
+}
+
+impl Attributes {
+    /// The index of the memories that storage holds.
+    pub fn read(reader: &dyn Reader, partition: PartitionId) -> Result<Self, StorageError> {
+        Self::default().filled(reader, partition)
+    }
+
+    fn filled(mut self, reader: &dyn Reader, partition: PartitionId) -> Result<Self, StorageError> {
+        let range = keys::partition_records(partition);
+        for entry in read::range(reader, Family::Memories, &range) {
+            let (key, value) = entry?;
+            let hash = keys::parse_hash(&key).ok_or_else(|| read::bad_key("a memory"))?;
+            self.insert(hash, &Indexed::of(&MemoryRecord::decode(&value)?));
+        }
+        Ok(self)
+    }
+
+    #[cfg(test)]
+    pub fn read_within(budget: Budget, reader: &dyn Reader, partition: PartitionId) -> Self {
+        let mut empty = Self::default();
+        empty.properties.budget = budget;
+        empty.filled(reader, partition).expect("readable")
+    }
+
+    pub fn apply(&mut self, change: &MemoryChange) {
+        if change.before == change.after {
+            return;
+        }
+        if let (Some(before), Some(row)) = (&change.before, self.row_of(change.hash)) {
+            self.edit(Edit::Remove, change.hash, before, row);
+            self.live.remove(row);
+            Edit::Insert.apply(&mut self.free, (), row, &mut self.bytes);
+        }
+        if let Some(after) = &change.after {
+            self.insert(change.hash, after);
+        }
+    }
+
+    fn insert(&mut self, hash: MemoryHash, memory: &Indexed) {
+        let row = self.take_row();
+        let block = Arc::make_mut(&mut self.table[row as usize / BLOCK_ROWS]);
+        block[row as usize % BLOCK_ROWS] = (hash, memory.vector.unwrap_or(NO_VECTOR));
+        self.live.insert(row);
+        self.edit(Edit::Insert, hash, memory, row);
+    }
+
+    fn take_row(&mut self) -> Row {
+        if let Some((_, row)) = self.free.get(&()) {
+            Edit::Remove.apply(&mut self.free, (), row, &mut self.bytes);
+            return row;
+        }
+        let row = self.len();
+        if row.is_multiple_of(BLOCK_ROWS) {
+            self.table.push(Arc::default());
+        }
+        Arc::make_mut(&mut self.table[row / BLOCK_ROWS]).push((MemoryHash([0; 16]), NO_VECTOR));
+        self.bytes += size_of::<(MemoryHash, VectorId)>();
+        let row = Row::try_from(row).unwrap_or_else(|_| panic!("{row} memories in one partition"));
+        self.live.reserve(row);
+        row
+    }
+
+    fn edit(&mut self, edit: Edit, hash: MemoryHash, memory: &Indexed, row: Row) {
+        let bytes = &mut self.bytes;
+        edit.apply(&mut self.by_hash, hash, row, bytes);
+        edit.apply(&mut self.confidences, memory.confidence, row, bytes);
+        if let Some(vector) = memory.vector {
+            edit.apply(&mut self.by_vector, vector, row, bytes);
+        }
+        if let Some(at) = memory.expires_at_millis {
+            edit.apply(&mut self.expiries, at, row, bytes);
+        }
+        for label in &memory.labels {
+            edit.apply_text(&mut self.labels, label, row, bytes);
+        }
+        self.properties.edit(edit, memory, row);
+    }
+
+    /// Memories in the index, expired ones included.
+    pub fn len(&self) -> usize {
+        self.by_hash.len()
+    }
+
+    pub fn bytes(&self) -> usize {
+        self.bytes + self.properties.bytes
+    }
+
+    pub fn row_of(&self, hash: MemoryHash) -> Option<Row> {
+        self.by_hash.get(&hash).map(|(_, row)| row)
+    }
+
+    #[inline]
+    pub fn row_of_vector(&self, vector: VectorId) -> Option<Row> {
+        self.by_vector.get(&vector).map(|(_, row)| row)
+    }
+
+    #[inline]
+    fn entry(&self, row: Row) -> &(MemoryHash, VectorId) {
+        &self.table[row as usize / BLOCK_ROWS][row as usize % BLOCK_ROWS]
+    }
+
+    pub fn hash(&self, row: Row) -> MemoryHash {
+        self.entry(row).0
+    }
+
+    #[inline]
+    pub fn vector(&self, row: Row) -> Option<VectorId> {
+        Some(self.entry(row).1).filter(|vector| *vector != NO_VECTOR)
+    }
+
+    /// All rows in the order of their hashes, behind `after`.
+    pub fn in_order(&self, after: Option<MemoryHash>) -> impl Iterator<Item = Row> + '_ {
+        let from = after.map_or(Place::default(), |after| self.by_hash.after(&after));
+        self.by_hash
+            .rows(from, self.by_hash.end())
+            .flatten()
+            .copied()
+    }
+
+    /// The rows that have expired by this time, the oldest first.
+    pub fn expired(&self, now_millis: u64) -> impl Iterator<Item = Row> + '_ {
+        let to = self.expiries.after(&now_millis);
+        self.expiries.rows(Place::default(), to).flatten().copied()
+    }
+}

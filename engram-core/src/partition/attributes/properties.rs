@@ -1,0 +1,196 @@
+//! The part of the attribute index that holds property values, within its limits.
+//!
+//! What does not fit is noted under its top-level key as unindexed, and filters that test that key
+//! read those memories from storage. So a limit costs time and never changes an answer.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::Indexed;
+use super::column::{Column, Edit, Texts};
+use super::rows::Row;
+use crate::filter::{Number, Scalar};
+use crate::limits::{
+    INDEXED_BYTES_MAX, INDEXED_PATHS_MAX, INDEXED_TEXT_BYTES_MAX, INDEXED_VALUES_MAX,
+};
+use crate::types::{PropertyValue, Value};
+
+/// The key in [`Properties::unindexed`] that stands for all keys.
+pub const ANY_KEY: &str = "";
+/// Memory of a path without its values.
+const PATH_BYTES: usize = size_of::<Path>() + INDEXED_TEXT_BYTES_MAX;
+
+/// Everything at one property path.
+#[derive(Clone, Default)]
+pub struct Path {
+    pub values: Column,
+    /// The members of the lists among the values.
+    pub members: Column,
+    /// The path has been reached through an object, so one memory may have several values here.
+    pub is_nested: bool,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub struct Budget {
+    pub bytes: usize,
+    pub paths: usize,
+    pub values_per_property: usize,
+}
+
+impl Default for Budget {
+    fn default() -> Self {
+        Self {
+            bytes: INDEXED_BYTES_MAX,
+            paths: INDEXED_PATHS_MAX,
+            values_per_property: INDEXED_VALUES_MAX,
+        }
+    }
+}
+
+#[derive(Clone, Default)]
+pub struct Properties {
+    pub paths: BTreeMap<Arc<str>, Arc<Path>>,
+    /// The top-level keys under which a memory has values that are not in `paths`.
+    pub unindexed: Texts,
+    pub bytes: usize,
+    pub budget: Budget,
+}
+
+impl Properties {
+    pub fn edit(&mut self, edit: Edit, memory: &Indexed, row: Row) {
+        if edit == Edit::Insert && self.bytes >= self.budget.bytes {
+            self.note_unindexed(edit, ANY_KEY, row);
+            return;
+        }
+        for (key, value) in &memory.properties {
+            self.edit_property(edit, key, row, |walk| walk.simple(key, value));
+        }
+        for (key, value) in &memory.values {
+            self.edit_property(edit, key, row, |walk| walk.value(key, value));
+        }
+        if edit == Edit::Remove {
+            self.note_unindexed(edit, ANY_KEY, row);
+        }
+    }
+
+    /// A removal visits all that an insertion could have entered, since the budget that was left
+    /// then is not known.
+    fn edit_property(
+        &mut self,
+        edit: Edit,
+        key: &str,
+        row: Row,
+        visit: impl FnOnce(&mut Walk<'_>),
+    ) {
+        let mut walk = Walk {
+            values_left: self.budget.values_per_property,
+            properties: self,
+            edit,
+            row,
+            is_nested: false,
+            is_complete: true,
+        };
+        visit(&mut walk);
+        if !walk.is_complete || edit == Edit::Remove {
+            let fits = key.len() <= INDEXED_TEXT_BYTES_MAX;
+            self.note_unindexed(edit, if fits { key } else { ANY_KEY }, row);
+        }
+    }
+
+    fn note_unindexed(&mut self, edit: Edit, key: &str, row: Row) {
+        edit.apply_text(&mut self.unindexed, key, row, &mut self.bytes);
+    }
+}
+
+/// Where in a [`Path`] a value goes.
+#[derive(Clone, Copy)]
+enum Role {
+    Value,
+    Member,
+}
+
+/// Enters or removes the values within one top-level property.
+struct Walk<'a> {
+    properties: &'a mut Properties,
+    edit: Edit,
+    row: Row,
+    values_left: usize,
+    is_nested: bool,
+    is_complete: bool,
+}
+
+impl Walk<'_> {
+    fn simple(&mut self, path: &str, value: &PropertyValue) {
+        let scalar = match value {
+            PropertyValue::Text(text) => Some(Scalar::Text(text)),
+            PropertyValue::Number(number) => Some(Scalar::Number(Number::float(*number))),
+            PropertyValue::Boolean(boolean) => Some(Scalar::Boolean(*boolean)),
+            PropertyValue::List(_) => None,
+        };
+        self.enter(path, Role::Value, scalar);
+        if let PropertyValue::List(items) = value {
+            for item in items {
+                self.enter(path, Role::Member, Some(Scalar::Text(item)));
+            }
+        }
+    }
+
+    fn value(&mut self, path: &str, value: &Value) {
+        self.enter(path, Role::Value, Scalar::of(value));
+        if let Value::List(items) = value {
+            for member in items.iter().filter_map(Scalar::of) {
+                self.enter(path, Role::Member, Some(member));
+            }
+        }
+        self.below(path, value);
+    }
+
+    fn below(&mut self, path: &str, value: &Value) {
+        match value {
+            Value::List(items) => items.iter().for_each(|item| self.below(path, item)),
+            Value::Object(fields) => {
+                self.is_nested = true;
+                for (key, inner) in fields {
+                    if self.values_left == 0 || path.len() + key.len() >= INDEXED_TEXT_BYTES_MAX {
+                        self.is_complete = false;
+                    } else {
+                        self.value(&format!("{path}.{key}"), inner);
+                    }
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn enter(&mut self, name: &str, role: Role, value: Option<Scalar<'_>>) {
+        if self.values_left == 0 || name.len() > INDEXED_TEXT_BYTES_MAX {
+            self.is_complete = false;
+            return;
+        }
+        self.values_left -= 1;
+        let Properties {
+            paths,
+            bytes,
+            budget,
+            ..
+        } = &mut *self.properties;
+        if self.edit == Edit::Insert && paths.len() < budget.paths && !paths.contains_key(name) {
+            paths.insert(name.into(), Arc::default());
+            *bytes += PATH_BYTES;
+        }
+        let Some(path) = paths.get_mut(name).map(Arc::make_mut) else {
+            self.is_complete = false;
+            return;
+        };
+        path.is_nested |= self.is_nested;
+        let column = match role {
+            Role::Value => &mut path.values,
+            Role::Member => &mut path.members,
+        };
+        column.edit(self.edit, value, self.row, bytes);
+        if path.values.is_empty() && path.members.is_empty() {
+            paths.remove(name);
+            *bytes -= PATH_BYTES;
+        }
+    }
+}

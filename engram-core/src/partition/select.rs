@@ -1,0 +1,263 @@
+//! The memories of one view that pass a filter and have not expired. Recall, spreading, walks,
+//! listing and counting all ask here.
+
+use std::cell::RefCell;
+use std::sync::{Arc, OnceLock};
+
+use super::attributes::{Attributes, Matches, Row};
+use super::view::{Direction, FoundMemory, PartitionView, ReadError};
+use super::{Partition, Published};
+use crate::filter::{EdgeTest, Filter};
+use crate::index::VectorId;
+use crate::limits::LIST_LIMIT_MAX;
+use crate::storage::StorageError;
+use crate::types::{EdgeKey, MemoryHash, MemoryId, Relation};
+
+/// A listing sorts the matches when fewer than one memory in so many passes; otherwise it goes
+/// through all memories in order.
+const SPARSE_SHARE: usize = 256;
+
+/// A filter, and the state that it applies to.
+pub struct Selection {
+    view: PartitionView,
+    attributes: Arc<Attributes>,
+    filter: Option<Filter>,
+    /// Compiled at first use, which is on a thread that may block.
+    matches: OnceLock<Result<Matches, StorageError>>,
+}
+
+/// How many memories pass a filter, and what it took to tell.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Counted {
+    pub matches: u64,
+    /// Memories that were read from storage because the index could not decide.
+    pub scanned: u64,
+}
+
+/// A page of a listing.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub struct Listed {
+    /// In the order of their hashes.
+    pub memories: Vec<FoundMemory>,
+    /// Further memories pass.
+    pub has_more: bool,
+}
+
+impl Partition {
+    /// The memories that pass a filter now; all of them without one.
+    #[must_use]
+    pub fn select(&self, filter: Option<Filter>) -> Selection {
+        let published = self.published.read();
+        Selection::new(self.view_of(&published), &published, filter)
+    }
+
+    /// Whether a memory has expired by this time and is still stored.
+    #[must_use]
+    pub fn has_expired(&self, now_millis: u64) -> bool {
+        self.published.read().has_expired(now_millis)
+    }
+
+    /// At most `limit` of the stored memories that have expired by this time, the oldest first.
+    ///
+    /// # Errors
+    /// When storage cannot be read.
+    pub fn expired(&self, now_millis: u64, limit: usize) -> Result<Vec<MemoryId>, ReadError> {
+        let Selection {
+            view, attributes, ..
+        } = self.select(None);
+        let mut ids = Vec::new();
+        for row in attributes.expired(now_millis).take(limit) {
+            let record = view.record(attributes.hash(row))?;
+            ids.extend(record.map(|record| record.memory.id));
+        }
+        Ok(ids)
+    }
+}
+
+impl Published {
+    fn has_expired(&self, now_millis: u64) -> bool {
+        self.attributes.expired(now_millis).next().is_some()
+    }
+
+    /// The selection of a read, unless it hides nothing. A read without one does not make writes
+    /// copy the attribute index.
+    pub(super) fn selection(
+        &self,
+        view: &PartitionView,
+        filter: Option<Filter>,
+    ) -> Option<Selection> {
+        let hides = filter.is_some() || self.has_expired(view.now_millis);
+        hides.then(|| Selection::new(view.clone(), self, filter))
+    }
+}
+
+impl Selection {
+    fn new(view: PartitionView, published: &Published, filter: Option<Filter>) -> Self {
+        Self {
+            view,
+            attributes: Arc::clone(&published.attributes),
+            filter,
+            matches: OnceLock::new(),
+        }
+    }
+
+    fn matches(&self) -> Result<&Matches, StorageError> {
+        let compiled = self.matches.get_or_init(|| {
+            let sources = |relation: &Relation, to: &MemoryId| self.view.sources(relation, to);
+            let (filter, now_millis) = (self.filter.as_ref(), self.view.now_millis);
+            self.attributes.matches(filter, now_millis, &sources)
+        });
+        compiled.as_ref().map_err(StorageError::clone)
+    }
+
+    #[inline]
+    fn passes(&self, row: Row) -> Result<bool, StorageError> {
+        match (self.matches()?.decide(row), &self.filter) {
+            (Some(passes), _) => Ok(passes),
+            (None, Some(filter)) => self.view.passes(filter, self.attributes.hash(row)),
+            (None, None) => unreachable!("the index is undecided without a filter"),
+        }
+    }
+
+    pub(super) fn has_memory(&self, hash: MemoryHash) -> Result<bool, StorageError> {
+        let row = self.attributes.row_of(hash);
+        row.map_or(Ok(false), |row| self.passes(row))
+    }
+
+    #[inline]
+    pub(super) fn has_vector(&self, vector: VectorId) -> Result<bool, StorageError> {
+        let row = self.attributes.row_of_vector(vector);
+        row.map_or(Ok(false), |row| self.passes(row))
+    }
+
+    /// The memory of a vector.
+    pub(super) fn owner(&self, vector: VectorId) -> Option<MemoryHash> {
+        let row = self.attributes.row_of_vector(vector)?;
+        Some(self.attributes.hash(row))
+    }
+
+    /// An upper bound of the vectors that pass, and all that may.
+    pub(super) fn candidates(
+        &self,
+    ) -> Result<(usize, impl Iterator<Item = VectorId> + '_), StorageError> {
+        let matches = self.matches()?;
+        let vectors = matches
+            .possible()
+            .filter_map(|row| self.attributes.vector(row));
+        Ok((matches.possible_count(), vectors))
+    }
+
+    /// # Errors
+    /// When storage cannot be read.
+    pub fn count(&self) -> Result<Counted, ReadError> {
+        let matches = self.matches()?;
+        let mut counted = Counted {
+            matches: matches.possible_count() as u64,
+            scanned: 0,
+        };
+        for row in matches.undecided() {
+            counted.scanned += 1;
+            counted.matches -= u64::from(!self.passes(row)?);
+        }
+        Ok(counted)
+    }
+
+    /// The first `limit` memories behind `after`, in the order of their hashes. The page ends early
+    /// once it has `bytes_max` bytes.
+    ///
+    /// # Errors
+    /// When the limit is too large, or storage cannot be read.
+    pub fn list(
+        &self,
+        after: Option<MemoryHash>,
+        limit: usize,
+        bytes_max: usize,
+        with_embedding: bool,
+    ) -> Result<Listed, ReadError> {
+        super::recall::at_most("limit", limit, LIST_LIMIT_MAX)?;
+        let mut listed = Listed {
+            memories: Vec::new(),
+            has_more: false,
+        };
+        let mut bytes = 0;
+        for row in self.in_order(after)? {
+            if !self.passes(row)? {
+                continue;
+            }
+            if listed.memories.len() == limit || bytes >= bytes_max {
+                listed.has_more = true;
+                break;
+            }
+            let Some(record) = self.view.record(self.attributes.hash(row))? else {
+                unreachable!("the attribute index holds a memory that its view does not");
+            };
+            bytes += record.encode().len();
+            let found = self.view.found(record, with_embedding)?;
+            bytes += found.embedding.as_ref().map_or(0, |row| row.len() * 4);
+            listed.memories.push(found);
+        }
+        Ok(listed)
+    }
+
+    /// At least the rows behind `after` that may pass, in the order of their hashes.
+    fn in_order(
+        &self,
+        after: Option<MemoryHash>,
+    ) -> Result<Box<dyn Iterator<Item = Row> + '_>, StorageError> {
+        let (matches, attributes) = (self.matches()?, &self.attributes);
+        if matches.possible_count() * SPARSE_SHARE >= attributes.len() {
+            return Ok(Box::new(attributes.in_order(after)));
+        }
+        let is_behind = |row: &Row| Some(attributes.hash(*row)) > after;
+        let mut rows: Vec<Row> = matches.possible().filter(is_behind).collect();
+        rows.sort_unstable_by_key(|row| attributes.hash(*row));
+        Ok(Box::new(rows.into_iter()))
+    }
+}
+
+impl PartitionView {
+    /// Whether a memory passes, by its stored record and associations.
+    pub(super) fn passes(&self, filter: &Filter, hash: MemoryHash) -> Result<bool, StorageError> {
+        let Some(record) = self.visible(hash)? else {
+            return Ok(false);
+        };
+        let failed = RefCell::new(None);
+        let has_edge = |test: &EdgeTest| {
+            let has = self.has_edge(hash, test);
+            has.map_err(|error| failed.replace(Some(error)))
+                .unwrap_or(false)
+        };
+        let passes = filter.matches_with_edges(&record.memory, &has_edge);
+        failed.into_inner().map_or(Ok(passes), Err)
+    }
+
+    /// The target is not looked at: it may belong to another partition, and the answer must be the
+    /// same on any layout.
+    fn has_edge(&self, from: MemoryHash, test: &EdgeTest) -> Result<bool, StorageError> {
+        if let Some(to) = &test.to {
+            return self.is_live(&EdgeKey {
+                from,
+                to: to.hash(),
+                relation: test.relation.clone(),
+            });
+        }
+        for key in self.edge_keys(from, Direction::Out)? {
+            if key.relation == test.relation && self.is_live(&key)? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    fn sources(&self, relation: &Relation, to: &MemoryId) -> Result<Vec<MemoryHash>, StorageError> {
+        let mut sources = Vec::new();
+        for key in self.edge_keys(to.hash(), Direction::In)? {
+            if key.relation == *relation && self.is_live(&key)? {
+                sources.push(key.from);
+            }
+        }
+        Ok(sources)
+    }
+}

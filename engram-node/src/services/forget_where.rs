@@ -1,0 +1,134 @@
+//! ForgetWhere: removes the memories that pass a filter.
+//!
+//! It lists them and forgets each under compare-and-set, so a memory that was changed in between
+//! stays until a later pass finds that it still passes. The call keeps no state: after any failure,
+//! calling again removes what is left.
+
+use std::collections::BTreeMap;
+
+use engram_core::command::{Op, OpOutcome};
+use engram_core::limits::LIST_LIMIT_MAX;
+use engram_proto::v1;
+use futures::future::join_all;
+
+use super::Services;
+use super::failure::{Failure, InputError};
+use super::input;
+use super::list::PageQuery;
+use super::reads::Reading;
+use super::token::{Freshness, Positions};
+use super::writes::{home_of, write_of};
+use crate::routing::{Deadline, WriteError};
+
+#[derive(Default)]
+struct Progress {
+    forgotten: u64,
+    /// A listed memory of this pass had changed, and may pass the filter still.
+    missed: bool,
+    positions: Positions,
+}
+
+impl Services {
+    pub(crate) async fn forget_where(
+        &self,
+        request: v1::ForgetWhereRequest,
+        deadline: Deadline,
+    ) -> Result<v1::ForgetWhereResponse, Failure> {
+        if request.filter.is_empty() {
+            return Err(InputError::Missing("the filter").into());
+        }
+        input::filter(&request.filter)?;
+        let space = self.space(&request.space, deadline).await?;
+        let reading = Reading {
+            space: &space,
+            freshness: &Freshness::Linearizable,
+            deadline,
+        };
+        let mut progress = Progress::default();
+        let complete = match self.forget_pages(&reading, &request, &mut progress).await {
+            Ok(complete) => complete,
+            // An error would say that nothing was applied.
+            Err(_) if progress.forgotten > 0 => false,
+            Err(failure) => return Err(failure),
+        };
+        Ok(v1::ForgetWhereResponse {
+            forgotten: progress.forgotten,
+            complete,
+            token: Some(progress.positions.token()),
+        })
+    }
+
+    /// Works for half of the call's time, and says whether it has finished.
+    async fn forget_pages(
+        &self,
+        reading: &Reading<'_>,
+        request: &v1::ForgetWhereRequest,
+        progress: &mut Progress,
+    ) -> Result<bool, Failure> {
+        let seams = self.router().seams();
+        let last_start = self.router().deadline(reading.deadline.left(seams) / 2);
+        let mut query = PageQuery {
+            filter: &request.filter,
+            after: None,
+            limit: LIST_LIMIT_MAX,
+            with_embedding: false,
+        };
+        while !last_start.has_passed(seams) {
+            let page = self.page(reading, &query, &mut progress.positions).await?;
+            self.forget_listed(reading, request, &page.memories, progress)
+                .await?;
+            query.after = page.next;
+            if page.next.is_none() && !std::mem::take(&mut progress.missed) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    async fn forget_listed(
+        &self,
+        reading: &Reading<'_>,
+        request: &v1::ForgetWhereRequest,
+        memories: &[v1::Memory],
+        progress: &mut Progress,
+    ) -> Result<(), Failure> {
+        let mut by_partition = BTreeMap::new();
+        for (index, memory) in (0..).zip(memories) {
+            let op = Op::Forget(input::forget(
+                &memory.id,
+                Some(memory.version),
+                request.purge,
+            )?);
+            let place = home_of(reading.space, &op);
+            let (_, ops) = by_partition.entry(place.id).or_insert((place, Vec::new()));
+            ops.push((index, op));
+        }
+        let requester = self.requester(None)?;
+        let writes = by_partition.into_values().map(async |(place, ops)| {
+            let written = self
+                .router()
+                .write(place, write_of(requester, ops), reading.deadline);
+            written.await.map(|applied| (place.id, applied))
+        });
+        let mut failures = Vec::new();
+        for written in join_all(writes).await {
+            let Ok((partition, applied)) = written.map_err(|failure| failures.push(failure)) else {
+                continue;
+            };
+            progress
+                .positions
+                .join(&Positions::written(partition, applied.sequence));
+            for (_, outcome) in applied.outcomes {
+                match outcome {
+                    OpOutcome::Forgotten { existed } => progress.forgotten += u64::from(existed),
+                    _ => progress.missed = true,
+                }
+            }
+        }
+        let is_unknown = |failure: &WriteError| matches!(failure, WriteError::Unknown { .. });
+        match failures.into_iter().max_by_key(is_unknown) {
+            Some(failure) => Err(failure.into()),
+            None => Ok(()),
+        }
+    }
+}
