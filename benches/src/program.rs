@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use engram_client::Client;
 use engram_core::storage::RocksOptions;
-use engram_node::demo::processes::{Fate, LocalCluster};
-use engram_node::demo::wait::until;
+use engram_node::harness::processes::{Fate, LocalCluster};
+use engram_node::harness::wait::until;
 use engram_node::seams::{Seams, os};
 
 /// Longest wait for all nodes to be alive.

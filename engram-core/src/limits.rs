@@ -79,6 +79,12 @@ pub const TABLE_BYTES_MAX: usize = 128 << 20;
 /// Longest filter expression, in bytes, and its deepest nesting.
 pub const FILTER_BYTES_MAX: usize = 4_096;
 pub const FILTER_DEPTH_MAX: usize = 32;
+/// Hashes of chunks that the caller of a backup may name as known.
+pub const KNOWN_CHUNKS_MAX: usize = 131_072;
+/// Records in one chunk of a backup.
+pub const CHUNK_RECORDS_MAX: usize = 16_384;
+/// Warnings start this many milliseconds before a certificate expires: 30 days.
+pub const CERTIFICATE_WARNING_MILLIS: u64 = 30 * 24 * 60 * 60 * 1_000;
 
 const _: () = assert!(HASH_SLOTS.is_power_of_two());
 const _: () = assert!(DIMENSION_MIN <= DIMENSION_MAX);

@@ -721,7 +721,12 @@ mod tests {
             .parent()
             .expect("the workspace");
         let mut sites = BTreeMap::new();
-        for sources in ["engram-core/src", "engram-node/src", "engram-client/src"] {
+        for sources in [
+            "engram-core/src",
+            "engram-node/src",
+            "engram-client/src",
+            "engram-backup/src",
+        ] {
             collect_sites(&workspace.join(sources), &mut sites);
         }
         let expected: BTreeMap<String, usize> = REGISTRY

@@ -4,7 +4,7 @@
 //! everything that touches the machine goes through `seams`. Without the feature `rocksdb` there are
 //! no seams of a real process, and no command line: that is what the simulation builds.
 
-pub mod backup;
+pub mod api;
 #[cfg(feature = "rocksdb")]
 pub mod cli;
 pub mod config;
@@ -12,10 +12,15 @@ pub mod consensus;
 pub mod control;
 #[cfg(feature = "rocksdb")]
 pub mod demo;
+pub mod doors;
+#[cfg(feature = "rocksdb")]
+pub mod harness;
 pub mod http;
 pub mod liveness;
 pub mod membership;
 pub mod memory;
+#[cfg(feature = "rocksdb")]
+pub mod os;
 pub mod overlay;
 pub mod placement;
 #[cfg(feature = "rocksdb")]
@@ -25,9 +30,16 @@ pub mod routing;
 pub mod seams;
 pub mod security;
 pub mod server;
-pub mod services;
 pub mod staging;
 pub mod transport;
+
+pub use engram_backup as backup;
+
+/// The paths of 0.1 for what is in [`api`] and [`doors`].
+pub mod services {
+    pub use crate::api::*;
+    pub use crate::doors::grpc::client_services;
+}
 
 /// Compiles the example of the guide to embedded use, which needs RocksDB.
 #[cfg(all(doctest, feature = "rocksdb"))]

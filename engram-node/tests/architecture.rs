@@ -73,7 +73,7 @@ fn only_the_seams_touch_the_machine() {
         "SystemTime::now",
         "Instant::now",
     ];
-    assert_only_in(&words, "engram-node/src", &["seams", "cli", "demo"]);
+    assert_only_in(&words, "engram-node/src", &["os", "cli", "demo", "harness"]);
 }
 
 #[test]
@@ -107,6 +107,86 @@ fn the_core_is_sans_io() {
             !manifest.contains(dependency),
             "engram-core must not depend on {dependency}"
         );
+    }
+}
+
+/// The node's folders, from the bottom up.
+const LAYERS: &[&str] = &[
+    "seams",
+    "config",
+    "memory",
+    "transport",
+    "security",
+    "staging",
+    "consensus",
+    "control",
+    "membership",
+    "liveness",
+    "replica",
+    "placement",
+    "routing",
+    "overlay",
+    "api",
+    "doors",
+    "http",
+    "server",
+    "repair",
+    "os",
+    "local",
+    "harness",
+    "demo",
+    "cli",
+];
+
+/// The folders above `folder` that a source text names. Tests may use anything, and so may the
+/// re-exports that keep a path of 0.1.
+fn upward_imports(folder: &str, source: &str) -> Vec<String> {
+    let level = |name: &str| {
+        let found = LAYERS.iter().position(|layer| *layer == name);
+        found.unwrap_or_else(|| panic!("add the folder {name} to LAYERS"))
+    };
+    let product = source.split("#[cfg(test)]\nmod tests {").next().unwrap();
+    let lines = product.lines().filter(|line| !line.ends_with(" of 0.1."));
+    let code = lines.map(|line| line.split("//").next().unwrap());
+    let paths = code.flat_map(|line| line.split("crate::").skip(1));
+    let names = paths.map(|path| {
+        path.split(|c: char| !c.is_ascii_lowercase() && c != '_')
+            .next()
+            .unwrap()
+    });
+    names
+        .filter(|name| level(name) > level(folder))
+        .map(String::from)
+        .collect()
+}
+
+#[test]
+fn no_folder_of_the_node_imports_one_above_it() {
+    assert_eq!(
+        upward_imports("routing", "use crate::api::Services;"),
+        ["api"]
+    );
+    let root = workspace().join("engram-node/src");
+    let mut files = Vec::new();
+    rust_files(&root, &mut files);
+    for file in files {
+        let path = file.strip_prefix(&root).unwrap().to_str().unwrap();
+        let folder = path.split(['/', '.']).next().unwrap();
+        let is_test = ["tests", "fakes.rs", "samples.rs"]
+            .iter()
+            .any(|part| path.contains(part));
+        if !is_test && !["lib", "main"].contains(&folder) {
+            let upward = upward_imports(folder, &fs::read_to_string(&file).unwrap());
+            assert!(upward.is_empty(), "{path} imports {upward:?}");
+        }
+    }
+}
+
+#[test]
+fn the_client_commands_cannot_see_the_server() {
+    for name in ["engram-cli", "engram-backup", "engram-seams"] {
+        let manifest = fs::read_to_string(workspace().join(name).join("Cargo.toml")).unwrap();
+        assert!(!manifest.contains("engram-node"), "{name}");
     }
 }
 

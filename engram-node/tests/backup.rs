@@ -10,9 +10,9 @@ use std::time::Duration;
 
 use engram_client::{Client, types as v1};
 use engram_core::storage::RocksOptions;
-use engram_node::demo::ledger::Writers;
-use engram_node::demo::processes::{Fate, LocalCluster};
-use engram_node::demo::wait::until;
+use engram_node::harness::ledger::Writers;
+use engram_node::harness::processes::{Fate, LocalCluster};
+use engram_node::harness::wait::until;
 use engram_node::seams::{Seams, os};
 use serde_json::Value;
 

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use engram_client::{Client, SpaceClient, types as v1};
 use engram_core::storage::RocksOptions;
-use engram_node::demo::ledger::{Ledger, Writers};
-use engram_node::demo::processes::{Fate, LocalCluster};
-use engram_node::demo::wait::until;
+use engram_node::harness::ledger::{Ledger, Writers};
+use engram_node::harness::processes::{Fate, LocalCluster};
+use engram_node::harness::wait::until;
 use engram_node::seams::{Seams, os};
 
 const LIMIT: Duration = Duration::from_secs(60);

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use engram_client::types as v1;
 use engram_core::storage::RocksOptions;
-use engram_node::demo::processes::{Fate, LocalCluster};
+use engram_node::harness::processes::{Fate, LocalCluster};
 use engram_node::seams::os;
 use rig::{Rig, SPACE, nothing_failed, rig};
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use engram_client::types as v1;
 use engram_core::types::{GroupId, MemoryId};
-use engram_node::demo::ledger::Ledger;
+use engram_node::harness::ledger::Ledger;
 use rig::{PARTITIONS, Rig, SPACE, nothing_failed, rig};
 use serde_json::{Value, json};
 

@@ -32,7 +32,7 @@ pub fn find() -> Result<PathBuf, NoBinary> {
 #[deprecated = "the test is counted as passed: use `find` and fail"]
 #[allow(deprecated)]
 pub fn find_or_skip() -> Option<PathBuf> {
-    use engram_node::demo::processes::skip;
+    use engram_node::harness::processes::skip;
     let found = find();
     found.inspect_err(|error| skip(&error.to_string())).ok()
 }

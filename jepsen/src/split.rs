@@ -12,8 +12,8 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use engram_client::{Client, types as v1};
-use engram_node::demo::processes::{Fate, LocalCluster, ProcessError};
-use engram_node::demo::wait::{Late, until};
+use engram_node::harness::processes::{Fate, LocalCluster, ProcessError};
+use engram_node::harness::wait::{Late, until};
 use engram_node::seams::{Clock, Seams};
 use tokio::sync::mpsc;
 

@@ -11,8 +11,8 @@ use engram_core::storage::RocksOptions;
 use engram_jepsen::binary;
 use engram_jepsen::history::{Told, Write};
 use engram_jepsen::lost::check;
-use engram_node::demo::processes::{Fate, LocalCluster};
-use engram_node::demo::wait::until;
+use engram_node::harness::processes::{Fate, LocalCluster};
+use engram_node::harness::wait::until;
 use engram_node::seams::{Seams, os};
 
 const SPACE: &str = "registers";

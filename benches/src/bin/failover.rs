@@ -11,8 +11,8 @@ use clap::Parser;
 use engram_benches::latency::{Latencies, Percentiles};
 use engram_benches::program::{self, Nodes};
 use engram_client::{Client, types as v1};
-use engram_node::demo::ledger::Writers;
-use engram_node::demo::wait::until;
+use engram_node::harness::ledger::Writers;
+use engram_node::harness::wait::until;
 use engram_node::seams::Seams;
 use serde::Serialize;
 

@@ -14,7 +14,7 @@ use clap::Parser;
 use engram_benches::program::{self, Nodes};
 use engram_client::{Client, SpaceClient, types as v1};
 use engram_node::config::DEFAULT_SNAPSHOT_BYTES_PER_SECOND;
-use engram_node::demo::wait::until;
+use engram_node::harness::wait::until;
 use engram_node::seams::Seams;
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};

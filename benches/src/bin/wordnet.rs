@@ -21,7 +21,7 @@ use engram_node::cli::bulk::load::{IN_FLIGHT_DEFAULT, Input, Loader, OnError};
 use engram_node::cli::bulk::npy::NpyReader;
 use engram_node::cli::bulk::progress::Progress;
 use engram_node::cli::bulk::rejects::Rejects;
-use engram_node::demo::wait::until;
+use engram_node::harness::wait::until;
 use engram_node::seams::{Clock, Seams};
 use serde::{Deserialize, Serialize};
 

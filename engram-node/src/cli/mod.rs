@@ -1,46 +1,21 @@
-//! The command line: one binary, `engram`.
-//!
-//! Commands talk to a cluster through the client library alone, so whatever they can do a program
-//! can do. What must hold: answers go to standard output, everything else to standard error; exit
-//! codes are stable ([`failure::Exit`]); an error says what to try next.
-//! All output goes through [`output`], which escapes control characters.
+//! The binary `engram`: the commands that need the server's code, and those of `engram-cli`.
 #![warn(clippy::print_stdout, clippy::print_stderr)]
 
-pub mod backup;
-pub mod bulk;
 pub mod cert;
-pub mod cluster;
-mod compound;
-pub mod context;
-pub mod edge;
-pub mod ends;
-pub mod export;
-pub mod failure;
-mod fields;
-mod forget_where;
-pub mod import;
-mod list;
-pub mod memory;
-pub mod output;
-pub mod recall;
 pub mod repair;
-pub mod space;
-pub mod spread;
 pub mod start;
-pub mod text;
-mod time;
 pub mod token;
-mod update;
-pub mod vector;
-mod waiting;
-pub mod walk;
 
 use std::process::ExitCode;
 
 use clap::{CommandFactory as _, Parser, Subcommand};
+use engram_cli::ClientCommand;
+pub use engram_cli::{
+    backup, bulk, cluster, context, edge, ends, export, failure, import, memory, output, recall,
+    space, spread, text, vector, walk,
+};
 use engram_core::storage::RocksOptions;
 
-use self::context::{ClientArgs, WithClient};
 use self::failure::{EXIT_CODES, Exit, Failure};
 use self::output::Output;
 use crate::config::StartArgs;
@@ -67,54 +42,8 @@ enum Command {
     /// the original files are kept in the data directory. Stop the node first. A replica that may have lost
     /// log entries does not vote until the other replicas have restored them.
     Repair(repair::RepairArgs),
-    /// Create, list, describe, alter and drop spaces
-    Space(WithClient<space::SpaceArgs>),
-    /// Load memories and associations into a space
-    ///
-    /// A memory is a JSON object: {"id", "content", "embedding": [..], "labels": [..],
-    /// "properties": {..}, "confidence"}. An association is {"from", "to", "relation", "weight",
-    /// "confidence"}. A file holds one object per line, or a JSON array of objects. Row i of the
-    /// .npy file (float16, float32 or float64) belongs to memory i; blank lines do not count. Any
-    /// input may be a pipe, - for standard input, or compressed with gzip.
-    Import(WithClient<import::ImportArgs>),
-    /// Export a space to a directory that `engram import` can read
-    Export(WithClient<export::ExportArgs>),
-    /// Back up spaces to a directory; list, check and remove backups
-    Backup(WithClient<backup::BackupArgs>),
-    /// Create spaces from a backup
-    Restore(WithClient<backup::RestoreArgs>),
-    /// Store a memory
-    Remember(WithClient<memory::RememberArgs>),
-    /// Show memories by id
-    Get(WithClient<memory::GetArgs>),
-    /// Change the named fields of a memory and keep the rest
-    Update(WithClient<update::UpdateArgs>),
-    /// List the memories that match a filter
-    List(WithClient<list::ListArgs>),
-    /// Count the memories that match a filter
-    Count(WithClient<list::CountArgs>),
-    /// Remove a memory, or all that match a filter, with their outgoing associations
-    Forget(WithClient<memory::ForgetArgs>),
-    /// Associate one memory with another
-    Associate(WithClient<edge::AssociateArgs>),
-    /// Add evidence of weight 1 to an association
-    Strengthen(WithClient<edge::StrengthenArgs>),
-    /// Remove an association
-    Dissociate(WithClient<edge::EdgeArgs>),
-    /// Show a memory's associations, or the memories within a number of hops
-    Neighbors(WithClient<edge::NeighborsArgs>),
-    /// Find the shortest or the strongest path between two memories
-    Path(WithClient<walk::PathArgs>),
-    /// Show the connected component of a memory
-    Component(WithClient<walk::ComponentArgs>),
-    /// Find the memories nearest to a vector or to another memory
-    Recall(WithClient<recall::RecallArgs>),
-    /// Spread activation along associations
-    Spread(WithClient<spread::SpreadArgs>),
-    /// Inspect and manage nodes and partitions
-    Cluster(WithClient<cluster::ClusterArgs>),
-    /// Compare the digests of every replica of a space
-    Verify(WithClient<cluster::VerifyArgs>),
+    #[command(flatten)]
+    Client(Box<ClientCommand>),
     /// Create TLS certificates for a cluster
     Cert(cert::CertArgs),
     /// Create bearer tokens for clients
@@ -188,37 +117,11 @@ fn usage_error(error: clap::Error) -> ExitCode {
 }
 
 async fn run(command: Command, seams: &Seams) -> Result<Exit, Failure> {
-    // Before anything is sent: a change would be made, and nothing said of it.
-    if command.output() == Output::Dot && !matches!(command, Command::Spread(_) | Command::Path(_))
-    {
-        let message = "--output dot is supported only by spread and path";
-        return Err(Failure::usage(message, "--output table or --output json"));
-    }
     match command {
         Command::Demo(args) => demo::run(&args, seams).await,
         Command::Start(args) => start::run(args, seams).await,
         Command::Repair(args) => repair::run(&args, seams),
-        Command::Space(with) => space::run(&with.args, &with.client, seams).await,
-        Command::Import(with) => import::run(&with.args, &with.client, seams).await,
-        Command::Export(with) => export::run(&with.args, &with.client, seams).await,
-        Command::Backup(with) => backup::run(&with.args, &with.client, seams).await,
-        Command::Restore(with) => backup::restore(&with.args, &with.client, seams).await,
-        Command::Remember(with) => memory::remember(&with.args, &with.client).await,
-        Command::Get(with) => memory::get(&with.args, &with.client).await,
-        Command::Update(with) => update::run(&with.args, &with.client).await,
-        Command::List(with) => list::list(&with.args, &with.client).await,
-        Command::Count(with) => list::count(&with.args, &with.client).await,
-        Command::Forget(with) => memory::forget(&with.args, &with.client).await,
-        Command::Associate(with) => edge::associate(&with.args, &with.client).await,
-        Command::Strengthen(with) => edge::strengthen(&with.args, &with.client).await,
-        Command::Dissociate(with) => edge::dissociate(&with.args, &with.client).await,
-        Command::Neighbors(with) => edge::neighbors(&with.args, &with.client).await,
-        Command::Path(with) => walk::path(&with.args, &with.client).await,
-        Command::Component(with) => walk::component(&with.args, &with.client).await,
-        Command::Recall(with) => recall::run(&with.args, &with.client).await,
-        Command::Spread(with) => spread::run(&with.args, &with.client).await,
-        Command::Cluster(with) => cluster::run(&with.args, &with.client, seams).await,
-        Command::Verify(with) => cluster::verify(&with.args, &with.client).await,
+        Command::Client(command) => command.run(seams).await,
         Command::Cert(args) => local(cert::run(&args, seams).map_err(|error| error.to_string())),
         Command::Token(args) => {
             local(token::run(&args, &*seams.entropy).map_err(|error| error.to_string()))
@@ -240,42 +143,10 @@ fn local(ended: Result<String, String>) -> Result<Exit, Failure> {
 impl Command {
     /// How the user wants errors, too.
     fn output(&self) -> Output {
-        if let Self::Repair(args) = self {
-            return args.output;
-        }
-        self.client().map_or(Output::Table, |client| client.output)
-    }
-
-    fn client(&self) -> Option<&ClientArgs> {
         match self {
-            Self::Space(with) => Some(&with.client),
-            Self::Import(with) => Some(&with.client),
-            Self::Export(with) => Some(&with.client),
-            Self::Backup(with) => Some(&with.client),
-            Self::Restore(with) => Some(&with.client),
-            Self::Remember(with) => Some(&with.client),
-            Self::Get(with) => Some(&with.client),
-            Self::Update(with) => Some(&with.client),
-            Self::List(with) => Some(&with.client),
-            Self::Count(with) => Some(&with.client),
-            Self::Forget(with) => Some(&with.client),
-            Self::Associate(with) => Some(&with.client),
-            Self::Strengthen(with) => Some(&with.client),
-            Self::Dissociate(with) => Some(&with.client),
-            Self::Neighbors(with) => Some(&with.client),
-            Self::Path(with) => Some(&with.client),
-            Self::Component(with) => Some(&with.client),
-            Self::Recall(with) => Some(&with.client),
-            Self::Spread(with) => Some(&with.client),
-            Self::Cluster(with) => Some(&with.client),
-            Self::Verify(with) => Some(&with.client),
-            Self::Demo(_)
-            | Self::Start(_)
-            | Self::Repair(_)
-            | Self::Cert(_)
-            | Self::Token(_)
-            | Self::Completions { .. }
-            | Self::ExitCodes => None,
+            Self::Repair(args) => args.output,
+            Self::Client(command) => command.client().output,
+            _ => Output::Table,
         }
     }
 }

@@ -14,10 +14,15 @@ use clap::{Args, ValueEnum};
 use serde::Deserialize;
 
 use crate::memory::MemoryOptions;
-use crate::replica::{INDEX_TAIL_MAX_DEFAULT, INDEX_TAIL_MAX_LEAST};
 use crate::seams::routes::Routes;
 
 pub use connections::{ConnectionArgs, ConnectionLimits};
+
+/// Embeddings that may wait for their links in one partition, when no option says otherwise: a
+/// search that scans so many of 384 dimensions takes about a millisecond.
+pub const INDEX_TAIL_MAX_DEFAULT: u32 = 16_384;
+/// Least bound.
+pub const INDEX_TAIL_MAX_LEAST: u32 = 4 * engram_core::index::WINDOW_SLOTS_MAX;
 
 pub const DEFAULT_LISTEN: &str = "127.0.0.1:7400";
 pub const DEFAULT_PEER_LISTEN: &str = "127.0.0.1:7401";

@@ -9,7 +9,6 @@ pub mod command;
 pub mod join;
 pub mod machine;
 pub mod map;
-pub mod members;
 pub mod plane;
 #[cfg(test)]
 pub mod samples;
@@ -26,3 +25,5 @@ pub use map::{
     NodeState, PartitionRecord, SpaceRecord,
 };
 pub use plane::{ControlError, ControlPlane};
+
+pub use crate::placement::members; // The path of 0.1.

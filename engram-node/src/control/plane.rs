@@ -19,9 +19,9 @@ use super::machine::ControlMachine;
 use super::map::{ClusterId, ClusterMap};
 use super::wire;
 use crate::consensus::{Consensus, ProposeError};
-use crate::liveness::{Clocks, expiry, time_left};
 use crate::seams::Seams;
 use crate::transport::Peers;
+use crate::transport::clocks::{Clocks, expiry, time_left};
 
 /// Pause between attempts while the control group has no leader.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);

@@ -15,7 +15,7 @@ use super::map::ClusterId;
 use super::plane::{ControlError, ControlPlane};
 use super::wire;
 use crate::consensus::ProposeError;
-use crate::liveness::TOO_LATE;
+use crate::transport::clocks::TOO_LATE;
 
 /// How long a joining node is kept waiting for its id.
 const JOIN_WAIT: Duration = Duration::from_secs(5);

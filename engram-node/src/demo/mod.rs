@@ -3,23 +3,21 @@
 //!
 //! Exit code 0 only if everything held: each acknowledged write found again and all replicas equal.
 
-pub mod ledger;
-pub mod processes;
 mod sample;
 mod tour;
-pub mod wait;
 
 use std::path::{Path, PathBuf};
 
 use clap::Args;
 
-use self::processes::{Fate, LocalCluster, ProcessError};
 use self::tour::Tour;
-use self::wait::Late;
-use crate::cli::failure::{Exit, Failure};
-use crate::cli::output::{hex, line, note};
-use crate::cli::text::shell_word;
+use crate::harness::processes::{Fate, LocalCluster, ProcessError};
+use crate::harness::wait::Late;
+pub use crate::harness::{ledger, processes, wait}; // The paths of 0.1.
 use crate::seams::Seams;
+use engram_cli::failure::{Exit, Failure};
+use engram_cli::output::{hex, line, note};
+use engram_cli::text::shell_word;
 
 #[derive(Clone, Debug, Args)]
 pub struct DemoArgs {

@@ -1,6 +1,6 @@
 //! The sample of WordNet 3.0 that is part of the program, so that the demo runs anywhere.
 
-use crate::cli::bulk::load::{Input, LoadError, Rows, Source};
+use engram_cli::bulk::load::{Input, LoadError, Rows, Source};
 
 const MEMORIES: &[u8] = include_bytes!("../../assets/wordnet/memories.jsonl");
 const EMBEDDINGS: &[u8] = include_bytes!("../../assets/wordnet/embeddings.f16.npy");
@@ -34,9 +34,9 @@ pub fn credit() -> &'static str {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::bulk::jsonl::{EdgeLine, Embeddings, MemoryLine, parse};
-    use crate::cli::bulk::lines::Lines;
-    use crate::cli::bulk::npy::NpyReader;
+    use engram_cli::bulk::jsonl::{EdgeLine, Embeddings, MemoryLine, parse};
+    use engram_cli::bulk::lines::Lines;
+    use engram_cli::bulk::npy::NpyReader;
 
     #[test]
     fn the_sample_is_whole() {

@@ -22,7 +22,7 @@ use crate::membership::{Liveness, LivenessView};
 use crate::seams::{Seams, next_look};
 use crate::transport::Pulse;
 
-pub use clocks::{Clocks, TOO_LATE, TimeUnknown, expiry, time_left};
+pub use crate::transport::clocks::{Clocks, TOO_LATE, TimeUnknown, expiry, time_left};
 
 /// Between two beats to the same node.
 pub const BEAT_PERIOD: Duration = Duration::from_millis(200);

@@ -18,7 +18,7 @@ use super::seal::ClusterKey;
 use super::swim::{DATAGRAM_BYTES_MAX, Effects, Event, Member, Swim};
 use super::{Liveness, LivenessView, Membership, SwimTiming};
 use crate::control::ClusterMap;
-use crate::overlay::rumour::Rumour;
+use crate::membership::rumour::Rumour;
 use crate::seams::{Datagrams, Seams};
 
 /// How often nodes on the map that are not alive here are greeted.

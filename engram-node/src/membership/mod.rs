@@ -6,6 +6,7 @@
 
 pub(crate) mod addresses;
 pub mod driver;
+pub mod rumour;
 mod rumours;
 pub mod seal;
 pub mod swim;
@@ -18,7 +19,7 @@ use engram_core::types::{NodeId, PartitionId};
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, watch};
 
-use crate::overlay::rumour::Rumour;
+use crate::membership::rumour::Rumour;
 
 pub use driver::MembershipOptions;
 pub use seal::ClusterKey;

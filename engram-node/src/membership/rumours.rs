@@ -12,7 +12,7 @@ use foca::{BroadcastHandler, Invalidates};
 use parking_lot::Mutex;
 
 use super::swim::Member;
-use crate::overlay::rumour::{Rumour, Topic};
+use crate::membership::rumour::{Rumour, Topic};
 
 /// Replicas whose newest rumour is remembered. Beyond it, rumours of others are not passed on.
 const REPLICAS_MAX: usize = 65_536;

@@ -19,7 +19,7 @@ use super::addresses::AddressBook;
 use super::rumours;
 use super::seal::SEAL_BYTES;
 use super::{Liveness, SwimTiming};
-use crate::overlay::rumour::Rumour;
+use crate::membership::rumour::Rumour;
 
 /// Largest datagram, in bytes: fits every common MTU with its headers.
 pub const DATAGRAM_BYTES_MAX: usize = 1_400;

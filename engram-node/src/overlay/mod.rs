@@ -20,7 +20,6 @@ mod measures;
 pub mod parts;
 pub mod peers;
 pub mod protocol;
-pub mod rumour;
 pub mod runner;
 
 use std::collections::BTreeMap;
@@ -29,9 +28,9 @@ use std::sync::Arc;
 use engram_core::partition::Partition;
 use engram_core::types::{NodeId, PartitionId};
 
+pub use crate::membership::rumour::Rumour;
 pub use handover::Handover;
 pub use protocol::{Effect, Event, Protocol};
-pub use rumour::Rumour;
 pub use runner::{OverlayService, start};
 
 /// A replica of this node, as the protocol sees it.
@@ -49,3 +48,4 @@ pub type Places = BTreeMap<PartitionId, Place>;
 
 #[cfg(test)]
 mod tests;
+pub use crate::membership::rumour; // The path of 0.1.

@@ -12,6 +12,7 @@ pub mod change;
 pub mod health;
 pub mod leaders;
 pub mod manager;
+pub mod members;
 pub mod mover;
 pub mod planner;
 pub mod reconciler;

@@ -10,17 +10,11 @@
 use std::pin::pin;
 use std::time::Duration;
 
-use engram_core::index::WINDOW_SLOTS_MAX;
 use engram_core::partition::Partition;
 use tokio::sync::Notify;
 
+use crate::config::INDEX_TAIL_MAX_LEAST;
 use crate::seams::Seams;
-
-/// Embeddings that may wait for their links in one partition, when no option says otherwise: a
-/// search that scans so many of 384 dimensions takes about a millisecond.
-pub const INDEX_TAIL_MAX_DEFAULT: u32 = 16_384;
-/// Least bound.
-pub const INDEX_TAIL_MAX_LEAST: u32 = 4 * WINDOW_SLOTS_MAX;
 
 /// A writer that waits tries again somewhere else at least so often: leadership may have moved.
 const HELD_MAX: Duration = Duration::from_secs(2);

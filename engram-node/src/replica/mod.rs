@@ -4,16 +4,16 @@
 //! machine of each data group and drives the index jobs of all partitions. [`machine`] applies
 //! log entries to the partitions of one group; [`jobs`] links windows on blocking threads and
 //! saves the links now and then, so that a restart need not link again; [`gate`] holds writers back while it lags;
-//! [`purging`] makes what was purged go away. What must hold: a
+//! [`Purging`] makes what was purged go away. What must hold: a
 //! partition is in the registry only while its state is whole; which partitions a group has is
 //! itself state of the group, changed by its log.
 
+mod cleared;
 mod crew;
 mod gate;
 mod group;
 mod jobs;
 mod machine;
-mod purging;
 #[cfg(test)]
 mod tests;
 
@@ -28,12 +28,14 @@ use engram_core::types::{GroupId, Hlc, PartitionId, Release};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::Notify;
 
+pub use self::cleared::Cleared;
 pub use self::crew::Hands;
-pub use self::gate::{INDEX_TAIL_MAX_DEFAULT, INDEX_TAIL_MAX_LEAST, LinkGate, LinkingLags};
+pub use self::gate::{LinkGate, LinkingLags};
 pub(crate) use self::group::GroupPartitions;
 pub use self::machine::DataMachine;
-pub use self::purging::{Cleared, Purging};
+pub use crate::config::{INDEX_TAIL_MAX_DEFAULT, INDEX_TAIL_MAX_LEAST};
 use crate::consensus::{Machine, MachineError, MachineFactory};
+pub use crate::routing::Purging; // The path of 0.1.
 use crate::seams::Seams;
 use crate::staging::{self, Staging};
 

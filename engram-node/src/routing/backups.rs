@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engram_core::command::Op;
+pub use engram_core::limits::{CHUNK_RECORDS_MAX, KNOWN_CHUNKS_MAX};
 use engram_core::partition::{BackupKey, BackupRecord, Partition, PartitionView};
 use engram_core::planted;
 use engram_core::types::PartitionId;
@@ -27,10 +28,6 @@ use crate::seams::Seams;
 pub const VIEWS_MAX: usize = 16;
 /// How long a view is held that nobody asks for.
 pub const VIEW_IDLE_MAX: Duration = Duration::from_secs(60);
-/// Hashes of chunks that a caller may name as known.
-pub const KNOWN_CHUNKS_MAX: usize = 131_072;
-/// Records at which a chunk is cut in any case.
-pub const CHUNK_RECORDS_MAX: usize = 16_384;
 /// How much more than a page has in data is read for it, when most of it is known.
 const PAGE_READ_FACTOR: usize = 4;
 

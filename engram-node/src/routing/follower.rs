@@ -236,6 +236,8 @@ fn is_of_state(query: &ReadQuery) -> bool {
             | Query::Exists(_)
             | Query::Neighbors(_)
             | Query::Recall(_)
+            | Query::List(_)
+            | Query::Count(_)
             | Query::Compare(_)
             | Query::Expand(_),
         ) => true,

@@ -18,6 +18,7 @@ pub(crate) mod fakes;
 mod follower;
 mod here;
 mod ports;
+mod purging;
 mod pursuit;
 mod reads;
 mod refusal;
@@ -45,6 +46,7 @@ pub use deadline::{Deadline, Pauses};
 pub use dialer::{Dialer, link_error};
 pub use here::Here;
 pub use ports::{Groups, LinkError, Links, Locals, Remote};
+pub use purging::Purging;
 pub use reads::{Read, ReadAt, ReadError};
 pub use refusal::Refusal;
 pub use server::ForwardService;
@@ -57,6 +59,9 @@ pub const STREAMED_BYTES_MAX: usize = (4 << 20) - 1_024;
 /// The reason of the [`Refusal::Invalid`] for a read whose reply exceeds [`MESSAGE_BYTES_MAX`]. It has no variant
 /// of its own, because a node of release 0.1 would retry a refusal that it does not know.
 pub const REPLY_TOO_LARGE: &str = "the reply would exceed the limit of 16 MiB";
+
+/// How long any call may take.
+pub const WAIT_MAX: Duration = Duration::from_secs(60);
 
 /// How long one attempt at one node may take, so that a node that hangs does not eat the whole
 /// time of a request.

@@ -15,13 +15,13 @@ use futures::future::join_all;
 use prost::Message as _;
 use tonic::{Request, Response, Status};
 
+use super::WAIT_MAX;
 use super::follower::CONFIRM_GROUPS_MAX;
 use super::here::Here;
 use super::reads::ReadAt;
 use super::refusal::Refusal;
 use super::{MESSAGE_BYTES_MAX, REPLY_TOO_LARGE};
 use crate::liveness::{Clocks, TOO_LATE, time_left};
-use crate::services::WAIT_MAX;
 
 /// Serves what other nodes forward.
 pub struct ForwardService {

@@ -1,14 +1,9 @@
 //! When certificates are valid.
 
-use std::time::{Duration, UNIX_EPOCH};
-
+pub(crate) use engram_core::limits::CERTIFICATE_WARNING_MILLIS as WARNING_MILLIS;
+pub(crate) use engram_seams::time::timestamp;
 use yasna::tags::TAG_UTCTIME;
 use yasna::{ASN1Result, BERReader, BERReaderSeq, Tag};
-
-/// Warnings start this many milliseconds before a certificate expires: 30 days.
-pub(crate) const WARNING_MILLIS: u64 = 30 * 24 * 60 * 60 * 1_000;
-/// The last second of the year 9999, the latest time that X.509 and RFC 3339 can express.
-const SECONDS_MAX: u64 = 253_402_300_799;
 
 /// The validity period of a certificate, in Unix milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,12 +64,6 @@ fn millis(time: BERReader<'_, '_>) -> ASN1Result<u64> {
         false => time.read_generalized_time()?.datetime().unix_timestamp(),
     };
     Ok(u64::try_from(seconds).unwrap_or(0) * 1_000)
-}
-
-/// Unix milliseconds in the form of RFC 3339.
-pub(crate) fn timestamp(millis: u64) -> String {
-    let time = UNIX_EPOCH + Duration::from_secs((millis / 1_000).min(SECONDS_MAX));
-    humantime::format_rfc3339_seconds(time).to_string()
 }
 
 #[cfg(test)]

@@ -17,10 +17,11 @@ use super::ports::{Advertised, Ports};
 use super::scope::scoped;
 use super::watchers::{self, NodeHealth};
 use super::{Server, ServerError};
+use crate::api::{self, Services};
 use crate::config::{Config, LogMarks};
 use crate::consensus::{Consensus, ConsensusConfig, GroupSpec, MachineFactory, RepairError};
 use crate::control::join::refresh;
-use crate::control::{ControlCommand, ControlMachine, ControlPlane, NodeDescription, members};
+use crate::control::{ControlCommand, ControlMachine, ControlPlane, NodeDescription};
 use crate::http::{self, Metrics};
 use crate::liveness::Heartbeats;
 use crate::membership::addresses::{is_host_local, own_address};
@@ -28,13 +29,14 @@ use crate::membership::{ClusterKey, Membership, MembershipOptions, SwimTiming};
 use crate::placement::LocalPartitions;
 use crate::placement::leaders::Leaders;
 use crate::placement::manager::Manager;
+use crate::placement::members;
 use crate::placement::mover::Mover;
 use crate::placement::reconciler::{Reconciler, control_spec};
-use crate::replica::{Purging, Replicas};
+use crate::replica::Replicas;
+use crate::routing::Purging;
 use crate::seams::routes::Routed;
 use crate::seams::{Datagrams, Listener, Seams};
 use crate::security::{LiveTls, Security, SecurityOptions, check_exposure, check_tokens};
-use crate::services::{self, Services};
 use crate::staging::{self, Staging};
 use crate::transport::Peers;
 use crate::transport::connections::Port;
@@ -222,7 +224,7 @@ impl Parts {
         }
         let membership = self.start_membership(ports.datagrams, &core, &background);
         let stops = Stops::default();
-        let services = Services::assemble(services::Parts {
+        let services = Services::assemble(api::Parts {
             seams: self.seams.clone(),
             node: self.member().node,
             consensus: core.consensus.clone(),

@@ -33,13 +33,14 @@ use engram_core::types::NodeId;
 use tokio::sync::{Semaphore, mpsc};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
+use crate::api::REQUESTS_IN_FLIGHT_MAX;
 use crate::config::Config;
 use crate::consensus::{Consensus, RepairError, StartError};
 use crate::control::ControlPlane;
 use crate::replica::Replicas;
 use crate::seams::Seams;
+pub use crate::seams::signals;
 use crate::security::{ExposureError, SecurityError, TokensAlone};
-use crate::services::REQUESTS_IN_FLIGHT_MAX;
 use grpc::Stops;
 use ports::Advertised;
 
@@ -208,25 +209,6 @@ impl Server {
         seams.blocking(move || drop(storage)).await;
         tracing::info!(node, "stopped");
     }
-}
-
-/// Ready on SIGTERM or SIGINT.
-///
-/// # Errors
-/// When the handlers cannot be installed.
-pub fn signals() -> std::io::Result<impl Future<Output = ()>> {
-    use tokio::signal::unix::{SignalKind, signal};
-    let (mut terminate, mut interrupt) = (
-        signal(SignalKind::terminate())?,
-        signal(SignalKind::interrupt())?,
-    );
-    Ok(async move {
-        tokio::select! {
-            biased;
-            _ = terminate.recv() => tracing::info!("SIGTERM"),
-            _ = interrupt.recv() => tracing::info!("SIGINT"),
-        }
-    })
 }
 
 #[cfg(test)]

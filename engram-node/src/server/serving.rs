@@ -10,10 +10,11 @@ use super::ServerError;
 use super::assembly::{Core, Parts};
 use super::grpc::{self, Stops};
 use super::watchers::{self, NodeHealth};
+use crate::api::{Services, peer_services};
 use crate::control::service::ControlService;
+use crate::doors::grpc::client_services;
 use crate::liveness::Heartbeats;
 use crate::seams::Listener;
-use crate::services::{Services, client_services, peer_services};
 use crate::transport::connections::{Gate, Port};
 
 /// Services of the public API. Reflection lists them, and the health service reports on each.

@@ -11,8 +11,8 @@ use http::HeaderValue;
 use tonic::body::Body;
 use tower::Service;
 
+use crate::api::{WAIT_DEFAULT, WAIT_MAX, parse_timeout, request_timed_out};
 use crate::seams::{BoxFuture, Seams};
-use crate::services::{WAIT_DEFAULT, WAIT_MAX, parse_timeout, request_timed_out};
 
 const GRPC_TIMEOUT: &str = "grpc-timeout";
 /// How much later than the deadline the timer fires, so that the service's own answer comes first.

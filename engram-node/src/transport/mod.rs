@@ -5,6 +5,7 @@
 //! ports accept; [`Links`] and [`RaftService`] carry Raft messages for `consensus` and the heartbeats of
 //! `liveness`, in the wire's own types: nothing here knows openraft.
 
+pub mod clocks;
 pub mod connections;
 mod incoming;
 mod link;

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use engram_core::storage::RocksOptions;
-use engram_node::demo::processes::{Fate, LocalCluster};
+use engram_node::harness::processes::{Fate, LocalCluster};
 use engram_node::seams::os;
 use serde_json::Value;
 

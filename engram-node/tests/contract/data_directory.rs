@@ -13,7 +13,7 @@ use std::time::Duration;
 use engram_client::{Client, types as v1};
 use engram_core::storage::RocksOptions;
 use engram_node::config::{Config, RaftOptions, StartArgs};
-use engram_node::demo::wait::until;
+use engram_node::harness::wait::until;
 use engram_node::seams::os;
 use engram_node::server::{self, Server};
 use futures::future::join_all;

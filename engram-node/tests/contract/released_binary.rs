@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use engram_core::types::Release;
-use engram_node::demo::ledger::Ledger;
+use engram_node::harness::ledger::Ledger;
 
 use crate::archives::{self, Times};
 use crate::command_line::{CommandLine, cluster_of, difference};

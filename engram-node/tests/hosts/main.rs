@@ -13,7 +13,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use engram_core::storage::RocksOptions;
-use engram_node::demo::wait::until;
+use engram_node::harness::wait::until;
 use engram_node::seams::os;
 use serde_json::Value;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};

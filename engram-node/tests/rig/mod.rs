@@ -11,9 +11,9 @@ use std::time::Duration;
 
 use engram_client::{Client, types as v1};
 use engram_core::storage::RocksOptions;
-use engram_node::demo::ledger::{Ledger, Writers};
-use engram_node::demo::processes::{Fate, LocalCluster};
-use engram_node::demo::wait::until;
+use engram_node::harness::ledger::{Ledger, Writers};
+use engram_node::harness::processes::{Fate, LocalCluster};
+use engram_node::harness::wait::until;
 use engram_node::seams::{Seams, os};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
@@ -341,7 +341,7 @@ impl Rig {
 }
 
 /// Writers that were stopped without a single call that failed.
-pub fn nothing_failed(ledger: &Ledger, audit: &engram_node::demo::ledger::Audit) {
+pub fn nothing_failed(ledger: &Ledger, audit: &engram_node::harness::ledger::Audit) {
     assert_eq!(audit.unknown, 0, "calls failed: {audit:#?}");
     assert!(ledger.acknowledged() > 0);
 }

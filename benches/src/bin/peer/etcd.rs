@@ -6,7 +6,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use anyhow::Context as _;
-use engram_node::demo::wait::until;
+use engram_node::harness::wait::until;
 use engram_node::seams::Seams;
 use http::uri::PathAndQuery;
 use tonic::Request;

@@ -17,8 +17,8 @@ use clap::Parser;
 use engram_benches::latency::{Latencies, Percentiles};
 use engram_benches::program;
 use engram_client::{Client, types as v1};
-use engram_node::demo::processes::{Fate, LocalCluster};
-use engram_node::demo::wait::until;
+use engram_node::harness::processes::{Fate, LocalCluster};
+use engram_node::harness::wait::until;
 use engram_node::seams::{Clock, Seams};
 use serde::Serialize;
 

@@ -3,11 +3,14 @@
 
 use crate::{files_below, read, workspace};
 
-const CRATES: [&str; 4] = [
+const CRATES: [&str; 7] = [
     "engram-core",
     "engram-proto",
     "engram-node",
     "engram-client",
+    "engram-seams",
+    "engram-backup",
+    "engram-cli",
 ];
 
 pub struct SourceFile {

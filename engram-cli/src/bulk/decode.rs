@@ -1,0 +1,187 @@
+//! Recognises compression and text encodings by content, since a pipe has no file extension.
+
+use std::io::{self, BufRead, BufReader, Cursor, ErrorKind, Read};
+
+use flate2::bufread::GzDecoder;
+
+pub(crate) type Reader<'a> = Box<dyn Read + Send + 'a>;
+
+pub(super) const GZIP_MAGIC: &[u8] = b"\x1f\x8b";
+/// Bytes that identify every format below.
+const HEAD_BYTES: u64 = 8;
+const BUFFER_BYTES: usize = 64 << 10;
+/// gzip inside gzip is read, as after a download that compressed a `.gz` again. Deeper nesting is
+/// refused, since each layer can multiply the size by a thousand.
+const GZIP_LAYERS_MAX: usize = 2;
+
+/// Formats that are recognised only to name them in an error.
+const UNSUPPORTED: &[(&[u8], &str)] = &[
+    (
+        GZIP_MAGIC,
+        "it has too many layers of gzip; decompress it first",
+    ),
+    (
+        b"\x28\xb5\x2f\xfd",
+        "it is compressed with zstd; pipe it through `zstd -dc`",
+    ),
+    (
+        b"\xfd7zXZ\0",
+        "it is compressed with xz; pipe it through `xz -dc`",
+    ),
+    (
+        b"BZh",
+        "it is compressed with bzip2; pipe it through `bzip2 -dc`",
+    ),
+    (
+        b"PK\x03\x04",
+        "it is a zip or .npz archive; extract the file from it first",
+    ),
+    (
+        b"PAR1",
+        "it is a Parquet file; convert it to JSON Lines first",
+    ),
+];
+
+pub(super) fn invalid(message: impl Into<String>) -> io::Error {
+    io::Error::new(ErrorKind::InvalidData, message.into())
+}
+
+/// The first bytes, and a reader that still starts with them.
+pub(crate) fn peek(mut source: Reader<'_>) -> io::Result<(Vec<u8>, Reader<'_>)> {
+    let mut head = Vec::new();
+    source.by_ref().take(HEAD_BYTES).read_to_end(&mut head)?;
+    Ok((head.clone(), Box::new(Cursor::new(head).chain(source))))
+}
+
+/// The bytes without gzip compression. They are streamed: memory does not grow with the expansion.
+pub(super) fn decompressed(source: Reader<'_>) -> io::Result<Reader<'_>> {
+    let (mut head, mut source) = peek(source)?;
+    for _ in 0..GZIP_LAYERS_MAX {
+        if head.starts_with(GZIP_MAGIC) {
+            let member = GzDecoder::new(BufReader::with_capacity(BUFFER_BYTES, source));
+            (head, source) = peek(Box::new(Gzip(Some(member))))?;
+        }
+    }
+    match UNSUPPORTED
+        .iter()
+        .find(|(magic, _)| head.starts_with(magic))
+    {
+        Some((_, message)) => Err(invalid(*message)),
+        None => Ok(source),
+    }
+}
+
+/// The text as UTF-8, without a byte order mark.
+pub(crate) fn utf8(source: Reader<'_>) -> io::Result<Reader<'_>> {
+    let (head, mut source) = peek(source)?;
+    let (mark_bytes, unit): (usize, Option<fn([u8; 2]) -> u16>) = match head.as_slice() {
+        [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => {
+            return Err(invalid("it is encoded as UTF-32; save it as UTF-8"));
+        }
+        [0x93, b'N', b'U', b'M', b'P', b'Y', ..] => {
+            return Err(invalid(
+                "it is a .npy file, not JSON; pass it as --embeddings",
+            ));
+        }
+        [0, 0, ..] => return Err(invalid("it is binary data, not JSON")),
+        [0xef, 0xbb, 0xbf, ..] => (3, None),
+        [0xff, 0xfe, ..] => (2, Some(u16::from_le_bytes)),
+        [0xfe, 0xff, ..] => (2, Some(u16::from_be_bytes)),
+        // JSON starts with ASCII, so zero bytes reveal UTF-16 that has no mark.
+        [_, 0, _, 0, ..] => (0, Some(u16::from_le_bytes)),
+        [0, _, 0, _, ..] => (0, Some(u16::from_be_bytes)),
+        _ => (0, None),
+    };
+    source.read_exact(&mut [0; 3][..mark_bytes])?;
+    Ok(match unit {
+        None => source,
+        Some(unit) => Box::new(Utf16 {
+            source,
+            unit,
+            undecoded: Vec::new(),
+            decoded: Cursor::default(),
+        }),
+    })
+}
+
+/// All members of a gzip file. Like gzip, and unlike flate2's `MultiGzDecoder`, it accepts zero
+/// padding after a member.
+struct Gzip<R>(Option<GzDecoder<R>>);
+
+impl<R: BufRead> Read for Gzip<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        while let Some(member) = &mut self.0 {
+            let read = member.read(buffer).map_err(gzip_error)?;
+            if read > 0 || buffer.is_empty() {
+                return Ok(read);
+            }
+            let another = skip_padding(member.get_mut())?;
+            let ended = self.0.take().filter(|_| another);
+            self.0 = ended.map(|ended| GzDecoder::new(ended.into_inner()));
+        }
+        Ok(0)
+    }
+}
+
+/// Returns whether anything follows the padding.
+fn skip_padding(source: &mut impl BufRead) -> io::Result<bool> {
+    loop {
+        let bytes = source.fill_buf()?;
+        match bytes.iter().take_while(|byte| **byte == 0).count() {
+            0 => return Ok(!bytes.is_empty()),
+            zeros => source.consume(zeros),
+        }
+    }
+}
+
+fn gzip_error(error: io::Error) -> io::Error {
+    match error.kind() {
+        ErrorKind::UnexpectedEof => invalid("the gzip data is truncated"),
+        ErrorKind::InvalidInput => invalid(format!("the gzip data is damaged: {error}")),
+        _ => error,
+    }
+}
+
+/// Transcodes UTF-16. Invalid input becomes a byte that is invalid in UTF-8, so that its line is
+/// rejected instead of being stored with a replacement character.
+struct Utf16<'a> {
+    source: Reader<'a>,
+    unit: fn([u8; 2]) -> u16,
+    undecoded: Vec<u8>,
+    decoded: Cursor<Vec<u8>>,
+}
+
+impl Utf16<'_> {
+    const INVALID: u8 = 0xff;
+
+    fn refill(&mut self) -> io::Result<()> {
+        let mut block = self.source.by_ref().take(BUFFER_BYTES as u64);
+        let ended = block.read_to_end(&mut self.undecoded)? < BUFFER_BYTES;
+        let pairs = self.undecoded.as_chunks::<2>().0;
+        let mut units: Vec<u16> = pairs.iter().copied().map(self.unit).collect();
+        // The second half of a surrogate pair may be in the next block.
+        units.pop_if(|last| !ended && (0xd800..0xdc00).contains(last));
+        self.undecoded.drain(..units.len() * 2);
+        let mut text = Vec::with_capacity(units.len());
+        for letter in char::decode_utf16(units) {
+            match letter {
+                Ok(letter) => text.extend(letter.encode_utf8(&mut [0; 4]).as_bytes()),
+                Err(_) => text.push(Self::INVALID),
+            }
+        }
+        if ended && self.undecoded.pop().is_some() {
+            text.push(Self::INVALID);
+        }
+        self.decoded = Cursor::new(text);
+        Ok(())
+    }
+}
+
+impl Read for Utf16<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        if self.decoded.fill_buf()?.is_empty() {
+            self.refill()?;
+        }
+        self.decoded.read(buffer)
+    }
+}

@@ -1,0 +1,150 @@
+//! Finds the associations of an import whose source or target memory does not exist.
+
+use std::collections::{BTreeSet, HashSet};
+
+use engram_client::{SpaceClient, types as v1};
+use serde::Serialize;
+
+use super::batches::Batch;
+use super::load::{LoadError, OnError};
+
+/// Ids that are cached as existing. Beyond this number the server is asked each time.
+const CACHED_IDS_MAX: usize = 3_500_000;
+
+/// Stands for an id in a set, in less memory.
+pub(super) type IdKey = [u8; 16];
+
+pub(super) fn id_key(id: &str) -> IdKey {
+    let hash = blake3::hash(id.as_bytes());
+    std::array::from_fn(|position| hash.as_bytes()[position])
+}
+
+/// What to do with an association that has a missing end.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum EndsRule {
+    /// Store it without checking.
+    #[default]
+    Ignore,
+    /// Store it and count it.
+    Count,
+    Reject,
+}
+
+/// The associations that have a missing end.
+#[derive(Debug, Default)]
+pub(crate) struct MissingEnds {
+    pub count: u64,
+    pub first: Option<MissingEnd>,
+    /// Why some associations were stored without a check.
+    pub unchecked: Option<String>,
+}
+
+#[derive(Debug, Serialize)]
+pub(crate) struct MissingEnd {
+    pub file: String,
+    pub line: u64,
+    pub id: String,
+}
+
+pub(super) struct Ends {
+    rule: EndsRule,
+    /// `None` when the space was empty, so that `existing` is complete.
+    space: Option<SpaceClient>,
+    existing: HashSet<IdKey>,
+    missing: MissingEnds,
+}
+
+impl Ends {
+    pub fn of_space(rule: EndsRule, space: SpaceClient) -> Self {
+        Self {
+            space: Some(space),
+            ..Self::of_empty_space(rule)
+        }
+    }
+
+    /// For a bulk load, whose size the server limits.
+    pub fn of_empty_space(rule: EndsRule) -> Self {
+        Self {
+            rule,
+            space: None,
+            existing: HashSet::new(),
+            missing: MissingEnds::default(),
+        }
+    }
+
+    /// Records that these memories exist.
+    pub fn add(&mut self, ids: impl IntoIterator<Item = IdKey>) {
+        let has_room = self.space.is_none() || self.existing.len() < CACHED_IDS_MAX;
+        if self.rule != EndsRule::Ignore && has_room {
+            self.existing.extend(ids);
+        }
+    }
+
+    /// Applies the rule to the associations of a batch.
+    pub async fn check(
+        &mut self,
+        file: &str,
+        batch: &mut Batch,
+        on_error: OnError,
+    ) -> Result<(), LoadError> {
+        if self.rule == EndsRule::Ignore || self.missing.unchecked.is_some() {
+            return Ok(());
+        }
+        let absent = match self.absent(&batch.edges).await {
+            Ok(absent) if absent.is_empty() => return Ok(()),
+            Ok(absent) => absent,
+            Err(error) if self.rule == EndsRule::Reject => return Err(error.into()),
+            // The count is advice: failing to take it must not fail the import.
+            Err(error) => {
+                self.missing.unchecked = Some(error.to_string());
+                return Ok(());
+            }
+        };
+        let absent_end =
+            |edge: &v1::ImportEdge| absent.get(&edge.from).or_else(|| absent.get(&edge.to));
+        for (position, edge) in batch.edges.iter().enumerate() {
+            let Some(id) = absent_end(edge) else {
+                continue;
+            };
+            self.missing.count += 1;
+            self.missing.first.get_or_insert_with(|| MissingEnd {
+                file: file.to_owned(),
+                line: batch.origins.get(position).map_or(0, |origin| origin.line),
+                id: id.clone(),
+            });
+        }
+        if self.rule == EndsRule::Reject {
+            batch.refuse_edges("MISSING_END", |edge| {
+                absent_end(edge).map(|id| format!("memory {id:?} does not exist"))
+            });
+            if on_error == OnError::Stop {
+                batch.stop_at_first_refusal();
+            }
+        }
+        Ok(())
+    }
+
+    async fn absent(
+        &mut self,
+        edges: &[v1::ImportEdge],
+    ) -> Result<BTreeSet<String>, engram_client::Error> {
+        let ends = edges.iter().flat_map(|edge| [&edge.from, &edge.to]);
+        let unknown = ends.filter(|id| !self.existing.contains(&id_key(id)));
+        let unknown: BTreeSet<String> = unknown.cloned().collect();
+        let Some(space) = self.space.as_ref().filter(|_| !unknown.is_empty()) else {
+            return Ok(unknown);
+        };
+        let unknown = Vec::from_iter(unknown);
+        let absent = space
+            .missing(&unknown, v1::Consistency::Linearizable)
+            .await?;
+        let absent = BTreeSet::from_iter(absent);
+        let found = unknown.iter().filter(|id| !absent.contains(*id));
+        self.add(found.map(|id| id_key(id)));
+        Ok(absent)
+    }
+
+    pub fn into_missing(self) -> MissingEnds {
+        self.missing
+    }
+}

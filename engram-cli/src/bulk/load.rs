@@ -1,0 +1,603 @@
+//! Loading: lines become batches, batches are sent, refused lines are reported.
+//!
+//! What must hold: memory is bounded by the batches in flight and those that wait for their turn.
+
+use std::collections::{HashSet, VecDeque};
+use std::io::{BufReader, Read};
+use std::path::Path;
+use std::time::Duration;
+
+use engram_client::{BatchReport, Importer, SpaceClient};
+use indicatif::ProgressBar;
+use tokio::sync::mpsc;
+
+use super::batches::{Batch, Item, Origin, Origins, Refused, batches};
+use super::ends::{Ends, EndsRule, IdKey, MissingEnds, id_key};
+use super::jsonl::{BadLine, EdgeLine, Embeddings, MemoryLine, bad};
+use super::npy::{NpyError, NpyReader};
+use super::progress::Progress;
+use super::record::{EdgeRecord, MemoryRecord, Times, read};
+use super::rejects::{Reject, Rejects};
+pub use super::source::Source;
+use super::source::is_same;
+use super::timed::Timed;
+use engram_seams::Seams;
+
+/// Batches that may be unanswered, unless the caller says otherwise.
+pub const IN_FLIGHT_DEFAULT: usize = 8;
+
+/// Rows to load.
+pub struct Rows {
+    pub name: String,
+    reader: NpyReader<Box<dyn Read + Send>>,
+}
+
+/// What to load. Embeddings need memories.
+#[derive(Default)]
+pub struct Input {
+    pub memories: Option<Source>,
+    pub embeddings: Option<Rows>,
+    pub edges: Option<Source>,
+}
+
+/// What to do with a line that is refused.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
+pub enum OnError {
+    /// Write the record to the report and continue
+    #[default]
+    Skip,
+    /// Stop at the first rejected record; records before it stay
+    Stop,
+}
+
+/// What was loaded, and in what time.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Loaded {
+    pub memories: u64,
+    pub memories_time: Duration,
+    pub edges: u64,
+    pub edges_time: Duration,
+}
+
+/// Choices beyond those of [`Loader`].
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Rules {
+    pub missing_ends: EndsRule,
+    /// Store the timestamps of the records, and leave existing records unchanged.
+    pub keep_times: bool,
+    /// The embedding model of the space; empty if it has none.
+    pub embedding_model: String,
+}
+
+/// What an import noticed beyond its counts.
+#[derive(Debug, Default)]
+pub(crate) struct Findings {
+    pub ends: MissingEnds,
+    /// Records that were not stored because they exist and timestamps are kept.
+    pub present: u64,
+    /// Records whose timestamps were replaced by the time of the import.
+    pub dropped_times: u64,
+    pub empty_files: Vec<String>,
+}
+
+impl Findings {
+    pub(super) fn note_empty_source(&mut self, file: &str, batch: &Batch) {
+        if batch.is_source_empty {
+            self.empty_files.push(file.to_owned());
+        }
+    }
+
+    pub(super) fn note_dropped_times(&mut self, batch: &Batch) {
+        let timed = batch.times.iter().filter(|times| **times != Times::NONE);
+        self.dropped_times += timed.count() as u64;
+    }
+}
+
+/// Why loading ended early. What was acknowledged before stays.
+#[derive(Debug, thiserror::Error)]
+pub enum LoadError {
+    #[error("{file}: {error}")]
+    Io { file: String, error: std::io::Error },
+    #[error("{file}: {error}")]
+    Npy { file: String, error: NpyError },
+    #[error(
+        "{embeddings} has {rows} rows, but {memories} has {lines} lines with a record; each record needs one row"
+    )]
+    RowCount {
+        embeddings: String,
+        rows: usize,
+        memories: String,
+        lines: u64,
+    },
+    #[error("{embeddings} has rows of dimension {actual}, but the space has dimension {expected}")]
+    Dimension {
+        embeddings: String,
+        actual: usize,
+        expected: u32,
+    },
+    #[error("{file}, line {line}: {reason} ({code})")]
+    Stopped {
+        file: String,
+        line: u64,
+        code: String,
+        reason: String,
+    },
+    #[error("{error}")]
+    Client { error: engram_client::Error },
+    /// A bulk load is all or nothing in each partition, and this one has filled some of them.
+    #[error(
+        "{failed} of {partitions} partitions may not have been loaded; the first error: {reason}"
+    )]
+    Partly {
+        load: String,
+        failed: usize,
+        partitions: usize,
+        reason: String,
+    },
+    #[error("{error}")]
+    Interrupted {
+        load: String,
+        error: Box<engram_client::Error>,
+    },
+}
+
+impl From<engram_client::Error> for LoadError {
+    fn from(error: engram_client::Error) -> Self {
+        Self::Client { error }
+    }
+}
+
+pub(super) fn io_error(file: &str) -> impl Fn(std::io::Error) -> LoadError {
+    let file = file.to_owned();
+    move |error| LoadError::Io {
+        file: file.clone(),
+        error,
+    }
+}
+
+/// The thread that reads a file is gone, and has not said why.
+pub(super) fn unfinished(file: &str) -> LoadError {
+    io_error(file)(std::io::Error::other(
+        "internal error: the reader stopped before the end of the file",
+    ))
+}
+
+impl Rows {
+    /// Opens a file or a pipe; `-` is standard input.
+    ///
+    /// # Errors
+    /// When the file cannot be read or is not a `.npy` of embeddings.
+    pub fn open(path: &Path) -> Result<Self, LoadError> {
+        Self::new(Source::open(path)?)
+    }
+
+    /// # Errors
+    /// When the bytes are not a `.npy` of embeddings.
+    pub fn embedded(name: &str, bytes: &'static [u8]) -> Result<Self, LoadError> {
+        Self::new(Source::embedded(name, bytes))
+    }
+
+    fn new(mut source: Source) -> Result<Self, LoadError> {
+        let name = source.name.clone();
+        let open = || -> Result<_, NpyError> {
+            let length = source.length()?;
+            let bytes: Box<dyn Read + Send> = Box::new(BufReader::new(source.into_bytes()?));
+            let reader = NpyReader::new(bytes)?;
+            length.map_or(Ok(()), |length| reader.check_length(length))?;
+            Ok(reader)
+        };
+        match open() {
+            Ok(reader) => Ok(Self { name, reader }),
+            Err(error) => Err(LoadError::Npy { file: name, error }),
+        }
+    }
+
+    #[must_use]
+    pub fn dimension(&self) -> usize {
+        self.reader.dimension()
+    }
+
+    pub(super) fn next(&mut self) -> Result<Option<Vec<f32>>, LoadError> {
+        self.reader.next_row().map_err(|error| LoadError::Npy {
+            file: self.name.clone(),
+            error,
+        })
+    }
+}
+
+impl Input {
+    /// # Errors
+    /// When a part cannot be opened.
+    pub fn open(
+        memories: Option<&Path>,
+        embeddings: Option<&Path>,
+        edges: Option<&Path>,
+    ) -> Result<Self, LoadError> {
+        let paths: Vec<&Path> = [memories, embeddings, edges]
+            .into_iter()
+            .flatten()
+            .collect();
+        for (position, path) in paths.iter().enumerate() {
+            if !path.is_file() && paths[..position].iter().any(|other| is_same(path, other)) {
+                let error = std::io::Error::other(
+                    "a pipe can be read only once, but it is given for two inputs",
+                );
+                return Err(io_error(&super::source::name_of(path))(error));
+            }
+        }
+        let mut memories = memories.map(Source::open).transpose()?;
+        let embeddings = embeddings.map(Source::open).transpose()?;
+        let edges = edges.map(Source::open).transpose()?;
+        // The count is needed anyway. Taking it now serves a writer that fills one pipe after the other.
+        if let (Some(memories), Some(_)) = (&mut memories, &embeddings) {
+            memories.count()?;
+        }
+        Ok(Self {
+            memories,
+            embeddings: embeddings.map(Rows::new).transpose()?,
+            edges,
+        })
+    }
+
+    /// Finds damaged files, and rows that do not match the records, before anything is sent.
+    pub(crate) fn check(&mut self) -> Result<(), LoadError> {
+        for source in [&mut self.memories, &mut self.edges].into_iter().flatten() {
+            count_unless_pipe(source)?;
+        }
+        let Some(rows) = &self.embeddings else {
+            return Ok(());
+        };
+        let (memories, lines) = match &mut self.memories {
+            Some(source) => (source.name.clone(), source.count()?),
+            None => ("(no memories file)".to_owned(), 0),
+        };
+        if rows.reader.rows() as u64 == lines {
+            return Ok(());
+        }
+        Err(LoadError::RowCount {
+            embeddings: rows.name.clone(),
+            rows: rows.reader.rows(),
+            memories,
+            lines,
+        })
+    }
+
+    fn check_dimension(&self, expected: u32) -> Result<(), LoadError> {
+        match &self.embeddings {
+            Some(rows) if rows.dimension() != expected as usize => Err(LoadError::Dimension {
+                embeddings: rows.name.clone(),
+                actual: rows.dimension(),
+                expected,
+            }),
+            _ => Ok(()),
+        }
+    }
+}
+
+/// A pipe is streamed: counting it first would take a temporary copy of all of it.
+fn count_unless_pipe(source: &mut Source) -> Result<Option<u64>, LoadError> {
+    (!source.is_pipe()).then(|| source.count()).transpose()
+}
+
+/// Reads a record, and its row of the embeddings, as a memory. With `model`, the embedding must be
+/// of that model.
+pub(super) fn memory(
+    embeddings: Embeddings,
+    model: Option<String>,
+) -> impl Fn(&str, Option<Vec<f32>>) -> Result<Item, BadLine> {
+    move |line, row| {
+        let record = read::<MemoryRecord>(line)?;
+        let times = record.times();
+        let memory = MemoryLine::try_from(record)?.into_memory(row, embeddings)?;
+        let actual = &memory.embedding_model;
+        match &model {
+            Some(model)
+                if !memory.embedding.is_empty() && !actual.is_empty() && actual != model =>
+            {
+                let reason =
+                    format!("the embedding is of model {actual:?}, the space uses {model:?}");
+                Err(bad("WRONG_MODEL", reason))
+            }
+            _ => Ok(Item::Memory(memory, times)),
+        }
+    }
+}
+
+/// Reads a record as an association.
+pub(super) fn edge(line: &str, _row: Option<Vec<f32>>) -> Result<Item, BadLine> {
+    let record = read::<EdgeRecord>(line)?;
+    let times = record.times();
+    Ok(Item::Edge(EdgeLine::from(record).into_edge()?, times))
+}
+
+/// How to load.
+pub struct Loader {
+    pub space: SpaceClient,
+    pub embeddings: Embeddings,
+    pub on_error: OnError,
+    pub in_flight: usize,
+    pub progress: Progress,
+    pub seams: Seams,
+}
+
+impl Loader {
+    /// Loads memories, then associations.
+    ///
+    /// # Errors
+    /// See [`LoadError`].
+    pub async fn load(&self, input: Input, rejects: &mut Rejects) -> Result<Loaded, LoadError> {
+        let loaded = self
+            .load_all(vec![input], &Rules::default(), rejects)
+            .await?;
+        Ok(loaded.0)
+    }
+
+    /// Loads the memories of all inputs, then their associations, so that an end that arrives in
+    /// the same import is not missing.
+    pub(crate) async fn load_all(
+        &self,
+        mut inputs: Vec<Input>,
+        rules: &Rules,
+        rejects: &mut Rejects,
+    ) -> Result<(Loaded, Findings), LoadError> {
+        for input in &mut inputs {
+            input.check_dimension(self.embeddings.dimension)?;
+            input.check()?;
+        }
+        // Without associations no end is looked up, and no id needs to be cached.
+        let has_edges = inputs.iter().any(|input| input.edges.is_some());
+        let rule = if has_edges {
+            rules.missing_ends
+        } else {
+            EndsRule::Ignore
+        };
+        let mut totals = Totals {
+            ends: Ends::of_space(rule, self.space.clone()),
+            findings: Findings::default(),
+            stored: 0,
+            rejects,
+        };
+        let mut loaded = Loaded::default();
+        let model = Some(rules.embedding_model.clone()).filter(|model| !model.is_empty());
+        for input in &mut inputs {
+            let Some(mut source) = input.memories.take() else {
+                continue;
+            };
+            let started = self.seams.clock.monotonic();
+            let run = Run::new(self, rules, "memories", &mut source, &mut totals)?;
+            let (rows, read) = (
+                input.embeddings.take(),
+                memory(self.embeddings, model.clone()),
+            );
+            run.through(batches(&self.seams, source, rows, self.on_error, read))
+                .await?;
+            loaded.memories_time += self.seams.clock.monotonic() - started;
+        }
+        loaded.memories = totals.stored;
+        for mut source in inputs.into_iter().filter_map(|input| input.edges) {
+            let started = self.seams.clock.monotonic();
+            let run = Run::new(self, rules, "edges", &mut source, &mut totals)?;
+            run.through(batches(&self.seams, source, None, self.on_error, edge))
+                .await?;
+            loaded.edges_time += self.seams.clock.monotonic() - started;
+        }
+        loaded.edges = totals.stored - loaded.memories;
+        totals.findings.ends = totals.ends.into_missing();
+        Ok((loaded, totals.findings))
+    }
+}
+
+/// State that outlives one source.
+struct Totals<'a> {
+    ends: Ends,
+    findings: Findings,
+    stored: u64,
+    rejects: &'a mut Rejects,
+}
+
+/// A batch without its answer.
+#[derive(Default)]
+struct Sent {
+    origins: Origins,
+    /// The ids of its memories, in order.
+    ids: Vec<IdKey>,
+}
+
+/// One source on its way into the space.
+struct Run<'a, 'b> {
+    file: String,
+    importer: Importer,
+    on_error: OnError,
+    totals: &'a mut Totals<'b>,
+    /// Present when timestamps are kept.
+    timed: Option<Timed>,
+    bar: ProgressBar,
+    /// The unanswered batches, in order.
+    sent: VecDeque<Sent>,
+    /// The first refused line, when lines may not be skipped.
+    stopped: Option<Reject>,
+}
+
+impl<'a, 'b> Run<'a, 'b> {
+    fn new(
+        loader: &Loader,
+        rules: &Rules,
+        what: &'static str,
+        source: &mut Source,
+        totals: &'a mut Totals<'b>,
+    ) -> Result<Self, LoadError> {
+        let timed = || Timed::new(loader.embeddings, loader.seams.clock.wall_millis());
+        Ok(Self {
+            file: source.name.clone(),
+            importer: loader.space.importer().in_flight(loader.in_flight),
+            on_error: loader.on_error,
+            totals,
+            timed: rules.keep_times.then(timed),
+            bar: loader.progress.bar(what, count_unless_pipe(source)?),
+            sent: VecDeque::new(),
+            stopped: None,
+        })
+    }
+
+    /// Sends all batches and waits for their answers.
+    async fn through(
+        mut self,
+        mut batches: mpsc::Receiver<Result<Batch, LoadError>>,
+    ) -> Result<(), LoadError> {
+        loop {
+            let batch = match batches.recv().await.ok_or_else(|| unfinished(&self.file))? {
+                Ok(batch) => batch,
+                Err(error) => {
+                    self.drain().await?;
+                    return Err(after_storing(error, self.totals.stored));
+                }
+            };
+            let is_last = batch.is_last;
+            self.send(batch).await?;
+            if is_last || self.stopped.is_some() {
+                break;
+            }
+        }
+        self.finish().await
+    }
+
+    async fn send(&mut self, mut batch: Batch) -> Result<(), LoadError> {
+        self.totals.findings.note_empty_source(&self.file, &batch);
+        let ends = &mut self.totals.ends;
+        ends.check(&self.file, &mut batch, self.on_error).await?;
+        for refused in std::mem::take(&mut batch.refused) {
+            self.bar.inc(1);
+            self.reject(refused)?;
+        }
+        if batch.origins.is_empty() && self.timed.is_none() {
+            return Ok(());
+        }
+        let ids: Vec<IdKey> = batch
+            .memories
+            .iter()
+            .map(|memory| id_key(&memory.id))
+            .collect();
+        // Batches under way have no order among each other, and of two lines with one id the later counts.
+        let distinct: HashSet<&IdKey> = ids.iter().collect();
+        let mut under_way = self.sent.iter().flat_map(|sent| &sent.ids);
+        if under_way.any(|id| distinct.contains(id)) {
+            self.drain().await?;
+        }
+        let reports = if let Some(timed) = &mut self.timed {
+            batch.is_last |= self.stopped.is_some();
+            let (chunk, origins) = timed
+                .chunk(batch)
+                .map_err(|bad| io_error(&self.file)(std::io::Error::other(bad)))?;
+            if origins.is_empty() {
+                return Ok(());
+            }
+            self.sent.push_back(Sent { origins, ids });
+            self.importer.send_chunk(chunk).await?
+        } else {
+            self.totals.findings.note_dropped_times(&batch);
+            let origins = batch.origins;
+            self.sent.push_back(Sent { origins, ids });
+            self.importer.send(batch.memories, batch.edges).await?
+        };
+        reports
+            .into_iter()
+            .try_for_each(|report| self.report(report))
+    }
+
+    /// Waits for the answers to all batches under way.
+    async fn drain(&mut self) -> Result<(), LoadError> {
+        let reports = self.importer.finish().await?;
+        reports
+            .into_iter()
+            .try_for_each(|report| self.report(report))
+    }
+
+    async fn finish(mut self) -> Result<(), LoadError> {
+        self.drain().await?;
+        self.bar.finish();
+        let rejects = &mut *self.totals.rejects;
+        rejects
+            .flush()
+            .map_err(io_error(&rejects.path().display().to_string()))?;
+        self.stopped.map_or(Ok(()), |reject| Err(reject.into()))
+    }
+
+    fn report(&mut self, report: BatchReport) -> Result<(), LoadError> {
+        let Sent { origins, ids } = self.sent.pop_front().unwrap_or_default();
+        self.bar.inc(origins.len() as u64);
+        self.totals.stored += report.memories + report.edges;
+        self.totals.findings.present += report.present;
+        // After a rejection the server is asked about these ids instead.
+        if report.rejected.is_empty() {
+            self.totals.ends.add(ids);
+        }
+        for refused in report.rejected {
+            let origin = origins.get(refused.position as usize);
+            let origin = origin.unwrap_or_else(|| Origin {
+                line: 0,
+                text: String::new(),
+            });
+            self.reject(Refused {
+                origin,
+                code: refused.code,
+                reason: refused.reason,
+            })?;
+        }
+        Ok(())
+    }
+
+    fn reject(&mut self, refused: Refused) -> Result<(), LoadError> {
+        let reject = refused.in_file(&self.file);
+        if self.on_error == OnError::Stop {
+            self.stopped.get_or_insert_with(|| reject.clone());
+        }
+        report(self.totals.rejects, reject)
+    }
+}
+
+/// Adds to an error in the middle of an input that the import was stored in part.
+fn after_storing(error: LoadError, stored: u64) -> LoadError {
+    let (file, cause) = match error {
+        LoadError::Io { file, error } if stored > 0 => (file, error.to_string()),
+        LoadError::Npy { file, error } if stored > 0 => (file, error.to_string()),
+        other => return other,
+    };
+    let message = format!("{cause}; {stored} records were stored before this error");
+    let error = std::io::Error::other(message);
+    LoadError::Io { file, error }
+}
+
+impl Refused {
+    pub(super) fn in_file(self, file: &str) -> Reject {
+        Reject {
+            file: file.to_owned(),
+            line: self.origin.line,
+            code: self.code,
+            reason: self.reason,
+            record: self.origin.text,
+        }
+    }
+}
+
+pub(super) fn report(rejects: &mut Rejects, reject: Reject) -> Result<(), LoadError> {
+    let path = rejects.path().display().to_string();
+    rejects.add(reject).map_err(io_error(&path))
+}
+
+impl From<Reject> for LoadError {
+    fn from(reject: Reject) -> Self {
+        let Reject {
+            file,
+            line,
+            code,
+            reason,
+            ..
+        } = reject;
+        Self::Stopped {
+            file,
+            line,
+            code,
+            reason,
+        }
+    }
+}

@@ -1,0 +1,235 @@
+//! An input of an import: a regular file, a pipe, standard input or bytes in the program.
+//!
+//! Invariants: an input is opened once; a pipe is read once, and whatever a preview took from it is
+//! replayed to the final reader.
+
+use std::fs::File;
+use std::io::{self, Read, Seek as _, SeekFrom, Write as _};
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+
+use tempfile::SpooledTempFile;
+
+use super::decode::{GZIP_MAGIC, Reader, decompressed, peek, utf8};
+use super::lines::{Lines, count};
+use super::load::{LoadError, io_error};
+
+/// A preview of a pipe keeps this many bytes in memory, and moves to a temporary file beyond it.
+const SPOOL_MEMORY_BYTES_MAX: usize = 32 << 20;
+
+/// An input to load.
+pub struct Source {
+    pub name: String,
+    /// Size on disk; 0 for a pipe.
+    pub bytes: u64,
+    data: Data,
+    records: Option<u64>,
+}
+
+enum Data {
+    Static(&'static [u8]),
+    /// `start` is not 0 when the file is a standard input that was partly read before.
+    File {
+        file: File,
+        start: u64,
+    },
+    Pipe(Pipe),
+}
+
+struct Pipe {
+    path: PathBuf,
+    /// Opened at the first read: opening a FIFO blocks, and its writer may fill another one first.
+    reader: Option<Reader<'static>>,
+    spool: SpooledTempFile,
+}
+
+impl Pipe {
+    fn reader(&mut self) -> io::Result<&mut Reader<'static>> {
+        let reader: Reader<'static> = match self.reader.take() {
+            Some(reader) => reader,
+            None if is_stdin(&self.path) => Box::new(io::stdin()),
+            None => Box::new(File::open(&self.path)?),
+        };
+        Ok(self.reader.insert(reader))
+    }
+}
+
+/// Replays the spool, then reads on from the pipe.
+struct Replay<P> {
+    pipe: P,
+    /// Whether new bytes are added to the spool for a later reader.
+    keeps: bool,
+}
+
+impl<P: std::borrow::BorrowMut<Pipe>> Read for Replay<P> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let pipe = self.pipe.borrow_mut();
+        let replayed = pipe.spool.read(buffer)?;
+        if replayed > 0 {
+            return Ok(replayed);
+        }
+        let read = pipe.reader()?.read(buffer)?;
+        if self.keeps {
+            pipe.spool.write_all(&buffer[..read]).map_err(|error| {
+                io::Error::other(format!(
+                    "cannot buffer the pipe in a temporary file: {error}; set TMPDIR to a \
+                     writable directory with enough space"
+                ))
+            })?;
+        }
+        Ok(read)
+    }
+}
+
+fn is_stdin(path: &Path) -> bool {
+    path == Path::new("-")
+}
+
+/// The name of a path in messages.
+pub(crate) fn name_of(path: &Path) -> String {
+    match is_stdin(path) {
+        true => "standard input".to_owned(),
+        false => path.display().to_string(),
+    }
+}
+
+fn stdin_file() -> io::Result<File> {
+    Ok(std::os::fd::AsFd::as_fd(&io::stdin())
+        .try_clone_to_owned()?
+        .into())
+}
+
+fn metadata(path: &Path) -> io::Result<std::fs::Metadata> {
+    match is_stdin(path) {
+        true => stdin_file()?.metadata(),
+        false => path.metadata(),
+    }
+}
+
+/// Whether both paths name one existing file or pipe. `/dev/null` may be named any number of times.
+pub(crate) fn is_same(one: &Path, other: &Path) -> bool {
+    let identity = |path: &Path| metadata(path).ok().map(|found| (found.dev(), found.ino()));
+    let null = identity(Path::new("/dev/null"));
+    identity(one).is_some_and(|one| Some(one) == identity(other) && Some(one) != null)
+}
+
+impl Source {
+    /// Opens a file or a pipe; `-` is standard input.
+    ///
+    /// # Errors
+    /// When the file cannot be opened.
+    pub fn open(path: &Path) -> Result<Self, LoadError> {
+        let name = name_of(path);
+        let (data, bytes) = Data::open(path).map_err(io_error(&name))?;
+        Ok(Self {
+            name,
+            bytes,
+            data,
+            records: None,
+        })
+    }
+
+    /// Lines that are part of the program.
+    #[must_use]
+    pub fn embedded(name: &str, bytes: &'static [u8]) -> Self {
+        Self {
+            name: name.to_owned(),
+            bytes: bytes.len() as u64,
+            data: Data::Static(bytes),
+            records: None,
+        }
+    }
+
+    pub(super) fn is_pipe(&self) -> bool {
+        matches!(self.data, Data::Pipe(_))
+    }
+
+    /// The records from the start, without using the source up.
+    pub(crate) fn preview(&mut self) -> io::Result<Lines<Reader<'_>>> {
+        Ok(Lines::new(utf8(decompressed(self.data.preview()?)?)?))
+    }
+
+    /// The number of records. Finds damaged compression, too.
+    pub(super) fn count(&mut self) -> Result<u64, LoadError> {
+        if let Some(records) = self.records {
+            return Ok(records);
+        }
+        let text = self.data.preview().and_then(decompressed).and_then(utf8);
+        let records = text.and_then(count).map_err(io_error(&self.name))?;
+        Ok(*self.records.insert(records))
+    }
+
+    /// The decompressed size, unless the source is a pipe.
+    pub(super) fn length(&mut self) -> io::Result<Option<u64>> {
+        if self.is_pipe() {
+            return Ok(None);
+        }
+        let (head, raw) = peek(self.data.preview()?)?;
+        if head.starts_with(GZIP_MAGIC) {
+            return io::copy(&mut decompressed(raw)?, &mut io::sink()).map(Some);
+        }
+        Ok(Some(self.bytes))
+    }
+
+    /// The decompressed bytes from the start.
+    pub(crate) fn into_bytes(self) -> io::Result<Reader<'static>> {
+        decompressed(match self.data {
+            Data::Static(bytes) => Box::new(bytes),
+            Data::File { mut file, start } => {
+                file.seek(SeekFrom::Start(start))?;
+                Box::new(file)
+            }
+            Data::Pipe(mut pipe) => {
+                pipe.spool.rewind()?;
+                Box::new(Replay { pipe, keeps: false })
+            }
+        })
+    }
+
+    /// The records from the start.
+    pub(super) fn into_lines(self) -> io::Result<Lines<Reader<'static>>> {
+        Ok(Lines::new(utf8(self.into_bytes()?)?))
+    }
+}
+
+impl Data {
+    fn open(path: &Path) -> io::Result<(Self, u64)> {
+        let found = metadata(path)?;
+        if found.is_dir() {
+            return Err(io::Error::other(
+                "it is a directory; to import an export, use --from DIR",
+            ));
+        }
+        if !found.is_file() {
+            let pipe = Pipe {
+                path: path.to_owned(),
+                reader: None,
+                spool: SpooledTempFile::new(SPOOL_MEMORY_BYTES_MAX),
+            };
+            return Ok((Self::Pipe(pipe), 0));
+        }
+        let mut file = match is_stdin(path) {
+            true => stdin_file()?,
+            false => File::open(path)?,
+        };
+        let start = file.stream_position()?;
+        Ok((
+            Self::File { file, start },
+            found.len().saturating_sub(start),
+        ))
+    }
+
+    fn preview(&mut self) -> io::Result<Reader<'_>> {
+        Ok(match self {
+            Self::Static(bytes) => Box::new(*bytes),
+            Self::File { file, start } => {
+                file.seek(SeekFrom::Start(*start))?;
+                Box::new(file)
+            }
+            Self::Pipe(pipe) => {
+                pipe.spool.rewind()?;
+                Box::new(Replay { pipe, keeps: true })
+            }
+        })
+    }
+}

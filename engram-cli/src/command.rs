@@ -1,0 +1,103 @@
+//! The table of client commands. A new command is one row.
+
+use clap::Subcommand;
+use engram_seams::Seams;
+
+use crate::context::{ClientArgs, WithClient};
+use crate::failure::{Exit, Failure};
+use crate::output::Output;
+use crate::{
+    backup, cluster, edge, export, import, list, memory, recall, space, spread, update, walk,
+};
+
+macro_rules! commands {
+    (|$args:ident, $client:ident, $seams:ident| $($(#[$help:meta])* $name:ident($type:ty) => $run:expr,)*) => {
+        #[derive(Debug, Subcommand)]
+        #[non_exhaustive]
+        pub enum ClientCommand {
+            $($(#[$help])* $name(WithClient<$type>),)*
+        }
+
+        impl ClientCommand {
+            /// The options that say where the cluster is and how to print.
+            #[must_use]
+            pub fn client(&self) -> &ClientArgs {
+                match self {
+                    $(Self::$name(with) => &with.client,)*
+                }
+            }
+
+            async fn dispatch(&self, $seams: &Seams) -> Result<Exit, Failure> {
+                let $client = self.client();
+                match self {
+                    $(Self::$name(WithClient { args: $args, .. }) => Box::pin($run).await,)*
+                }
+            }
+        }
+    };
+}
+
+commands! {
+    |args, client, seams|
+    /// Create, list, describe, alter and drop spaces
+    Space(space::SpaceArgs) => space::run(args, client, seams),
+    /// Load memories and associations into a space
+    ///
+    /// A memory is a JSON object: {"id", "content", "embedding": [..], "labels": [..],
+    /// "properties": {..}, "confidence"}. An association is {"from", "to", "relation", "weight",
+    /// "confidence"}. A file holds one object per line, or a JSON array of objects. Row i of the
+    /// .npy file (float16, float32 or float64) belongs to memory i; blank lines do not count. Any
+    /// input may be a pipe, - for standard input, or compressed with gzip.
+    Import(import::ImportArgs) => import::run(args, client, seams),
+    /// Export a space to a directory that `engram import` can read
+    Export(export::ExportArgs) => export::run(args, client, seams),
+    /// Back up spaces to a directory; list, check and remove backups
+    Backup(backup::BackupArgs) => backup::run(args, client, seams),
+    /// Create spaces from a backup
+    Restore(backup::RestoreArgs) => backup::restore(args, client, seams),
+    /// Store a memory
+    Remember(memory::RememberArgs) => memory::remember(args, client),
+    /// Show memories by id
+    Get(memory::GetArgs) => memory::get(args, client),
+    /// Change the named fields of a memory and keep the rest
+    Update(update::UpdateArgs) => update::run(args, client),
+    /// List the memories that match a filter
+    List(list::ListArgs) => list::list(args, client),
+    /// Count the memories that match a filter
+    Count(list::CountArgs) => list::count(args, client),
+    /// Remove a memory, or all that match a filter, with their outgoing associations
+    Forget(memory::ForgetArgs) => memory::forget(args, client),
+    /// Associate one memory with another
+    Associate(edge::AssociateArgs) => edge::associate(args, client),
+    /// Add evidence of weight 1 to an association
+    Strengthen(edge::StrengthenArgs) => edge::strengthen(args, client),
+    /// Remove an association
+    Dissociate(edge::EdgeArgs) => edge::dissociate(args, client),
+    /// Show a memory's associations, or the memories within a number of hops
+    Neighbors(edge::NeighborsArgs) => edge::neighbors(args, client),
+    /// Find the shortest or the strongest path between two memories
+    Path(walk::PathArgs) => walk::path(args, client),
+    /// Show the connected component of a memory
+    Component(walk::ComponentArgs) => walk::component(args, client),
+    /// Find the memories nearest to a vector or to another memory
+    Recall(recall::RecallArgs) => recall::run(args, client),
+    /// Spread activation along associations
+    Spread(spread::SpreadArgs) => spread::run(args, client),
+    /// Inspect and manage nodes and partitions
+    Cluster(cluster::ClusterArgs) => cluster::run(args, client, seams),
+    /// Compare the digests of every replica of a space
+    Verify(cluster::VerifyArgs) => cluster::verify(args, client),
+}
+
+impl ClientCommand {
+    /// # Errors
+    /// The failure that the command ends with; the caller prints it.
+    pub async fn run(&self, seams: &Seams) -> Result<Exit, Failure> {
+        // Before anything is sent: a change would be made, and nothing said of it.
+        if self.client().output == Output::Dot && !matches!(self, Self::Spread(_) | Self::Path(_)) {
+            let message = "--output dot is supported only by spread and path";
+            return Err(Failure::usage(message, "--output table or --output json"));
+        }
+        self.dispatch(seams).await
+    }
+}

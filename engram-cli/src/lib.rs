@@ -1,0 +1,34 @@
+//! The commands of `engram` that are only clients, and the file formats of import and export.
+//!
+//! They talk to a cluster through the client library alone, so whatever they can do a program can
+//! do. Answers go to standard output, everything else to standard error; exit codes are stable
+//! ([`failure::Exit`]); an error says what to try next. All output goes through [`output`], which
+//! escapes control characters.
+#![warn(clippy::print_stdout, clippy::print_stderr)]
+
+pub mod backup;
+pub mod bulk;
+pub mod cluster;
+mod command;
+mod compound;
+pub mod context;
+pub mod edge;
+pub mod ends;
+pub mod export;
+pub mod failure;
+mod fields;
+mod forget_where;
+pub mod import;
+mod list;
+pub mod memory;
+pub mod output;
+pub mod recall;
+pub mod space;
+pub mod spread;
+pub mod text;
+mod update;
+pub mod vector;
+mod waiting;
+pub mod walk;
+
+pub use command::ClientCommand;

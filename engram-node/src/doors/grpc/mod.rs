@@ -1,0 +1,30 @@
+//! The gRPC door: the services of `engram.v1` as they are mounted on the client port.
+
+mod pipeline;
+mod services;
+
+use crate::api::Services;
+use crate::routing::MESSAGE_BYTES_MAX;
+use engram_proto::v1::cluster_server::ClusterServer;
+use engram_proto::v1::edits_server::EditsServer;
+use engram_proto::v1::lookup_server::LookupServer;
+use engram_proto::v1::memories_server::MemoriesServer;
+use engram_proto::v1::spaces_server::SpacesServer;
+use tonic::service::Routes;
+
+/// Adds what clients call.
+#[must_use]
+pub fn client_services(routes: Routes, services: &Services) -> Routes {
+    let memories = MemoriesServer::new(services.clone())
+        .max_decoding_message_size(MESSAGE_BYTES_MAX)
+        .max_encoding_message_size(MESSAGE_BYTES_MAX);
+    let lookup = LookupServer::new(services.clone()).max_encoding_message_size(MESSAGE_BYTES_MAX);
+    let edits = EditsServer::new(services.clone());
+    let cluster = ClusterServer::new(services.clone()).max_encoding_message_size(MESSAGE_BYTES_MAX);
+    routes
+        .add_service(memories)
+        .add_service(lookup)
+        .add_service(edits)
+        .add_service(SpacesServer::new(services.clone()))
+        .add_service(cluster)
+}

@@ -1,0 +1,360 @@
+//! The services of `engram.v1` as tonic calls them: admit, carry out, answer. Nothing else.
+
+use engram_proto::v1;
+use engram_proto::v1::cluster_server::Cluster;
+use engram_proto::v1::memories_server::Memories;
+use engram_proto::v1::spaces_server::Spaces;
+use engram_proto::v1::{
+    AlterSpaceRequest, AlterSpaceResponse, AssociateRequest, BackUpEvent, BackUpRequest,
+    BulkLoadPart, BulkLoadProgress, CallAnswers, Calls, CancelMovesRequest, CancelMovesResponse,
+    CreateSpaceRequest, DescribeSpaceRequest, DescribeSpaceResponse, DissociateRequest,
+    DropSpaceRequest, DropSpaceResponse, EdgeChangeResponse, ExportBatch, ExportRequest,
+    FindPathRequest, FindPathResponse, FinishUpgradeRequest, FinishUpgradeResponse, ForgetRequest,
+    ForgetResponse, GetRequest, GetResponse, ImportAck, ImportBatch, ListConflictsRequest,
+    ListConflictsResponse, ListMovesRequest, ListMovesResponse, ListNodesRequest,
+    ListNodesResponse, ListPartitionsRequest, ListPartitionsResponse, ListSpacesRequest,
+    ListSpacesResponse, MoveReplicaRequest, MoveReplicaResponse, NeighborhoodRequest,
+    NeighborhoodResponse, NeighborsRequest, NeighborsResponse, ProbeRequest, ProbeResponse,
+    RebalanceRequest, RebalanceResponse, RecallRequest, RecallResponse, RememberRequest,
+    RememberResponse, SetNodeStateRequest, SetNodeStateResponse, Space, SpreadEvent, SpreadRequest,
+    StatusRequest, StatusResponse, StrengthenRequest, TransferPrimaryRequest,
+    TransferPrimaryResponse, VerifyRequest, VerifyResponse,
+};
+use tonic::{Request, Response, Status, Streaming};
+
+use super::pipeline::Rights;
+use crate::api::Answers;
+use crate::api::Services;
+use crate::api::replies;
+use crate::security::{Role, require_role};
+use crate::transport::connections::Connection;
+
+/// Admits a call, runs the method on it with its deadline, and turns a failure into a status.
+macro_rules! serve {
+    ($services:ident, $request:ident, $method:ident) => {
+        serve!($services, $request, $method, Ok)
+    };
+    ($services:ident, $request:ident, $method:ident, $check:path) => {{
+        let admitted = $services
+            .admit(&$request)
+            .map_err(|failure| $services.status(&failure))?;
+        let result = Box::pin($services.$method($request.into_inner(), admitted.deadline)).await;
+        $services.answer(stringify!($method), &admitted, result.and_then($check))
+    }};
+}
+
+/// As [`serve!`], for a read whose reply can be large.
+macro_rules! serve_large {
+    ($services:ident, $request:ident, $method:ident) => {
+        serve!($services, $request, $method, replies::bounded).map(replies::with_size_hint)
+    };
+}
+
+#[tonic::async_trait]
+impl Memories for Services {
+    type SpreadStream = Answers<SpreadEvent>;
+    type PipelineStream = Answers<CallAnswers>;
+    type ImportStream = Answers<ImportAck>;
+    type BulkLoadStream = Answers<BulkLoadProgress>;
+    type ExportStream = Answers<ExportBatch>;
+    type BackUpStream = Answers<BackUpEvent>;
+
+    async fn remember(
+        &self,
+        request: Request<RememberRequest>,
+    ) -> Result<Response<RememberResponse>, Status> {
+        serve!(self, request, remember)
+    }
+
+    async fn get(&self, request: Request<GetRequest>) -> Result<Response<GetResponse>, Status> {
+        serve_large!(self, request, get)
+    }
+
+    async fn forget(
+        &self,
+        request: Request<ForgetRequest>,
+    ) -> Result<Response<ForgetResponse>, Status> {
+        serve!(self, request, forget)
+    }
+
+    async fn associate(
+        &self,
+        request: Request<AssociateRequest>,
+    ) -> Result<Response<EdgeChangeResponse>, Status> {
+        serve!(self, request, associate)
+    }
+
+    async fn strengthen(
+        &self,
+        request: Request<StrengthenRequest>,
+    ) -> Result<Response<EdgeChangeResponse>, Status> {
+        serve!(self, request, strengthen)
+    }
+
+    async fn dissociate(
+        &self,
+        request: Request<DissociateRequest>,
+    ) -> Result<Response<EdgeChangeResponse>, Status> {
+        serve!(self, request, dissociate)
+    }
+
+    async fn pipeline(
+        &self,
+        request: Request<Streaming<Calls>>,
+    ) -> Result<Response<Self::PipelineStream>, Status> {
+        let rights = Rights {
+            write: require_role(&request, Role::Write),
+        };
+        let connection = request.extensions().get::<Connection>().cloned();
+        let answers = self.pipeline_stream(request.into_inner(), rights, connection);
+        Ok(Response::new(answers))
+    }
+
+    async fn neighbors(
+        &self,
+        request: Request<NeighborsRequest>,
+    ) -> Result<Response<NeighborsResponse>, Status> {
+        serve_large!(self, request, neighbors)
+    }
+
+    async fn neighborhood(
+        &self,
+        request: Request<NeighborhoodRequest>,
+    ) -> Result<Response<NeighborhoodResponse>, Status> {
+        serve_large!(self, request, neighborhood)
+    }
+
+    async fn find_path(
+        &self,
+        request: Request<FindPathRequest>,
+    ) -> Result<Response<FindPathResponse>, Status> {
+        serve_large!(self, request, find_path)
+    }
+
+    async fn recall(
+        &self,
+        request: Request<RecallRequest>,
+    ) -> Result<Response<RecallResponse>, Status> {
+        serve_large!(self, request, recall)
+    }
+
+    async fn spread(
+        &self,
+        request: Request<SpreadRequest>,
+    ) -> Result<Response<Self::SpreadStream>, Status> {
+        if request.get_ref().reinforcement.is_some() {
+            require_role(&request, Role::Write)?;
+        }
+        let response = serve!(self, request, spread)?;
+        Ok(response.map(|events| self.bounded_spread(events)))
+    }
+
+    async fn import(
+        &self,
+        request: Request<Streaming<ImportBatch>>,
+    ) -> Result<Response<Self::ImportStream>, Status> {
+        let acks = self.import_stream(request.into_inner());
+        Ok(Response::new(replies::bounded_import(acks)))
+    }
+
+    async fn bulk_load(
+        &self,
+        request: Request<Streaming<BulkLoadPart>>,
+    ) -> Result<Response<Self::BulkLoadStream>, Status> {
+        Ok(Response::new(self.bulk_load_stream(request.into_inner())))
+    }
+
+    async fn export(
+        &self,
+        request: Request<ExportRequest>,
+    ) -> Result<Response<Self::ExportStream>, Status> {
+        let admitted = self
+            .admit(&request)
+            .map_err(|failure| self.status(&failure))?;
+        let header = request.metadata().get(engram_client::DANGLING_EDGES_HEADER);
+        let with_dangling_edges = header.is_some_and(|value| value == "true");
+        let pages = self.export(request.into_inner(), with_dangling_edges, admitted.deadline);
+        let answer = self.answer("export", &admitted, Box::pin(pages).await)?;
+        Ok(answer.map(replies::bounded_export))
+    }
+
+    async fn back_up(
+        &self,
+        request: Request<BackUpRequest>,
+    ) -> Result<Response<Self::BackUpStream>, Status> {
+        serve!(self, request, back_up)
+    }
+}
+
+#[tonic::async_trait]
+impl Spaces for Services {
+    async fn create_space(
+        &self,
+        request: Request<CreateSpaceRequest>,
+    ) -> Result<Response<Space>, Status> {
+        serve!(self, request, create_space)
+    }
+
+    async fn list_spaces(
+        &self,
+        _request: Request<ListSpacesRequest>,
+    ) -> Result<Response<ListSpacesResponse>, Status> {
+        Ok(Response::new(self.list_spaces()))
+    }
+
+    async fn describe_space(
+        &self,
+        request: Request<DescribeSpaceRequest>,
+    ) -> Result<Response<DescribeSpaceResponse>, Status> {
+        serve!(self, request, describe_space)
+    }
+
+    async fn drop_space(
+        &self,
+        request: Request<DropSpaceRequest>,
+    ) -> Result<Response<DropSpaceResponse>, Status> {
+        serve!(self, request, drop_space)
+    }
+
+    async fn alter_space(
+        &self,
+        request: Request<AlterSpaceRequest>,
+    ) -> Result<Response<AlterSpaceResponse>, Status> {
+        serve!(self, request, alter_space)
+    }
+}
+
+#[tonic::async_trait]
+impl Cluster for Services {
+    async fn status(
+        &self,
+        request: Request<StatusRequest>,
+    ) -> Result<Response<StatusResponse>, Status> {
+        serve!(self, request, cluster_status)
+    }
+
+    async fn list_nodes(
+        &self,
+        request: Request<ListNodesRequest>,
+    ) -> Result<Response<ListNodesResponse>, Status> {
+        serve!(self, request, list_nodes)
+    }
+
+    async fn list_partitions(
+        &self,
+        request: Request<ListPartitionsRequest>,
+    ) -> Result<Response<ListPartitionsResponse>, Status> {
+        serve_large!(self, request, list_partitions)
+    }
+
+    async fn list_conflicts(
+        &self,
+        request: Request<ListConflictsRequest>,
+    ) -> Result<Response<ListConflictsResponse>, Status> {
+        serve_large!(self, request, list_conflicts)
+    }
+
+    async fn verify(
+        &self,
+        request: Request<VerifyRequest>,
+    ) -> Result<Response<VerifyResponse>, Status> {
+        serve!(self, request, verify)
+    }
+
+    async fn set_node_state(
+        &self,
+        request: Request<SetNodeStateRequest>,
+    ) -> Result<Response<SetNodeStateResponse>, Status> {
+        serve!(self, request, set_node_state)
+    }
+
+    async fn rebalance(
+        &self,
+        request: Request<RebalanceRequest>,
+    ) -> Result<Response<RebalanceResponse>, Status> {
+        serve!(self, request, rebalance)
+    }
+
+    async fn move_replica(
+        &self,
+        request: Request<MoveReplicaRequest>,
+    ) -> Result<Response<MoveReplicaResponse>, Status> {
+        serve!(self, request, move_replica)
+    }
+
+    async fn transfer_primary(
+        &self,
+        request: Request<TransferPrimaryRequest>,
+    ) -> Result<Response<TransferPrimaryResponse>, Status> {
+        serve!(self, request, transfer_primary)
+    }
+
+    async fn list_moves(
+        &self,
+        request: Request<ListMovesRequest>,
+    ) -> Result<Response<ListMovesResponse>, Status> {
+        serve!(self, request, list_moves)
+    }
+
+    async fn cancel_moves(
+        &self,
+        request: Request<CancelMovesRequest>,
+    ) -> Result<Response<CancelMovesResponse>, Status> {
+        serve!(self, request, cancel_moves)
+    }
+
+    async fn finish_upgrade(
+        &self,
+        request: Request<FinishUpgradeRequest>,
+    ) -> Result<Response<FinishUpgradeResponse>, Status> {
+        serve!(self, request, finish_upgrade)
+    }
+
+    async fn probe(
+        &self,
+        request: Request<ProbeRequest>,
+    ) -> Result<Response<ProbeResponse>, Status> {
+        serve!(self, request, probe)
+    }
+}
+
+#[tonic::async_trait]
+impl v1::lookup_server::Lookup for Services {
+    async fn list(
+        &self,
+        request: Request<v1::ListRequest>,
+    ) -> Result<Response<v1::ListResponse>, Status> {
+        serve_large!(self, request, list)
+    }
+
+    async fn count(
+        &self,
+        request: Request<v1::CountRequest>,
+    ) -> Result<Response<v1::CountResponse>, Status> {
+        serve!(self, request, count)
+    }
+
+    async fn missing(
+        &self,
+        request: Request<v1::MissingRequest>,
+    ) -> Result<Response<v1::MissingResponse>, Status> {
+        serve!(self, request, missing)
+    }
+}
+
+#[tonic::async_trait]
+impl v1::edits_server::Edits for Services {
+    async fn update(
+        &self,
+        request: Request<v1::UpdateRequest>,
+    ) -> Result<Response<v1::UpdateResponse>, Status> {
+        serve!(self, request, update)
+    }
+
+    async fn forget_where(
+        &self,
+        request: Request<v1::ForgetWhereRequest>,
+    ) -> Result<Response<v1::ForgetWhereResponse>, Status> {
+        serve!(self, request, forget_where)
+    }
+}

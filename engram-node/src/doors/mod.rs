@@ -1,0 +1,3 @@
+//! The ways into the operations of [`crate::api`]. A door decodes, calls and encodes, and nothing else.
+
+pub mod grpc;

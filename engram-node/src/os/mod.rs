@@ -1,0 +1,313 @@
+//! The seams of production: tokio, the operating system's sockets and clocks, and RocksDB.
+#![allow(
+    clippy::disallowed_methods,
+    reason = "this is the one place behind the seams"
+)]
+
+mod lanes;
+
+use std::io::Write as _;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+use async_trait::async_trait;
+use engram_core::storage::{RocksOptions, RocksSettings, Storage, StorageError};
+use rand::Rng as _;
+use tokio::net::{TcpListener, TcpStream, UdpSocket, lookup_host};
+
+use self::lanes::LaneThread;
+use crate::repair;
+use crate::seams::private::create_private;
+use crate::seams::{
+    BoxFuture, Clock, Datagrams, Disk, Entropy, FileWriter, Lane, Listener, Net, Seams, Stream,
+    Tasks, Turn, Work,
+};
+
+/// The seams of a real process. Call inside a tokio runtime.
+#[must_use]
+pub fn seams(store: RocksOptions) -> Seams {
+    seams_with(store.into())
+}
+
+/// As [`seams`], with all resource limits of the store given.
+#[must_use]
+pub fn seams_with(store: RocksSettings) -> Seams {
+    Seams {
+        clock: Arc::new(OsClock {
+            start: Instant::now(),
+        }),
+        tasks: Arc::new(TokioTasks::default()),
+        entropy: Arc::new(OsEntropy),
+        net: Arc::new(OsNet),
+        disk: Arc::new(OsDisk { store }),
+        version: env!("CARGO_PKG_VERSION"),
+    }
+}
+
+/// Threads for the tasks of a node. Half of a write is blocking work, which has threads of its own; a thread for
+/// tasks that finds no core free is only woken and put to sleep again.
+#[must_use]
+pub fn async_threads() -> usize {
+    TokioTasks::default().cores().saturating_sub(1).max(1)
+}
+
+struct OsClock {
+    start: Instant,
+}
+
+#[async_trait]
+impl Clock for OsClock {
+    fn wall_millis(&self) -> u64 {
+        let since = SystemTime::now()
+            .duration_since(UNIX_EPOCH)
+            .unwrap_or_default();
+        since.as_millis() as u64
+    }
+
+    fn monotonic(&self) -> Duration {
+        self.start.elapsed()
+    }
+
+    async fn sleep(&self, duration: Duration) {
+        tokio::time::sleep(duration).await;
+    }
+}
+
+#[derive(Default)]
+struct TokioTasks {
+    log: OnceLock<LaneThread>,
+    apply: OnceLock<LaneThread>,
+    follow: OnceLock<LaneThread>,
+}
+
+impl Tasks for TokioTasks {
+    fn spawn(&self, _name: &'static str, future: BoxFuture<()>) {
+        tokio::spawn(future);
+    }
+
+    fn spawn_blocking(&self, work: Work) {
+        tokio::task::spawn_blocking(work);
+    }
+
+    fn spawn_in(&self, lane: Lane, work: Work) -> Option<Turn> {
+        let thread = match lane {
+            Lane::Log => &self.log,
+            Lane::Apply => &self.apply,
+            Lane::Follow => &self.follow,
+        };
+        let offered = thread.get_or_init(|| LaneThread::start(lane)).offer(work);
+        offered.map_err(|work| self.spawn_blocking(work)).ok()
+    }
+
+    fn cores(&self) -> usize {
+        std::thread::available_parallelism().map_or(1, usize::from)
+    }
+}
+
+struct OsEntropy;
+
+impl Entropy for OsEntropy {
+    fn fill(&self, bytes: &mut [u8]) {
+        rand::rng().fill_bytes(bytes);
+    }
+}
+
+struct OsNet;
+
+#[async_trait]
+impl Net for OsNet {
+    async fn listen(&self, address: &str) -> std::io::Result<Box<dyn Listener>> {
+        Ok(Box::new(OsListener(TcpListener::bind(address).await?)))
+    }
+
+    async fn connect(&self, address: &str) -> std::io::Result<Box<dyn Stream>> {
+        let stream = TcpStream::connect(address).await?;
+        stream.set_nodelay(true)?;
+        Ok(Box::new(stream))
+    }
+
+    async fn datagrams(&self, address: &str) -> std::io::Result<Arc<dyn Datagrams>> {
+        Ok(Arc::new(OsDatagrams(UdpSocket::bind(address).await?)))
+    }
+
+    async fn resolve(&self, address: &str) -> std::io::Result<SocketAddr> {
+        lookup_host(address).await?.next().ok_or_else(|| {
+            std::io::Error::new(
+                std::io::ErrorKind::NotFound,
+                format!("{address} has no address"),
+            )
+        })
+    }
+
+    async fn resolve_all(&self, address: &str) -> std::io::Result<Vec<SocketAddr>> {
+        Ok(lookup_host(address).await?.collect())
+    }
+}
+
+struct OsListener(TcpListener);
+
+#[async_trait]
+impl Listener for OsListener {
+    fn local_addr(&self) -> std::io::Result<SocketAddr> {
+        self.0.local_addr()
+    }
+
+    async fn accept(&mut self) -> std::io::Result<(Box<dyn Stream>, SocketAddr)> {
+        let (stream, peer) = self.0.accept().await?;
+        stream.set_nodelay(true)?;
+        Ok((Box::new(stream), peer))
+    }
+}
+
+struct OsDatagrams(UdpSocket);
+
+#[async_trait]
+impl Datagrams for OsDatagrams {
+    fn local_addr(&self) -> std::io::Result<SocketAddr> {
+        self.0.local_addr()
+    }
+
+    async fn send_to(&self, bytes: &[u8], target: SocketAddr) -> std::io::Result<()> {
+        // Not every system lets an IPv6 socket send to a plain IPv4 address.
+        let target = match target {
+            SocketAddr::V4(v4) if self.0.local_addr()?.is_ipv6() => {
+                SocketAddr::new(v4.ip().to_ipv6_mapped().into(), v4.port())
+            }
+            other => other,
+        };
+        self.0.send_to(bytes, target).await.map(drop)
+    }
+
+    async fn receive_from(&self, buffer: &mut [u8]) -> std::io::Result<(usize, SocketAddr)> {
+        self.0.recv_from(buffer).await
+    }
+}
+
+struct OsDisk {
+    store: RocksSettings,
+}
+
+impl Disk for OsDisk {
+    fn open_store(&self, directory: &Path) -> Result<Arc<dyn Storage>, StorageError> {
+        Ok(Arc::new(repair::open_store(self, directory, self.store)?))
+    }
+
+    fn read_file(&self, path: &Path) -> std::io::Result<Vec<u8>> {
+        std::fs::read(path)
+    }
+
+    fn write_file(&self, path: &Path, bytes: &[u8]) -> std::io::Result<()> {
+        let mut file = self.create_file(path)?;
+        file.write_all(bytes)?;
+        file.finish()
+    }
+
+    fn remove_file(&self, path: &Path) -> std::io::Result<()> {
+        match std::fs::remove_file(path) {
+            Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(error),
+            _ => Ok(()),
+        }
+    }
+
+    fn create_file(&self, path: &Path) -> std::io::Result<Box<dyn FileWriter>> {
+        create_private(directory_of(path))?;
+        let staging = path.with_extension("staging");
+        let file = std::fs::File::create(&staging)?;
+        let file = Some(std::io::BufWriter::with_capacity(1 << 18, file));
+        Ok(Box::new(OsFileWriter {
+            file,
+            staging,
+            path: path.to_owned(),
+        }))
+    }
+
+    fn open_file(&self, path: &Path) -> std::io::Result<Box<dyn std::io::Read + Send>> {
+        let file = std::fs::File::open(path)?;
+        Ok(Box::new(std::io::BufReader::with_capacity(1 << 18, file)))
+    }
+
+    fn rename_file(&self, from: &Path, to: &Path) -> std::io::Result<()> {
+        create_private(directory_of(to))?;
+        std::fs::rename(from, to)?;
+        sync_directory(to)
+    }
+
+    fn free_bytes(&self, directory: &Path) -> std::io::Result<u64> {
+        let found = rustix::fs::statvfs(directory)?;
+        Ok(found.f_bavail.saturating_mul(found.f_frsize))
+    }
+
+    fn file_bytes(&self, path: &Path) -> std::io::Result<u64> {
+        Ok(std::fs::metadata(path)?.len())
+    }
+
+    fn list_files(&self, directory: &Path) -> std::io::Result<Vec<String>> {
+        let entries = match std::fs::read_dir(directory) {
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),
+            entries => entries?,
+        };
+        let mut names = Vec::new();
+        for entry in entries {
+            if let Ok(name) = entry?.file_name().into_string() {
+                names.push(name);
+            }
+        }
+        names.sort();
+        Ok(names)
+    }
+}
+
+fn directory_of(path: &Path) -> &Path {
+    path.parent().unwrap_or(Path::new("."))
+}
+
+fn sync_directory(of: &Path) -> std::io::Result<()> {
+    std::fs::File::open(directory_of(of))?.sync_all()
+}
+
+struct OsFileWriter {
+    /// `None` once finished.
+    file: Option<std::io::BufWriter<std::fs::File>>,
+    staging: PathBuf,
+    path: PathBuf,
+}
+
+impl OsFileWriter {
+    fn file(&mut self) -> std::io::Result<&mut std::io::BufWriter<std::fs::File>> {
+        self.file
+            .as_mut()
+            .ok_or_else(|| std::io::Error::other("the file is finished"))
+    }
+}
+
+impl std::io::Write for OsFileWriter {
+    fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
+        self.file()?.write(bytes)
+    }
+
+    fn flush(&mut self) -> std::io::Result<()> {
+        self.file()?.flush()
+    }
+}
+
+impl FileWriter for OsFileWriter {
+    fn finish(mut self: Box<Self>) -> std::io::Result<()> {
+        let file = self.file()?;
+        file.flush()?;
+        file.get_ref().sync_all()?;
+        std::fs::rename(&self.staging, &self.path)?;
+        self.file = None;
+        sync_directory(&self.path)
+    }
+}
+
+impl Drop for OsFileWriter {
+    fn drop(&mut self) {
+        if self.file.take().is_some() {
+            // Best effort: a left-over is overwritten by the next file of that name.
+            drop(std::fs::remove_file(&self.staging));
+        }
+    }
+}
