@@ -113,8 +113,8 @@ fn the_core_is_sans_io() {
 /// The node's folders, from the bottom up.
 const LAYERS: &[&str] = &[
     "seams",
-    "config",
     "memory",
+    "config",
     "transport",
     "security",
     "staging",

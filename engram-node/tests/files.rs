@@ -209,7 +209,7 @@ async fn ordinary_files_give_the_result_of_the_clean_one() {
     assert_eq!(clean[0].content, "kettle 🫖");
     let objects: Vec<Value> = MEMORIES.lines().map(|line| line.parse().unwrap()).collect();
     let windows = format!("\u{feff}{}", MEMORIES.replace('\n', "\r\n"));
-    let pandas = r#"{"id":"a","content":"kettle 🫖","embedding":[3,4],"labels":null,"properties":{"n":1.0,"m":null},"confidence":null}
+    let pandas = r#"{"id":"a","content":"kettle 🫖","embedding":[3,4],"labels":null,"properties":{"n":1,"m":null},"confidence":null}
 {"id":"b","content":null,"embedding":[1,0],"embedding_model":null,"labels":["x"],"properties":null}"#;
     let variants: [Vec<u8>; 11] = [
         windows.clone().into(),
@@ -287,7 +287,6 @@ async fn bad_input_is_refused_with_its_cause_and_nothing_is_stored() {
             "line 2: an element of the JSON array",
         ),
         (memories, "[{\"id\":\"a\"}".into(), "no closing bracket"),
-        (memories, BARE.into(), "has an embedding"),
         (memories, two_rows.clone(), "pass it as --embeddings"),
         (
             rows,

@@ -219,11 +219,6 @@ fn judge_input(input: &InputError) -> Verdict {
             "WRONG_DIMENSION",
             "engram space create NAME --dimension N",
         ),
-        InputError::UpgradePending(_) => refused(
-            Code::FailedPrecondition,
-            "UPGRADE_PENDING",
-            "upgrade every node, then run: engram cluster upgrade",
-        ),
         InputError::RequestId(_) => invalid("INVALID_REQUEST_ID"),
         InputError::Missing(_) | InputError::Decode(_) => invalid("INVALID_REQUEST"),
         InputError::Filter(_) => refused(
@@ -236,6 +231,11 @@ fn judge_input(input: &InputError) -> Verdict {
         | InputError::NotLinear(_)
         | InputError::CutOff
         | InputError::ReinforcedAsync => invalid("INVALID_SPREAD"),
+        InputError::UpgradePending(_) => refused(
+            Code::FailedPrecondition,
+            "UPGRADE_PENDING",
+            "upgrade every node, then run: engram cluster upgrade",
+        ),
     }
 }
 

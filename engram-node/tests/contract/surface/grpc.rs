@@ -9,15 +9,33 @@ use prost_types::{
     FileDescriptorSet,
 };
 
+/// All files of the package as one.
 pub fn descriptor() -> FileDescriptorProto {
     let set = FileDescriptorSet::decode(engram_proto::DESCRIPTORS).expect("descriptors");
     let mut files = set
         .file
         .into_iter()
         .filter(|it| it.package() == "engram.v1");
-    let file = files.next().expect("the public API");
-    assert!(files.next().is_none(), "only one file of engram.v1 is read");
-    file
+    let mut all = files.next().expect("the public API");
+    for file in files {
+        for mut location in file.source_code_info.unwrap_or_default().location {
+            let before = match location.path[..] {
+                [FILE_MESSAGES, _, ..] => all.message_type.len(),
+                [FILE_ENUMS, _, ..] => all.enum_type.len(),
+                [FILE_SERVICES, _, ..] => all.service.len(),
+                _ => continue,
+            };
+            location.path[1] += before as i32;
+            all.source_code_info
+                .get_or_insert_default()
+                .location
+                .push(location);
+        }
+        all.message_type.extend(file.message_type);
+        all.enum_type.extend(file.enum_type);
+        all.service.extend(file.service);
+    }
+    all
 }
 
 /// A message or enum with its qualified name and its path in the file's source information.
@@ -30,6 +48,7 @@ pub struct Declared<'a, T> {
 // Field numbers in descriptor.proto, which make up those paths.
 const FILE_MESSAGES: i32 = 4;
 const FILE_ENUMS: i32 = 5;
+const FILE_SERVICES: i32 = 6;
 const NESTED_MESSAGES: i32 = 3;
 const NESTED_ENUMS: i32 = 4;
 
