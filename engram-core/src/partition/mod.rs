@@ -215,6 +215,7 @@ pub struct PartitionStatus {
     pub edge_digest: u128,
     /// Of the applied request ids and their outcomes.
     pub request_digest: u128,
+    /// Its `bytes` include the attribute index.
     pub index: IndexStatus,
     /// Edges of which some evidence was folded.
     pub folded_edges: u64,
@@ -313,6 +314,8 @@ impl Partition {
             (state, overlay, conflicts, published.requests)
         };
         let purges = self.purges();
+        let mut index = self.index.status();
+        index.bytes += self.attribute_bytes() as u64;
         let memory_bytes = u64::from(self.config().dimension) * 4 + MEMORY_BYTES;
         PartitionStatus {
             sequence: state.sequence,
@@ -323,7 +326,7 @@ impl Partition {
             memory_digest: state.memory_digest,
             edge_digest: state.edge_digest,
             request_digest,
-            index: self.index.status(),
+            index,
             folded_edges: state.folded_edges,
             edge_conflicts,
             overlay_deltas: overlay.deltas,

@@ -15,7 +15,7 @@ use crate::types::{MemoryHash, MemoryId, Relation};
 /// The memories of this partition that have an association of a relation to a memory.
 pub type Sources<'a> = &'a dyn Fn(&Relation, &MemoryId) -> Result<Vec<MemoryHash>, StorageError>;
 
-/// What the index knows about who passes a filter.
+/// What the index knows about the rows that pass a filter.
 pub struct Matches {
     /// The rows that pass or may pass.
     possible: RowSet,
@@ -125,10 +125,7 @@ impl Attributes {
         let live = &self.live;
         let part = |part| self.expression(part, sources);
         match expression {
-            Expression::And(parts) => (parts.iter())
-                .try_fold(Matches::exactly(live.clone()), |all, next| {
-                    Ok(all.and(part(next)?))
-                }),
+            Expression::And(parts) => self.conjunction(parts, sources),
             Expression::Or(parts) => (parts.iter())
                 .try_fold(Matches::exactly(live.emptied()), |any, next| {
                     Ok(any.or(part(next)?, live))
@@ -136,6 +133,60 @@ impl Attributes {
             Expression::Not(inner) => Ok(part(inner)?.not(live)),
             Expression::Test(test) => self.test(test, sources),
         }
+    }
+
+    fn conjunction(
+        &self,
+        parts: &[Expression],
+        sources: Sources<'_>,
+    ) -> Result<Matches, StorageError> {
+        let mut all = Matches::exactly(self.live.clone());
+        let mut left: Vec<&Expression> = parts.iter().collect();
+        while let Some(part) = left.pop() {
+            let mut others = left.iter().enumerate();
+            let window = others.find_map(|(place, other)| Some((place, self.window(part, other)?)));
+            all = all.and(match window {
+                Some((place, window)) => {
+                    left.swap_remove(place);
+                    window
+                }
+                None => self.expression(part, sources)?,
+            });
+        }
+        Ok(all)
+    }
+
+    /// Two bounds on one path as one range, so that a narrow window costs no more than its matches.
+    /// With several values per memory, each bound could be met by another value.
+    fn window(&self, one: &Expression, other: &Expression) -> Option<Matches> {
+        let ((name, how, value), (other_name, other_how, other_value)) =
+            (bound(one)?, bound(other)?);
+        let path = self.properties.paths.get(name);
+        let Column {
+            numbers,
+            texts,
+            others,
+            ..
+        } = &path
+            .filter(|path| name == other_name && !path.is_nested)?
+            .values;
+        let mut found = Matches::exactly(self.live.emptied());
+        match (value, other_value) {
+            (Scalar::Number(key), Scalar::Number(other_key)) => {
+                let both = overlap(
+                    range(numbers, how, &key),
+                    range(numbers, other_how, &other_key),
+                );
+                self.add_range(&mut found.possible, numbers, PerRow::One, both);
+            }
+            (Scalar::Text(key), Scalar::Text(other_key)) => {
+                let both = overlap(range(texts, how, key), range(texts, other_how, other_key));
+                self.add_range(&mut found.possible, texts, PerRow::One, both);
+                found.doubt(rows_of(others, &Unvalued::LongText));
+            }
+            _ => return None,
+        }
+        Some(self.with_unindexed(found, name))
     }
 
     fn test(&self, test: &Test, sources: Sources<'_>) -> Result<Matches, StorageError> {
@@ -152,6 +203,19 @@ impl Attributes {
                         label,
                     );
                 }
+            }
+            Test::Confidence {
+                comparison: Comparison::NotEqual,
+                value,
+            } => {
+                self.add(
+                    &mut rows,
+                    &self.confidences,
+                    PerRow::One,
+                    Comparison::Equal,
+                    value,
+                );
+                rows.complement(&self.live);
             }
             Test::Confidence { comparison, value } => {
                 self.add(
@@ -259,28 +323,63 @@ impl Attributes {
         K: Clone + Ord + Borrow<Q>,
         Q: Ord + ?Sized,
     {
-        let (start, end) = (Place::default(), sorted.end());
-        let (before, after) = (sorted.before(key), sorted.after(key));
-        let (less, equal, greater) = ((start, before), (before, after), (after, end));
-        let (wanted, unwanted): (&[_], &[_]) = match how {
-            Comparison::Equal => (&[equal], &[less, greater]),
-            Comparison::NotEqual => (&[less, greater], &[equal]),
-            Comparison::Less => (&[less], &[equal, greater]),
-            Comparison::LessOrEqual => (&[less, equal], &[greater]),
-            Comparison::Greater => (&[greater], &[less, equal]),
-            Comparison::GreaterOrEqual => (&[equal, greater], &[less]),
-        };
-        let runs = |(from, to): &(Place, Place)| sorted.rows(*from, *to);
-        let count: usize = wanted.iter().flat_map(runs).map(<[Row]>::len).sum();
+        self.add_range(rows, sorted, per_row, range(sorted, how, key));
+    }
+
+    fn add_range<K: Clone + Ord>(
+        &self,
+        rows: &mut RowSet,
+        sorted: &Sorted<K>,
+        per_row: PerRow,
+        (from, to): (Place, Place),
+    ) {
+        let to = to.max(from);
+        let count: usize = sorted.rows(from, to).map(<[Row]>::len).sum();
         // Where every memory has exactly one entry, the smaller side is the cheaper one to visit.
         if per_row == PerRow::One && sorted.len() == self.len() && count > sorted.len() / 2 {
             let mut most = self.live.clone();
-            let others = unwanted.iter().flat_map(runs).flatten();
-            others.for_each(|row| most.remove(*row));
+            let others = (sorted.rows(Place::default(), from)).chain(sorted.rows(to, sorted.end()));
+            others.flatten().for_each(|row| most.remove(*row));
             rows.unite(&most);
         } else {
-            (wanted.iter().flat_map(runs).flatten()).for_each(|row| rows.insert(*row));
+            sorted
+                .rows(from, to)
+                .flatten()
+                .for_each(|row| rows.insert(*row));
         }
+    }
+}
+
+/// The entries that compare so with `key`.
+fn range<K, Q>(sorted: &Sorted<K>, how: Comparison, key: &Q) -> (Place, Place)
+where
+    K: Clone + Ord + Borrow<Q>,
+    Q: Ord + ?Sized,
+{
+    let (start, end) = (Place::default(), sorted.end());
+    match how {
+        Comparison::Equal => (sorted.before(key), sorted.after(key)),
+        Comparison::Less => (start, sorted.before(key)),
+        Comparison::LessOrEqual => (start, sorted.after(key)),
+        Comparison::Greater => (sorted.after(key), end),
+        Comparison::GreaterOrEqual => (sorted.before(key), end),
+        Comparison::NotEqual => unreachable!("it is compiled as the negation of an equality"),
+    }
+}
+
+fn overlap(one: (Place, Place), other: (Place, Place)) -> (Place, Place) {
+    (one.0.max(other.0), one.1.min(other.1))
+}
+
+/// The path, the comparison and the value of a test that is one range of entries.
+fn bound(expression: &Expression) -> Option<(&str, Comparison, Scalar<'_>)> {
+    match expression {
+        Expression::Test(Test::Compare {
+            key,
+            comparison,
+            value,
+        }) if *comparison != Comparison::NotEqual => Some((key, *comparison, value.scalar())),
+        _ => None,
     }
 }
 

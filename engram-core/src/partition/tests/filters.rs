@@ -66,6 +66,8 @@ fn filter() -> impl Strategy<Value = String> {
     let test = prop_oneof![
         6 => (path.clone(), comparison.clone(), literal.clone())
             .prop_map(|(path, how, literal)| format!("property.{path} {how} {literal}")),
+        3 => (path.clone(), literal.clone(), literal.clone())
+            .prop_map(|(path, low, high)| format!("(property.{path} >= {low} and property.{path} < {high})")),
         2 => (path.clone(), literal.clone())
             .prop_map(|(path, literal)| format!("property.{path} has {literal}")),
         1 => (path.clone(), literal.clone(), literal)
