@@ -87,6 +87,17 @@ pub enum StorageError {
     Corrupt { what: String, reason: String },
 }
 
+/// The reason of [`StorageError::Open`] for a store that is in use.
+const LOCKED: &str = "another process holds its lock; stop that process first";
+
+impl StorageError {
+    /// Whether the store could not be opened only because it is in use.
+    #[must_use]
+    pub fn is_locked(&self) -> bool {
+        matches!(self, Self::Open { reason, .. } if reason == LOCKED)
+    }
+}
+
 /// A key and its value.
 pub type Record = (Box<[u8]>, Box<[u8]>);
 /// Records in key order, ascending or descending.

@@ -7,6 +7,7 @@ mod files;
 mod recovery;
 mod salvage;
 mod settings;
+mod small_tables;
 mod tables;
 
 use std::path::Path;
@@ -96,6 +97,7 @@ impl RocksStorage {
         });
         let db = DB::open_cf_descriptors(&database_options(settings), path, families);
         let db = db.map_err(|error| open_error(path, &error))?;
+        small_tables::merge(&db);
         Ok(Self {
             shared: Arc::new(Shared {
                 db,
@@ -128,6 +130,8 @@ fn database_options(settings: RocksSettings) -> Options {
     options.set_wal_recovery_mode(DBRecoveryMode::TolerateCorruptedTailRecords);
     options.set_max_open_files(i32::try_from(settings.open_files()).unwrap_or(i32::MAX));
     options.set_table_cache_num_shard_bits(TABLE_CACHE_SHARD_BITS);
+    // With a limit on open files only 16 tables are opened at first; the default starts 15 threads per family for that.
+    options.set_max_file_opening_threads(1);
     options.set_max_background_jobs(2);
     options.set_max_total_wal_size(512 << 20);
     options.set_bytes_per_sync(1 << 20);

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{FlockOperation, fcntl_lock};
 
-use crate::storage::StorageError;
+use crate::storage::{LOCKED, StorageError};
 
 pub const CURRENT: &str = "CURRENT";
 pub const MANIFEST_PREFIX: &str = "MANIFEST-";
@@ -62,7 +62,7 @@ impl StoreLock {
     pub fn acquire(path: &Path) -> Result<Self, StorageError> {
         let in_use = || StorageError::Open {
             path: path.display().to_string(),
-            reason: "another process holds its lock; stop that process first".into(),
+            reason: LOCKED.into(),
         };
         let directory = File::open(path).map_err(io_error(path))?;
         if let Err(fs::TryLockError::WouldBlock) = directory.try_lock() {

@@ -31,6 +31,7 @@ impl Baseline {
         fs::create_dir_all(&without_wal).map_err(io_error(path))?;
         let mut options = Options::default();
         options.set_wal_dir(without_wal);
+        options.set_max_file_opening_threads(1);
         let failed = |error| open_error(path, &error);
         let db = DB::open_for_read_only(&options, path, false).map_err(failed)?;
         let first_wal = db.property_int_value("rocksdb.min-log-number-to-keep");
