@@ -27,6 +27,12 @@ macro_rules! commands {
                 }
             }
 
+            pub fn client_mut(&mut self) -> &mut ClientArgs {
+                match self {
+                    $(Self::$name(with) => &mut with.client,)*
+                }
+            }
+
             async fn dispatch(&self, $seams: &Seams) -> Result<Exit, Failure> {
                 let $client = self.client();
                 match self {
@@ -89,7 +95,34 @@ commands! {
     Verify(cluster::VerifyArgs) => cluster::verify(args, client),
 }
 
+/// What a command needs of the directory that `--local` names.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum DatabaseUse {
+    None,
+    Existing,
+    /// The command creates a space, so it may create the database too.
+    Create,
+}
+
 impl ClientCommand {
+    #[must_use]
+    pub fn database_use(&self) -> DatabaseUse {
+        match self {
+            Self::Space(with) if matches!(with.args.command, space::SpaceCommand::Create(_)) => {
+                DatabaseUse::Create
+            }
+            Self::Import(with) if with.args.create => DatabaseUse::Create,
+            Self::Restore(with) if !with.args.dry_run => DatabaseUse::Create,
+            Self::Backup(with)
+                if !matches!(with.args.command, backup::BackupCommand::Create(_)) =>
+            {
+                DatabaseUse::None
+            }
+            _ => DatabaseUse::Existing,
+        }
+    }
+
     /// # Errors
     /// The failure that the command ends with; the caller prints it.
     pub async fn run(&self, seams: &Seams) -> Result<Exit, Failure> {

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
-use engram_client::{Client, TlsOptions};
+use engram_client::{Client, ClientBuilder, TlsOptions};
 
 use super::failure::Failure;
 use super::output::Output;
@@ -24,6 +24,12 @@ pub struct ClientArgs {
         global = true
     )]
     pub endpoint: Vec<String>,
+    /// Use the database in this directory instead of a cluster; no server is needed
+    #[arg(long, env = "ENGRAM_LOCAL", value_name = "DIR", global = true)]
+    pub local: Option<PathBuf>,
+    /// Set by the program that has opened `local`.
+    #[arg(skip)]
+    pub connector: Option<Connector>,
     /// Bearer token
     #[arg(
         long,
@@ -81,6 +87,23 @@ pub struct ClientArgs {
     pub output: Output,
 }
 
+/// Makes the clients of an open directory.
+#[derive(Clone)]
+pub struct Connector(Box<ClientBuilder>);
+
+impl Connector {
+    #[must_use]
+    pub fn new(builder: ClientBuilder) -> Self {
+        Self(Box::new(builder))
+    }
+}
+
+impl std::fmt::Debug for Connector {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Connector").finish_non_exhaustive()
+    }
+}
+
 // A command's arguments together with `ClientArgs`. No doc comment: clap would show it as the help
 // of every command.
 #[derive(Clone, Debug, Args)]
@@ -94,13 +117,22 @@ pub struct WithClient<T: Args> {
 impl ClientArgs {
     /// The client, without a word on the network yet.
     pub fn connect(&self) -> Result<Client, Failure> {
-        let mut builder = Client::builder()
-            .endpoints(self.endpoint.iter().cloned())
-            .deadline(self.deadline);
+        let builder = match (&self.connector, &self.local) {
+            (Some(Connector(builder)), _) => (**builder).clone(),
+            (None, None) => Client::builder().endpoints(self.endpoint.iter().cloned()),
+            (None, Some(_)) => {
+                let message = "this program has no local mode";
+                return Err(Failure::usage(message, "--endpoint HOST:PORT"));
+            }
+        };
+        let mut builder = builder.deadline(self.deadline);
         if let Some(token) = self.token()? {
             builder = builder
                 .token(token)
                 .allow_plaintext_token(self.allow_plaintext_token);
+        }
+        if self.connector.is_some() {
+            return Ok(builder.build()?);
         }
         if let Some(tls) = self.tls()? {
             builder = builder.tls(tls);

@@ -31,4 +31,4 @@ pub mod vector;
 mod waiting;
 pub mod walk;
 
-pub use command::ClientCommand;
+pub use command::{ClientCommand, DatabaseUse};

@@ -1,5 +1,7 @@
 //! `engram space create|list|describe|alter|drop`.
 
+use std::time::Duration;
+
 use clap::{Args, Subcommand, ValueEnum};
 use engram_client::{Client, types as v1};
 use serde_json::json;
@@ -134,7 +136,7 @@ pub struct CreateArgs {
     pub quantization: QuantizationArg,
     /// Half-life of association weights, for example 24h
     #[arg(long, value_name = "TIME", value_parser = parse_half_life)]
-    pub half_life: Option<std::time::Duration>,
+    pub half_life: Option<Duration>,
     /// Fail association writes that cannot reach a majority instead of accepting them on one
     /// replica
     #[arg(long)]
@@ -171,7 +173,12 @@ pub async fn run(
             })?;
         }
         SpaceCommand::List => list(&client, client_args).await?,
-        SpaceCommand::Describe { name } => describe(&client, client_args, name).await?,
+        SpaceCommand::Describe { name } => {
+            if client_args.local.is_some() {
+                await_purges(&client, name, client_args.deadline, seams).await?;
+            }
+            describe(&client, client_args, name).await?;
+        }
         SpaceCommand::Drop { name, yes } => {
             if !yes {
                 let message = format!("dropping {} deletes everything in it", escape(name));
@@ -277,6 +284,21 @@ fn purging(partitions: &[u64]) -> String {
         true => String::new(),
         false => format!("\npurges in progress in partitions {}", ids.join(", ")),
     }
+}
+
+/// A node checks its purges again after each start, and a one-shot command would end before it has.
+async fn await_purges(
+    client: &Client,
+    name: &str,
+    limit: Duration,
+    seams: &Seams,
+) -> Result<(), Failure> {
+    const PAUSE: Duration = Duration::from_millis(100);
+    let end = seams.clock.monotonic() + limit;
+    while !client.describe_space(name).await?.purging.is_empty() && seams.clock.monotonic() < end {
+        seams.clock.sleep(PAUSE).await;
+    }
+    Ok(())
 }
 
 async fn describe(client: &Client, args: &ClientArgs, name: &str) -> Result<(), Failure> {

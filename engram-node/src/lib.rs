@@ -17,6 +17,8 @@ pub mod doors;
 pub mod harness;
 pub mod http;
 pub mod liveness;
+#[cfg(feature = "rocksdb")]
+pub mod local;
 pub mod membership;
 pub mod memory;
 #[cfg(feature = "rocksdb")]
@@ -32,6 +34,9 @@ pub mod security;
 pub mod server;
 pub mod staging;
 pub mod transport;
+
+#[cfg(feature = "rocksdb")]
+pub use local::open;
 
 pub use engram_backup as backup;
 

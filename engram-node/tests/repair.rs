@@ -75,7 +75,7 @@ fn contents(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
         if path.is_dir() {
             let inner = contents(&path).into_iter();
             found.extend(inner.map(|(inner, bytes)| (name.join(inner), bytes)));
-        } else {
+        } else if path.is_file() {
             found.insert(name, fs::read(path).expect("read"));
         }
     }

@@ -31,7 +31,7 @@ impl Services {
     }
 
     /// Says whether a partition may have more to remove at once.
-    async fn sweep_partitions(&self) -> bool {
+    pub(crate) async fn sweep_partitions(&self) -> bool {
         let (here, mut has_more) = (self.router().here(), false);
         let now_millis = self.router().seams().clock.wall_millis();
         for (group, partition) in here.partitions() {

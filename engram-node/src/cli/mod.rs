@@ -2,13 +2,14 @@
 #![warn(clippy::print_stdout, clippy::print_stderr)]
 
 pub mod cert;
+mod local;
 pub mod repair;
 pub mod start;
 pub mod token;
 
 use std::process::ExitCode;
 
-use clap::{CommandFactory as _, Parser, Subcommand};
+use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use engram_cli::ClientCommand;
 pub use engram_cli::{
     backup, bulk, cluster, context, edge, ends, export, failure, import, memory, output, recall,
@@ -67,8 +68,10 @@ pub fn definition() -> clap::Command {
 /// Runs the command line of this process.
 #[must_use]
 pub fn main() -> ExitCode {
-    let cli = match Cli::try_parse() {
-        Ok(cli) => cli,
+    let parsed = Cli::command().try_get_matches();
+    let parsed = parsed.and_then(|matches| Ok((Cli::from_arg_matches(&matches)?, matches)));
+    let (cli, matches) = match parsed {
+        Ok(parsed) => parsed,
         Err(error) => return usage_error(error),
     };
     let mut runtime = tokio::runtime::Builder::new_multi_thread();
@@ -85,7 +88,7 @@ pub fn main() -> ExitCode {
     let output = cli.command.output();
     let ended = runtime.block_on(async {
         let seams = os::seams(RocksOptions::default());
-        Box::pin(run(cli.command, &seams)).await
+        Box::pin(run(cli.command, &matches, &seams)).await
     });
     // Tasks that still hold a connection have nothing left to do.
     runtime.shutdown_background();
@@ -116,12 +119,17 @@ fn usage_error(error: clap::Error) -> ExitCode {
     ExitCode::from(Exit::Usage as u8)
 }
 
-async fn run(command: Command, seams: &Seams) -> Result<Exit, Failure> {
+async fn run(command: Command, matches: &ArgMatches, seams: &Seams) -> Result<Exit, Failure> {
     match command {
         Command::Demo(args) => demo::run(&args, seams).await,
         Command::Start(args) => start::run(args, seams).await,
         Command::Repair(args) => repair::run(&args, seams),
-        Command::Client(command) => command.run(seams).await,
+        Command::Client(mut command) => {
+            if let Some((_, matches)) = matches.subcommand() {
+                local::choose_target(&mut command, matches)?;
+            }
+            Box::pin(local::run(&mut command, seams)).await
+        }
         Command::Cert(args) => local(cert::run(&args, seams).map_err(|error| error.to_string())),
         Command::Token(args) => {
             local(token::run(&args, &*seams.entropy).map_err(|error| error.to_string()))

@@ -27,7 +27,7 @@ use crate::seams::private::create_private;
 pub const STORE: &str = "store";
 const WORKSPACE: &str = "store.repairing";
 /// The workspace, once the salvaged store in it is complete.
-const READY: &str = "store.repaired";
+pub(crate) const READY: &str = "store.repaired";
 const ORIGINALS_PREFIX: &str = "store.before-repair-";
 const INDEXES: &str = "index";
 const SNAPSHOTS: &str = "snapshots";

@@ -8,6 +8,7 @@
 
 use std::collections::BTreeMap;
 use std::io::Write as _;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -77,6 +78,7 @@ fn run_one(shared: &Shared) -> bool {
             let id = partition.id();
             tracing::error!(partition = %id, %error, "cannot let go of an old generation");
         }
+        shared.has_linked.store(true, Ordering::Relaxed);
         shared.gate.open();
         let took = shared.seams.clock.monotonic().saturating_sub(began);
         metrics::counter!("engram_index_jobs_total").increment(1);

@@ -20,6 +20,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use engram_core::keys;
 use engram_core::partition::{OpenError, Partition};
@@ -65,6 +66,7 @@ struct Shared {
     hands: Hands,
     /// Where writers wait for linking.
     gate: LinkGate,
+    has_linked: AtomicBool,
     cleared: Cleared,
     staging: Staging,
     /// The last bound of stamps that this process has written.
@@ -91,6 +93,7 @@ impl Replicas {
             open: RwLock::default(),
             work: Arc::default(),
             gate: LinkGate::new(index_tail_max),
+            has_linked: AtomicBool::new(false),
             cleared: Cleared::default(),
             staging,
             kept_stamp: Mutex::default(),
@@ -184,6 +187,12 @@ impl Replicas {
             *kept = bound;
         }
         Ok(())
+    }
+
+    /// Whether an index job has run since the node started.
+    #[must_use]
+    pub fn has_linked(&self) -> bool {
+        self.shared.has_linked.load(Ordering::Relaxed)
     }
 
     /// Saves the links of all partitions, for a quick start next time. To be called when no more

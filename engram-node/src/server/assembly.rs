@@ -9,6 +9,7 @@ use engram_core::storage::Storage;
 use engram_core::types::{GroupId, PartitionId};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
+use super::attached::Attached;
 use super::entry::{Entry, enter, others};
 use super::grpc::Stops;
 use super::identity::{ClusterMember, NodeIdentity};
@@ -48,19 +49,28 @@ const MAP_WAIT: Duration = Duration::from_secs(10);
 /// Between two questions for a leader of the control group whose replica here is damaged.
 const REPAIR_PAUSE: Duration = Duration::from_secs(1);
 
-pub(super) async fn assemble(config: Config, mut seams: Seams) -> Result<Server, ServerError> {
+pub(super) async fn assemble(
+    config: Config,
+    mut seams: Seams,
+    mut attached: Option<Attached>,
+) -> Result<Server, ServerError> {
     if !config.peer_routes.is_empty() {
         seams.net = Arc::new(Routed::new(seams.net, config.peer_routes.clone()));
     }
     let mut security = load_security(&config, &seams)?;
     let tls = security.take_tls(&seams)?;
-    let (storage, identity) = open_store(&config, &seams).await?;
+    let local_store = attached.as_mut().and_then(|it| it.local_store.take());
+    let is_local = local_store.is_some();
+    let (storage, identity) = open_store(&config, &seams, local_store).await?;
     let mut ports = Ports::bind(seams.net.as_ref(), &config).await?;
     let gossip_address = gossip_address(&seams, &*ports.datagrams, &ports.advertised.peer).await?;
     if let Some(tls) = &tls {
         ports.client = tls.client_port(ports.client);
         ports.peer = tls.peer_port(ports.peer);
         seams.net = tls.peer_net(seams.net);
+    }
+    if let Some(attached) = attached {
+        ports.client = attached.merge(ports.client);
     }
     let description = describe(&config, seams.version, &identity, &ports.advertised);
     let incarnation = identity.incarnation;
@@ -87,6 +97,7 @@ pub(super) async fn assemble(config: Config, mut seams: Seams) -> Result<Server,
         description,
         gossip_address,
         incarnation,
+        is_local,
         entry,
         end: end.drop_guard(),
     };
@@ -110,10 +121,11 @@ fn load_security(config: &Config, seams: &Seams) -> Result<Security, ServerError
 async fn open_store(
     config: &Config,
     seams: &Seams,
+    already_open: Option<Arc<dyn Storage>>,
 ) -> Result<(Arc<dyn Storage>, NodeIdentity), ServerError> {
     let (inner, directory) = (seams.clone(), config.data_dir.join("store"));
     let opened = seams.blocking(move || {
-        let storage = inner.disk.open_store(&directory)?;
+        let storage = already_open.map_or_else(|| inner.disk.open_store(&directory), Ok)?;
         let identity = NodeIdentity::open(storage.as_ref(), &inner)?;
         Ok((storage, identity))
     });
@@ -169,6 +181,7 @@ pub(super) struct Parts {
     description: NodeDescription,
     gossip_address: SocketAddr,
     incarnation: u64,
+    is_local: bool,
     entry: Entry,
     /// Dropped: every task of the node is.
     end: DropGuard,
@@ -209,7 +222,9 @@ impl Parts {
             replicas: Arc::clone(&core.replicas),
             tls: self.tls.clone(),
         });
-        self.serve_http(ports.http, &health, &background);
+        if !self.is_local {
+            self.serve_http(ports.http, &health, &background);
+        }
         let beats = Heartbeats::new(
             self.seams.clone(),
             core.plane.clone(),
@@ -246,7 +261,9 @@ impl Parts {
         services.start();
         let client_done =
             self.serve_clients(ports.client, &services, &health, &stops, &background)?;
-        self.write_addresses(&ports.advertised).await?;
+        if !self.is_local {
+            self.write_addresses(&ports.advertised).await?;
+        }
         tracing::info!(
             client = ports.advertised.client,
             peer = ports.advertised.peer,
@@ -256,7 +273,9 @@ impl Parts {
         );
         Ok(Server {
             grace: self.config.limits.shutdown_grace,
+            is_local: self.is_local,
             call_places: services.call_places(),
+            services,
             seams: self.seams,
             advertised: ports.advertised,
             plane: core.plane,

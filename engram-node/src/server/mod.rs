@@ -10,6 +10,7 @@
 //! leadership over before the peer port closes.
 
 mod assembly;
+pub mod attached;
 pub mod entry;
 mod errors;
 mod grpc;
@@ -17,6 +18,8 @@ pub mod identity;
 pub mod logging;
 mod machines;
 pub mod ports;
+#[cfg(feature = "rocksdb")]
+pub(crate) mod resources;
 mod scope;
 mod serving;
 mod timeout;
@@ -33,7 +36,7 @@ use engram_core::types::NodeId;
 use tokio::sync::{Semaphore, mpsc};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use crate::api::REQUESTS_IN_FLIGHT_MAX;
+use crate::api::{REQUESTS_IN_FLIGHT_MAX, Services};
 use crate::config::Config;
 use crate::consensus::{Consensus, RepairError, StartError};
 use crate::control::ControlPlane;
@@ -41,6 +44,7 @@ use crate::replica::Replicas;
 use crate::seams::Seams;
 pub use crate::seams::signals;
 use crate::security::{ExposureError, SecurityError, TokensAlone};
+use attached::Attached;
 use grpc::Stops;
 use ports::Advertised;
 
@@ -89,6 +93,8 @@ pub enum ServerError {
 pub struct Server {
     seams: Seams,
     grace: Duration,
+    is_local: bool,
+    services: Services,
     call_places: Arc<Semaphore>,
     advertised: Advertised,
     plane: ControlPlane,
@@ -112,7 +118,19 @@ pub struct Server {
 /// # Errors
 /// See [`ServerError`]. A node that is to join waits for its peers and returns no error meanwhile.
 pub async fn start(config: Config, seams: Seams) -> Result<Server, ServerError> {
-    assembly::assemble(config, seams).await
+    assembly::assemble(config, seams, None).await
+}
+
+/// As [`start`], for a node that also serves the connections of `attached`.
+///
+/// # Errors
+/// As [`start`].
+pub async fn start_attached(
+    config: Config,
+    seams: Seams,
+    attached: Attached,
+) -> Result<Server, ServerError> {
+    assembly::assemble(config, seams, Some(attached)).await
 }
 
 impl Server {
@@ -147,6 +165,16 @@ impl Server {
         REQUESTS_IN_FLIGHT_MAX - self.call_places.available_permits()
     }
 
+    /// Removes one batch of expired memories from each partition that this node leads.
+    pub async fn sweep_expired(&self) {
+        self.services.sweep_partitions().await;
+    }
+
+    /// Changes how long [`Self::stop`] waits for requests in flight.
+    pub fn set_shutdown_grace(&mut self, grace: Duration) {
+        self.grace = grace;
+    }
+
     /// Serves until `shutdown` is ready, then stops.
     pub async fn run_until(self, shutdown: impl Future<Output = ()>) {
         shutdown.await;
@@ -169,7 +197,10 @@ impl Server {
         self.client.serving.cancel();
         self.background.cancel();
         self.consensus.shutdown().await;
-        self.replicas.save_indexes().await;
+        // A one-shot command that linked nothing should not rewrite every index file.
+        if !self.is_local || self.replicas.has_linked() {
+            self.replicas.save_indexes().await;
+        }
         self.peer.accepting.cancel();
         self.peer.serving.cancel();
         self.peer_done.recv().await;
@@ -181,6 +212,7 @@ impl Server {
     async fn close_store(self) {
         let Self {
             seams,
+            services,
             plane,
             consensus,
             replicas,
@@ -189,7 +221,7 @@ impl Server {
             ..
         } = self;
         let node = plane.local().0;
-        drop((plane, consensus, replicas, end));
+        drop((services, plane, consensus, replicas, end));
         let store = storage.clone();
         let synced = seams
             .blocking(move || store.write(Batch::new(), Durability::Sync))

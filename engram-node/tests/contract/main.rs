@@ -39,7 +39,7 @@ fn files_below(directory: &Path) -> Vec<PathBuf> {
         let name = PathBuf::from(entry.file_name());
         if entry.path().is_dir() {
             files.extend(files_below(&entry.path()).iter().map(|it| name.join(it)));
-        } else {
+        } else if entry.path().is_file() {
             files.push(name);
         }
     }
