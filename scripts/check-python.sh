@@ -1,0 +1,15 @@
+#!/usr/bin/env bash
+# Lints and type-checks the Python files, but for those that ruff.toml excludes.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+
+cache=${XDG_CACHE_HOME:-$HOME/.cache}/engram
+venv=$cache/lint-venv
+[ -x "$venv/bin/pip" ] || python3 -m venv "$venv"
+"$venv/bin/pip" install --quiet --disable-pip-version-check 'ruff==0.17.*' 'mypy==2.5.*' 'numpy==2.4.*'
+
+"$venv/bin/ruff" check --no-cache
+mapfile -t files < <("$venv/bin/ruff" check --no-cache --show-files | grep '\.py$')
+# The peers of benchmarks and the tools of long tests are not installed for this.
+"$venv/bin/mypy" --strict --ignore-missing-imports --allow-untyped-decorators \
+  --cache-dir "$cache/mypy" "${files[@]}"
