@@ -91,6 +91,7 @@ test-split: build ## split a cluster of real processes again and again, changing
 check: bootstrap ## read-only: formatting, lints, licences and sources of dependencies
 	@$(CARGO) fmt --all --check
 	@$(CARGO) clippy $(SELECT) --all-targets -- -D warnings
+	@scripts/check-python.sh
 	@scripts/check_dependencies.py
 	@scripts/deny.sh
 
@@ -166,6 +167,10 @@ bench-spread-cluster: bootstrap ## spreads through three real nodes, and one: ta
 
 bench-index: bootstrap ## the vector index beside hnswlib, usearch, faiss and hnsw_rs (ENGRAM_DATA=directory that holds wordnet/)
 	@scripts/bench-index.sh $(ARGS)
+
+bench-filter: bootstrap ## filtered recall beside pgvector and Qdrant Edge (ENGRAM_DATA=directory that holds wordnet/, ARGS="--scale 10 --no-peers")
+	@$(CARGO) build $(SELECT) --bins --examples --profile $(PROFILE)
+	@scripts/bench-filter.sh $(TARGET_DIR)/$(PROFILE_DIR) $(ARGS)
 
 bench-edges: bootstrap ## bytes of an association after many observations of it were folded
 	@$(CARGO) run --locked --profile simulation -p engram-benches --no-default-features --bin edges -- $(ARGS)

@@ -1,0 +1,112 @@
+"""Engram through its server from Python, and in local mode from a Rust program."""
+
+import importlib
+import json
+import subprocess
+import sys
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any
+
+import grpc
+import numpy as np
+from grpc_tools import protoc
+from measure import Search, timed
+from workload import LIMIT, Query, Workload
+
+PROTOS = Path(__file__).parents[2] / "engram-proto" / "proto"
+SPACE = "words"
+# Fewer unlinked vectors than this make no further window of the index.
+WINDOW = 256
+
+
+def expression(query: Query) -> str:
+    return " and ".join(f"property.{it.column} {it.operator} {it.value}" for it in query.conditions)
+
+
+class Server:
+    def __init__(self, binary: Path, scratch: Path) -> None:
+        self.binary, self.scratch, self.data = binary, scratch, scratch / "engram"
+        self.endpoint = ""
+
+    @contextmanager
+    def running(self) -> Iterator[None]:
+        ports = [f"--{port}=127.0.0.1:0" for port in ("listen", "peer-listen", "http-listen")]
+        command = [str(self.binary), "start", f"--data-dir={self.data}", *ports]
+        addresses = self.data / "addresses.json"
+        with (self.scratch / "engram.log").open("w") as log:
+            node = subprocess.Popen(command, stderr=log, stdout=log)
+        try:
+            while not addresses.exists():
+                if node.poll() is not None:
+                    raise RuntimeError((self.scratch / "engram.log").read_text())
+                time.sleep(0.05)
+            self.endpoint = json.loads(addresses.read_text())["client"]
+            yield
+        finally:
+            node.terminate()
+            node.wait()
+
+    def _run(self, *words: str | Path) -> Any:
+        command = [self.binary, *words, f"--endpoint={self.endpoint}", "--output=json"]
+        return json.loads(subprocess.run(command, check=True, stdout=subprocess.PIPE).stdout)
+
+    def load(self, workload: Workload) -> None:
+        memories, embeddings = self.scratch / "memories.jsonl", self.scratch / "embeddings.npy"
+        np.save(embeddings, workload.vectors)
+        with memories.open("w") as lines:
+            for row, content in enumerate(workload.contents):
+                line = {"id": str(row), "content": content, "properties": workload.properties(row)}
+                lines.write(json.dumps(line) + "\n")
+        self._run("import", SPACE, "--create", "--memories", memories, "--embeddings", embeddings)
+        while self._describe(SPACE)["partitions"][0]["replicas"][0]["index_tail"] >= WINDOW:
+            time.sleep(0.5)
+
+    def attribute_bytes(self) -> int:
+        """The index of the loaded memories in a space that has no vectors."""
+        self._run("import", "bare", "--create", "--memories", self.scratch / "memories.jsonl")
+        size = int(self._describe("bare")["index_bytes"])
+        self._run("space", "drop", "bare", "--yes")
+        return size
+
+    def _describe(self, space: str) -> Any:
+        return self._run("space", "describe", space)
+
+    def client(self) -> Search:
+        stubs = self.scratch / "stubs"
+        stubs.mkdir()
+        files = [f"engram/v1/{name}.proto" for name in ("engram", "value")]
+        outputs = [f"--python_out={stubs}", f"--grpc_python_out={stubs}"]
+        if protoc.main(["protoc", f"-I{PROTOS}", *outputs, *files]) != 0:
+            raise RuntimeError("cannot generate the gRPC stubs")
+        sys.path.append(str(stubs))
+        messages = importlib.import_module("engram.v1.engram_pb2")
+        services = importlib.import_module("engram.v1.engram_pb2_grpc")
+        memories = services.MemoriesStub(grpc.insecure_channel(self.endpoint))
+
+        def search(query: Query) -> list[int]:
+            vector = messages.Vector(components=query.vector.tolist())
+            request = messages.RecallRequest(
+                space=SPACE, vector=vector, limit=LIMIT, filter=expression(query)
+            )
+            return [int(hit.id) for hit in memories.Recall(request).hits]
+
+        return timed(search)
+
+
+@contextmanager
+def local(program: Path, data: Path) -> Iterator[Search]:
+    """The program times its own calls, so the pipe to it does not count."""
+    pipe = subprocess.PIPE
+    with subprocess.Popen([program, data, SPACE], stdin=pipe, stdout=pipe, text=True) as process:
+
+        def search(queries: list[Query]) -> list[tuple[list[int], float]]:
+            assert process.stdin and process.stdout
+            asked = [(query.vector.tolist(), expression(query)) for query in queries]
+            print(json.dumps(asked), file=process.stdin, flush=True)
+            answers = json.loads(process.stdout.readline())
+            return [([int(id) for id in ids], seconds) for ids, seconds in answers]
+
+        yield search
