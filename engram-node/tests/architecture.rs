@@ -145,14 +145,17 @@ fn upward_imports(folder: &str, source: &str) -> Vec<String> {
         let found = LAYERS.iter().position(|layer| *layer == name);
         found.unwrap_or_else(|| panic!("add the folder {name} to LAYERS"))
     };
-    let product = source.split("#[cfg(test)]\nmod tests {").next().unwrap();
+    let product = source
+        .split("#[cfg(test)]\nmod tests {")
+        .next()
+        .unwrap_or_default();
     let lines = product.lines().filter(|line| !line.ends_with(" of 0.1."));
-    let code = lines.map(|line| line.split("//").next().unwrap());
+    let code = lines.map(|line| line.split("//").next().unwrap_or_default());
     let paths = code.flat_map(|line| line.split("crate::").skip(1));
     let names = paths.map(|path| {
         path.split(|c: char| !c.is_ascii_lowercase() && c != '_')
             .next()
-            .unwrap()
+            .unwrap_or_default()
     });
     names
         .filter(|name| level(name) > level(folder))

@@ -262,7 +262,7 @@ async fn bad_input_is_refused_with_its_cause_and_nothing_is_stored() {
     flipped[zipped.len() - 6] ^= 1;
     let two_rows = float64("(2, 1)", &[1.0, 2.0]);
     let (memories, rows) = ("--memories", "--memories bare --embeddings");
-    let cases: [(&str, Vec<u8>, &str); 14] = [
+    let cases: [(&str, Vec<u8>, &str); 13] = [
         (
             memories,
             zipped[..zipped.len() - 12].into(),

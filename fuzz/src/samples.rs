@@ -63,6 +63,8 @@ pub fn memory(name: &str, number: u8) -> Remember {
         confidence: Unit::ONE,
         edges: Vec::new(),
         expected: Expected::Anything,
+        values: Default::default(),
+        expires_at_millis: None,
     }
 }
 

@@ -74,7 +74,8 @@ pub(super) fn decompressed(source: Reader<'_>) -> io::Result<Reader<'_>> {
 /// The text as UTF-8, without a byte order mark.
 pub(crate) fn utf8(source: Reader<'_>) -> io::Result<Reader<'_>> {
     let (head, mut source) = peek(source)?;
-    let (mark_bytes, unit): (usize, Option<fn([u8; 2]) -> u16>) = match head.as_slice() {
+    type CodeUnit = fn([u8; 2]) -> u16;
+    let (mark_bytes, unit): (usize, Option<CodeUnit>) = match head.as_slice() {
         [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => {
             return Err(invalid("it is encoded as UTF-32; save it as UTF-8"));
         }

@@ -26,6 +26,10 @@ pub enum BackupKey {
 
 /// One record of a backup.
 #[derive(Clone, Debug, PartialEq)]
+#[allow(
+    clippy::large_enum_variant,
+    reason = "nearly every record is the large variant"
+)]
 pub enum BackupRecord {
     /// The operation that restores it.
     Kept(Op),
