@@ -4,7 +4,7 @@
 SHELL := bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help bootstrap build demo test test-cluster test-compat golden references test-s3 test-long test-model test-neon test-split check fix deny simulate simulate-mutants simulate-determinism bench bench-failover bench-idle bench-move bench-etcd bench-import bench-spread bench-spread-cluster bench-index bench-edges bench-gossip demo-data image compose-test
+.PHONY: help bootstrap build demo test test-cluster test-compat golden references test-s3 test-http test-long test-model test-neon test-split check fix deny simulate simulate-mutants simulate-determinism bench bench-failover bench-idle bench-move bench-etcd bench-import bench-spread bench-spread-cluster bench-index bench-edges bench-gossip demo-data image compose-test
 
 CARGO ?= cargo
 TARGET_DIR := $(or $(CARGO_TARGET_DIR),target)
@@ -77,6 +77,9 @@ test-compat: bootstrap ## release 0.1 against this version: its command line, it
 
 test-s3: bootstrap ## backups in a bucket of a local server (moto, from PyPI) that speaks S3's protocol
 	@scripts/test-s3.sh $(CARGO) test $(SELECT) -p engram-node --test backup -- --ignored
+
+test-http: build ## schemathesis (from PyPI) against the HTTP/JSON API of a real node (ARGS="--max-examples 200")
+	@scripts/test-http.sh $(TARGET_DIR)/debug/engram $(ARGS)
 
 test-neon: ## distance kernels and index topology on emulated aarch64; skipped where the tools are missing
 	@scripts/test-neon.sh

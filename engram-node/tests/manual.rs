@@ -231,6 +231,16 @@ fn the_quickstart_runs() {
 }
 
 #[test]
+fn the_http_session_runs() {
+    let output = run_session("docs/http.md", 27_000..29_000);
+    assert!(
+        output.contains(r#""owner":1300000000000000001"#),
+        "{output}"
+    );
+    assert!(!output.contains(r#"{"error""#), "{output}");
+}
+
+#[test]
 fn all_links_between_pages_resolve() {
     let problems = link_problems(workspace());
     assert!(problems.is_empty(), "{}", problems.join("\n"));

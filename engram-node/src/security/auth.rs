@@ -86,6 +86,14 @@ impl Authenticator {
         Self { tokens }
     }
 
+    /// Whether a request would be admitted.
+    ///
+    /// # Errors
+    /// When its token is missing or unknown, or has too low a role.
+    pub fn check(&self, path: &str, headers: &http::HeaderMap) -> Result<(), Status> {
+        self.admit(path, headers).map(drop).map_err(Status::from)
+    }
+
     /// `None`: admitted without a name.
     fn admit(&self, path: &str, headers: &http::HeaderMap) -> Result<Option<Caller>, Refusal> {
         let Some(tokens) = &self.tokens else {

@@ -26,8 +26,9 @@ use crate::seams::Disk;
 pub const PEER_NAME: &str = "node.engram.internal";
 /// A handshake that takes longer is given up.
 pub(super) const HANDSHAKE_LIMIT: Duration = Duration::from_secs(5);
-/// The ALPN name of the only protocol that is offered.
+/// ALPN names. Only the client port offers HTTP/1.1, for HTTP/JSON.
 const HTTP2: &[u8] = b"h2";
+const HTTP1: &[u8] = b"http/1.1";
 /// The files, as error messages name them.
 const CA: &str = "CA certificate";
 const CERTIFICATE: &str = "node certificate";
@@ -109,12 +110,12 @@ impl TlsFiles {
         let client_ca = client_ca.transpose()?;
 
         let bad_key = |error: rustls::Error| unusable(KEY, &self.key, error.to_string());
-        let server = |clients: Arc<dyn ClientCertVerifier>| {
+        let server = |clients: Arc<dyn ClientCertVerifier>, protocols: &[&[u8]]| {
             let mut config = ServerConfig::builder_with_provider(Arc::new(default_provider()))
                 .with_safe_default_protocol_versions()?
                 .with_client_cert_verifier(clients)
                 .with_single_cert(chain.clone(), key.clone_key())?;
-            config.alpn_protocols = vec![HTTP2.to_vec()];
+            config.alpn_protocols = protocols.iter().map(|name| name.to_vec()).collect();
             Ok::<_, rustls::Error>(Arc::new(config))
         };
         let mut client = ClientConfig::builder_with_provider(Arc::new(default_provider()))
@@ -141,8 +142,8 @@ impl TlsFiles {
             is_signed_by_ca: verified.is_ok(),
             ca_expiry: ca.expiry,
             client_ca_expiry: client_ca.map(|authority| authority.expiry),
-            client_server: server(clients).map_err(bad_key)?,
-            peer_server: server(ca.verifier).map_err(bad_key)?,
+            client_server: server(clients, &[HTTP2, HTTP1]).map_err(bad_key)?,
+            peer_server: server(ca.verifier, &[HTTP2]).map_err(bad_key)?,
             peer_client: Arc::new(client),
         })
     }

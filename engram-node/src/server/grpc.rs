@@ -1,4 +1,4 @@
-//! The two gRPC servers: the client port and the peer port.
+//! The two gRPC servers: the client port, which also serves HTTP/JSON, and the peer port.
 //!
 //! Each connection is served by a clone of its port's tonic server: tonic sends GOAWAY only to all connections of
 //! a server at once, and idle ones have to be closed one by one.
@@ -19,7 +19,9 @@ use super::errors::ClientErrors;
 use super::timeout::Timeout;
 use super::together::Together;
 use super::tracked::Tracked;
-use crate::config::Limits;
+use crate::config::Config;
+#[cfg(feature = "rocksdb")]
+use crate::doors::http::HttpDoor;
 use crate::seams::{BoxFuture, Listener as _, Seams};
 use crate::security::Security;
 use crate::transport::Incoming;
@@ -63,10 +65,12 @@ pub fn client_port(
     gate: Gate,
     routes: Routes,
     security: &Security,
-    limits: Limits,
+    config: &Config,
     stops: &Stops,
 ) -> Result<impl Future<Output = ()> + Send + use<>, ServeError> {
+    let limits = config.limits;
     let mut server = Server::builder()
+        .accept_http1(cfg!(feature = "rocksdb"))
         .initial_stream_window_size(Some(CLIENT_STREAM_WINDOW_BYTES))
         .initial_connection_window_size(Some(CLIENT_STREAM_WINDOW_BYTES * STREAMS_UNREAD_MAX))
         .max_concurrent_streams(limits.requests_per_connection_max)
@@ -84,11 +88,14 @@ pub fn client_port(
     let server = server.trace_fn(
         move |request| tracing::debug_span!(parent: &span, "request", path = request.uri().path()),
     );
-    let service = Together.layer(ClientErrors(Timeout {
+    let service = ClientErrors(Timeout {
         inner: security.authenticator().layer(routes.prepare()),
         seams: seams.clone(),
         limit: limits.request_timeout,
-    }));
+    });
+    #[cfg(feature = "rocksdb")]
+    let service = HttpDoor::new(service, seams, security, config, gate.local_addr().ok());
+    let service = Together.layer(service);
     Ok(serve(
         seams.clone(),
         gate,

@@ -70,9 +70,9 @@ impl Parts {
         );
         self.seams.spawn("health", report);
         let routes = client_services(reflection()?.add_service(health_service), services);
-        let limits = self.config.limits;
+        let config = &self.config;
         let gate = self.gate(listener, Port::Client);
-        let port = grpc::client_port(&self.seams, gate, routes, &self.security, limits, stops)?;
+        let port = grpc::client_port(&self.seams, gate, routes, &self.security, config, stops)?;
         Ok(self.spawn_port("client-port", port))
     }
 

@@ -11,10 +11,11 @@ use crate::transport::connections::{Connection, InUse};
 
 /// Methods whose streams stay open while nothing happens, or that need no token. They must not be able to
 /// occupy the port. A pipeline reports its own calls.
-const EVICTABLE: [&str; 3] = [
+const EVICTABLE: [&str; 4] = [
     "/engram.v1.Memories/Pipeline",
     "/grpc.health.",
     "/grpc.reflection.",
+    "/openapi.json",
 ];
 
 /// The services of a port, on one connection.
@@ -50,13 +51,18 @@ where
             false => self.connection.call(),
         };
         request.extensions_mut().insert(self.connection.clone());
-        let response = self.inner.call(request);
+        let (connection, response) = (self.connection.clone(), self.inner.call(request));
         Box::pin(async move {
-            let reply = |body| Reply {
+            let response = response.await?;
+            // An HTTP/JSON error has a body, which a caller without a token could leave unread for ever.
+            let in_use = match response.status().is_success() {
+                true => in_use,
+                false => connection.stream(),
+            };
+            Ok(response.map(|body| Reply {
                 body,
                 _in_use: in_use,
-            };
-            response.await.map(|response| response.map(reply))
+            }))
         })
     }
 }

@@ -97,6 +97,14 @@ fn the_grpc_page_is_current() {
 }
 
 #[test]
+fn the_openapi_document_is_current() {
+    check("openapi.json", |_| Page {
+        text: engram_node::doors::http::openapi().to_owned(),
+        problems: Vec::new(),
+    });
+}
+
+#[test]
 fn the_configuration_page_is_current() {
     check("configuration.md", options::configuration);
 }
