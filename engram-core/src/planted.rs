@@ -44,6 +44,11 @@ pub const REGISTRY: &[Bug] = &[
         "spreads in spaces that fade: less than the oracle has",
     ),
     bug(
+        "attribute-index-keeps-old-values",
+        "the attribute index skips a write that leaves a memory's labels as they were",
+        "edits: a listing or a count by a property that was updated",
+    ),
+    bug(
         "backup-of-two-views",
         "a backup that loses its view goes on at the same place in a newer one",
         "backups: a partition that is of no one sequence",
@@ -547,6 +552,11 @@ pub const REGISTRY: &[Bug] = &[
         "unread-entry-skipped",
         "a replica passes over an entry of a later release",
         "equal digests",
+    ),
+    bug(
+        "update-drops-other-properties",
+        "an update that sets a property removes those that it does not name",
+        "linearizability, edits: a memory that lacks a property",
     ),
     bug(
         "upgrade-not-checked-again",

@@ -13,6 +13,8 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
+use crate::edit::{Edit, EditAnswer};
+
 /// A simulated client, from 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ClientNumber(pub u32);
@@ -119,6 +121,7 @@ pub enum Op {
         /// It must not exist yet.
         exclusive: bool,
     },
+    Edit(Edit),
     DropSpace,
     DescribeSpace,
     /// One partition of a space.
@@ -176,6 +179,7 @@ impl Op {
             Self::BackUp { .. } => "back-up",
             Self::Restore { .. } => "restore",
             Self::Export => "export",
+            Self::Edit(edit) => edit.call.kind(),
             Self::CreateSpace { .. } => "create-space",
             Self::DropSpace => "drop-space",
             Self::DescribeSpace => "describe-space",
@@ -186,6 +190,9 @@ impl Op {
     /// Whether it changes nothing, so that an unknown outcome says nothing.
     #[must_use]
     pub fn is_read(&self) -> bool {
+        if let Self::Edit(edit) = self {
+            return edit.call.level().is_some();
+        }
         matches!(
             self,
             Self::Get { .. }
@@ -300,6 +307,7 @@ pub enum Answer {
         refused: u64,
     },
     Exported(Contents),
+    Edit(EditAnswer),
     Space {
         id: u64,
     },

@@ -14,6 +14,7 @@
 //!
 //! What must hold: a seed run twice gives the same trace, on any machine.
 
+pub mod edit;
 pub mod gossip;
 pub mod history;
 #[cfg(all(test, feature = "planted"))]

@@ -105,6 +105,8 @@ pub struct PartitionObservation {
     pub jobs: usize,
     /// Something that was purged may still be here.
     pub purging: bool,
+    /// It stores a memory that has expired by the clock of every node.
+    pub holds_expired: bool,
 }
 
 /// A partition's records, added up from the disk.

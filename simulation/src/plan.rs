@@ -353,7 +353,7 @@ impl Fault {
 }
 
 impl WorkloadKind {
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 11] = [
         Self::Register,
         Self::Set,
         Self::Counter,
@@ -364,6 +364,7 @@ impl WorkloadKind {
         Self::Backup,
         Self::Walk,
         Self::Load,
+        Self::Edits,
     ];
 
     /// A stable name, for tables and the command line.
@@ -380,6 +381,7 @@ impl WorkloadKind {
             Self::Backup => "backup",
             Self::Walk => "walk",
             Self::Load => "load",
+            Self::Edits => "edits",
         }
     }
 }
@@ -420,4 +422,6 @@ pub enum WorkloadKind {
     Walk,
     /// New spaces that are filled by bulk loads.
     Load,
+    /// Updates, expiry, listing, counting and forgetting by filter, against a sequential model.
+    Edits,
 }

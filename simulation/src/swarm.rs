@@ -36,6 +36,8 @@ const WORKLOADS: std::ops::RangeInclusive<usize> = 2..=3;
 const LATER_WORKLOADS: [WorkloadKind; 2] = [WorkloadKind::Backup, WorkloadKind::Walk];
 /// Share of seeds that have each of them, and in which a node leaves.
 const LATER_SHARE: f64 = 0.3;
+/// Workloads that come beside the others.
+const EXTRA_WORKLOADS: [WorkloadKind; 2] = [WorkloadKind::Load, WorkloadKind::Edits];
 /// Nodes that stay when one leaves.
 pub const STAYING_MIN: usize = 3;
 /// How long before that a new node joins where there would be too few.
@@ -70,6 +72,8 @@ const SOON_AT_REST: f64 = 0.5;
 const UPGRADES: f64 = 0.15;
 /// Share of those in which a node goes back.
 const GOES_BACK: f64 = 0.85;
+/// Share of the seeds that have the edits workload beside their others.
+const EDITS: f64 = 0.25;
 /// Share of the seeds with four nodes that stay as they are, in which a voter of the cluster map is replaced.
 const SUCCESSIONS: f64 = 0.5;
 /// Share of the seeds that end with a drained node.
@@ -174,7 +178,27 @@ pub fn plan(seed: u64) -> Plan {
         plan.options.transfer_rate = SLOW_RATE;
     }
     plan.options.zones = generator(b"zones", seed).random_range(1..=3);
+    add_edits(&mut generator(b"edits", seed), &mut plan);
     plan
+}
+
+fn add_edits(rng: &mut StdRng, plan: &mut Plan) {
+    if !rng.random_bool(EDITS) {
+        return;
+    }
+    let operations = rng.random_range(50..=70);
+    plan.workloads.push(WorkloadPlan {
+        kind: WorkloadKind::Edits,
+        clients: 2,
+        operations,
+        every: plan.safety / operations,
+        local_percent: 0,
+    });
+    // More replicas than the other spaces have could keep a node from leaving.
+    plan.spaces.push(SpacePlan {
+        replicas: REPLICAS as u32,
+        ..draw_space(rng, WorkloadKind::Edits, plan.nodes)
+    });
 }
 
 fn generator(what: &[u8], seed: u64) -> StdRng {
@@ -297,7 +321,7 @@ fn draw_offsets(rng: &mut StdRng, nodes: usize) -> Vec<i64> {
 fn draw_workloads(rng: &mut StdRng, safety: Duration) -> Vec<WorkloadPlan> {
     let is_later = |kind: &WorkloadKind| LATER_WORKLOADS.contains(kind);
     let mut kinds = WorkloadKind::ALL.to_vec();
-    kinds.retain(|kind| !is_later(kind) && *kind != WorkloadKind::Load);
+    kinds.retain(|kind| !is_later(kind) && !EXTRA_WORKLOADS.contains(kind));
     kinds.shuffle(rng);
     kinds.truncate(rng.random_range(WORKLOADS));
     let least = CLIENTS_MIN.div_ceil(kinds.len() as u32).max(2);
@@ -795,7 +819,8 @@ mod tests {
                         | Fault::Upgrade { .. }
                 )
             };
-            let mut is_later = |kind| LATER_WORKLOADS.contains(&kind) || kind == WorkloadKind::Load;
+            let mut is_later =
+                |kind| LATER_WORKLOADS.contains(&kind) || EXTRA_WORKLOADS.contains(&kind);
             let grows = plan.spaces.iter().any(|space| space.grows);
             let earlier = earlier_plan(plan.seed);
             grows
@@ -813,7 +838,7 @@ mod tests {
             let kinds = plan.workloads.iter().map(|one| one.kind.name());
             assert!(names.eq(kinds.clone()), "a space for each workload");
             assert_eq!(kinds.collect::<BTreeSet<_>>().len(), plan.workloads.len());
-            let loads = |one: &&WorkloadPlan| one.kind == WorkloadKind::Load;
+            let loads = |one: &&WorkloadPlan| EXTRA_WORKLOADS.contains(&one.kind);
             let loads = plan.workloads.iter().filter(loads).count();
             assert!(WORKLOADS.contains(&(plan.workloads.len() - loads)));
         }

@@ -292,7 +292,9 @@ fn updated(mut memory: Memory, update: &Update) -> Memory {
         |label: &String| !update.clear_labels && !update.remove_labels.contains(label);
     memory.labels.retain(keeps_label);
     memory.labels.extend(update.add_labels.iter().cloned());
-    let keeps = |key: &String| !update.clear_properties && !update.unset_properties.contains(key);
+    let clears = update.clear_properties
+        || planted!("update-drops-other-properties") && !update.set_properties.is_empty();
+    let keeps = |key: &String| !clears && !update.unset_properties.contains(key);
     memory.properties.retain(|key, _| keeps(key));
     memory.values.retain(|key, _| keeps(key));
     for (key, value) in &update.set_properties {

@@ -84,6 +84,11 @@ pub fn complaints(nodes: &[NodeObservation], hosts: usize) -> Vec<String> {
             ));
         }
         check_equal(&replicas, &mut complaints);
+        if replicas.iter().any(|(_, one)| one.holds_expired) {
+            complaints.push(format!(
+                "partition {partition} still stores an expired memory"
+            ));
+        }
     }
     complaints
 }

@@ -14,6 +14,7 @@ mod births;
 mod committed;
 mod digests;
 mod edges;
+mod edits;
 mod evidence;
 mod exactly_once;
 pub mod given_up;
@@ -178,7 +179,7 @@ impl Ended<'_> {
 
 type Judge = fn(&Ended<'_>, &mut Findings<'_>);
 
-const JUDGES: [(&str, Judge); 12] = [
+const JUDGES: [(&str, Judge); 13] = [
     ("acknowledged writes are kept", acknowledged::judge),
     ("nothing is applied twice", exactly_once::judge),
     ("linearizable reads", linearizable::judge),
@@ -191,6 +192,7 @@ const JUDGES: [(&str, Judge); 12] = [
     ("walks agree with a plain search", walk::judge),
     ("bulk loads are whole", loads::judge),
     ("memories keep their birth", births::judge),
+    ("edits agree with a model", edits::judge),
 ];
 
 /// Judges the history of a run that is over.
@@ -272,6 +274,7 @@ mod trial {
             stored: None,
             jobs: 0,
             purging: false,
+            holds_expired: false,
         }
     }
 

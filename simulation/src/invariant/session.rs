@@ -96,6 +96,7 @@ pub fn level(op: &Op) -> Option<Level> {
         | Op::Spread { level, .. }
         | Op::Neighborhood { level, .. }
         | Op::FindPath { level, .. } => Some(*level),
+        Op::Edit(edit) => edit.call.level(),
         _ => None,
     }
 }

@@ -1,6 +1,7 @@
 //! One client: it asks, and every question and answer is recorded.
 
 mod copies;
+mod edits;
 mod walks;
 
 use std::collections::BTreeMap;

@@ -51,6 +51,11 @@ pub enum Question {
     Export {
         space: String,
     },
+    /// A batch of the edits workload.
+    List {
+        space: String,
+        owner: u64,
+    },
 }
 
 /// Everything to ask, from what was asked for so far: first all writes, then all reads.
@@ -103,6 +108,14 @@ pub fn questions(records: &[Record], spaces: &[SpacePlan]) -> Vec<Question> {
     questions.extend(loaded.into_iter().map(|space| Question::Export {
         space: space.to_owned(),
     }));
+    let batches = records.iter().filter_map(|record| match &record.op {
+        Op::Edit(edit) => Some((&record.space, edit.owner)),
+        _ => None,
+    });
+    for (space, owner) in batches.collect::<BTreeSet<_>>() {
+        let space = space.clone();
+        questions.push(Question::List { space, owner });
+    }
     for (space, ids) in &ids {
         let space = (*space).to_owned();
         if !planned.contains(space.as_str()) {
@@ -228,6 +241,7 @@ async fn ask_once(actor: &mut Actor, question: &Question) -> bool {
             actor.remember(space, wanted).await.is_some()
         }
         Question::Export { space } => actor.export(space).await,
+        Question::List { space, owner } => actor.list_batch(space, *owner).await,
         Question::Describe { space } => {
             // That it is gone is an answer too.
             actor.describe_space(space).await;

@@ -11,6 +11,7 @@ pub mod audit;
 mod backup;
 mod counter;
 mod edges;
+mod edits;
 mod load;
 mod prepare;
 mod recall;
@@ -46,6 +47,7 @@ pub struct Task {
 /// Runs one client of a workload to its end, or until it is told to stop.
 pub async fn run(mut actor: Actor, task: Task, stop: Arc<AtomicBool>) {
     let mut operator = backup::Operator::default();
+    let mut batch = edits::Batch::default();
     let began = actor.clock.now();
     for turn in 0..task.operations {
         actor.pause_until_about(began + actor.every * turn).await;
@@ -62,6 +64,7 @@ pub async fn run(mut actor: Actor, task: Task, stop: Arc<AtomicBool>) {
             WorkloadKind::Spaces => spaces::turn(&mut actor, &task, turn).await,
             WorkloadKind::Backup => backup::turn(&mut actor, &mut operator, &task, turn).await,
             WorkloadKind::Walk => walk::turn(&mut actor, &task).await,
+            WorkloadKind::Edits => edits::turn(&mut actor, &mut batch, &task).await,
             WorkloadKind::Load => load::turn(&mut actor, &task, turn).await,
         }
     }

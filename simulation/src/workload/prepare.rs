@@ -55,6 +55,7 @@ pub async fn prepare(mut actor: Actor, kind: WorkloadKind, share: (usize, usize)
         WorkloadKind::Register
         | WorkloadKind::Recall
         | WorkloadKind::Spaces
+        | WorkloadKind::Edits
         | WorkloadKind::Load => Vec::new(),
     };
     for id in ids.into_iter().skip(place).step_by(clients) {

@@ -1,6 +1,6 @@
 //! Few memories, many writers: reads at every level, blind writes, compare-and-set on what was just
-//! read, and now and then a forgetting. With more than three replicas, every node is asked for the value
-//! after a blind write.
+//! read (also by `Update`), and now and then a forgetting. With more than three replicas, every node is
+//! asked for the value after a blind write.
 
 use rand::RngExt as _;
 
@@ -50,6 +50,12 @@ async fn compare_and_set(actor: &mut Actor, space: &str, id: String) {
         return;
     };
     actor.pause().await;
+    if let Some(before) = &found
+        && actor.rng.random_bool(0.3)
+    {
+        actor.swap_by_update(space, &id, before.clone()).await;
+        return;
+    }
     let outdated = found.as_ref().map(|(version, _)| *version);
     let expected = match found {
         Some((version, value)) => Expected {

@@ -1,5 +1,7 @@
 //! Looking at the nodes from outside, between two ticks.
 
+use std::time::Duration;
+
 use engram_core::partition::Partition;
 use engram_core::types::{GroupId, Hlc};
 use engram_node::control::ClusterMap;
@@ -7,11 +9,15 @@ use engram_node::server::Server;
 
 use super::World;
 use super::node::Node;
+use crate::libc_seam::WALL_START;
 use crate::observe::{
     DiskObservation, GroupObservation, LogObservation, MapObservation, NodeObservation,
     PartitionObservation, StoredObservation,
 };
 use crate::plan::Host;
+
+/// More than the offset and all jumps of a node's clock.
+const CLOCKS_BEHIND_MAX: Duration = Duration::from_secs(7 * 24 * 3_600);
 
 impl World {
     /// All nodes that serve.
@@ -225,6 +231,7 @@ fn observe_partition(
         stored: with_records.then(|| observe_stored(partition)).flatten(),
         jobs: usize::try_from(partition.jobs_waiting()).unwrap_or(usize::MAX),
         purging: false,
+        holds_expired: partition.has_expired((WALL_START - CLOCKS_BEHIND_MAX).as_millis() as u64),
     }
 }
 

@@ -25,6 +25,7 @@ use super::read;
 use super::record::MemoryRecord;
 use crate::index::VectorId;
 use crate::keys;
+use crate::planted;
 use crate::storage::{Family, Reader, StorageError};
 use crate::types::{MemoryHash, PartitionId, PropertyValue, Unit, Values};
 
@@ -106,7 +107,11 @@ impl Attributes {
     }
 
     pub fn apply(&mut self, change: &MemoryChange) {
-        if change.before == change.after {
+        let both = change.before.as_ref().zip(change.after.as_ref());
+        if change.before == change.after
+            || planted!("attribute-index-keeps-old-values")
+                && both.is_some_and(|(before, after)| before.labels == after.labels)
+        {
             return;
         }
         if let (Some(before), Some(row)) = (&change.before, self.row_of(change.hash)) {
