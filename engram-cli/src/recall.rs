@@ -5,6 +5,7 @@ use engram_client::types as v1;
 use serde_json::json;
 
 use super::context::ClientArgs;
+use super::edge::DirectionArg;
 use super::failure::{Exit, Failure};
 use super::memory::{consistency, hit_table};
 use super::output::memory_json;
@@ -58,6 +59,9 @@ pub struct RecallArgs {
     /// Number of hops to spread; requires --spread
     #[arg(long, default_value_t = 3, requires = "spread")]
     pub hops: u32,
+    /// Which way activation travels along associations; requires --spread
+    #[arg(long, value_enum, default_value_t, requires = "spread")]
+    pub direction: DirectionArg,
     /// With --spread: how it is scored
     #[command(flatten)]
     pub scoring: ScoringArgs,
@@ -140,6 +144,7 @@ async fn spread(
             ..args.scoring.seeds(query)
         }),
         hops: args.hops,
+        direction: args.direction.into(),
         filter: args.filter.clone(),
         limit: args.limit,
         with_content: true,

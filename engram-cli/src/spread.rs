@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
+use std::iter;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
@@ -11,6 +12,7 @@ use serde_json::{Value, json};
 use super::bulk::progress::thousands;
 use super::compound::{Numbered, Resolver, is_outage, number};
 use super::context::{ClientArgs, parse_half_life};
+use super::edge::DirectionArg;
 use super::failure::{Exit, Failure};
 use super::memory::{consistency, split_number};
 use super::output::{Output, brief, line, memory_json, quoted, table};
@@ -46,6 +48,10 @@ pub struct SpreadArgs {
     /// Number of hops to spread
     #[arg(long, default_value_t = 3)]
     pub hops: u32,
+    /// Which way activation travels along associations; `in` and `both` need exact mode and every
+    /// partition
+    #[arg(long, value_enum, default_value_t)]
+    pub direction: DirectionArg,
     /// Algorithm used to compute the spread
     #[arg(long, value_enum, default_value_t)]
     pub mode: ModeArg,
@@ -252,6 +258,7 @@ impl SpreadArgs {
             seeds: self.exact_seeds()?,
             nearest: self.nearest.seeds()?,
             hops: self.hops,
+            direction: self.direction.into(),
             mode: match self.mode {
                 ModeArg::Exact => v1::SpreadMode::Exact.into(),
                 ModeArg::Async => v1::SpreadMode::Async.into(),
@@ -331,13 +338,13 @@ fn json(answer: &v1::SpreadResult) -> Value {
             "edges_followed": hop.edges_followed,
         })
     });
-    let step = |step: &v1::PathStep| json!({ "id": step.id, "relation": step.relation, "share": step.share });
+    let step = |(step, reversed): (&v1::PathStep, bool)| json!({ "id": step.id, "relation": step.relation, "share": step.share, "reversed": reversed });
     let activated = answer.activated.iter().map(|memory| {
         json!({
             "id": memory.id,
             "activation": memory.activation,
             "score": memory.score,
-            "path": memory.path.iter().map(step).collect::<Vec<_>>(),
+            "path": steps(memory).map(step).collect::<Vec<_>>(),
             "activation_at_most": memory.activation_at_most,
             "certain_before_next": memory.certain_before_next,
             "similarity": memory.similarity,
@@ -440,7 +447,7 @@ pub fn text(result: &v1::SpreadResult, explain: bool) -> String {
             row.push(content.unwrap_or_default());
         }
         if explain {
-            row.push(path(&memory.path));
+            row.push(path_text(steps(memory)));
         }
         row
     });
@@ -486,10 +493,22 @@ fn activation(integer: u64) -> f64 {
 /// `dog -hypernym-> canine -hypernym-> carnivore`.
 #[must_use]
 pub fn path(steps: &[v1::PathStep]) -> String {
+    path_text(steps.iter().map(|step| (step, false)))
+}
+
+/// The steps of a memory's path, each with whether it ran against its association.
+fn steps(memory: &v1::Activated) -> impl Iterator<Item = (&v1::PathStep, bool)> {
+    let reversed = memory.path_reversed.iter().copied();
+    memory.path.iter().zip(reversed.chain(iter::repeat(false)))
+}
+
+fn path_text<'a>(steps: impl Iterator<Item = (&'a v1::PathStep, bool)>) -> String {
     let mut text = String::new();
-    for step in steps {
+    for (step, is_reversed) in steps {
         if step.relation.is_empty() {
             text.push_str(&step.id);
+        } else if is_reversed {
+            let _ = write!(text, " <-{}- {}", step.relation, step.id);
         } else {
             let _ = write!(text, " -{}-> {}", step.relation, step.id);
         }
@@ -506,15 +525,14 @@ fn dot(result: &v1::SpreadResult) -> String {
     }
     let mut drawn = BTreeSet::new();
     for memory in &result.activated {
-        for pair in memory.path.windows(2) {
-            let [from, to] = pair else { continue };
-            if drawn.insert((&from.id, &to.relation, &to.id)) {
-                let (from, to_id) = (quoted(&from.id), quoted(&to.id));
-                let _ = writeln!(
-                    text,
-                    "  {from} -> {to_id} [label={}];",
-                    quoted(&to.relation)
-                );
+        for (before, (step, is_reversed)) in memory.path.iter().zip(steps(memory).skip(1)) {
+            let (from, to) = match is_reversed {
+                false => (&before.id, &step.id),
+                true => (&step.id, &before.id),
+            };
+            if drawn.insert((from, &step.relation, to)) {
+                let (from, to) = (quoted(from), quoted(to));
+                let _ = writeln!(text, "  {from} -> {to} [label={}];", quoted(&step.relation));
             }
         }
     }
@@ -553,6 +571,14 @@ mod tests {
     #[test]
     fn paths_read_from_seed_to_memory() {
         assert_eq!(path(&result().activated[0].path), "dog -r-> say \"cat\"");
+    }
+
+    #[test]
+    fn a_reversed_step_shows_the_stored_direction() {
+        let mut result = result();
+        result.activated[0].path_reversed = vec![false, true];
+        assert!(text(&result, true).contains("dog <-r- say"));
+        assert!(dot(&result).contains(r#"" -> "dog" [label="r"];"#));
     }
 
     #[test]

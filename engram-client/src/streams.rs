@@ -1,10 +1,10 @@
 //! Answers that arrive in parts: spread, export and backup.
 
-use engram_proto::v1;
+use engram_proto::v1::{self, neighbors_request::Direction};
 use tonic::Streaming;
 
 use crate::call::{Call, Route, memories};
-use crate::error::Error;
+use crate::error::{Error, ErrorKind};
 use crate::machine;
 use crate::memories::SpaceClient;
 
@@ -17,6 +17,8 @@ pub const DANGLING_EDGES_HEADER: &str = "engram-export-dangling-edges";
 pub struct SpreadStream {
     events: Streaming<v1::SpreadEvent>,
     space: SpaceClient,
+    /// The direction that the result must confirm, unless it is out.
+    direction: Option<Direction>,
 }
 
 /// Batches of an export as they arrive.
@@ -47,16 +49,29 @@ impl SpreadStream {
     /// The next event; none after the result.
     ///
     /// # Errors
-    /// See [`Error`]. What arrived before stays valid.
+    /// See [`Error`]. What arrived before stays valid, except after `UPGRADE_PENDING`: a node of
+    /// release 0.1 has then ignored the direction.
     pub async fn next(&mut self) -> Result<Option<v1::SpreadEvent>, Error> {
         let event = next(&mut self.events, &self.space, "spread").await?;
         if let Some(v1::spread_event::Event::Result(result)) =
             event.as_ref().and_then(|event| event.event.as_ref())
         {
+            if self
+                .direction
+                .is_some_and(|asked| asked != result.direction())
+            {
+                let message = "the node runs release 0.1, which spreads only in direction `out`";
+                return Err(upgrade_pending(message));
+            }
             self.space.client.absorb(result.token.as_ref());
         }
         Ok(event)
     }
+}
+
+fn upgrade_pending(message: &str) -> Error {
+    Error::new(ErrorKind::Unsupported, "UPGRADE_PENDING", message)
+        .with_hint("upgrade every node, then run: engram cluster upgrade")
 }
 
 impl ExportStream {
@@ -95,6 +110,17 @@ impl SpaceClient {
     ) -> Result<SpreadStream, Error> {
         request.space.clone_from(&self.name);
         request.token = self.session_for(request.token, request.consistency);
+        let direction = Some(request.direction());
+        let direction = direction.filter(|it| matches!(it, Direction::In | Direction::Both));
+        // A node of release 0.1 would strengthen the wrong associations before its result is refused.
+        if direction.is_some()
+            && request.reinforcement.is_some()
+            && matches!(&*self.client.status().await?.release, "" | "0.1")
+        {
+            return Err(upgrade_pending(
+                "reinforcement in direction `in` or `both` needs release 0.2, and the cluster has not finished its upgrade",
+            ));
+        }
         // What it strengthens counts once, however often it is asked.
         let (call, ticket) = match &request.reinforcement {
             None => (Call::read("spread", Route::Any).large(), None),
@@ -122,6 +148,7 @@ impl SpaceClient {
             .await?;
         Ok(SpreadStream {
             events,
+            direction,
             space: self.clone(),
         })
     }

@@ -56,6 +56,12 @@ pub const SEEDS_MAX: usize = 1_024;
 pub const ACTIVATED_MAX: usize = 1_000_000;
 /// Distinct memories to which one participant of a spread may send in one hop.
 pub const SPREAD_TARGETS_MAX: usize = 4_000_000;
+/// Memories that one spread in direction `in` or `both` may reach.
+pub const DIRECTED_MEMORIES_MAX: usize = 250_000;
+/// Associations that one spread in direction `in` or `both` may read.
+pub const DIRECTED_EDGES_MAX: usize = 1_000_000;
+/// Associations of one memory that a spread in direction `in` or `both` may read.
+pub const DIRECTED_DEGREE_MAX: usize = 250_000;
 /// Relations that one spread may list, and those it may give factors.
 pub const SPREAD_RELATIONS_MAX: usize = 1_024;
 /// Encoded size of the start of a spread, and of one of its frames or reports, in bytes.

@@ -13,6 +13,7 @@
 mod board;
 mod coordinator;
 mod crew;
+mod directed;
 mod engine;
 mod ledger;
 mod outcome;
@@ -31,6 +32,7 @@ mod workbench;
 
 pub use coordinator::{Coordinator, CoordinatorError, Directions, Finished, SpreadPlan};
 pub use crew::{Alone, Crew};
+pub use directed::{DirectedError, DirectedOutcome, DirectedSpread};
 pub use ledger::{Accounting, Bound, ByRemaining, Cell, Cells, INJECTED_MAX};
 pub use outcome::{Activated, HopStats, PathStep, SpreadOutcome};
 pub use parameters::{Normalization, SpreadParameters, SpreadParametersError};

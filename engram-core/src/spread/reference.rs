@@ -178,7 +178,7 @@ pub(super) fn missing<A: Adjacency>(
     Ok(missing)
 }
 
-fn finish<A: Adjacency>(
+pub(super) fn finish<A: Adjacency>(
     adjacency: &A,
     parameters: &SpreadParameters,
     bench: &mut Workbench,

@@ -31,11 +31,11 @@ pub enum WalkDirection {
 }
 
 impl WalkDirection {
-    fn is_out(self) -> bool {
+    pub(crate) fn is_out(self) -> bool {
         self != Self::In
     }
 
-    fn is_in(self) -> bool {
+    pub(crate) fn is_in(self) -> bool {
         self != Self::Out
     }
 }
@@ -196,7 +196,7 @@ pub enum WalkError {
 pub struct Homes(pub Vec<(SlotRange, PartitionId)>);
 
 impl Homes {
-    fn of(&self, slot: HashSlot) -> Result<PartitionId, WalkError> {
+    pub(crate) fn of(&self, slot: HashSlot) -> Result<PartitionId, WalkError> {
         let mut homes = self.0.iter();
         let home = homes.find(|(slots, _)| slots.contains(slot));
         home.map(|(_, partition)| *partition)

@@ -135,6 +135,8 @@ pub enum InputError {
     CutOff,
     #[error("reinforcement requires exact mode, because async mode does not record paths")]
     ReinforcedAsync,
+    #[error("the directions `in` and `both` require exact mode")]
+    DirectedAsync,
     #[error(transparent)]
     Value(#[from] ValueError),
     #[error("the update both sets and unsets the {0}")]

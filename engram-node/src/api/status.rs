@@ -230,6 +230,7 @@ fn judge_input(input: &InputError) -> Verdict {
         InputError::Spread(_)
         | InputError::NotLinear(_)
         | InputError::CutOff
+        | InputError::DirectedAsync
         | InputError::ReinforcedAsync => invalid("INVALID_SPREAD"),
         InputError::UpgradePending(_) => refused(
             Code::FailedPrecondition,

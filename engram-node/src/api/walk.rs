@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 
 use engram_core::limits::SEEDS_MAX;
 use engram_core::planted;
-use engram_core::types::{MemoryHash, MemoryId};
+use engram_core::types::{Decay, MemoryHash, MemoryId};
 use engram_core::walk::{
     Ask, Expanded, Goal, Homes, PathBy, Start, Walk, WalkDirection, WalkEnd, WalkError,
     WalkOutcome, WalkParameters, WalkStep,
 };
-use engram_proto::convert::{DecodeError, expanded_from_peer};
+use engram_proto::convert::{DecodeError, decay_to_api, expanded_from_peer};
 use engram_proto::peer::ExpandQuery;
 use engram_proto::peer::read_query::Query;
 use engram_proto::peer::served::Answer;
@@ -23,6 +23,7 @@ use super::failure::{Failure, InputError};
 use super::input;
 use super::reads::{Reading, unfit};
 use super::token::{Freshness, Positions};
+use crate::control::SpaceRecord;
 use crate::routing::Deadline;
 
 /// Memories of one answer, and what it gives without a limit.
@@ -40,10 +41,12 @@ const ANSWER_EDGES_MAX: usize = 262_144;
 const ASKS_AT_ONCE: usize = 16;
 
 /// What is the same in all rounds of a walk.
-struct Rules {
-    relations: Vec<String>,
-    filter: String,
-    now_millis: u64,
+pub(super) struct Rules {
+    pub relations: Vec<String>,
+    pub filter: String,
+    pub now_millis: u64,
+    /// `None`: the space's.
+    pub decay: Option<Decay>,
 }
 
 impl Services {
@@ -184,6 +187,7 @@ impl Services {
                 Some(now) => u64::try_from(now).unwrap_or(0),
                 None => self.router().seams().clock.wall_millis(),
             },
+            decay: None,
         })
     }
 
@@ -195,10 +199,8 @@ impl Services {
         from: &[MemoryId],
         parameters: WalkParameters,
     ) -> Result<(WalkOutcome, Positions), Failure> {
-        let places = reading.space.partitions.iter();
-        let homes = Homes(places.map(|place| (place.slots, place.id)).collect());
         let starts: Vec<Start> = from.iter().map(start).collect();
-        let walk = Walk::new(goal, &starts, parameters, homes);
+        let walk = Walk::new(goal, &starts, parameters, homes(reading.space));
         let mut walk = walk.map_err(|error| internal(&error))?;
         let mut positions = Positions::default();
         loop {
@@ -206,29 +208,41 @@ impl Services {
             if asks.is_empty() {
                 return Ok((walk.finish(), positions));
             }
-            let mut asked = Vec::with_capacity(asks.len());
-            for ask in &asks {
-                asked.push(self.expand(reading, rules, ask));
-            }
-            let mut expanded: Vec<Expanded> = Vec::with_capacity(asks.len());
-            let mut left = asks[0].edges_max;
-            // Ordered: answers belong to asks by their place.
-            let mut answers = stream::iter(asked).buffered(ASKS_AT_ONCE);
-            while let Some((mut one, read)) = answers.try_next().await? {
-                positions.join(&read);
-                // All of a round share one bound: what is beyond it is not kept.
-                match left.checked_sub(one.edges.len()) {
-                    Some(rest) => left = rest,
-                    None => {
-                        (left, one.edges) = (0, Vec::new());
-                        one.is_cut = true;
-                    }
-                }
-                expanded.push(one);
-            }
-            drop(answers);
+            let expanded = self.read_round(reading, rules, &asks, &mut positions);
+            let expanded = expanded.await?;
             walk.take(expanded).map_err(|error| internal(&error))?;
         }
+    }
+
+    /// The answers of a round that is not empty, in its order.
+    pub(super) async fn read_round(
+        &self,
+        reading: &Reading<'_>,
+        rules: &Rules,
+        asks: &[Ask],
+        positions: &mut Positions,
+    ) -> Result<Vec<Expanded>, Failure> {
+        let mut asked = Vec::with_capacity(asks.len());
+        for ask in asks {
+            asked.push(self.expand(reading, rules, ask));
+        }
+        let mut expanded: Vec<Expanded> = Vec::with_capacity(asks.len());
+        let mut left = asks[0].edges_max;
+        // Ordered: answers belong to asks by their place.
+        let mut answers = stream::iter(asked).buffered(ASKS_AT_ONCE);
+        while let Some((mut one, read)) = answers.try_next().await? {
+            positions.join(&read);
+            // All of a round share one bound: what is beyond it is not kept.
+            match left.checked_sub(one.edges.len()) {
+                Some(rest) => left = rest,
+                None => {
+                    (left, one.edges) = (0, Vec::new());
+                    one.is_cut = true;
+                }
+            }
+            expanded.push(one);
+        }
+        Ok(expanded)
     }
 
     async fn expand(
@@ -245,6 +259,7 @@ impl Services {
             relations: rules.relations.clone(),
             filter: rules.filter.clone(),
             now_millis: rules.now_millis,
+            decay: rules.decay.map(|law| decay_to_api(law).unwrap_or_default()),
             ..ExpandQuery::from(ask)
         };
         let reading = Reading {
@@ -266,6 +281,11 @@ impl Services {
     }
 }
 
+pub(super) fn homes(space: &SpaceRecord) -> Homes {
+    let places = space.partitions.iter();
+    Homes(places.map(|place| (place.slots, place.id)).collect())
+}
+
 fn internal(error: &WalkError) -> Failure {
     Failure::Internal(error.to_string())
 }
@@ -277,7 +297,7 @@ fn start(id: &MemoryId) -> Start {
     }
 }
 
-fn direction(direction: i32) -> Result<WalkDirection, InputError> {
+pub(super) fn direction(direction: i32) -> Result<WalkDirection, InputError> {
     match Direction::try_from(direction) {
         Ok(Direction::Unspecified | Direction::Out) => Ok(WalkDirection::Out),
         Ok(Direction::In) => Ok(WalkDirection::In),

@@ -6,13 +6,13 @@ use std::collections::BTreeSet;
 use engram_core::edges::Conflict;
 use engram_core::filter::Filter;
 use engram_core::partition::{
-    Direction, FoundEdge, FoundMemory, LoadState, NeighborsQuery, NumberedConflict, Partition,
-    PartitionView, ReadError, RecallQuery,
+    Direction, EdgeAges, FoundEdge, FoundMemory, LoadState, NeighborsQuery, NumberedConflict,
+    Partition, PartitionView, ReadError, RecallQuery,
 };
 use engram_core::planted;
 use engram_core::storage::StorageError;
 use engram_core::types::{EdgeKey, MarkId, MemoryHash, MemoryId, PartitionId, Relation};
-use engram_proto::convert::{ask_from_peer, expanded_to_peer, memory_to_api};
+use engram_proto::convert::{ask_from_peer, decay_from_api, expanded_to_peer, memory_to_api};
 use engram_proto::peer::read_query::Query;
 use engram_proto::peer::served::Answer;
 use engram_proto::{peer, v1};
@@ -175,7 +175,12 @@ fn expand(partition: &Partition, query: &peer::ExpandQuery) -> Result<peer::Expa
     let ask = ask.map_err(|error| Refusal::Invalid(error.to_string()))?;
     let relations = relations(&query.relations)?;
     let relations = (!relations.is_empty()).then_some(relations);
-    let adjacency = partition.adjacency(filter(&query.filter)?, relations, query.now_millis);
+    let decay = query.decay.map(|decay| decay_from_api(Some(decay)));
+    let ages = EdgeAges {
+        now_millis: query.now_millis,
+        decay: (decay.transpose()).map_err(|error| Refusal::Invalid(error.to_string()))?,
+    };
+    let adjacency = partition.adjacency(filter(&query.filter)?, relations, ages);
     let expanded = adjacency.expand(&ask).map_err(refuse)?;
     Ok(expanded_to_peer(&ask, &expanded))
 }

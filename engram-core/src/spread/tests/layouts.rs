@@ -12,7 +12,7 @@ use crate::types::MemoryHash;
 
 const LAYOUTS: [(u32, u64); 7] = [(1, 1), (2, 2), (3, 3), (3, 1), (8, 3), (8, 8), (32, 5)];
 
-fn oracle(
+pub(super) fn oracle(
     graph: &Graph,
     rules: &SpreadParameters,
     seeds: &[(usize, u64)],

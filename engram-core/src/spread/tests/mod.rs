@@ -2,6 +2,7 @@
 
 mod arrays;
 mod cluster;
+mod directed;
 mod examples;
 mod graph;
 mod layouts;

@@ -6,7 +6,7 @@ use engram_core::spread::{
     Accounting, Activated, Finished, HopStats, ONE, PathStep, Rank, SpreadOutcome,
 };
 use engram_core::types::{MemoryHash, MemoryId, PartitionId};
-use engram_proto::v1;
+use engram_proto::v1::{self, neighbors_request::Direction};
 
 use super::super::token::Positions;
 
@@ -77,6 +77,7 @@ pub fn result(
         hops: hops.iter().map(|stats| hop(stats, attempt)).collect(),
         accounting: Some(api_accounting(&accounting, &excluded, attempt)),
         hybrid: None,
+        direction: Direction::Unspecified.into(),
     }
 }
 
@@ -99,6 +100,7 @@ fn api_activated((activated, rank): (Activated, Rank)) -> v1::Activated {
         similarity: None,
         combined: None,
         memory: None,
+        path_reversed: Vec::new(),
     }
 }
 

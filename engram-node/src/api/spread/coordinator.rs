@@ -17,9 +17,10 @@ use engram_core::spread::{
     Finished, HopStats, ParticipantPlan, PartitionPlan, QueryId, ReportEnd, SpreadPlan, SpreadStart,
 };
 use engram_core::types::{EdgeContext, NodeId, PartitionId};
+use engram_core::walk::WalkDirection;
 use engram_proto::peer::StatusQuery;
 use engram_proto::peer::read_query::Query as Read;
-use engram_proto::v1::{self, spread_event::Event};
+use engram_proto::v1::{self, neighbors_request::Direction, spread_event::Event};
 use futures::future::{Fuse, join_all};
 use futures::stream;
 use futures::{FutureExt as _, StreamExt as _};
@@ -31,7 +32,7 @@ use super::super::Services;
 use super::super::failure::{Failure, SpreadFailure};
 use super::super::input::Requester;
 use super::super::reads::Reading;
-use super::super::token::Freshness;
+use super::super::token::{Freshness, Positions};
 use super::answer;
 use super::hybrid::Hybrid;
 use super::lead::{BadReport, Lead};
@@ -54,6 +55,8 @@ const SEARCH_SHARE: f64 = 0.4;
 const ATTEMPT_MIN: Duration = Duration::from_millis(1_500);
 /// Attempts of one query. The last one goes on without what is lost.
 const ATTEMPTS_MAX: u32 = 3;
+/// Number of the attempt of a query that never starts again.
+const ONLY_ATTEMPT: u32 = 1;
 /// Events that wait for a client that reads slowly.
 const EVENTS_MAX: usize = 64;
 
@@ -87,6 +90,16 @@ struct Asked {
     deadline: Deadline,
 }
 
+impl Asked {
+    fn reading(&self) -> Reading<'_> {
+        Reading {
+            space: &self.space,
+            freshness: &self.freshness,
+            deadline: self.deadline,
+        }
+    }
+}
+
 /// One attempt of it.
 #[derive(Clone, Copy)]
 struct Attempt {
@@ -97,7 +110,7 @@ struct Attempt {
 type Sender = mpsc::Sender<Result<v1::SpreadEvent, tonic::Status>>;
 
 /// Where events of a query go.
-struct Events {
+pub(super) struct Events {
     sender: Sender,
     /// Hops of this attempt that the client has been told.
     told: u32,
@@ -110,6 +123,12 @@ impl Events {
     async fn send(&self, event: Event) {
         let event = v1::SpreadEvent { event: Some(event) };
         drop(self.sender.send(Ok(event)).await);
+    }
+
+    /// Tells those of the hops that have not been told, for a query that makes one attempt.
+    pub(super) async fn tell_completed(&mut self, hops: &[HopStats]) {
+        self.complete = hops.to_vec();
+        self.tell_hops(ONLY_ATTEMPT).await;
     }
 
     fn begin_attempt(&mut self) {
@@ -204,57 +223,74 @@ impl Services {
             told: 0,
             complete: Vec::new(),
         };
-        match self.attempts(&asked, &mut listening, &mut events).await {
-            Ok((finished, attempt)) => {
-                let end = match finished.end {
-                    ReportEnd::Complete => self.answer_of(&asked, finished, attempt).await,
-                    ReportEnd::TooManyActivated { hop } => {
-                        events.complete = finished.outcome.hops;
-                        events.tell_hops(attempt).await;
-                        let max = ACTIVATED_MAX;
-                        Err(SpreadFailure::TooManyActivated { hop, max }.into())
-                    }
-                };
-                match end {
-                    Ok(result) => events.send(Event::Result(result)).await,
-                    Err(failure) => self.fail(&events, &failure).await,
-                }
-            }
+        match self.result_of(&asked, &mut listening, &mut events).await {
+            Ok(result) => events.send(Event::Result(result)).await,
             Err(failure) => self.fail(&events, &failure).await,
         }
+    }
+
+    async fn result_of(
+        &self,
+        asked: &Asked,
+        listening: &mut Listening,
+        events: &mut Events,
+    ) -> Result<v1::SpreadResult, Failure> {
+        let searched = asked.hybrid.as_ref().map(|hybrid| hybrid.positions.clone());
+        // All that the answer shows and has changed.
+        let mut positions = searched.unwrap_or_default();
+        let (finished, reversed, attempt) = if asked.query.direction == WalkDirection::Out {
+            let (finished, attempt) = self.attempts(asked, listening, events).await?;
+            (finished, Vec::new(), attempt)
+        } else {
+            let (reading, query) = (asked.reading(), (&asked.query, asked.now_millis));
+            let spread = Box::pin(self.spread_directed(&reading, query, &mut positions, events));
+            let outcome = spread.await?;
+            (outcome.finished, outcome.reversed, ONLY_ATTEMPT)
+        };
+        if let ReportEnd::TooManyActivated { hop } = finished.end {
+            events.complete = finished.outcome.hops;
+            events.tell_hops(attempt).await;
+            let max = ACTIVATED_MAX;
+            return Err(SpreadFailure::TooManyActivated { hop, max }.into());
+        }
+        self.answer_of(asked, (finished, reversed), attempt, positions)
+            .await
     }
 
     async fn answer_of(
         &self,
         asked: &Asked,
-        finished: Finished,
+        (finished, reversed): (Finished, Vec<Vec<bool>>),
         attempt: u32,
+        mut positions: Positions,
     ) -> Result<v1::SpreadResult, Failure> {
         let hybrid = asked.hybrid.as_ref();
-        let searched = hybrid.map(|hybrid| hybrid.positions.clone());
-        // All that the answer shows and has changed.
-        let mut positions = searched.unwrap_or_default();
         let mut reinforced = 0;
         if let Some(reinforcement) = asked.query.reinforcement {
             let how = (reinforcement, asked.requester);
-            let activated = &finished.outcome.activated;
+            let paths = (&finished.outcome.activated[..], &reversed[..]);
             reinforced = self
-                .reinforce(&asked.space, how, activated, asked.deadline, &mut positions)
+                .reinforce(&asked.space, how, paths, asked.deadline, &mut positions)
                 .await;
         }
         let mut result = answer::result(finished, &asked.query.ids, attempt, &mut positions);
         result.reinforced = reinforced;
-        if !asked.query.shows_paths {
+        match asked.query.direction {
+            WalkDirection::Out => {}
+            WalkDirection::In => result.set_direction(Direction::In),
+            WalkDirection::Both => result.set_direction(Direction::Both),
+        }
+        if asked.query.shows_paths {
+            for (memory, steps) in result.activated.iter_mut().zip(reversed) {
+                memory.path_reversed = steps;
+            }
+        } else {
             result
                 .activated
                 .iter_mut()
                 .for_each(|memory| memory.path.clear());
         }
-        let reading = Reading {
-            space: &asked.space,
-            freshness: &asked.freshness,
-            deadline: asked.deadline,
-        };
+        let reading = asked.reading();
         let read = self.complete_answer(&reading, &asked.query, hybrid, &mut result);
         positions.join(&read.await?);
         result.token = Some(positions.token());

@@ -1,7 +1,8 @@
 //! Spreading activation across nodes (`exact` and `async`, ADR 0005): [`coordinator`] runs a client's
 //! query with a [`lead`] of its mode, [`hybrid`] begins it at the nearest of a vector, [`registry`]
 //! holds this node's [`part`] in the queries that run, [`messages`] is what nodes send, [`answer`] what
-//! the client gets, [`reinforce`] what the query leaves behind if it is asked to.
+//! the client gets, [`reinforce`] what the query leaves behind if it is asked to. [`directed`] runs
+//! the spreads that follow associations backwards, without participants.
 //!
 //! The rules are engram-core's step machines; here are only transport, deadlines and attempts.
 //! What must hold: everything kept for a query ends when its coordinator says so, which it does
@@ -10,6 +11,7 @@
 
 mod answer;
 mod coordinator;
+mod directed;
 mod hybrid;
 mod inbox;
 mod lead;

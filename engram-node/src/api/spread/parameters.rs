@@ -7,11 +7,12 @@ use engram_core::spread::{
     INJECTED_MAX, Normalization, ONE, Seed, SpreadMode, SpreadParameters, check_rules,
 };
 use engram_core::types::{MemoryHash, MemoryId, Unit};
+use engram_core::walk::WalkDirection;
 use engram_proto::convert::{DecodeError, decay_from_api};
 use engram_proto::v1;
 
 use super::super::failure::{Failure, InputError};
-use super::super::input;
+use super::super::{input, walk};
 use super::reinforce::Reinforcement;
 
 const HOPS_DEFAULT: u32 = 3;
@@ -26,6 +27,7 @@ pub struct Query {
     pub parameters: SpreadParameters,
     pub filter: String,
     pub mode: SpreadMode,
+    pub direction: WalkDirection,
     /// A partition that cannot be reached fails the query.
     pub require_complete: bool,
     pub with_content: bool,
@@ -45,6 +47,11 @@ pub fn query(request: &v1::SpreadRequest) -> Result<Query, Failure> {
     let reinforcement = reinforcement.map(Reinforcement::of).transpose()?;
     if reinforcement.is_some() && mode != SpreadMode::Exact {
         return Err(InputError::ReinforcedAsync.into());
+    }
+    let direction = walk::direction(request.direction)?;
+    let is_directed = direction != WalkDirection::Out;
+    if is_directed && mode != SpreadMode::Exact {
+        return Err(InputError::DirectedAsync.into());
     }
     input::filter(&request.filter)?;
     if request.seeds.is_empty() && request.nearest.is_none() {
@@ -67,7 +74,8 @@ pub fn query(request: &v1::SpreadRequest) -> Result<Query, Failure> {
         parameters,
         filter: request.filter.clone(),
         mode,
-        require_complete: request.require_complete,
+        direction,
+        require_complete: request.require_complete || is_directed,
         with_content: request.with_content,
         seeds: Vec::new(),
         ids: BTreeMap::new(),
@@ -245,6 +253,7 @@ mod tests {
         assert!(refused(|r| r.relations = vec![String::new()]));
         assert!(refused(|r| r.filter = "(((".into()));
         assert!(refused(|r| r.mode = 99));
+        assert!(refused(|r| r.direction = 99));
         assert!(refused(|r| r.cut_off = 0.1));
         assert!(refused(|r| r.limit = u32::MAX));
         assert!(refused(|r| {

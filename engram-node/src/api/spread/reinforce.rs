@@ -58,15 +58,20 @@ impl Reinforcement {
     }
 
     /// The contributions: each association once, those first that carried most.
-    fn associations(self, activated: &[Activated]) -> Vec<Associate> {
+    /// `reversed` marks the steps of each path that ran against their association; it may be empty.
+    fn associations(self, activated: &[Activated], reversed: &[Vec<bool>]) -> Vec<Associate> {
         let mut carried: BTreeMap<(&MemoryId, &MemoryId, &Relation), u64> = BTreeMap::new();
-        for memory in activated {
-            for pair in memory.path.windows(2) {
+        for (index, memory) in activated.iter().enumerate() {
+            for (step, pair) in (1..).zip(memory.path.windows(2)) {
                 let [from, to] = pair else { continue };
                 let Some(relation) = &to.relation else {
                     continue;
                 };
-                let most = carried.entry((&from.id, &to.id, relation)).or_default();
+                let edge = match reversed.get(index).is_some_and(|steps| steps[step]) {
+                    true => (&to.id, &from.id, relation),
+                    false => (&from.id, &to.id, relation),
+                };
+                let most = carried.entry(edge).or_default();
                 *most = to.share.max(*most);
             }
         }
@@ -110,13 +115,13 @@ impl Services {
         &self,
         space: &SpaceRecord,
         (reinforcement, requester): (Reinforcement, Requester),
-        activated: &[Activated],
+        (activated, reversed): (&[Activated], &[Vec<bool>]),
         deadline: Deadline,
         positions: &mut Positions,
     ) -> u32 {
         let mut by_place: BTreeMap<PartitionId, (PartitionRecord, BTreeMap<u32, Op>)> =
             BTreeMap::new();
-        for edge in reinforcement.associations(activated) {
+        for edge in reinforcement.associations(activated, reversed) {
             let index = index_of(&edge);
             let op = Op::Associate(edge);
             let place = home_of(space, &op);
@@ -197,16 +202,16 @@ mod tests {
             ("seed".into(), "a".into(), 1 << 31),
             ("seed".into(), "c".into(), 1 << 30),
         ];
-        assert_eq!(names(&two.associations(&answer)), expected);
+        assert_eq!(names(&two.associations(&answer, &[])), expected);
         let all = Reinforcement {
             edges_max: 9,
             ..two
         };
         assert_eq!(
-            names(&all.associations(&answer))[2],
+            names(&all.associations(&answer, &[]))[2],
             ("a".into(), "b".into(), 1 << 29)
         );
-        assert!(all.associations(&answer[..1]).is_empty());
+        assert!(all.associations(&answer[..1], &[]).is_empty());
     }
 
     #[test]
@@ -214,10 +219,10 @@ mod tests {
         let seed = || step("seed", "", 100);
         let to = |id| activated(vec![seed(), step(id, "r", 40)]);
         let all = Reinforcement::of(&v1::Reinforcement::default()).unwrap();
-        let edges = all.associations(&[to("a"), to("b"), to("c")]);
+        let edges = all.associations(&[to("a"), to("b"), to("c")], &[]);
         let numbers: std::collections::BTreeSet<u32> = edges.iter().map(index_of).collect();
         assert_eq!(numbers.len(), 3);
-        let fewer = all.associations(&[to("c")]);
+        let fewer = all.associations(&[to("c")], &[]);
         assert!(
             numbers.contains(&index_of(&fewer[0])),
             "whatever else is found"
