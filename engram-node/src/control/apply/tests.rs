@@ -170,7 +170,7 @@ fn impossible_spaces_are_refused() {
         Err(ControlRefusal::InvalidConfig { .. })
     ));
     unnamed.config.name = "words".into();
-    unnamed.config.dimension = 0;
+    unnamed.config.dimension = engram_core::limits::DIMENSION_MAX + 1;
     assert!(matches!(
         create(&mut map, &unnamed),
         Err(ControlRefusal::InvalidConfig { .. })
