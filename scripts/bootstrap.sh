@@ -42,6 +42,7 @@ command -v c++ >/dev/null || need g++ "RocksDB is C++ and is built from source"
 have_libclang || need libclang-dev "RocksDB's Rust bindings are generated with libclang"
 command -v python3 >/dev/null || need python3 "scripts of this repository"
 python3 -c 'import ensurepip' 2>/dev/null || need python3-venv "linters and test tools are installed into virtual environments"
+command -v curl >/dev/null || need curl "the tests of HTTP/JSON call it"
 have_certificates || need ca-certificates "cargo downloads crates over TLS"
 
 # Where that cannot be done, cargo compiles RocksDB itself.

@@ -1,5 +1,6 @@
 """Extends schemathesis for `make test-http`."""
 
+import json
 from typing import Any
 
 import schemathesis  # type: ignore[import-not-found]
@@ -26,5 +27,13 @@ def documented_shape_is_accepted(_context: Any, response: Any, case: Any) -> Non
         assert error["code"] not in SHAPE_ERRORS, error["message"]
 
 
+def last_line(_context: Any, response: Any) -> Any:
+    """The schema of a stream describes one line. Every line must parse; the last holds the result."""
+    lines = [json.loads(line) for line in response.content.splitlines()]
+    # An export of nothing has no lines, which equals an empty batch.
+    return lines[-1] if lines else {"memories": [], "edges": []}
+
+
+schemathesis.deserializer("application/x-ndjson")(last_line)
 schemathesis.hook("before_call")(use_existing_space)
 schemathesis.check(documented_shape_is_accepted)
