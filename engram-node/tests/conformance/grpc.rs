@@ -1,0 +1,188 @@
+//! The cases' JSON as calls of the Rust client, and the answers as JSON. It covers the fields that cases use.
+
+use engram_client::{Client, Error, Outcome, types as v1};
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+use crate::door::Refusal;
+
+pub async fn call(client: &Client, method: &str, request: &Value) -> Result<Value, Refusal> {
+    let answer = match method.starts_with("Spaces/") {
+        true => Box::pin(on_spaces(client, method, request)).await,
+        false => Box::pin(on_memories(client, method, request)).await,
+    };
+    answer.map_err(|error| Refusal {
+        code: error.code,
+        message: error.message,
+        is_not_applied: error.outcome == Outcome::NotApplied,
+    })
+}
+
+fn field<T: DeserializeOwned + Default>(message: &Value, key: &str) -> T {
+    let given = message.get(key).map(T::deserialize);
+    given.map_or_else(T::default, |parsed| parsed.expect("the field's type"))
+}
+
+/// A message with the named fields taken from JSON, and the others as given or by default.
+macro_rules! message {
+    ($type:ident, $json:expr, [$($name:ident),*] $(, $other:ident: $value:expr)*) => {
+        v1::$type {
+            $($name: field($json, stringify!($name)),)*
+            $($other: $value,)*
+            ..Default::default()
+        }
+    };
+}
+
+fn memory_of(json: &Value) -> v1::Memory {
+    let mut memory = message!(
+        Memory,
+        json,
+        [
+            id,
+            content,
+            embedding,
+            labels,
+            confidence,
+            expires_at_millis
+        ]
+    );
+    for (key, value) in field::<serde_json::Map<String, Value>>(json, "properties") {
+        memory.set_property(key, value);
+    }
+    memory
+}
+
+fn memory_json(memory: &v1::Memory) -> Value {
+    json!({
+        "id": memory.id,
+        "content": memory.content,
+        "embedding": memory.embedding,
+        "labels": memory.labels,
+        "properties": memory.json_properties(),
+        "confidence": memory.confidence,
+        "version": memory.version,
+        "created_millis": memory.created_millis,
+        "expires_at_millis": memory.expires_at_millis,
+    })
+}
+
+fn with_ids<T>(members: &[T], id: impl Fn(&T) -> &String) -> Value {
+    members.iter().map(|it| json!({"id": id(it)})).collect()
+}
+
+async fn on_spaces(client: &Client, method: &str, json: &Value) -> Result<Value, Error> {
+    Ok(match method {
+        "Spaces/CreateSpace" => {
+            let request = message!(
+                CreateSpaceRequest,
+                json,
+                [name, dimension, partitions, replicas]
+            );
+            json!({"dimension": client.create_space(request).await?.dimension})
+        }
+        "Spaces/DescribeSpace" => {
+            let described = client
+                .describe_space(&field::<String>(json, "name"))
+                .await?;
+            json!({"memories": described.memories, "edges": described.edges})
+        }
+        _ => panic!("no translation of {method}"),
+    })
+}
+
+async fn on_memories(client: &Client, method: &str, json: &Value) -> Result<Value, Error> {
+    let space = client.space(field::<String>(json, "space"));
+    let all = |memories: &[v1::Memory]| memories.iter().map(memory_json).collect::<Value>();
+    Ok(match method {
+        "Memories/Remember" => {
+            let request = message!(RememberRequest, json, [expected_version], memory: Some(memory_of(&json["memory"])));
+            let answer = space.remember_with(request).await?;
+            json!({"version": answer.version, "created": answer.created})
+        }
+        "Memories/Get" => {
+            let answer = space
+                .get_with(message!(GetRequest, json, [ids, with_embedding]))
+                .await?;
+            json!({"memories": all(&answer.memories), "missing": answer.missing})
+        }
+        "Memories/Forget" => {
+            let request = message!(ForgetRequest, json, [id, expected_version]);
+            json!({"existed": space.forget_with(request).await?.existed})
+        }
+        "Memories/Associate" => {
+            let [from, to, relation] =
+                ["from", "to", "relation"].map(|key| field(&json["edge"], key));
+            let edge = Some(v1::EdgeRef { from, to, relation });
+            space
+                .associate(message!(AssociateRequest, json, [weight], edge: edge))
+                .await?;
+            json!({})
+        }
+        "Memories/Neighbors" => {
+            let answer = space
+                .neighbors(message!(NeighborsRequest, json, [id]))
+                .await?;
+            json!({"edges": answer.edges.iter().map(|it| json!({"to": it.to})).collect::<Value>()})
+        }
+        "Memories/Neighborhood" => {
+            let request = message!(NeighborhoodRequest, json, [ids, hops, filter]);
+            json!({"members": with_ids(&space.neighborhood(request).await?.members, |it| &it.id)})
+        }
+        "Memories/FindPath" => {
+            let request = message!(FindPathRequest, json, [from, to, filter]);
+            json!({"steps": with_ids(&space.find_path(request).await?.steps, |it| &it.id)})
+        }
+        "Memories/Recall" => {
+            let query = match json["like"].as_str() {
+                Some(id) => v1::recall_request::Query::Like(id.to_owned()),
+                None => v1::recall_request::Query::Vector(v1::Vector {
+                    components: field(&json["vector"], "components"),
+                }),
+            };
+            let request = message!(RecallRequest, json, [limit, filter], query: Some(query));
+            json!({"hits": with_ids(&space.recall(request).await?.hits, |it| &it.id)})
+        }
+        "Memories/Spread" => {
+            let seeds = vec![message!(Seed, &json["seeds"][0], [id])];
+            let request = message!(SpreadRequest, json, [hops, limit, filter], seeds: seeds);
+            let result = space.spread(request).await?;
+            json!({"result": {"activated": with_ids(&result.activated, |it| &it.id)}})
+        }
+        "Memories/Export" => {
+            let mut batches = space
+                .export(message!(ExportRequest, json, [memories]))
+                .await?;
+            let mut memories = Vec::new();
+            while let Some(batch) = batches.next().await? {
+                memories.extend(batch.memories);
+            }
+            json!({"memories": all(&memories)})
+        }
+        "Lookup/List" => {
+            let answer = space
+                .list(message!(ListRequest, json, [filter, limit, page_token]))
+                .await?;
+            json!({"memories": all(&answer.memories), "next_page_token": answer.next_page_token})
+        }
+        "Lookup/Count" => {
+            json!({"count": space.count(message!(CountRequest, json, [filter])).await?.count})
+        }
+        "Edits/Update" => {
+            let set = field::<serde_json::Map<String, Value>>(json, "set_properties");
+            let set = set.into_iter().map(|(key, value)| (key, value.into()));
+            let request = message!(UpdateRequest, json, [
+                id, expected_version, content, embedding, unset_embedding, clear_labels, remove_labels, add_labels,
+                clear_properties, unset_properties, confidence, expires_at_millis, unset_expiry
+            ], set_properties: set.collect());
+            json!({"version": space.update(request).await?.version})
+        }
+        "Edits/ForgetWhere" => {
+            let answer = space
+                .forget_where(message!(ForgetWhereRequest, json, [filter]))
+                .await?;
+            json!({"forgotten": answer.forgotten, "complete": answer.complete})
+        }
+        _ => panic!("no translation of {method}"),
+    })
+}

@@ -1,0 +1,86 @@
+//! One set of cases for every way to reach Engram: local mode, a cluster over gRPC, and HTTP/JSON.
+//!
+//! Cases speak the JSON of the HTTP API. `grpc` translates that into calls of the Rust client.
+
+mod door;
+mod expiry;
+mod filters;
+mod grpc;
+mod http;
+mod listing;
+mod memories;
+mod refusals;
+#[path = "../rig/mod.rs"]
+mod rig;
+
+use std::panic::AssertUnwindSafe;
+
+use futures::FutureExt as _;
+use futures::future::join_all;
+
+use self::door::{Door, Space, Transport};
+
+/// Runs the cases side by side, each in a space of its name, and reports all that fail.
+macro_rules! run_cases {
+    ($door:expr, $($module:ident::$case:ident),* $(,)?) => {{
+        let cases = [$(async {
+            let name = stringify!($case);
+            let case = $module::$case(Space::new($door, name));
+            AssertUnwindSafe(case).catch_unwind().await.err().map(|_| name)
+        }.boxed_local()),*];
+        let failed: Vec<&str> = join_all(cases).await.into_iter().flatten().collect();
+        assert!(failed.is_empty(), "failed cases: {failed:?}");
+    }};
+}
+
+async fn conforms(door: &Door) {
+    run_cases!(
+        door,
+        memories::compare_and_set,
+        memories::exact_properties,
+        memories::update_keeps_the_rest,
+        memories::space_without_dimension,
+        filters::every_read_filters_alike,
+        filters::forget_by_filter,
+        expiry::hidden_then_swept,
+        refusals::bad_input_changes_nothing,
+    );
+    // By itself: on a cluster it moves replicas, which other spaces share.
+    run_cases!(door, listing::stable_pages);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn local_mode() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let local = engram_node::open(directory.path()).await.expect("it opens");
+    let door = Door {
+        transport: Transport::Grpc(local.with_deadline(rig::LIMIT)),
+        partitions: 1,
+        replicas: 1,
+    };
+    conforms(&door).await;
+    local.close().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn three_nodes() {
+    let rig = rig::rig(3, 3, &[]).await;
+    let door = Door {
+        transport: Transport::Grpc(rig.client.with_deadline(rig::LIMIT)),
+        partitions: 3,
+        // Leaves a node to move to.
+        replicas: 2,
+    };
+    conforms(&door).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn http_json() {
+    let rig = rig::rig(1, 1, &[]).await;
+    let door = Door {
+        transport: Transport::Http(rig.cluster.endpoints().remove(0)),
+        partitions: 2,
+        replicas: 1,
+    };
+    conforms(&door).await;
+}
