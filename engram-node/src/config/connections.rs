@@ -6,7 +6,7 @@ use clap::Args;
 use serde::Deserialize;
 
 use super::{ConfigError, invalid};
-use crate::transport::connections::{connections_within, descriptors_for};
+use crate::seams::descriptors::{connections_within, descriptors_for};
 
 /// Options that bound connections; `[connections]` in the file.
 #[derive(Args, Clone, Debug, Default, Deserialize)]

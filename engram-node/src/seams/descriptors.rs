@@ -39,3 +39,22 @@ impl Budget {
         }
     }
 }
+
+/// Connections that may be closing in addition to `max` open ones, so that an eviction need not wait for the
+/// evicted client's reply.
+#[must_use]
+pub fn closing_max(max: usize) -> usize {
+    max.div_ceil(8)
+}
+
+/// Descriptors that a port with at most `max` open connections can hold, with the one that awaits admission.
+#[must_use]
+pub fn descriptors_for(max: usize) -> usize {
+    max + closing_max(max) + 1
+}
+
+/// The inverse of [`descriptors_for`]; at least 1.
+#[must_use]
+pub fn connections_within(descriptors: usize) -> usize {
+    (descriptors.saturating_sub(1) * 8 / 9).max(1)
+}

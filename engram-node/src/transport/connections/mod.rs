@@ -3,7 +3,7 @@
 //! A [`Gate`] stands between a listener and its server. When the port is full, a new connection evicts an idle
 //! one; it is refused only if all have calls under way. `policy` decides, `connection` observes and acts.
 //!
-//! What must hold: a port never has more descriptors than [`descriptors_for`] its bound; a connection with a
+//! What must hold: a port never has more descriptors than `descriptors_for` its bound; a connection with a
 //! call under way is not cut before the node stops; a gRPC client gets GOAWAY first, so that it reconnects
 //! without an error.
 
@@ -26,7 +26,6 @@ use crate::config::ConnectionLimits;
 use crate::seams::{Listener, Seams, Stream};
 
 pub use connection::{Connection, InUse, Socket};
-pub use policy::{connections_within, descriptors_for};
 
 /// Pause after a failed accept, which fails again at once while the process is out of descriptors.
 pub const ACCEPT_PAUSE: Duration = Duration::from_millis(50);

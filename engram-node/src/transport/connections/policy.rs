@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use crate::seams::descriptors::closing_max;
+
 /// A connection is evicted only after this long without activity.
 const EVICTABLE_AFTER: Duration = Duration::from_millis(500);
 /// The same while unused connections flood the port. Clients queue behind those in the listen backlog, so
@@ -51,24 +53,6 @@ pub enum Step {
     Evict(usize),
     Cut(usize),
     Wait,
-}
-
-/// Connections that may be closing in addition to `max` open ones, so that an eviction need not wait for the
-/// evicted client's reply.
-fn closing_max(max: usize) -> usize {
-    max.div_ceil(8)
-}
-
-/// Descriptors that a port with at most `max` open connections can hold, with the one that awaits admission.
-#[must_use]
-pub fn descriptors_for(max: usize) -> usize {
-    max + closing_max(max) + 1
-}
-
-/// The inverse of [`descriptors_for`]; at least 1.
-#[must_use]
-pub fn connections_within(descriptors: usize) -> usize {
-    (descriptors.saturating_sub(1) * 8 / 9).max(1)
 }
 
 pub fn admission(connections: &[Usage], max: usize, now: Duration) -> Step {
