@@ -31,6 +31,9 @@ Exit codes:
   4  request refused (invalid, already exists, not found or not permitted); nothing was changed,
      except for rows that import --on-error stop had already loaded";
 
+/// The code with which a node ends an import or a restore that does not fit into its memory.
+pub(crate) const MEMORY_FULL: &str = "MEMORY_FULL";
+
 /// A command that did not get its answer.
 #[derive(Clone, Debug)]
 pub struct Failure {
@@ -84,7 +87,10 @@ impl fmt::Display for Failure {
         };
         write!(f, "error: {message}")?;
         if self.outcome == Some(Outcome::Unknown) {
-            f.write_str("\n  It is unknown whether the change was applied.")?;
+            f.write_str(match self.code.as_str() {
+                MEMORY_FULL => "\n  Some of the records may already be stored.",
+                _ => "\n  It is unknown whether the change was applied.",
+            })?;
         }
         if !self.next.is_empty() {
             write!(f, "\n  try: {}", escape(&self.next))?;
@@ -115,11 +121,18 @@ impl From<LoadError> for Failure {
         let message = error.to_string();
         match error {
             LoadError::Client { error } => {
+                // The importer reports every failure as unknown, because of its other batches in flight.
+                let is_refusal = !error.retryable && !error.hint.is_empty();
                 let mut failure = Self::from(error);
                 if failure.outcome == Some(Outcome::Unknown) {
-                    failure.next = "engram cluster status; then import again (memories are \
-                        overwritten unchanged, but associations are counted again)"
-                        .to_owned();
+                    let first = match is_refusal {
+                        true => failure.next.as_str(),
+                        false => "engram cluster status",
+                    };
+                    failure.next = format!(
+                        "{first}; then import again (memories are overwritten unchanged, but \
+                         associations are counted again)"
+                    );
                 }
                 failure
             }

@@ -9,7 +9,7 @@ use v1::decay::Law;
 
 use super::super::bulk::progress::{Progress, rate, thousands};
 use super::super::context::ClientArgs;
-use super::super::failure::{Exit, Failure};
+use super::super::failure::{Exit, Failure, MEMORY_FULL};
 use super::super::output::table;
 use super::{RepositoryArgs, backup_id, checked_chunk, session, with_credentials};
 use engram_backup::{DecayEntry, Manifest, Repository, SpaceEntry};
@@ -97,9 +97,13 @@ async fn restore_from(
         let name = creation.name.clone();
         client.create_space(creation).await?;
         let filled = fill(&client, repository, space, &name, seams).await;
-        restored.push(filled.map_err(|failure| Failure {
-            next: format!("repeat the command with --id {} --resume", manifest.id),
-            ..failure
+        restored.push(filled.map_err(|failure| {
+            let resume = format!("repeat the command with --id {} --resume", manifest.id);
+            let next = match failure.code.as_str() {
+                MEMORY_FULL => format!("{}; then {resume}", failure.next),
+                _ => resume,
+            };
+            Failure { next, ..failure }
         })?);
     }
     report(repository, &manifest, &restored, client_args)?;

@@ -51,7 +51,7 @@ async fn bulk_loads_past_the_budget_are_refused_and_a_small_one_follows() {
 
 #[tokio::test]
 async fn an_import_is_refused_once_the_indexes_fill_the_budget() {
-    let (_node, client) =
+    let (node, client) =
         small_node("--dimension 4096 --partitions 4 --m 4 --ef-construction 8").await;
     let space = client.space("s");
     let import = async |batch: u32, dimension: u32| {
@@ -82,6 +82,13 @@ async fn an_import_is_refused_once_the_indexes_fill_the_budget() {
     import(99, 0)
         .await
         .expect("memories without embeddings are still taken");
+
+    let record = serde_json::json!({ "id": "more", "embedding": vec![1.0; 4_096] });
+    std::fs::write(node.directory.path().join("m.jsonl"), record.to_string()).unwrap();
+    let mut command = node.command("import s --memories m.jsonl");
+    let ended = run(command.current_dir(node.directory.path())).await;
+    ended.failed(3, "try: give the node more memory");
+    assert!(!ended.stderr.contains("unknown"), "{ended:?}");
 }
 
 #[cfg(target_os = "linux")]
