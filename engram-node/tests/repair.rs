@@ -154,6 +154,7 @@ async fn repair_reports_a_lost_entry_and_keeps_the_original() {
     assert!(before == contents(&data_dir), "a dry run changed files");
 
     let report = apply(&rig, 0);
+    assert_eq!(report["tail_lost"], false);
     let originals = Path::new(report["originals"].as_str().expect("a path"));
     assert!(store == contents(&originals.join("store")));
     restart(&mut rig, 0).await;
@@ -198,8 +199,15 @@ async fn a_single_node_does_not_start_without_its_last_acknowledged_write() {
     edit(&rig, 0, ".log", |wal| {
         wal.truncate(places(wal, MEMORIES - 1)[0])
     });
+    // The marks are written shortly after a write, so a crash can leave none that counts it.
+    drop(fs::remove_file(rig.cluster.data_dir(0).join("log-marks")));
     assert_refused(&mut rig, 0).await;
-    apply(&rig, 0);
+    let dry_run = String::from_utf8(repair(&rig, 0, &[]).stdout).expect("text");
+    let row = dry_run
+        .lines()
+        .find(|line| line.contains(&format!(" {SPACE}/")));
+    assert!(row.is_some_and(|row| row.contains("unknown")), "{dry_run}");
+    assert_eq!(apply(&rig, 0)["tail_lost"], true);
     restart(&mut rig, 0).await;
     assert_eq!(missing(&rig).await, [MEMORIES - 1]);
 }

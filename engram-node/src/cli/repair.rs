@@ -46,6 +46,7 @@ pub fn run(args: &RepairArgs, seams: &Seams) -> Result<Exit, Failure> {
         "applied": applies,
         "originals": originals.as_ref().map(|path| path.display().to_string()),
         "findings": report.findings,
+        "tail_lost": report.is_tail_lost,
         "groups": report.groups.iter().map(group_json).collect::<Vec<_>>(),
     });
     let text = || text(&report, originals.as_deref());
@@ -77,7 +78,7 @@ fn group_json(group: &GroupReport) -> Value {
     })
 }
 
-fn row(group: &GroupReport) -> Vec<String> {
+fn row(group: &GroupReport, is_tail_lost: bool) -> Vec<String> {
     let partitions = group.partitions.iter();
     let partitions = partitions.map(|(space, id)| format!("{}/{id}", space.escape_debug()));
     vec![
@@ -87,7 +88,11 @@ fn row(group: &GroupReport) -> Vec<String> {
             _ => partitions.collect::<Vec<_>>().join(" "),
         },
         group.kept_index.map_or("-".into(), |it| it.to_string()),
-        group.lost_entries.to_string(),
+        match (group.lost_entries, is_tail_lost) {
+            (0, true) => "unknown".to_owned(),
+            (count, true) => format!("{count} or more"),
+            (count, false) => count.to_string(),
+        },
         group.outcome.name().to_owned(),
     ]
 }
@@ -125,13 +130,20 @@ fn text(report: &Report, originals: Option<&Path>) -> String {
         ">LOST ENTRIES",
         "OUTCOME",
     ];
-    let rows = table(&headings, report.groups.iter().map(row));
+    let rows = report.groups.iter().map(|it| row(it, report.is_tail_lost));
+    let rows = table(&headings, rows);
     lines.push(format!("\n{rows}\n"));
     for group in &report.groups {
         let line = format!("{}: {}", group.outcome.name(), explanation(group.outcome));
         if !lines.contains(&line) {
             lines.push(line);
         }
+    }
+    if report.is_tail_lost {
+        lines.push(
+            "The end of the log is lost: the newest acknowledged writes may be missing from this node."
+                .into(),
+        );
     }
     lines.push(
         "An entry holds one or more writes. The counts are lower bounds: damage at the very end of a log \

@@ -92,6 +92,7 @@ impl Repair {
         let mut report = Report {
             findings: salvage.findings.clone(),
             groups: Vec::new(),
+            is_tail_lost: is_tail_lost(&lock, &salvage)?,
         };
         if let Err(error) = logs::read_fences(disk, data_dir) {
             report.findings.push(error.to_string());
@@ -134,6 +135,22 @@ impl Repair {
         finish_swap(data_dir)?;
         Ok(originals)
     }
+}
+
+/// Whether acknowledged writes are unreadable and no valid record follows that could count them.
+fn is_tail_lost(lock: &StoreLock, salvage: &Salvage) -> Result<bool, StorageError> {
+    if !lock
+        .inspect_wal()
+        .is_ok_and(|verdict| verdict.loses_writes())
+    {
+        return Ok(false);
+    }
+    let mut has_later_records = false;
+    salvage.batches_after_gap(&mut |_| {
+        has_later_records = true;
+        Ok(())
+    })?;
+    Ok(!has_later_records)
 }
 
 /// Completes a repair that has moved the original store away. Otherwise the node would start empty.

@@ -9,6 +9,9 @@ pub struct Report {
     /// The damage, one sentence each.
     pub findings: Vec<String>,
     pub groups: Vec<GroupReport>,
+    /// The damage reaches the end of the write-ahead log, so [`GroupReport::lost_entries`] may miss the
+    /// newest acknowledged writes.
+    pub is_tail_lost: bool,
 }
 
 impl Report {
