@@ -3,11 +3,14 @@
 //!
 //! ```text
 //! client port   TLS, then Authorization: Bearer <token> -> Authenticator -> services
-//! peer port     TLS both ways, certificates of the cluster's CA -> PeerGuard -> peer services
+//! peer port     TLS both ways, node certificates only -> PeerGuard (cluster id) -> peer services
 //! datagrams     keyed MAC with the cluster key (membership)
 //! ```
 //!
-//! `server` loads a [`Security`] at start and takes the configurations and layers from it. What
+//! A node adds TLS to its sockets (`handshake`). The tonic TLS configurations of [`Security`] and the
+//! certificate check of [`PeerGuard`] serve only programs that build their own tonic servers.
+//!
+//! `server` loads a [`Security`] at start and takes the TLS material and layers from it. What
 //! must hold: what a file here says is checked when it is loaded, so that a mistake is named at
 //! start and not at the first connection; secrets appear in no log and no error.
 

@@ -254,7 +254,7 @@ impl Parts {
             memory: self.config.memory.budget(),
             stops: stops.accepting.clone(),
         });
-        let (peer, peer_done) = self.serve_peers(ports.peer, &core, &beats, &services)?;
+        let (peer, peer_done) = self.serve_peers(ports.peer, &core, &beats, &services);
         self.start_control_group(&core).await?;
         self.wait_for_the_map(&core).await;
         self.start_background(&core, &membership, beats, &services, &background);

@@ -1,7 +1,7 @@
 //! The two gRPC servers: the client port, which also serves HTTP/JSON, and the peer port.
 //!
 //! Each connection is served by a clone of its port's tonic server: tonic sends GOAWAY only to all connections of
-//! a server at once, and idle ones have to be closed one by one.
+//! a server at once, and idle ones have to be closed one by one. TLS lies below these servers, in the listeners.
 
 use std::convert::Infallible;
 use std::future::Future;
@@ -39,7 +39,7 @@ const STREAMS_UNREAD_MAX: u32 = 16;
 /// Streams that another node may have open at once on one connection.
 const PEER_STREAMS_MAX: u32 = 16_384;
 
-/// Why a port cannot be served.
+/// Why a port cannot be served. No longer returned; `ServerError::Serve` is part of the 0.1 interface.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot serve the {port} port: {source}")]
 pub struct ServeError {
@@ -57,9 +57,6 @@ pub struct Stops {
 }
 
 /// What serves until `stops`; it is to be spawned.
-///
-/// # Errors
-/// When the TLS material cannot be used.
 pub fn client_port(
     seams: &Seams,
     gate: Gate,
@@ -67,9 +64,9 @@ pub fn client_port(
     security: &Security,
     config: &Config,
     stops: &Stops,
-) -> Result<impl Future<Output = ()> + Send + use<>, ServeError> {
+) -> impl Future<Output = ()> + Send + use<> {
     let limits = config.limits;
-    let mut server = Server::builder()
+    let server = Server::builder()
         .accept_http1(cfg!(feature = "rocksdb"))
         .initial_stream_window_size(Some(CLIENT_STREAM_WINDOW_BYTES))
         .initial_connection_window_size(Some(CLIENT_STREAM_WINDOW_BYTES * STREAMS_UNREAD_MAX))
@@ -78,12 +75,6 @@ pub fn client_port(
         .http2_keepalive_interval(Some(KEEP_ALIVE))
         .http2_keepalive_timeout(Some(KEEP_ALIVE))
         .http2_max_header_list_size(HEADER_BYTES_MAX);
-    if let Some(tls) = security.client_server() {
-        server = server.tls_config(tls).map_err(|source| ServeError {
-            port: "client",
-            source,
-        })?;
-    }
     let span = tracing::Span::current();
     let server = server.trace_fn(
         move |request| tracing::debug_span!(parent: &span, "request", path = request.uri().path()),
@@ -96,18 +87,15 @@ pub fn client_port(
     #[cfg(feature = "rocksdb")]
     let service = HttpDoor::new(service, seams, security, config, gate.local_addr().ok());
     let service = Together.layer(service);
-    Ok(serve(
+    serve(
         seams.clone(),
         gate,
         one_by_one(server, service),
         stops.clone(),
-    ))
+    )
 }
 
 /// As [`client_port`], for the port on which nodes of `cluster` talk to each other.
-///
-/// # Errors
-/// When the TLS material cannot be used.
 pub fn peer_port(
     seams: &Seams,
     gate: Gate,
@@ -115,8 +103,8 @@ pub fn peer_port(
     security: &Security,
     cluster: [u8; 16],
     stops: &Stops,
-) -> Result<impl Future<Output = ()> + Send + use<>, ServeError> {
-    let mut server = Server::builder()
+) -> impl Future<Output = ()> + Send + use<> {
+    let server = Server::builder()
         .initial_stream_window_size(Some(PEER_STREAM_WINDOW_BYTES))
         .initial_connection_window_size(Some(PEER_STREAM_WINDOW_BYTES * STREAMS_UNREAD_MAX))
         .max_concurrent_streams(PEER_STREAMS_MAX)
@@ -126,23 +114,17 @@ pub fn peer_port(
         .http2_keepalive_interval(Some(KEEP_ALIVE))
         .http2_keepalive_timeout(Some(KEEP_ALIVE))
         .http2_max_header_list_size(HEADER_BYTES_MAX);
-    if let Some(tls) = security.peer_server() {
-        server = server.tls_config(tls).map_err(|source| ServeError {
-            port: "peer",
-            source,
-        })?;
-    }
     let span = tracing::Span::current();
     let server = server.trace_fn(move |request| {
         tracing::debug_span!(parent: &span, "peer_request", path = request.uri().path())
     });
     let service = security.peer_guard(cluster).layer(routes.prepare());
-    Ok(serve(
+    serve(
         seams.clone(),
         gate,
         one_by_one(server, service),
         stops.clone(),
-    ))
+    )
 }
 
 type Served = BoxFuture<Result<(), tonic::transport::Error>>;

@@ -42,15 +42,15 @@ impl Parts {
         core: &Core,
         beats: &Heartbeats,
         services: &Services,
-    ) -> Result<(Stops, mpsc::Receiver<()>), ServerError> {
+    ) -> (Stops, mpsc::Receiver<()>) {
         let raft = core.consensus.raft_service(Arc::new(beats.clone()));
         let routes = Routes::new(raft).add_service(ControlService::server(core.plane.clone()));
         let routes = peer_services(routes, services);
         let stops = Stops::default();
         let cluster = self.member().cluster.0;
         let gate = self.gate(listener, Port::Peer);
-        let port = grpc::peer_port(&self.seams, gate, routes, &self.security, cluster, &stops)?;
-        Ok((stops, self.spawn_port("peer-port", port)))
+        let port = grpc::peer_port(&self.seams, gate, routes, &self.security, cluster, &stops);
+        (stops, self.spawn_port("peer-port", port))
     }
 
     pub(super) fn serve_clients(
@@ -72,7 +72,7 @@ impl Parts {
         let routes = client_services(reflection()?.add_service(health_service), services);
         let config = &self.config;
         let gate = self.gate(listener, Port::Client);
-        let port = grpc::client_port(&self.seams, gate, routes, &self.security, config, stops)?;
+        let port = grpc::client_port(&self.seams, gate, routes, &self.security, config, stops);
         Ok(self.spawn_port("client-port", port))
     }
 
