@@ -7,7 +7,8 @@ use crate::context::{ClientArgs, WithClient};
 use crate::failure::{Exit, Failure};
 use crate::output::Output;
 use crate::{
-    backup, cluster, edge, export, import, list, memory, recall, space, spread, update, walk,
+    backup, cluster, edge, export, import, list, memory, recall, replace_edges, space, spread,
+    update, walk,
 };
 
 macro_rules! commands {
@@ -51,7 +52,8 @@ commands! {
     ///
     /// A memory is a JSON object: {"id", "content", "embedding": [..], "labels": [..],
     /// "properties": {..}, "confidence"}. An association is {"from", "to", "relation", "weight",
-    /// "confidence"}. A file holds one object per line, or a JSON array of objects. Row i of the
+    /// "confidence", "properties": {..}}.
+    /// A file holds one object per line, or a JSON array of objects. Row i of the
     /// .npy file (float16, float32 or float64) belongs to memory i; blank lines do not count. Any
     /// input may be a pipe, - for standard input, or compressed with gzip.
     Import(import::ImportArgs) => import::run(args, client, seams),
@@ -79,6 +81,11 @@ commands! {
     Strengthen(edge::StrengthenArgs) => edge::strengthen(args, client),
     /// Remove an association
     Dissociate(edge::EdgeArgs) => edge::dissociate(args, client),
+    /// Atomically replace those outgoing associations of a memory that have a given source
+    ///
+    /// Associations with another source, or none, are never changed. Without new associations, the
+    /// command only removes.
+    ReplaceEdges(replace_edges::ReplaceEdgesArgs) => replace_edges::run(args, client),
     /// Show a memory's associations, or the memories within a number of hops
     Neighbors(edge::NeighborsArgs) => edge::neighbors(args, client),
     /// Find the shortest or the strongest path between two memories

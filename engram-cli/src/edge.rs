@@ -2,13 +2,15 @@
 
 use clap::{Args, ValueEnum};
 use engram_client::{Ends, types as v1};
-use serde_json::json;
+use engram_core::edges::SOURCE;
+use serde_json::{Value, json};
 
 use super::context::ClientArgs;
 use super::ends::{self, EndsArgs};
 use super::failure::{Exit, Failure};
+use super::fields::{all_properties, parse_property};
 use super::memory::consistency;
-use super::output::{decimal, edge_json, table};
+use super::output::{brief, decimal, edge_json, table};
 use super::text::escape;
 use super::walk::{Around, RuleArgs, around};
 
@@ -47,6 +49,22 @@ pub struct AssociateArgs {
     /// Confidence of this evidence, in [0, 1]
     #[arg(long, default_value_t = 1.0)]
     pub confidence: f64,
+    /// Replace the association's evidence and properties instead of adding to them
+    #[arg(long)]
+    pub replace: bool,
+    /// Who or what asserts the association; sets the property "source"
+    #[arg(long, value_name = "TEXT")]
+    pub source: Option<String>,
+    /// Property to set; the key ends at the first '=', and the value is JSON if valid, otherwise
+    /// text. Repeatable
+    #[arg(long = "property", value_name = "KEY=VALUE", value_parser = parse_property)]
+    pub properties: Vec<(String, Value)>,
+    /// Property with a text value; both are taken exactly as given. Repeatable
+    #[arg(long, num_args = 2, value_names = ["KEY", "TEXT"], allow_hyphen_values = true)]
+    pub property_text: Vec<String>,
+    /// Property with a JSON value; the key is taken exactly as given. Repeatable
+    #[arg(long, num_args = 2, value_names = ["KEY", "JSON"], allow_hyphen_values = true)]
+    pub property_json: Vec<String>,
     #[command(flatten)]
     pub ends: EndsArgs,
 }
@@ -146,7 +164,48 @@ impl EdgeArgs {
     }
 }
 
+impl AssociateArgs {
+    /// The write, if it has properties or replaces.
+    fn edge_write(&self) -> Result<Option<v1::EdgeWrite>, Failure> {
+        let mut properties =
+            all_properties(&self.properties, &self.property_text, &self.property_json)?;
+        if let Some(source) = &self.source
+            && properties.insert(SOURCE.into(), json!(source)).is_some()
+        {
+            let message = "the source is given twice: with --source and as a property";
+            return Err(Failure::usage(message, "--source TEXT alone"));
+        }
+        if properties.is_empty() && !self.replace {
+            return Ok(None);
+        }
+        if self.edge.durability == DurabilityArg::Local {
+            let message = "properties, --source and --replace need a majority of the replicas";
+            return Err(Failure::usage(message, "--durability majority"));
+        }
+        let v1::EdgeRef { from, to, relation } = self.edge.edge();
+        let properties = properties.into_iter();
+        Ok(Some(v1::EdgeWrite {
+            from,
+            to,
+            relation,
+            weight: Some(self.weight),
+            confidence: Some(self.confidence),
+            properties: properties.map(|(key, json)| (key, json.into())).collect(),
+            replace: self.replace,
+        }))
+    }
+}
+
 pub async fn associate(args: &AssociateArgs, client_args: &ClientArgs) -> Result<Exit, Failure> {
+    if let edge @ Some(_) = args.edge_write()? {
+        let request = v1::PutEdgeRequest {
+            edge,
+            ..Default::default()
+        };
+        let space = client_args.connect()?.space(&args.edge.space);
+        let done = space.put_edge_checked(request, args.ends.policy()).await?;
+        return (args.edge).report(client_args, "associated", &done.answer, Some(&done.ends));
+    }
     let request = v1::AssociateRequest {
         edge: Some(args.edge.edge()),
         weight: Some(args.weight),
@@ -232,16 +291,28 @@ fn neighbors_text(args: &NeighborsArgs, answer: &v1::NeighborsResponse) -> Strin
     if answer.edges.is_empty() {
         return format!("{} has no matching associations", escape(&args.id));
     }
+    let header = [
+        ">WEIGHT",
+        ">EVIDENCE",
+        "FROM",
+        "RELATION",
+        "TO",
+        "PROPERTIES",
+    ];
+    let has_properties = answer.edges.iter().any(|edge| !edge.properties.is_empty());
+    let header = &header[..header.len() - usize::from(!has_properties)];
     let rows = answer.edges.iter().map(|edge| {
-        vec![
+        let mut row = vec![
             decimal(edge.weight),
             decimal(edge.evidence),
             edge.from.clone(),
             edge.relation.clone(),
             edge.to.clone(),
-        ]
+        ];
+        row.extend(has_properties.then(|| brief(&json!(edge.json_properties()).to_string())));
+        row
     });
-    let mut text = table(&[">WEIGHT", ">EVIDENCE", "FROM", "RELATION", "TO"], rows);
+    let mut text = table(header, rows);
     if answer.truncated {
         text.push_str(&format!(
             "\n\nthere are more results; try: --limit {}",

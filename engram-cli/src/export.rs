@@ -1,6 +1,6 @@
 //! `engram export`: a directory that `engram import` reads back.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{BufWriter, Write as _};
 use std::path::{Path, PathBuf};
@@ -128,6 +128,14 @@ struct WithTimes<'a, T> {
     updated_millis: i64,
 }
 
+#[derive(Serialize)]
+struct WithProperties<'a> {
+    #[serde(flatten)]
+    line: &'a EdgeLine,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    properties: BTreeMap<String, serde_json::Value>,
+}
+
 /// The files of an export.
 struct Writer {
     directory: PathBuf,
@@ -235,9 +243,12 @@ impl Writer {
             self.written.edges += 1;
             &mut self.edges
         };
+        let mut properties = edge.json_properties();
         EdgeLine::of(edge).iter().try_for_each(|line| {
+            // The first line of an association carries its properties.
+            let properties = std::mem::take(&mut properties);
             let line = WithTimes {
-                line,
+                line: &WithProperties { line, properties },
                 created_millis: None,
                 updated_millis: edge.updated_millis,
             };

@@ -1,7 +1,7 @@
 //! `engram forget --filter`.
 
 use clap::Args;
-use engram_client::{SpaceClient, types as v1};
+use engram_client::{Outcome, SpaceClient, types as v1};
 use serde_json::json;
 
 use super::context::ClientArgs;
@@ -47,28 +47,35 @@ pub(super) async fn run(
     let request = v1::ForgetWhereRequest {
         filter: filter.to_owned(),
         purge: args.purge,
+        detach: args.detach,
         ..Default::default()
     };
-    let mut forgotten = 0;
+    let (mut forgotten, mut detached) = (0, 0);
     loop {
-        let answer = space.forget_where(request.clone()).await.map_err(|error| {
+        let answer = space.forget_where(request.clone()).await.map_err(|mut error| {
+            let has_progress = forgotten + detached > 0;
+            if has_progress {
+                error.outcome = Outcome::Unknown;
+            }
             let mut failure = Failure::from(error);
-            if forgotten > 0 {
-                let done = format!("{forgotten} memories were forgotten before this error");
+            if has_progress {
+                let done = format!("{forgotten} memories and {detached} incoming associations were removed before this error");
                 failure.message = format!("{done}: {}", failure.message);
                 "the same command again, which removes the rest".clone_into(&mut failure.next);
             }
             failure
         })?;
         forgotten += answer.forgotten;
+        detached += answer.detached;
         if answer.complete {
             break;
         }
     }
-    let value = json!({ "forgotten": forgotten, "purging": args.purge && forgotten > 0 });
-    client_args
-        .output
-        .print(&value, || format!("memories forgotten: {forgotten}"))?;
+    let value = json!({ "forgotten": forgotten, "detached": detached, "purging": args.purge && forgotten > 0 });
+    client_args.output.print(&value, || match detached {
+        0 => format!("memories forgotten: {forgotten}"),
+        _ => format!("memories forgotten: {forgotten}\nincoming associations removed: {detached}"),
+    })?;
     Ok(Exit::Ok)
 }
 

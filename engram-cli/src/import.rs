@@ -50,6 +50,10 @@ pub struct ImportArgs {
     /// that already exist are left unchanged
     #[arg(long, conflicts_with = "bulk")]
     pub keep_times: bool,
+    /// Replace the evidence and properties of each listed association instead of adding to them,
+    /// so that the import can be repeated. Several lines for one association still add up
+    #[arg(long, conflicts_with_all = ["bulk", "keep_times", "from"])]
+    pub replace: bool,
     /// Reject an association unless both of its memories exist or are in this import
     #[arg(long)]
     pub require_ends: bool,
@@ -125,6 +129,7 @@ pub async fn run(
             (false, true) => EndsRule::Count,
         },
         keep_times: args.keep_times || args.from.is_some(),
+        replace: args.replace,
         embedding_model: space.embedding_model,
     };
     let (counts, findings) = if args.bulk {

@@ -23,6 +23,7 @@ mod list;
 pub mod memory;
 pub mod output;
 pub mod recall;
+mod replace_edges;
 pub mod space;
 pub mod spread;
 pub mod text;

@@ -98,9 +98,12 @@ pub struct ForgetArgs {
     #[arg(long, value_name = "VERSION")]
     pub expected_version: Option<u64>,
     /// Also erase it from the index, log and snapshots of every replica, but not from backups;
-    /// `engram space describe` shows when the purge is complete
+    /// `engram space describe` shows when the purge is complete. Implies --detach
     #[arg(long)]
     pub purge: bool,
+    /// Also remove the associations that point to it; after a failure, run the command again
+    #[arg(long)]
+    pub detach: bool,
 }
 
 fn parse_edge(text: &str) -> Result<(String, String), String> {
@@ -305,17 +308,25 @@ pub async fn forget(args: &ForgetArgs, client_args: &ClientArgs) -> Result<Exit,
         purge: args.purge,
         ..Default::default()
     };
-    let answer = client_args
-        .connect()?
-        .space(&args.space)
-        .forget_with(request)
-        .await?;
-    let value = json!({ "id": args.id, "existed": answer.existed, "purging": args.purge });
+    let space = client_args.connect()?.space(&args.space);
+    let (existed, detached) = if args.detach {
+        let answer = space.forget_and_detach(request).await?;
+        (answer.existed, Some(answer.detached))
+    } else {
+        (space.forget_with(request).await?.existed, None)
+    };
+    let mut value = json!({ "id": args.id, "existed": existed, "purging": args.purge });
+    if let Some(detached) = detached {
+        value["detached"] = detached.into();
+    }
     client_args.output.print(&value, || {
-        let forgot = match answer.existed {
+        let mut forgot = match existed {
             true => format!("forgot {}", escape(&args.id)),
             false => format!("{}: no such memory", escape(&args.id)),
         };
+        if let Some(detached) = detached {
+            forgot = format!("{forgot}\nincoming associations removed: {detached}");
+        }
         match args.purge {
             true => format!(
                 "{forgot}\nthe purge is in progress; try: engram space describe {}\nbackups are not purged",
@@ -324,7 +335,7 @@ pub async fn forget(args: &ForgetArgs, client_args: &ClientArgs) -> Result<Exit,
             false => forgot,
         }
     })?;
-    Ok(if answer.existed {
+    Ok(if existed || detached.is_some_and(|count| count > 0) {
         Exit::Ok
     } else {
         Exit::Negative

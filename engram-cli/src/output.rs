@@ -182,14 +182,18 @@ pub fn memory_json(memory: &v1::Memory) -> Value {
 
 #[must_use]
 pub fn edge_json(edge: &v1::Edge) -> Value {
-    json!({
+    let mut value = json!({
         "from": edge.from,
         "to": edge.to,
         "relation": edge.relation,
         "weight": edge.weight,
         "evidence": edge.evidence,
         "updated_millis": edge.updated_millis,
-    })
+    });
+    if !edge.properties.is_empty() {
+        value["properties"] = json!(edge.json_properties());
+    }
+    value
 }
 
 #[must_use]

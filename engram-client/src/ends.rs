@@ -69,6 +69,23 @@ impl SpaceClient {
         self.checked(&ends, policy, write, check_limit).await
     }
 
+    /// [`Self::put_edge`], with a check that both ends exist.
+    ///
+    /// # Errors
+    /// As [`Self::associate_checked`].
+    pub async fn put_edge_checked(
+        &self,
+        request: v1::PutEdgeRequest,
+        policy: EndsPolicy,
+    ) -> Result<Checked<v1::EdgeChangeResponse>, Error> {
+        let edge = request.edge.iter();
+        let ends: Vec<String> = edge
+            .flat_map(|it| [it.from.clone(), it.to.clone()])
+            .collect();
+        let write = Box::pin(self.put_edge(request));
+        self.checked(&ends, policy, write, check_limit).await
+    }
+
     /// [`Self::strengthen`], with a check that both ends exist.
     ///
     /// # Errors

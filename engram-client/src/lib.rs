@@ -23,6 +23,7 @@ mod builder;
 mod call;
 mod client;
 mod contact;
+mod edge_edits;
 mod edits;
 mod ends;
 mod error;

@@ -11,8 +11,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::storage::TableRef;
 use crate::types::{
-    ClientId, EdgeContext, EdgeKey, Embedding, Hlc, MarkId, MemoryId, OverlayDot, PropertyValue,
-    Relation, Release, RequestId, Sequence, SlotRange, SpaceConfig, Unit, Values,
+    ClientId, EdgeContext, EdgeKey, Embedding, HashSlot, Hlc, MarkId, MemoryHash, MemoryId,
+    OverlayDot, PropertyValue, Relation, Release, RequestId, Sequence, SlotRange, SpaceConfig,
+    Unit, Values,
 };
 
 /// One entry of a partition's log. Each applied command, whatever its outcome, takes one sequence.
@@ -101,24 +102,34 @@ pub enum Op {
     Update(Update),
     /// Removes a memory and its out-edges if it has expired by the stamp of the write.
     Expire(MemoryId),
+    PutEdge(PutEdge),
+    ReplaceEdges(ReplaceEdges),
+    Detach(Detach),
+    /// As `RestoreEdge`, for an edge that has properties.
+    RestoreEdgeWithProperties(RestoreEdge, Values),
 }
 
 /// What routing and applying need to know about an operation. Each match is exhaustive, so a new
 /// operation does not compile before it has answered all of them.
 impl Op {
-    /// The memory whose partition takes the operation.
+    /// A hash slot of the partition that takes the operation.
     #[must_use]
-    pub fn home(&self) -> &MemoryId {
-        match self {
+    pub fn home(&self) -> HashSlot {
+        let id = match self {
+            Self::Detach(detach) => return detach.slot,
             Self::Remember(Remember { id, .. })
             | Self::Forget(Forget { id, .. })
             | Self::Update(Update { id, .. })
             | Self::Expire(id) => id,
             Self::Associate(Associate { from, .. })
             | Self::Dissociate(Dissociate { from, .. })
+            | Self::PutEdge(PutEdge { from, .. })
+            | Self::ReplaceEdges(ReplaceEdges { from, .. })
+            | Self::RestoreEdgeWithProperties(RestoreEdge { from, .. }, _)
             | Self::RestoreEdge(RestoreEdge { from, .. }) => from,
             Self::RestoreMemory(restore) => &restore.memory.id,
-        }
+        };
+        id.hash_slot()
     }
 
     /// The first release that can apply it.
@@ -128,7 +139,12 @@ impl Op {
             Self::Remember(memory) | Self::RestoreMemory(RestoreMemory { memory, .. }) => {
                 memory.release()
             }
-            Self::Update(_) | Self::Expire(_) => Release::SECOND,
+            Self::Update(_)
+            | Self::Expire(_)
+            | Self::PutEdge(_)
+            | Self::ReplaceEdges(_)
+            | Self::Detach(_)
+            | Self::RestoreEdgeWithProperties(..) => Release::SECOND,
             Self::Forget(_) | Self::Associate(_) | Self::Dissociate(_) | Self::RestoreEdge(_) => {
                 Release::FIRST
             }
@@ -144,6 +160,27 @@ impl Op {
             | Self::Associate(_)
             | Self::RestoreMemory(_)
             | Self::RestoreEdge(_)
+            | Self::Update(_)
+            | Self::Expire(_)
+            | Self::PutEdge(_)
+            | Self::ReplaceEdges(_)
+            | Self::Detach(_)
+            | Self::RestoreEdgeWithProperties(..) => false,
+        }
+    }
+
+    /// Whether the leader first brings the overlay deltas of its edges into the log.
+    #[must_use]
+    pub fn follows_adoption(&self) -> bool {
+        match self {
+            Self::PutEdge(_) | Self::ReplaceEdges(_) | Self::Detach(_) => true,
+            Self::Remember(_)
+            | Self::Forget(_)
+            | Self::Associate(_)
+            | Self::Dissociate(_)
+            | Self::RestoreMemory(_)
+            | Self::RestoreEdge(_)
+            | Self::RestoreEdgeWithProperties(..)
             | Self::Update(_)
             | Self::Expire(_) => false,
         }
@@ -161,7 +198,11 @@ impl Op {
             | Self::Associate(_)
             | Self::Dissociate(_)
             | Self::RestoreEdge(_)
-            | Self::Expire(_) => false,
+            | Self::Expire(_)
+            | Self::PutEdge(_)
+            | Self::ReplaceEdges(_)
+            | Self::Detach(_)
+            | Self::RestoreEdgeWithProperties(..) => false,
         }
     }
 }
@@ -286,6 +327,38 @@ pub struct Dissociate {
     pub context: EdgeContext,
 }
 
+/// Adds one observation to an edge, and sets properties of the edge (ADR 0022).
+#[derive(Clone, Debug, PartialEq)]
+pub struct PutEdge {
+    pub from: MemoryId,
+    pub edge: OutEdge,
+    pub properties: Values,
+    /// First removes the evidence and the properties that the edge has.
+    pub replace: bool,
+}
+
+/// Replaces the out-edges of a memory whose `source` property is this text. An edge of another
+/// source, or of none, stays as it is, even if it is listed.
+#[derive(Clone, Debug, PartialEq)]
+pub struct ReplaceEdges {
+    pub from: MemoryId,
+    pub source: String,
+    /// Distinct edges, each with its other properties.
+    pub edges: Vec<(OutEdge, Values)>,
+}
+
+/// Removes edges of one partition that point to these memories, up to
+/// [`EDGES_PER_DETACH_MAX`](crate::limits::EDGES_PER_DETACH_MAX).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Detach {
+    /// Any slot of the partition.
+    pub slot: HashSlot,
+    /// Hashes, so that a purged id is not written to the logs of other partitions.
+    pub targets: BTreeSet<MemoryHash>,
+    /// What is removed is to leave the log and the snapshots, too.
+    pub purge: bool,
+}
+
 /// Stores a memory of a backup as it was then. One that is there already is left alone.
 #[derive(Clone, Debug, PartialEq)]
 pub struct RestoreMemory {
@@ -380,8 +453,20 @@ pub enum OpOutcome {
     },
     /// An [`Update`] of a memory that does not exist. One that applies is `Remembered`.
     NoSuchMemory,
-    /// An [`Update`] that would leave too many labels or properties; nothing changed.
+    /// An [`Update`] or a [`PutEdge`] that would leave too many labels or properties; nothing
+    /// changed.
     OverLimit,
+    EdgesReplaced {
+        /// Edges of the source that were not listed again.
+        removed: u64,
+        /// Positions of the listed edges that exist with another source or none.
+        skipped: Vec<u32>,
+    },
+    Detached {
+        removed: u64,
+        /// No edge to the targets is left in the partition.
+        complete: bool,
+    },
 }
 
 /// Why an operation changed nothing. Only what depends on state is decided at apply; the form of

@@ -34,6 +34,14 @@ pub const DIMENSION_MIN: u32 = 1;
 pub const DIMENSION_MAX: u32 = 4096;
 /// Out-edges that one `remember` may carry.
 pub const EDGES_PER_REMEMBER_MAX: usize = 1024;
+/// Properties on one association.
+pub const EDGE_PROPERTIES_MAX: usize = 64;
+/// All property keys and values of one association, in bytes.
+pub const EDGE_PROPERTIES_BYTES_MAX: usize = 16 << 10;
+/// Out-edges that one replacement by source may carry.
+pub const EDGES_PER_REPLACE_MAX: usize = 4096;
+/// Incoming edges that one log entry removes when memories are detached.
+pub const EDGES_PER_DETACH_MAX: usize = 1024;
 /// Operations in one log entry of one partition.
 pub const OPS_PER_COMMAND_MAX: usize = 4096;
 /// Encoded size of one log entry, in bytes.

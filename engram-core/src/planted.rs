@@ -399,6 +399,11 @@ pub const REGISTRY: &[Bug] = &[
         "edges: observations that no removal had seen are gone",
     ),
     bug(
+        "removal-keeps-properties",
+        "a removed edge leaves its properties behind, and shows them when it is added again",
+        "overlays: an edge has properties that the operations do not give it",
+    ),
+    bug(
         "removal-misses-what-is-beside",
         "a removal names what the log has, and not what is held beside it",
         "overlays: a removal spares evidence that its issuer had seen",

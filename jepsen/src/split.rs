@@ -366,7 +366,7 @@ impl Splittable {
             let answer = space.neighbors(request).await?;
             for edge in answer.edges {
                 let name = name(&edge.from, &edge.to, &edge.relation);
-                let (weight, evidence) = (edge.weight, edge.evidence);
+                let (weight, evidence) = edge.stored();
                 found.insert(name, Found { weight, evidence });
             }
         }

@@ -7,6 +7,7 @@
 //! batch says that it is the last, so that a thread that fails is not taken for the end of the source.
 
 use engram_client::types as v1;
+use engram_core::types::Values;
 use tokio::sync::mpsc;
 
 use super::jsonl::BadLine;
@@ -25,7 +26,7 @@ pub(super) const AHEAD_MAX: usize = 2;
 /// What a line says.
 pub(super) enum Item {
     Memory(v1::Memory, Times),
-    Edge(v1::ImportEdge, Times),
+    Edge(v1::ImportEdge, Values, Times),
 }
 
 /// A line by itself.
@@ -77,6 +78,8 @@ pub(super) struct Refused {
 pub(super) struct Batch {
     pub memories: Vec<v1::Memory>,
     pub edges: Vec<v1::ImportEdge>,
+    /// One for each association.
+    pub properties: Vec<Values>,
     /// One for each item.
     pub times: Vec<Times>,
     pub origins: Origins,
@@ -97,7 +100,8 @@ impl Batch {
                 self.memories.push(memory);
                 self.times.push(times);
             }
-            Item::Edge(edge, times) => {
+            Item::Edge(edge, properties, times) => {
+                self.properties.push(properties);
                 self.edges.push(edge);
                 self.times.push(times);
             }
@@ -109,11 +113,16 @@ impl Batch {
     pub fn refuse_edges(&mut self, code: &str, reason: impl Fn(&v1::ImportEdge) -> Option<String>) {
         let origins = std::mem::take(&mut self.origins);
         let edges = std::mem::take(&mut self.edges).into_iter();
+        let edges = edges.zip(std::mem::take(&mut self.properties));
         let edges = edges.zip(std::mem::take(&mut self.times));
         let origins = (0..).map_while(|position| origins.get(position));
-        for ((edge, times), origin) in edges.zip(origins) {
+        for (((edge, properties), times), origin) in edges.zip(origins) {
             match reason(&edge) {
-                None => self.add(Item::Edge(edge, times), origin.line, &origin.text),
+                None => self.add(
+                    Item::Edge(edge, properties, times),
+                    origin.line,
+                    &origin.text,
+                ),
                 Some(reason) => self.refused.push(Refused {
                     origin,
                     code: code.to_owned(),
@@ -132,6 +141,7 @@ impl Batch {
             let before = lines.partition_point(|(line, _)| *line < first.origin.line);
             self.origins.lines.truncate(before);
             self.edges.truncate(before);
+            self.properties.truncate(before);
             self.times.truncate(before);
         }
     }

@@ -12,7 +12,7 @@ use indicatif::ProgressBar;
 
 use super::batches::{Item, batches};
 use super::ends::{Ends, id_key};
-use super::jsonl::{BadLine, Embeddings};
+use super::jsonl::{BadLine, Embeddings, bad};
 use super::load::{
     Findings, Input, LoadError, OnError, Rules, Source, edge, io_error, memory, report, unfinished,
 };
@@ -47,6 +47,17 @@ pub fn name_of(load: [u8; 16]) -> String {
     uuid::Uuid::from_bytes(load).to_string()
 }
 
+/// The tables of a bulk load have no place for the properties of an association.
+fn plain_edge(line: &str, row: Option<Vec<f32>>) -> Result<Item, BadLine> {
+    match edge(line, row)? {
+        Item::Edge(_, properties, _) if !properties.is_empty() => Err(bad(
+            "INVALID_PROPERTY",
+            "a bulk load cannot store the properties of an association; import it without --bulk",
+        )),
+        item => Ok(item),
+    }
+}
+
 impl Filler {
     /// # Errors
     /// See [`LoadError`].
@@ -73,7 +84,7 @@ impl Filler {
         }
         if let Some(source) = input.edges {
             let checks = (&mut ends, &mut findings);
-            self.send("edges", source, edge, &mut load, checks, rejects)
+            self.send("edges", source, plain_edge, &mut load, checks, rejects)
                 .await?;
         }
         findings.ends = ends.into_missing();

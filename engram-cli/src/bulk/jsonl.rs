@@ -37,9 +37,9 @@ pub struct MemoryLine {
     pub expires_at_millis: Option<i64>,
 }
 
-/// An association as a line of JSON.
+/// An association without properties as a line of JSON.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(from = "EdgeRecord")]
+#[serde(try_from = "EdgeRecord")]
 pub struct EdgeLine {
     pub from: String,
     pub to: String,
@@ -165,7 +165,7 @@ fn check_embedding(components: &[f32], embeddings: Embeddings) -> Result<(), Bad
 }
 
 /// The code that the server has for it.
-fn code_of(error: &MemoryError) -> &'static str {
+pub(super) fn code_of(error: &MemoryError) -> &'static str {
     match error {
         MemoryError::TooLarge { .. } => "TOO_LARGE",
         MemoryError::EmptyLabel => "EMPTY_LABEL",
@@ -242,14 +242,17 @@ impl EdgeLine {
     #[must_use]
     pub fn of(edge: &v1::Edge) -> Vec<Self> {
         let mut lines = Vec::new();
-        let mut evidence = edge.evidence;
+        let (weight, mut evidence) = edge.stored();
+        // The shortest decimal with the same bits, so that the copy is exact.
+        let decimal =
+            |stored: f64| Unit::from_f64(stored.clamp(0.0, 1.0)).map_or(stored, Unit::to_decimal);
         loop {
             lines.push(Self {
                 from: edge.from.clone(),
                 to: edge.to.clone(),
                 relation: edge.relation.clone(),
-                weight: Some(edge.weight.clamp(0.0, 1.0)),
-                confidence: Some(evidence.clamp(0.0, 1.0)),
+                weight: Some(decimal(weight)),
+                confidence: Some(decimal(evidence)),
             });
             evidence -= 1.0;
             if evidence <= 0.0 || evidence.is_nan() {

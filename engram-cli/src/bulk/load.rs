@@ -7,13 +7,14 @@ use std::io::{BufReader, Read};
 use std::path::Path;
 use std::time::Duration;
 
-use engram_client::{BatchReport, Importer, SpaceClient};
+use engram_client::{BatchReport, Importer, Outcome, SpaceClient, types as v1};
 use indicatif::ProgressBar;
 use tokio::sync::mpsc;
 
 use super::batches::{Batch, Item, Origin, Origins, Refused, batches};
+use super::edge_writes::{Replaced, writes};
 use super::ends::{Ends, EndsRule, IdKey, MissingEnds, id_key};
-use super::jsonl::{BadLine, EdgeLine, Embeddings, MemoryLine, bad};
+use super::jsonl::{BadLine, Embeddings, MemoryLine, bad};
 use super::npy::{NpyError, NpyReader};
 use super::progress::Progress;
 use super::record::{EdgeRecord, MemoryRecord, Times, read};
@@ -65,6 +66,8 @@ pub(crate) struct Rules {
     pub missing_ends: EndsRule,
     /// Store the timestamps of the records, and leave existing records unchanged.
     pub keep_times: bool,
+    /// The first line of each association replaces what the space has of it.
+    pub replace: bool,
     /// The embedding model of the space; empty if it has none.
     pub embedding_model: String,
 }
@@ -307,7 +310,8 @@ pub(super) fn memory(
 pub(super) fn edge(line: &str, _row: Option<Vec<f32>>) -> Result<Item, BadLine> {
     let record = read::<EdgeRecord>(line)?;
     let times = record.times();
-    Ok(Item::Edge(EdgeLine::from(record).into_edge()?, times))
+    let (line, properties) = record.into_parts()?;
+    Ok(Item::Edge(line.into_edge()?, properties, times))
 }
 
 /// How to load.
@@ -354,6 +358,7 @@ impl Loader {
         let mut totals = Totals {
             ends: Ends::of_space(rule, self.space.clone()),
             findings: Findings::default(),
+            replaced: rules.replace.then(Replaced::default),
             stored: 0,
             rejects,
         };
@@ -391,6 +396,7 @@ impl Loader {
 struct Totals<'a> {
     ends: Ends,
     findings: Findings,
+    replaced: Option<Replaced>,
     stored: u64,
     rejects: &'a mut Rejects,
 }
@@ -406,6 +412,7 @@ struct Sent {
 /// One source on its way into the space.
 struct Run<'a, 'b> {
     file: String,
+    space: SpaceClient,
     importer: Importer,
     on_error: OnError,
     totals: &'a mut Totals<'b>,
@@ -429,6 +436,7 @@ impl<'a, 'b> Run<'a, 'b> {
         let timed = || Timed::new(loader.embeddings, loader.seams.clock.wall_millis());
         Ok(Self {
             file: source.name.clone(),
+            space: loader.space.clone(),
             importer: loader.space.importer().in_flight(loader.in_flight),
             on_error: loader.on_error,
             totals,
@@ -483,6 +491,11 @@ impl<'a, 'b> Run<'a, 'b> {
         if under_way.any(|id| distinct.contains(id)) {
             self.drain().await?;
         }
+        let replaces = self.totals.replaced.is_some() && !batch.edges.is_empty();
+        let has_properties = batch.properties.iter().any(|values| !values.is_empty());
+        if self.timed.is_none() && (replaces || has_properties) {
+            return self.send_alone(batch).await;
+        }
         let reports = if let Some(timed) = &mut self.timed {
             batch.is_last |= self.stopped.is_some();
             let (chunk, origins) = timed
@@ -502,6 +515,42 @@ impl<'a, 'b> Run<'a, 'b> {
         reports
             .into_iter()
             .try_for_each(|report| self.report(report))
+    }
+
+    /// Sends associations whose order matters, with no other batch under way.
+    async fn send_alone(&mut self, batch: Batch) -> Result<(), LoadError> {
+        self.drain().await?;
+        self.totals.findings.note_dropped_times(&batch);
+        let edges = writes(
+            batch.edges,
+            &batch.properties,
+            self.totals.replaced.as_mut(),
+        );
+        let stored = self.totals.stored;
+        let request = v1::ImportEdgesRequest {
+            edges: edges.map_err(|error| after_storing(io_error(&self.file)(error), stored))?,
+            ..Default::default()
+        };
+        let ack = self
+            .space
+            .import_edges(request)
+            .await
+            .map_err(|mut error| {
+                if stored > 0 {
+                    error.outcome = Outcome::Unknown;
+                    error.message += &format!("; {stored} records were stored before this error");
+                }
+                error
+            })?;
+        self.sent.push_back(Sent {
+            origins: batch.origins,
+            ids: Vec::new(),
+        });
+        self.report(BatchReport {
+            edges: ack.edges,
+            rejected: ack.rejected,
+            ..Default::default()
+        })
     }
 
     /// Waits for the answers to all batches under way.

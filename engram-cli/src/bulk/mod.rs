@@ -5,6 +5,7 @@
 mod batches;
 pub mod colocate;
 pub(super) mod decode;
+mod edge_writes;
 pub(super) mod ends;
 pub mod fill;
 pub mod jsonl;

@@ -2,12 +2,16 @@
 //! timestamps, and the ways in which pandas and Python write a missing value.
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 
+use engram_client::types as v1;
+use engram_core::edges::check_properties;
+use engram_core::types::{Value, Values};
 use serde::de::{DeserializeOwned, Error as _};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::value::RawValue;
 
-use super::jsonl::{BadLine, EdgeLine, MemoryLine, bad, parse};
+use super::jsonl::{BadLine, EdgeLine, MemoryLine, bad, code_of, parse};
 use super::lines::string_length;
 
 /// Latest timestamp that can be stored, in milliseconds since the Unix epoch.
@@ -74,6 +78,12 @@ pub(crate) struct EdgeRecord {
     relation: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     weight: Option<f64>,
+    #[serde(
+        default,
+        deserialize_with = "or_default",
+        skip_serializing_if = "BTreeMap::is_empty"
+    )]
+    properties: BTreeMap<String, Box<RawValue>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     confidence: Option<f64>,
     #[serde(
@@ -139,19 +149,7 @@ impl TryFrom<MemoryRecord> for MemoryLine {
     type Error = BadLine;
 
     fn try_from(record: MemoryRecord) -> Result<Self, BadLine> {
-        let mut properties = BTreeMap::new();
-        // pandas writes null for a column that a row does not have. In a record of an export, which
-        // has a timestamp, null is a value that was stored.
-        let is_exported = record.updated_millis.is_some();
-        for (key, raw) in record.properties {
-            if raw.get() == "null" && !is_exported {
-                continue;
-            }
-            check_exact(&key, raw.get())?;
-            let value = serde_json::from_str(raw.get())
-                .map_err(|error| bad("INVALID_PROPERTY", format!("property {key:?}: {error}")))?;
-            properties.insert(key, value);
-        }
+        let properties = parse_properties(record.properties, record.updated_millis.is_some())?;
         Ok(Self {
             id: record.id,
             content: record.content,
@@ -165,16 +163,56 @@ impl TryFrom<MemoryRecord> for MemoryLine {
     }
 }
 
-impl From<EdgeRecord> for EdgeLine {
-    fn from(record: EdgeRecord) -> Self {
-        Self {
-            from: record.from,
-            to: record.to,
-            relation: record.relation,
-            weight: record.weight,
-            confidence: record.confidence,
+impl EdgeRecord {
+    /// The association and its properties, which are checked as the server would.
+    pub(super) fn into_parts(self) -> Result<(EdgeLine, Values), BadLine> {
+        let mut properties = Values::new();
+        for (key, json) in parse_properties(self.properties, self.updated_millis.is_some())? {
+            let invalid = |error: &dyn Display| bad("INVALID_PROPERTY", error);
+            let value = Value::try_from(v1::Value::from(json)).map_err(|error| invalid(&error))?;
+            value.check(&key).map_err(|error| invalid(&error))?;
+            properties.insert(key, value);
+        }
+        check_properties(&properties).map_err(|error| bad(code_of(&error), error))?;
+        let line = EdgeLine {
+            from: self.from,
+            to: self.to,
+            relation: self.relation,
+            weight: self.weight,
+            confidence: self.confidence,
+        };
+        Ok((line, properties))
+    }
+}
+
+impl TryFrom<EdgeRecord> for EdgeLine {
+    type Error = BadLine;
+
+    fn try_from(record: EdgeRecord) -> Result<Self, BadLine> {
+        match record.into_parts()? {
+            (line, properties) if properties.is_empty() => Ok(line),
+            _ => Err(bad("MALFORMED_LINE", "an EdgeLine cannot hold properties")),
         }
     }
+}
+
+/// pandas writes null for a column that a row does not have. In a record of an export, which has a
+/// timestamp, null is a value that was stored.
+fn parse_properties(
+    unparsed: BTreeMap<String, Box<RawValue>>,
+    is_exported: bool,
+) -> Result<BTreeMap<String, serde_json::Value>, BadLine> {
+    let mut properties = BTreeMap::new();
+    for (key, raw) in unparsed {
+        if raw.get() == "null" && !is_exported {
+            continue;
+        }
+        check_exact(&key, raw.get())?;
+        let value = serde_json::from_str(raw.get())
+            .map_err(|error| bad("INVALID_PROPERTY", format!("property {key:?}: {error}")))?;
+        properties.insert(key, value);
+    }
+    Ok(properties)
 }
 
 /// Rejects JSON that holds an integer beyond 64 bits which a float would round.

@@ -9,7 +9,7 @@ use std::fmt::Display;
 use engram_client::types as v1;
 use engram_core::command::{EvidenceSums, Expected, Op, Remember, RestoreEdge, RestoreMemory};
 use engram_core::kernel::normalise;
-use engram_core::types::{Embedding, Hlc, MemoryId, Metric, Relation, Unit};
+use engram_core::types::{Embedding, Hlc, MemoryId, Metric, Relation, Unit, Values};
 use engram_proto::convert::{ChunkBuilder, properties_from_api};
 
 use super::batches::{Batch, Origin, Origins};
@@ -29,6 +29,7 @@ pub(super) struct Timed {
 
 struct OpenEdge {
     edge: v1::ImportEdge,
+    properties: Values,
     origin: Origin,
     /// Sum of weight x confidence, in multiples of 2^-64.
     products: u128,
@@ -57,11 +58,13 @@ impl Timed {
         }
         let mut closed = Vec::new();
         let origins = (0..).map_while(|position| batch.origins.get(position));
-        for ((edge, times), origin) in batch.edges.into_iter().zip(batch.times).zip(origins) {
+        let edges = batch.edges.into_iter().zip(batch.properties);
+        for (((edge, properties), times), origin) in edges.zip(batch.times).zip(origins) {
             closed.extend(self.open.take_if(|open| !open.is_continued_by(&edge)));
             let (weight, confidence) = (unit(edge.weight)?, unit(edge.confidence)?);
             let open = self.open.get_or_insert(OpenEdge {
                 edge,
+                properties: Values::new(),
                 origin,
                 products: 0,
                 confidences: 0,
@@ -71,6 +74,7 @@ impl Timed {
             open.products += u128::from(weight.bits()) * u128::from(confidence.bits());
             open.confidences += u128::from(confidence.bits());
             open.count += 1;
+            open.properties.extend(properties);
             open.newest_millis = open
                 .newest_millis
                 .max(times.updated.unwrap_or(self.now_millis));
@@ -129,7 +133,7 @@ impl OpenEdge {
     }
 
     fn op(&self) -> Result<Op, BadLine> {
-        Ok(Op::RestoreEdge(RestoreEdge {
+        let restore = RestoreEdge {
             from: MemoryId::new(&self.edge.from).map_err(invalid)?,
             to: MemoryId::new(&self.edge.to).map_err(invalid)?,
             relation: Relation::new(&self.edge.relation)
@@ -141,7 +145,11 @@ impl OpenEdge {
                 count: self.count,
                 newest: Hlc::from_millis(self.newest_millis),
             },
-        }))
+        };
+        Ok(match self.properties.is_empty() {
+            true => Op::RestoreEdge(restore),
+            false => Op::RestoreEdgeWithProperties(restore, self.properties.clone()),
+        })
     }
 }
 

@@ -10,11 +10,16 @@
 //! arrival changes the value. Nothing here knows a clock, a float or a random number.
 
 mod decay;
+mod decimal;
+mod properties;
 mod record;
 mod state;
 mod value;
 
 pub use decay::decay_factor;
+pub use decimal::as_written;
+pub(crate) use properties::Properties;
+pub use properties::{SOURCE, check_properties};
 pub use record::{EdgeRecord, RecordError, digest, put_record};
 pub use state::{Base, Conflict, Contribution, EdgeState, Effect, FoldMark, Removal};
 pub use value::{EdgeValue, visible};

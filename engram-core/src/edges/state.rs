@@ -226,6 +226,17 @@ impl EdgeState {
         effect
     }
 
+    /// Removes all the evidence that the log has. Pending removals stay: what they cover may still
+    /// come.
+    pub(crate) fn clear(&mut self) -> Effect {
+        let changed = self.base.take().is_some() || !self.contributions.is_empty();
+        self.contributions.clear();
+        Effect {
+            changed,
+            conflict: None,
+        }
+    }
+
     /// Brings an overlay delta into the log state under its own dot. `log_context` is the log's
     /// context before; the caller puts the dot into it afterwards, whatever the effect was. A dot
     /// that the context covers already changes nothing.

@@ -21,6 +21,7 @@
 //! edges     p 01 h(to) h(from) relation           reverse index, empty
 //! edges     p 02 actor(16) n(8)                   overlay delta
 //! edges     p 03 h(from)                          removals of all out-edges that still wait
+//! edges     p 04 h(from) h(to) relation           properties of an edge (since 0.2)
 //! ```
 //!
 //! `p` is the partition id, `h` a memory's hash, `v` a vector id; integers are big-endian, so that
@@ -57,6 +58,7 @@ const EDGE: u8 = 0x00;
 const REVERSE: u8 = 0x01;
 const OVERLAY: u8 = 0x02;
 const SOURCE_REMOVALS: u8 = 0x03;
+const EDGE_PROPERTIES: u8 = 0x04;
 
 /// A half-open range of keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -351,6 +353,21 @@ pub fn source_removals(partition: PartitionId, from: MemoryHash) -> Vec<u8> {
 #[must_use]
 pub fn all_source_removals(partition: PartitionId) -> KeyRange {
     KeyRange::of_prefix(edges(partition, SOURCE_REMOVALS, &[]))
+}
+
+#[must_use]
+pub fn edge_properties(partition: PartitionId, key: &EdgeKey) -> Vec<u8> {
+    let relation = key.relation.as_str().as_bytes();
+    edges(
+        partition,
+        EDGE_PROPERTIES,
+        &[&key.from.0, &key.to.0, relation],
+    )
+}
+
+#[must_use]
+pub fn all_edge_properties(partition: PartitionId) -> KeyRange {
+    KeyRange::of_prefix(edges(partition, EDGE_PROPERTIES, &[]))
 }
 
 /// The last eight bytes of a key as a number: a vector id, a generation, a mark, a counter, a conflict.

@@ -26,7 +26,7 @@ use crate::keys;
 use crate::limits;
 use crate::planted;
 use crate::storage::{Batch, Draft, Durability, Family, Reader, StorageError};
-use crate::types::{EdgeContext, MarkId, MemoryHash, OverlayDot, PartitionId, Sequence};
+use crate::types::{EdgeContext, MarkId, MemoryHash, OverlayDot, PartitionId, Sequence, Values};
 
 /// Why a command was not applied. All of these stop the replica: the log holds what this program
 /// or this disk cannot follow.
@@ -512,7 +512,7 @@ fn apply_op(
     index: u32,
     op: &Op,
 ) -> Result<OpOutcome, StorageError> {
-    if !step.state.slots.contains(op.home().hash_slot()) {
+    if !step.state.slots.contains(op.home()) {
         return Ok(OpOutcome::Rejected(Rejection::NotInPartition));
     }
     let evidence = Evidence {
@@ -536,9 +536,13 @@ fn apply_op(
         Op::Expire(id) => Ok(OpOutcome::Forgotten {
             existed: expire(step, evidence, id)?,
         }),
-        Op::RestoreEdge(restore) => step
-            .restore_edge(restore)?
-            .map(|fresh| OpOutcome::Restored { fresh }),
+        Op::RestoreEdge(restore) => step.restore_edge_with(restore, &Values::new())?,
+        Op::RestoreEdgeWithProperties(restore, properties) => {
+            step.restore_edge_with(restore, properties)?
+        }
+        Op::PutEdge(put) => step.put_edge(put, evidence)?,
+        Op::ReplaceEdges(replace) => step.replace_edges(replace, evidence)?,
+        Op::Detach(detach) => Ok(step.detach(detach)?),
     };
     Ok(outcome.unwrap_or_else(OpOutcome::Rejected))
 }

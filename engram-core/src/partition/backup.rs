@@ -183,7 +183,7 @@ impl PartitionView {
         let Some(from) = from else {
             return Ok(Some(BackupRecord::WithoutSource));
         };
-        Ok(Some(BackupRecord::Kept(Op::RestoreEdge(RestoreEdge {
+        let restore = RestoreEdge {
             from: from.clone(),
             to,
             relation: key.relation.clone(),
@@ -193,6 +193,11 @@ impl PartitionView {
                 count: value.contributions,
                 newest: value.newest,
             },
-        }))))
+        };
+        let properties = self.properties_of(key)?;
+        Ok(Some(BackupRecord::Kept(match properties.is_empty() {
+            true => Op::RestoreEdge(restore),
+            false => Op::RestoreEdgeWithProperties(restore, properties),
+        })))
     }
 }

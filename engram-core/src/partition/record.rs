@@ -22,7 +22,7 @@ pub struct StateRecord {
     pub log_hash: [u8; 32],
     /// Sum mod 2^128 over memories, of key, record and embedding bits.
     pub memory_digest: u128,
-    /// Sum mod 2^128 over edge records and waiting removals.
+    /// Sum mod 2^128 over edge records, their properties and waiting removals.
     pub edge_digest: u128,
     pub memories: u64,
     /// Edges with evidence in the log.

@@ -109,9 +109,11 @@ impl PartitionView {
             sum = sum.wrapping_add(edges::digest(&key, &record.state));
         }
         let removals = keys::all_source_removals(self.partition);
-        for entry in read::range(&*self.reader, Family::Edges, &removals) {
-            let (key, value) = entry?;
-            sum = sum.wrapping_add(digest::of_record(&key, &value, &[]));
+        for range in [removals, keys::all_edge_properties(self.partition)] {
+            for entry in read::range(&*self.reader, Family::Edges, &range) {
+                let (key, value) = entry?;
+                sum = sum.wrapping_add(digest::of_record(&key, &value, &[]));
+            }
         }
         Ok(sum)
     }

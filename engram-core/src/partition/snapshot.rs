@@ -91,6 +91,7 @@ fn ranges(id: PartitionId) -> Vec<(Family, KeyRange)> {
         (Family::Edges, keys::all_edges(id)),
         (Family::Edges, keys::all_reverse_edges(id)),
         (Family::Edges, keys::all_source_removals(id)),
+        (Family::Edges, keys::all_edge_properties(id)),
     ]
 }
 

@@ -11,7 +11,7 @@ use super::record::{
     ConflictRecord, MemoryRecord, PurgeRecord, SourceRemovals, StateRecord, VectorRecord,
 };
 use super::touched::Touched;
-use crate::edges::EdgeRecord;
+use crate::edges::{EdgeRecord, Properties};
 use crate::index::VectorId;
 use crate::keys;
 use crate::limits;
@@ -29,6 +29,7 @@ pub struct Step<'a> {
     /// Boxed: most commands have one, and the map takes room for eleven.
     memories: BTreeMap<MemoryHash, Box<Touched<MemoryRecord>>>,
     pub edges: BTreeMap<EdgeKey, Touched<EdgeRecord>>,
+    pub edge_properties: BTreeMap<EdgeKey, Touched<Properties>>,
     pub removals: BTreeMap<MemoryHash, Touched<SourceRemovals>>,
     pub inserted: Vec<(VectorId, VectorRecord)>,
     pub killed: Vec<VectorId>,
@@ -77,6 +78,7 @@ impl<'a> Step<'a> {
             batch: Batch::new(),
             memories: BTreeMap::new(),
             edges: BTreeMap::new(),
+            edge_properties: BTreeMap::new(),
             removals: BTreeMap::new(),
             inserted: Vec::new(),
             killed: Vec::new(),
@@ -196,6 +198,7 @@ impl<'a> Step<'a> {
         self.write_conflicts(conflicts_before);
         self.write_memories()?;
         self.write_edges();
+        self.write_edge_properties();
         self.write_removals();
         for (id, record) in &self.inserted {
             let key = keys::vector(self.partition, id.0);

@@ -103,7 +103,13 @@ impl Step<'_> {
         let dot = self.next_dot();
         let removal = evidence.removal(self.possible(context));
         let log = self.log.clone();
-        self.change_edge(&key, to, |state| state.apply_removal(dot, removal, &log))
+        let seen = removal.context.clone();
+        let changed =
+            self.change_edge(&key, to, |state| state.apply_removal(dot, removal, &log))?;
+        if changed.is_ok() {
+            self.remove_properties(&key, &seen)?;
+        }
+        Ok(changed)
     }
 
     /// Stores an edge of a backup; `Ok(false)` when there is one already.
@@ -154,6 +160,7 @@ impl Step<'_> {
             self.load_edge(&key)?;
             // What waits is kept once, for the memory, not on every edge.
             self.change_found(&key, |state| state.apply_removal(dot, removal, &everything));
+            self.remove_properties(&key, &context)?;
         }
         if covers_context(&self.log, &context) {
             return Ok(());
@@ -192,7 +199,12 @@ impl Step<'_> {
             });
         } else {
             // A colliding target cannot be stored; the delta is dropped as the log would reject it.
-            let _collision = self.change_edge(&key, &delta.to, |state| state.adopt(delta, &log))?;
+            let changed = self.change_edge(&key, &delta.to, |state| state.adopt(delta, &log))?;
+            if let (Ok(()), EdgeChange::Remove { context }) = (changed, &delta.change)
+                && !log.covers(&dot)
+            {
+                self.remove_properties(&key, context)?;
+            }
         }
         self.settle_source_removals(key.from)
     }
@@ -269,7 +281,7 @@ impl Step<'_> {
     }
 
     /// Changes an edge that was loaded, if it is there.
-    fn change_found(&mut self, key: &EdgeKey, change: impl FnOnce(&mut EdgeState) -> Effect) {
+    pub fn change_found(&mut self, key: &EdgeKey, change: impl FnOnce(&mut EdgeState) -> Effect) {
         let Some(touched) = self.edges.get_mut(key) else {
             return;
         };
@@ -306,7 +318,7 @@ impl Step<'_> {
         Ok(found.is_some_and(|record| record.to != edge.to))
     }
 
-    fn load_edge(&mut self, key: &EdgeKey) -> Result<(), StorageError> {
+    pub fn load_edge(&mut self, key: &EdgeKey) -> Result<(), StorageError> {
         if self.edges.contains_key(key) {
             return Ok(());
         }
@@ -324,7 +336,7 @@ impl Step<'_> {
     }
 
     /// Edges out of a memory that storage holds or this command has touched.
-    fn out_edges(&self, from: MemoryHash) -> Result<Vec<EdgeKey>, StorageError> {
+    pub fn out_edges(&self, from: MemoryHash) -> Result<Vec<EdgeKey>, StorageError> {
         let range = keys::out_edges(self.partition, from);
         let mut found: Vec<EdgeKey> = self
             .edges

@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::MemoryHash;
+use super::{MemoryHash, MemoryId};
 use crate::limits::RELATION_BYTES_MAX;
 
 /// The type of an association: 1 to 128 bytes of UTF-8.
@@ -43,4 +43,15 @@ pub struct EdgeKey {
     pub from: MemoryHash,
     pub to: MemoryHash,
     pub relation: Relation,
+}
+
+impl EdgeKey {
+    #[must_use]
+    pub fn of(from: &MemoryId, to: &MemoryId, relation: &Relation) -> Self {
+        Self {
+            from: from.hash(),
+            to: to.hash(),
+            relation: relation.clone(),
+        }
+    }
 }

@@ -80,6 +80,7 @@ impl Services {
                 .await?;
             edges.retain(|edge| there.contains(&edge.to));
         }
+        edges.iter_mut().for_each(v1::Edge::show_decimals);
         let next = if next.is_empty() {
             (position + 1, next)
         } else {

@@ -5,7 +5,10 @@ use std::time::Duration;
 
 use engram_core::command::Rejection;
 use engram_core::filter::FilterError;
-use engram_core::limits::{LABELS_MAX, PROPERTIES_BYTES_MAX, PROPERTIES_MAX};
+use engram_core::limits::{
+    EDGE_PROPERTIES_BYTES_MAX, EDGE_PROPERTIES_MAX, LABELS_MAX, PROPERTIES_BYTES_MAX,
+    PROPERTIES_MAX,
+};
 use engram_core::load::LoadRefusal;
 use engram_core::spread::{NotLinear, SpreadParametersError};
 use engram_core::types::{
@@ -78,6 +81,9 @@ pub enum Failure {
     },
     #[error("{}", crate::routing::REPLY_TOO_LARGE)]
     ReplyTooLarge { applied: bool },
+    /// A call of several writes failed after some of them may have been applied.
+    #[error("{what}: {cause}")]
+    Incomplete { what: &'static str, cause: String },
     #[error("this node's disk failed: {0}")]
     Disk(String),
     /// Another node answered something that makes no sense.
@@ -145,6 +151,14 @@ pub enum InputError {
         "the update would leave more than {LABELS_MAX} labels, {PROPERTIES_MAX} properties or {PROPERTIES_BYTES_MAX} bytes of properties"
     )]
     UpdateOverLimit,
+    #[error(
+        "the association would have more than {EDGE_PROPERTIES_MAX} properties or {EDGE_PROPERTIES_BYTES_MAX} bytes of properties"
+    )]
+    EdgeOverLimit,
+    #[error(
+        "the edge {relation:?} to {to:?} has a \"source\" property other than the request's source"
+    )]
+    OtherSource { to: String, relation: String },
     #[error("page_token is not the next_page_token of a listing")]
     PageToken,
     #[error("the space has no dimension, so it holds no embeddings")]

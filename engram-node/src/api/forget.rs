@@ -1,13 +1,17 @@
-//! Forget: removes one memory and its out-edges.
+//! Forget: removes one memory, its out-edges and, on request, the associations that point to it.
 
-use super::Services;
-use super::failure::Failure;
-use super::input;
-use super::writes::unfit;
-use crate::routing::Deadline;
-use engram_core::command::{Op, OpOutcome};
+use engram_core::command::{Expected, Forget, Op, OpOutcome, Rejection};
 use engram_core::planted;
 use engram_proto::v1;
+
+use super::Services;
+use super::detach::Detaching;
+use super::failure::Failure;
+use super::input;
+use super::reads::Reading;
+use super::token::{Freshness, Positions};
+use super::writes::unfit;
+use crate::routing::Deadline;
 
 impl Services {
     pub(crate) async fn forget(
@@ -15,19 +19,99 @@ impl Services {
         request: v1::ForgetRequest,
         deadline: Deadline,
     ) -> Result<v1::ForgetResponse, Failure> {
+        let v1::ForgetAndDetachResponse { existed, token, .. } =
+            self.forget_one(request, false, deadline).await?;
+        Ok(v1::ForgetResponse { existed, token })
+    }
+
+    pub(crate) async fn forget_and_detach(
+        &self,
+        request: v1::ForgetRequest,
+        deadline: Deadline,
+    ) -> Result<v1::ForgetAndDetachResponse, Failure> {
+        self.forget_one(request, true, deadline).await
+    }
+
+    /// The memory goes first, so that a compare-and-set that fails changes nothing.
+    async fn forget_one(
+        &self,
+        request: v1::ForgetRequest,
+        detach: bool,
+        deadline: Deadline,
+    ) -> Result<v1::ForgetAndDetachResponse, Failure> {
         let space = self.space(&request.space, deadline).await?;
         let requester = self.requester(request.request.as_ref())?;
-        let op = Op::Forget(input::forget(
-            &request.id,
-            request.expected_version,
-            request.purge && !(requester.retried && planted!("retried-purge-only-forgets")),
-        )?);
-        match self.write_one(&space, requester, op, deadline).await? {
-            (OpOutcome::Forgotten { existed }, token) => Ok(v1::ForgetResponse {
-                existed,
-                token: Some(token),
-            }),
-            (other, _) => Err(unfit(&other)),
+        let purge = request.purge && !(requester.retried && planted!("retried-purge-only-forgets"));
+        let forget = input::forget(&request.id, request.expected_version, purge)?;
+        let detaching = self.detaches(detach, purge)?.then(|| Detaching {
+            space: &space,
+            requester,
+            targets: [forget.id.hash()].into(),
+            purge,
+            deadline,
+        });
+        let op = Op::Forget(forget.clone());
+        let written = self.write_one(&space, requester, op, deadline).await;
+        let (existed, token) = match (written, &detaching) {
+            (Ok((OpOutcome::Forgotten { existed }, token)), _) => (existed, token),
+            (Ok((other, _)), _) => return Err(unfit(&other)),
+            (Err(mismatch @ Failure::Rejected(Rejection::VersionMismatch { .. })), Some(rest)) => {
+                return self.resume_detaching(rest, forget).await?.ok_or(mismatch);
+            }
+            (Err(failure), _) => return Err(failure),
+        };
+        let mut positions = Positions::from_token(Some(token))?;
+        let detached = match &detaching {
+            Some(detaching) => self.detach(detaching, &mut positions).await?,
+            None => 0,
+        };
+        Ok(v1::ForgetAndDetachResponse {
+            existed,
+            detached,
+            token: Some(positions.token()),
+        })
+    }
+
+    /// A call with an expected version that is repeated after a failure finds its memory gone. It
+    /// removes the associations that are left. `None`: the memory exists, or nothing was left.
+    async fn resume_detaching(
+        &self,
+        detaching: &Detaching<'_>,
+        forget: Forget,
+    ) -> Result<Option<v1::ForgetAndDetachResponse>, Failure> {
+        let (space, deadline) = (detaching.space, detaching.deadline);
+        let reading = Reading {
+            space,
+            freshness: &Freshness::Linearizable,
+            deadline,
+        };
+        let mut positions = Positions::default();
+        let id = [forget.id.as_str().to_owned()];
+        if !self
+            .existing(&reading, id, &mut positions)
+            .await?
+            .is_empty()
+        {
+            return Ok(None);
         }
+        let detached = self.detach(detaching, &mut positions).await?;
+        if detached == 0 {
+            return Ok(None);
+        }
+        if forget.purge {
+            // Another call may have removed the memory without a purge.
+            let expected = Expected::Absent;
+            let op = Op::Forget(Forget { expected, ..forget });
+            let purged = self.write_one(space, self.requester(None)?, op, deadline);
+            purged.await.map_err(|cause| Failure::Incomplete {
+                what: "the memory was detached, but its purge did not start",
+                cause: cause.to_string(),
+            })?;
+        }
+        Ok(Some(v1::ForgetAndDetachResponse {
+            existed: false,
+            detached,
+            token: Some(positions.token()),
+        }))
     }
 }

@@ -2,7 +2,8 @@
 //!
 //! It lists them and forgets each under compare-and-set, so a memory that was changed in between
 //! stays until a later pass finds that it still passes. The call keeps no state: after any failure,
-//! calling again removes what is left.
+//! calling again removes what is left. For that, a page is detached before it is forgotten: the
+//! filter cannot find a memory that is gone.
 
 use std::collections::BTreeMap;
 
@@ -12,6 +13,7 @@ use engram_proto::v1;
 use futures::future::join_all;
 
 use super::Services;
+use super::detach::Detaching;
 use super::failure::{Failure, InputError};
 use super::input;
 use super::list::PageQuery;
@@ -23,6 +25,7 @@ use crate::routing::{Deadline, WriteError};
 #[derive(Default)]
 struct Progress {
     forgotten: u64,
+    detached: u64,
     /// A listed memory of this pass had changed, and may pass the filter still.
     missed: bool,
     positions: Positions,
@@ -39,6 +42,8 @@ impl Services {
         }
         input::filter(&request.filter)?;
         let space = self.space(&request.space, deadline).await?;
+        let detach = self.detaches(request.detach, request.purge)?;
+        let request = v1::ForgetWhereRequest { detach, ..request };
         let reading = Reading {
             space: &space,
             freshness: &Freshness::Linearizable,
@@ -48,11 +53,12 @@ impl Services {
         let complete = match self.forget_pages(&reading, &request, &mut progress).await {
             Ok(complete) => complete,
             // An error would say that nothing was applied.
-            Err(_) if progress.forgotten > 0 => false,
+            Err(_) if progress.forgotten + progress.detached > 0 => false,
             Err(failure) => return Err(failure),
         };
         Ok(v1::ForgetWhereResponse {
             forgotten: progress.forgotten,
+            detached: progress.detached,
             complete,
             token: Some(progress.positions.token()),
         })
@@ -75,6 +81,10 @@ impl Services {
         };
         while !last_start.has_passed(seams) {
             let page = self.page(reading, &query, &mut progress.positions).await?;
+            if request.detach && !page.memories.is_empty() {
+                self.detach_listed(reading, request, &page.memories, progress)
+                    .await?;
+            }
             self.forget_listed(reading, request, &page.memories, progress)
                 .await?;
             query.after = page.next;
@@ -83,6 +93,25 @@ impl Services {
             }
         }
         Ok(false)
+    }
+
+    async fn detach_listed(
+        &self,
+        reading: &Reading<'_>,
+        request: &v1::ForgetWhereRequest,
+        memories: &[v1::Memory],
+        progress: &mut Progress,
+    ) -> Result<(), Failure> {
+        let hash = |memory: &v1::Memory| input::memory_id("id", &memory.id).map(|id| id.hash());
+        let detaching = Detaching {
+            space: reading.space,
+            requester: self.requester(None)?,
+            targets: memories.iter().map(hash).collect::<Result<_, _>>()?,
+            purge: request.purge,
+            deadline: reading.deadline,
+        };
+        progress.detached += self.detach(&detaching, &mut progress.positions).await?;
+        Ok(())
     }
 
     async fn forget_listed(

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use engram_core::command::{Associate, Expected, Op, OpOutcome, Remember};
+use engram_core::command::{
+    Associate, Expected, Op, OpOutcome, OutEdge, PutEdge, Remember, RestoreEdge,
+};
 use engram_core::limits::OPS_PER_COMMAND_MAX;
 use engram_core::planted;
 use engram_core::types::{PartitionId, Release, values_bytes};
@@ -14,6 +16,7 @@ use tonic::{Status, Streaming};
 
 use super::failure::{Failure, InputError};
 use super::input::{self, Requester};
+use super::put_edge::edge_write;
 use super::releases::op_for;
 use super::status;
 use super::token::Positions;
@@ -97,13 +100,49 @@ impl Services {
             self.inner.room.admit_embeddings()?;
         }
         let release = self.router().map().release;
-        let mut sorted = if batch.chunk.is_empty() {
+        let sorted = if batch.chunk.is_empty() {
             sort(&space, release, requester, batch.memories, batch.edges)
         } else {
             let ops = input::restore(&space.config, &batch.chunk)?.into_iter();
             let ops: Result<_, _> = ops.map(|op| op_for(release, op)).collect();
             sort_chunk(&space, ops?)
         };
+        self.import_sorted(requester, sorted, deadline).await
+    }
+
+    /// One batch of associations that may have properties, or replace.
+    pub(crate) async fn import_edges(
+        &self,
+        request: v1::ImportEdgesRequest,
+        deadline: Deadline,
+    ) -> Result<v1::ImportAck, Failure> {
+        input::at_most(
+            "the batch",
+            "items",
+            request.edges.len(),
+            IMPORT_BATCH_ITEMS_MAX,
+        )?;
+        let space = self.space(&request.space, deadline).await?;
+        let requester = self.requester(request.request.as_ref())?;
+        // For the whole batch: a later item must not add to an edge whose replacement was refused.
+        self.require_finished_upgrade("an association with properties, or its replacement")?;
+        let mut sorted = Sorted::default();
+        for (index, edge) in (0..).zip(request.edges) {
+            sorted.take(&space, index, edge_write(edge));
+        }
+        let imported = self.import_sorted(requester, sorted, deadline).await;
+        imported.map_err(|cause| Failure::Incomplete {
+            what: "the batch may have been stored in part",
+            cause: cause.to_string(),
+        })
+    }
+
+    async fn import_sorted(
+        &self,
+        requester: Requester,
+        mut sorted: Sorted,
+        deadline: Deadline,
+    ) -> Result<v1::ImportAck, Failure> {
         let parts = std::mem::take(&mut sorted.by_place).into_values();
         let parts = parts.map(|(place, ops)| self.import_part(requester, place, ops, deadline));
         let mut ack = v1::ImportAck {
@@ -111,7 +150,7 @@ impl Services {
             ..Default::default()
         };
         let mut positions = Positions::default();
-        let mut outcomes = Vec::with_capacity(items);
+        let mut outcomes = Vec::new();
         for (position, some) in try_join_all(parts).await? {
             positions.join(&position);
             outcomes.extend(some);
@@ -122,6 +161,7 @@ impl Services {
                 OpOutcome::Rejected(rejection) => {
                     sorted.reject(index, &Failure::from(rejection));
                 }
+                OpOutcome::OverLimit => sorted.reject(index, &InputError::EdgeOverLimit.into()),
                 OpOutcome::Restored { fresh: false } => ack.present += 1,
                 _ if index < sorted.memories => ack.memories += 1,
                 _ => ack.edges += 1,
@@ -280,7 +320,19 @@ fn estimated_bytes(op: &Op) -> usize {
         Op::RestoreMemory(restore) => memory(&restore.memory),
         Op::Associate(edge) => FIXED + edge.from.as_str().len() + edge.to.as_str().len(),
         Op::RestoreEdge(edge) => 2 * FIXED + edge.from.as_str().len() + edge.to.as_str().len(),
-        Op::Forget(_) | Op::Dissociate(_) | Op::Update(_) | Op::Expire(_) => FIXED,
+        Op::RestoreEdgeWithProperties(RestoreEdge { from, to, .. }, properties)
+        | Op::PutEdge(PutEdge {
+            from,
+            edge: OutEdge { to, .. },
+            properties,
+            ..
+        }) => 2 * FIXED + from.as_str().len() + to.as_str().len() + 6 * values_bytes(properties),
+        Op::Forget(_)
+        | Op::Dissociate(_)
+        | Op::Update(_)
+        | Op::Expire(_)
+        | Op::ReplaceEdges(_)
+        | Op::Detach(_) => FIXED,
     }
 }
 

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use engram_core::command::{Associate, Dissociate, Expected, Forget, Op, OutEdge, Remember};
+use engram_core::edges::check_properties;
 use engram_core::filter::Filter;
 use engram_core::limits;
 use engram_core::types::{
@@ -211,7 +212,7 @@ pub fn expiry(millis: Option<i64>) -> Result<Option<u64>, InputError> {
     millis.map(checked).transpose()
 }
 
-fn out_edge(edge: &v1::OutEdge) -> Result<OutEdge, InputError> {
+pub fn out_edge(edge: &v1::OutEdge) -> Result<OutEdge, InputError> {
     Ok(OutEdge {
         to: memory_id("the edge's target", &edge.to)?,
         relation: relation(&edge.relation)?,
@@ -271,6 +272,10 @@ pub fn forget(id: &str, version: Option<u64>, purge: bool) -> Result<Forget, Inp
 pub fn restore(config: &SpaceConfig, chunk: &[u8]) -> Result<Vec<Op>, InputError> {
     let ops = decode_chunk(chunk, CHUNK_RECORDS_MAX)?;
     for op in &ops {
+        if let Op::RestoreEdgeWithProperties(_, properties) = op {
+            check_values(properties)?;
+            check_properties(properties)?;
+        }
         if let Op::RestoreMemory(restore) = op {
             let memory = &restore.memory;
             at_most("labels", "labels", memory.labels.len(), limits::LABELS_MAX)?;

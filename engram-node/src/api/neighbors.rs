@@ -99,6 +99,7 @@ impl Services {
             if is_known || fetch >= NEIGHBORS_MAX {
                 let truncated = left_out.is_some() || edges.len() > limit;
                 edges.truncate(limit);
+                edges.iter_mut().for_each(v1::Edge::show_decimals);
                 let token = Some(positions.token());
                 return Ok(v1::NeighborsResponse {
                     edges,

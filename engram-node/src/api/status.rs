@@ -190,6 +190,14 @@ fn judge(failure: &Failure) -> Verdict {
             },
             ..refused(Code::InvalidArgument, "TOO_LARGE", ASK_FOR_LESS)
         },
+        Failure::Incomplete { .. } => Verdict {
+            outcome: Outcome::Unknown,
+            ..passing(
+                Code::Unavailable,
+                "INCOMPLETE",
+                "repeat the call, which finishes the rest",
+            )
+        },
         Failure::Disk(_) => passing(Code::Internal, "DISK_FAILED", SEE_NODES),
         Failure::Internal(_) => passing(Code::Internal, "INTERNAL", SEE_NODES),
     }
@@ -210,9 +218,9 @@ fn judge_input(input: &InputError) -> Verdict {
         }
         InputError::Memory(MemoryError::EmptyLabel) => invalid("EMPTY_LABEL"),
         InputError::Memory(MemoryError::PropertyNotFinite { .. }) => invalid("NOT_FINITE"),
-        InputError::Value(_) => invalid("INVALID_PROPERTY"),
+        InputError::Value(_) | InputError::OtherSource { .. } => invalid("INVALID_PROPERTY"),
         InputError::SetAndUnset(_) => invalid("INVALID_REQUEST"),
-        InputError::UpdateOverLimit => invalid("TOO_LARGE"),
+        InputError::UpdateOverLimit | InputError::EdgeOverLimit => invalid("TOO_LARGE"),
         InputError::PageToken => invalid("INVALID_PAGE_TOKEN"),
         InputError::NoDimension => refused(
             Code::InvalidArgument,

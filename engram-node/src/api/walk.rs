@@ -333,7 +333,7 @@ fn api_step(step: WalkStep) -> v1::WalkStep {
         Some(by) => v1::WalkStep {
             id,
             relation: by.relation.as_str().to_owned(),
-            weight: by.weight.to_f64(),
+            weight: by.weight.to_decimal(),
             reversed: by.is_reversed,
         },
     }

@@ -32,7 +32,7 @@ impl Services {
 
 /// The partition that takes an operation.
 pub fn home_of(space: &SpaceRecord, op: &Op) -> PartitionRecord {
-    space.partition_of(op.home().hash_slot())
+    space.partition_of(op.home())
 }
 
 /// A write whose stamp and contexts the proposing leader fills in.

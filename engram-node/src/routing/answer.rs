@@ -12,7 +12,9 @@ use engram_core::partition::{
 use engram_core::planted;
 use engram_core::storage::StorageError;
 use engram_core::types::{EdgeKey, MarkId, MemoryHash, MemoryId, PartitionId, Relation};
-use engram_proto::convert::{ask_from_peer, decay_from_api, expanded_to_peer, memory_to_api};
+use engram_proto::convert::{
+    ask_from_peer, decay_from_api, expanded_to_peer, memory_to_api, values_to_api,
+};
 use engram_proto::peer::read_query::Query;
 use engram_proto::peer::served::Answer;
 use engram_proto::{peer, v1};
@@ -127,21 +129,34 @@ fn neighbors(
         limit: query.limit as usize,
     };
     let found = view.neighbors(&asked).map_err(refuse)?;
+    let (mut edges, mut bytes) = (Vec::new(), 0);
+    for edge in &found.edges {
+        let edge = api_edge(view, edge)?;
+        bytes += edge.encoded_len();
+        if bytes > MESSAGE_BYTES_MAX {
+            return Err(Refusal::Invalid(REPLY_TOO_LARGE.into()));
+        }
+        edges.push(edge);
+    }
     Ok(peer::NeighborsAnswer {
-        edges: found.edges.iter().map(api_edge).collect(),
+        edges,
         truncated: found.left_out > 0,
     })
 }
 
-fn api_edge(edge: &FoundEdge) -> v1::Edge {
-    v1::Edge {
+/// With the stored numbers, by which the coordinator orders the edges of several partitions.
+fn api_edge(view: &PartitionView, edge: &FoundEdge) -> Result<v1::Edge, Refusal> {
+    Ok(v1::Edge {
         from: edge.from.as_str().to_owned(),
         to: edge.to.as_str().to_owned(),
         relation: edge.relation.as_str().to_owned(),
         weight: edge.weight.to_f64(),
         evidence: edge.confidence,
         updated_millis: edge.newest.millis() as i64,
-    }
+        properties: values_to_api(&view.edge_properties(edge).map_err(refuse)?),
+        stored_weight: None,
+        stored_evidence: None,
+    })
 }
 
 fn recall(partition: &Partition, query: &peer::RecallQuery) -> Result<peer::RecallAnswer, Refusal> {
@@ -419,9 +434,17 @@ fn export(view: &PartitionView, query: &peer::ExportQuery) -> Result<peer::Expor
             let page = view
                 .export_edges_with(after.as_ref(), EXPORT_PAGE_ITEMS_MAX, query.dangling_edges)
                 .map_err(refuse)?;
-            answer.edges = page.edges.iter().map(api_edge).collect();
-            page.next
-                .map_or(Cursor::End, |last| Cursor::Edges(Some(last)))
+            let (mut next, mut bytes) = (page.next, 0);
+            for found in &page.edges {
+                let edge = api_edge(view, found)?;
+                bytes += edge.encoded_len();
+                answer.edges.push(edge);
+                if bytes >= EXPORT_PAGE_BYTES_MAX {
+                    next = Some(EdgeKey::of(&found.from, &found.to, &found.relation));
+                    break;
+                }
+            }
+            next.map_or(Cursor::End, |last| Cursor::Edges(Some(last)))
         }
         Cursor::End => Cursor::End,
     };

@@ -257,6 +257,14 @@ impl Here {
             let reason = "it has not learned yet that the cluster's upgrade is finished";
             return Err(Refusal::Stopped(reason.into()));
         }
+        if let PartitionCommand::Write(write) = &command {
+            for deltas in replica.adoptions_before(write) {
+                let adopt = PartitionCommand::Adopt { deltas };
+                let entry = encode_group_command(release, partition, &adopt);
+                let left = until.saturating_sub(clock.monotonic());
+                self.inner.groups.propose(group, entry, left).await?;
+            }
+        }
         let entry = encode_group_command(release, partition, &command);
         let _tables = match self.inner.locals.staging() {
             None => None,

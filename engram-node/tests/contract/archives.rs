@@ -105,6 +105,25 @@ pub enum Times {
     New,
 }
 
+/// Release 0.1 showed a weight of 0.8 as 0.8000000000465661. Both stand for one multiple of 2^-32.
+fn round_to_stored(answer: &mut Value) {
+    const UNITS: f64 = 4_294_967_296.0;
+    match answer {
+        Value::Array(items) => items.iter_mut().for_each(round_to_stored),
+        Value::Object(fields) => {
+            for (key, value) in fields {
+                match (key.as_str(), value.as_f64()) {
+                    ("weight" | "evidence", Some(number)) => {
+                        *value = json!((number * UNITS).round() / UNITS);
+                    }
+                    _ => round_to_stored(value),
+                }
+            }
+        }
+        _ => {}
+    }
+}
+
 /// Asserts that `engram` answers as `release` did.
 pub fn assert_answers(engram: &CommandLine, release: &Path, times: Times) {
     let varies = |key: &str| {
@@ -125,7 +144,9 @@ pub fn assert_answers(engram: &CommandLine, release: &Path, times: Times) {
                 .expect("an object")
                 .remove("id");
         }
-        if let Some(difference) = difference(&old, &engram.run(line), &varies) {
+        let mut new = engram.run(line);
+        [&mut old, &mut new].into_iter().for_each(round_to_stored);
+        if let Some(difference) = difference(&old, &new, &varies) {
             panic!("{}: `engram {line}`: {difference}", release.display());
         }
     }

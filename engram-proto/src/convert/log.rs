@@ -5,6 +5,7 @@
 //! with any part that this version does not know is refused whole, since replicas of two versions
 //! that applied different parts of it would drift apart.
 
+mod edges;
 mod load;
 mod update;
 
@@ -431,6 +432,15 @@ impl From<&Op> for wire::op::Op {
             Op::RestoreEdge(restore) => Self::RestoreEdge(restore.into()),
             Op::Update(update) => Self::Update(update.into()),
             Op::Expire(id) => Self::Expire(id.as_str().to_owned()),
+            Op::PutEdge(put) => Self::PutEdge(put.into()),
+            Op::ReplaceEdges(replace) => Self::ReplaceEdges(replace.into()),
+            Op::Detach(detach) => Self::Detach(detach.into()),
+            Op::RestoreEdgeWithProperties(restore, properties) => {
+                Self::RestoreEdgeWithProperties(wire::RestoreEdgeWithProperties {
+                    edge: Some(restore.into()),
+                    properties: values_to_api(properties),
+                })
+            }
         }
     }
 }
@@ -469,6 +479,13 @@ impl TryFrom<wire::op::Op> for Op {
             Wire::RestoreEdge(restore) => Self::RestoreEdge(restore.try_into()?),
             Wire::Update(update) => Self::Update(update.try_into()?),
             Wire::Expire(id) => Self::Expire(memory_id("id", id)?),
+            Wire::PutEdge(put) => Self::PutEdge(put.try_into()?),
+            Wire::ReplaceEdges(replace) => Self::ReplaceEdges(replace.try_into()?),
+            Wire::Detach(detach) => Self::Detach(detach.try_into()?),
+            Wire::RestoreEdgeWithProperties(restore) => Self::RestoreEdgeWithProperties(
+                required("edge", restore.edge)?.try_into()?,
+                values_from_api(restore.properties)?,
+            ),
         })
     }
 }
@@ -525,12 +542,6 @@ impl TryFrom<wire::RestoreEdge> for RestoreEdge {
 
 impl From<&Remember> for wire::Remember {
     fn from(remember: &Remember) -> Self {
-        let edge = |edge: &OutEdge| wire::OutEdge {
-            to: edge.to.as_str().to_owned(),
-            relation: edge.relation.as_str().to_owned(),
-            weight: edge.weight.bits(),
-            confidence: edge.confidence.bits(),
-        };
         let property = |(key, value): (&String, &PropertyValue)| (key.clone(), value.into());
         Self {
             id: remember.id.as_str().to_owned(),
@@ -544,7 +555,7 @@ impl From<&Remember> for wire::Remember {
             labels: remember.labels.iter().cloned().collect(),
             properties: remember.properties.iter().map(property).collect(),
             confidence: remember.confidence.bits(),
-            edges: remember.edges.iter().map(edge).collect(),
+            edges: remember.edges.iter().map(Into::into).collect(),
             expected: expected_to_wire(remember.expected),
             values: values_to_api(&remember.values),
             expires_at_millis: remember.expires_at_millis,
@@ -848,6 +859,16 @@ impl From<&OpOutcome> for wire::outcome::Outcome {
             OpOutcome::EdgeChanged => Self::EdgeChanged(wire::Nothing {}),
             OpOutcome::NoSuchMemory => Self::NoSuchMemory(wire::Nothing {}),
             OpOutcome::OverLimit => Self::OverLimit(wire::Nothing {}),
+            OpOutcome::EdgesReplaced { removed, skipped } => {
+                Self::EdgesReplaced(wire::EdgesReplaced {
+                    removed: *removed,
+                    skipped: skipped.clone(),
+                })
+            }
+            OpOutcome::Detached { removed, complete } => Self::Detached(wire::Detached {
+                removed: *removed,
+                complete: *complete,
+            }),
             OpOutcome::Rejected(rejection) => Self::Rejected(rejection.into()),
             OpOutcome::Restored { fresh } => Self::Restored(wire::Restored { fresh: *fresh }),
             OpOutcome::Loaded { memories, edges } => Self::Loaded(wire::Loaded {
@@ -874,6 +895,12 @@ impl TryFrom<wire::outcome::Outcome> for OpOutcome {
             Outcome::EdgeChanged(wire::Nothing {}) => Self::EdgeChanged,
             Outcome::NoSuchMemory(wire::Nothing {}) => Self::NoSuchMemory,
             Outcome::OverLimit(wire::Nothing {}) => Self::OverLimit,
+            Outcome::EdgesReplaced(wire::EdgesReplaced { removed, skipped }) => {
+                Self::EdgesReplaced { removed, skipped }
+            }
+            Outcome::Detached(wire::Detached { removed, complete }) => {
+                Self::Detached { removed, complete }
+            }
             Outcome::Rejected(rejection) => Self::Rejected(rejection.try_into()?),
             Outcome::Restored(restored) => Self::Restored {
                 fresh: restored.fresh,

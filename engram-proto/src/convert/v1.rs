@@ -1,5 +1,7 @@
 //! `engram.v1` <-> core types: what the public API shows of memories and spaces.
 
+use std::collections::BTreeMap;
+
 use engram_core::types::{Decay, Memory, Metric, PropertyValue, Quantization};
 
 use super::{DecodeError, values_to_api};
@@ -59,6 +61,31 @@ pub fn memory_to_api(memory: &Memory, embedding: Option<Vec<f32>>) -> api::Memor
         version: memory.version.0,
         created_millis: memory.created.millis() as i64,
         updated_millis: memory.updated.millis() as i64,
+    }
+}
+
+impl api::Edge {
+    /// The weight and the evidence as the engine has them, whichever release answered.
+    #[must_use]
+    pub fn stored(&self) -> (f64, f64) {
+        (
+            self.stored_weight.unwrap_or(self.weight),
+            self.stored_evidence.unwrap_or(self.evidence),
+        )
+    }
+
+    /// The properties as plain JSON.
+    #[must_use]
+    pub fn json_properties(&self) -> BTreeMap<String, serde_json::Value> {
+        let field = |(key, value): (&String, &api::Value)| (key.clone(), value.to_json());
+        self.properties.iter().map(field).collect()
+    }
+
+    /// Turns `weight` and `evidence` into the decimals that they stand for.
+    pub fn show_decimals(&mut self) {
+        let (weight, evidence) = self.stored();
+        (self.stored_weight, self.stored_evidence) = (Some(weight), Some(evidence));
+        (self.weight, self.evidence) = engram_core::edges::as_written(weight, evidence);
     }
 }
 

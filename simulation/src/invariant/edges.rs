@@ -181,7 +181,7 @@ fn check_own(
 
 /// Whether a removal that a read may know may have taken a contribution away.
 pub(super) fn is_covered(story: &EdgeStory<'_>, contribution: &Record, read: &Record) -> bool {
-    let mut removals = story.removals.iter();
+    let mut removals = story.removals.iter().chain(&story.purges);
     removals.any(|removal| may_cover(removal, contribution) && removal.invoked < read.completed)
 }
 

@@ -3,12 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use engram_core::command::{
-    Associate, Dissociate, EdgeChange, Expected, Forget, Op, OverlayDelta, PartitionCommand,
-    Remember, Write,
+    Associate, Detach, Dissociate, EdgeChange, Expected, Forget, Op, OutEdge, OverlayDelta,
+    PartitionCommand, PutEdge, Remember, ReplaceEdges, Write,
 };
+use engram_core::edges::SOURCE;
 use engram_core::partition::LocalChange;
 use engram_core::types::{
-    ClientId, Dot, EdgeContext, EdgeKey, Hlc, MemoryId, Relation, RequestId, Unit,
+    ClientId, Dot, EdgeContext, EdgeKey, Hlc, MemoryId, Relation, RequestId, Unit, Value, Values,
 };
 use engram_node::overlay::Event;
 use rand::RngExt as _;
@@ -144,6 +145,59 @@ impl World {
         let op = self.op(leader, wanted);
         let write = self.write(op);
         self.log.push(write);
+    }
+
+    /// A write that log order decides: properties, a replacement, or a detachment.
+    pub(super) fn ordered_change(&mut self) {
+        let Some(leader) = self.leader() else {
+            return;
+        };
+        let op = self.ordered_op();
+        let command = self.write(op);
+        if let PartitionCommand::Write(write) = &command {
+            let adoptions = self.nodes[&leader].partition.adoptions_before(write);
+            let adopt = |deltas| PartitionCommand::Adopt { deltas };
+            self.log.extend(adoptions.into_iter().map(adopt));
+        }
+        self.log.push(command);
+    }
+
+    fn ordered_op(&mut self) -> Op {
+        let Wanted { from, to, weight } = self.wanted();
+        let Some(weight) = weight else {
+            return Op::Detach(Detach {
+                slot: from.hash_slot(),
+                targets: [to.hash()].into(),
+                purge: false,
+            });
+        };
+        let edge = OutEdge {
+            to,
+            relation: relation(),
+            weight,
+            confidence: Unit::ONE,
+        };
+        let key = format!("key-{}", self.rng.random_range(0..8));
+        let mut properties = Values::from([(key, Value::Integer(self.counter.into()))]);
+        let source = format!("source-{}", self.rng.random_range(0..2));
+        if self.rng.random_bool(0.25) {
+            let edges = vec![(edge, properties)];
+            return Op::ReplaceEdges(ReplaceEdges {
+                from,
+                source,
+                edges,
+            });
+        }
+        if self.rng.random_bool(0.3) {
+            properties.insert(SOURCE.to_owned(), Value::Text(source));
+        }
+        let replace = self.rng.random_bool(0.15);
+        Op::PutEdge(PutEdge {
+            from,
+            edge,
+            properties,
+            replace,
+        })
     }
 
     /// A memory goes, and comes back at once.

@@ -203,6 +203,8 @@ fn shown(partition: &Partition) -> BTreeMap<EdgeKey, oracle::Worth> {
                 weight: edge.weight.bits(),
                 count: edge.contributions,
                 newest: Some(edge.newest),
+                properties: (partition.view().edge_properties(&edge))
+                    .unwrap_or_else(|error| panic!("properties: {error}")),
             };
             shown.insert(key, worth);
         }

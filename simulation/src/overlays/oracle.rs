@@ -4,15 +4,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use engram_core::command::{EdgeChange, Op, OverlayDelta, PartitionCommand};
-use engram_core::edges::Contribution;
+use engram_core::command::{EdgeChange, Op, OverlayDelta, PartitionCommand, Write};
+use engram_core::edges::{Contribution, SOURCE};
 use engram_core::types::{
     Dot, EdgeContext, EdgeKey, Hlc, MemoryHash, MemoryId, OverlayContext, PartitionId, Relation,
-    RequestId, Sequence,
+    RequestId, Sequence, Value, Values,
 };
 
 /// What an edge is worth.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub struct Worth {
     /// In units of 2^-32.
     pub weight: u64,
@@ -20,12 +20,14 @@ pub struct Worth {
     pub count: u64,
     /// Of the newest piece; none where one change came under two times.
     pub newest: Option<Hlc>,
+    pub properties: Values,
 }
 
 impl Worth {
     /// Whether a reader was shown this.
     pub fn is(&self, shown: &Self) -> bool {
         (self.weight, self.count) == (shown.weight, shown.count)
+            && self.properties == shown.properties
             && (self.newest.is_none() || self.newest == shown.newest)
     }
 }
@@ -33,6 +35,8 @@ impl Worth {
 #[derive(Default)]
 struct Edge {
     contributions: BTreeMap<Dot, Contribution>,
+    /// What each write set. It counts as long as the contribution of that write does.
+    properties: BTreeMap<Dot, Values>,
     removals: Vec<EdgeContext>,
 }
 
@@ -47,11 +51,8 @@ pub fn key(from: &MemoryId, to: &MemoryId, relation: &Relation) -> EdgeKey {
 /// Of every edge with live evidence. The first command of a partition's log is its creation, which
 /// the list does not have.
 pub fn worth(partition: PartitionId, log: &[PartitionCommand]) -> BTreeMap<EdgeKey, Worth> {
-    let mut edges: BTreeMap<EdgeKey, Edge> = BTreeMap::new();
-    // Forgettings: they take what they cover of all edges out of a memory, also of those to come.
-    let mut forgotten: BTreeMap<MemoryHash, Vec<EdgeContext>> = BTreeMap::new();
+    let mut graph = Graph::default();
     let mut adopted = OverlayContext::default();
-    let mut applied = BTreeSet::new();
     for (index, command) in log.iter().enumerate() {
         let dot = Dot::Log {
             partition,
@@ -61,56 +62,101 @@ pub fn worth(partition: PartitionId, log: &[PartitionCommand]) -> BTreeMap<EdgeK
         match command {
             PartitionCommand::Write(write) => {
                 for (index, op) in &write.ops {
-                    match op {
-                        Op::Associate(edge) => {
-                            let key = key(&edge.from, &edge.to, &edge.relation);
-                            let request = write.request_id(*index);
-                            let (weight, confidence) = (edge.weight, edge.confidence);
-                            applied.insert(request);
-                            let held = Contribution::new(
-                                weight,
-                                confidence,
-                                write.stamp,
-                                request,
-                                write.retried,
-                            );
-                            let edge = edges.entry(key).or_default();
-                            edge.contributions.insert(dot, held);
-                        }
-                        Op::Dissociate(edge) => {
-                            let key = key(&edge.from, &edge.to, &edge.relation);
-                            let edge_state = edges.entry(key).or_default();
-                            edge_state.removals.push(edge.context.clone());
-                        }
-                        Op::Forget(memory) => {
-                            let of_source = forgotten.entry(memory.id.hash()).or_default();
-                            of_source.push(memory.context.clone());
-                        }
-                        Op::Remember(_)
-                        | Op::RestoreMemory(_)
-                        | Op::RestoreEdge(_)
-                        | Op::Update(_)
-                        | Op::Expire(_) => {}
-                    }
+                    graph.apply(dot, (write, write.request_id(*index)), op);
                 }
             }
             PartitionCommand::Adopt { deltas } => {
                 for delta in deltas {
                     if !adopted.covers(delta.dot) {
                         adopted.insert(delta.dot);
-                        adopt(&mut edges, delta, &applied);
+                        adopt(&mut graph.edges, delta, &graph.applied);
                     }
                 }
             }
             _ => {}
         }
     }
-    let worth = |(key, mut edge): (EdgeKey, Edge)| {
-        let of_source = forgotten.get(&key.from).into_iter().flatten();
-        edge.removals.extend(of_source.cloned());
-        Some((key, edge.worth()?))
-    };
-    edges.into_iter().filter_map(worth).collect()
+    let worth = |key: &EdgeKey| Some((key.clone(), graph.worth(key)?));
+    graph.edges.keys().filter_map(worth).collect()
+}
+
+#[derive(Default)]
+struct Graph {
+    edges: BTreeMap<EdgeKey, Edge>,
+    /// Forgettings: they take what they cover of all edges out of a memory, also of those to come.
+    forgotten: BTreeMap<MemoryHash, Vec<EdgeContext>>,
+    applied: BTreeSet<RequestId>,
+}
+
+impl Graph {
+    fn apply(&mut self, dot: Dot, (write, request): (&Write, RequestId), op: &Op) {
+        let held = |weight, confidence| {
+            Contribution::new(weight, confidence, write.stamp, request, write.retried)
+        };
+        match op {
+            Op::Associate(edge) => {
+                self.applied.insert(request);
+                let key = key(&edge.from, &edge.to, &edge.relation);
+                self.add(key, dot, held(edge.weight, edge.confidence), Values::new());
+            }
+            Op::Dissociate(edge) => {
+                let key = key(&edge.from, &edge.to, &edge.relation);
+                let state = self.edges.entry(key).or_default();
+                state.removals.push(edge.context.clone());
+            }
+            Op::Forget(memory) => {
+                let of_source = self.forgotten.entry(memory.id.hash()).or_default();
+                of_source.push(memory.context.clone());
+            }
+            Op::PutEdge(put) => {
+                let key = key(&put.from, &put.edge.to, &put.edge.relation);
+                self.clear(|_, other| put.replace && *other == key);
+                let held = held(put.edge.weight, put.edge.confidence);
+                self.add(key, dot, held, put.properties.clone());
+            }
+            Op::ReplaceEdges(replace) => {
+                let source = Value::Text(replace.source.clone());
+                self.clear(|worth, key| {
+                    key.from == replace.from.hash() && worth.properties.get(SOURCE) == Some(&source)
+                });
+                for (edge, properties) in &replace.edges {
+                    let key = key(&replace.from, &edge.to, &edge.relation);
+                    if self.worth(&key).is_none() {
+                        let mut properties = properties.clone();
+                        properties.insert(SOURCE.to_owned(), source.clone());
+                        self.add(key, dot, held(edge.weight, edge.confidence), properties);
+                    }
+                }
+            }
+            Op::Detach(detach) => self.clear(|_, key| detach.targets.contains(&key.to)),
+            Op::Remember(_)
+            | Op::RestoreMemory(_)
+            | Op::RestoreEdge(_)
+            | Op::RestoreEdgeWithProperties(..)
+            | Op::Update(_)
+            | Op::Expire(_) => {}
+        }
+    }
+
+    fn add(&mut self, key: EdgeKey, dot: Dot, held: Contribution, properties: Values) {
+        let edge = self.edges.entry(key).or_default();
+        edge.contributions.insert(dot, held);
+        edge.properties.insert(dot, properties);
+    }
+
+    /// Drops what the log has so far of the chosen edges.
+    fn clear(&mut self, chosen: impl Fn(&Worth, &EdgeKey) -> bool) {
+        let is_chosen = |key: &&EdgeKey| self.worth(key).is_some_and(|worth| chosen(&worth, key));
+        let keys: Vec<EdgeKey> = self.edges.keys().filter(is_chosen).cloned().collect();
+        for key in keys {
+            self.edges.entry(key).or_default().contributions.clear();
+        }
+    }
+
+    fn worth(&self, key: &EdgeKey) -> Option<Worth> {
+        let forgotten = self.forgotten.get(&key.from).map_or(&[][..], Vec::as_slice);
+        self.edges.get(key)?.worth(forgotten)
+    }
 }
 
 fn adopt(edges: &mut BTreeMap<EdgeKey, Edge>, delta: &OverlayDelta, applied: &BTreeSet<RequestId>) {
@@ -133,13 +179,16 @@ fn adopt(edges: &mut BTreeMap<EdgeKey, Edge>, delta: &OverlayDelta, applied: &BT
 }
 
 impl Edge {
-    fn worth(&self) -> Option<Worth> {
-        let removed = |dot: &Dot| self.removals.iter().any(|context| context.covers(dot));
+    fn worth(&self, forgotten: &[EdgeContext]) -> Option<Worth> {
+        let removals = || self.removals.iter().chain(forgotten);
+        let removed = |dot: &Dot| removals().any(|context| context.covers(dot));
+        let mut properties = Values::new();
         let live = self.contributions.iter().filter(|(dot, _)| !removed(dot));
         let (mut sum_wc, mut sum_c, mut count) = (0_u128, 0_u128, 0);
         let mut newest = Some(Hlc::default());
         let mut requests = BTreeSet::new();
-        for (_, held) in live {
+        for (dot, held) in live {
+            properties.extend(self.properties.get(dot).cloned().unwrap_or_default());
             if requests.insert(held.request) {
                 sum_wc += u128::from(held.wc.bits());
                 sum_c += u128::from(held.c.bits());
@@ -153,6 +202,7 @@ impl Edge {
             weight: (sum_wc << 32).checked_div(sum_c).unwrap_or(0) as u64,
             count,
             newest,
+            properties,
         })
     }
 }

@@ -57,6 +57,7 @@ fn planted_bugs_are_found() {
         "local-edge-not-synced",
         "overlay-dot-reused",
         "removal-ignores-context",
+        "removal-keeps-properties",
         "snapshot-takes-overlay",
         "turn-one-short",
     ];

@@ -89,6 +89,7 @@ impl World {
         match what {
             0..250 => self.local_change(),
             250..400 => self.majority_change(),
+            455..480 => self.ordered_change(),
             400..415 if mix.forgets => self.forget(),
             415..440 if mix.twins => self.unanswered_change(),
             440..455 if mix.twins => self.late_proposal(),

@@ -783,9 +783,9 @@ fn share(units: u64) -> f64 {
     units as f64 / ONE as f64
 }
 
-/// Back, exact for what the engine's sums can be.
+/// Back, exact for what the engine's sums can be and for the decimals that stand for them.
 fn units(share: f64) -> u64 {
-    (share * ONE as f64) as u64
+    (share * ONE as f64).round() as u64
 }
 
 fn edge_ref(edge: &EdgeName) -> v1::EdgeRef {
@@ -806,14 +806,15 @@ fn out_edge((edge, confidence): &(EdgeName, u64)) -> v1::OutEdge {
 }
 
 fn edge_seen(edge: &v1::Edge) -> EdgeSeen {
+    let (weight, evidence) = edge.stored();
     EdgeSeen {
         edge: EdgeName {
             from: edge.from.clone(),
             to: edge.to.clone(),
             relation: edge.relation.clone(),
         },
-        weight: units(edge.weight),
-        evidence: units(edge.evidence),
+        weight: units(weight),
+        evidence: units(evidence),
     }
 }
 

@@ -661,7 +661,14 @@ impl Truth {
                 Op::Remember(memory) => {
                     self.memories.insert(memory.id.to_string());
                 }
-                Op::RestoreMemory(_) | Op::RestoreEdge(_) | Op::Update(_) | Op::Expire(_) => {}
+                Op::RestoreMemory(_)
+                | Op::RestoreEdge(_)
+                | Op::Update(_)
+                | Op::Expire(_)
+                | Op::PutEdge(_)
+                | Op::ReplaceEdges(_)
+                | Op::Detach(_)
+                | Op::RestoreEdgeWithProperties(..) => {}
             }
         }
     }

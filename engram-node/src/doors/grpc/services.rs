@@ -357,4 +357,32 @@ impl v1::edits_server::Edits for Services {
     ) -> Result<Response<v1::ForgetWhereResponse>, Status> {
         serve!(self, request, forget_where)
     }
+
+    async fn forget_and_detach(
+        &self,
+        request: Request<ForgetRequest>,
+    ) -> Result<Response<v1::ForgetAndDetachResponse>, Status> {
+        serve!(self, request, forget_and_detach)
+    }
+
+    async fn put_edge(
+        &self,
+        request: Request<v1::PutEdgeRequest>,
+    ) -> Result<Response<EdgeChangeResponse>, Status> {
+        serve!(self, request, put_edge)
+    }
+
+    async fn import_edges(
+        &self,
+        request: Request<v1::ImportEdgesRequest>,
+    ) -> Result<Response<ImportAck>, Status> {
+        serve!(self, request, import_edges)
+    }
+
+    async fn replace_edges(
+        &self,
+        request: Request<v1::ReplaceEdgesRequest>,
+    ) -> Result<Response<v1::ReplaceEdgesResponse>, Status> {
+        serve!(self, request, replace_edges)
+    }
 }

@@ -1,0 +1,65 @@
+//! The properties of an edge (ADR 0022).
+//!
+//! Only the log writes them, always together with a contribution, so log order decides each key. A
+//! removal deletes the keys whose write it has seen, as it deletes that write's contribution:
+//! properties never outlive the evidence of their edge.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::limits::{EDGE_PROPERTIES_BYTES_MAX, EDGE_PROPERTIES_MAX};
+use crate::types::{EdgeContext, MemoryError, Sequence, Value, Values, values_bytes};
+
+/// The property that records who or what asserted an edge.
+pub const SOURCE: &str = "source";
+
+/// Each value with the sequence of the command that wrote it.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Properties(BTreeMap<String, (Sequence, Value)>);
+
+impl Properties {
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub fn set(&mut self, sequence: Sequence, values: &Values) {
+        for (key, value) in values {
+            self.0.insert(key.clone(), (sequence, value.clone()));
+        }
+    }
+
+    /// Deletes the keys that a removal with this context has seen.
+    pub fn remove_seen(&mut self, context: &EdgeContext) {
+        self.0.retain(|_, (written, _)| *written > context.sequence);
+    }
+
+    pub fn has_source(&self, source: &str) -> bool {
+        matches!(self.0.get(SOURCE), Some((_, Value::Text(text))) if text == source)
+    }
+
+    pub fn into_values(self) -> Values {
+        let entries = self.0.into_iter();
+        entries.map(|(key, (_, value))| (key, value)).collect()
+    }
+}
+
+/// Checks the number and the size of an edge's properties. Each has passed [`Value::check`].
+///
+/// # Errors
+/// The first limit that is exceeded.
+pub fn check_properties(values: &Values) -> Result<(), MemoryError> {
+    let sizes = [
+        (values.len(), EDGE_PROPERTIES_MAX, "properties"),
+        (values_bytes(values), EDGE_PROPERTIES_BYTES_MAX, "bytes"),
+    ];
+    match sizes.into_iter().find(|(actual, limit, _)| actual > limit) {
+        None => Ok(()),
+        Some((actual, limit, unit)) => Err(MemoryError::TooLarge {
+            what: "association's property list",
+            actual,
+            limit,
+            unit,
+        }),
+    }
+}

@@ -1,0 +1,87 @@
+//! Removes the associations that point to memories, on every partition (ADR 0022).
+
+use std::collections::BTreeSet;
+
+use engram_core::command::{Detach, Op, OpOutcome};
+use engram_core::types::{HashSlot, MemoryHash, Release};
+use futures::future::join_all;
+
+use super::Services;
+use super::failure::{Failure, InputError};
+use super::input::Requester;
+use super::token::Positions;
+use super::writes::{only_outcome, unfit, write_of};
+use crate::control::{PartitionRecord, SpaceRecord};
+use crate::routing::Deadline;
+
+/// What to detach, and under which request.
+pub(super) struct Detaching<'a> {
+    pub space: &'a SpaceRecord,
+    pub requester: Requester,
+    pub targets: BTreeSet<MemoryHash>,
+    pub purge: bool,
+    pub deadline: Deadline,
+}
+
+impl Services {
+    /// Whether a call detaches. A purge does so only once the upgrade is finished.
+    pub(super) fn detaches(&self, asked: bool, purge: bool) -> Result<bool, InputError> {
+        if asked {
+            self.require_finished_upgrade("detaching a memory")?;
+        }
+        Ok(asked || purge && self.router().map().release >= Release::SECOND)
+    }
+
+    /// The number of associations removed. `positions` gets the partitions that had any.
+    pub(super) async fn detach(
+        &self,
+        detaching: &Detaching<'_>,
+        positions: &mut Positions,
+    ) -> Result<u64, Failure> {
+        let places = detaching.space.partitions.iter();
+        let ends = join_all(places.map(|place| self.detach_in(detaching, *place))).await;
+        let mut total = 0;
+        for end in ends {
+            let (removed, position) = end.map_err(|cause| Failure::Incomplete {
+                what: "not all incoming associations were removed",
+                cause: cause.to_string(),
+            })?;
+            if removed > 0 {
+                total += removed;
+                positions.join(&position);
+            }
+        }
+        Ok(total)
+    }
+
+    /// Step n is operation n of the request, so a repeated request repeats no step, and a delayed
+    /// step cannot remove what was written after the request had its answer.
+    async fn detach_in(
+        &self,
+        detaching: &Detaching<'_>,
+        place: PartitionRecord,
+    ) -> Result<(u64, Positions), Failure> {
+        let op = Op::Detach(Detach {
+            slot: HashSlot(place.slots.start),
+            targets: detaching.targets.clone(),
+            purge: detaching.purge,
+        });
+        let (mut step, mut total) = (0, 0);
+        loop {
+            step += 1;
+            let write = write_of(detaching.requester, vec![(step, op.clone())]);
+            let applied = self
+                .router()
+                .write(place, write, detaching.deadline)
+                .await?;
+            let (removed, complete) = match only_outcome(place.id, applied.outcomes)? {
+                OpOutcome::Detached { removed, complete } => (removed, complete),
+                other => return Err(unfit(&other)),
+            };
+            total += removed;
+            if complete {
+                return Ok((total, Positions::written(place.id, applied.sequence)));
+            }
+        }
+    }
+}
