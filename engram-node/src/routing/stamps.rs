@@ -12,8 +12,11 @@ use engram_core::types::Hlc;
 
 /// How far the wall clock may be from what the monotonic clock makes of its past.
 const DRIFT_MAX: Duration = Duration::from_millis(500);
-/// How far ahead of the stamps the kept bound lies: one write for so much time.
-const AHEAD: Duration = Duration::from_secs(5);
+/// How far ahead of the clock the kept bound lies: one write for so much time. The next process starts
+/// at the bound, and expiry is judged by stamps, so the lead starts small and grows with the time that
+/// this process has been writing.
+const AHEAD_MIN: Duration = Duration::from_millis(20);
+const AHEAD_MAX: Duration = Duration::from_secs(5);
 /// A clamped clock is followed by this part of the time that passes, in case the new time is right.
 const SLEW_PART: u32 = 8;
 
@@ -59,6 +62,8 @@ pub struct Stamps {
     /// Stamps below it are known not to be given again after a restart.
     kept: Hlc,
     anchor: Option<Reading>,
+    /// The monotonic time of the first stamp.
+    began: Option<Duration>,
 }
 
 fn millis(duration: Duration) -> u64 {
@@ -75,6 +80,7 @@ impl Stamps {
             last,
             kept: last,
             anchor: None,
+            began: None,
         }
     }
 
@@ -84,7 +90,11 @@ impl Stamps {
         let behind = stamp.millis().saturating_sub(millis_now);
         let behind = (behind > millis(DRIFT_MAX)).then_some(Drift::Behind { millis: behind });
         self.last = stamp;
-        let bound = Hlc::from_millis(stamp.millis().saturating_add(millis(AHEAD)));
+        let began = *self.began.get_or_insert(now.monotonic);
+        let lead = (now.monotonic.saturating_sub(began)).clamp(AHEAD_MIN, AHEAD_MAX);
+        // Counted from the clock, not from the stamp, so that the leads of restarts do not add up.
+        let bound = millis_now.saturating_add(millis(lead));
+        let bound = Hlc::from_millis(bound.max(stamp.millis() + 1));
         let keep = (stamp >= self.kept).then_some(bound);
         Given {
             stamp,
@@ -177,6 +187,29 @@ mod tests {
         );
         let mut again = Stamps::new(Some(kept));
         assert!(again.next(at(1_000, 0)).stamp > kept);
+    }
+
+    #[test]
+    fn quick_restarts_leave_stamps_near_the_clock() {
+        let mut kept = None;
+        for wall in (10_000_000..).step_by(5).take(1_000) {
+            let given = Stamps::new(kept).next(at(wall, 0));
+            assert!(given.stamp.millis() <= wall + millis(AHEAD_MIN));
+            kept = given.keep;
+        }
+    }
+
+    #[test]
+    fn a_busy_node_keeps_few_bounds() {
+        let mut stamps = Stamps::new(None);
+        let mut bounds = 0;
+        for passed in 0..60_000 {
+            if let Some(bound) = stamps.next(at(10_000_000 + passed, passed)).keep {
+                stamps.has_kept(bound);
+                bounds += 1;
+            }
+        }
+        assert!(bounds <= 21, "{bounds} in a minute");
     }
 
     proptest! {

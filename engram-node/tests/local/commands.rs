@@ -25,6 +25,18 @@ fn owned(number: usize) -> Value {
 }
 
 #[test]
+fn many_commands_do_not_bring_an_expiry_forward() {
+    let dir = Dir::new();
+    dir.json(&["space", "create", "s"]);
+    dir.json(&["remember", "s", "x", "--id=keep", "--expires-in=60s"]);
+    for number in 0..14 {
+        dir.json(&["remember", "s", "x", &format!("--id=m{number}")]);
+    }
+    dir.json(&["update", "s", "keep", "--label=a"]);
+    assert_eq!(get(&dir, "s", "keep")["labels"], json!(["a"]));
+}
+
+#[test]
 fn update_changes_the_named_fields() {
     let dir = Dir::new();
     dir.json(&["space", "create", "s", "--dimension", "2"]);
