@@ -173,7 +173,8 @@ impl ClientArgs {
 }
 
 fn read(path: &Path) -> Result<Vec<u8>, Failure> {
-    std::fs::read(path).map_err(|error| Failure::usage(format!("{}: {error}", shown(path)), ""))
+    engram_seams::settings::read(path)
+        .map_err(|error| Failure::usage(format!("{}: {error}", shown(path)), ""))
 }
 
 fn shown(path: &Path) -> String {

@@ -6,6 +6,7 @@
 //! timer or `tokio::spawn` (clippy's `disallowed-methods` keeps it so).
 
 pub mod private;
+pub mod settings;
 mod signals;
 pub mod time;
 

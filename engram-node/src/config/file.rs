@@ -37,7 +37,9 @@ pub(super) struct FileConfig {
 
 pub(super) fn read(path: &Path) -> Result<FileConfig, ConfigError> {
     let name = path.display().to_string();
-    let text = std::fs::read_to_string(path).map_err(|error| ConfigError::Read {
+    let text = engram_seams::settings::read(path)
+        .and_then(|bytes| std::io::read_to_string(bytes.as_slice()));
+    let text = text.map_err(|error| ConfigError::Read {
         path: name.clone(),
         reason: error.to_string(),
     })?;
