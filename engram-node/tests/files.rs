@@ -559,7 +559,7 @@ fn a_malformed_line_does_not_take_its_neighbours() {
 #[test]
 fn an_array_may_be_longer_than_a_line() {
     let element = json!({ "id": "]}\",", "content": "x".repeat(LINE_BYTES_MAX / 4) }).to_string();
-    let found = records(&format!("[{}]", vec![element.as_str(); 10].join(",")));
+    let found = records(&format!("[{}]", [element.as_str(); 10].join(",")));
     assert!(found == vec![(1, element); 10]);
 }
 

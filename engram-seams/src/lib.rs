@@ -116,7 +116,7 @@ pub trait Disk: Send + Sync {
     /// When the directory is unusable, in use, or its data is damaged.
     fn open_store(&self, directory: &Path) -> Result<Arc<dyn Storage>, StorageError>;
     /// # Errors
-    /// When the file cannot be read.
+    /// When the file cannot be read, or is larger than [`settings::SETTINGS_FILE_BYTES_MAX`].
     fn read_file(&self, path: &Path) -> std::io::Result<Vec<u8>>;
     /// Writes a file whole, durable on return, or not at all.
     ///

@@ -56,7 +56,7 @@ fn edit() -> impl Strategy<Value = Edit> {
 }
 
 fn survives_mutations(name: &str) {
-    let target = Target::named(name).unwrap();
+    let target = Target::named(name).expect("a known target");
     let seeds = (target.seeds)();
     for (number, seed) in seeds.iter().enumerate() {
         assert!(target.run(seed), "seed {number} is refused");
@@ -80,7 +80,9 @@ fn survives_mutations(name: &str) {
         Ok(())
     };
     let mut runner = TestRunner::new_with_rng(config, rng);
-    runner.run(&(0..seeds.len(), edits), check).unwrap();
+    runner
+        .run(&(0..seeds.len(), edits), check)
+        .expect("no mutation fails");
     // Mutations that all failed at a checksum would test nothing behind it.
     let accepted = accepted.get();
     assert!((CASES / 100..CASES).contains(&accepted), "{accepted}");
@@ -157,7 +159,10 @@ fn assert_refused(key: &[u8], change: impl FnOnce(&[u8]) -> Vec<u8>) {
     let mut parts = parts_of(&streams()[1]);
     assert!(install(&stream_of(&parts)).is_ok());
     let has_key = |part: &&mut Part| part.key.get(1..) == Some(key);
-    let record = parts.iter_mut().find(has_key).unwrap();
+    let record = parts
+        .iter_mut()
+        .find(has_key)
+        .expect("a record with this key");
     record.value = change(&record.value);
     let error = install(&stream_of(&parts)).err();
     assert!(matches!(error, Some(InstallError::Stream(_))), "{error:?}");
@@ -165,7 +170,7 @@ fn assert_refused(key: &[u8], change: impl FnOnce(&[u8]) -> Vec<u8>) {
 
 fn assert_state_refused(change: fn(&mut State)) {
     assert_refused(&keys::state(PARTITION), |value| {
-        let mut state = keys::decode(value).unwrap();
+        let mut state = keys::decode(value).expect("a state");
         change(&mut state);
         keys::encode(&state)
     });
@@ -173,7 +178,7 @@ fn assert_state_refused(change: fn(&mut State)) {
 
 fn assert_generation_refused(number: u64, change: fn(&mut Generation)) {
     assert_refused(&keys::generation(PARTITION, number), |value| {
-        let mut generation = Generation::decode(value).unwrap();
+        let mut generation = Generation::decode(value).expect("a generation");
         change(&mut generation);
         generation.encode()
     });

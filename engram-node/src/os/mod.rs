@@ -195,7 +195,7 @@ impl Disk for OsDisk {
     }
 
     fn read_file(&self, path: &Path) -> std::io::Result<Vec<u8>> {
-        std::fs::read(path)
+        engram_seams::settings::read(path)
     }
 
     fn write_file(&self, path: &Path, bytes: &[u8]) -> std::io::Result<()> {
