@@ -3,7 +3,7 @@
 import json
 from typing import Any
 
-import schemathesis  # type: ignore[import-not-found]
+import schemathesis
 
 # The space that test-http.sh creates.
 SPACE = "fuzz"
