@@ -543,7 +543,7 @@ async fn a_move_is_called_off_in_the_middle_of_its_snapshot() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_operator_spreads_primaries_and_waits_for_health() {
     let mut rig = rig(3, 3, &[]).await;
-    let healthy = (0, json!({ "healthy": true, "reasons": [] }));
+    let healthy = (0, json!({ "healthy": true, "reasons": [], "warnings": [] }));
     assert_eq!(end(begin(&rig, "cluster health --wait")), healthy);
     for partition in rig.led().await {
         operate(&rig, &format!("cluster transfer {} --to 1", partition.id)).await;

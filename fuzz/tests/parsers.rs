@@ -188,7 +188,7 @@ fn assert_generation_refused(number: u64, change: fn(&mut Generation)) {
 fn a_snapshot_with_an_impossible_configuration_is_refused() {
     assert_state_refused(|state| state.0.index.m = 0);
     assert_state_refused(|state| state.0.index.m = 1 << 20);
-    assert_state_refused(|state| state.0.dimension = 0);
+    assert_state_refused(|state| state.0.dimension = 1 << 20);
 }
 
 #[test]
