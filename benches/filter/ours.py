@@ -26,15 +26,22 @@ def expression(query: Query) -> str:
     return " and ".join(f"property.{it.column} {it.operator} {it.value}" for it in query.conditions)
 
 
+def write_memories(workload: Workload, path: Path) -> None:
+    with path.open("w") as lines:
+        for row, content in enumerate(workload.contents):
+            line = {"id": str(row), "content": content, "properties": workload.properties(row)}
+            lines.write(json.dumps(line) + "\n")
+
+
 class Server:
     def __init__(self, binary: Path, scratch: Path) -> None:
         self.binary, self.scratch, self.data = binary, scratch, scratch / "engram"
-        self.endpoint = ""
+        self.endpoint = self.peer = ""
 
     @contextmanager
-    def running(self) -> Iterator[None]:
+    def running(self, *options: str) -> Iterator[None]:
         ports = [f"--{port}=127.0.0.1:0" for port in ("listen", "peer-listen", "http-listen")]
-        command = [str(self.binary), "start", f"--data-dir={self.data}", *ports]
+        command = [str(self.binary), "start", f"--data-dir={self.data}", *ports, *options]
         addresses = self.data / "addresses.json"
         with (self.scratch / "engram.log").open("w") as log:
             node = subprocess.Popen(command, stderr=log, stdout=log)
@@ -43,36 +50,34 @@ class Server:
                 if node.poll() is not None:
                     raise RuntimeError((self.scratch / "engram.log").read_text())
                 time.sleep(0.05)
-            self.endpoint = json.loads(addresses.read_text())["client"]
+            bound = json.loads(addresses.read_text())
+            self.endpoint, self.peer = bound["client"], bound["peer"]
             yield
         finally:
             node.terminate()
             node.wait()
 
-    def _run(self, *words: str | Path) -> Any:
+    def run(self, *words: str | Path) -> Any:
         command = [self.binary, *words, f"--endpoint={self.endpoint}", "--output=json"]
         return json.loads(subprocess.run(command, check=True, stdout=subprocess.PIPE).stdout)
 
     def load(self, workload: Workload) -> None:
         memories, embeddings = self.scratch / "memories.jsonl", self.scratch / "embeddings.npy"
         np.save(embeddings, workload.vectors)
-        with memories.open("w") as lines:
-            for row, content in enumerate(workload.contents):
-                line = {"id": str(row), "content": content, "properties": workload.properties(row)}
-                lines.write(json.dumps(line) + "\n")
-        self._run("import", SPACE, "--create", "--memories", memories, "--embeddings", embeddings)
+        write_memories(workload, memories)
+        self.run("import", SPACE, "--create", "--memories", memories, "--embeddings", embeddings)
         while self._describe(SPACE)["partitions"][0]["replicas"][0]["index_tail"] >= WINDOW:
             time.sleep(0.5)
 
     def attribute_bytes(self) -> int:
         """The index of the loaded memories in a space that has no vectors."""
-        self._run("import", "bare", "--create", "--memories", self.scratch / "memories.jsonl")
+        self.run("import", "bare", "--create", "--memories", self.scratch / "memories.jsonl")
         size = int(self._describe("bare")["index_bytes"])
-        self._run("space", "drop", "bare", "--yes")
+        self.run("space", "drop", "bare", "--yes")
         return size
 
     def _describe(self, space: str) -> Any:
-        return self._run("space", "describe", space)
+        return self.run("space", "describe", space)
 
     def client(self) -> Search:
         stubs = self.scratch / "stubs"
