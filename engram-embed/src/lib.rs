@@ -1,0 +1,1 @@
+//! Text to vector: the built-in model, OpenAI-compatible providers, and chunking.
