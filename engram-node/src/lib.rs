@@ -13,6 +13,7 @@ pub mod control;
 #[cfg(feature = "rocksdb")]
 pub mod demo;
 pub mod doors;
+pub mod embedding;
 #[cfg(feature = "rocksdb")]
 pub mod harness;
 pub mod http;

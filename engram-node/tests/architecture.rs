@@ -115,6 +115,7 @@ const LAYERS: &[&str] = &[
     "seams",
     "memory",
     "config",
+    "embedding",
     "transport",
     "security",
     "staging",

@@ -60,6 +60,7 @@ use tokio_util::sync::CancellationToken;
 use crate::config::BackupCuts;
 use crate::consensus::Consensus;
 use crate::control::plane::ControlPlane;
+use crate::embedding::Embedders;
 use crate::liveness::{Clocks, Heartbeats};
 use crate::membership::{LivenessView, Membership};
 use crate::overlay::{Handover, OverlayService};
@@ -107,6 +108,7 @@ struct Inner {
     pace: Pace,
     spreads: spread::Registry,
     clocks: Arc<dyn Clocks>,
+    embedders: Arc<dyn Embedders>,
     stops: CancellationToken,
 }
 
@@ -126,6 +128,7 @@ pub struct Parts {
     /// See [`crate::config::Config::fold_after`].
     pub fold_after: Duration,
     pub memory: crate::memory::MemoryBudget,
+    pub embedders: Arc<dyn Embedders>,
     /// Cancelled when the node takes no new calls.
     pub stops: CancellationToken,
 }
@@ -147,6 +150,7 @@ impl Services {
             backup_cuts,
             fold_after,
             memory,
+            embedders,
             stops,
         } = parts;
         let clocks: Arc<dyn Clocks> = Arc::new(beats.clone());
@@ -188,6 +192,7 @@ impl Services {
                 pace,
                 spreads,
                 clocks,
+                embedders,
                 stops,
             }),
         }
@@ -197,6 +202,12 @@ impl Services {
     #[must_use]
     pub fn router(&self) -> &Router {
         &self.inner.router
+    }
+
+    /// The models and providers of this node.
+    #[must_use]
+    pub fn embedders(&self) -> &dyn Embedders {
+        self.inner.embedders.as_ref()
     }
 
     /// Who lives, as far as new replicas are concerned.

@@ -23,6 +23,7 @@ use crate::config::{Config, LogMarks};
 use crate::consensus::{Consensus, ConsensusConfig, GroupSpec, MachineFactory, RepairError};
 use crate::control::join::refresh;
 use crate::control::{ControlCommand, ControlMachine, ControlPlane, NodeDescription};
+use crate::embedding::Embedders;
 use crate::http::{self, Metrics};
 use crate::liveness::Heartbeats;
 use crate::membership::addresses::{is_host_local, own_address};
@@ -52,6 +53,7 @@ const REPAIR_PAUSE: Duration = Duration::from_secs(1);
 pub(super) async fn assemble(
     config: Config,
     mut seams: Seams,
+    embedders: Arc<dyn Embedders>,
     mut attached: Option<Attached>,
 ) -> Result<Server, ServerError> {
     if !config.peer_routes.is_empty() {
@@ -91,6 +93,7 @@ pub(super) async fn assemble(
     let parts = Parts {
         config,
         seams,
+        embedders,
         security,
         tls,
         storage,
@@ -174,6 +177,7 @@ fn describe(
 pub(super) struct Parts {
     pub config: Config,
     pub seams: Seams,
+    embedders: Arc<dyn Embedders>,
     pub security: Security,
     /// Already applied to the ports and to `seams.net`.
     tls: Option<LiveTls>,
@@ -252,6 +256,7 @@ impl Parts {
             backup_cuts: self.config.backup_cuts,
             fold_after: self.config.fold_after,
             memory: self.config.memory.budget(),
+            embedders: Arc::clone(&self.embedders),
             stops: stops.accepting.clone(),
         });
         let (peer, peer_done) = self.serve_peers(ports.peer, &core, &beats, &services);

@@ -40,11 +40,13 @@ use crate::api::{REQUESTS_IN_FLIGHT_MAX, Services};
 use crate::config::Config;
 use crate::consensus::{Consensus, RepairError, StartError};
 use crate::control::ControlPlane;
+#[cfg(feature = "rocksdb")]
+use crate::embedding::Configured;
+use crate::embedding::Embedders;
 use crate::replica::Replicas;
 use crate::seams::Seams;
 pub use crate::seams::signals;
 use crate::security::{ExposureError, SecurityError, TokensAlone};
-use attached::Attached;
 use grpc::Stops;
 use ports::Advertised;
 
@@ -117,20 +119,36 @@ pub struct Server {
 ///
 /// # Errors
 /// See [`ServerError`]. A node that is to join waits for its peers and returns no error meanwhile.
+#[cfg(feature = "rocksdb")]
 pub async fn start(config: Config, seams: Seams) -> Result<Server, ServerError> {
-    assembly::assemble(config, seams, None).await
+    let embedders = Arc::new(Configured::new(&config));
+    assembly::assemble(config, seams, embedders, None).await
+}
+
+/// As `start`, with `embedders` in place of those of the configuration.
+///
+/// # Errors
+/// See [`ServerError`].
+pub async fn start_with_embedders(
+    config: Config,
+    seams: Seams,
+    embedders: Arc<dyn Embedders>,
+) -> Result<Server, ServerError> {
+    assembly::assemble(config, seams, embedders, None).await
 }
 
 /// As [`start`], for a node that also serves the connections of `attached`.
 ///
 /// # Errors
 /// As [`start`].
+#[cfg(feature = "rocksdb")]
 pub async fn start_attached(
     config: Config,
     seams: Seams,
-    attached: Attached,
+    attached: attached::Attached,
 ) -> Result<Server, ServerError> {
-    assembly::assemble(config, seams, Some(attached)).await
+    let embedders = Arc::new(Configured::new(&config));
+    assembly::assemble(config, seams, embedders, Some(attached)).await
 }
 
 impl Server {

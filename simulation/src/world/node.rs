@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use engram_node::config::{BackupCuts, Config, Limits, LogFormat, LogMarks, RaftOptions};
 use engram_node::control::ClusterMap;
+use engram_node::embedding::Hashed;
 use engram_node::replica::INDEX_TAIL_MAX_DEFAULT;
 use engram_node::seams::Seams;
 use engram_node::server::{self, Server};
@@ -189,7 +190,8 @@ impl Node {
         let slot = Arc::new(Mutex::new(Slot::Starting));
         let (started, config) = (Arc::clone(&slot), config(self.host, peers, around));
         process.spawn(async move {
-            let server = Box::pin(server::start(config, seams)).await;
+            let starting = server::start_with_embedders(config, seams, Arc::new(Hashed));
+            let server = Box::pin(starting).await;
             let mut slot = started.lock();
             // It may have been stopped in this very tick.
             if matches!(*slot, Slot::Starting) {
