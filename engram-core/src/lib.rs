@@ -24,5 +24,6 @@ pub mod planted;
 pub mod spread;
 pub mod storage;
 mod sync;
+pub mod text;
 pub mod types;
 pub mod walk;
