@@ -21,6 +21,7 @@ pub mod limits;
 pub mod load;
 pub mod partition;
 pub mod planted;
+pub mod search;
 pub mod spread;
 pub mod storage;
 mod sync;

@@ -1,10 +1,17 @@
-//! Text as search sees it: the terms of the keyword index.
+//! Text as search sees it: the terms of the keyword index, and the names that link texts.
 
 mod analyser;
 mod characters;
+mod names;
+mod spans;
 mod stop_words;
 
 pub use analyser::{ANALYSER_VERSION, TOKEN_BYTES_MAX, tokens};
+pub(crate) use names::{ABOUT, MENTION_WEIGHT};
+pub use names::{
+    LINKS_MAX, NAME_BYTES_MAX, NAME_PREFIX, NameLink, QUERY_NAMES_MAX, SUPPLIED_LINKS_MAX, links,
+    name_id, next_link, part_of_link, query_names, supplied_links,
+};
 
 /// What is embedded and analysed for a text with this title. Without a title, the text alone.
 #[must_use]
