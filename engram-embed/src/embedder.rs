@@ -1,0 +1,262 @@
+//! One embedder: a model in this process, or a provider.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::chunk::{self, Chunk, Format};
+use crate::error::{Error, ErrorKind};
+use crate::loader::Loader;
+use crate::onnx::{self, Encoder};
+use crate::options::{Definition, Source};
+use crate::pool::{Call, Pool, Priority, Queue};
+use crate::provider::Provider;
+use crate::tokens::{Limit, Tokenizer};
+
+/// How long the first request to a provider may take. A local server loads its model meanwhile.
+const PROBE_WAIT: Duration = Duration::from_secs(60);
+/// Keeps a deadline representable.
+const BUDGET_MAX: Duration = Duration::from_secs(86_400);
+/// Characters of a model's name that its identity shows.
+const SHOWN_NAME_CHARS: usize = 48;
+
+/// What an embedder produces.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Model {
+    /// Short printable text that changes whenever the vectors would.
+    pub identity: String,
+    pub dimension: u32,
+}
+
+/// Selects a text's prefix. Queries also overtake documents.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Purpose {
+    Query,
+    Document,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub struct Embedded {
+    pub vector: Vec<f32>,
+    /// The text exceeded the limit, and only its beginning was embedded.
+    pub truncated: bool,
+}
+
+pub(crate) enum Backend {
+    Onnx(Arc<Encoder>, Model),
+    Provider(Box<Provider>, Fingerprint),
+}
+
+pub(crate) struct Loaded {
+    pub backend: Backend,
+    pub limit: Limit,
+    pub query_prefix: String,
+    pub document_prefix: String,
+}
+
+/// A hash of everything that decides a configured embedder's vectors. Spaces store the identity
+/// made from it, so what goes into it must never change.
+pub(crate) struct Fingerprint(blake3::Hash);
+
+impl Fingerprint {
+    fn new(definition: &Definition, source: &[&str]) -> Self {
+        let max_tokens = definition.max_tokens.to_string();
+        let shared = [
+            max_tokens.as_str(),
+            &definition.query_prefix,
+            &definition.document_prefix,
+        ];
+        let mut hasher = blake3::Hasher::new();
+        for part in shared.iter().chain(source) {
+            hasher.update(&(part.len() as u64).to_le_bytes());
+            hasher.update(part.as_bytes());
+        }
+        Self(hasher.finalize())
+    }
+
+    fn model(&self, name: &str, dimension: u32) -> Model {
+        let shown = name.chars().filter(char::is_ascii_graphic);
+        let shown: String = shown.take(SHOWN_NAME_CHARS).collect();
+        Model {
+            identity: format!("{shown}/{dimension}@{}", &self.0.to_hex()[..16]),
+            dimension,
+        }
+    }
+}
+
+/// Reads the files of a configured embedder. Blocks.
+pub(crate) fn load(name: &str, definition: &Definition) -> Result<Loaded, Error> {
+    let (backend, limit) = match &definition.source {
+        Source::Folder { path, pooling } => {
+            let (tokenizer, tokenizer_hash) = Tokenizer::read(&path.join(onnx::TOKENIZER_FILE))?;
+            let limit = Limit::new(tokenizer, definition.max_tokens);
+            let (encoder, hash) = Encoder::read_hashed(&onnx::model_file(path), *pooling)?;
+            let dimension = encoder.dimension(limit.encode("probe")?)?;
+            let (hash, tokenizer_hash) = (hash.to_hex(), tokenizer_hash.to_hex());
+            let source = [hash.as_str(), tokenizer_hash.as_str(), pooling.name()];
+            let model = Fingerprint::new(definition, &source).model("onnx", dimension);
+            (Backend::Onnx(Arc::new(encoder), model), limit)
+        }
+        Source::Provider(options) => {
+            let file = options.tokenizer.as_deref().map(Tokenizer::read);
+            let (tokenizer, counted_by) = match file.transpose()? {
+                Some((tokenizer, hash)) => (tokenizer, hash.to_string()),
+                None => (Tokenizer::CL100K, "cl100k_base".to_owned()),
+            };
+            let source = [options.model.as_str(), &options.revision, &counted_by];
+            let fingerprint = Fingerprint::new(definition, &source);
+            let provider = Box::new(Provider::new(name, options.clone())?);
+            let limit = Limit::new(tokenizer, definition.max_tokens);
+            (Backend::Provider(provider, fingerprint), limit)
+        }
+    };
+    Ok(Loaded {
+        backend,
+        limit,
+        query_prefix: definition.query_prefix.clone(),
+        document_prefix: definition.document_prefix.clone(),
+    })
+}
+
+impl Loaded {
+    fn input(&self, purpose: Purpose, text: String) -> String {
+        let prefix = match purpose {
+            Purpose::Query => &self.query_prefix,
+            Purpose::Document => &self.document_prefix,
+        };
+        match prefix.is_empty() {
+            true => text,
+            false => format!("{prefix}{text}"),
+        }
+    }
+}
+
+/// Loaded on first use. Every method fails if that does, or if too many calls wait.
+pub struct Embedder {
+    loader: Loader<Loaded>,
+    queue: Queue,
+}
+
+impl Embedder {
+    pub(crate) fn new(
+        pool: &Arc<Pool>,
+        load: impl Fn() -> Result<Loaded, Error> + Send + Sync + 'static,
+    ) -> Self {
+        Self {
+            loader: Loader::new(load),
+            queue: Queue::new(pool),
+        }
+    }
+
+    /// The first call may download the model, or asks the provider for one vector.
+    ///
+    /// # Errors
+    /// Also when the provider fails.
+    pub async fn model(&self) -> Result<Model, Error> {
+        match &self.loader.get().await?.backend {
+            Backend::Onnx(_, model) => Ok(model.clone()),
+            Backend::Provider(provider, fingerprint) => {
+                let dimension = provider.dimension(Instant::now() + PROBE_WAIT).await?;
+                Ok(fingerprint.model(provider.model(), dimension))
+            }
+        }
+    }
+
+    /// One result per text, in order.
+    ///
+    /// # Errors
+    /// Also when any text fails, or `budget` runs out.
+    pub async fn embed(
+        &self,
+        texts: Vec<String>,
+        purpose: Purpose,
+        budget: Duration,
+    ) -> Result<Vec<Embedded>, Error> {
+        let call = self.queue.admit(match purpose {
+            Purpose::Query => Priority::Urgent,
+            Purpose::Document => Priority::Bulk,
+        })?;
+        let (count, deadline) = (texts.len(), Instant::now() + budget.min(BUDGET_MAX));
+        let embedding = Box::pin(self.embed_admitted(&call, texts, purpose, deadline));
+        let outcome = tokio::time::timeout_at(deadline, embedding).await;
+        outcome.unwrap_or_else(|_| {
+            let message = format!(
+                "embedding {count} texts exceeded the deadline of {budget:.1?}; \
+                 allow more time, or send fewer texts at once"
+            );
+            Err(Error::new(ErrorKind::Deadline, message))
+        })
+    }
+
+    async fn embed_admitted(
+        &self,
+        call: &Call,
+        texts: Vec<String>,
+        purpose: Purpose,
+        deadline: Instant,
+    ) -> Result<Vec<Embedded>, Error> {
+        let loaded = self.loader.get().await?;
+        let shared = Arc::clone(&loaded);
+        let (vectors, truncated): (_, Vec<bool>) = match &loaded.backend {
+            Backend::Onnx(encoder, _) => {
+                let encode = move |text| shared.limit.encode(&shared.input(purpose, text));
+                let tokens = call.map(texts, encode).await?.into_iter();
+                let (ids, truncated) = tokens.map(|it| (it.ids, it.truncated)).unzip();
+                (encoder.embed(call, ids).await?, truncated)
+            }
+            Backend::Provider(provider, _) => {
+                let cut = move |text| {
+                    let input = shared.input(purpose, text);
+                    let head = shared.limit.truncate(&input)?;
+                    Ok((head.to_owned(), head.len() < input.len()))
+                };
+                let (inputs, truncated): (Vec<String>, _) =
+                    call.map(texts, cut).await?.into_iter().unzip();
+                let vectors = provider.embed(call, &inputs, purpose, deadline).await?;
+                (vectors, truncated)
+            }
+        };
+        let embedded = vectors.into_iter().zip(truncated);
+        Ok(embedded
+            .map(|(vector, truncated)| Embedded { vector, truncated })
+            .collect())
+    }
+
+    /// Whether [`Self::embed`] would truncate each document.
+    ///
+    /// # Errors
+    /// See [`Embedder`].
+    pub async fn exceeds_limit(&self, texts: Vec<String>) -> Result<Vec<bool>, Error> {
+        let bytes = texts.iter().map(String::len).sum();
+        let call = self.queue.admit(Priority::of_bytes(bytes))?;
+        let loaded = self.loader.get().await?;
+        let exceeds = move |text| {
+            let input = loaded.input(Purpose::Document, text);
+            loaded.limit.is_exceeded_by(&input)
+        };
+        call.map(texts, exceeds).await
+    }
+
+    /// Splits a document so that each chunk fits the model as `"{title}\n{text}"`, or alone if the
+    /// title is empty or leaves almost no room.
+    ///
+    /// # Errors
+    /// See [`Embedder`].
+    pub async fn chunk(
+        &self,
+        title: String,
+        text: String,
+        format: Format,
+    ) -> Result<Vec<Chunk>, Error> {
+        let call = self.queue.admit(Priority::of_bytes(text.len()))?;
+        let loaded = self.loader.get().await?;
+        call.run(move |caller| {
+            let prefix = &loaded.document_prefix;
+            chunk::split(&loaded.limit, prefix, &title, &text, format, caller)
+        })
+        .await
+    }
+}

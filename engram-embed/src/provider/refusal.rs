@@ -1,0 +1,132 @@
+//! A failed request: what it means, and whether to try again. The rules are those of OpenAI's own
+//! client, except that an exhausted quota and an input that is too large are final.
+
+use std::time::{Duration, SystemTime};
+
+use rand::RngExt as _;
+use reqwest::Response;
+use reqwest::header::{HeaderMap, RETRY_AFTER};
+use serde_json::Value;
+
+use super::key::ApiKey;
+use crate::error::ErrorKind;
+use crate::http;
+
+const FIRST_PAUSE: Duration = Duration::from_millis(500);
+/// Characters of a provider's message that are passed on.
+const QUOTED_CHARS: usize = 400;
+
+pub struct Refusal {
+    pub kind: ErrorKind,
+    /// Continues a sentence whose subject is the embedder.
+    pub message: String,
+    retry: Retry,
+}
+
+#[derive(Clone, Copy)]
+enum Retry {
+    Never,
+    Backoff,
+    After(Duration),
+}
+
+impl Refusal {
+    pub fn connection(error: reqwest::Error) -> Self {
+        let cause = http::describe(error);
+        Self {
+            kind: ErrorKind::Unavailable,
+            message: format!("cannot be reached: {cause}; check its url and that it is running"),
+            retry: Retry::Backoff,
+        }
+    }
+
+    pub fn timeout() -> Self {
+        Self {
+            kind: ErrorKind::Deadline,
+            message: "did not answer before the deadline; allow more time, or send fewer texts"
+                .to_owned(),
+            retry: Retry::Never,
+        }
+    }
+
+    pub fn oversized(bytes_max: usize) -> Self {
+        Self {
+            kind: ErrorKind::Unavailable,
+            message: format!("sent a reply of more than {bytes_max} bytes; check its url"),
+            retry: Retry::Never,
+        }
+    }
+
+    pub fn of(response: &Response, body: &[u8], key: Option<&ApiKey>) -> Self {
+        use ErrorKind::{Busy, Input, Unavailable};
+        let (status, body) = (response.status(), String::from_utf8_lossy(body));
+        let again = retry_after(response.headers()).map_or(Retry::Backoff, Retry::After);
+        let (kind, retry, next) = match status.as_u16() {
+            300..=399 => (Unavailable, Retry::Never, "set url to the final address"),
+            401 | 403 => (Unavailable, Retry::Never, "check the embedder's key"),
+            429 if body.contains("insufficient_quota") => {
+                (Unavailable, Retry::Never, "check the account's quota")
+            }
+            code if code == 413 || body.contains("too large") => {
+                (Input, Retry::Never, "lower max_tokens or batch_texts")
+            }
+            400 | 422 => (Input, Retry::Never, "check model, max_tokens and the text"),
+            429 => (Busy, again, "retry later"),
+            408 | 409 | 500.. => (Unavailable, again, "retry later"),
+            _ => (Unavailable, Retry::Never, "check url and model"),
+        };
+        // OpenAI's message about a wrong key repeats a part of it.
+        let quoted = match status.as_u16() {
+            401 => String::new(),
+            _ => quote(&body, key),
+        };
+        Self {
+            kind,
+            message: format!("answered {status}{quoted}; {next}"),
+            retry,
+        }
+    }
+
+    /// How long to wait after so many retries. `None` if another one is pointless.
+    pub fn pause(&self, retries: u32) -> Option<Duration> {
+        match self.retry {
+            Retry::Never => None,
+            Retry::After(pause) => Some(pause),
+            Retry::Backoff => {
+                let jitter = rand::rng().random_range(0.75..=1.0);
+                Some((FIRST_PAUSE * 2_u32.pow(retries)).mul_f64(jitter))
+            }
+        }
+    }
+}
+
+fn retry_after(headers: &HeaderMap) -> Option<Duration> {
+    let header = |name: &str| headers.get(name)?.to_str().ok();
+    let number = |name: &str, unit: f64| {
+        Duration::try_from_secs_f64(header(name)?.parse::<f64>().ok()? * unit).ok()
+    };
+    let date = || {
+        let date = httpdate::parse_http_date(header(RETRY_AFTER.as_str())?).ok()?;
+        date.duration_since(SystemTime::now()).ok()
+    };
+    number("retry-after-ms", 0.001)
+        .or_else(|| number(RETRY_AFTER.as_str(), 1.0))
+        .or_else(date)
+}
+
+/// The provider's message in parentheses: short, on one line, and without the key.
+fn quote(body: &str, key: Option<&ApiKey>) -> String {
+    let json: Value = serde_json::from_str(body).unwrap_or_default();
+    let places = ["/error/message", "/error", "/message", "/detail"];
+    let message = places.iter().find_map(|it| json.pointer(it)?.as_str());
+    let mut message = message.unwrap_or(body).trim().to_owned();
+    if let Some(key) = key {
+        message = message.replace(key.reveal(), "[key]");
+    }
+    let printable = |c: char| if c.is_control() { ' ' } else { c };
+    let shown: String = message.chars().take(QUOTED_CHARS).map(printable).collect();
+    match shown.is_empty() {
+        true => shown,
+        false => format!(" ({shown})"),
+    }
+}

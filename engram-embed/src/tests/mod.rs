@@ -1,0 +1,37 @@
+//! Tests through the public interface. Those of the built-in model download it once, as a user would.
+
+mod builtin;
+mod chunks;
+mod download;
+mod mock;
+mod provider;
+
+use std::sync::LazyLock;
+use std::time::Duration;
+
+use crate::{BUILTIN, Embedded, Embedder, Embedders, Error, Options, Purpose};
+
+static EMBEDDERS: LazyLock<Embedders> =
+    LazyLock::new(|| Embedders::new(Options::from_environment()));
+
+fn builtin() -> &'static Embedder {
+    EMBEDDERS.get(BUILTIN).unwrap()
+}
+
+async fn embed(embedder: &Embedder, texts: &[&str]) -> Result<Vec<Embedded>, Error> {
+    let texts = texts.iter().map(ToString::to_string).collect();
+    let budget = Duration::from_secs(280);
+    embedder.embed(texts, Purpose::Document, budget).await
+}
+
+#[tokio::test]
+async fn calls_can_move_between_threads() {
+    let calls = tokio::spawn(async {
+        let texts = vec!["tide".to_owned()];
+        builtin().model().await?;
+        builtin().exceeds_limit(texts.clone()).await?;
+        EMBEDDERS.count_tokens(texts).await?;
+        embed(builtin(), &["tide"]).await
+    });
+    assert_eq!(calls.await.unwrap().unwrap().len(), 1);
+}
