@@ -175,6 +175,11 @@ bench-filter: bootstrap ## filtered recall beside pgvector and Qdrant Edge (ENGR
 	@$(CARGO) build $(SELECT) --bins --examples --profile $(PROFILE)
 	@scripts/bench-filter.sh $(TARGET_DIR)/$(PROFILE_DIR) $(ARGS)
 
+.PHONY: bench-embed
+bench-embed: bootstrap ## the built-in embedding model beside Python's onnxruntime (ENGRAM_DATA=directory that holds retrieval/)
+	@$(CARGO) build $(SELECT) --example embed_texts --profile $(PROFILE)
+	@benches/embed/run.sh throughput.py $(TARGET_DIR)/$(PROFILE_DIR)/examples/embed_texts $(ARGS)
+
 bench-edges: bootstrap ## bytes of an association after many observations of it were folded
 	@$(CARGO) run --locked --profile simulation -p engram-benches --no-default-features --bin edges -- $(ARGS)
 
