@@ -5,7 +5,7 @@
 ARG BASE=debian:bookworm-slim
 FROM ${BASE}
 
-# Backups to S3 over HTTPS need CA certificates, which Debian's slim image lacks.
+# Backups to S3 and embedders over HTTPS need CA certificates, which Debian's slim image lacks.
 RUN if [ ! -s /etc/ssl/certs/ca-certificates.crt ]; then \
         apt-get update \
         && apt-get install -y --no-install-recommends ca-certificates \
@@ -22,6 +22,8 @@ USER engram
 WORKDIR /var/lib/engram
 VOLUME /var/lib/engram
 ENV ENGRAM_DATA_DIR=/var/lib/engram
+# The built-in embedding model is downloaded on first use, and stays on the volume.
+ENV XDG_CACHE_HOME=/var/lib/engram/.cache
 
 # Clients; other nodes (TCP and UDP); /livez, /readyz and /metrics.
 EXPOSE 7400 7401 7401/udp 7402

@@ -1,10 +1,13 @@
 //! The configuration file.
 
+use std::collections::BTreeMap;
+use std::num::NonZeroU16;
 use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
 
-use super::{ConfigError, LimitArgs, LogFormat, LogMarks};
+use super::{ConfigError, EmbedderConfig, LimitArgs, LogFormat, LogMarks};
 
 /// What the file may say; everything is optional, nothing else is allowed.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -31,11 +34,15 @@ pub(super) struct FileConfig {
     pub index_tail_max: Option<u32>,
     pub memory_limit_bytes: Option<u64>,
     pub store_memory_bytes: Option<u64>,
+    pub model_dir: Option<PathBuf>,
+    pub model_cache_dir: Option<PathBuf>,
+    pub embed_threads: Option<NonZeroU16>,
+    pub embedders: BTreeMap<String, EmbedderConfig>,
     pub limits: LimitArgs,
     pub connections: super::ConnectionArgs,
 }
 
-pub(super) fn read(path: &Path) -> Result<FileConfig, ConfigError> {
+pub(super) fn read<T: DeserializeOwned>(path: &Path) -> Result<T, ConfigError> {
     let name = path.display().to_string();
     let text = engram_seams::settings::read(path)
         .and_then(|bytes| std::io::read_to_string(bytes.as_slice()));
@@ -46,9 +53,18 @@ pub(super) fn read(path: &Path) -> Result<FileConfig, ConfigError> {
     parse(&name, &text)
 }
 
-pub(super) fn parse(name: &str, text: &str) -> Result<FileConfig, ConfigError> {
+pub(super) fn parse<T: DeserializeOwned>(name: &str, text: &str) -> Result<T, ConfigError> {
     toml::from_str(text).map_err(|error| ConfigError::File {
         path: name.to_owned(),
-        reason: error.to_string().trim().to_owned(),
+        reason: describe(&error, text),
     })
+}
+
+/// The parser quotes the faulty line, which must not happen if a provider's key was put there.
+fn describe(error: &toml::de::Error, text: &str) -> String {
+    let before = error.span().and_then(|span| text.get(..span.start));
+    match before.filter(|_| text.contains("embedders")) {
+        Some(before) => format!("line {}: {}", before.split('\n').count(), error.message()),
+        None => error.to_string().trim().to_owned(),
+    }
 }

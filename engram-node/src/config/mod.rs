@@ -5,6 +5,7 @@
 //! [`Config`] what is decided. What must hold: a name that is not known is an error, never ignored.
 
 mod connections;
+mod embedding;
 mod file;
 
 use std::path::PathBuf;
@@ -17,6 +18,9 @@ use crate::memory::MemoryOptions;
 use crate::seams::routes::Routes;
 
 pub use connections::{ConnectionArgs, ConnectionLimits};
+pub use embedding::{
+    BUILTIN_EMBEDDER, EmbedderConfig, EmbeddingArgs, EmbeddingConfig, LOCAL_CONFIG_FILE, Pooling,
+};
 
 /// Embeddings that may wait for their links in one partition, when no option says otherwise: a
 /// search that scans so many of 384 dimensions takes about a millisecond.
@@ -128,6 +132,8 @@ pub struct StartArgs {
     pub limits: LimitArgs,
     #[command(flatten)]
     pub connections: ConnectionArgs,
+    #[command(flatten)]
+    pub embedding: EmbeddingArgs,
 }
 
 /// Bounds of the client port.
@@ -194,6 +200,7 @@ pub struct Config {
     pub memory: MemoryOptions,
     pub limits: Limits,
     pub connections: ConnectionLimits,
+    pub embedding: EmbeddingConfig,
     pub raft: RaftOptions,
     /// How long one offer of a spread's message to another node may take before it is offered
     /// again. No option sets it: it is for tests, in which messages shall come twice.
@@ -316,6 +323,12 @@ impl StartArgs {
         let address = |ours: Option<String>, file: Option<String>, default: &str| {
             ours.or(file).unwrap_or_else(|| default.to_owned())
         };
+        let embedding = embedding::EmbeddingFile {
+            model_dir: file.model_dir,
+            model_cache_dir: file.model_cache_dir,
+            embed_threads: file.embed_threads,
+            embedders: file.embedders,
+        };
         let config = Config {
             data_dir: self
                 .data_dir
@@ -357,6 +370,9 @@ impl StartArgs {
             },
             limits: self.limits.over(&file.limits),
             connections: self.connections.over(&file.connections)?,
+            embedding: self
+                .embedding
+                .over(embedding, &self.config.unwrap_or_default())?,
             raft: RaftOptions::default(),
             spread_attempt_wait: SPREAD_ATTEMPT_WAIT,
             backup_cuts: BackupCuts::default(),

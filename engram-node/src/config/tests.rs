@@ -137,3 +137,35 @@ fn values_out_of_range_are_refused() {
         );
     }
 }
+
+#[test]
+fn paths_of_embedders_start_at_the_file() {
+    let file = "model_dir = 'minilm'\nembed_threads = 3\n[embedders.e5]\nfolder = 'e5'";
+    let line = "--data-dir d --config /etc/engram/engram.toml --embed-threads 2";
+    let config = over(&line.split(' ').collect::<Vec<_>>(), file).expect("valid");
+    let EmbeddingConfig { options, embedders } = config.embedding;
+    assert_eq!(options.model_dir, Some("/etc/engram/minilm".into()));
+    assert_eq!(options.embed_threads.map(u16::from), Some(2));
+    assert_eq!(embedders["e5"].folder, Some("/etc/engram/e5".into()));
+}
+
+#[test]
+fn a_wrong_embedder_is_refused_with_the_cause_and_without_its_key() {
+    let cases = [
+        ("builtin = {folder = 'f'}", "built-in model"),
+        ("'a b' = {folder = 'f'}", "letters, digits"),
+        ("a = {model = 'm'}", "either url"),
+        ("a = {url = 'http://h/v1'}", "set model"),
+        ("a = {url = 'h:80', model = 'm'}", "https://HOST/v1"),
+        ("a = {url = 'http://u:secret@h', model = 'm'}", "password"),
+        ("a = {url = 'http://h', api_key = 'secret'}", "api_key_env"),
+        ("a = {folder = 'f', dimensions = 8}", "only to a provider"),
+        ("a = {folder = 'f', max_tokens = 0}", "max_tokens must be"),
+    ];
+    for (table, cause) in cases {
+        let refused = over(&["--data-dir", "d"], &format!("[embedders]\n{table}"));
+        let message = refused.expect_err(table).to_string();
+        assert!(message.contains(cause), "{message}");
+        assert!(!message.contains("secret"), "{message}");
+    }
+}

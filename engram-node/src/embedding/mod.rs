@@ -15,8 +15,7 @@ use async_trait::async_trait;
 pub use configured::Configured;
 pub use hashed::Hashed;
 
-/// The name of the built-in model.
-pub const BUILTIN: &str = "builtin";
+pub use crate::config::BUILTIN_EMBEDDER as BUILTIN;
 
 /// The models and providers of a node, and the tokenizers that go with them.
 #[async_trait]

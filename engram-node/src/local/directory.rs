@@ -5,12 +5,13 @@ use std::io::{self, ErrorKind};
 use std::path::Path;
 
 use super::OpenError;
+use crate::config::LOCAL_CONFIG_FILE;
 use crate::repair::{READY, STORE};
 
 /// Files that RocksDB creates first. Other projects have folders named `store`, too.
 const STORE_FILES: [&str; 3] = ["LOG", "LOCK", "CURRENT"];
 /// What an otherwise empty directory may contain.
-const IGNORED: [&str; 2] = ["lost+found", ".DS_Store"];
+const IGNORED: [&str; 3] = ["lost+found", ".DS_Store", LOCAL_CONFIG_FILE];
 
 /// Succeeds if `path` holds a database, or if it is missing or empty and `create` is set.
 pub fn check(path: &Path, create: bool) -> Result<(), OpenError> {

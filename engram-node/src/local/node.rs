@@ -11,7 +11,7 @@ use engram_core::types::{GroupId, NodeId, PartitionId, Sequence};
 use super::OpenError;
 use super::net::NoNetwork;
 use super::socket::Socket;
-use crate::config::{Config, StartArgs};
+use crate::config::{Config, EmbeddingConfig, StartArgs};
 use crate::control::{ClusterMap, ControlMachine};
 use crate::os;
 use crate::repair::STORE;
@@ -127,7 +127,14 @@ fn config(path: &Path) -> Result<Config, OpenError> {
         http_listen: nowhere(),
         ..StartArgs::default()
     };
-    let resolved = args.resolve().map_err(std::io::Error::other);
+    let resolved = args.resolve().and_then(|config| {
+        let embedding = EmbeddingConfig::of_directory(path)?;
+        Ok(Config {
+            embedding,
+            ..config
+        })
+    });
+    let resolved = resolved.map_err(std::io::Error::other);
     resolved.map_err(OpenError::io(path))
 }
 

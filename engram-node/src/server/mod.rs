@@ -121,7 +121,7 @@ pub struct Server {
 /// See [`ServerError`]. A node that is to join waits for its peers and returns no error meanwhile.
 #[cfg(feature = "rocksdb")]
 pub async fn start(config: Config, seams: Seams) -> Result<Server, ServerError> {
-    let embedders = Arc::new(Configured::new(&config));
+    let embedders = Arc::new(Configured::new(&config.embedding, seams.clone()));
     assembly::assemble(config, seams, embedders, None).await
 }
 
@@ -147,7 +147,7 @@ pub async fn start_attached(
     seams: Seams,
     attached: attached::Attached,
 ) -> Result<Server, ServerError> {
-    let embedders = Arc::new(Configured::new(&config));
+    let embedders = Arc::new(Configured::new(&config.embedding, seams.clone()));
     assembly::assemble(config, seams, embedders, Some(attached)).await
 }
 

@@ -134,6 +134,7 @@ fn config(host: Host, peers: usize, around: &Surroundings) -> Config {
         memory: Default::default(),
         limits: Limits::default(),
         connections: engram_node::config::ConnectionLimits::default(),
+        embedding: Default::default(),
         raft: RaftOptions {
             snapshot_every_entries: options.snapshot_every,
             small_snapshot_bytes: options.small_snapshot,

@@ -101,6 +101,8 @@ pub fn configuration(old: &str) -> Page {
             meaning,
         ]);
     }
+    // These tables have no flag; docs/embedders.md describes them.
+    keys.remove("embedders");
     for key in keys {
         page.problems.push(format!(
             "The file key `{key}` needs a field of that name in `StartArgs`."

@@ -3,7 +3,7 @@
 
 use crate::{files_below, read, workspace};
 
-const CRATES: [&str; 7] = [
+const CRATES: [&str; 8] = [
     "engram-core",
     "engram-proto",
     "engram-node",
@@ -11,6 +11,7 @@ const CRATES: [&str; 7] = [
     "engram-seams",
     "engram-backup",
     "engram-cli",
+    "engram-embed",
 ];
 
 pub struct SourceFile {
