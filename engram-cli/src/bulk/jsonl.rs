@@ -10,8 +10,8 @@ use engram_client::types as v1;
 use engram_core::limits;
 use engram_core::types::{
     EmbeddingError, MemoryError, MemoryId, Metric, Relation, Unit, check_parts_with_values,
+    set_property,
 };
-use engram_proto::convert::properties_from_api;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -120,6 +120,7 @@ impl MemoryLine {
         }
         check_embedding(&self.embedding, embeddings)?;
         check_unit("confidence", self.confidence)?;
+        check_properties(&self)?;
         let mut memory = v1::Memory {
             id: self.id,
             content: self.content,
@@ -130,10 +131,14 @@ impl MemoryLine {
             expires_at_millis: self.expires_at_millis,
             ..Default::default()
         };
+        memory.properties.reserve(self.properties.len());
+        let is_integer = |value: &&Value| value.is_i64();
+        memory
+            .values
+            .reserve(self.properties.values().filter(is_integer).count());
         for (key, value) in self.properties {
             memory.set_property(key, value);
         }
-        check_properties(&memory)?;
         Ok(memory)
     }
 
@@ -184,12 +189,14 @@ fn check_unit(what: &str, value: Option<f64>) -> Result<(), BadLine> {
     }
 }
 
-fn check_properties(memory: &v1::Memory) -> Result<(), BadLine> {
+fn check_properties(memory: &MemoryLine) -> Result<(), BadLine> {
     let invalid = |reason: &dyn std::fmt::Display| bad("INVALID_PROPERTY", reason);
-    let stored = properties_from_api(memory.properties.clone(), memory.values.clone());
-    let (properties, values) = stored.map_err(|error| invalid(&error))?;
-    for (key, value) in &values {
+    let (mut properties, mut values) = Default::default();
+    for (key, json) in &memory.properties {
+        let value = engram_core::types::Value::try_from(v1::Value::from(json.clone()));
+        let value = value.map_err(|error| invalid(&error))?;
         value.check(key).map_err(|error| invalid(&error))?;
+        set_property(&mut properties, &mut values, key.clone(), value);
     }
     let labels: BTreeSet<String> = memory.labels.iter().cloned().collect();
     check_parts_with_values(&memory.content, &labels, &properties, &values)

@@ -7,6 +7,8 @@ use crate::types::Value;
 
 /// An integer or a float, ordered by its exact value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+// The attribute index holds one for each value, and moves hundreds to insert one.
+#[repr(C, packed(2))]
 pub(crate) struct Number {
     /// The nearest float, as bits that order as the floats do.
     nearest: u64,

@@ -79,13 +79,16 @@ pub fn properties_from_api(
     exact: HashMap<String, api::Value>,
 ) -> Result<(BTreeMap<String, PropertyValue>, Values), DecodeError> {
     let (mut properties, mut values) = (BTreeMap::new(), Values::new());
-    for (key, value) in values_from_api(exact)? {
+    for (key, value) in exact {
+        let value = Value::try_from(value)?;
         // A program that knows `properties` only may have changed a memory that it read.
-        let repeated = simple.get(&key).filter(|repeated| repeated.value.is_some());
-        let same = value.to_simple().as_ref().map(api::PropertyValue::from);
-        if repeated.is_none() || repeated == same.as_ref() {
-            simple.remove(&key);
-            set_property(&mut properties, &mut values, key, value);
+        let is_changed = |repeated: &api::PropertyValue| {
+            let same = value.to_simple().as_ref().map(api::PropertyValue::from);
+            repeated.value.is_some() && Some(repeated) != same.as_ref()
+        };
+        match simple.remove(&key).filter(is_changed) {
+            Some(changed) => drop(properties.insert(key, changed.try_into()?)),
+            None => set_property(&mut properties, &mut values, key, value),
         }
     }
     for (key, value) in simple {

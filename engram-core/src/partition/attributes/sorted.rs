@@ -18,10 +18,35 @@ struct Chunk<K> {
     rows: Vec<Row>,
 }
 
+/// A chunk with a copy of its last pair, so that a search enters one chunk only.
+#[derive(Clone)]
+struct Fenced<K> {
+    last_key: K,
+    last_row: [Row; 1],
+    chunk: Arc<Chunk<K>>,
+}
+
+impl<K: Clone> Fenced<K> {
+    fn new(chunk: Chunk<K>) -> Self {
+        let last = chunk.keys.len() - 1;
+        Self {
+            last_key: chunk.keys[last].clone(),
+            last_row: [chunk.rows[last]],
+            chunk: Arc::new(chunk),
+        }
+    }
+
+    fn update_fence(&mut self) {
+        let last = self.chunk.keys.len() - 1;
+        self.last_key = self.chunk.keys[last].clone();
+        self.last_row = [self.chunk.rows[last]];
+    }
+}
+
 #[derive(Clone)]
 pub struct Sorted<K> {
     /// None is empty.
-    chunks: Vec<Arc<Chunk<K>>>,
+    chunks: Vec<Fenced<K>>,
     len: usize,
 }
 
@@ -53,12 +78,9 @@ impl<K: Clone + Ord> Sorted<K> {
     /// The place of the first pair for which `is_before` is false.
     #[inline]
     fn seek(&self, is_before: impl Fn(&K, &[Row], usize) -> bool) -> Place {
-        let all_before = |chunk: &Arc<Chunk<K>>| {
-            let last = chunk.keys.len() - 1;
-            is_before(&chunk.keys[last], &chunk.rows, last)
-        };
+        let all_before = |fenced: &Fenced<K>| is_before(&fenced.last_key, &fenced.last_row, 0);
         let number = self.chunks.partition_point(all_before);
-        let Some(chunk) = self.chunks.get(number) else {
+        let Some(Fenced { chunk, .. }) = self.chunks.get(number) else {
             return self.end();
         };
         let (mut low, mut size) = (0, chunk.keys.len());
@@ -103,7 +125,7 @@ impl<K: Clone + Ord> Sorted<K> {
 
     #[inline]
     fn pair(&self, Place(chunk, at): Place) -> Option<(&K, Row)> {
-        let chunk = self.chunks.get(chunk)?;
+        let chunk = &self.chunks.get(chunk)?.chunk;
         Some((&chunk.keys[at], chunk.rows[at]))
     }
 
@@ -123,14 +145,19 @@ impl<K: Clone + Ord> Sorted<K> {
         if is_there {
             return false;
         }
+        self.len += 1;
         if self.chunks.is_empty() {
-            let (keys, rows) = (Vec::new(), Vec::new());
-            self.chunks.push(Arc::new(Chunk { keys, rows }));
-        } else if number == self.chunks.len() {
-            number -= 1;
-            at = self.chunks[number].keys.len();
+            let (keys, rows) = (vec![key], vec![row]);
+            self.chunks.push(Fenced::new(Chunk { keys, rows }));
+            return true;
         }
-        let chunk = Arc::make_mut(&mut self.chunks[number]);
+        if number == self.chunks.len() {
+            number -= 1;
+            let last = &mut self.chunks[number];
+            at = last.chunk.keys.len();
+            (last.last_key, last.last_row) = (key.clone(), [row]);
+        }
+        let chunk = Arc::make_mut(&mut self.chunks[number].chunk);
         if chunk.rows.len() == chunk.rows.capacity() {
             // Doubling would leave up to half of the index unused.
             let spare = chunk.keys.len() / 8 + 1;
@@ -145,9 +172,9 @@ impl<K: Clone + Ord> Sorted<K> {
                 rows: chunk.rows.split_off(CHUNK_PAIRS_MAX / 2),
             };
             chunk.shrink();
-            self.chunks.insert(number + 1, Arc::new(upper));
+            self.chunks[number].update_fence();
+            self.chunks.insert(number + 1, Fenced::new(upper));
         }
-        self.len += 1;
         true
     }
 
@@ -159,13 +186,16 @@ impl<K: Clone + Ord> Sorted<K> {
         let (Place(number, at), true) = self.place_of(key, row) else {
             return false;
         };
-        let chunk = Arc::make_mut(&mut self.chunks[number]);
+        let chunk = Arc::make_mut(&mut self.chunks[number].chunk);
         chunk.keys.remove(at);
         chunk.rows.remove(at);
         if chunk.keys.is_empty() {
             self.chunks.remove(number);
-        } else if chunk.rows.len() < chunk.rows.capacity() * 3 / 4 {
-            chunk.shrink();
+        } else {
+            if chunk.rows.len() < chunk.rows.capacity() * 3 / 4 {
+                chunk.shrink();
+            }
+            self.chunks[number].update_fence();
         }
         self.len -= 1;
         true
@@ -174,7 +204,7 @@ impl<K: Clone + Ord> Sorted<K> {
     /// The rows between two places, in the order of their keys, a chunk at a time.
     pub fn rows(&self, from: Place, to: Place) -> impl Iterator<Item = &[Row]> {
         let chunks = self.chunks.iter().enumerate().take(to.0 + 1).skip(from.0);
-        chunks.map(move |(number, chunk)| {
+        chunks.map(move |(number, Fenced { chunk, .. })| {
             let start = if number == from.0 { from.1 } else { 0 };
             let end = if number == to.0 {
                 to.1
