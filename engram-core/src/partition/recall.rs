@@ -6,14 +6,24 @@
 //! time with the applier held off.
 
 use std::cell::RefCell;
+use std::sync::atomic::Ordering;
 
+use super::attributes::Steps;
+use super::record::MemoryRecord;
 use super::view::{PartitionView, ReadError};
 use super::{Partition, Published, Selection, read};
 use crate::filter::Filter;
-use crate::index::{Ask, DEFAULT_EFFORT, VectorId};
+use crate::index::{Ask, DEFAULT_EFFORT, Hit, VectorId};
+use crate::keys;
 use crate::limits;
-use crate::storage::StorageError;
-use crate::types::{Memory, MemoryId, Sequence};
+use crate::storage::Family;
+use crate::types::{Memory, MemoryId, Quantization, Sequence};
+
+/// Steps to read a cached record, beside one for each byte.
+const RECORD_STEPS: usize = 3_000;
+/// Steps to find a vector in the index, and components that one step compares.
+const SLOT_STEPS: usize = 20;
+const COMPONENTS_PER_STEP: usize = 8;
 
 /// What is recalled.
 #[derive(Clone, Debug)]
@@ -68,26 +78,66 @@ impl Partition {
         let (selection, view) = pin(&self.published.read());
         query.check(view.state.config.dimension)?;
         if query.limit == 0 {
-            return Ok(Recalled {
-                sequence: view.sequence(),
-                hits: Vec::new(),
-            });
+            return Ok(Recalled::empty(&view));
         }
-        let recalled = self.recall_in(&view, selection.as_ref(), query)?;
-        if self.published.read().last_kill <= view.sequence() {
-            return Ok(recalled);
-        }
+        let hits = self.search(&view, selection.as_ref(), query)?;
+        drop(selection);
         let held = self.published.read();
-        let (selection, view) = pin(&held);
-        self.recall_in(&view, selection.as_ref(), query)
+        let (hits, view) = if held.last_kill <= view.sequence() {
+            (hits, view)
+        } else {
+            let (selection, view) = pin(&held);
+            (self.search(&view, selection.as_ref(), query)?, view)
+        };
+        // No vector has died since the view, so each still has the owner that it had then.
+        let owners = Vec::from_iter(hits.iter().map(|hit| held.attributes.owner(hit.id)));
+        drop(held);
+        let mut recalled = Recalled::empty(&view);
+        for (hit, owner) in hits.into_iter().zip(owners) {
+            let record = owner.map(|owner| view.record(owner)).transpose()?;
+            recalled.add(hit, record.flatten());
+        }
+        Ok(recalled)
     }
 
-    fn recall_in(
+    /// The answer of [`Self::recall`] to a query with a filter, if it takes neither the disk, nor a
+    /// wait for a write, nor more than `steps` of about a nanosecond each. An async task may call it.
+    #[must_use]
+    pub fn recall_within(&self, query: &RecallQuery<'_>, steps: usize) -> Option<Recalled> {
+        let filter = query
+            .filter
+            .filter(|_| query.exclude.is_none() && query.limit > 0)?;
+        let held = self.published.try_read()?;
+        let config = &held.state.config;
+        query.check(config.dimension).ok()?;
+        if config.index.quantization == Quantization::Int8OnDisk {
+            return None;
+        }
+        let steps = Steps::new(steps);
+        steps.spend(query.limit * RECORD_STEPS + self.index.tail() as usize * SLOT_STEPS)?;
+        let now_millis = self.now_millis.load(Ordering::Relaxed);
+        let matches = held.attributes.matches_within(filter, now_millis, &steps)?;
+        let vector_steps = SLOT_STEPS + query.vector.len() / COMPONENTS_PER_STEP;
+        steps.spend(matches.possible_count().saturating_mul(vector_steps))?;
+
+        let view = self.view_of(&held);
+        let selection = Selection::decided(view.clone(), &held, matches);
+        let mut recalled = Recalled::empty(&view);
+        for hit in self.search(&view, Some(&selection), query).ok()? {
+            let key = keys::memory(self.id, held.attributes.owner(hit.id)?);
+            let bytes = view.reader.get_cached(Family::Memories, &key)?;
+            steps.spend(bytes.len())?;
+            recalled.add(hit, Some(MemoryRecord::decode(&bytes).ok()?));
+        }
+        Some(recalled)
+    }
+
+    fn search(
         &self,
         view: &PartitionView,
         selection: Option<&Selection>,
         query: &RecallQuery<'_>,
-    ) -> Result<Recalled, ReadError> {
+    ) -> Result<Vec<Hit>, ReadError> {
         let effort = if query.effort == 0 {
             DEFAULT_EFFORT
         } else {
@@ -130,38 +180,28 @@ impl Partition {
             }
             None => (self.index).search_stored(ask.query, ask.limit, effort, &accept, &stored),
         };
-        if let Some(error) = failed.into_inner() {
-            return Err(error.into());
-        }
-        let mut recalled = Recalled {
-            sequence: view.sequence(),
-            hits: Vec::new(),
-        };
-        for hit in hits {
-            let memory = memory_of(view, selection, hit.id)?;
-            recalled.hits.extend(memory.map(|memory| RecallHit {
-                distance: hit.distance,
-                memory,
-            }));
-        }
-        Ok(recalled)
+        failed
+            .into_inner()
+            .map_or(Ok(hits), |error| Err(error.into()))
     }
 }
 
-/// The memory whose embedding this is, in the view.
-fn memory_of(
-    view: &PartitionView,
-    selection: Option<&Selection>,
-    id: VectorId,
-) -> Result<Option<Memory>, StorageError> {
-    let owner = match selection {
-        Some(selection) => selection.owner(id),
-        None => read::vector(&*view.reader, view.partition, id)?.map(|vector| vector.owner),
-    };
-    let record = owner.map(|owner| view.record(owner)).transpose()?.flatten();
-    Ok(record
-        .filter(|record| record.vector == Some(id))
-        .map(|record| record.memory))
+impl Recalled {
+    fn empty(view: &PartitionView) -> Self {
+        Self {
+            sequence: view.sequence(),
+            hits: Vec::new(),
+        }
+    }
+
+    /// Adds a hit, if its vector is the embedding of this record.
+    fn add(&mut self, hit: Hit, record: Option<MemoryRecord>) {
+        let owner = record.filter(|record| record.vector == Some(hit.id));
+        self.hits.extend(owner.map(|record| RecallHit {
+            distance: hit.distance,
+            memory: record.memory,
+        }));
+    }
 }
 
 impl RecallQuery<'_> {

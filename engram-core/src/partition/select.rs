@@ -103,6 +103,14 @@ impl Selection {
         }
     }
 
+    /// The selection of a filter that the index has decided for every row.
+    pub(super) fn decided(view: PartitionView, published: &Published, matches: Matches) -> Self {
+        Self {
+            matches: OnceLock::from(Ok(matches)),
+            ..Self::new(view, published, None)
+        }
+    }
+
     fn matches(&self) -> Result<&Matches, StorageError> {
         let compiled = self.matches.get_or_init(|| {
             let sources = |relation: &Relation, to: &MemoryId| self.view.sources(relation, to);
@@ -130,12 +138,6 @@ impl Selection {
     pub(super) fn has_vector(&self, vector: VectorId) -> Result<bool, StorageError> {
         let row = self.attributes.row_of_vector(vector);
         row.map_or(Ok(false), |row| self.passes(row))
-    }
-
-    /// The memory of a vector.
-    pub(super) fn owner(&self, vector: VectorId) -> Option<MemoryHash> {
-        let row = self.attributes.row_of_vector(vector)?;
-        Some(self.attributes.hash(row))
     }
 
     /// An upper bound of the vectors that pass, and all that may.

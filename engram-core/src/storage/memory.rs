@@ -114,6 +114,10 @@ impl Reader for State {
         Ok(value.transpose()?.map(Vec::from))
     }
 
+    fn get_cached(&self, family: Family, key: &[u8]) -> Option<Vec<u8>> {
+        self.get(family, key).ok().flatten()
+    }
+
     fn scan<'a>(&'a self, family: Family, start: &[u8], end: &[u8], order: Order) -> Records<'a> {
         if start >= end {
             return Box::new(std::iter::empty());

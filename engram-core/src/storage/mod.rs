@@ -1,7 +1,7 @@
 //! The storage seam: an ordered key-value store with five families, atomic batches and views.
 //!
 //! `rocks` is the real one; `memory` serves tests and the simulation and can lose what was not
-//! synced. All methods block; callers keep them off async threads. What must hold: a batch is
+//! synced. Methods that may use the disk block; callers keep them off async threads. What must hold: a batch is
 //! applied whole or not at all, also across a crash; after a crash a prefix of the batches in the
 //! order of their writing is there, at least up to the last one written with [`Durability::Sync`].
 
@@ -115,6 +115,11 @@ pub trait Reader: Send + Sync {
     /// # Errors
     /// When the store cannot read or finds its data damaged.
     fn get(&self, family: Family, key: &[u8]) -> Result<Option<Vec<u8>>, StorageError>;
+
+    /// The value, if there is one and it can be read without the disk. Otherwise [`Self::get`] tells.
+    fn get_cached(&self, _family: Family, _key: &[u8]) -> Option<Vec<u8>> {
+        None
+    }
 
     /// All records with `start <= key < end`.
     fn scan<'a>(&'a self, family: Family, start: &[u8], end: &[u8], order: Order) -> Records<'a>;

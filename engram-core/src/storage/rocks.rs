@@ -17,8 +17,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use parking_lot::{Mutex, RwLock};
 use rocksdb::{
     BlockBasedIndexType, BlockBasedOptions, Cache, ColumnFamily, ColumnFamilyDescriptor, DB,
-    DBCompressionType, DBRecoveryMode, IteratorMode, Options, ReadOptions, SnapshotWithThreadMode,
-    WriteBatch,
+    DBCompressionType, DBRecoveryMode, IteratorMode, Options, ReadOptions, ReadTier,
+    SnapshotWithThreadMode, WriteBatch,
 };
 use self_cell::self_cell;
 
@@ -366,6 +366,16 @@ impl Reader for View {
                 .get_cf(shared.family(family), key)
                 .map_err(read_error(family))
         })
+    }
+
+    fn get_cached(&self, family: Family, key: &[u8]) -> Option<Vec<u8>> {
+        let mut options = ReadOptions::default();
+        options.set_read_tier(ReadTier::BlockCache);
+        let value = self.0.with_dependent(|shared, snapshot| {
+            snapshot.get_cf_opt(shared.family(family), key, options)
+        });
+        // RocksDB may report a key whose block is not cached as found, without a value.
+        value.ok().flatten().filter(|value| !value.is_empty())
     }
 
     fn scan<'a>(&'a self, family: Family, start: &[u8], end: &[u8], order: Order) -> Records<'a> {

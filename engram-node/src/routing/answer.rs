@@ -7,7 +7,7 @@ use engram_core::edges::Conflict;
 use engram_core::filter::Filter;
 use engram_core::partition::{
     Direction, EdgeAges, FoundEdge, FoundMemory, LoadState, NeighborsQuery, NumberedConflict,
-    Partition, PartitionView, ReadError, RecallQuery,
+    Partition, PartitionView, ReadError, RecallQuery, Recalled,
 };
 use engram_core::planted;
 use engram_core::storage::StorageError;
@@ -36,7 +36,7 @@ pub fn execute(partition: &Partition, query: &peer::ReadQuery) -> Result<peer::S
         Query::Get(query) => Answer::Get(get(&partition.view(), query)?),
         Query::Exists(query) => Answer::Exists(exists(&partition.view(), query)?),
         Query::Neighbors(query) => Answer::Neighbors(neighbors(&partition.view(), query)?),
-        Query::Recall(query) => Answer::Recall(recall(partition, query)?),
+        Query::Recall(query) => Answer::Recall(recall(query, |asked| partition.recall(asked))?),
         Query::Status(peer::StatusQuery {}) => Answer::Status(status(partition)),
         Query::Mark(query) => Answer::Mark(mark(partition, *query)?),
         Query::Export(query) => Answer::Export(export(&partition.view(), query)?),
@@ -49,6 +49,24 @@ pub fn execute(partition: &Partition, query: &peer::ReadQuery) -> Result<peer::S
         Query::BackUpOpen(_) | Query::BackUpPage(_) => return Err(invalid()),
     };
     Ok(served(partition, answer))
+}
+
+/// The answer of [`execute`], if it can be given without blocking and within `steps`; see
+/// [`Partition::recall_within`].
+pub fn execute_within(
+    partition: &Partition,
+    query: &peer::ReadQuery,
+    steps: usize,
+) -> Option<peer::Served> {
+    let Some(Query::Recall(query)) = &query.query else {
+        return None;
+    };
+    let answer = recall(query, |asked| {
+        partition
+            .recall_within(asked, steps)
+            .ok_or(ReadError::CalledOff)
+    });
+    Some(served(partition, Answer::Recall(answer.ok()?)))
 }
 
 /// An answer and a position that covers all that it shows: it is taken after the read.
@@ -159,7 +177,10 @@ fn api_edge(view: &PartitionView, edge: &FoundEdge) -> Result<v1::Edge, Refusal>
     })
 }
 
-fn recall(partition: &Partition, query: &peer::RecallQuery) -> Result<peer::RecallAnswer, Refusal> {
+fn recall(
+    query: &peer::RecallQuery,
+    search: impl FnOnce(&RecallQuery<'_>) -> Result<Recalled, ReadError>,
+) -> Result<peer::RecallAnswer, Refusal> {
     let filter = filter(&query.filter)?;
     let without = (!query.without.is_empty())
         .then(|| id(&query.without))
@@ -173,7 +194,7 @@ fn recall(partition: &Partition, query: &peer::RecallQuery) -> Result<peer::Reca
             .filter(|_| !planted!("recall-without-filter")),
         exclude: without.as_ref(),
     };
-    let recalled = partition.recall(&asked).map_err(refuse)?;
+    let recalled = search(&asked).map_err(refuse)?;
     let hits = recalled.hits.into_iter().map(|hit| peer::RecallHit {
         id: hit.memory.id.as_str().to_owned(),
         distance: hit.distance,

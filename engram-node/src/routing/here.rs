@@ -31,6 +31,10 @@ use crate::control::ClusterMap;
 use crate::liveness::TOO_LATE;
 use crate::seams::Seams;
 
+/// Work that one read may do on its async task, in all partitions together: about 0.15 ms. A switch to
+/// a blocking thread and back would take a large part of that.
+const INLINE_STEPS_MAX: usize = 150_000;
+
 type RemovalsOnTheWay = BTreeMap<PartitionId, BTreeMap<Sequence, u32>>;
 
 /// The replicas of this node, as requests reach them. Cheap to clone.
@@ -338,6 +342,7 @@ impl Here {
             let opened = backups.open(&reader, query)?;
             return Ok(answer::served(&reader, Answer::BackUpOpen(opened)));
         }
+        let inline = answer::execute_within(&replica, &query, self.inline_steps(partition));
         let execute = move || match &query.query {
             Some(Query::BackUpPage(page)) => {
                 let page = backups.page(&reader, page)?;
@@ -345,7 +350,10 @@ impl Here {
             }
             _ => answer::execute(&reader, &query),
         };
-        let mut served = self.inner.seams.blocking(execute).await?;
+        let mut served = match inline {
+            Some(served) => served,
+            None => self.inner.seams.blocking(execute).await?,
+        };
         if replica.is_retired() {
             // Its records may have been replaced while they were read.
             return Err(Refusal::NoReplica);
@@ -359,6 +367,13 @@ impl Here {
             status.purge_done = self.inner.locals.purged(partition).0;
         }
         Ok(served)
+    }
+
+    /// The partition's share of [`INLINE_STEPS_MAX`].
+    fn inline_steps(&self, partition: PartitionId) -> usize {
+        let map = self.inner.map.borrow();
+        let found = map.partition(partition);
+        found.map_or(0, |(space, _)| INLINE_STEPS_MAX / space.partitions.len())
     }
 
     /// Accepts edge changes into this replica's overlay, within `wait` or not at all. On disk here when it

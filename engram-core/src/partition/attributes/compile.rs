@@ -2,15 +2,20 @@
 
 use std::borrow::Borrow;
 
-use super::Attributes;
 use super::column::{Column, Unvalued};
 use super::properties::{ANY_KEY, Path};
 use super::rows::{Row, RowSet};
 use super::sorted::{Place, Sorted};
+use super::{Attributes, Steps};
 use crate::filter::{Comparison, Expression, Filter, Literal, Scalar, Test};
 use crate::limits::INDEXED_TEXT_BYTES_MAX;
 use crate::storage::StorageError;
 use crate::types::{MemoryHash, MemoryId, Relation};
+
+/// Rows of a set that one step copies and combines.
+const ROWS_PER_STEP: usize = 64;
+/// Steps to find the entries of one value.
+const SEEK_STEPS: usize = 300;
 
 /// The memories of this partition that have an association of a relation to a memory.
 pub type Sources<'a> = &'a dyn Fn(&Relation, &MemoryId) -> Result<Vec<MemoryHash>, StorageError>;
@@ -105,11 +110,69 @@ impl Attributes {
         now_millis: u64,
         sources: Sources<'_>,
     ) -> Result<Matches, StorageError> {
-        let mut matches = match filter {
-            Some(filter) => self.expression(&filter.expression, sources)?,
-            None => Matches::exactly(self.live.clone()),
+        let compiler = Compiler {
+            index: self,
+            sources,
+            steps: &Steps::new(usize::MAX),
         };
-        for row in self.expired(now_millis) {
+        compiler.matches(filter, now_millis)
+    }
+
+    /// As [`Self::matches`], if the index alone decides every row, within `steps`.
+    pub fn matches_within(
+        &self,
+        filter: &Filter,
+        now_millis: u64,
+        steps: &Steps,
+    ) -> Option<Matches> {
+        let set_steps = self.set_steps();
+        steps.spend(fixed_steps(&filter.expression, set_steps))?;
+        let compiler = Compiler {
+            index: self,
+            sources: &|_, _| {
+                steps.exhaust();
+                Ok(Vec::new())
+            },
+            steps,
+        };
+        let matches = compiler.matches(Some(filter), now_millis).ok()?;
+        steps.spend(set_steps)?;
+        let is_decided = matches.undecided().next().is_none();
+        is_decided.then_some(matches)
+    }
+
+    fn set_steps(&self) -> usize {
+        self.live.room() / ROWS_PER_STEP
+    }
+}
+
+/// What compiling costs whatever passes, if one set of rows costs `set_steps`.
+fn fixed_steps(expression: &Expression, set_steps: usize) -> usize {
+    let inner = |part| fixed_steps(part, set_steps);
+    set_steps
+        + match expression {
+            Expression::And(parts) | Expression::Or(parts) => parts.iter().map(inner).sum(),
+            Expression::Not(part) => inner(part),
+            Expression::Test(Test::In { values, .. }) => values.len() * SEEK_STEPS,
+            Expression::Test(Test::Label(labels)) => labels.len() * SEEK_STEPS,
+            Expression::Test(_) => SEEK_STEPS,
+        }
+}
+
+/// Once `steps` has run out it skips rows, and its result is to be discarded.
+struct Compiler<'a> {
+    index: &'a Attributes,
+    sources: Sources<'a>,
+    steps: &'a Steps,
+}
+
+impl Compiler<'_> {
+    fn matches(&self, filter: Option<&Filter>, now_millis: u64) -> Result<Matches, StorageError> {
+        let mut matches = match filter {
+            Some(filter) => self.expression(&filter.expression)?,
+            None => Matches::exactly(self.index.live.clone()),
+        };
+        for row in self.steps.limit(self.index.expired(now_millis)) {
             matches.possible.remove(row);
             (matches.undecided.iter_mut()).for_each(|undecided| undecided.remove(row));
         }
@@ -117,30 +180,22 @@ impl Attributes {
     }
 
     /// Recursion is as deep as the parser allows.
-    fn expression(
-        &self,
-        expression: &Expression,
-        sources: Sources<'_>,
-    ) -> Result<Matches, StorageError> {
-        let live = &self.live;
-        let part = |part| self.expression(part, sources);
+    fn expression(&self, expression: &Expression) -> Result<Matches, StorageError> {
+        let live = &self.index.live;
+        let part = |part| self.expression(part);
         match expression {
-            Expression::And(parts) => self.conjunction(parts, sources),
+            Expression::And(parts) => self.conjunction(parts),
             Expression::Or(parts) => (parts.iter())
                 .try_fold(Matches::exactly(live.emptied()), |any, next| {
                     Ok(any.or(part(next)?, live))
                 }),
             Expression::Not(inner) => Ok(part(inner)?.not(live)),
-            Expression::Test(test) => self.test(test, sources),
+            Expression::Test(test) => self.test(test),
         }
     }
 
-    fn conjunction(
-        &self,
-        parts: &[Expression],
-        sources: Sources<'_>,
-    ) -> Result<Matches, StorageError> {
-        let mut all = Matches::exactly(self.live.clone());
+    fn conjunction(&self, parts: &[Expression]) -> Result<Matches, StorageError> {
+        let mut all = Matches::exactly(self.index.live.clone());
         let mut left: Vec<&Expression> = parts.iter().collect();
         while let Some(part) = left.pop() {
             let mut others = left.iter().enumerate();
@@ -150,7 +205,7 @@ impl Attributes {
                     left.swap_remove(place);
                     window
                 }
-                None => self.expression(part, sources)?,
+                None => self.expression(part)?,
             });
         }
         Ok(all)
@@ -161,7 +216,7 @@ impl Attributes {
     fn window(&self, one: &Expression, other: &Expression) -> Option<Matches> {
         let ((name, how, value), (other_name, other_how, other_value)) =
             (bound(one)?, bound(other)?);
-        let path = self.properties.paths.get(name);
+        let path = self.index.properties.paths.get(name);
         let Column {
             numbers,
             texts,
@@ -170,7 +225,7 @@ impl Attributes {
         } = &path
             .filter(|path| name == other_name && !path.is_nested)?
             .values;
-        let mut found = Matches::exactly(self.live.emptied());
+        let mut found = Matches::exactly(self.index.live.emptied());
         match (value, other_value) {
             (Scalar::Number(key), Scalar::Number(other_key)) => {
                 let both = overlap(
@@ -182,22 +237,22 @@ impl Attributes {
             (Scalar::Text(key), Scalar::Text(other_key)) => {
                 let both = overlap(range(texts, how, key), range(texts, other_how, other_key));
                 self.add_range(&mut found.possible, texts, PerRow::One, both);
-                found.doubt(rows_of(others, &Unvalued::LongText));
+                self.doubt(&mut found, rows_of(others, &Unvalued::LongText));
             }
             _ => return None,
         }
         Some(self.with_unindexed(found, name))
     }
 
-    fn test(&self, test: &Test, sources: Sources<'_>) -> Result<Matches, StorageError> {
-        let mut rows = self.live.emptied();
+    fn test(&self, test: &Test) -> Result<Matches, StorageError> {
+        let mut rows = self.index.live.emptied();
         match test {
             Test::Label(labels) => {
                 for label in labels {
                     let label = label.as_str();
                     self.add(
                         &mut rows,
-                        &self.labels,
+                        &self.index.labels,
                         PerRow::Many,
                         Comparison::Equal,
                         label,
@@ -210,17 +265,17 @@ impl Attributes {
             } => {
                 self.add(
                     &mut rows,
-                    &self.confidences,
+                    &self.index.confidences,
                     PerRow::One,
                     Comparison::Equal,
                     value,
                 );
-                rows.complement(&self.live);
+                rows.complement(&self.index.live);
             }
             Test::Confidence { comparison, value } => {
                 self.add(
                     &mut rows,
-                    &self.confidences,
+                    &self.index.confidences,
                     PerRow::One,
                     *comparison,
                     value,
@@ -242,44 +297,44 @@ impl Attributes {
                 let compare =
                     |how| self.compare(key, Side::Values, how, std::slice::from_ref(value));
                 return Ok(match comparison {
-                    Comparison::NotEqual => compare(Comparison::Equal).not(&self.live),
+                    Comparison::NotEqual => compare(Comparison::Equal).not(&self.index.live),
                     other => compare(*other),
                 });
             }
             Test::Edge(edge) => {
                 let Some(to) = &edge.to else {
                     return Ok(Matches {
-                        possible: self.live.clone(),
-                        undecided: Some(self.live.clone()),
+                        possible: self.index.live.clone(),
+                        undecided: Some(self.index.live.clone()),
                     });
                 };
-                let found = sources(&edge.relation, to)?.into_iter();
-                (found.filter_map(|hash| self.row_of(hash))).for_each(|row| rows.insert(row));
+                let found = (self.sources)(&edge.relation, to)?.into_iter();
+                (found.filter_map(|hash| self.index.row_of(hash))).for_each(|row| rows.insert(row));
             }
         }
         Ok(Matches::exactly(rows))
     }
 
     fn exists(&self, name: &str) -> Matches {
-        fn add_all<K: Clone + Ord>(rows: &mut RowSet, sorted: &Sorted<K>) {
-            let all = sorted.rows(Place::default(), sorted.end());
-            all.flatten().for_each(|row| rows.insert(*row));
-        }
-        let mut rows = self.live.emptied();
-        if let Some(path) = self.properties.paths.get(name) {
-            add_all(&mut rows, &path.values.numbers);
-            add_all(&mut rows, &path.values.texts);
-            add_all(&mut rows, &path.values.booleans);
-            add_all(&mut rows, &path.values.nulls);
-            add_all(&mut rows, &path.values.others);
+        let mut rows = self.index.live.emptied();
+        if let Some(path) = self.index.properties.paths.get(name) {
+            self.add_all(&mut rows, &path.values.numbers);
+            self.add_all(&mut rows, &path.values.texts);
+            self.add_all(&mut rows, &path.values.booleans);
+            self.add_all(&mut rows, &path.values.nulls);
+            self.add_all(&mut rows, &path.values.others);
         }
         self.with_unindexed(Matches::exactly(rows), name)
     }
 
+    fn add_all<K: Clone + Ord>(&self, rows: &mut RowSet, sorted: &Sorted<K>) {
+        self.add_range(rows, sorted, PerRow::Many, (Place::default(), sorted.end()));
+    }
+
     /// The rows with an entry at a path that compares so with any of the literals.
     fn compare(&self, name: &str, side: Side, how: Comparison, literals: &[Literal]) -> Matches {
-        let mut found = Matches::exactly(self.live.emptied());
-        if let Some(path) = self.properties.paths.get(name) {
+        let mut found = Matches::exactly(self.index.live.emptied());
+        if let Some(path) = self.index.properties.paths.get(name) {
             let (column, per_row) = side.of(path);
             let mut long_text_may_pass = false;
             for literal in literals {
@@ -296,7 +351,7 @@ impl Attributes {
                 }
             }
             if long_text_may_pass {
-                found.doubt(rows_of(&column.others, &Unvalued::LongText));
+                self.doubt(&mut found, rows_of(&column.others, &Unvalued::LongText));
             }
         }
         self.with_unindexed(found, name)
@@ -306,9 +361,13 @@ impl Attributes {
     fn with_unindexed(&self, mut found: Matches, path: &str) -> Matches {
         let outer_keys = path.match_indices('.').map(|(dot, _)| &path[..dot]);
         for key in outer_keys.chain([path, ANY_KEY]) {
-            found.doubt(rows_of(&self.properties.unindexed, key));
+            self.doubt(&mut found, rows_of(&self.index.properties.unindexed, key));
         }
         found
+    }
+
+    fn doubt(&self, found: &mut Matches, rows: impl Iterator<Item = Row>) {
+        found.doubt(self.steps.limit(rows));
     }
 
     /// Adds the rows with an entry that compares so with `key`.
@@ -336,8 +395,17 @@ impl Attributes {
         let to = to.max(from);
         let count: usize = sorted.rows(from, to).map(<[Row]>::len).sum();
         // Where every memory has exactly one entry, the smaller side is the cheaper one to visit.
-        if per_row == PerRow::One && sorted.len() == self.len() && count > sorted.len() / 2 {
-            let mut most = self.live.clone();
+        let is_most =
+            per_row == PerRow::One && sorted.len() == self.index.len() && count > sorted.len() / 2;
+        let steps = match is_most {
+            true => sorted.len() - count + self.index.set_steps(),
+            false => count,
+        };
+        if self.steps.spend(steps).is_none() {
+            return;
+        }
+        if is_most {
+            let mut most = self.index.live.clone();
             let others = (sorted.rows(Place::default(), from)).chain(sorted.rows(to, sorted.end()));
             others.flatten().for_each(|row| most.remove(*row));
             rows.unite(&most);

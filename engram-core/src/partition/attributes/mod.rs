@@ -9,6 +9,7 @@ mod compile;
 mod properties;
 mod rows;
 mod sorted;
+mod steps;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -21,6 +22,7 @@ use self::properties::Properties;
 pub(super) use self::rows::Row;
 use self::rows::RowSet;
 use self::sorted::{Place, Sorted};
+pub(super) use self::steps::Steps;
 use super::read;
 use super::record::MemoryRecord;
 use crate::index::VectorId;
@@ -194,6 +196,11 @@ impl Attributes {
     #[inline]
     pub fn vector(&self, row: Row) -> Option<VectorId> {
         Some(self.entry(row).1).filter(|vector| *vector != NO_VECTOR)
+    }
+
+    /// The memory of a vector.
+    pub fn owner(&self, vector: VectorId) -> Option<MemoryHash> {
+        self.row_of_vector(vector).map(|row| self.hash(row))
     }
 
     /// All rows in the order of their hashes, behind `after`.

@@ -16,6 +16,11 @@ impl RowSet {
         Self(vec![0; self.0.len()])
     }
 
+    /// Rows that it can hold.
+    pub fn room(&self) -> usize {
+        self.0.len() * 64
+    }
+
     /// Makes room for a row. All sets that are combined have the same room.
     pub fn reserve(&mut self, row: Row) {
         let words = self.0.len().max(place(row).0 + 1);

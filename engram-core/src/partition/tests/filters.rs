@@ -175,7 +175,13 @@ fn assert_agrees(partition: &Partition, text: &str) {
         filter: Some(&filter),
         ..RecallQuery::new(&[0.0; 4], 100)
     };
-    let hits = partition.recall(&query).unwrap().hits.into_iter();
+    let whole = partition.recall(&query).unwrap();
+    // A limit of 100 takes 300,000 steps, so the smaller bounds run out at various later points.
+    for steps in (300_000..302_000).step_by(101).chain([usize::MAX]) {
+        let short = partition.recall_within(&query, steps);
+        assert!(short.is_none_or(|short| short == whole), "{text}");
+    }
+    let hits = whole.hits.into_iter();
     let recalled: BTreeSet<MemoryId> = hits.map(|hit| hit.memory.id).collect();
     let embedded = scanned.iter().filter(|found| found.embedding.is_some());
     assert_eq!(

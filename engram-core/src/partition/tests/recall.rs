@@ -39,6 +39,30 @@ fn filters_and_exclusion_cost_no_place() {
 }
 
 #[test]
+fn a_bounded_recall_declines_what_is_long_or_would_block() {
+    let driven = labelled(1_000);
+    let partition = &driven.partition;
+    let is_answered = |text: &str, steps| {
+        let filter = Filter::parse(text).expect("a filter");
+        let query = RecallQuery {
+            filter: Some(&filter),
+            ..RecallQuery::new(&[11.0, 0.0, 0.0, 0.0], 3)
+        };
+        let short = partition.recall_within(&query, steps);
+        let compare = |short| assert_eq!(short, partition.recall(&query).expect("recalls"));
+        short.map(compare).is_some()
+    };
+    assert!(is_answered("label = 'tenth'", 20_000));
+    assert!(!is_answered("label = 'other'", 20_000));
+    assert!(is_answered("label = 'other'", usize::MAX));
+    for from_storage in ["edge('r')", "not edge('r') = 'm1'"] {
+        assert!(!is_answered(from_storage, usize::MAX));
+    }
+    let _writing = partition.published.write();
+    assert!(!is_answered("label = 'tenth'", usize::MAX));
+}
+
+#[test]
 fn unusable_queries_are_refused() {
     let driven = labelled(3);
     let refused = |query: RecallQuery<'_>| driven.partition.recall(&query).expect_err("refused");
