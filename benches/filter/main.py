@@ -8,7 +8,7 @@ from pathlib import Path
 
 import ours
 import peers
-from measure import in_turns
+from measure import in_turns, p50_ms
 from workload import GROUPS, KINDS, Workload
 
 EFFORTS = (16, 32, 48, 64, 96, 128, 192, 256, 512)
@@ -42,6 +42,7 @@ def main() -> None:
                 )
             for case in cases:
                 cells[case] += map(str, in_turns(systems, queries[case], exact[case]))
+            floor = p50_ms(server.health_check(), options.queries)
             per_memory = server.attribute_bytes() / workload.size
         with ours.local(options.binaries / "filter_local", server.data) as local:
             edge = None if options.no_peers else peers.qdrant_edge(scratch, workload)
@@ -63,6 +64,7 @@ def main() -> None:
     print(
         f"\nattribute index: {per_memory:.0f} bytes per memory with {len(workload.columns)} properties"
     )
+    print(f"gRPC health check from Python: {floor:.2f} ms")
 
 
 if __name__ == "__main__":

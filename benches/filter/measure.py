@@ -2,6 +2,7 @@
 
 import statistics
 import time
+import timeit
 from collections.abc import Callable
 from dataclasses import dataclass
 
@@ -29,6 +30,10 @@ def timed(search: Callable[[Query], list[int]]) -> Search:
         return rows, time.perf_counter() - start
 
     return lambda queries: [one(query) for query in queries]
+
+
+def p50_ms(call: Callable[[], object], times: int) -> float:
+    return 1_000 * statistics.median(timeit.repeat(call, number=1, repeat=times))
 
 
 def in_turns(systems: list[Search], queries: list[Query], exact: list[set[int]]) -> list[Result]:

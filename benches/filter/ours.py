@@ -5,7 +5,7 @@ import json
 import subprocess
 import sys
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
@@ -99,6 +99,11 @@ class Server:
             return [int(hit.id) for hit in memories.Recall(request).hits]
 
         return timed(search)
+
+    def health_check(self) -> Callable[[], object]:
+        """The cheapest gRPC call: an empty message that reaches no space."""
+        check = grpc.insecure_channel(self.endpoint).unary_unary("/grpc.health.v1.Health/Check")
+        return lambda: check(b"")
 
 
 @contextmanager
