@@ -48,7 +48,7 @@ pub use ends::{Checked, Ends, EndsPolicy};
 pub use error::{Error, ErrorKind, Outcome};
 pub use import::{BatchReport, Importer};
 pub use load::BulkLoad;
-pub use machine::{Connecting, Connection, Machine};
+pub use machine::{Connecting, Connection, InProcess, Machine};
 pub use memories::SpaceClient;
 pub use streams::{BackUpStream, DANGLING_EDGES_HEADER, ExportStream, SpreadStream};
 

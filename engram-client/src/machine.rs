@@ -7,6 +7,7 @@
     reason = "the client runs inside other programs; they bring a tokio runtime, not seams"
 )]
 
+use std::convert::Infallible;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -14,6 +15,8 @@ use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::Instant;
+use tonic::body::Body;
+use tower::util::BoxCloneSyncService;
 
 /// A byte stream to a node.
 pub trait Connection: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -23,6 +26,9 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Connection for T {}
 pub type Connecting =
     Pin<Box<dyn Future<Output = std::io::Result<Box<dyn Connection>>> + Send + 'static>>;
 
+/// The gRPC services of a node in this process.
+pub type InProcess = BoxCloneSyncService<http::Request<Body>, http::Response<Body>, Infallible>;
+
 /// The machine that a client runs on, where it is not the real one.
 pub trait Machine: Send + Sync + 'static {
     /// Milliseconds since the Unix epoch.
@@ -30,6 +36,10 @@ pub trait Machine: Send + Sync + 'static {
     fn fill_random(&self, bytes: &mut [u8]);
     /// `address` is `host:port`.
     fn connect(&self, address: &str) -> Connecting;
+    /// The node, while it runs in this process. Recalls then use no connection.
+    fn in_process(&self) -> Option<InProcess> {
+        None
+    }
 }
 
 /// Where ids, jitter and connections come from; the default is the real machine.
@@ -44,6 +54,10 @@ impl Source {
     /// What makes connections, where it is not the operating system.
     pub(crate) fn connector(&self) -> Option<Arc<dyn Machine>> {
         self.0.clone()
+    }
+
+    pub(crate) fn in_process(&self) -> Option<InProcess> {
+        self.0.as_ref()?.in_process()
     }
 
     /// A UUIDv7: 16 bytes that order roughly by the time of their making.

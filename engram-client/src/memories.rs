@@ -295,7 +295,7 @@ impl SpaceClient {
             .call(
                 call,
                 |_| request.clone(),
-                |channel, request| async move { memories(channel).recall(request).await },
+                |channel, request| self.client.inner.recall(channel, request),
             )
             .await?;
         self.client.absorb(answer.token.as_ref());

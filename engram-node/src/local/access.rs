@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use engram_client::{Connecting, Connection, Machine};
+use engram_client::{Connecting, Connection, InProcess, Machine};
 use engram_core::storage::RocksOptions;
 use tokio::runtime::Handle;
 use tokio::sync::{Mutex, oneshot};
@@ -32,6 +32,8 @@ pub struct Access {
     seams: Seams,
     runtime: Handle,
     role: Mutex<Role>,
+    /// The holder's node, for callers that cannot wait for `role`.
+    in_process: parking_lot::Mutex<Option<InProcess>>,
 }
 
 impl Access {
@@ -42,6 +44,7 @@ impl Access {
             seams: os::seams(RocksOptions::default()),
             runtime: Handle::current(),
             role: Mutex::new(Role::Guest),
+            in_process: parking_lot::Mutex::default(),
         }
     }
 
@@ -88,12 +91,14 @@ impl Access {
             return Ok(None);
         };
         let stream = node.connect().await;
+        *self.in_process.lock() = Some(node.in_process());
         *role = Role::Holder(Box::new(node));
         Ok(Some(stream))
     }
 
     pub async fn close(&self) {
         let mut role = self.role.lock().await;
+        *self.in_process.lock() = None;
         if let Role::Holder(node) = std::mem::replace(&mut *role, Role::Closed) {
             Box::pin(node.stop()).await;
         }
@@ -119,6 +124,10 @@ impl Machine for Connector {
 
     fn fill_random(&self, bytes: &mut [u8]) {
         self.0.seams.entropy.fill(bytes);
+    }
+
+    fn in_process(&self) -> Option<InProcess> {
+        self.0.in_process.lock().clone()
     }
 
     fn connect(&self, _address: &str) -> Connecting {

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use engram_client::InProcess;
 use engram_core::storage::{Family, Storage};
 use engram_core::types::{GroupId, NodeId, PartitionId, Sequence};
 
@@ -78,6 +79,10 @@ impl Node {
         let (client, server) = tokio::io::duplex(PIPE_BYTES);
         self.connections.add(Box::new(server)).await;
         Box::new(client)
+    }
+
+    pub fn in_process(&self) -> InProcess {
+        self.server.in_process()
     }
 
     pub async fn stop(mut self: Box<Self>) {

@@ -264,7 +264,7 @@ impl Parts {
         self.wait_for_the_map(&core).await;
         self.start_background(&core, &membership, beats, &services, &background);
         services.start();
-        let client_done =
+        let (in_process, client_done) =
             self.serve_clients(ports.client, &services, &health, &stops, &background)?;
         if !self.is_local {
             self.write_addresses(&ports.advertised).await?;
@@ -290,6 +290,7 @@ impl Parts {
             client: stops,
             peer,
             background,
+            in_process,
             client_done,
             peer_done,
             end: self.end,

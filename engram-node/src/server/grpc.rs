@@ -5,15 +5,18 @@
 
 use std::convert::Infallible;
 use std::future::Future;
+use std::sync::Arc;
 
 use bytes::Bytes;
+use engram_client::InProcess;
 use futures::{StreamExt as _, stream};
-use tokio::sync::mpsc;
+use tokio::sync::{Semaphore, mpsc};
 use tokio_util::sync::CancellationToken;
+use tonic::Status;
 use tonic::body::Body;
 use tonic::service::Routes;
 use tonic::transport::Server;
-use tower::{Layer as _, Service};
+use tower::{Layer as _, Service, ServiceExt as _};
 
 use super::errors::ClientErrors;
 use super::timeout::Timeout;
@@ -79,11 +82,7 @@ pub fn client_port(
     let server = server.trace_fn(
         move |request| tracing::debug_span!(parent: &span, "request", path = request.uri().path()),
     );
-    let service = ClientErrors(Timeout {
-        inner: security.authenticator().layer(routes.prepare()),
-        seams: seams.clone(),
-        limit: limits.request_timeout,
-    });
+    let service = guarded(seams, routes, security, config);
     #[cfg(feature = "rocksdb")]
     let service = HttpDoor::new(service, seams, security, config, gate.local_addr().ok());
     let service = Together.layer(service);
@@ -93,6 +92,48 @@ pub fn client_port(
         one_by_one(server, service),
         stops.clone(),
     )
+}
+
+/// The services behind the tokens and the timeout of the client port.
+fn guarded(seams: &Seams, routes: Routes, security: &Security, config: &Config) -> InProcess {
+    InProcess::new(ClientErrors(Timeout {
+        inner: security.authenticator().layer(routes.prepare()),
+        seams: seams.clone(),
+        limit: config.limits.request_timeout,
+    }))
+}
+
+/// The client port for unary calls from this process, which run on the caller's task. They count as one connection,
+/// and each holds `running` so that a stopping node waits for it.
+pub fn in_process(
+    seams: &Seams,
+    routes: Routes,
+    security: &Security,
+    config: &Config,
+    stops: &Stops,
+    running: mpsc::WeakSender<()>,
+) -> InProcess {
+    let places = Semaphore::new(config.limits.requests_per_connection_max as usize);
+    let service = guarded(seams, routes, security, config);
+    let shared = Arc::new((service, places, stops.clone(), running));
+    InProcess::new(tower::service_fn(move |request: http::Request<Body>| {
+        let shared = Arc::clone(&shared);
+        async move {
+            let (service, places, stops, running) = &*shared;
+            let stopping = || Ok(Status::unavailable("the node is shutting down").into_http());
+            // This also makes a task yield now and then whose calls never wait.
+            let _place = places.acquire().await;
+            let Some(_running) = running
+                .upgrade()
+                .filter(|_| !stops.accepting.is_cancelled())
+            else {
+                return stopping();
+            };
+            let response = service.clone().oneshot(request);
+            let response = stops.serving.run_until_cancelled(response).await;
+            response.unwrap_or_else(stopping)
+        }
+    }))
 }
 
 /// As [`client_port`], for the port on which nodes of `cluster` talk to each other.
@@ -136,7 +177,7 @@ where
     S: Service<http::Request<Body>, Response = http::Response<B>, Error = Infallible>,
     S: Clone + Send + 'static,
     S::Future: Send + 'static,
-    B: http_body::Body<Data = Bytes, Error = tonic::Status> + Send + Unpin + 'static,
+    B: http_body::Body<Data = Bytes, Error = Status> + Send + Unpin + 'static,
 {
     Box::new(move |incoming, connection, accepting| {
         let closing = connection.closing().clone();

@@ -97,6 +97,7 @@ pub struct Server {
     grace: Duration,
     is_local: bool,
     services: Services,
+    in_process: engram_client::InProcess,
     call_places: Arc<Semaphore>,
     advertised: Advertised,
     plane: ControlPlane,
@@ -177,6 +178,12 @@ impl Server {
         &self.replicas
     }
 
+    /// The client port for unary calls from this process. It keeps the store open until it is dropped.
+    #[cfg(feature = "rocksdb")]
+    pub(crate) fn in_process(&self) -> engram_client::InProcess {
+        self.in_process.clone()
+    }
+
     /// Calls that were admitted and have not ended.
     #[must_use]
     pub fn calls_under_way(&self) -> usize {
@@ -231,6 +238,7 @@ impl Server {
         let Self {
             seams,
             services,
+            in_process,
             plane,
             consensus,
             replicas,
@@ -239,7 +247,7 @@ impl Server {
             ..
         } = self;
         let node = plane.local().0;
-        drop((services, plane, consensus, replicas, end));
+        drop((services, in_process, plane, consensus, replicas, end));
         let store = storage.clone();
         let synced = seams
             .blocking(move || store.write(Batch::new(), Durability::Sync))

@@ -2,6 +2,7 @@
 
 use std::sync::{Arc, OnceLock};
 
+use engram_client::InProcess;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
@@ -50,7 +51,9 @@ impl Parts {
         let cluster = self.member().cluster.0;
         let gate = self.gate(listener, Port::Peer);
         let port = grpc::peer_port(&self.seams, gate, routes, &self.security, cluster, &stops);
-        (stops, self.spawn_port("peer-port", port))
+        let (running, done) = mpsc::channel(1);
+        self.spawn_port("peer-port", port, running);
+        (stops, done)
     }
 
     pub(super) fn serve_clients(
@@ -60,7 +63,7 @@ impl Parts {
         health: &Arc<NodeHealth>,
         stops: &Stops,
         background: &CancellationToken,
-    ) -> Result<mpsc::Receiver<()>, ServerError> {
+    ) -> Result<(InProcess, mpsc::Receiver<()>), ServerError> {
         let (reporter, health_service) = tonic_health::server::health_reporter();
         let report = watchers::report_health(
             self.seams.clone(),
@@ -72,22 +75,32 @@ impl Parts {
         let routes = client_services(reflection()?.add_service(health_service), services);
         let config = &self.config;
         let gate = self.gate(listener, Port::Client);
-        let port = grpc::client_port(&self.seams, gate, routes, &self.security, config, stops);
-        Ok(self.spawn_port("client-port", port))
+        let (seams, security) = (&self.seams, &self.security);
+        let (running, done) = mpsc::channel(1);
+        let in_process = grpc::in_process(
+            seams,
+            routes.clone(),
+            security,
+            config,
+            stops,
+            running.downgrade(),
+        );
+        let port = grpc::client_port(seams, gate, routes, security, config, stops);
+        self.spawn_port("client-port", port, running);
+        Ok((in_process, done))
     }
 
-    /// The receiver ends when the port has stopped.
+    /// Drops `running` when the port has stopped.
     fn spawn_port(
         &self,
         name: &'static str,
         port: impl Future<Output = ()> + Send + 'static,
-    ) -> mpsc::Receiver<()> {
-        let (running, done) = mpsc::channel(1);
+        running: mpsc::Sender<()>,
+    ) {
         self.seams.spawn(name, async move {
             port.await;
             drop(running);
         });
-        done
     }
 }
 

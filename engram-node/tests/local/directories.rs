@@ -118,6 +118,48 @@ async fn data_outlives_a_handle_that_is_closed_or_dropped() {
     late.close().await;
 }
 
+#[tokio::test]
+async fn recall_answers_from_cold_and_warm_caches_and_does_not_keep_a_closed_directory() {
+    let dir = Dir::new();
+    dir.json(&["space", "create", "s", "--dimension", "2"]);
+    let request = v1::RecallRequest {
+        query: Some(v1::recall_request::Query::Vector(v1::Vector {
+            components: vec![1.0, 0.0],
+        })),
+        filter: "label = 'mine'".into(),
+        with_content: true,
+        ..Default::default()
+    };
+    let mut spaces_of_closed_handles = Vec::new();
+    let mut written: Vec<String> = Vec::new();
+    for content in ["first", "second", "third"] {
+        let local = engram_node::open(&dir.path).await.expect("it opens");
+        assert!(local.is_holder().await);
+        let space = local.space("s");
+        let memory = v1::Memory {
+            id: "a".into(),
+            content: content.into(),
+            embedding: vec![1.0, 1.0],
+            labels: vec!["mine".into()],
+            ..Default::default()
+        };
+        for _ in 0..2 {
+            let hits = space.recall(request.clone()).await.expect("an answer").hits;
+            let found = hits.into_iter().filter_map(|hit| Some(hit.memory?.content));
+            assert_eq!(Vec::from_iter(found), written);
+        }
+        space.remember(memory).await.expect("written");
+        written = vec![content.into()];
+        let missing = local.space("none").recall(request.clone()).await;
+        assert_eq!(
+            missing.expect_err("no such space").kind,
+            engram_client::ErrorKind::NotFound
+        );
+        local.close().await;
+        spaces_of_closed_handles.push(space);
+    }
+}
+
 #[test]
 fn short_sessions_do_not_pile_up_files() {
     const SESSIONS: u8 = 100;
