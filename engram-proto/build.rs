@@ -6,6 +6,7 @@ const FILES: &[&str] = &[
     "engram/v1/engram.proto",
     "engram/v1/edits.proto",
     "engram/v1/lookup.proto",
+    "engram/v1/text.proto",
     "engram/v1/value.proto",
     "engram/log/v1/log.proto",
     "engram/control/v1/control.proto",
@@ -15,6 +16,7 @@ const FILES: &[&str] = &[
     "engram/peer/v1/raft.proto",
     "engram/peer/v1/spread.proto",
     "engram/peer/v1/tables.proto",
+    "engram/peer/v1/text.proto",
 ];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {

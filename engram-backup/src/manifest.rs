@@ -75,6 +75,11 @@ pub struct SpaceEntry {
     /// else restore the space without its policy.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub refuses_local_fallback: bool,
+    /// Like the policy, this and `keywords` are written only for a space that has them.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub embedder: String,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keywords: bool,
     pub partitions: Vec<PartitionEntry>,
 }
 
@@ -371,6 +376,8 @@ pub(super) mod tests {
                     half_life_millis: 5,
                 }),
                 refuses_local_fallback: false,
+                embedder: String::new(),
+                keywords: false,
                 partitions: vec![PartitionEntry {
                     partition: 1,
                     sequence: 9,
@@ -451,6 +458,17 @@ pub(super) mod tests {
         refusing.spaces[0].refuses_local_fallback = true;
         let read = Manifest::decode(&refusing.id, &refusing.encode());
         assert_eq!(read, Ok(refusing));
+    }
+
+    #[test]
+    fn text_settings_are_kept_and_written_only_where_a_space_has_them() {
+        let mut manifest = manifest("a");
+        let text = String::from_utf8(manifest.encode()).expect("text");
+        assert!(!text.contains("embedder") && !text.contains("keywords"));
+        let space = &mut manifest.spaces[0];
+        (space.embedder, space.keywords) = ("builtin".into(), true);
+        let read = Manifest::decode(&manifest.id, &manifest.encode());
+        assert_eq!(read, Ok(manifest));
     }
 
     #[test]

@@ -10,6 +10,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::storage::TableRef;
+use crate::text::MemoryText;
 use crate::types::{
     ClientId, EdgeContext, EdgeKey, Embedding, HashSlot, Hlc, MarkId, MemoryHash, MemoryId,
     OverlayDot, PropertyValue, Relation, Release, RequestId, Sequence, SlotRange, SpaceConfig,
@@ -107,6 +108,11 @@ pub enum Op {
     Detach(Detach),
     /// As `RestoreEdge`, for an edge that has properties.
     RestoreEdgeWithProperties(RestoreEdge, Values),
+    /// As `Remember`, in a space with a keyword index.
+    RememberText(Remember, MemoryText),
+    /// As `RestoreMemory`, for a memory that has terms.
+    RestoreText(RestoreMemory, MemoryText),
+    IndexText(IndexText),
 }
 
 /// What routing and applying need to know about an operation. Each match is exhaustive, so a new
@@ -119,6 +125,8 @@ impl Op {
             Self::Detach(detach) => return detach.slot,
             Self::Remember(Remember { id, .. })
             | Self::Forget(Forget { id, .. })
+            | Self::RememberText(Remember { id, .. }, _)
+            | Self::IndexText(IndexText { id, .. })
             | Self::Update(Update { id, .. })
             | Self::Expire(id) => id,
             Self::Associate(Associate { from, .. })
@@ -127,7 +135,7 @@ impl Op {
             | Self::ReplaceEdges(ReplaceEdges { from, .. })
             | Self::RestoreEdgeWithProperties(RestoreEdge { from, .. }, _)
             | Self::RestoreEdge(RestoreEdge { from, .. }) => from,
-            Self::RestoreMemory(restore) => &restore.memory.id,
+            Self::RestoreMemory(restore) | Self::RestoreText(restore, _) => &restore.memory.id,
         };
         id.hash_slot()
     }
@@ -144,6 +152,9 @@ impl Op {
             | Self::PutEdge(_)
             | Self::ReplaceEdges(_)
             | Self::Detach(_)
+            | Self::RememberText(..)
+            | Self::RestoreText(..)
+            | Self::IndexText(_)
             | Self::RestoreEdgeWithProperties(..) => Release::SECOND,
             Self::Forget(_) | Self::Associate(_) | Self::Dissociate(_) | Self::RestoreEdge(_) => {
                 Release::FIRST
@@ -165,6 +176,9 @@ impl Op {
             | Self::PutEdge(_)
             | Self::ReplaceEdges(_)
             | Self::Detach(_)
+            | Self::RememberText(..)
+            | Self::RestoreText(..)
+            | Self::IndexText(_)
             | Self::RestoreEdgeWithProperties(..) => false,
         }
     }
@@ -182,6 +196,9 @@ impl Op {
             | Self::RestoreEdge(_)
             | Self::RestoreEdgeWithProperties(..)
             | Self::Update(_)
+            | Self::RememberText(..)
+            | Self::RestoreText(..)
+            | Self::IndexText(_)
             | Self::Expire(_) => false,
         }
     }
@@ -190,11 +207,13 @@ impl Op {
     #[must_use]
     pub fn has_embedding(&self) -> bool {
         match self {
-            Self::Remember(memory) | Self::RestoreMemory(RestoreMemory { memory, .. }) => {
-                memory.embedding.is_some()
-            }
+            Self::Remember(memory)
+            | Self::RememberText(memory, _)
+            | Self::RestoreText(RestoreMemory { memory, .. }, _)
+            | Self::RestoreMemory(RestoreMemory { memory, .. }) => memory.embedding.is_some(),
             Self::Update(update) => matches!(update.embedding, Some(Some(_))),
             Self::Forget(_)
+            | Self::IndexText(_)
             | Self::Associate(_)
             | Self::Dissociate(_)
             | Self::RestoreEdge(_)
@@ -256,6 +275,8 @@ pub struct Update {
     pub confidence: Option<Unit>,
     /// `Some(None)` removes the expiry.
     pub expires_at_millis: Option<Option<u64>>,
+    /// What was derived from a new content, in a space with a keyword index.
+    pub text: Option<MemoryText>,
 }
 
 impl Update {
@@ -276,7 +297,25 @@ impl Update {
             set_properties: Values::new(),
             confidence: None,
             expires_at_millis: None,
+            text: None,
         }
+    }
+}
+
+/// Gives terms to a memory that was stored without them, if it still has this version. The version
+/// stays: readers see no change.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub struct IndexText {
+    pub id: MemoryId,
+    pub version: Sequence,
+    pub text: MemoryText,
+}
+
+impl IndexText {
+    #[must_use]
+    pub fn new(id: MemoryId, version: Sequence, text: MemoryText) -> Self {
+        Self { id, version, text }
     }
 }
 

@@ -534,6 +534,11 @@ pub const REGISTRY: &[Bug] = &[
         "who rests has a leader",
     ),
     bug(
+        "text-index-keeps-old-terms",
+        "the keyword index skips a write that replaces a memory",
+        "text: a search for a word that was replaced",
+    ),
+    bug(
         "token-one-behind",
         "the token of a write names the state before it",
         "session reads: a session does not see its own write",

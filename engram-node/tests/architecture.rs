@@ -88,7 +88,7 @@ fn the_core_is_sans_io() {
         "HashMap",
     ];
     // Tests may have threads: that readers and the applier do not disturb each other is theirs to show.
-    // The map of names has no random seed, and answers do not depend on its order.
+    // The maps of names and terms have no random seed, and answers do not depend on their order.
     assert_only_in(
         &words,
         "engram-core/src",
@@ -97,6 +97,7 @@ fn the_core_is_sans_io() {
             "kernel/tests.rs",
             "partition/names.rs",
             "partition/tests",
+            "partition/text_index.rs",
             "spread/tests",
         ],
     );

@@ -457,6 +457,7 @@ async fn the_printed_command_copies_settings_answers_and_times() {
             quantization: v1::Quantization::Int8.into(),
             local_fallback: v1::LocalFallback::Refused.into(),
             if_not_exists: false,
+            ..Default::default()
         };
         let settings = client.create_space(request).await.unwrap();
         shell.json(0, &format!("engram import {name} --memories m --edges e"));

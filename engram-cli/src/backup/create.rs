@@ -206,6 +206,8 @@ fn space_entry(space: v1::Space, partitions: Vec<PartitionEntry>) -> SpaceEntry 
         m: space.m,
         ef_construction: space.ef_construction,
         embedding_model: space.embedding_model,
+        embedder: space.embedder,
+        keywords: space.keywords,
         partitions,
     }
 }

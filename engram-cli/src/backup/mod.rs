@@ -254,7 +254,7 @@ fn checked_chunk(
         .map_err(|error| ChunkDamage::Content(error.to_string()))?;
     let memories = ops
         .iter()
-        .filter(|op| matches!(op, Op::RestoreMemory(_)))
+        .filter(|op| matches!(op, Op::RestoreMemory(_) | Op::RestoreText(..)))
         .count() as u64;
     let edges = ops.len() as u64 - memories;
     if (memories, edges) != (entry.memories, entry.edges) {

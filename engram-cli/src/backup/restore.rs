@@ -188,6 +188,8 @@ fn creation(args: &RestoreArgs, space: &SpaceEntry) -> Result<v1::CreateSpaceReq
         m: space.m,
         ef_construction: space.ef_construction,
         embedding_model: space.embedding_model.clone(),
+        embedder: space.embedder.clone(),
+        keywords: space.keywords,
         decay: law.map(|law| v1::Decay { law: Some(law) }),
         if_not_exists: args.resume,
         quantization: quantization.into(),

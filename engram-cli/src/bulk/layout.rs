@@ -58,6 +58,12 @@ pub struct Settings {
     embedding_model: String,
     decay: Option<Decay>,
     refuse_local_fallback: bool,
+    /// This and `keywords` are written only for a space that has them, so that earlier programs
+    /// read the other exports.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    embedder: String,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    keywords: bool,
 }
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -111,6 +117,8 @@ impl Settings {
             decay,
             quantization: _,
             local_fallback: _,
+            embedder,
+            keywords,
         } = space.clone();
         Self {
             dimension,
@@ -134,6 +142,8 @@ impl Settings {
                 },
             }),
             refuse_local_fallback: space.local_fallback() == v1::LocalFallback::Refused,
+            embedder,
+            keywords,
         }
     }
 
@@ -165,6 +175,8 @@ impl Settings {
             ef_construction: self.ef_construction,
             embedding_model: self.embedding_model.clone(),
             decay: law.map(|law| v1::Decay { law: Some(law) }),
+            embedder: self.embedder.clone(),
+            keywords: self.keywords,
             if_not_exists: true,
             quantization: v1::Quantization::from(quantization).into(),
             local_fallback: match self.refuse_local_fallback {

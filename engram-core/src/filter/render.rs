@@ -5,6 +5,19 @@ use std::fmt::{self, Display, Formatter, Write};
 use super::lexer::is_name;
 use super::{Comparison, Expression, Filter, Literal, Test};
 
+impl Filter {
+    /// The filter that a property equals a text, whatever characters that has.
+    #[must_use]
+    pub fn property_equals(key: &str, text: &str) -> Self {
+        let expression = Expression::Test(Test::Compare {
+            key: key.to_owned(),
+            comparison: Comparison::Equal,
+            value: Literal::Text(text.to_owned()),
+        });
+        Self { expression }
+    }
+}
+
 impl Display for Filter {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         self.expression.fmt(f)

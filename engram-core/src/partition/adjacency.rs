@@ -2,15 +2,16 @@
 //! query's filter. Read from the arrays where there are any (see `graph`), else from the store.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 
-use super::graph::{GraphVersion, InEdge};
+use super::graph::{GraphVersion, InEdge, SourceChoice};
 use super::names::Names;
 use super::read;
-use super::view::{Direction, PartitionView, ReadError};
+use super::view::{PartitionView, ReadError};
 use super::{Partition, Selection};
 use crate::edges::EdgeRecord;
 use crate::filter::Filter;
@@ -160,6 +161,16 @@ impl PartitionAdjacency {
     pub(super) fn in_edges(
         &self,
         memory: MemoryHash,
+        push: impl FnMut(InEdge),
+    ) -> Result<(), ReadError> {
+        self.selected_in_edges(memory, |_| Ok(ControlFlow::Continue(true)), push)
+    }
+
+    /// As [`Self::in_edges`], from the sources that `select` chooses.
+    pub(super) fn selected_in_edges(
+        &self,
+        memory: MemoryHash,
+        mut select: impl FnMut(MemoryHash) -> SourceChoice,
         mut push: impl FnMut(InEdge),
     ) -> Result<(), ReadError> {
         let view = &self.view;
@@ -175,11 +186,24 @@ impl PartitionAdjacency {
             && self.projected.is_some()
             && self
                 .graph
-                .in_edges(view, memory, (&decay, now_millis), &mut push)?
+                .in_edges(view, memory, (&decay, now_millis), &mut select, &mut push)?
         {
             return Ok(());
         }
-        for key in view.edge_keys(memory, Direction::In)? {
+        let beside: BTreeSet<EdgeKey> = view.overlay.in_edges(memory).cloned().collect();
+        let range = keys::in_edges(view.partition, memory);
+        let stored = read::range(&*view.reader, Family::Edges, &range)
+            .map(|entry| {
+                keys::parse_reverse_edge(&entry?.0).ok_or_else(|| read::bad_key("an edge"))
+            })
+            .filter(|key| !key.as_ref().is_ok_and(|key| beside.contains(key)));
+        for key in stored.chain(beside.iter().cloned().map(Ok)) {
+            let key = key?;
+            match select(key.from)? {
+                ControlFlow::Break(()) => break,
+                ControlFlow::Continue(false) => continue,
+                ControlFlow::Continue(true) => {}
+            }
             let record = read::edge(&*view.reader, view.partition, &key)?;
             let removals = read::source_removals(&*view.reader, view.partition, key.from)?;
             let value = view.value(&key, record.as_ref(), removals.as_ref())?;
@@ -192,6 +216,12 @@ impl PartitionAdjacency {
             }
         }
         Ok(())
+    }
+
+    /// Whether the query's filter, or its expiry, hides a memory that exists.
+    pub(super) fn hides(&self, memory: MemoryHash) -> Result<bool, StorageError> {
+        let hides = |selection: &Arc<Selection>| Ok(!selection.has_memory(memory)?);
+        self.selection.as_ref().map_or(Ok(false), hides)
     }
 
     /// The id of a memory that exists and passes the query's filter.

@@ -9,7 +9,9 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use super::apply_memory::{apply_forget, apply_remember, apply_update, expire, restore_memory};
+use super::apply_memory::{
+    apply_forget, apply_remember, apply_update, expire, index_text, restore_memory,
+};
 use super::attributes::{Attributes, MemoryChange};
 use super::load::Loading;
 use super::overlay::Received;
@@ -17,6 +19,7 @@ use super::record::{MarkRecord, PurgeRecord, RequestRecord, StateRecord, VectorR
 use super::requests::{Admission, TableChange};
 use super::step::Step;
 use super::step_edges::Evidence;
+use super::text_index::TextChange;
 use super::{Applier, Newest, Partition, Published, digest};
 use crate::command::{Applied, Op, OpOutcome, OverlayDelta, PartitionCommand, Rejection, Write};
 use crate::index::{
@@ -57,6 +60,7 @@ struct Done {
     inserted: Vec<(VectorId, VectorRecord)>,
     killed: Vec<VectorId>,
     changes: Vec<MemoryChange>,
+    text_changes: Vec<TextChange>,
     adopting: Vec<OverlayDot>,
     conflicts: u64,
     graph_touched: Vec<MemoryHash>,
@@ -217,6 +221,7 @@ impl Partition {
             inserted: step.inserted,
             killed: step.killed,
             changes: step.changes,
+            text_changes: step.text_changes,
             adopting: step.adopting,
             conflicts: step.conflicts.len() as u64,
             graph_touched: step.graph_touched,
@@ -289,6 +294,9 @@ impl Partition {
         self.index_step(&mut done);
         for change in &done.changes {
             Arc::make_mut(&mut published.attributes).apply(change);
+        }
+        for change in &done.text_changes {
+            self.text.write().apply(change);
         }
         if !done.killed.is_empty() {
             published.last_kill = sequence;
@@ -523,7 +531,9 @@ fn apply_op(
         }),
     };
     let outcome = match op {
-        Op::Remember(remember) => apply_remember(step, evidence, remember)?,
+        Op::Remember(remember) => apply_remember(step, evidence, remember, None)?,
+        Op::RememberText(remember, text) => apply_remember(step, evidence, remember, Some(text))?,
+        Op::IndexText(index) => Ok(index_text(step, index)?),
         Op::Forget(forget) => apply_forget(step, evidence, forget)?,
         Op::Associate(associate) => step
             .associate(associate, evidence)?
@@ -531,7 +541,8 @@ fn apply_op(
         Op::Dissociate(dissociate) => step
             .dissociate(dissociate, evidence)?
             .map(|()| OpOutcome::EdgeChanged),
-        Op::RestoreMemory(restore) => restore_memory(step, evidence, restore)?,
+        Op::RestoreMemory(restore) => restore_memory(step, evidence, restore, None)?,
+        Op::RestoreText(restore, text) => restore_memory(step, evidence, restore, Some(text))?,
         Op::Update(update) => apply_update(step, evidence, update)?,
         Op::Expire(id) => Ok(OpOutcome::Forgotten {
             existed: expire(step, evidence, id)?,

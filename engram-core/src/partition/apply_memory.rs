@@ -6,11 +6,14 @@
 use super::record::MemoryRecord;
 use super::step::Step;
 use super::step_edges::Evidence;
-use crate::command::{Expected, Forget, OpOutcome, Rejection, Remember, RestoreMemory, Update};
+use crate::command::{
+    Expected, Forget, IndexText, OpOutcome, Rejection, Remember, RestoreMemory, Update,
+};
 use crate::index::VectorId;
 use crate::kernel;
 use crate::planted;
 use crate::storage::StorageError;
+use crate::text::MemoryText;
 use crate::types::{
     Embedding, Memory, MemoryHash, MemoryId, Metric, check_parts_with_values, set_property,
 };
@@ -89,6 +92,13 @@ fn same_bits(a: &[f32], b: &[f32]) -> bool {
     a.len() == b.len() && a.iter().zip(b).all(|(a, b)| a.to_bits() == b.to_bits())
 }
 
+/// The same model made the stored vector of the same text. Its last bits may differ from those of
+/// the new one, which must not cost a relinking.
+fn keeps_vector(before: &MemoryRecord, text: Option<&MemoryText>) -> bool {
+    let key = |text: Option<&MemoryText>| text.and_then(|text| text.vector_key);
+    before.vector.is_some() && key(text).is_some() && key(text) == key(before.text.as_ref())
+}
+
 /// Gives a memory its new embedding, or none.
 fn replace_vector(
     step: &mut Step<'_>,
@@ -110,6 +120,7 @@ pub(super) fn apply_remember(
     step: &mut Step<'_>,
     evidence: Evidence<'_>,
     remember: &Remember,
+    text: Option<&MemoryText>,
 ) -> Result<Result<OpOutcome, Rejection>, StorageError> {
     let hash = remember.id.hash();
     let before = match admit_memory(step, evidence, (&remember.id, hash), remember.expected)? {
@@ -126,7 +137,10 @@ pub(super) fn apply_remember(
         }
     }
     let vector_before = before.as_ref().and_then(|record| record.vector);
-    let vector = replace_vector(step, hash, vector_before, components)?;
+    let vector = match before.as_ref().is_some_and(|it| keeps_vector(it, text)) {
+        true => vector_before,
+        false => replace_vector(step, hash, vector_before, components)?,
+    };
     let version = step.sequence();
     let created = before.is_none();
     let memory = Memory {
@@ -144,7 +158,15 @@ pub(super) fn apply_remember(
             .map_or(evidence.write.stamp, |record| record.memory.created),
         updated: evidence.write.stamp,
     };
-    step.set_memory(hash, Some(MemoryRecord { memory, vector }));
+    let text = text.cloned();
+    step.set_memory(
+        hash,
+        Some(MemoryRecord {
+            memory,
+            vector,
+            text,
+        }),
+    );
     for edge in &remember.edges {
         if let Err(rejection) = step.contribute(&remember.id, edge, evidence)? {
             // Two targets of this one request collide: the second cannot be stored.
@@ -158,6 +180,7 @@ pub(super) fn restore_memory(
     step: &mut Step<'_>,
     evidence: Evidence<'_>,
     restore: &RestoreMemory,
+    text: Option<&MemoryText>,
 ) -> Result<Result<OpOutcome, Rejection>, StorageError> {
     let given = &restore.memory;
     let hash = given.id.hash();
@@ -184,7 +207,15 @@ pub(super) fn restore_memory(
         created: restore.created,
         updated: restore.updated,
     };
-    step.set_memory(hash, Some(MemoryRecord { memory, vector }));
+    let text = text.cloned();
+    step.set_memory(
+        hash,
+        Some(MemoryRecord {
+            memory,
+            vector,
+            text,
+        }),
+    );
     Ok(Ok(OpOutcome::Restored { fresh: true }))
 }
 
@@ -259,6 +290,8 @@ pub(super) fn apply_update(
         Err(rejection) => return Ok(Err(rejection)),
     };
     let version = step.sequence();
+    let keeps_vector = keeps_vector(&before, update.text.as_ref());
+    let text = updated_text(before.text, update);
     let memory = Memory {
         version,
         updated: evidence.write.stamp,
@@ -268,16 +301,50 @@ pub(super) fn apply_update(
     if check_parts_with_values(&memory.content, labels, properties, &memory.values).is_err() {
         return Ok(Ok(OpOutcome::OverLimit));
     }
-    let vector = match &update.embedding {
+    let vector = match update.embedding.as_ref().filter(|_| !keeps_vector) {
         None => before.vector,
         Some(embedding) => match stored_components(step, embedding.as_ref()) {
             Ok(components) => replace_vector(step, hash, before.vector, components)?,
             Err(rejection) => return Ok(Err(rejection)),
         },
     };
-    step.set_memory(hash, Some(MemoryRecord { memory, vector }));
+    step.set_memory(
+        hash,
+        Some(MemoryRecord {
+            memory,
+            vector,
+            text,
+        }),
+    );
     let created = false;
     Ok(Ok(OpOutcome::Remembered { version, created }))
+}
+
+/// Terms and vector key hold only for the content and the vector that they were made for.
+fn updated_text(before: Option<MemoryText>, update: &Update) -> Option<MemoryText> {
+    if update.content.is_some() {
+        return update.text.clone();
+    }
+    let mut text = before?;
+    text.vector_key = text.vector_key.filter(|_| update.embedding.is_none());
+    Some(text)
+}
+
+pub(super) fn index_text(
+    step: &mut Step<'_>,
+    index: &IndexText,
+) -> Result<OpOutcome, StorageError> {
+    let hash = index.id.hash();
+    let is_meant = |it: &&MemoryRecord| it.memory.version == index.version && it.text.is_none();
+    let Some(mut record) = step.memory(hash)?.filter(is_meant).cloned() else {
+        return Ok(OpOutcome::NoSuchMemory);
+    };
+    record.text = Some(index.text.clone());
+    step.set_memory(hash, Some(record));
+    Ok(OpOutcome::Remembered {
+        version: index.version,
+        created: false,
+    })
 }
 
 /// The memory with the parts that an update names, but for its vector.

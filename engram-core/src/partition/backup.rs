@@ -117,7 +117,7 @@ impl PartitionView {
                     reason: error.to_string(),
                 })?;
             let memory = record.memory;
-            let op = Op::RestoreMemory(RestoreMemory {
+            let restore = RestoreMemory {
                 created: memory.created,
                 updated: memory.updated,
                 memory: Remember {
@@ -133,7 +133,11 @@ impl PartitionView {
                     edges: Vec::new(),
                     expected: Expected::Absent,
                 },
-            });
+            };
+            let op = match record.text {
+                Some(text) => Op::RestoreText(restore, text),
+                None => Op::RestoreMemory(restore),
+            };
             if !visit(BackupKey::Memory(hash), BackupRecord::Kept(op)) {
                 return Ok(false);
             }

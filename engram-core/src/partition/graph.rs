@@ -14,6 +14,7 @@
 //! notes have them. Changes in the overlay are noted too and always read from the store.
 
 use std::collections::BTreeMap;
+use std::ops::ControlFlow;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
@@ -294,6 +295,7 @@ impl GraphVersion {
         view: &PartitionView,
         memory: MemoryHash,
         (decay, now_millis): (&Decay, u64),
+        mut select: impl FnMut(MemoryHash) -> SourceChoice,
         mut push: impl FnMut(InEdge),
     ) -> Result<bool, ReadError> {
         let (Some(arrays), Some(notes)) = (&self.arrays, &self.notes) else {
@@ -312,6 +314,11 @@ impl GraphVersion {
                 continue;
             }
             let from = arrays.name(*source);
+            match select(from)? {
+                ControlFlow::Break(()) => break,
+                ControlFlow::Continue(false) => continue,
+                ControlFlow::Continue(true) => {}
+            }
             if let Some(note) = notes.get(from) {
                 let state = note.state(view, from)?;
                 // Ascending, as keys are.
@@ -337,6 +344,9 @@ impl GraphVersion {
         Ok(true)
     }
 }
+
+/// Whether the edges of a source are wanted, or no further ones at all.
+pub type SourceChoice = Result<ControlFlow<(), bool>, ReadError>;
 
 /// An edge into a memory, from one of this partition.
 #[derive(Clone, Debug, PartialEq, Eq)]

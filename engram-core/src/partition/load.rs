@@ -32,7 +32,12 @@ pub enum LoadState {
 /// The record of a memory that comes with a load.
 pub(crate) fn loaded_memory(memory: Memory) -> Vec<u8> {
     let vector = None;
-    MemoryRecord { memory, vector }.encode()
+    MemoryRecord {
+        memory,
+        vector,
+        text: None,
+    }
+    .encode()
 }
 
 /// What such a record gives to the memory digest.

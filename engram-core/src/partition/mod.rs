@@ -14,7 +14,7 @@
 //! is stored), `step` (one command on its way), `overlay` (changes the log does not have yet),
 //! `requests` (applied request ids), `view` (one state as readers see it), `graph`
 //! (the edges as arrays), `attributes` (the index of labels and properties), `select` (the memories
-//! that pass a filter).
+//! that pass a filter), `text_index` (postings).
 
 mod adjacency;
 mod apply;
@@ -38,6 +38,8 @@ mod record;
 mod replace_edges;
 mod requests;
 mod scrub;
+mod search;
+mod search_edges;
 mod select;
 mod snapshot;
 mod snapshot_check;
@@ -46,6 +48,7 @@ mod step_edges;
 mod stream;
 #[cfg(test)]
 mod tests;
+mod text_index;
 mod touched;
 mod view;
 
@@ -71,6 +74,8 @@ pub use recall::{RecallHit, RecallQuery, Recalled};
 pub use record::ConflictRecord;
 pub use requests::RequestBounds;
 pub use scrub::{Digests, MarkDigests};
+pub use search::Scored;
+pub use search_edges::{Surroundings, VertexKind};
 pub use select::{Counted, Listed, Selection};
 pub use snapshot::{InstallError, PartitionSnapshot, SnapshotWriteError};
 pub use stream::StreamError;
@@ -85,6 +90,7 @@ use self::names::Names;
 use self::overlay::Overlay;
 use self::record::{LoadRecord, PurgeRecord, StateRecord};
 use self::requests::RequestTable;
+use self::text_index::TextIndex;
 use crate::index::{
     Crew, Generation, IndexPosition, IndexStatus, Job, LinkedWindow, PartitionIndex,
     TopologyDigest, VectorId,
@@ -115,6 +121,8 @@ pub struct Partition {
     /// Held for writing from before a batch is written until its effects are visible, so that a
     /// storage view taken under it fits what it says.
     published: RwLock<Published>,
+    /// Changed under `published`. A reader that needs both takes `published` first.
+    text: RwLock<TextIndex>,
     /// Overlay changes that carried the dot of another one.
     overlay_conflicts: AtomicU64,
     /// The oldest generation whose records are kept. Held while records are deleted.
@@ -217,7 +225,7 @@ pub struct PartitionStatus {
     pub edge_digest: u128,
     /// Of the applied request ids and their outcomes.
     pub request_digest: u128,
-    /// Its `bytes` include the attribute index.
+    /// Its `bytes` include the attribute index and the text index.
     pub index: IndexStatus,
     /// Edges of which some evidence was folded.
     pub folded_edges: u64,
@@ -318,6 +326,7 @@ impl Partition {
         let purges = self.purges();
         let mut index = self.index.status();
         index.bytes += self.attribute_bytes() as u64;
+        index.bytes += self.text.read().bytes() as u64;
         let memory_bytes = u64::from(self.config().dimension) * 4 + MEMORY_BYTES;
         PartitionStatus {
             sequence: state.sequence,

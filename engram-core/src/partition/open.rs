@@ -13,6 +13,7 @@ use super::graph::GraphVersion;
 use super::overlay::Overlay;
 use super::record::{LoadRecord, MarkRecord, PurgeRecord, StateRecord, VectorRecord};
 use super::requests::{RequestBounds, RequestTable};
+use super::text_index::{IndexedText, TextIndex};
 use super::{Applier, Newest, Partition, Published, digest, read};
 use crate::command::OverlayDelta;
 use crate::index::{
@@ -137,6 +138,7 @@ impl Partition {
         let parts = Parts {
             index: PartitionIndex::with_shape(shape(&state.config, options)),
             attributes: Attributes::default(),
+            text: TextIndex::default(),
             requests: RequestTable::new(id, options.requests),
             alive: RoaringTreemap::new(),
             newest: Newest::from(&generation),
@@ -200,6 +202,7 @@ struct Parts {
     overlay: Overlay,
     index: PartitionIndex,
     attributes: Attributes,
+    text: TextIndex,
     requests: RequestTable,
     alive: RoaringTreemap,
     newest: Newest,
@@ -256,6 +259,7 @@ impl Parts {
             overlay_writer: Mutex::new(()),
             actor: OnceLock::new(),
             published: RwLock::new(published),
+            text: RwLock::new(self.text),
             overlay_conflicts: AtomicU64::new(0),
             oldest_generation: Mutex::new(self.oldest),
             kept_from: AtomicU64::new(self.oldest),
@@ -312,13 +316,19 @@ impl Parts {
         .index;
         // Windows that the last commands sealed are offered again as jobs.
         let _due = index.applied(state.sequence);
+        let mut text = TextIndex::default();
+        let index_text = |hash, record: &_| {
+            IndexedText::of(record).inspect(|indexed| text.insert(hash, indexed));
+        };
+        // Records that the state does not count are those of an unfinished load.
+        let attributes = match state.memories {
+            0 => Attributes::default(),
+            _ => Attributes::read_with(reader, id, index_text)?,
+        };
         Ok(Self {
             overlay: load_overlay(reader, id, &adopted)?,
-            // Records that the state does not count are those of an unfinished load.
-            attributes: match state.memories {
-                0 => Attributes::default(),
-                _ => Attributes::read(reader, id)?,
-            },
+            attributes,
+            text,
             marks: load_marks(reader, id)?,
             conflicts: load_conflicts(reader, id)?,
             purges: read::record(reader, metadata, &keys::purges(id), "the purges")?

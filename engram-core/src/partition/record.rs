@@ -8,6 +8,7 @@ use crate::edges::Conflict;
 use crate::index::{IndexPosition, VectorId};
 use crate::keys;
 use crate::storage::StorageError;
+use crate::text::MemoryText;
 use crate::types::{
     ClientId, EdgeContext, EdgeKey, Memory, MemoryHash, MemoryId, Sequence, SlotRange, SpaceConfig,
 };
@@ -39,15 +40,22 @@ pub struct StateRecord {
 pub struct MemoryRecord {
     pub memory: Memory,
     pub vector: Option<VectorId>,
+    #[serde(skip)]
+    pub text: Option<MemoryText>,
 }
 
 impl MemoryRecord {
     /// Version 1, then `values` and `expires_at_millis`. A memory that has neither is written as
     /// version 1, which release 0.1 reads.
     const EXTENDED: u8 = 2;
+    /// Version 2, then `text`.
+    const WITH_TEXT: u8 = 3;
 
     pub fn encode(&self) -> Vec<u8> {
         let (values, expiry) = (&self.memory.values, self.memory.expires_at_millis);
+        if let Some(text) = &self.text {
+            return keys::encode_as(Self::WITH_TEXT, &((self, values, expiry), text));
+        }
         if values.is_empty() && expiry.is_none() {
             return keys::encode(self);
         }
@@ -59,7 +67,12 @@ impl MemoryRecord {
             (record.memory.values, record.memory.expires_at_millis) = (values, expiry);
             record
         };
+        let with_text = |(record, text)| Self {
+            text: Some(text),
+            ..extended(record)
+        };
         let record = match bytes.first() {
+            Some(&Self::WITH_TEXT) => keys::decode_as(Self::WITH_TEXT, bytes).map(with_text),
             Some(&Self::EXTENDED) => keys::decode_as(Self::EXTENDED, bytes).map(extended),
             _ => keys::decode(bytes),
         };

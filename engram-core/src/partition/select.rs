@@ -11,7 +11,7 @@ use crate::filter::{EdgeTest, Filter};
 use crate::index::VectorId;
 use crate::limits::LIST_LIMIT_MAX;
 use crate::storage::StorageError;
-use crate::types::{EdgeKey, MemoryHash, MemoryId, Relation};
+use crate::types::{EdgeKey, Memory, MemoryHash, MemoryId, Relation};
 
 /// A listing sorts the matches when fewer than one memory in so many passes; otherwise it goes
 /// through all memories in order.
@@ -225,13 +225,22 @@ impl PartitionView {
         let Some(record) = self.visible(hash)? else {
             return Ok(false);
         };
+        self.record_passes(filter, hash, &record.memory)
+    }
+
+    pub(super) fn record_passes(
+        &self,
+        filter: &Filter,
+        hash: MemoryHash,
+        memory: &Memory,
+    ) -> Result<bool, StorageError> {
         let failed = RefCell::new(None);
         let has_edge = |test: &EdgeTest| {
             let has = self.has_edge(hash, test);
             has.map_err(|error| failed.replace(Some(error)))
                 .unwrap_or(false)
         };
-        let passes = filter.matches_with_edges(&record.memory, &has_edge);
+        let passes = filter.matches_with_edges(memory, &has_edge);
         failed.into_inner().map_or(Ok(passes), Err)
     }
 

@@ -10,6 +10,7 @@ use super::load::Loading;
 use super::record::{
     ConflictRecord, MemoryRecord, PurgeRecord, SourceRemovals, StateRecord, VectorRecord,
 };
+use super::text_index::{IndexedText, TextChange};
 use super::touched::Touched;
 use crate::edges::{EdgeRecord, Properties};
 use crate::index::VectorId;
@@ -35,6 +36,8 @@ pub struct Step<'a> {
     pub killed: Vec<VectorId>,
     /// Every change of a memory, in order, for the attribute index.
     pub changes: Vec<MemoryChange>,
+    /// The same for the text index.
+    pub text_changes: Vec<TextChange>,
     /// Purges asked for so far; this command may add some.
     pub purges: PurgeRecord,
     /// A generation begins if purges wait.
@@ -83,6 +86,7 @@ impl<'a> Step<'a> {
             inserted: Vec::new(),
             killed: Vec::new(),
             changes: Vec::new(),
+            text_changes: Vec::new(),
             purges: PurgeRecord::default(),
             renews: false,
             adopting: Vec::new(),
@@ -163,6 +167,15 @@ impl<'a> Step<'a> {
                 before,
                 after,
             });
+            let after = record.as_ref().and_then(IndexedText::of);
+            let before = touched.now().and_then(IndexedText::of);
+            if before != after {
+                self.text_changes.push(TextChange {
+                    hash,
+                    before,
+                    after,
+                });
+            }
             touched.set(record);
         }
     }

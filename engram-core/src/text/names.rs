@@ -24,7 +24,7 @@ const GUESSED_WORDS_MAX: usize = 4;
 
 /// The relation of links that come from the title.
 pub(crate) const ABOUT: &str = "about";
-const MENTIONS: &str = "mentions";
+pub(super) const MENTIONS: &str = "mentions";
 
 const TITLE_WEIGHT: f64 = 1.0;
 /// "Salem" in the title "Salem, Oregon".

@@ -19,6 +19,7 @@ use engram_proto::convert::DecodeError;
 
 use super::controls::ControlFailure;
 use crate::control::ControlRefusal;
+use crate::embedding::EmbedError;
 use crate::placement::planner::PlanError;
 use crate::routing::{LocalWriteError, ReadError, WriteError};
 
@@ -33,6 +34,14 @@ pub enum Failure {
     UnknownMemory { id: String },
     #[error("memory {id:?} has no embedding to search with")]
     NoEmbedding { id: String },
+    #[error("space {name:?} has no keyword index")]
+    NoKeywordIndex { name: String },
+    #[error("space {name:?} has no embedder, so a search by meaning needs the question's vector")]
+    NoEmbedder { name: String },
+    #[error("the keyword index is still being built: {pending} memories are left")]
+    IndexBuilding { pending: u64 },
+    #[error(transparent)]
+    Embedder(#[from] EmbedError),
     #[error(transparent)]
     Write(#[from] WriteError),
     #[error("neither a majority nor a single replica accepted the write: {majority}; {local}")]
@@ -159,6 +168,12 @@ pub enum InputError {
         "the edge {relation:?} to {to:?} has a \"source\" property other than the request's source"
     )]
     OtherSource { to: String, relation: String },
+    #[error("{0} is reserved for Engram; use another one")]
+    Reserved(String),
+    #[error("the document {0:?} is listed twice")]
+    DocumentTwice(String),
+    #[error("a bulk load stores no embeddings, and this space embeds every memory")]
+    BulkLoadWithEmbedder,
     #[error("page_token is not the next_page_token of a listing")]
     PageToken,
     #[error("the space has no dimension, so it holds no embeddings")]

@@ -2,9 +2,11 @@
 
 use engram_core::command::{Expected, Forget, Op, OpOutcome, Rejection};
 use engram_core::planted;
+use engram_core::types::MemoryHash;
 use engram_proto::v1;
 
 use super::Services;
+use super::add::chunks_of;
 use super::detach::Detaching;
 use super::failure::Failure;
 use super::input;
@@ -50,6 +52,23 @@ impl Services {
             purge,
             deadline,
         });
+        let reading = Reading {
+            space: &space,
+            freshness: &Freshness::Linearizable,
+            deadline,
+        };
+        let targets = Box::pin(self.targets_of(&reading, &[forget.id.hash()])).await?;
+        if purge && forget.expected == Expected::Anything {
+            // Also before: a repetition cannot find the names of a memory that is gone.
+            let (leaving, mut positions) = ([forget.id.hash()], Positions::default());
+            Box::pin(self.forget_unused_names(
+                &reading,
+                (&targets, &leaving),
+                purge,
+                &mut positions,
+            ))
+            .await?;
+        }
         let op = Op::Forget(forget.clone());
         let written = self.write_one(&space, requester, op, deadline).await;
         let (existed, token) = match (written, &detaching) {
@@ -61,6 +80,13 @@ impl Services {
             (Err(failure), _) => return Err(failure),
         };
         let mut positions = Positions::from_token(Some(token))?;
+        if space.text.is_some() {
+            let rest = self.forget_derived(&reading, &forget, (&targets, detach), &mut positions);
+            Box::pin(rest).await.map_err(|cause| Failure::Incomplete {
+                what: "the memory was forgotten, but not all of its chunks and names",
+                cause: cause.to_string(),
+            })?;
+        }
         let detached = match &detaching {
             Some(detaching) => self.detach(detaching, &mut positions).await?,
             None => 0,
@@ -70,6 +96,40 @@ impl Services {
             detached,
             token: Some(positions.token()),
         })
+    }
+
+    /// Forgets the other chunks of the document whose first chunk is gone, and the names that only it
+    /// linked to.
+    async fn forget_derived(
+        &self,
+        reading: &Reading<'_>,
+        forget: &Forget,
+        (targets, detach): (&[MemoryHash], bool),
+        positions: &mut Positions,
+    ) -> Result<(), Failure> {
+        // A delayed repetition must not take apart a document that was added again.
+        let id = [forget.id.to_string()];
+        if !self.existing(reading, id, positions).await?.is_empty() {
+            return Ok(());
+        }
+        let chunks = v1::ForgetWhereRequest {
+            space: reading.space.config.name.clone(),
+            filter: chunks_of(forget.id.as_str()),
+            purge: forget.purge,
+            detach,
+        };
+        loop {
+            let forgotten = self.forget_where(chunks.clone(), reading.deadline).await?;
+            positions.join(&Positions::from_token(forgotten.token)?);
+            if forgotten.complete {
+                break;
+            }
+            if reading.deadline.has_passed(self.router().seams()) {
+                return Err(Failure::Internal("the deadline has passed".into()));
+            }
+        }
+        self.forget_unused_names(reading, (targets, &[]), forget.purge, positions)
+            .await
     }
 
     /// A call with an expected version that is repeated after a failure finds its memory gone. It

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 
 use engram_core::command::{Op, OpOutcome};
 use engram_core::limits::LIST_LIMIT_MAX;
+use engram_core::types::MemoryHash;
 use engram_proto::v1;
 use futures::future::join_all;
 
@@ -81,12 +82,32 @@ impl Services {
         };
         while !last_start.has_passed(seams) {
             let page = self.page(reading, &query, &mut progress.positions).await?;
+            let hash = |memory: &v1::Memory| input::memory_id("id", &memory.id).map(|id| id.hash());
+            let hashes: Vec<_> = page.memories.iter().map(hash).collect::<Result<_, _>>()?;
+            let targets = self.targets_of(reading, &hashes).await?;
+            if request.purge {
+                // Also before: a repetition cannot find the names of a memory that is gone.
+                Box::pin(self.forget_unused_names(
+                    reading,
+                    (&targets, &hashes),
+                    true,
+                    &mut progress.positions,
+                ))
+                .await?;
+            }
             if request.detach && !page.memories.is_empty() {
-                self.detach_listed(reading, request, &page.memories, progress)
+                self.detach_listed(reading, request, &hashes, progress)
                     .await?;
             }
             self.forget_listed(reading, request, &page.memories, progress)
                 .await?;
+            Box::pin(self.forget_unused_names(
+                reading,
+                (&targets, &[]),
+                request.purge,
+                &mut progress.positions,
+            ))
+            .await?;
             query.after = page.next;
             if page.next.is_none() && !std::mem::take(&mut progress.missed) {
                 return Ok(true);
@@ -99,14 +120,13 @@ impl Services {
         &self,
         reading: &Reading<'_>,
         request: &v1::ForgetWhereRequest,
-        memories: &[v1::Memory],
+        memories: &[MemoryHash],
         progress: &mut Progress,
     ) -> Result<(), Failure> {
-        let hash = |memory: &v1::Memory| input::memory_id("id", &memory.id).map(|id| id.hash());
         let detaching = Detaching {
             space: reading.space,
             requester: self.requester(None)?,
-            targets: memories.iter().map(hash).collect::<Result<_, _>>()?,
+            targets: memories.iter().copied().collect(),
             purge: request.purge,
             deadline: reading.deadline,
         };

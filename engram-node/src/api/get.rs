@@ -26,35 +26,19 @@ impl Services {
         input::at_most("ids", "ids", request.ids.len(), GET_IDS_MAX)?;
         let freshness = Freshness::of(request.consistency, request.token)?;
         let space = self.space_for(&request.space, &freshness, deadline).await?;
-        let distinct: BTreeSet<String> = request.ids.iter().cloned().collect();
-        let distinct: Vec<String> = distinct.into_iter().collect();
-        let by_place = by_partition(&space, &distinct)?;
         let reading = Reading {
             space: &space,
             freshness: &freshness,
             deadline,
         };
-        let asked = by_place.into_values().map(|(place, ids)| {
-            let query = GetQuery {
-                ids,
-                with_embedding: request.with_embedding,
-            };
-            self.ask(&reading, place, Query::Get(query))
-        });
         let mut positions = Positions::default();
-        let mut found: HashMap<String, v1::Memory> = HashMap::new();
-        for (partition, read) in try_join_all(asked).await? {
-            positions.note(partition, &read.position);
-            let Answer::Get(answer) = read.answer else {
-                return Err(unfit("a get"));
-            };
-            found.extend(
-                answer
-                    .memories
-                    .into_iter()
-                    .map(|memory| (memory.id.clone(), memory)),
-            );
-        }
+        let found = self.stored(
+            &reading,
+            &request.ids,
+            request.with_embedding,
+            &mut positions,
+        );
+        let found = found.await?;
         let (mut memories, mut missing) = (Vec::new(), Vec::new());
         let mut bytes = 0;
         for id in request.ids {
@@ -72,5 +56,38 @@ impl Services {
             missing,
             token: Some(positions.token()),
         })
+    }
+
+    /// Those of the memories that exist, by id.
+    pub(super) async fn stored(
+        &self,
+        reading: &Reading<'_>,
+        ids: &[String],
+        with_embedding: bool,
+        positions: &mut Positions,
+    ) -> Result<HashMap<String, v1::Memory>, Failure> {
+        let distinct: BTreeSet<String> = ids.iter().cloned().collect();
+        let by_place = by_partition(reading.space, &Vec::from_iter(distinct))?;
+        let asked = by_place.into_values().map(|(place, ids)| {
+            let query = GetQuery {
+                ids,
+                with_embedding,
+            };
+            self.ask(reading, place, Query::Get(query))
+        });
+        let mut found = HashMap::new();
+        for (partition, read) in try_join_all(asked).await? {
+            positions.note(partition, &read.position);
+            let Answer::Get(answer) = read.answer else {
+                return Err(unfit("a get"));
+            };
+            found.extend(
+                answer
+                    .memories
+                    .into_iter()
+                    .map(|memory| (memory.id.clone(), memory)),
+            );
+        }
+        Ok(found)
     }
 }

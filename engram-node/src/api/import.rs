@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use engram_core::command::{
-    Associate, Expected, Op, OpOutcome, OutEdge, PutEdge, Remember, RestoreEdge,
+    Associate, Expected, Op, OpOutcome, OutEdge, PutEdge, Rejection, Remember, RestoreEdge,
 };
 use engram_core::limits::OPS_PER_COMMAND_MAX;
 use engram_core::planted;
@@ -94,20 +94,72 @@ impl Services {
         let space = self.space(&batch.space, deadline).await?;
         let requester = self.requester(batch.request.as_ref())?;
         // A repeated batch may have been applied, so a refusal could not say that it was not.
-        let grows_index =
-            !batch.chunk.is_empty() || batch.memories.iter().any(|it| !it.embedding.is_empty());
+        let grows_index = !batch.chunk.is_empty()
+            || batch
+                .memories
+                .iter()
+                .any(|it| !it.embedding.is_empty() || space.embedder().is_some());
         if grows_index && !requester.retried {
             self.inner.room.admit_embeddings()?;
         }
         let release = self.router().map().release;
-        let sorted = if batch.chunk.is_empty() {
+        let mut sorted = if batch.chunk.is_empty() {
             sort(&space, release, requester, batch.memories, batch.edges)
         } else {
             let ops = input::restore(&space.config, &batch.chunk)?.into_iter();
             let ops: Result<_, _> = ops.map(|op| op_for(release, op)).collect();
             sort_chunk(&space, ops?)
         };
-        self.import_sorted(requester, sorted, deadline).await
+        let truncated = self.prepare_sorted(&space, &mut sorted, deadline).await?;
+        let ack = self.import_sorted(requester, sorted, deadline).await?;
+        Ok(v1::ImportAck { truncated, ..ack })
+    }
+
+    /// Gives the memories their terms and vectors; returns how many were truncated.
+    async fn prepare_sorted(
+        &self,
+        space: &SpaceRecord,
+        sorted: &mut Sorted,
+        deadline: Deadline,
+    ) -> Result<u64, Failure> {
+        if space.text.is_none() {
+            return Ok(0);
+        }
+        let parts = std::mem::take(&mut sorted.by_place).into_values();
+        let (indexes, ops): (Vec<u32>, Vec<Op>) = parts.flat_map(|(_, ops)| ops).unzip();
+        let prepared = Box::pin(self.prepare(space, ops, deadline)).await?;
+        for (index, op) in indexes.into_iter().zip(prepared.ops) {
+            sorted.take(space, index, Ok(op));
+        }
+        Ok(prepared.truncated)
+    }
+
+    /// Writes operations of the server's own. Those of one partition apply in their order, and the
+    /// outcomes are in the order of the operations.
+    pub(super) async fn write_all(
+        &self,
+        space: &SpaceRecord,
+        ops: Vec<Op>,
+        deadline: Deadline,
+        positions: &mut Positions,
+    ) -> Result<Vec<OpOutcome>, Failure> {
+        let (mut sorted, count) = (Sorted::default(), ops.len());
+        for (index, op) in (0..).zip(ops) {
+            sorted.take(space, index, Ok(op));
+        }
+        let requester = self.requester(None)?;
+        let parts = sorted.by_place.into_values();
+        let parts = parts.map(|(place, ops)| self.import_part(requester, place, ops, deadline));
+        let mut outcomes = BTreeMap::new();
+        for (position, some) in try_join_all(parts).await? {
+            positions.join(&position);
+            outcomes.extend(some);
+        }
+        let too_old = OpOutcome::Rejected(Rejection::RequestTooOld);
+        if outcomes.len() != count || outcomes.values().any(|outcome| *outcome == too_old) {
+            return Err(Rejection::RequestTooOld.into());
+        }
+        Ok(outcomes.into_values().collect())
     }
 
     /// One batch of associations that may have properties, or replace.
@@ -250,7 +302,7 @@ fn sort(
 
 /// The records of a chunk come as memories, then edges.
 fn sort_chunk(space: &SpaceRecord, ops: Vec<Op>) -> Sorted {
-    let is_memory = |op: &&Op| matches!(op, Op::RestoreMemory(_));
+    let is_memory = |op: &&Op| matches!(op, Op::RestoreMemory(_) | Op::RestoreText(..));
     let mut sorted = Sorted {
         memories: ops.iter().take_while(is_memory).count() as u32,
         ..Sorted::default()
@@ -318,6 +370,18 @@ fn estimated_bytes(op: &Op) -> usize {
     match op {
         Op::Remember(remember) => memory(remember),
         Op::RestoreMemory(restore) => memory(&restore.memory),
+        Op::RememberText(remember, text) => memory(remember) + text.terms.as_bytes().len(),
+        Op::RestoreText(restore, text) => memory(&restore.memory) + text.terms.as_bytes().len(),
+        Op::IndexText(index) => FIXED + index.id.as_str().len() + index.text.terms.as_bytes().len(),
+        Op::ReplaceEdges(replace) => {
+            let edge = |(edge, properties): &(OutEdge, _)| {
+                FIXED + edge.to.as_str().len() + 6 * values_bytes(properties)
+            };
+            FIXED + replace.from.as_str().len() + replace.edges.iter().map(edge).sum::<usize>()
+        }
+        Op::Update(update) => {
+            FIXED + update.id.as_str().len() + 6 * values_bytes(&update.set_properties)
+        }
         Op::Associate(edge) => FIXED + edge.from.as_str().len() + edge.to.as_str().len(),
         Op::RestoreEdge(edge) => 2 * FIXED + edge.from.as_str().len() + edge.to.as_str().len(),
         Op::RestoreEdgeWithProperties(RestoreEdge { from, to, .. }, properties)
@@ -327,12 +391,7 @@ fn estimated_bytes(op: &Op) -> usize {
             properties,
             ..
         }) => 2 * FIXED + from.as_str().len() + to.as_str().len() + 6 * values_bytes(properties),
-        Op::Forget(_)
-        | Op::Dissociate(_)
-        | Op::Update(_)
-        | Op::Expire(_)
-        | Op::ReplaceEdges(_)
-        | Op::Detach(_) => FIXED,
+        Op::Forget(_) | Op::Dissociate(_) | Op::Expire(_) | Op::Detach(_) => FIXED,
     }
 }
 
@@ -368,6 +427,7 @@ mod tests {
             replicas: 1,
             partitions: partitions.collect(),
             local_fallback: Default::default(),
+            text: None,
         }
     }
 

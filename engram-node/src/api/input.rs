@@ -276,7 +276,7 @@ pub fn restore(config: &SpaceConfig, chunk: &[u8]) -> Result<Vec<Op>, InputError
             check_values(properties)?;
             check_properties(properties)?;
         }
-        if let Op::RestoreMemory(restore) = op {
+        if let Op::RestoreMemory(restore) | Op::RestoreText(restore, _) = op {
             let memory = &restore.memory;
             at_most("labels", "labels", memory.labels.len(), limits::LABELS_MAX)?;
             check_values(&memory.values)?;

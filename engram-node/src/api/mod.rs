@@ -7,10 +7,12 @@
 //! What must hold: bad input changes nothing; an error says what may have happened; whatever is
 //! held for a call (permits, running spreads) is released at its deadline.
 
+mod add;
 mod admission;
 mod backup;
 mod cluster;
 mod conflicts;
+mod context;
 mod controls;
 mod count;
 mod detach;
@@ -22,10 +24,12 @@ mod forget;
 mod forget_where;
 mod get;
 mod import;
+mod index_keywords;
 mod input;
 mod list;
 mod load;
 mod missing;
+mod names;
 mod neighbors;
 mod peers;
 mod placement;
@@ -37,12 +41,16 @@ mod releases;
 mod remember;
 mod replace_edges;
 pub(crate) mod replies;
+mod search;
 mod spaces;
 mod spread;
 pub(crate) mod status;
 mod survey;
+mod text_reads;
+mod text_writes;
 mod token;
 mod update;
+mod vectors;
 mod verify;
 mod walk;
 mod writes;
@@ -230,8 +238,8 @@ impl Services {
         Arc::new(Handover::new(overlay, Arc::clone(links)))
     }
 
-    /// Starts what runs beside the calls: the exchange, adoption and folding of edge changes, and
-    /// the expiry sweep.
+    /// Starts what runs beside the calls: the exchange, adoption and folding of edge changes, the
+    /// expiry sweep, and the keyword backfill.
     pub fn start(&self) {
         let Inner {
             overlay,
@@ -242,5 +250,7 @@ impl Services {
         crate::overlay::start(overlay, Arc::clone(links), membership.clone());
         let sweep = self.clone().sweep_expired();
         self.router().seams().spawn("expiry", sweep);
+        let backfill = self.clone().backfill_keywords();
+        self.router().seams().spawn("keyword-backfill", backfill);
     }
 }

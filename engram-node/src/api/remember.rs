@@ -21,15 +21,15 @@ impl Services {
         let (id, config) = (requester.request_id(0), &space.config);
         let op = input::remember(config, id, memory, &request.edges, expected)?;
         let id = op.id.as_str().to_owned();
-        let (outcome, token) = self
-            .write_one(&space, requester, Op::Remember(op), deadline)
-            .await?;
+        let (op, truncated) = self.prepare_one(&space, Op::Remember(op), deadline).await?;
+        let (outcome, token) = self.write_one(&space, requester, op, deadline).await?;
         match outcome {
             OpOutcome::Remembered { version, created } => Ok(v1::RememberResponse {
                 id,
                 version: version.0,
                 created,
                 token: Some(token),
+                truncated,
             }),
             other => Err(unfit(&other)),
         }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use engram_core::limits::{DIMENSION_MAX, PARTITIONS_MAX, REPLICAS_MAX};
 use engram_core::planted;
-use engram_core::types::{IndexParameters, Release, SpaceConfig, SpaceId};
+use engram_core::types::{EmbeddingError, IndexParameters, Release, SpaceConfig, SpaceId};
 use engram_proto::convert::{
     DecodeError, decay_from_api, decay_to_api, metric_from_api, quantization_from_api,
 };
@@ -17,6 +17,7 @@ use super::failure::{Failure, InputError};
 use super::survey::status_query;
 use crate::control::{
     ControlCommand, ControlOutcome, ControlRefusal, LocalFallback, NewSpace, SpaceRecord,
+    TextSettings,
 };
 use crate::membership::Liveness;
 use crate::placement::planner::plan_space;
@@ -49,6 +50,7 @@ impl Services {
         let mut seed = [0; 8];
         self.router().seams().entropy.fill(&mut seed);
         let mut config = config_of(&request, u64::from_le_bytes(seed))?;
+        let text = self.text_settings(&request, &mut config, deadline).await?;
         let map = self.router().map();
         if config.dimension == 0 {
             self.require_finished_upgrade("a space without a dimension")?;
@@ -77,7 +79,9 @@ impl Services {
             placement,
             local_fallback: local_fallback_of(&request)?,
         };
-        let (id, existed) = self.create_when_free(&wanted, deadline).await?;
+        let (id, existed) = self
+            .create_when_free(&wanted, text.clone(), deadline)
+            .await?;
         if existed && !request.if_not_exists {
             return Err(exists(&request.name));
         }
@@ -96,7 +100,52 @@ impl Services {
             ..wanted.config
         };
         let shape = (partitions, replicas, wanted.local_fallback);
-        Ok(api_space(&config, shape))
+        let known = self
+            .router()
+            .map()
+            .spaces
+            .get(&id)
+            .map(|it| it.text.clone());
+        Ok(api_space(&config, shape, known.unwrap_or(text).as_ref()))
+    }
+
+    /// Gives `config` the dimension and the model of the embedder that the request names.
+    async fn text_settings(
+        &self,
+        request: &v1::CreateSpaceRequest,
+        config: &mut SpaceConfig,
+        deadline: Deadline,
+    ) -> Result<Option<TextSettings>, Failure> {
+        let embedder = Some(request.embedder.clone()).filter(|name| !name.is_empty());
+        if embedder.is_none() && !request.keywords {
+            return Ok(None);
+        }
+        self.require_finished_upgrade("a keyword index or an embedder")?;
+        if let Some(name) = &embedder {
+            let model = self.before(deadline, self.embedders().model(name)).await?;
+            if config.dimension != 0 {
+                in_range(
+                    "the dimension, with this embedder,",
+                    config.dimension,
+                    model.dimension,
+                    model.dimension,
+                )?;
+            }
+            if !config.embedding_model.is_empty() && config.embedding_model != model.identity {
+                let (expected, actual) = (model.identity, config.embedding_model.clone());
+                return Err(
+                    InputError::from(EmbeddingError::WrongModel { expected, actual }).into(),
+                );
+            }
+            in_range(
+                "the embedder's dimension",
+                model.dimension,
+                1,
+                DIMENSION_MAX,
+            )?;
+            (config.dimension, config.embedding_model) = (model.dimension, model.identity);
+        }
+        Ok(Some(TextSettings { embedder }))
     }
 
     /// Executes the creation once no dropped space has the name any more; the space's id, and
@@ -104,10 +153,14 @@ impl Services {
     async fn create_when_free(
         &self,
         wanted: &NewSpace,
+        text: Option<TextSettings>,
         deadline: Deadline,
     ) -> Result<(SpaceId, bool), Failure> {
         let name = wanted.config.name.as_str();
-        let command = ControlCommand::CreateSpace(wanted.clone());
+        let command = match text {
+            Some(text) => ControlCommand::CreateTextSpace(wanted.clone(), text),
+            None => ControlCommand::CreateSpace(wanted.clone()),
+        };
         loop {
             let wait = deadline.left(self.router().seams());
             let reply = self.inner.controls.execute(command.clone(), wait).await?;
@@ -335,15 +388,20 @@ fn config_of(request: &v1::CreateSpaceRequest, seed: u64) -> Result<SpaceConfig,
 /// A space as the API shows it.
 pub fn api_space_of(space: &SpaceRecord) -> v1::Space {
     let shape = (space.partitions.len(), space.replicas, space.local_fallback);
-    api_space(&space.config, shape)
+    api_space(&space.config, shape, space.text.as_ref())
 }
 
 fn api_space(
     config: &SpaceConfig,
     (partitions, replicas, local_fallback): (usize, u32, LocalFallback),
+    text: Option<&TextSettings>,
 ) -> v1::Space {
     v1::Space {
         id: config.space.0,
+        embedder: text
+            .and_then(|text| text.embedder.clone())
+            .unwrap_or_default(),
+        keywords: text.is_some(),
         name: config.name.clone(),
         dimension: config.dimension,
         metric: v1::Metric::from(config.metric).into(),

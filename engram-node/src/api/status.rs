@@ -13,6 +13,7 @@ use tonic::{Code, Status};
 
 use super::failure::{Failure, InputError, SpreadFailure};
 use crate::control::{ClusterMap, ControlRefusal};
+use crate::embedding::EmbedErrorKind;
 use crate::routing::{LocalWriteError, ReadError, WriteError};
 
 /// What a client is told besides the text.
@@ -129,6 +130,22 @@ fn judge(failure: &Failure) -> Verdict {
             "NO_EMBEDDING",
             "engram recall SPACE --vector-file F",
         ),
+        Failure::NoKeywordIndex { .. } => refused(
+            Code::FailedPrecondition,
+            "NO_KEYWORD_INDEX",
+            "engram space alter SPACE --keywords",
+        ),
+        Failure::NoEmbedder { .. } => refused(
+            Code::FailedPrecondition,
+            "NO_EMBEDDER",
+            "search with --mode keyword, or run: engram space reembed SPACE --embedder builtin",
+        ),
+        Failure::IndexBuilding { .. } => passing(
+            Code::Unavailable,
+            "INDEX_BUILDING",
+            "engram space alter SPACE --keywords waits for it",
+        ),
+        Failure::Embedder(error) => judge_embedder(error.kind),
         Failure::Write(error) => judge_write(error),
         Failure::NowhereAccepted { majority, local } => {
             let verdict = judge_write(majority);
@@ -219,7 +236,14 @@ fn judge_input(input: &InputError) -> Verdict {
         InputError::Memory(MemoryError::EmptyLabel) => invalid("EMPTY_LABEL"),
         InputError::Memory(MemoryError::PropertyNotFinite { .. }) => invalid("NOT_FINITE"),
         InputError::Value(_) | InputError::OtherSource { .. } => invalid("INVALID_PROPERTY"),
-        InputError::SetAndUnset(_) => invalid("INVALID_REQUEST"),
+        InputError::BulkLoadWithEmbedder => refused(
+            Code::InvalidArgument,
+            "EMBEDDING_IN_BULK_LOAD",
+            WITHOUT_BULK,
+        ),
+        InputError::SetAndUnset(_) | InputError::Reserved(_) | InputError::DocumentTwice(_) => {
+            invalid("INVALID_REQUEST")
+        }
         InputError::UpdateOverLimit | InputError::EdgeOverLimit => invalid("TOO_LARGE"),
         InputError::PageToken => invalid("INVALID_PAGE_TOKEN"),
         InputError::NoDimension => refused(
@@ -244,6 +268,29 @@ fn judge_input(input: &InputError) -> Verdict {
             Code::FailedPrecondition,
             "UPGRADE_PENDING",
             "upgrade every node, then run: engram cluster upgrade",
+        ),
+    }
+}
+
+/// The embedder has made its own retries, so the client makes none but for a full queue.
+fn judge_embedder(kind: EmbedErrorKind) -> Verdict {
+    const SEE_EMBEDDERS: &str = "see docs/embedders.md";
+    match kind {
+        EmbedErrorKind::Unknown => {
+            refused(Code::FailedPrecondition, "UNKNOWN_EMBEDDER", SEE_EMBEDDERS)
+        }
+        EmbedErrorKind::Mismatch => refused(Code::FailedPrecondition, "WRONG_MODEL", SEE_EMBEDDERS),
+        EmbedErrorKind::Input => refused(Code::InvalidArgument, "TEXT_REFUSED", SEE_EMBEDDERS),
+        EmbedErrorKind::Busy => passing(
+            Code::ResourceExhausted,
+            "EMBEDDER_BUSY",
+            "try again after a pause",
+        ),
+        EmbedErrorKind::Unavailable => refused(Code::Unavailable, "EMBEDDER_FAILED", SEE_EMBEDDERS),
+        EmbedErrorKind::Deadline => passing(
+            Code::DeadlineExceeded,
+            "EMBEDDER_SLOW",
+            "repeat the call with a longer timeout or fewer texts",
         ),
     }
 }

@@ -24,10 +24,12 @@ impl Services {
         let requester = self.requester(request.request.take().as_ref())?;
         let id = request.id.clone();
         let op = Op::Update(update_of(&space.config, request)?);
+        let (op, truncated) = self.prepare_one(&space, op, deadline).await?;
         match self.write_one(&space, requester, op, deadline).await? {
             (OpOutcome::Remembered { version, .. }, token) => Ok(v1::UpdateResponse {
                 version: version.0,
                 token: Some(token),
+                truncated,
             }),
             (OpOutcome::NoSuchMemory, _) => Err(Failure::UnknownMemory { id }),
             (OpOutcome::OverLimit, _) => Err(InputError::UpdateOverLimit.into()),

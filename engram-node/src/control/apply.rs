@@ -17,7 +17,7 @@ use super::command::{
 };
 use super::map::{
     CONTROL_VOTERS_MAX, ClusterId, ClusterMap, GroupRecord, NodeRecord, PartitionRecord,
-    SpaceRecord,
+    SpaceRecord, TextSettings,
 };
 
 mod moves;
@@ -41,7 +41,9 @@ pub fn apply(map: &mut ClusterMap, command: &ControlCommand) -> ControlReply {
         ControlCommand::InitCluster { cluster, founder } => init_cluster(map, *cluster, founder),
         _ if !map.is_founded() => Err(ControlRefusal::NotInitialized),
         ControlCommand::RegisterNode(node) => register_node(map, node),
-        ControlCommand::CreateSpace(space) => create_space(map, space),
+        ControlCommand::CreateSpace(space) => create_space(map, space, None),
+        ControlCommand::CreateTextSpace(space, text) => create_space(map, space, Some(text)),
+        ControlCommand::IndexKeywords { space } => index_keywords(map, *space),
         ControlCommand::DropSpace { name } => drop_space(map, name),
         ControlCommand::FinishDrop {
             partition,
@@ -215,9 +217,22 @@ fn register_node(
     })
 }
 
-fn create_space(map: &mut ClusterMap, space: &NewSpace) -> Result<ControlOutcome, ControlRefusal> {
+fn index_keywords(map: &mut ClusterMap, id: SpaceId) -> Result<ControlOutcome, ControlRefusal> {
+    let unknown = || ControlRefusal::UnknownSpace {
+        name: id.to_string(),
+    };
+    let space = map.spaces.get_mut(&id).ok_or_else(unknown)?;
+    space.text.get_or_insert_default();
+    Ok(ControlOutcome::Done)
+}
+
+fn create_space(
+    map: &mut ClusterMap,
+    space: &NewSpace,
+    text: Option<&TextSettings>,
+) -> Result<ControlOutcome, ControlRefusal> {
     if let Some(existing) = map.space(&space.config.name) {
-        return match difference(existing, space) {
+        return match text_difference(existing, text).or_else(|| difference(existing, space)) {
             None => {
                 // A repeated proposal of the creator itself carries the seed that it drew.
                 let seed = space.config.index.level_seed;
@@ -268,6 +283,7 @@ fn create_space(map: &mut ClusterMap, space: &NewSpace) -> Result<ControlOutcome
             replicas: space.replicas,
             partitions,
             local_fallback: space.local_fallback,
+            text: text.cloned(),
         },
     );
     Ok(ControlOutcome::SpaceCreated {
@@ -316,6 +332,19 @@ fn check_space(map: &ClusterMap, space: &NewSpace) -> Result<(), ControlRefusal>
 /// Whether a node is part of the cluster and may be given replicas.
 fn takes_replicas(map: &ClusterMap, node: NodeId) -> bool {
     map.nodes.get(&node).is_some_and(|it| it.state.is_active())
+}
+
+/// A keyword index that was not asked for is no difference: it may have been added later.
+fn text_difference(existing: &SpaceRecord, wanted: Option<&TextSettings>) -> Option<String> {
+    let (have, want) = (existing.embedder(), wanted?.embedder.as_deref());
+    if have != want {
+        let (have, want) = (have.unwrap_or("none"), want.unwrap_or("none"));
+        return Some(format!("its embedder is {have}, not {want}"));
+    }
+    existing
+        .text
+        .is_none()
+        .then(|| "it has no keyword index".to_owned())
 }
 
 /// What distinguishes the existing space from the wanted one. The level seed and the placement

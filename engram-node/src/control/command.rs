@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use engram_core::types::{GroupId, MarkId, NodeId, PartitionId, Release, SpaceConfig, SpaceId};
 
-use super::map::{ClusterId, LocalFallback, MoveCause, MoveId, NodeState};
+use super::map::{ClusterId, LocalFallback, MoveCause, MoveId, NodeState, TextSettings};
 
 /// A change of the cluster map.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,6 +21,12 @@ pub enum ControlCommand {
     /// A node joins, or says where it can be reached now. Idempotent by identity.
     RegisterNode(NodeDescription),
     CreateSpace(NewSpace),
+    /// A space with a keyword index.
+    CreateTextSpace(NewSpace, TextSettings),
+    /// The space has a keyword index from now on.
+    IndexKeywords {
+        space: SpaceId,
+    },
     /// The space is there no more. Its name stays taken until all its partitions are known to be
     /// dropped.
     DropSpace {

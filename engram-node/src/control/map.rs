@@ -21,6 +21,8 @@ pub struct ClusterId(pub [u8; 16]);
 
 /// Format of the encoded map; the first byte of every copy on disk and in snapshots.
 const MAP_FORMAT: u8 = 4;
+/// [`MAP_FORMAT`], then the text settings of the spaces. Written only if a space has some.
+const FORMAT_WITH_TEXT: u8 = 5;
 /// The format before, without the last fields, and what these are then.
 const FORMAT_BEFORE: u8 = 3;
 const NEW_FIELDS: [u8; 2] = [0, 1];
@@ -30,7 +32,7 @@ const NEW_FIELDS: [u8; 2] = [0, 1];
 pub enum MapError {
     #[error("the cluster map is empty")]
     Empty,
-    #[error("the cluster map has format {0}, but this version reads {MAP_FORMAT}")]
+    #[error("the cluster map has format {0}, but this version reads up to {FORMAT_WITH_TEXT}")]
     Format(u8),
     #[error("the cluster map is damaged: {0}")]
     Damaged(String),
@@ -126,6 +128,17 @@ pub struct SpaceRecord {
     pub replicas: u32,
     pub partitions: Vec<PartitionRecord>,
     pub local_fallback: LocalFallback,
+    /// Set if the space has a keyword index.
+    #[serde(skip)]
+    pub text: Option<TextSettings>,
+}
+
+/// How a space treats the content of its memories (ADR 0024).
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct TextSettings {
+    /// Its identity is the space's `embedding_model`.
+    pub embedder: Option<String>,
 }
 
 /// What becomes of a change of an edge that asks for a majority when none answers.
@@ -195,7 +208,14 @@ impl ClusterMap {
     /// The bytes that are stored, put into snapshots and sent to joining nodes.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
-        let encoded = postcard::to_extend(self, vec![MAP_FORMAT]);
+        let spaces = self.spaces.iter().chain(&self.dropping);
+        let texts: Vec<(SpaceId, &TextSettings)> = spaces
+            .filter_map(|(id, space)| Some((*id, space.text.as_ref()?)))
+            .collect();
+        let encoded = match texts.is_empty() {
+            true => postcard::to_extend(self, vec![MAP_FORMAT]),
+            false => postcard::to_extend(&(self, texts), vec![FORMAT_WITH_TEXT]),
+        };
         encoded.unwrap_or_else(|error| panic!("a map of plain values is encodable: {error}"))
     }
 
@@ -204,7 +224,16 @@ impl ClusterMap {
     pub fn decode(bytes: &[u8]) -> Result<Self, MapError> {
         let (format, rest) = bytes.split_first().ok_or(MapError::Empty)?;
         let damaged = |error: postcard::Error| MapError::Damaged(error.to_string());
+        let with_texts = |(mut map, texts): (Self, Vec<(SpaceId, TextSettings)>)| {
+            for (id, text) in texts {
+                if let Some(space) = map.spaces.get_mut(&id).or(map.dropping.get_mut(&id)) {
+                    space.text = Some(text);
+                }
+            }
+            map
+        };
         match *format {
+            FORMAT_WITH_TEXT => postcard::from_bytes(rest).map(with_texts).map_err(damaged),
             MAP_FORMAT => postcard::from_bytes(rest).map_err(damaged),
             FORMAT_BEFORE => postcard::from_bytes(&[rest, &NEW_FIELDS].concat()).map_err(damaged),
             other => Err(MapError::Format(other)),
@@ -453,6 +482,12 @@ impl GroupRecord {
 }
 
 impl SpaceRecord {
+    /// The name of the embedder that the space's vectors come from.
+    #[must_use]
+    pub fn embedder(&self) -> Option<&str> {
+        self.text.as_ref()?.embedder.as_deref()
+    }
+
     /// The partition that owns `slot`.
     ///
     /// # Panics

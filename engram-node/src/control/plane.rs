@@ -360,6 +360,8 @@ fn is_repeatable(command: &ControlCommand) -> bool {
         ControlCommand::InitCluster { .. }
         | ControlCommand::RegisterNode(_)
         | ControlCommand::CreateSpace(_)
+        | ControlCommand::CreateTextSpace(..)
+        | ControlCommand::IndexKeywords { .. }
         | ControlCommand::FinishDrop { .. }
         | ControlCommand::AllocateMark
         | ControlCommand::SetNodeState { .. }

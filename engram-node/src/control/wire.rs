@@ -14,7 +14,7 @@ use super::command::{
     ControlCommand, ControlOutcome, ControlRefusal, ControlReply, NewMove, NewSpace,
     NodeDescription,
 };
-use super::map::{ClusterId, LocalFallback, MoveCause, MoveId, NodeState};
+use super::map::{ClusterId, LocalFallback, MoveCause, MoveId, NodeState, TextSettings};
 
 /// Why bytes are no command or reply.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -44,6 +44,15 @@ pub fn encode_command(command: &ControlCommand) -> Bytes {
         }
         ControlCommand::RegisterNode(node) => Command::RegisterNode(node.into()),
         ControlCommand::CreateSpace(space) => Command::CreateSpace(space.into()),
+        ControlCommand::CreateTextSpace(space, text) => {
+            Command::CreateTextSpace(wire::CreateTextSpace {
+                space: Some(space.into()),
+                embedder: text.embedder.clone().unwrap_or_default(),
+            })
+        }
+        ControlCommand::IndexKeywords { space } => {
+            Command::IndexKeywords(wire::IndexKeywords { space: space.0 })
+        }
         ControlCommand::DropSpace { name } => {
             Command::DropSpace(wire::DropSpace { name: name.clone() })
         }
@@ -119,6 +128,14 @@ pub fn decode_command(bytes: &[u8]) -> Result<ControlCommand, WireError> {
             },
             Command::RegisterNode(node) => ControlCommand::RegisterNode(node.try_into()?),
             Command::CreateSpace(space) => ControlCommand::CreateSpace(space.try_into()?),
+            Command::CreateTextSpace(create) => {
+                let space = create.space.ok_or(WireError::Missing("the space"))?;
+                let embedder = Some(create.embedder).filter(|name| !name.is_empty());
+                ControlCommand::CreateTextSpace(space.try_into()?, TextSettings { embedder })
+            }
+            Command::IndexKeywords(index) => ControlCommand::IndexKeywords {
+                space: SpaceId(index.space),
+            },
             Command::DropSpace(drop) => ControlCommand::DropSpace { name: drop.name },
             Command::FinishDrop(finish) => ControlCommand::FinishDrop {
                 partition: PartitionId(finish.partition),

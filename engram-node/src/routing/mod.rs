@@ -27,6 +27,7 @@ mod server;
 mod stamps;
 #[cfg(test)]
 mod tests;
+mod text;
 mod writes;
 
 use std::collections::HashMap;

@@ -163,6 +163,7 @@ fn map() -> ClusterMap {
         replicas: 2,
         partitions: vec![PLACE],
         local_fallback: Default::default(),
+        text: None,
     };
     let group = GroupRecord {
         id: GROUP,

@@ -104,10 +104,10 @@ pub fn decode_chunk(chunk: &[u8], records_max: usize) -> Result<Vec<Op>, DecodeE
         }
         let op = record.op.ok_or(DecodeError::NotUnderstood("a record"))?;
         match Op::try_from(op)? {
-            op
-            @ (Op::RestoreMemory(_) | Op::RestoreEdge(_) | Op::RestoreEdgeWithProperties(..)) => {
-                ops.push(op)
-            }
+            op @ (Op::RestoreMemory(_)
+            | Op::RestoreText(..)
+            | Op::RestoreEdge(_)
+            | Op::RestoreEdgeWithProperties(..)) => ops.push(op),
             _ => {
                 return Err(DecodeError::NotUnderstood("a record that restores nothing"));
             }

@@ -7,13 +7,14 @@
 
 mod edges;
 mod load;
+mod text;
 mod update;
 
 use bytes::Bytes;
 use engram_core::command::{
-    Applied, Associate, Dissociate, EdgeChange, EvidenceSums, Expected, Forget, Op, OpOutcome,
-    OutEdge, OverlayDelta, PartitionCommand, Rejection, Remember, RestoreEdge, RestoreMemory,
-    Write,
+    Applied, Associate, Dissociate, EdgeChange, EvidenceSums, Expected, Forget, IndexText, Op,
+    OpOutcome, OutEdge, OverlayDelta, PartitionCommand, Rejection, Remember, RestoreEdge,
+    RestoreMemory, Write,
 };
 use engram_core::limits::HASH_SLOTS;
 use engram_core::storage::TableRef;
@@ -424,10 +425,19 @@ impl From<&Op> for wire::op::Op {
                 relation: edge.relation.as_str().to_owned(),
                 context: Some((&edge.context).into()),
             }),
-            Op::RestoreMemory(restore) => Self::RestoreMemory(wire::RestoreMemory {
-                memory: Some((&restore.memory).into()),
-                created: restore.created.0,
-                updated: restore.updated.0,
+            Op::RestoreMemory(restore) => Self::RestoreMemory(restore.into()),
+            Op::RememberText(remember, text) => Self::RememberText(wire::RememberText {
+                memory: Some(remember.into()),
+                text: Some(text.into()),
+            }),
+            Op::RestoreText(restore, text) => Self::RestoreText(wire::RestoreText {
+                memory: Some(restore.into()),
+                text: Some(text.into()),
+            }),
+            Op::IndexText(index) => Self::IndexText(wire::IndexText {
+                id: index.id.as_str().to_owned(),
+                version: index.version.0,
+                text: Some((&index.text).into()),
             }),
             Op::RestoreEdge(restore) => Self::RestoreEdge(restore.into()),
             Op::Update(update) => Self::Update(update.into()),
@@ -471,11 +481,20 @@ impl TryFrom<wire::op::Op> for Op {
                 relation: relation(edge.relation)?,
                 context: required("context", edge.context)?.try_into()?,
             }),
-            Wire::RestoreMemory(restore) => Self::RestoreMemory(RestoreMemory {
-                memory: restored(required("memory", restore.memory)?.try_into()?)?,
-                created: Hlc(restore.created),
-                updated: Hlc(restore.updated),
-            }),
+            Wire::RestoreMemory(restore) => Self::RestoreMemory(restore.try_into()?),
+            Wire::RememberText(remember) => Self::RememberText(
+                required("memory", remember.memory)?.try_into()?,
+                required("text", remember.text)?.try_into()?,
+            ),
+            Wire::RestoreText(restore) => Self::RestoreText(
+                required("memory", restore.memory)?.try_into()?,
+                required("text", restore.text)?.try_into()?,
+            ),
+            Wire::IndexText(index) => Self::IndexText(IndexText::new(
+                memory_id("id", index.id)?,
+                Sequence(index.version),
+                required("text", index.text)?.try_into()?,
+            )),
             Wire::RestoreEdge(restore) => Self::RestoreEdge(restore.try_into()?),
             Wire::Update(update) => Self::Update(update.try_into()?),
             Wire::Expire(id) => Self::Expire(memory_id("id", id)?),
@@ -486,6 +505,28 @@ impl TryFrom<wire::op::Op> for Op {
                 required("edge", restore.edge)?.try_into()?,
                 values_from_api(restore.properties)?,
             ),
+        })
+    }
+}
+
+impl From<&RestoreMemory> for wire::RestoreMemory {
+    fn from(restore: &RestoreMemory) -> Self {
+        Self {
+            memory: Some((&restore.memory).into()),
+            created: restore.created.0,
+            updated: restore.updated.0,
+        }
+    }
+}
+
+impl TryFrom<wire::RestoreMemory> for RestoreMemory {
+    type Error = DecodeError;
+
+    fn try_from(restore: wire::RestoreMemory) -> Result<Self, DecodeError> {
+        Ok(Self {
+            memory: restored(required("memory", restore.memory)?.try_into()?)?,
+            created: Hlc(restore.created),
+            updated: Hlc(restore.updated),
         })
     }
 }

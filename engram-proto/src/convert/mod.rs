@@ -4,6 +4,7 @@
 
 mod backup;
 mod log;
+mod text;
 mod v1;
 mod value;
 mod walk;
@@ -14,6 +15,7 @@ pub use backup::{ChunkBuilder, decode_chunk};
 pub use log::{
     decode_applied, decode_group_command, encode_applied, encode_group_command, tables_of,
 };
+pub use text::{hashes_to_peer, join_surroundings, keywords_from_peer, question_to_peer, sixteens};
 pub use v1::{decay_from_api, decay_to_api, memory_to_api, metric_from_api, quantization_from_api};
 pub use value::{properties_from_api, values_from_api, values_to_api};
 pub use walk::{ask_from_peer, expanded_from_peer, expanded_to_peer};

@@ -130,6 +130,9 @@ impl Graph {
             }
             Op::Detach(detach) => self.clear(|_, key| detach.targets.contains(&key.to)),
             Op::Remember(_)
+            | Op::RememberText(..)
+            | Op::RestoreText(..)
+            | Op::IndexText(_)
             | Op::RestoreMemory(_)
             | Op::RestoreEdge(_)
             | Op::RestoreEdgeWithProperties(..)

@@ -88,15 +88,31 @@ pub struct Attributes {
 impl Attributes {
     /// The index of the memories that storage holds.
     pub fn read(reader: &dyn Reader, partition: PartitionId) -> Result<Self, StorageError> {
-        Self::default().filled(reader, partition)
+        Self::read_with(reader, partition, |_, _| {})
     }
 
-    fn filled(mut self, reader: &dyn Reader, partition: PartitionId) -> Result<Self, StorageError> {
+    /// As [`Self::read`], and shows each record to `visit`, so that one pass fills other indexes too.
+    pub fn read_with(
+        reader: &dyn Reader,
+        partition: PartitionId,
+        visit: impl FnMut(MemoryHash, &MemoryRecord),
+    ) -> Result<Self, StorageError> {
+        Self::default().filled(reader, partition, visit)
+    }
+
+    fn filled(
+        mut self,
+        reader: &dyn Reader,
+        partition: PartitionId,
+        mut visit: impl FnMut(MemoryHash, &MemoryRecord),
+    ) -> Result<Self, StorageError> {
         let range = keys::partition_records(partition);
         for entry in read::range(reader, Family::Memories, &range) {
             let (key, value) = entry?;
             let hash = keys::parse_hash(&key).ok_or_else(|| read::bad_key("a memory"))?;
-            self.insert(hash, &Indexed::of(&MemoryRecord::decode(&value)?));
+            let record = MemoryRecord::decode(&value)?;
+            self.insert(hash, &Indexed::of(&record));
+            visit(hash, &record);
         }
         Ok(self)
     }
@@ -105,7 +121,9 @@ impl Attributes {
     pub fn read_within(budget: Budget, reader: &dyn Reader, partition: PartitionId) -> Self {
         let mut empty = Self::default();
         empty.properties.budget = budget;
-        empty.filled(reader, partition).expect("readable")
+        empty
+            .filled(reader, partition, |_, _| {})
+            .expect("readable")
     }
 
     pub fn apply(&mut self, change: &MemoryChange) {

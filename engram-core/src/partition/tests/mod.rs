@@ -14,4 +14,5 @@ mod replacements;
 mod runs;
 mod snapshots;
 mod support;
+mod text;
 mod updates;

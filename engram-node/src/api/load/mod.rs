@@ -104,6 +104,9 @@ impl Services {
         let id = LoadId(id);
         let deadline = self.router().deadline(LOOK_WAIT);
         let space = self.space(&first.space, deadline).await?;
+        if space.embedder().is_some() {
+            return Err(InputError::BulkLoadWithEmbedder.into());
+        }
         let reading = &Reading {
             space: &space,
             freshness: &Freshness::Linearizable,

@@ -10,6 +10,7 @@ use engram_proto::v1::edits_server::EditsServer;
 use engram_proto::v1::lookup_server::LookupServer;
 use engram_proto::v1::memories_server::MemoriesServer;
 use engram_proto::v1::spaces_server::SpacesServer;
+use engram_proto::v1::text_server::TextServer;
 use tonic::service::Routes;
 
 /// Adds what clients call.
@@ -21,10 +22,14 @@ pub fn client_services(routes: Routes, services: &Services) -> Routes {
     let lookup = LookupServer::new(services.clone()).max_encoding_message_size(MESSAGE_BYTES_MAX);
     let edits = EditsServer::new(services.clone());
     let cluster = ClusterServer::new(services.clone()).max_encoding_message_size(MESSAGE_BYTES_MAX);
+    let text = TextServer::new(services.clone())
+        .max_decoding_message_size(MESSAGE_BYTES_MAX)
+        .max_encoding_message_size(MESSAGE_BYTES_MAX);
     routes
         .add_service(memories)
         .add_service(lookup)
         .add_service(edits)
+        .add_service(text)
         .add_service(SpacesServer::new(services.clone()))
         .add_service(cluster)
 }

@@ -386,3 +386,34 @@ impl v1::edits_server::Edits for Services {
         serve!(self, request, replace_edges)
     }
 }
+
+#[tonic::async_trait]
+impl v1::text_server::Text for Services {
+    async fn add(
+        &self,
+        request: Request<v1::AddRequest>,
+    ) -> Result<Response<v1::AddResponse>, Status> {
+        serve!(self, request, add)
+    }
+
+    async fn search(
+        &self,
+        request: Request<v1::SearchRequest>,
+    ) -> Result<Response<v1::SearchResponse>, Status> {
+        serve_large!(self, request, search)
+    }
+
+    async fn context(
+        &self,
+        request: Request<v1::ContextRequest>,
+    ) -> Result<Response<v1::ContextResponse>, Status> {
+        serve_large!(self, request, context)
+    }
+
+    async fn index_keywords(
+        &self,
+        request: Request<v1::IndexKeywordsRequest>,
+    ) -> Result<Response<v1::IndexKeywordsResponse>, Status> {
+        serve!(self, request, index_keywords)
+    }
+}

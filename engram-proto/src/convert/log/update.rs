@@ -32,6 +32,7 @@ impl From<&Update> for wire::Update {
             set_properties: values_to_api(&update.set_properties),
             confidence: update.confidence.map(|confidence| confidence.bits()),
             expiry: update.expires_at_millis.map(expiry),
+            text: update.text.as_ref().map(Into::into),
         }
     }
 }
@@ -43,6 +44,7 @@ impl TryFrom<wire::Update> for Update {
         let mut update = Self::new(memory_id("id", message.id)?);
         update.expected = expected_from_wire(message.expected)?;
         update.content = message.content;
+        update.text = message.text.map(TryInto::try_into).transpose()?;
         update.embedding = match message.embedding.as_deref() {
             None => None,
             Some([]) => Some(None),

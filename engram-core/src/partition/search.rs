@@ -1,0 +1,174 @@
+//! A partition's part of a text search, and its answers for the embedding cache.
+
+use super::view::ReadError;
+use super::{Partition, read};
+use crate::filter::Filter;
+use crate::kernel::{Kernel, Row};
+use crate::text::{KeywordQuery, Statistics, Term, VectorKey};
+use crate::types::{Memory, MemoryHash, MemoryId, Metric};
+
+/// A memory and how well it matches a question.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub struct Scored {
+    pub memory: Memory,
+    /// Smaller is nearer; `None` without two vectors to compare.
+    pub distance: Option<f32>,
+    /// What each term of the question adds to its BM25 score.
+    pub terms: Vec<f64>,
+}
+
+impl Partition {
+    /// This partition's share of the statistics for these terms.
+    #[must_use]
+    pub fn keyword_statistics(&self, terms: &[Term]) -> Statistics {
+        let published = self.published.read();
+        self.text.read().statistics(terms, published.state.memories)
+    }
+
+    /// The memories with the best BM25 scores, best first.
+    ///
+    /// # Errors
+    /// When storage cannot be read.
+    pub fn keyword_hits(
+        &self,
+        query: &KeywordQuery,
+        limit: usize,
+        filter: Option<Filter>,
+    ) -> Result<Vec<(MemoryHash, f64)>, ReadError> {
+        let (selection, index) = {
+            let published = self.published.read();
+            let selection = published.selection(&self.view_of(&published), filter);
+            (selection, self.text.read())
+        };
+        let accept = |hash| {
+            selection
+                .as_ref()
+                .map_or(Ok(true), |it| it.has_memory(hash))
+        };
+        Ok(index.best(query, limit, accept)?)
+    }
+
+    /// Both scores of those memories that are here and pass the filter. An empty vector is not
+    /// compared.
+    ///
+    /// # Errors
+    /// When the vector does not fit the space, or storage cannot be read.
+    pub fn scored(
+        &self,
+        memories: &[MemoryHash],
+        (vector, keywords): (&[f32], &KeywordQuery),
+        filter: Option<&Filter>,
+    ) -> Result<Vec<Scored>, ReadError> {
+        let view = self.view();
+        let config = &view.state.config;
+        if !vector.is_empty() {
+            super::recall::check_vector(vector, config.dimension)?;
+        }
+        let mut query = Row::new(vector);
+        let _ = config.metric == Metric::Cosine && query.normalise();
+        let kernel = Kernel::detect();
+        let mut scored = Vec::new();
+        for hash in memories.iter().copied() {
+            if self.text.read().is_name(hash) != Some(false) {
+                continue;
+            }
+            let Some(record) = view.visible(hash)? else {
+                continue;
+            };
+            if let Some(filter) = filter
+                && !view.record_passes(filter, hash, &record.memory)?
+            {
+                continue;
+            }
+            let stored = record.vector.filter(|_| !vector.is_empty());
+            let stored = stored.map(|id| read::vector(&*view.reader, self.id, id));
+            let distance = |row: &[f32]| kernel.distance(config.metric, &query, &Row::new(row)).0;
+            scored.push(Scored {
+                distance: stored
+                    .transpose()?
+                    .flatten()
+                    .map(|it| distance(&it.components)),
+                terms: keywords.contributions(&record.text.map(|it| it.terms).unwrap_or_default()),
+                memory: record.memory,
+            });
+        }
+        Ok(scored)
+    }
+
+    /// The ids of those memories that are here.
+    ///
+    /// # Errors
+    /// When storage cannot be read.
+    pub fn ids_of(&self, memories: &[MemoryHash]) -> Result<Vec<MemoryId>, ReadError> {
+        let (view, mut ids) = (self.view(), Vec::new());
+        for hash in memories.iter().copied() {
+            if self.text.read().is_name(hash).is_some() {
+                ids.extend(view.id_of(hash)?);
+            }
+        }
+        Ok(ids)
+    }
+
+    /// The vectors that memories here have under these keys.
+    ///
+    /// # Errors
+    /// When storage cannot be read.
+    pub fn cached_vectors(
+        &self,
+        keys: &[VectorKey],
+    ) -> Result<Vec<(VectorKey, Vec<f32>)>, ReadError> {
+        let (view, holders) = {
+            let published = self.published.read();
+            let index = self.text.read();
+            let holders = keys
+                .iter()
+                .filter_map(|key| Some((*key, index.holder(*key)?)));
+            (self.view_of(&published), Vec::from_iter(holders))
+        };
+        let mut found = Vec::with_capacity(holders.len());
+        for (key, hash) in holders {
+            let Some(id) = view.record(hash)?.and_then(|record| record.vector) else {
+                continue;
+            };
+            let stored = read::vector(&*view.reader, self.id, id)?;
+            found.extend(stored.map(|stored| (key, stored.components)));
+        }
+        Ok(found)
+    }
+
+    /// Whether a memory is not in the keyword index.
+    #[must_use]
+    pub fn has_unindexed(&self) -> bool {
+        self.keyword_statistics(&[]).pending > 0
+    }
+
+    /// The first memories behind `after` that are not in the keyword index, in the order of their
+    /// hashes: at most `limit`, and no more once their content has `bytes_max` bytes.
+    ///
+    /// # Errors
+    /// When storage cannot be read.
+    pub fn unindexed(
+        &self,
+        after: Option<MemoryHash>,
+        limit: usize,
+        bytes_max: usize,
+    ) -> Result<Vec<Memory>, ReadError> {
+        let (view, attributes) = {
+            let published = self.published.read();
+            (self.view_of(&published), published.attributes.clone())
+        };
+        let hashes = attributes.in_order(after).map(|row| attributes.hash(row));
+        let (mut memories, mut bytes) = (Vec::new(), 0);
+        for hash in hashes.filter(|hash| self.text.read().is_name(*hash).is_none()) {
+            if memories.len() == limit || bytes >= bytes_max {
+                break;
+            }
+            if let Some(record) = view.record(hash)? {
+                bytes += record.memory.content.len();
+                memories.push(record.memory);
+            }
+        }
+        Ok(memories)
+    }
+}

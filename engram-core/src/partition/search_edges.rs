@@ -1,0 +1,106 @@
+//! The associations around a few vertices, for the graph step of a search.
+
+use std::cell::Cell;
+use std::ops::ControlFlow;
+
+use super::Partition;
+use super::adjacency::PartitionAdjacency;
+use super::view::ReadError;
+use crate::filter::Filter;
+use crate::spread::Adjacency as _;
+use crate::types::MemoryHash;
+use crate::walk::{Heading, WalkEdge};
+
+/// What a partition knows of a vertex.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum VertexKind {
+    /// It belongs to another partition, or is no memory.
+    #[default]
+    Absent,
+    /// It does not pass the filter.
+    Hidden,
+    /// Names are shared by all memories, so no filter hides them.
+    Name,
+    Memory,
+}
+
+/// A vertex and this partition's associations at it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Surroundings {
+    pub kind: VertexKind,
+    /// In any order. Sources that the filter hides are left out. A direction that has more edges
+    /// than the limit is represented by some of them, more than the limit.
+    pub edges: Vec<WalkEdge>,
+}
+
+impl Partition {
+    /// One answer for each vertex, of this partition or another.
+    ///
+    /// # Errors
+    /// When storage cannot be read.
+    pub fn surroundings(
+        &self,
+        vertices: &[MemoryHash],
+        fan_max: usize,
+        filter: Option<Filter>,
+        now_millis: u64,
+    ) -> Result<Vec<Surroundings>, ReadError> {
+        let graph = self.adjacency(filter, None, now_millis);
+        let around = |vertex: &MemoryHash| self.around(&graph, *vertex, fan_max);
+        vertices.iter().map(around).collect()
+    }
+
+    fn kind(
+        &self,
+        graph: &PartitionAdjacency,
+        vertex: MemoryHash,
+    ) -> Result<VertexKind, ReadError> {
+        let is_name = self.text.read().is_name(vertex);
+        Ok(match is_name {
+            None => VertexKind::Absent,
+            Some(true) => VertexKind::Name,
+            Some(false) if graph.hides(vertex)? => VertexKind::Hidden,
+            Some(false) => VertexKind::Memory,
+        })
+    }
+
+    fn around(
+        &self,
+        graph: &PartitionAdjacency,
+        at: MemoryHash,
+        fan_max: usize,
+    ) -> Result<Surroundings, ReadError> {
+        let is_visible = |kind| matches!(kind, VertexKind::Name | VertexKind::Memory);
+        let kind = self.kind(graph, at)?;
+        let mut out = Vec::new();
+        if is_visible(kind) {
+            graph.out_edges(at, &mut out)?;
+        }
+        let mut edges = Vec::from_iter(out.into_iter().take(fan_max + 1).map(|edge| WalkEdge {
+            at,
+            other: edge.to,
+            heading: Heading::Out(edge.slot),
+            relation: edge.relation,
+            weight: edge.weight,
+        }));
+        let incoming = Cell::new(0);
+        let select = |source| {
+            if incoming.get() > fan_max || kind == VertexKind::Hidden {
+                return Ok(ControlFlow::Break(()));
+            }
+            Ok(ControlFlow::Continue(is_visible(self.kind(graph, source)?)))
+        };
+        graph.selected_in_edges(at, select, |edge| {
+            incoming.set(incoming.get() + 1);
+            edges.push(WalkEdge {
+                at,
+                other: edge.from,
+                heading: Heading::In,
+                relation: edge.relation,
+                weight: edge.weight,
+            });
+        })?;
+        Ok(Surroundings { kind, edges })
+    }
+}

@@ -1,0 +1,310 @@
+//! From a document and its parts to the memories and associations that store it. No I/O.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use engram_core::command::{Expected, Op, OutEdge, Remember, ReplaceEdges};
+use engram_core::filter::Filter;
+use engram_core::limits::{LABELS_MAX, MEMORY_ID_BYTES_MAX};
+use engram_core::text::document::{DOCUMENT, PROPERTY, SINGLE_HIT};
+use engram_core::text::{self, NAME_LABEL};
+use engram_core::types::{
+    MemoryId, Relation, Unit, Value, Values, check_parts_with_values, set_property,
+};
+use engram_proto::convert::{DecodeError, values_from_api};
+use engram_proto::v1;
+
+use crate::api::failure::InputError;
+use crate::api::input;
+use crate::embedding::{Chunk, Format};
+
+/// Bytes of a document's id. The rest of a memory's id is room for the hash of a chunk.
+const DOCUMENT_ID_BYTES_MAX: usize = MEMORY_ID_BYTES_MAX - 32;
+/// Bytes of a document's text.
+const DOCUMENT_BYTES_MAX: usize = 8 << 20;
+/// Bytes of a document's title, and of its origin.
+const TITLE_BYTES_MAX: usize = 1_024;
+/// Entities of a document, and its triples.
+const ENTITIES_MAX: usize = 256;
+
+/// The `source` of the associations that `add` writes, and replaces.
+const LINK_SOURCE: &str = "engram.add";
+/// The field of a chunk's property that changes whenever the chunk would be written differently.
+pub(super) const CHUNK_DIGEST: &str = "digest";
+/// The field that the first chunk gets last: the digest of the document that is stored completely.
+pub(super) const COMPLETE: &str = "complete";
+/// The field of the first chunk with the number of chunks.
+pub(super) const CHUNKS: &str = "chunks";
+
+/// A checked document.
+pub(super) struct Document {
+    pub id: MemoryId,
+    pub title: String,
+    pub text: String,
+    pub format: Format,
+    /// Changes whenever the document would be stored differently.
+    pub digest: String,
+    labels: BTreeSet<String>,
+    properties: Values,
+    single_hit: bool,
+    origin: String,
+    /// Without these and triples, names are found in the text.
+    entities: Vec<String>,
+    triples: Vec<[String; 3]>,
+    has_links: bool,
+}
+
+/// A chunk as it is to be stored.
+pub(super) struct PlannedChunk {
+    pub id: MemoryId,
+    pub digest: String,
+    /// The value of its property `engram`.
+    pub marks: Values,
+    content: String,
+    edges: Vec<OutEdge>,
+    pub names: Vec<MemoryId>,
+}
+
+fn digest(parts: &impl serde::Serialize) -> String {
+    let bytes = postcard::to_stdvec(parts)
+        .unwrap_or_else(|error| panic!("plain values are encodable: {error}"));
+    blake3::hash(&bytes).to_hex()[..32].to_owned()
+}
+
+/// The filter that finds the chunks of a document.
+pub(in crate::api) fn chunks_of(document: &str) -> String {
+    Filter::property_equals(&format!("{PROPERTY}.{DOCUMENT}"), document).to_string()
+}
+
+/// A field of a stored chunk's property `engram`.
+pub(super) fn mark(memory: &v1::Memory, field: &str) -> Option<Value> {
+    let v1::value::Kind::Object(marks) = memory.values.get(PROPERTY)?.kind.as_ref()? else {
+        return None;
+    };
+    marks.fields.get(field)?.clone().try_into().ok()
+}
+
+impl Document {
+    pub fn new(given: v1::Document, has_links: bool) -> Result<Self, InputError> {
+        check_sizes(&given)?;
+        let format = match v1::DocumentFormat::try_from(given.format) {
+            Ok(v1::DocumentFormat::Unspecified | v1::DocumentFormat::Text) => Format::Text,
+            Ok(v1::DocumentFormat::Markdown) => Format::Markdown,
+            Err(_) => return Err(DecodeError::NotUnderstood("the document's format").into()),
+        };
+        let labels: BTreeSet<String> = given.labels.into_iter().collect();
+        let properties = values_from_api(given.properties)?;
+        if properties.contains_key(PROPERTY) {
+            return Err(InputError::Reserved(format!("the property {PROPERTY:?}")));
+        }
+        if labels.contains(NAME_LABEL) {
+            return Err(InputError::Reserved(format!("the label {NAME_LABEL:?}")));
+        }
+        input::check_values(&properties)?;
+        let id = match given.id.is_empty() {
+            true => digest(&(&given.title, &given.text, &labels, &properties)),
+            false => given.id,
+        };
+        if id.starts_with(text::NAME_PREFIX) {
+            let prefix = text::NAME_PREFIX;
+            return Err(InputError::Reserved(format!(
+                "an id that begins with {prefix:?}"
+            )));
+        }
+        let triple = |it: v1::Triple| [it.subject, it.predicate, it.object];
+        let (entities, triples) = (
+            given.entities,
+            Vec::from_iter(given.triples.into_iter().map(triple)),
+        );
+        let settings = (given.format, given.single_hit, &given.origin, has_links);
+        let parts = (&given.title, &given.text, &labels, &properties);
+        Ok(Self {
+            id: input::memory_id("the document's id", &id)?,
+            digest: digest(&(parts, settings, &entities, &triples)),
+            title: given.title,
+            text: given.text,
+            format,
+            labels,
+            properties,
+            single_hit: given.single_hit,
+            origin: given.origin,
+            entities,
+            triples,
+            has_links,
+        })
+    }
+
+    /// The chunks in their order. The first has the document's id; the id of any other follows its
+    /// content, so a citation never comes to mean another text.
+    pub fn plan(&self, mut parts: Vec<Chunk>) -> Result<Vec<PlannedChunk>, InputError> {
+        if parts.is_empty() && !self.title.trim().is_empty() {
+            let (text, heading, line) = (String::new(), String::new(), 1);
+            parts.push(Chunk {
+                text,
+                heading,
+                line,
+            });
+        }
+        let mut seen = BTreeSet::new();
+        parts.retain(|part| seen.insert(blake3::hash(part.text.as_bytes()).as_bytes().to_owned()));
+        let id = |(place, part): (usize, &Chunk)| match place {
+            0 => Ok(self.id.clone()),
+            _ => input::memory_id(
+                "a chunk's id",
+                &format!("{}#{}", self.id, &digest(&part.text)[..12]),
+            ),
+        };
+        let ids: Vec<MemoryId> = parts.iter().enumerate().map(id).collect::<Result<_, _>>()?;
+        let chunk = |(place, part)| self.chunk(&ids, place, part);
+        Ok(parts.iter().enumerate().map(chunk).collect())
+    }
+
+    fn chunk(&self, ids: &[MemoryId], place: usize, part: &Chunk) -> PlannedChunk {
+        let content = match shows_title(&part.text, &self.title) {
+            true => part.text.clone(),
+            false => text::titled(&self.title, &part.text),
+        };
+        let mut edges = self.name_links(part);
+        let names = edges.iter().map(|edge| edge.to.clone()).collect();
+        if self.has_links {
+            let next = ids.get(place + 1).map(|next| (next, text::next_link()));
+            let whole = (place > 0).then(|| (&self.id, text::part_of_link()));
+            let links = next.into_iter().chain(whole);
+            edges.extend(links.map(|(to, (relation, weight))| edge(to.clone(), relation, weight)));
+        }
+        let mut marks = self.marks(place, part);
+        let links = Vec::from_iter(edges.iter().map(|it| (&it.to, &it.relation, it.weight)));
+        let digest = digest(&(&content, &self.labels, &self.properties, &marks, links));
+        marks.insert(CHUNK_DIGEST.into(), Value::Text(digest.clone()));
+        PlannedChunk {
+            id: ids[place].clone(),
+            digest,
+            marks,
+            content,
+            edges,
+            names,
+        }
+    }
+
+    fn name_links(&self, part: &Chunk) -> Vec<OutEdge> {
+        let links = match (
+            self.has_links,
+            self.entities.is_empty() && self.triples.is_empty(),
+        ) {
+            (false, _) => Vec::new(),
+            (true, true) => text::links(&self.title, &part.text),
+            (true, false) => text::supplied_links(&self.title, &self.entities, &self.triples),
+        };
+        let links = links.into_iter();
+        links
+            .map(|it| edge(it.id, it.relation, it.weight))
+            .collect()
+    }
+
+    fn marks(&self, place: usize, part: &Chunk) -> Values {
+        let texts = [
+            (DOCUMENT, self.id.as_str()),
+            ("title", &self.title),
+            ("heading", &part.heading),
+            ("origin", &self.origin),
+        ];
+        let texts = texts.into_iter().filter(|(_, text)| !text.is_empty());
+        let mut marks: Values = texts
+            .map(|(key, text)| (key.to_owned(), Value::Text(text.to_owned())))
+            .collect();
+        marks.insert("chunk".into(), Value::Integer(place as i128));
+        marks.insert("line".into(), Value::Integer(part.line.into()));
+        marks.extend(
+            self.single_hit
+                .then(|| (SINGLE_HIT.into(), Value::Boolean(true))),
+        );
+        marks
+    }
+
+    /// The marks of the first chunk once all of the document is stored.
+    pub fn completed(&self, first: &Values, chunks: usize) -> Values {
+        let mut marks = first.clone();
+        marks.insert(COMPLETE.into(), Value::Text(self.digest.clone()));
+        marks.insert(CHUNKS.into(), Value::Integer(chunks as i128));
+        marks
+    }
+
+    /// The memory of a chunk, still without terms and vector.
+    pub fn remember(&self, chunk: &PlannedChunk, marks: Values) -> Result<Op, InputError> {
+        let (mut properties, mut values) = (BTreeMap::new(), Values::new());
+        for (key, value) in &self.properties {
+            set_property(&mut properties, &mut values, key.clone(), value.clone());
+        }
+        values.insert(PROPERTY.into(), Value::Object(marks));
+        check_parts_with_values(&chunk.content, &self.labels, &properties, &values)?;
+        Ok(Op::Remember(Remember {
+            id: chunk.id.clone(),
+            content: chunk.content.clone(),
+            embedding: None,
+            embedding_model: String::new(),
+            labels: self.labels.clone(),
+            properties,
+            confidence: Unit::ONE,
+            edges: Vec::new(),
+            expected: Expected::Anything,
+            values,
+            expires_at_millis: None,
+        }))
+    }
+}
+
+impl PlannedChunk {
+    /// Replaces the links of an earlier `add`, and leaves those that others wrote.
+    pub fn links(&self) -> Op {
+        let edges = self.edges.iter().map(|edge| (edge.clone(), Values::new()));
+        Op::ReplaceEdges(ReplaceEdges {
+            from: self.id.clone(),
+            source: LINK_SOURCE.into(),
+            edges: edges.collect(),
+        })
+    }
+}
+
+fn check_sizes(given: &v1::Document) -> Result<(), InputError> {
+    input::at_most(
+        "a document's id",
+        "bytes",
+        given.id.len(),
+        DOCUMENT_ID_BYTES_MAX,
+    )?;
+    input::at_most(
+        "a document's text",
+        "bytes",
+        given.text.len(),
+        DOCUMENT_BYTES_MAX,
+    )?;
+    input::at_most(
+        "a document's title",
+        "bytes",
+        given.title.len(),
+        TITLE_BYTES_MAX,
+    )?;
+    input::at_most(
+        "a document's origin",
+        "bytes",
+        given.origin.len(),
+        TITLE_BYTES_MAX,
+    )?;
+    input::at_most("labels", "labels", given.labels.len(), LABELS_MAX)?;
+    input::at_most("entities", "entities", given.entities.len(), ENTITIES_MAX)?;
+    input::at_most("triples", "triples", given.triples.len(), ENTITIES_MAX)
+}
+
+/// Whether the text's first line is the title already, perhaps as a Markdown heading.
+fn shows_title(text: &str, title: &str) -> bool {
+    let first = text.lines().next().unwrap_or_default();
+    first.trim_matches(['#', ' ']) == title
+}
+
+fn edge(to: MemoryId, relation: Relation, weight: Unit) -> OutEdge {
+    OutEdge {
+        to,
+        relation,
+        weight,
+        confidence: Unit::ONE,
+    }
+}

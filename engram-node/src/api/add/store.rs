@@ -1,0 +1,188 @@
+//! The writes of an `add`, in an order that any repetition can finish.
+//!
+//! 1. The names, so that no link points to nothing.
+//! 2. Each document's first chunk, which thereby loses the mark that the document is complete.
+//! 3. The other chunks, and the removal of those that are gone.
+//! 4. The mark, under compare-and-set: if another call has begun to write the document meanwhile,
+//!    it is not done.
+
+use std::collections::BTreeSet;
+
+use engram_core::command::{Expected, Op, OpOutcome, Rejection, Update};
+use engram_core::text::document::PROPERTY;
+use engram_core::types::{MemoryId, Value};
+use engram_proto::v1;
+
+use super::{Change, Plan};
+use crate::api::Services;
+use crate::api::failure::Failure;
+use crate::api::input;
+use crate::api::reads::Reading;
+use crate::api::token::Positions;
+use crate::api::writes::unfit;
+
+/// The operations of steps 1 to 3.
+#[derive(Default)]
+struct Steps {
+    names: BTreeSet<MemoryId>,
+    first: Vec<Op>,
+    others: Vec<Op>,
+    /// The changes that are written whole, each with the position of its first chunk in `first`.
+    whole: Vec<(Change, Option<usize>)>,
+    /// Stored chunks that are rewritten or removed.
+    replaced: Vec<MemoryId>,
+}
+
+impl Steps {
+    fn of(plan: Plan) -> Result<Self, Failure> {
+        let (mut steps, mut embedded) = (Self::default(), plan.embedded.into_iter());
+        for mut change in plan.changes {
+            let is_whole = change.writes.len() <= embedded.len();
+            if !is_whole && embedded.len() == 0 {
+                break;
+            }
+            let mut first = None;
+            for (chunk, memory) in change.writes.iter().zip(&mut embedded) {
+                steps.names.extend(chunk.names.iter().cloned());
+                // The memory comes after its links, since its digest vouches for them.
+                if chunk.id == change.document.id {
+                    steps.first.extend([chunk.links(), memory]);
+                    first = Some(steps.first.len() - 1);
+                } else {
+                    steps.others.extend([chunk.links(), memory]);
+                }
+            }
+            steps.replaced.append(&mut change.stored);
+            if is_whole {
+                steps.forget(&change.document.id, &change.gone)?;
+                steps.whole.push((change, first));
+            }
+        }
+        Ok(steps)
+    }
+
+    fn forget(&mut self, document: &MemoryId, chunks: &[MemoryId]) -> Result<(), Failure> {
+        for id in chunks {
+            let step = if id == document {
+                &mut self.first
+            } else {
+                &mut self.others
+            };
+            step.push(Op::Forget(input::forget(id.as_str(), None, false)?));
+        }
+        Ok(())
+    }
+}
+
+impl Services {
+    pub(super) async fn store(
+        &self,
+        reading: &Reading<'_>,
+        plan: Plan,
+        response: &mut v1::AddResponse,
+        positions: &mut Positions,
+    ) -> Result<(), Failure> {
+        let mut steps = Steps::of(plan)?;
+        let whole = std::mem::take(&mut steps.whole);
+        let first = self
+            .write_steps(reading, steps, response, positions)
+            .await?;
+        let (mut marks, mut marked) = (Vec::new(), Vec::new());
+        for (change, place) in whole {
+            response.documents[change.place].chunks = change.chunks as u32;
+            match place
+                .filter(|_| !change.is_atomic())
+                .map(|place| &first[place])
+            {
+                None => response.documents[change.place].done = true,
+                Some(OpOutcome::Remembered { version, .. }) => {
+                    marks.push(mark_complete(&change, Expected::Version(*version)));
+                    marked.push(change.place);
+                }
+                Some(other) => return Err(unfit(other)),
+            }
+        }
+        let outcomes = self.write_all(reading.space, marks, reading.deadline, positions);
+        for (place, outcome) in marked.into_iter().zip(outcomes.await?) {
+            response.documents[place].done = match outcome {
+                OpOutcome::Remembered { .. } => true,
+                OpOutcome::Rejected(Rejection::VersionMismatch { .. }) => false,
+                other => return Err(unfit(&other)),
+            };
+        }
+        Ok(())
+    }
+
+    pub(super) async fn remove_documents(
+        &self,
+        reading: &Reading<'_>,
+        documents: &[MemoryId],
+        response: &mut v1::AddResponse,
+        positions: &mut Positions,
+    ) -> Result<(), Failure> {
+        let mut steps = Steps::default();
+        for document in documents {
+            let chunks = self.stored_chunks(reading, document, positions).await?;
+            let chunks = Vec::from_iter(chunks.into_keys());
+            steps.forget(document, &chunks)?;
+            steps.replaced.extend(chunks);
+        }
+        self.write_steps(reading, steps, response, positions)
+            .await?;
+        Ok(())
+    }
+
+    /// Steps 1 to 3, and then the names that are no longer used go. Returns the outcomes of step 2.
+    async fn write_steps(
+        &self,
+        reading: &Reading<'_>,
+        steps: Steps,
+        response: &mut v1::AddResponse,
+        positions: &mut Positions,
+    ) -> Result<Vec<OpOutcome>, Failure> {
+        let (space, deadline) = (reading.space, reading.deadline);
+        let replaced = Vec::from_iter(steps.replaced.iter().map(MemoryId::hash));
+        let targets = self.targets_of(reading, &replaced).await?;
+        let names = self.missing_names(reading, steps.names, positions).await?;
+        // A name that is refused was created by another call meanwhile.
+        self.write_all(space, names, deadline, positions).await?;
+        let first = self
+            .write_all(space, steps.first, deadline, positions)
+            .await?;
+        count(&first, response)?;
+        count(
+            &self
+                .write_all(space, steps.others, deadline, positions)
+                .await?,
+            response,
+        )?;
+        self.forget_unused_names(reading, (&targets, &[]), false, positions)
+            .await?;
+        Ok(first)
+    }
+}
+
+fn count(outcomes: &[OpOutcome], response: &mut v1::AddResponse) -> Result<(), Failure> {
+    for outcome in outcomes {
+        match outcome {
+            OpOutcome::Remembered { .. } => response.chunks_written += 1,
+            OpOutcome::Forgotten { existed } => response.chunks_removed += u64::from(*existed),
+            OpOutcome::EdgesReplaced { .. } => {}
+            OpOutcome::Rejected(rejection) => return Err(rejection.clone().into()),
+            other => return Err(unfit(other)),
+        }
+    }
+    Ok(())
+}
+
+fn mark_complete(change: &Change, expected: Expected) -> Op {
+    let marks = change
+        .document
+        .completed(&change.writes[0].marks, change.chunks);
+    let mut update = Update::new(change.document.id.clone());
+    update.expected = expected;
+    update
+        .set_properties
+        .insert(PROPERTY.into(), Value::Object(marks));
+    Op::Update(update)
+}

@@ -1,0 +1,105 @@
+//! One partition's answers for text search and the embedding cache. Blocking.
+
+use bytes::Bytes;
+use engram_core::filter::Filter;
+use engram_core::partition::{Partition, RecallQuery, Scored};
+use engram_core::text::{Term, VectorKey, document};
+use engram_core::types::MemoryHash;
+use engram_proto::convert::{DecodeError, keywords_from_peer, memory_to_api, sixteens};
+use engram_proto::peer::{self, TextAnswer, text_query::Query};
+
+use super::answer::{filter, refuse};
+use super::refusal::Refusal;
+
+pub(super) fn answer(
+    partition: &Partition,
+    query: &peer::TextQuery,
+) -> Result<TextAnswer, Refusal> {
+    let filter = filter(&query.filter)?;
+    let mut answer = TextAnswer::default();
+    match (query.query.as_ref()).ok_or_else(|| Refusal::Invalid("unknown text query".into()))? {
+        Query::Statistics(query) => {
+            let terms = Vec::from_iter(query.terms.iter().copied().map(Term));
+            answer.statistics = Some((&partition.keyword_statistics(&terms)).into());
+        }
+        Query::Candidates(query) => return candidates(partition, query, filter),
+        Query::Surroundings(query) => {
+            let (vertices, fan_max) = (hashes(&query.vertices)?, query.fan_max as usize);
+            let found = partition.surroundings(&vertices, fan_max, filter, query.now_millis);
+            answer.surroundings = found.map_err(refuse)?.iter().map(Into::into).collect();
+        }
+        Query::Scores(query) => return scores(partition, query, filter.as_ref()),
+        Query::Cached(query) => {
+            let keys = sixteens("keys", &query.keys).map_err(invalid)?;
+            let found = partition.cached_vectors(&Vec::from_iter(keys.map(VectorKey)));
+            let cached = |(key, vector): (VectorKey, _)| peer::CachedVector {
+                key: Bytes::copy_from_slice(&key.0),
+                vector,
+            };
+            answer.cached = found.map_err(refuse)?.into_iter().map(cached).collect();
+        }
+    }
+    Ok(answer)
+}
+
+fn candidates(
+    partition: &Partition,
+    query: &peer::CandidatesQuery,
+    filter: Option<Filter>,
+) -> Result<TextAnswer, Refusal> {
+    let (question, limit) = (question(query.question.as_ref())?, query.limit as usize);
+    let candidate = |(memory, score): (MemoryHash, f64)| peer::Candidate {
+        memory: Bytes::copy_from_slice(&memory.0),
+        score,
+    };
+    let mut answer = TextAnswer::default();
+    if !question.vector.is_empty() {
+        let mut nearest = RecallQuery::new(&question.vector, limit);
+        nearest.filter = filter.as_ref();
+        let hits = partition.recall(&nearest).map_err(refuse)?.hits.into_iter();
+        let hits = hits.map(|hit| (hit.memory.id.hash(), f64::from(hit.distance)));
+        answer.nearest = hits.map(candidate).collect();
+    }
+    if !question.terms.is_empty() {
+        let hits = partition.keyword_hits(&keywords_from_peer(question), limit, filter);
+        answer.matching = hits.map_err(refuse)?.into_iter().map(candidate).collect();
+    }
+    Ok(answer)
+}
+
+fn scores(
+    partition: &Partition,
+    query: &peer::ScoresQuery,
+    filter: Option<&Filter>,
+) -> Result<TextAnswer, Refusal> {
+    let question = question(query.question.as_ref())?;
+    let compared = (&question.vector[..], &keywords_from_peer(question));
+    let scored = partition.scored(&hashes(&query.memories)?, compared, filter);
+    let message = |scored: Scored| peer::ScoredMemory {
+        id: scored.memory.id.to_string(),
+        distance: scored.distance,
+        terms: scored.terms,
+        hit_id: document::hit_id(&scored.memory).unwrap_or_default(),
+        memory: (query.with_content).then(|| memory_to_api(&scored.memory, None)),
+    };
+    let ids = partition.ids_of(&hashes(&query.named)?).map_err(refuse)?;
+    Ok(TextAnswer {
+        scored: scored.map_err(refuse)?.into_iter().map(message).collect(),
+        ids: ids.iter().map(ToString::to_string).collect(),
+        ..TextAnswer::default()
+    })
+}
+
+fn question(question: Option<&peer::Question>) -> Result<&peer::Question, Refusal> {
+    question.ok_or_else(|| invalid(DecodeError::Missing("the question")))
+}
+
+fn hashes(bytes: &[u8]) -> Result<Vec<MemoryHash>, Refusal> {
+    let hashes = sixteens("hashes", bytes).map_err(invalid)?;
+    Ok(hashes.map(MemoryHash).collect())
+}
+
+#[expect(clippy::needless_pass_by_value, reason = "it is passed to map_err")]
+fn invalid(error: DecodeError) -> Refusal {
+    Refusal::Invalid(error.to_string())
+}
