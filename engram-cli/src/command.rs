@@ -7,8 +7,8 @@ use crate::context::{ClientArgs, WithClient};
 use crate::failure::{Exit, Failure};
 use crate::output::Output;
 use crate::{
-    backup, cluster, edge, export, import, list, memory, recall, replace_edges, space, spread,
-    update, walk,
+    add, backup, cluster, edge, export, import, list, memory, recall, replace_edges, search, space,
+    spread, update, walk,
 };
 
 macro_rules! commands {
@@ -46,6 +46,19 @@ macro_rules! commands {
 
 commands! {
     |args, client, seams|
+    /// Chunk, embed and link text files, directories and JSON Lines
+    ///
+    /// Creates the space if it does not exist. Adding a path again writes only what changed, and removes
+    /// the documents that are gone. In directories, hidden files, symbolic links and what .gitignore
+    /// excludes are left out.
+    /// A line of JSON Lines is {"id", "title", "text", "labels": [..], "properties": {..},
+    /// "entities": [..], "triples": [[subject, predicate, object], ..]}. Only "text" is required; other
+    /// keys become properties.
+    Add(add::AddArgs) => add::run(args, client, seams),
+    /// Find the memories that answer a question in words
+    Search(search::SearchArgs) => search::search(args, client),
+    /// Print the passages that answer a question, within a token budget
+    Context(search::ContextArgs) => search::context(args, client),
     /// Create, list, describe, alter and drop spaces
     Space(space::SpaceArgs) => space::run(args, client, seams),
     /// Load memories and associations into a space
@@ -119,6 +132,7 @@ impl ClientCommand {
             Self::Space(with) if matches!(with.args.command, space::SpaceCommand::Create(_)) => {
                 DatabaseUse::Create
             }
+            Self::Add(_) => DatabaseUse::Create,
             Self::Import(with) if with.args.create => DatabaseUse::Create,
             Self::Restore(with) if !with.args.dry_run => DatabaseUse::Create,
             Self::Backup(with)

@@ -131,6 +131,7 @@ pub async fn run(
         keep_times: args.keep_times || args.from.is_some(),
         replace: args.replace,
         embedding_model: space.embedding_model,
+        has_embedder: !space.embedder.is_empty(),
     };
     let (counts, findings) = if args.bulk {
         let filler = Filler {
@@ -158,6 +159,11 @@ pub async fn run(
         let (loaded, findings) = loader.load_all(inputs, &rules, &mut rejects).await?;
         (Counts::of_import(args, &loaded), findings)
     };
+    if space.keywords {
+        // Records with timestamps, and those of a bulk load, are indexed in the background.
+        super::keywords::build(&client.space(&args.space), None, seams).await?;
+    }
+    warn_of_unsearched(args, client_args, &findings);
     // An empty input is often a failed command before the pipe. An export may well have one.
     for file in findings.empty_files.iter().filter(|_| args.from.is_none()) {
         client_args.output.warn(&format!("{file} has no records"));
@@ -174,6 +180,22 @@ pub async fn run(
         0 => Exit::Ok,
         _ => Exit::Negative,
     })
+}
+
+fn warn_of_unsearched(args: &ImportArgs, client_args: &ClientArgs, findings: &Findings) {
+    if findings.truncated > 0 {
+        let count = counted(findings.truncated, "memory is", "memories are");
+        client_args.output.warn(&format!(
+            "{count} stored whole, but only the beginning is searched; `engram add` splits long texts"
+        ));
+    }
+    // In an export, a memory without an embedding is meant to have none.
+    if findings.unembedded > 0 && args.from.is_none() {
+        let count = counted(findings.unembedded, "memory has", "memories have");
+        client_args.output.warn(&format!(
+            "{count} no embedding, because --keep-times stores records as they are"
+        ));
+    }
 }
 
 fn has_edges(args: &ImportArgs) -> bool {
@@ -424,6 +446,9 @@ fn report(
     value["edges_with_missing_end"] = json!(is_checked.then_some(findings.ends.count));
     value["first_missing_end"] = json!(findings.ends.first);
     value["empty_files"] = json!(findings.empty_files);
+    if findings.truncated > 0 {
+        value["truncated"] = json!(findings.truncated);
+    }
     value["present"] = json!(findings.present);
     value["timestamps_ignored"] = json!(findings.dropped_times);
     lines.extend(remarks(args, findings));
@@ -467,7 +492,7 @@ fn remarks(args: &ImportArgs, findings: &Findings) -> Vec<String> {
     lines
 }
 
-fn counted(count: u64, one: &str, many: &str) -> String {
+pub(crate) fn counted(count: u64, one: &str, many: &str) -> String {
     format!(
         "{} {}",
         thousands(count),

@@ -6,6 +6,7 @@
 //! escapes control characters.
 #![warn(clippy::print_stdout, clippy::print_stderr)]
 
+mod add;
 pub mod backup;
 pub mod bulk;
 pub mod cluster;
@@ -19,11 +20,13 @@ pub mod failure;
 mod fields;
 mod forget_where;
 pub mod import;
+mod keywords;
 mod list;
 pub mod memory;
 pub mod output;
 pub mod recall;
 mod replace_edges;
+pub mod search;
 pub mod space;
 pub mod spread;
 pub mod text;

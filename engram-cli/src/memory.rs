@@ -164,6 +164,16 @@ pub fn consistency(stale: bool) -> i32 {
     }
 }
 
+/// Warns, and says in the JSON of a write, that only the beginning of its content is searched.
+pub(crate) fn report_truncated(truncated: bool, value: &mut Value, client_args: &ClientArgs) {
+    if truncated {
+        value["truncated"] = true.into();
+        client_args.output.warn(
+            "the content is stored whole, but only its beginning is searched; `engram add` splits long texts",
+        );
+    }
+}
+
 pub async fn remember(args: &RememberArgs, client_args: &ClientArgs) -> Result<Exit, Failure> {
     let client = client_args.connect()?;
     let exact_edges = args.exact_edges()?;
@@ -224,6 +234,7 @@ pub async fn remember(args: &RememberArgs, client_args: &ClientArgs) -> Result<E
     let mut value =
         json!({ "id": answer.id, "version": answer.version, "created": answer.created });
     ends::add_json(&mut value, &done.ends);
+    report_truncated(answer.truncated, &mut value, client_args);
     client_args.output.print(&value, || {
         let verb = if answer.created {
             "remembered"

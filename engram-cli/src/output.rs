@@ -57,6 +57,14 @@ pub fn line(text: &str) -> Result<(), Failure> {
     Ok(write(stdout().lock(), &escape_lines(text))?)
 }
 
+/// Prints exactly `text` to a pipe or a file, without a final newline. A terminal gets [`line`].
+pub(crate) fn verbatim(text: &str) -> Result<(), Failure> {
+    match stdout().is_terminal() {
+        true => line(text),
+        false => Ok(write_all(stdout().lock(), format_args!("{text}"))?),
+    }
+}
+
 /// As [`line`], to standard error. A failure to write there cannot be reported.
 pub fn note(text: &str) {
     drop(write(stderr().lock(), &escape_lines(text)));
@@ -69,9 +77,13 @@ fn write_json(out: impl Write + IsTerminal, json: &str) -> io::Result<()> {
     }
 }
 
+fn write(out: impl Write, text: &str) -> io::Result<()> {
+    write_all(out, format_args!("{text}\n"))
+}
+
 /// A reader that has gone away is not an error.
-fn write(mut out: impl Write, text: &str) -> io::Result<()> {
-    match writeln!(out, "{text}").and_then(|()| out.flush()) {
+fn write_all(mut out: impl Write, text: std::fmt::Arguments<'_>) -> io::Result<()> {
+    match out.write_fmt(text).and_then(|()| out.flush()) {
         Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(error),
         _ => Ok(()),
     }
@@ -217,6 +229,8 @@ pub fn space_json(space: &v1::Space) -> Value {
         "ef_construction": space.ef_construction,
         "quantization": quantization_name(space.quantization()),
         "embedding_model": space.embedding_model,
+        "embedder": Some(&space.embedder).filter(|name| !name.is_empty()),
+        "keywords": space.keywords,
         "decay": decay,
         "local_fallback": match space.local_fallback() {
             v1::LocalFallback::Refused => "refused",

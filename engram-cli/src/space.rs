@@ -32,13 +32,16 @@ pub enum SpaceCommand {
         /// Name of the space
         name: String,
     },
-    /// Change the replica count of a space
+    /// Change the replica count of a space, or give it a keyword index
     Alter {
         /// Name of the space
         name: String,
         /// Number of replicas of each partition
-        #[arg(long)]
-        replicas: u32,
+        #[arg(long, required_unless_present = "keywords")]
+        replicas: Option<u32>,
+        /// Build a keyword index, which `add` and `search` need
+        #[arg(long, conflicts_with_all = ["replicas", "dry_run", "on_interrupt"])]
+        keywords: bool,
         /// Show the planned moves without starting them
         #[arg(long)]
         dry_run: bool,
@@ -123,6 +126,13 @@ pub struct CreateArgs {
     /// Number of components in an embedding [default: the space holds no embeddings]
     #[arg(long, default_value_t = 0, hide_default_value = true)]
     pub dimension: u32,
+    /// Embed the content of every memory with this embedder: builtin, or one in the nodes'
+    /// configuration. It decides the dimension, and implies --keywords
+    #[arg(long, value_name = "NAME", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    pub embedder: Option<String>,
+    /// Keep a keyword index, which `add` and `search` need
+    #[arg(long)]
+    pub keywords: bool,
     #[command(flatten)]
     pub shape: ShapeArgs,
     /// Links per memory in the HNSW index [default: 16]
@@ -155,9 +165,16 @@ pub async fn run(
     match &args.command {
         SpaceCommand::Alter {
             name,
-            replicas,
+            replicas: None,
+            wait,
+            ..
+        } => return super::keywords::alter(&client.space(name), wait, client_args, seams).await,
+        SpaceCommand::Alter {
+            name,
+            replicas: Some(replicas),
             dry_run,
             wait,
+            ..
         } => {
             let operator = Operator {
                 client: &client,
@@ -214,6 +231,12 @@ impl CreateArgs {
                 false => v1::LocalFallback::Allowed.into(),
             },
             if_not_exists: self.if_not_exists,
+            embedder: self
+                .embedder
+                .as_deref()
+                .map_or("", embedder_name)
+                .to_owned(),
+            keywords: self.keywords,
             ..self.shape.request(&self.name, self.dimension)
         }
     }
@@ -233,6 +256,11 @@ impl ShapeArgs {
     }
 }
 
+/// The value of `--embedder` as the API takes it.
+pub(crate) fn embedder_name(option: &str) -> &str {
+    if option == "none" { "" } else { option }
+}
+
 fn summary(space: &v1::Space) -> String {
     let quantization = match space.quantization() {
         v1::Quantization::Unspecified => String::new(),
@@ -242,8 +270,13 @@ fn summary(space: &v1::Space) -> String {
         0 => "no embeddings".to_owned(),
         dimension => format!("dimension {dimension}, {}", metric_name(space.metric())),
     };
+    let text = match (space.embedder.as_str(), space.keywords) {
+        ("", false) => String::new(),
+        ("", true) => "keywords, ".to_owned(),
+        (embedder, _) => format!("embedder {embedder}, keywords, "),
+    };
     format!(
-        "{embeddings}, {quantization}{} partitions x {} replicas",
+        "{embeddings}, {text}{quantization}{} partitions x {} replicas",
         space.partitions, space.replicas
     )
 }
@@ -262,6 +295,8 @@ async fn list(client: &Client, args: &ClientArgs) -> Result<(), Failure> {
             ">PARTITIONS",
             ">REPLICAS",
             "MODEL",
+            "EMBEDDER",
+            "KEYWORDS",
         ];
         let rows = spaces.iter().map(|space| {
             vec![
@@ -271,6 +306,8 @@ async fn list(client: &Client, args: &ClientArgs) -> Result<(), Failure> {
                 space.partitions.to_string(),
                 space.replicas.to_string(),
                 space.embedding_model.clone(),
+                space.embedder.clone(),
+                if space.keywords { "yes" } else { "no" }.to_owned(),
             ]
         });
         table(&headings, rows)
@@ -334,10 +371,11 @@ async fn describe(client: &Client, args: &ClientArgs, name: &str) -> Result<(), 
         )?;
     }
     if answer.memories == 0 && args.output == super::output::Output::Table {
-        line(&format!(
-            "\nempty; try: engram import {} --memories FILE.jsonl",
-            shell_word(name)
-        ))?;
+        let name = shell_word(name);
+        line(&match space.keywords {
+            true => format!("\nempty; try: engram add {name} PATH"),
+            false => format!("\nempty; try: engram import {name} --memories FILE.jsonl"),
+        })?;
     }
     Ok(())
 }

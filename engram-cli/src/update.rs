@@ -17,7 +17,7 @@ pub struct UpdateArgs {
     pub space: String,
     /// Id of the memory
     pub id: String,
-    /// New content; the embedding stays unless it is named too
+    /// New content; the embedding stays, unless it is named too or the space has an embedder
     #[arg(long, allow_hyphen_values = true)]
     pub content: Option<String>,
     /// Remove the content
@@ -106,7 +106,8 @@ pub(super) async fn run(args: &UpdateArgs, client_args: &ClientArgs) -> Result<E
         .space(&args.space)
         .update(request)
         .await?;
-    let value = json!({ "id": args.id, "version": answer.version });
+    let mut value = json!({ "id": args.id, "version": answer.version });
+    super::memory::report_truncated(answer.truncated, &mut value, client_args);
     let text = || format!("updated {} (version {})", escape(&args.id), answer.version);
     client_args.output.print(&value, text)?;
     Ok(Exit::Ok)

@@ -121,17 +121,32 @@ pub async fn path(args: &PathArgs, client_args: &ClientArgs) -> Result<Exit, Fai
     })
 }
 
-fn path_json(answer: &v1::FindPathResponse) -> Value {
-    let step = |step: &v1::WalkStep| {
-        json!({
-            "id": step.id,
-            "relation": step.relation,
-            "weight": step.weight,
-            "reversed": step.reversed,
-        })
-    };
+pub(crate) fn step_json(step: &v1::WalkStep) -> Value {
     json!({
-        "steps": answer.steps.iter().map(step).collect::<Vec<_>>(),
+        "id": step.id,
+        "relation": step.relation,
+        "weight": step.weight,
+        "reversed": step.reversed,
+    })
+}
+
+/// A path on one line.
+pub(crate) fn steps_text(steps: &[v1::WalkStep]) -> String {
+    let mut text = String::new();
+    for step in steps {
+        let (relation, id) = (escape(&step.relation), escape(&step.id));
+        let _ = match (relation.is_empty(), step.reversed) {
+            (true, _) => write!(text, "{id}"),
+            (false, false) => write!(text, " -{relation}-> {id}"),
+            (false, true) => write!(text, " <-{relation}- {id}"),
+        };
+    }
+    text
+}
+
+fn path_json(answer: &v1::FindPathResponse) -> Value {
+    json!({
+        "steps": answer.steps.iter().map(step_json).collect::<Vec<_>>(),
         "strength": answer.strength,
         "missing": answer.missing,
         "edges_read": answer.edges_read,
@@ -146,15 +161,7 @@ fn path_text(args: &PathArgs, answer: &v1::FindPathResponse) -> String {
         let (from, to, max_hops) = (escape(&args.from), escape(&args.to), args.max_hops);
         return format!("no path from {from} to {to} within {max_hops} hops");
     }
-    let mut text = String::new();
-    for step in &answer.steps {
-        let (relation, id) = (escape(&step.relation), escape(&step.id));
-        let _ = match (relation.is_empty(), step.reversed) {
-            (true, _) => write!(text, "{id}"),
-            (false, false) => write!(text, " -{relation}-> {id}"),
-            (false, true) => write!(text, " <-{relation}- {id}"),
-        };
-    }
+    let mut text = steps_text(&answer.steps);
     let hops = answer.steps.len() - 1;
     let strength = decimal(answer.strength);
     let edges = thousands(answer.edges_read);

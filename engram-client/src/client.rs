@@ -20,6 +20,9 @@ use crate::retry::{Budget, Safety};
 use crate::routing::Routes;
 use crate::session::Session;
 
+/// Least deadline for creating a space with an embedder, whose model may have to be downloaded.
+const MODEL_DEADLINE: Duration = Duration::from_secs(30 * 60);
+
 /// A connection to a cluster. Cheap to clone; clones share connections, request ids and map.
 #[derive(Clone)]
 pub struct Client {
@@ -111,7 +114,8 @@ impl Client {
 
     // ---- spaces ---------------------------------------------------------------------------
 
-    /// Creates a space. Repeated after an unknown outcome only with `if_not_exists`.
+    /// Creates a space. Repeated after an unknown outcome only with `if_not_exists`. With an
+    /// embedder, it waits up to 30 minutes for the first download of the model.
     ///
     /// # Errors
     /// See [`Error`]; among them `AlreadyExists` when the name is taken.
@@ -121,16 +125,28 @@ impl Client {
         } else {
             Safety::Once
         };
+        let (deadline, patience) = if request.embedder.is_empty() {
+            (self.settings.deadline, Patience::Short)
+        } else {
+            // A cluster that does not answer is still reported within the usual deadline.
+            self.list_spaces().await?;
+            (self.settings.deadline.max(MODEL_DEADLINE), Patience::All)
+        };
         let call = Call {
             what: "create space",
             route: Route::Any,
             safety,
-            patience: Patience::Short,
+            patience,
         };
-        self.call(call, |_| request.clone(), |channel, request| async move {
-            crate::call::spaces(channel).create_space(request).await
-        })
-        .await
+        self.with_deadline(deadline)
+            .call(
+                call,
+                |_| request.clone(),
+                |channel, request| async move {
+                    crate::call::spaces(channel).create_space(request).await
+                },
+            )
+            .await
     }
 
     /// # Errors

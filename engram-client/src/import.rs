@@ -40,6 +40,7 @@ pub struct Importer {
     unanswered: VecDeque<Pending>,
     /// Number of the next batch.
     next: u64,
+    truncated: u64,
 }
 
 struct OpenStream {
@@ -81,6 +82,7 @@ impl SpaceClient {
             stream: None,
             unanswered: VecDeque::new(),
             next: 0,
+            truncated: 0,
         }
     }
 }
@@ -98,6 +100,13 @@ impl Importer {
     pub fn stall_limit(mut self, limit: Duration) -> Self {
         self.stall_limit = limit;
         self
+    }
+
+    /// Acknowledged memories whose content exceeds the limit of the model or the keyword index, so
+    /// that only its beginning is searched.
+    #[must_use]
+    pub fn truncated(&self) -> u64 {
+        self.truncated
     }
 
     /// Sends a batch and answers with the reports that came in meanwhile, in order. Waits while too
@@ -301,6 +310,7 @@ impl Importer {
             return Err(Error::protocol(message));
         }
         self.space.client.absorb(ack.token.as_ref());
+        self.truncated += ack.truncated;
         let number = self
             .unanswered
             .pop_front()

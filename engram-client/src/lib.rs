@@ -40,6 +40,7 @@ mod retry;
 mod routing;
 mod session;
 mod streams;
+mod text;
 
 pub use builder::{ClientBuilder, TlsOptions};
 pub use client::Client;

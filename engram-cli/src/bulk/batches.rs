@@ -20,6 +20,9 @@ use engram_seams::Seams;
 const ITEMS_MAX: usize = engram_core::limits::OPS_PER_COMMAND_MAX;
 /// Size of one batch, in bytes of its lines and rows.
 const BYTES_MAX: usize = 1 << 20;
+/// Memories in one batch that the space's embedder has to embed. All batches in flight share it, and
+/// each has a deadline of 30 s.
+const EMBEDDED_ITEMS_MAX: usize = 32;
 /// Batches that are ready before they can be sent.
 pub(super) const AHEAD_MAX: usize = 2;
 
@@ -90,6 +93,8 @@ pub(super) struct Batch {
     pub is_source_empty: bool,
     /// Of its lines and rows.
     pub bytes: usize,
+    /// Memories that bring no embedding.
+    pub without_embedding: usize,
 }
 
 impl Batch {
@@ -97,6 +102,7 @@ impl Batch {
         match item {
             Item::Memory(memory, times) => {
                 self.bytes += memory.embedding.len() * size_of::<f32>();
+                self.without_embedding += usize::from(memory.embedding.is_empty());
                 self.memories.push(memory);
                 self.times.push(times);
             }
@@ -146,18 +152,22 @@ impl Batch {
         }
     }
 
-    fn is_full(&self) -> bool {
-        self.origins.len() + self.refused.len() >= ITEMS_MAX || self.bytes >= BYTES_MAX
+    fn is_full(&self, embeds: bool) -> bool {
+        self.origins.len() + self.refused.len() >= ITEMS_MAX
+            || self.bytes >= BYTES_MAX
+            || (embeds && self.without_embedding >= EMBEDDED_ITEMS_MAX)
     }
 }
 
 /// Starts the thread. It ends with the source, with the first error, with the first refused line
-/// where none may be, or when nobody receives any more.
+/// where none may be, or when nobody receives any more. `embeds`: the space embeds what brings no
+/// embedding.
 pub(super) fn batches(
     seams: &Seams,
     source: Source,
     rows: Option<Rows>,
     on_error: OnError,
+    embeds: bool,
     read: impl Fn(&str, Option<Vec<f32>>) -> Result<Item, BadLine> + Send + 'static,
 ) -> mpsc::Receiver<Result<Batch, LoadError>> {
     let (sender, receiver) = mpsc::channel(AHEAD_MAX);
@@ -165,6 +175,7 @@ pub(super) fn batches(
         file: source.name.clone(),
         rows,
         on_error,
+        embeds,
         read,
     };
     seams.tasks.spawn_blocking(Box::new(move || {
@@ -187,6 +198,7 @@ struct Maker<R> {
     file: String,
     rows: Option<Rows>,
     on_error: OnError,
+    embeds: bool,
     read: R,
 }
 
@@ -209,7 +221,7 @@ impl<R: Fn(&str, Option<Vec<f32>>) -> Result<Item, BadLine>> Maker<R> {
             self.take(&mut batch, line, row);
             batch.is_last = self.on_error == OnError::Stop && !batch.refused.is_empty();
             let stops = batch.is_last;
-            if (batch.is_full() || stops)
+            if (batch.is_full(self.embeds) || stops)
                 && sender
                     .blocking_send(Ok(std::mem::take(&mut batch)))
                     .is_err()

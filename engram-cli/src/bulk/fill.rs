@@ -113,7 +113,7 @@ impl Filler {
     ) -> Result<(), LoadError> {
         let (file, bytes) = (source.name.clone(), source.bytes);
         let bar = self.progress.bar(what, (bytes > 0).then_some(0));
-        let mut batches = batches(&self.seams, source, None, self.on_error, read);
+        let mut batches = batches(&self.seams, source, None, self.on_error, false, read);
         let mut bytes_read = 0;
         loop {
             let mut batch = batches.recv().await.ok_or_else(|| unfinished(&file))??;

@@ -70,6 +70,8 @@ pub(crate) struct Rules {
     pub replace: bool,
     /// The embedding model of the space; empty if it has none.
     pub embedding_model: String,
+    /// The space embeds the memories that bring no embedding.
+    pub has_embedder: bool,
 }
 
 /// What an import noticed beyond its counts.
@@ -81,6 +83,10 @@ pub(crate) struct Findings {
     /// Records whose timestamps were replaced by the time of the import.
     pub dropped_times: u64,
     pub empty_files: Vec<String>,
+    /// Memories of which only the beginning is searched.
+    pub truncated: u64,
+    /// Memories that the space's embedder leaves without an embedding, because timestamps are kept.
+    pub unembedded: u64,
 }
 
 impl Findings {
@@ -374,16 +380,31 @@ impl Loader {
                 input.embeddings.take(),
                 memory(self.embeddings, model.clone()),
             );
-            run.through(batches(&self.seams, source, rows, self.on_error, read))
-                .await?;
+            let embeds = rules.has_embedder && !rules.keep_times;
+            run.through(batches(
+                &self.seams,
+                source,
+                rows,
+                self.on_error,
+                embeds,
+                read,
+            ))
+            .await?;
             loaded.memories_time += self.seams.clock.monotonic() - started;
         }
         loaded.memories = totals.stored;
         for mut source in inputs.into_iter().filter_map(|input| input.edges) {
             let started = self.seams.clock.monotonic();
             let run = Run::new(self, rules, "edges", &mut source, &mut totals)?;
-            run.through(batches(&self.seams, source, None, self.on_error, edge))
-                .await?;
+            run.through(batches(
+                &self.seams,
+                source,
+                None,
+                self.on_error,
+                false,
+                edge,
+            ))
+            .await?;
             loaded.edges_time += self.seams.clock.monotonic() - started;
         }
         loaded.edges = totals.stored - loaded.memories;
@@ -418,6 +439,7 @@ struct Run<'a, 'b> {
     totals: &'a mut Totals<'b>,
     /// Present when timestamps are kept.
     timed: Option<Timed>,
+    has_embedder: bool,
     bar: ProgressBar,
     /// The unanswered batches, in order.
     sent: VecDeque<Sent>,
@@ -441,6 +463,7 @@ impl<'a, 'b> Run<'a, 'b> {
             on_error: loader.on_error,
             totals,
             timed: rules.keep_times.then(timed),
+            has_embedder: rules.has_embedder,
             bar: loader.progress.bar(what, count_unless_pipe(source)?),
             sent: VecDeque::new(),
             stopped: None,
@@ -498,6 +521,9 @@ impl<'a, 'b> Run<'a, 'b> {
         }
         let reports = if let Some(timed) = &mut self.timed {
             batch.is_last |= self.stopped.is_some();
+            if self.has_embedder {
+                self.totals.findings.unembedded += batch.without_embedding as u64;
+            }
             let (chunk, origins) = timed
                 .chunk(batch)
                 .map_err(|bad| io_error(&self.file)(std::io::Error::other(bad)))?;
@@ -564,6 +590,7 @@ impl<'a, 'b> Run<'a, 'b> {
     async fn finish(mut self) -> Result<(), LoadError> {
         self.drain().await?;
         self.bar.finish();
+        self.totals.findings.truncated += self.importer.truncated();
         let rejects = &mut *self.totals.rejects;
         rejects
             .flush()

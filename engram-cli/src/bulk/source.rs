@@ -81,7 +81,7 @@ impl<P: std::borrow::BorrowMut<Pipe>> Read for Replay<P> {
     }
 }
 
-fn is_stdin(path: &Path) -> bool {
+pub(crate) fn is_stdin(path: &Path) -> bool {
     path == Path::new("-")
 }
 
@@ -140,13 +140,18 @@ impl Source {
         }
     }
 
-    pub(super) fn is_pipe(&self) -> bool {
+    pub(crate) fn is_pipe(&self) -> bool {
         matches!(self.data, Data::Pipe(_))
     }
 
     /// The records from the start, without using the source up.
     pub(crate) fn preview(&mut self) -> io::Result<Lines<Reader<'_>>> {
-        Ok(Lines::new(utf8(decompressed(self.data.preview()?)?)?))
+        Ok(Lines::new(utf8(self.preview_bytes()?)?))
+    }
+
+    /// The decompressed bytes from the start, without using the source up.
+    pub(crate) fn preview_bytes(&mut self) -> io::Result<Reader<'_>> {
+        decompressed(self.data.preview()?)
     }
 
     /// The number of records. Finds damaged compression, too.
