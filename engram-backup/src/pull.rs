@@ -66,6 +66,21 @@ impl Pull {
         &self,
         space: &str,
         partition: u64,
+        known: Known,
+    ) -> Result<(PartitionEntry, Brought), PullError> {
+        self.partition_of_model((space, None), partition, known)
+            .await
+    }
+
+    /// As [`Self::partition`], but fails if the vectors are of another model than the one given, which
+    /// the manifest is going to name.
+    ///
+    /// # Errors
+    /// See [`PullError`].
+    pub async fn partition_of_model(
+        &self,
+        (space, model): (&str, Option<&str>),
+        partition: u64,
         mut known: Known,
     ) -> Result<(PartitionEntry, Brought), PullError> {
         let mut there = Known::new();
@@ -78,7 +93,7 @@ impl Pull {
         let (mut brought, mut barren) = (Brought::default(), 0);
         loop {
             let before = brought.chunks;
-            let streamed = self.stream(space, partition, &mut there, &mut brought);
+            let streamed = self.stream((space, model), partition, &mut there, &mut brought);
             let error = match streamed.await {
                 Ok(entry) => return Ok((entry, brought)),
                 Err(PullError::Client(error)) => error,
@@ -101,7 +116,7 @@ impl Pull {
     /// One stream to its end. Chunks that arrive are known from then on.
     async fn stream(
         &self,
-        space: &str,
+        (space, model): (&str, Option<&str>),
         partition: u64,
         known: &mut Known,
         brought: &mut Brought,
@@ -113,6 +128,13 @@ impl Pull {
         while let Some(event) = stream.next().await? {
             match event.event {
                 Some(Event::Begun(begun)) => {
+                    // A node of release 0.1 names no model.
+                    let named = begun.embedding_model.as_str();
+                    if !named.is_empty() && model.is_some_and(|model| model != named) {
+                        return Err(PullError::Unfit(
+                            "vectors of another model, because the space was re-embedded meanwhile; run the backup again",
+                        ));
+                    }
                     if let Some(void) = entry.replace(begin(&begun)) {
                         (self.progress)(Records::Void(void.memories + void.edges));
                     }

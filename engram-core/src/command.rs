@@ -10,7 +10,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::storage::TableRef;
-use crate::text::MemoryText;
+use crate::text::{MemoryText, VectorKey};
 use crate::types::{
     ClientId, EdgeContext, EdgeKey, Embedding, HashSlot, Hlc, MarkId, MemoryHash, MemoryId,
     OverlayDot, PropertyValue, Relation, Release, RequestId, Sequence, SlotRange, SpaceConfig,
@@ -41,6 +41,8 @@ pub enum PartitionCommand {
     Load(Load),
     /// If purges wait, a generation of the index begins without what they are about.
     Renew,
+    /// A step of a change of the space's model.
+    Reembed(Reembed),
     /// The last command: the partition and all its state go away.
     Drop,
 }
@@ -89,6 +91,62 @@ pub struct Load {
     pub edges: u64,
     pub memory_digest: u128,
     pub edge_digest: u128,
+}
+
+/// Brings a partition into a phase of a change of model, and stages vectors (ADR 0025).
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub struct Reembed {
+    /// Grows with every change of phase, from 1. A partition refuses a round before its latest.
+    pub round: u64,
+    pub phase: ReembedPhase,
+    /// The identity of the new model.
+    pub model: String,
+    pub dimension: u32,
+    /// Each is staged if its memory still has the content that it was made of.
+    pub vectors: BTreeMap<MemoryHash, StagedVector>,
+}
+
+impl Reembed {
+    /// A command without vectors.
+    #[must_use]
+    pub fn new(round: u64, phase: ReembedPhase, model: String, dimension: u32) -> Self {
+        Self {
+            round,
+            phase,
+            model,
+            dimension,
+            vectors: BTreeMap::new(),
+        }
+    }
+}
+
+/// How far a change of model is. The order is part of the cluster map's format.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ReembedPhase {
+    /// Vectors of the new model are stored beside those in use.
+    Staging,
+    /// As `Staging`, while writes of contents and vectors are refused.
+    Sealed,
+    /// The staged vectors replace those in use, if every content has one.
+    Switching,
+    /// The staged vectors are removed.
+    Cancelling,
+}
+
+/// The new model's vector of a memory's content.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub struct StagedVector {
+    pub key: VectorKey,
+    pub embedding: Embedding,
+}
+
+impl StagedVector {
+    #[must_use]
+    pub fn new(key: VectorKey, embedding: Embedding) -> Self {
+        Self { key, embedding }
+    }
 }
 
 /// One operation of a request.
@@ -203,16 +261,16 @@ impl Op {
         }
     }
 
-    /// Whether it gives the vector index work.
+    /// The memory that it stores whole.
     #[must_use]
-    pub fn has_embedding(&self) -> bool {
+    pub fn memory(&self) -> Option<&Remember> {
         match self {
             Self::Remember(memory)
             | Self::RememberText(memory, _)
             | Self::RestoreText(RestoreMemory { memory, .. }, _)
-            | Self::RestoreMemory(RestoreMemory { memory, .. }) => memory.embedding.is_some(),
-            Self::Update(update) => matches!(update.embedding, Some(Some(_))),
-            Self::Forget(_)
+            | Self::RestoreMemory(RestoreMemory { memory, .. }) => Some(memory),
+            Self::Update(_)
+            | Self::Forget(_)
             | Self::IndexText(_)
             | Self::Associate(_)
             | Self::Dissociate(_)
@@ -221,8 +279,25 @@ impl Op {
             | Self::PutEdge(_)
             | Self::ReplaceEdges(_)
             | Self::Detach(_)
-            | Self::RestoreEdgeWithProperties(..) => false,
+            | Self::RestoreEdgeWithProperties(..) => None,
         }
+    }
+
+    /// The model that it names for its embedding, possibly empty; `None` without an embedding.
+    #[must_use]
+    pub fn embedding_model(&self) -> Option<&str> {
+        if let Self::Update(update) = self {
+            return matches!(update.embedding, Some(Some(_)))
+                .then_some(update.embedding_model.as_str());
+        }
+        let memory = self.memory().filter(|memory| memory.embedding.is_some())?;
+        Some(&memory.embedding_model)
+    }
+
+    /// Whether it gives the vector index work.
+    #[must_use]
+    pub fn has_embedding(&self) -> bool {
+        self.embedding_model().is_some()
     }
 }
 
@@ -463,8 +538,8 @@ pub enum EdgeChange {
 pub struct Applied {
     /// The partition's sequence after the command.
     pub sequence: Sequence,
-    /// One per operation of a [`Write`], by its index; one, under index 0, for a [`Load`]; none for
-    /// other commands.
+    /// One per operation of a [`Write`], by its index; one, under index 0, for a [`Load`] and for a
+    /// refused [`Reembed`]; none for other commands.
     pub outcomes: Vec<(u32, OpOutcome)>,
 }
 
@@ -506,6 +581,9 @@ pub enum OpOutcome {
         /// No edge to the targets is left in the partition.
         complete: bool,
     },
+    /// Nothing of the command was applied or recorded, because the space is changing its model or
+    /// has changed it since the command was prepared.
+    ModelChanging,
 }
 
 /// Why an operation changed nothing. Only what depends on state is decided at apply; the form of

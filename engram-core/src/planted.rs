@@ -534,9 +534,14 @@ pub const REGISTRY: &[Bug] = &[
         "who rests has a leader",
     ),
     bug(
+        "staged-vector-outlives-content",
+        "a change of model keeps the vector that it staged for a content that was replaced since",
+        "text is indexed and embedded",
+    ),
+    bug(
         "text-index-keeps-old-terms",
         "the keyword index skips a write that replaces a memory",
-        "text: a search for a word that was replaced",
+        "text is indexed and embedded",
     ),
     bug(
         "token-one-behind",

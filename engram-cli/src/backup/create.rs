@@ -78,7 +78,14 @@ pub async fn run(
     let earlier = earlier(&*repository)?;
     let jobs = spaces.iter().flat_map(|space| {
         let name = space.space.as_ref().map_or("", |space| space.name.as_str());
-        space.partitions.iter().map(move |part| (name, part.id))
+        let model = space
+            .space
+            .as_ref()
+            .map(|space| space.embedding_model.as_str());
+        space
+            .partitions
+            .iter()
+            .map(move |part| (name, model, part.id))
     });
     let known = |name: &str| {
         let entry = earlier.as_ref().and_then(|manifest| manifest.space(name));
@@ -91,7 +98,9 @@ pub async fn run(
     };
     let (pull, known) = (&pull, &known);
     let done: Vec<(PartitionEntry, Brought)> = stream::iter(jobs)
-        .map(|(name, partition)| pull.partition(name, partition, known(name).unwrap_or_default()))
+        .map(|(name, model, partition)| {
+            pull.partition_of_model((name, model), partition, known(name).unwrap_or_default())
+        })
         .buffered(usize::from(args.parallel))
         .try_collect()
         .await?;

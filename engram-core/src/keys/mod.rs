@@ -15,6 +15,8 @@
 //! metadata  02 p 08 number(8)                     conflict that folding left undecided
 //! metadata  02 p 09                               purges that the log has asked for
 //! metadata  02 p 0a                               the load that the partition began with
+//! metadata  02 p 0b                               change of model (since 0.2)
+//! metadata  02 p 0c h                             staged vector of a change of model (since 0.2)
 //! memories  p h                                   memory record
 //! vectors   p v                                   embedding
 //! edges     p 00 h(from) h(to) relation           edge state
@@ -53,6 +55,8 @@ const INSTALLING: u8 = 0x07;
 const CONFLICT: u8 = 0x08;
 const PURGES: u8 = 0x09;
 const LOADED: u8 = 0x0a;
+const REEMBED: u8 = 0x0b;
+const STAGED: u8 = 0x0c;
 
 const EDGE: u8 = 0x00;
 const REVERSE: u8 = 0x01;
@@ -170,6 +174,23 @@ pub fn purges(partition: PartitionId) -> Vec<u8> {
 #[must_use]
 pub fn loaded(partition: PartitionId) -> Vec<u8> {
     metadata(partition, LOADED, &[])
+}
+
+/// How far the partition is in a change of model.
+#[must_use]
+pub fn reembed(partition: PartitionId) -> Vec<u8> {
+    metadata(partition, REEMBED, &[])
+}
+
+/// The vector that a memory gets when the partition switches to another model.
+#[must_use]
+pub fn staged(partition: PartitionId, hash: MemoryHash) -> Vec<u8> {
+    metadata(partition, STAGED, &[&hash.0])
+}
+
+#[must_use]
+pub fn all_staged(partition: PartitionId) -> KeyRange {
+    KeyRange::of_prefix(metadata(partition, STAGED, &[]))
 }
 
 #[must_use]

@@ -16,6 +16,7 @@ use super::attributes::{Attributes, MemoryChange};
 use super::load::Loading;
 use super::overlay::Received;
 use super::record::{MarkRecord, PurgeRecord, RequestRecord, StateRecord, VectorRecord};
+use super::reembed::ReembedRecord;
 use super::requests::{Admission, TableChange};
 use super::step::Step;
 use super::step_edges::Evidence;
@@ -56,6 +57,7 @@ struct Done {
     mark: Option<MarkId>,
     generation: Option<Generation>,
     purges: PurgeRecord,
+    reembed: Arc<ReembedRecord>,
     renews: bool,
     inserted: Vec<(VectorId, VectorRecord)>,
     killed: Vec<VectorId>,
@@ -70,6 +72,7 @@ struct Done {
 
 impl Partition {
     /// Applies one command, whose bytes in the log are `command_bytes`, and writes `batch` with it.
+    /// One that switches the model retires this object: open the partition again.
     ///
     /// # Errors
     /// See [`ApplyError`]; nothing was applied.
@@ -128,7 +131,7 @@ impl Partition {
     fn apply_as(
         &self,
         run: &[Logged<'_>],
-        batch: Batch,
+        mut batch: Batch,
         durability: Durability,
     ) -> Result<Vec<Applied>, ApplyError> {
         let mut applier = self.applier.lock();
@@ -147,6 +150,14 @@ impl Partition {
         if let [(PartitionCommand::Drop, _)] = run {
             return self.apply_drop(state.sequence.next(), batch, durability);
         }
+        if let [(PartitionCommand::Reembed(command), bytes)] = run {
+            let (view, reembed) = (self.storage.view(), Arc::clone(&applier.reembed));
+            let step = Step::new(self.id, &*view, &state, &covered, reembed);
+            let switched = self.switch(step, &applier, (command, bytes), (&mut batch, durability));
+            if let Some(applied) = switched? {
+                return Ok(vec![applied]);
+            }
+        }
         let mut draft = Draft::over(&*self.storage);
         let mut done: Vec<Done> = Vec::with_capacity(run.len());
         for logged in run {
@@ -164,7 +175,13 @@ impl Partition {
                 true => &*self.storage,
                 false => &draft,
             };
-            let step = Step::new(self.id, reader, state, covered);
+            let step = Step::new(
+                self.id,
+                reader,
+                state,
+                covered,
+                Arc::clone(&applier.reembed),
+            );
             done.push(self.work_out(step, &applier, *logged)?);
         }
         let batches = (batch, draft.into_batch());
@@ -198,6 +215,11 @@ impl Partition {
             PartitionCommand::Mark { mark: id } => mark = Some(*id),
             PartitionCommand::Load(load) => outcomes.push((0, self.take_load(&mut step, load))),
             PartitionCommand::Renew => step.renews = applier.purges_wait(),
+            PartitionCommand::Reembed(command) => {
+                if !step.follow_reembed(command)? {
+                    outcomes.push((0, OpOutcome::ModelChanging));
+                }
+            }
         }
         let sequence = step.sequence();
         step.state.log_hash = digest::log_link(&step.state.log_hash, sequence.0, command_bytes);
@@ -217,6 +239,7 @@ impl Partition {
             state: Arc::new(step.state),
             log: Arc::new(step.log),
             purges: step.purges,
+            reembed: step.reembed,
             renews: step.renews,
             inserted: step.inserted,
             killed: step.killed,
@@ -274,7 +297,7 @@ impl Partition {
         }
         self.storage.write(batch, durability)?;
         applier.advance(last);
-        published.before_load = None;
+        published.frozen = None;
         if let Some(attributes) = loaded {
             published.attributes = Arc::new(attributes);
         }
@@ -282,6 +305,7 @@ impl Partition {
         published.requests = applier.requests.digest();
         published.clients = applier.requests.clients();
         published.purges = applier.purges;
+        published.reembed = Arc::clone(&applier.reembed);
         published.log = Arc::clone(&last.log);
         published.state = Arc::clone(&last.state);
         let shown = run.into_iter().map(|done| self.show(done, &mut published));
@@ -386,6 +410,7 @@ impl Applier {
         self.requests.commit(&done.table);
         self.conflicts += done.conflicts;
         self.purges = done.purges;
+        self.reembed = Arc::clone(&done.reembed);
         self.alive.extend(done.inserted.iter().map(|(id, _)| id.0));
         for id in &done.killed {
             self.alive.remove(id.0);
@@ -463,15 +488,24 @@ fn apply_write(
     let table = &applier.requests;
     let at = step.sequence();
     let admitted = table.admit(step.reader, write.client, write.counter)?;
-    let Admission::Known(mut known) = admitted else {
-        let refused = OpOutcome::Rejected(Rejection::RequestTooOld);
-        let outcomes = write
-            .ops
-            .iter()
-            .map(|(index, _)| (*index, refused.clone()))
-            .collect();
-        return Ok((outcomes, table.touch(&mut step.batch, write.client, at)));
+    let refuse = |step: &mut Step<'_>, outcome: OpOutcome| {
+        let outcomes = write.ops.iter().map(|(index, _)| (*index, outcome.clone()));
+        Ok((
+            outcomes.collect(),
+            table.touch(&mut step.batch, write.client, at),
+        ))
     };
+    let Admission::Known(mut known) = admitted else {
+        return refuse(step, OpOutcome::Rejected(Rejection::RequestTooOld));
+    };
+    let must_wait = |(index, op): &(u32, Op)| {
+        step.reembed.refuses(op, &step.state.config.embedding_model)
+            && known.record.outcome(*index).is_none()
+    };
+    // The outcome is not recorded, so that the same request can be applied later.
+    if write.ops.iter().any(must_wait) {
+        return refuse(step, OpOutcome::ModelChanging);
+    }
     let mut outcomes = Vec::with_capacity(write.ops.len());
     let mut applied_any = false;
     for (index, op) in &write.ops {

@@ -75,7 +75,8 @@ impl Published {
             };
         }
         let no_client = self.clients == 0 && self.state.dropped_client.is_none();
-        if no_client && self.log.overlay.is_empty() && self.state.sequence < LOAD_SEQUENCE {
+        let is_untouched = no_client && self.log.overlay.is_empty() && !self.reembed.exists();
+        if is_untouched && self.state.sequence < LOAD_SEQUENCE {
             LoadState::Fresh
         } else {
             LoadState::Used
@@ -147,7 +148,7 @@ impl Partition {
     pub(super) fn ingest(&self, load: &Loading) -> Result<(), StorageError> {
         let state = {
             let mut published = self.published.write();
-            published.before_load = Some(self.storage.view());
+            published.frozen = Some(self.storage.view());
             keys::encode(&*published.state)
         };
         // Who finds the records after a crash must find the partition, too, or nobody deletes them.

@@ -14,7 +14,7 @@
 //! is stored), `step` (one command on its way), `overlay` (changes the log does not have yet),
 //! `requests` (applied request ids), `view` (one state as readers see it), `graph`
 //! (the edges as arrays), `attributes` (the index of labels and properties), `select` (the memories
-//! that pass a filter), `text_index` (postings).
+//! that pass a filter), `text_index` (postings), `reembed` and `switch` (a change of model).
 
 mod adjacency;
 mod apply;
@@ -35,6 +35,7 @@ mod overlay;
 mod read;
 mod recall;
 mod record;
+mod reembed;
 mod replace_edges;
 mod requests;
 mod scrub;
@@ -46,6 +47,7 @@ mod snapshot_check;
 mod step;
 mod step_edges;
 mod stream;
+mod switch;
 #[cfg(test)]
 mod tests;
 mod text_index;
@@ -72,6 +74,7 @@ pub use open::{OpenError, PartitionOptions};
 pub use overlay::{OverlayStats, delta_bytes};
 pub use recall::{RecallHit, RecallQuery, Recalled};
 pub use record::ConflictRecord;
+pub use reembed::Unstaged;
 pub use requests::RequestBounds;
 pub use scrub::{Digests, MarkDigests};
 pub use search::Scored;
@@ -89,6 +92,7 @@ use self::graph::GraphVersion;
 use self::names::Names;
 use self::overlay::Overlay;
 use self::record::{LoadRecord, PurgeRecord, StateRecord};
+use self::reembed::ReembedRecord;
 use self::requests::RequestTable;
 use self::text_index::TextIndex;
 use crate::index::{
@@ -155,12 +159,21 @@ struct Published {
     /// Clients in it.
     clients: usize,
     loaded: Option<LoadRecord>,
-    /// The storage as it was, while a load comes into it.
-    before_load: Option<Arc<dyn Reader>>,
+    /// The storage as it was, while a load comes into it and once this object is retired.
+    frozen: Option<Arc<dyn Reader>>,
+    reembed: Arc<ReembedRecord>,
     purges: PurgeRecord,
     /// The last command that took a vector out of the index.
     last_kill: Sequence,
     dropped: bool,
+}
+
+impl Published {
+    /// Readers that are under way go on with `storage`, which fits the state that they know.
+    fn retire(&mut self, storage: Arc<dyn Reader>) {
+        self.frozen.get_or_insert(storage);
+        self.dropped = true;
+    }
 }
 
 /// What applying needs besides storage and the published state.
@@ -174,6 +187,7 @@ struct Applier {
     /// How many there were: the number of the last one.
     conflicts: u64,
     purges: PurgeRecord,
+    reembed: Arc<ReembedRecord>,
     /// A run is being applied, or failed: this is ahead of what is written.
     is_ahead: bool,
 }
@@ -395,7 +409,7 @@ impl Partition {
     fn view_of(&self, published: &Published) -> PartitionView {
         PartitionView {
             partition: self.id,
-            reader: match &published.before_load {
+            reader: match &published.frozen {
                 None => self.storage.view(),
                 Some(reader) => Arc::clone(reader),
             },
@@ -518,10 +532,11 @@ impl Partition {
     pub fn retire(&self) {
         let _applier = self.applier.lock();
         let _writer = self.overlay_writer.lock();
-        self.published.write().dropped = true;
+        self.published.write().retire(self.storage.view());
     }
 
-    /// Whether the partition was dropped, or replaced by a snapshot, since this object was taken.
+    /// Whether the partition was dropped, replaced by a snapshot or switched to another model since
+    /// this object was taken.
     #[must_use]
     pub fn is_retired(&self) -> bool {
         self.published.read().dropped

@@ -12,6 +12,7 @@ use super::attributes::Attributes;
 use super::graph::GraphVersion;
 use super::overlay::Overlay;
 use super::record::{LoadRecord, MarkRecord, PurgeRecord, StateRecord, VectorRecord};
+use super::reembed::ReembedRecord;
 use super::requests::{RequestBounds, RequestTable};
 use super::text_index::{IndexedText, TextIndex};
 use super::{Applier, Newest, Partition, Published, digest, read};
@@ -146,6 +147,7 @@ impl Partition {
             marks: VecDeque::new(),
             conflicts: 0,
             purges: PurgeRecord::default(),
+            reembed: Arc::default(),
             loaded: None,
             adopted: OverlayContext::default(),
             overlay: Overlay::new(OverlayContext::default()),
@@ -210,6 +212,7 @@ struct Parts {
     marks: VecDeque<MarkId>,
     conflicts: u64,
     purges: PurgeRecord,
+    reembed: Arc<ReembedRecord>,
     loaded: Option<LoadRecord>,
 }
 
@@ -239,7 +242,8 @@ impl Parts {
             requests: requests.digest(),
             clients: requests.clients(),
             loaded: self.loaded,
-            before_load: None,
+            frozen: None,
+            reembed: Arc::clone(&self.reembed),
             purges,
             dropped: false,
         };
@@ -254,6 +258,7 @@ impl Parts {
                 marks,
                 conflicts,
                 purges,
+                reembed: self.reembed,
                 is_ahead: false,
             }),
             overlay_writer: Mutex::new(()),
@@ -333,6 +338,7 @@ impl Parts {
             conflicts: load_conflicts(reader, id)?,
             purges: read::record(reader, metadata, &keys::purges(id), "the purges")?
                 .unwrap_or_default(),
+            reembed: Arc::new(ReembedRecord::read(reader, id)?),
             loaded: read::record(reader, metadata, &keys::loaded(id), "the load")?,
             state,
             adopted,

@@ -21,7 +21,8 @@ pub struct StateRecord {
     pub sequence: Sequence,
     /// Chain over (previous hash, sequence, command bytes).
     pub log_hash: [u8; 32],
-    /// Sum mod 2^128 over memories, of key, record and embedding bits.
+    /// Sum mod 2^128 over memories, of key, record and embedding bits, and over the records of a
+    /// change of model.
     pub memory_digest: u128,
     /// Sum mod 2^128 over edge records, their properties and waiting removals.
     pub edge_digest: u128,

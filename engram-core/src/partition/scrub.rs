@@ -85,7 +85,7 @@ impl PartitionView {
 
     fn memory_digest(&self) -> Result<u128, StorageError> {
         let range = keys::partition_records(self.partition);
-        let mut sum = 0_u128;
+        let mut sum = self.reembed_digest()?;
         for entry in read::range(&*self.reader, Family::Memories, &range) {
             let (key, value) = entry?;
             let record = MemoryRecord::decode(&value)?;

@@ -86,6 +86,8 @@ fn ranges(id: PartitionId) -> Vec<(Family, KeyRange)> {
         (Family::Metadata, keys::conflicts(id)),
         (Family::Metadata, KeyRange::of_prefix(keys::purges(id))),
         (Family::Metadata, KeyRange::of_prefix(keys::loaded(id))),
+        (Family::Metadata, KeyRange::of_prefix(keys::reembed(id))),
+        (Family::Metadata, keys::all_staged(id)),
         (Family::Memories, records.clone()),
         (Family::Vectors, records),
         (Family::Edges, keys::all_edges(id)),

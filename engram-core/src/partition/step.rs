@@ -3,6 +3,7 @@
 //! until the whole command went through.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use super::attributes::{Indexed, MemoryChange};
 use super::digest;
@@ -10,6 +11,7 @@ use super::load::Loading;
 use super::record::{
     ConflictRecord, MemoryRecord, PurgeRecord, SourceRemovals, StateRecord, VectorRecord,
 };
+use super::reembed::ReembedRecord;
 use super::text_index::{IndexedText, TextChange};
 use super::touched::Touched;
 use crate::edges::{EdgeRecord, Properties};
@@ -40,6 +42,7 @@ pub struct Step<'a> {
     pub text_changes: Vec<TextChange>,
     /// Purges asked for so far; this command may add some.
     pub purges: PurgeRecord,
+    pub reembed: Arc<ReembedRecord>,
     /// A generation begins if purges wait.
     pub renews: bool,
     /// Overlay dots that this command brings into the log.
@@ -64,6 +67,7 @@ impl<'a> Step<'a> {
         reader: &'a dyn Reader,
         state: &StateRecord,
         covered: &EdgeContext,
+        reembed: Arc<ReembedRecord>,
     ) -> Self {
         let state = StateRecord {
             sequence: state.sequence.next(),
@@ -88,6 +92,7 @@ impl<'a> Step<'a> {
             changes: Vec::new(),
             text_changes: Vec::new(),
             purges: PurgeRecord::default(),
+            reembed,
             renews: false,
             adopting: Vec::new(),
             graph_touched: Vec::new(),
@@ -255,6 +260,7 @@ impl<'a> Step<'a> {
             if touched.existed() != touched.now().is_some() {
                 self.graph_touched.push(hash);
             }
+            self.unstage_outdated(hash, touched.now())?;
             let key = keys::memory(self.partition, hash);
             let mut after = 0;
             match touched.now() {

@@ -219,6 +219,7 @@ impl Walk {
 fn page_query(view: &View, close: bool) -> ReadQuery {
     let (view, after) = (view.handle, view.after.clone());
     ReadQuery {
+        model: None,
         query: Some(Query::BackUpPage(BackUpPageQuery { view, after, close })),
     }
 }

@@ -7,7 +7,7 @@ use engram_core::command::Rejection;
 use engram_core::filter::FilterError;
 use engram_core::limits::{
     EDGE_PROPERTIES_BYTES_MAX, EDGE_PROPERTIES_MAX, LABELS_MAX, PROPERTIES_BYTES_MAX,
-    PROPERTIES_MAX,
+    PROPERTIES_MAX, SWITCH_BYTES_MAX,
 };
 use engram_core::load::LoadRefusal;
 use engram_core::spread::{NotLinear, SpreadParametersError};
@@ -21,7 +21,7 @@ use super::controls::ControlFailure;
 use crate::control::ControlRefusal;
 use crate::embedding::EmbedError;
 use crate::placement::planner::PlanError;
-use crate::routing::{LocalWriteError, ReadError, WriteError};
+use crate::routing::{LocalWriteError, MODEL_CHANGING, ReadError, WriteError};
 
 /// Why a request failed.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
@@ -40,6 +40,14 @@ pub enum Failure {
     NoEmbedder { name: String },
     #[error("the keyword index is still being built: {pending} memories are left")]
     IndexBuilding { pending: u64 },
+    #[error(
+        "{count} memories have a vector but no content to embed, so the new model would leave them without one"
+    )]
+    VectorsWithoutContent { count: u64 },
+    #[error(
+        "a partition would write {bytes} bytes to switch to this model; the limit is {SWITCH_BYTES_MAX}"
+    )]
+    SwitchTooLarge { bytes: u64 },
     #[error(transparent)]
     Embedder(#[from] EmbedError),
     #[error(transparent)]
@@ -98,6 +106,13 @@ pub enum Failure {
     /// Another node answered something that makes no sense.
     #[error("invalid response from another node: {0}")]
     Internal(String),
+}
+
+impl Failure {
+    /// Whether a partition refused the request because its space is switching to another model.
+    pub(super) fn is_model_changing(&self) -> bool {
+        matches!(self, Self::Write(WriteError::Invalid(reason)) | Self::Read(ReadError::Invalid(reason)) if reason == MODEL_CHANGING)
+    }
 }
 
 /// What a request says that cannot be.
@@ -176,6 +191,10 @@ pub enum InputError {
     BulkLoadWithEmbedder,
     #[error("page_token is not the next_page_token of a listing")]
     PageToken,
+    #[error(
+        "the space has changed its model, so a vector must name its embedding_model, which is now {0:?}"
+    )]
+    ModelUnnamed(String),
     #[error("the space has no dimension, so it holds no embeddings")]
     NoDimension,
     #[error("{0} needs release 0.2, and the cluster has not finished its upgrade")]

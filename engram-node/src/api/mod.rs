@@ -37,6 +37,7 @@ mod probe;
 mod put_edge;
 mod reads;
 mod recall;
+mod reembed;
 mod releases;
 mod remember;
 mod replace_edges;
@@ -239,7 +240,7 @@ impl Services {
     }
 
     /// Starts what runs beside the calls: the exchange, adoption and folding of edge changes, the
-    /// expiry sweep, and the keyword backfill.
+    /// expiry sweep, the keyword backfill, and changes of model.
     pub fn start(&self) {
         let Inner {
             overlay,
@@ -252,5 +253,7 @@ impl Services {
         self.router().seams().spawn("expiry", sweep);
         let backfill = self.clone().backfill_keywords();
         self.router().seams().spawn("keyword-backfill", backfill);
+        let reembeds = self.clone().drive_reembeds();
+        self.router().seams().spawn("reembeds", reembeds);
     }
 }

@@ -12,7 +12,9 @@ use super::Services;
 use super::failure::{Failure, InputError};
 use super::input;
 use super::reads::{Reading, unfit};
+use super::reembed::require_model;
 use super::token::{Freshness, Positions};
+use crate::control::SpaceRecord;
 use crate::routing::Deadline;
 
 /// Results of a recall that names no limit.
@@ -53,9 +55,7 @@ impl Services {
         let mut positions = Positions::default();
         let model = &request.embedding_model;
         let (vector, without) = match request.query {
-            Some(Like::Vector(vector)) => {
-                (compared_with(&space.config, vector, model)?, String::new())
-            }
+            Some(Like::Vector(vector)) => (compared_with(&space, vector, model)?, String::new()),
             Some(Like::Like(id)) => (self.vector_of(&reading, &id, &mut positions).await?, id),
             None => return Err(nothing_to_be_near_to().into()),
         };
@@ -130,11 +130,12 @@ pub(super) fn nothing_to_be_near_to() -> InputError {
 
 /// A client's vector, as it is compared in this space.
 pub(super) fn compared_with(
-    config: &SpaceConfig,
+    space: &SpaceRecord,
     vector: v1::Vector,
     model: &str,
 ) -> Result<Vec<f32>, InputError> {
-    let embedding = input::embedding(config, vector.components, model)?;
+    require_model(space, model)?;
+    let embedding = input::embedding(&space.config, vector.components, model)?;
     Ok(embedding.components().to_vec())
 }
 

@@ -145,7 +145,7 @@ impl Services {
             )?;
             (config.dimension, config.embedding_model) = (model.dimension, model.identity);
         }
-        Ok(Some(TextSettings { embedder }))
+        Ok(Some(TextSettings::new(embedder)))
     }
 
     /// Executes the creation once no dropped space has the name any more; the space's id, and

@@ -145,6 +145,21 @@ fn judge(failure: &Failure) -> Verdict {
             "INDEX_BUILDING",
             "engram space alter SPACE --keywords waits for it",
         ),
+        Failure::VectorsWithoutContent { .. } => refused(
+            Code::FailedPrecondition,
+            "VECTORS_WITHOUT_CONTENT",
+            "give them a content, or pass --drop-vectors-without-content",
+        ),
+        Failure::SwitchTooLarge { .. } => refused(
+            Code::ResourceExhausted,
+            "SWITCH_TOO_LARGE",
+            "export the space without embeddings, and import it into a new one that has the embedder",
+        ),
+        failure if failure.is_model_changing() => passing(
+            Code::Unavailable,
+            "MODEL_CHANGING",
+            "try again after a pause",
+        ),
         Failure::Embedder(error) => judge_embedder(error.kind),
         Failure::Write(error) => judge_write(error),
         Failure::NowhereAccepted { majority, local } => {
@@ -245,6 +260,11 @@ fn judge_input(input: &InputError) -> Verdict {
             invalid("INVALID_REQUEST")
         }
         InputError::UpdateOverLimit | InputError::EdgeOverLimit => invalid("TOO_LARGE"),
+        InputError::ModelUnnamed(_) => refused(
+            Code::InvalidArgument,
+            "WRONG_MODEL",
+            "engram space describe SPACE",
+        ),
         InputError::PageToken => invalid("INVALID_PAGE_TOKEN"),
         InputError::NoDimension => refused(
             Code::InvalidArgument,

@@ -7,6 +7,7 @@ use engram_core::text::{MemoryText, NAME_LABEL};
 use super::Services;
 use super::failure::Failure;
 use super::input;
+use super::reembed::require_model_of;
 use super::vectors::Embedder;
 use crate::control::SpaceRecord;
 use crate::routing::Deadline;
@@ -40,6 +41,7 @@ impl Services {
             prepared.ops = ops;
             return Ok(prepared);
         }
+        ops.iter().try_for_each(|op| require_model_of(space, op))?;
         let analyse = move || Vec::from_iter(ops.into_iter().map(analysed));
         let mut ops = self.router().seams().blocking(analyse).await;
         let mut truncated: Vec<bool> = ops.iter().map(has_all_terms_it_may).collect();

@@ -92,6 +92,7 @@ impl Services {
         deadline: Deadline,
     ) -> Result<MarkDigests, String> {
         let query = ReadQuery {
+            model: None,
             query: Some(Query::Mark(MarkQuery { mark: mark.0, deep })),
         };
         let seams = self.router().seams();

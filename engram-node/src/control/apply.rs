@@ -21,6 +21,7 @@ use super::map::{
 };
 
 mod moves;
+mod reembed;
 
 /// Groups that small spaces share, per number of replicas. A group costs memory and ticks, and
 /// batches its own writes only: many small spaces do better in few groups.
@@ -44,6 +45,14 @@ pub fn apply(map: &mut ClusterMap, command: &ControlCommand) -> ControlReply {
         ControlCommand::CreateSpace(space) => create_space(map, space, None),
         ControlCommand::CreateTextSpace(space, text) => create_space(map, space, Some(text)),
         ControlCommand::IndexKeywords { space } => index_keywords(map, *space),
+        ControlCommand::StartReembed { space, target } => reembed::start(map, *space, target),
+        ControlCommand::AdvanceReembed {
+            space,
+            round,
+            next,
+            failure,
+        } => reembed::advance(map, *space, *round, *next, failure),
+        ControlCommand::CancelReembed { space } => reembed::cancel(map, *space),
         ControlCommand::DropSpace { name } => drop_space(map, name),
         ControlCommand::FinishDrop {
             partition,

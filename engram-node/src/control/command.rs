@@ -6,9 +6,12 @@
 
 use std::collections::BTreeSet;
 
+use engram_core::command::ReembedPhase;
 use engram_core::types::{GroupId, MarkId, NodeId, PartitionId, Release, SpaceConfig, SpaceId};
 
-use super::map::{ClusterId, LocalFallback, MoveCause, MoveId, NodeState, TextSettings};
+use super::map::{
+    ClusterId, LocalFallback, MoveCause, MoveId, NodeState, ReembedTarget, TextSettings,
+};
 
 /// A change of the cluster map.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,6 +28,22 @@ pub enum ControlCommand {
     CreateTextSpace(NewSpace, TextSettings),
     /// The space has a keyword index from now on.
     IndexKeywords {
+        space: SpaceId,
+    },
+    /// The space begins to change its model, and has a keyword index from now on.
+    StartReembed {
+        space: SpaceId,
+        target: ReembedTarget,
+    },
+    /// Ends a round of a change of model, if that is the present one.
+    AdvanceReembed {
+        space: SpaceId,
+        round: u64,
+        /// `None`: the change is over.
+        next: Option<ReembedPhase>,
+        failure: String,
+    },
+    CancelReembed {
         space: SpaceId,
     },
     /// The space is there no more. Its name stays taken until all its partitions are known to be

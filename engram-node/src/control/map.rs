@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use engram_core::command::ReembedPhase;
 use engram_core::planted;
 use engram_core::types::{
     GroupId, HashSlot, NodeId, PartitionId, Release, SlotRange, SpaceConfig, SpaceId,
@@ -139,6 +140,45 @@ pub struct SpaceRecord {
 pub struct TextSettings {
     /// Its identity is the space's `embedding_model`.
     pub embedder: Option<String>,
+    pub reembedding: Option<Reembedding>,
+    /// The space has switched to another model at least once.
+    pub is_reembedded: bool,
+}
+
+/// A change of model that is under way (ADR 0025).
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Reembedding {
+    pub target: ReembedTarget,
+    /// The index of the map at which the phase was entered.
+    pub round: u64,
+    pub phase: ReembedPhase,
+    /// Why it cannot go on; empty if it can.
+    pub failure: String,
+}
+
+/// What a change of model was asked to do.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ReembedTarget {
+    pub embedder: String,
+    /// The embedder's identity.
+    pub model: String,
+    pub dimension: u32,
+    /// Memories without content may lose their vectors.
+    pub drops_vectors: bool,
+    /// Memories to embed at the start, for showing progress.
+    pub total: u64,
+}
+
+impl TextSettings {
+    #[must_use]
+    pub fn new(embedder: Option<String>) -> Self {
+        Self {
+            embedder,
+            ..Self::default()
+        }
+    }
 }
 
 /// What becomes of a change of an edge that asks for a majority when none answers.
@@ -486,6 +526,22 @@ impl SpaceRecord {
     #[must_use]
     pub fn embedder(&self) -> Option<&str> {
         self.text.as_ref()?.embedder.as_deref()
+    }
+
+    /// Whether the space's vectors come from this embedder with this identity.
+    #[must_use]
+    pub fn has_embedder(&self, embedder: &str, model: &str) -> bool {
+        self.embedder() == Some(embedder) && self.config.embedding_model == model
+    }
+
+    #[must_use]
+    pub fn reembedding(&self) -> Option<&Reembedding> {
+        self.text.as_ref()?.reembedding.as_ref()
+    }
+
+    #[must_use]
+    pub fn is_reembedded(&self) -> bool {
+        self.text.as_ref().is_some_and(|text| text.is_reembedded)
     }
 
     /// The partition that owns `slot`.

@@ -22,7 +22,7 @@ pub use command::{
 pub use machine::ControlMachine;
 pub use map::{
     ClusterId, ClusterMap, GroupRecord, LocalFallback, MoveCause, MoveId, MoveRecord, NodeRecord,
-    NodeState, PartitionRecord, SpaceRecord, TextSettings,
+    NodeState, PartitionRecord, ReembedTarget, Reembedding, SpaceRecord, TextSettings,
 };
 pub use plane::{ControlError, ControlPlane};
 

@@ -362,6 +362,9 @@ fn is_repeatable(command: &ControlCommand) -> bool {
         | ControlCommand::CreateSpace(_)
         | ControlCommand::CreateTextSpace(..)
         | ControlCommand::IndexKeywords { .. }
+        | ControlCommand::StartReembed { .. }
+        | ControlCommand::AdvanceReembed { .. }
+        | ControlCommand::CancelReembed { .. }
         | ControlCommand::FinishDrop { .. }
         | ControlCommand::AllocateMark
         | ControlCommand::SetNodeState { .. }

@@ -8,13 +8,16 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use engram_core::types::{GroupId, MarkId, NodeId, PartitionId, Release, SpaceConfig, SpaceId};
 use engram_proto::control as wire;
+use engram_proto::log::ReembedPhase;
 use prost::Message as _;
 
 use super::command::{
     ControlCommand, ControlOutcome, ControlRefusal, ControlReply, NewMove, NewSpace,
     NodeDescription,
 };
-use super::map::{ClusterId, LocalFallback, MoveCause, MoveId, NodeState, TextSettings};
+use super::map::{
+    ClusterId, LocalFallback, MoveCause, MoveId, NodeState, ReembedTarget, TextSettings,
+};
 
 /// Why bytes are no command or reply.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -52,6 +55,30 @@ pub fn encode_command(command: &ControlCommand) -> Bytes {
         }
         ControlCommand::IndexKeywords { space } => {
             Command::IndexKeywords(wire::IndexKeywords { space: space.0 })
+        }
+        ControlCommand::StartReembed { space, target } => {
+            Command::StartReembed(wire::StartReembed {
+                space: space.0,
+                embedder: target.embedder.clone(),
+                model: target.model.clone(),
+                dimension: target.dimension,
+                drops_vectors: target.drops_vectors,
+                total: target.total,
+            })
+        }
+        ControlCommand::AdvanceReembed {
+            space,
+            round,
+            next,
+            failure,
+        } => Command::AdvanceReembed(wire::AdvanceReembed {
+            space: space.0,
+            round: *round,
+            next: next.map(|phase| ReembedPhase::from(phase).into()),
+            failure: failure.clone(),
+        }),
+        ControlCommand::CancelReembed { space } => {
+            Command::CancelReembed(wire::CancelReembed { space: space.0 })
         }
         ControlCommand::DropSpace { name } => {
             Command::DropSpace(wire::DropSpace { name: name.clone() })
@@ -131,10 +158,15 @@ pub fn decode_command(bytes: &[u8]) -> Result<ControlCommand, WireError> {
             Command::CreateTextSpace(create) => {
                 let space = create.space.ok_or(WireError::Missing("the space"))?;
                 let embedder = Some(create.embedder).filter(|name| !name.is_empty());
-                ControlCommand::CreateTextSpace(space.try_into()?, TextSettings { embedder })
+                ControlCommand::CreateTextSpace(space.try_into()?, TextSettings::new(embedder))
             }
             Command::IndexKeywords(index) => ControlCommand::IndexKeywords {
                 space: SpaceId(index.space),
+            },
+            Command::StartReembed(start) => start.into(),
+            Command::AdvanceReembed(advance) => advance.try_into()?,
+            Command::CancelReembed(cancel) => ControlCommand::CancelReembed {
+                space: SpaceId(cancel.space),
             },
             Command::DropSpace(drop) => ControlCommand::DropSpace { name: drop.name },
             Command::FinishDrop(finish) => ControlCommand::FinishDrop {
@@ -316,6 +348,34 @@ impl TryFrom<wire::CreateSpace> for NewSpace {
                 true => LocalFallback::Refused,
                 false => LocalFallback::Allowed,
             },
+        })
+    }
+}
+
+impl From<wire::StartReembed> for ControlCommand {
+    fn from(start: wire::StartReembed) -> Self {
+        let target = ReembedTarget {
+            embedder: start.embedder,
+            model: start.model,
+            dimension: start.dimension,
+            drops_vectors: start.drops_vectors,
+            total: start.total,
+        };
+        let space = SpaceId(start.space);
+        Self::StartReembed { space, target }
+    }
+}
+
+impl TryFrom<wire::AdvanceReembed> for ControlCommand {
+    type Error = WireError;
+
+    fn try_from(advance: wire::AdvanceReembed) -> Result<Self, WireError> {
+        let next = advance.next.map(|_| advance.next().try_into()).transpose();
+        Ok(Self::AdvanceReembed {
+            space: SpaceId(advance.space),
+            round: advance.round,
+            next: next.map_err(|_| WireError::Missing("the phase"))?,
+            failure: advance.failure,
         })
     }
 }

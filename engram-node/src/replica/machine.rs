@@ -104,6 +104,24 @@ impl DataMachine {
         Ok(applied)
     }
 
+    /// The partition has switched to another model, so its links are of no use.
+    fn reopen(&self, id: PartitionId) -> Result<(), MachineError> {
+        self.shared.remove_index_file(id);
+        match self.shared.open_partition(id) {
+            Ok(partition) => {
+                self.shared.register(self.group, partition);
+                Ok(())
+            }
+            Err(error) => {
+                self.shared.unregister(id);
+                Err(match error {
+                    OpenError::Storage(error) => error.into(),
+                    error => corrupt(id, error).into(),
+                })
+            }
+        }
+    }
+
     /// The space is gone before its partition was ever created here: who proposes that later, with
     /// an older map, must not bring it to life.
     fn drop_unborn(&self, id: PartitionId, mut batch: Batch) -> Result<Applied, MachineError> {
@@ -201,6 +219,13 @@ impl DataMachine {
             (PartitionCommand::Drop, None) if !dropped => self.drop_unborn(id, batch),
             (command, None) => self.skip(&command, batch),
             (PartitionCommand::Drop, Some(open)) => self.drop_partition(&open, entry, batch),
+            (command @ PartitionCommand::Reembed(_), Some(open)) => {
+                let applied = open.apply(&command, entry, batch).map_err(apply_error)?;
+                if open.is_retired() {
+                    self.reopen(id)?;
+                }
+                Ok(applied)
+            }
             (command, Some(open)) => open.apply(&command, entry, batch).map_err(apply_error),
         }
     }

@@ -108,6 +108,7 @@ impl Backups {
             edges: status.edges,
             local_changes: status.overlay_deltas as u64,
             node: 0,
+            embedding_model: partition.config().embedding_model,
         };
         let mut handle = [0; 8];
         self.inner.seams.entropy.fill(&mut handle);

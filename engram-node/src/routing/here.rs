@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use engram_core::command::{Applied, EdgeChange, Op, PartitionCommand, Write};
+use engram_core::command::{Applied, EdgeChange, Op, OpOutcome, PartitionCommand, Write};
 use engram_core::limits::COMMAND_BYTES_MAX;
 use engram_core::partition::{LocalChange, LocalError, Partition};
 use engram_core::planted;
@@ -19,6 +19,7 @@ use engram_proto::peer::{FollowedGroup, RaftVote, ReadQuery, Served};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
+use super::MODEL_CHANGING;
 use super::accepted::Accepted;
 use super::answer;
 use super::backups::Backups;
@@ -288,8 +289,7 @@ impl Here {
         }
         let reply = self.inner.groups.propose(group, entry, wait).await?;
         drop(removals);
-        decode_applied(&reply)
-            .map_err(|error| Refusal::Unknown(format!("invalid response: {error}")))
+        applied_of(&reply)
     }
 
     /// A write with embeddings waits while linking lags.
@@ -335,6 +335,9 @@ impl Here {
                 return Err(Refusal::Behind);
             }
             ReadAt::Session(_) | ReadAt::Stale => {}
+        }
+        if (query.model.as_ref()).is_some_and(|model| !replica.has_model(model)) {
+            return Err(Refusal::Invalid(MODEL_CHANGING.into()));
         }
         self.hide_expired(&replica);
         let (reader, backups) = (Arc::clone(&replica), self.inner.backups.clone());
@@ -461,6 +464,15 @@ impl Drop for RemovalOnTheWay {
 /// Whether a replica that has seen `held` may answer a session that has seen `wanted`.
 pub(super) fn covers(held: &EdgeContext, wanted: &EdgeContext) -> bool {
     held.sequence >= wanted.sequence && held.overlay.covers_all(&wanted.overlay)
+}
+
+fn applied_of(reply: &[u8]) -> Result<Applied, Refusal> {
+    let applied = decode_applied(reply)
+        .map_err(|error| Refusal::Unknown(format!("invalid response: {error}")))?;
+    match applied.outcomes.first() {
+        Some((_, OpOutcome::ModelChanging)) => Err(Refusal::Invalid(MODEL_CHANGING.into())),
+        _ => Ok(applied),
+    }
 }
 
 fn fill_contexts(write: &mut Write, replica: &Partition) {

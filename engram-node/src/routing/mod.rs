@@ -60,6 +60,9 @@ pub const STREAMED_BYTES_MAX: usize = (4 << 20) - 1_024;
 /// The reason of the [`Refusal::Invalid`] for a read whose reply exceeds [`MESSAGE_BYTES_MAX`]. It has no variant
 /// of its own, because a node of release 0.1 would retry a refusal that it does not know.
 pub const REPLY_TOO_LARGE: &str = "the reply would exceed the limit of 16 MiB";
+/// The reason of the [`Refusal::Invalid`] for a request that was prepared for another model than the
+/// partition has, or that has to wait for a switch. No other replica takes it; the client repeats it.
+pub const MODEL_CHANGING: &str = "the space is switching to another embedding model";
 
 /// How long any call may take.
 pub const WAIT_MAX: Duration = Duration::from_secs(60);

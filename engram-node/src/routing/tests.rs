@@ -375,6 +375,7 @@ async fn a_linearizable_read_needs_the_leader() {
 #[tokio::test]
 async fn a_follower_answers_once_it_is_as_far_as_its_leader_says() {
     let query = engram_proto::peer::ReadQuery {
+        model: None,
         query: Some(Query::Get(GetQuery::default())),
     };
     let read = async |rig: &Rig| {

@@ -11,6 +11,9 @@ use engram_proto::peer::{self, TextAnswer, text_query::Query};
 use super::answer::{filter, refuse};
 use super::refusal::Refusal;
 
+/// Bytes of content after which a page of contents to embed takes no further one.
+const UNSTAGED_BYTES_MAX: usize = 1 << 20;
+
 pub(super) fn answer(
     partition: &Partition,
     query: &peer::TextQuery,
@@ -29,6 +32,7 @@ pub(super) fn answer(
             answer.surroundings = found.map_err(refuse)?.iter().map(Into::into).collect();
         }
         Query::Scores(query) => return scores(partition, query, filter.as_ref()),
+        Query::Unstaged(query) => answer.unstaged = Some(unstaged(partition, query)?),
         Query::Cached(query) => {
             let keys = sixteens("keys", &query.keys).map_err(invalid)?;
             let found = partition.cached_vectors(&Vec::from_iter(keys.map(VectorKey)));
@@ -87,6 +91,29 @@ fn scores(
         scored: scored.map_err(refuse)?.into_iter().map(message).collect(),
         ids: ids.iter().map(ToString::to_string).collect(),
         ..TextAnswer::default()
+    })
+}
+
+fn unstaged(
+    partition: &Partition,
+    query: &peer::UnstagedQuery,
+) -> Result<peer::UnstagedAnswer, Refusal> {
+    let after = hashes(&query.after)?.pop();
+    let page = partition
+        .unstaged(after, query.limit as usize, UNSTAGED_BYTES_MAX)
+        .map_err(refuse)?;
+    let bytes = |hash: MemoryHash| Bytes::copy_from_slice(&hash.0);
+    let content = |(hash, content)| peer::UnstagedContent {
+        memory: bytes(hash),
+        content,
+    };
+    Ok(peer::UnstagedAnswer {
+        contents: page.contents.into_iter().map(content).collect(),
+        embeddable: page.embeddable,
+        record_bytes: page.record_bytes,
+        without_content: page.without_content,
+        next: page.next.map(bytes).unwrap_or_default(),
+        staged: partition.staged_vectors().unwrap_or(0),
     })
 }
 

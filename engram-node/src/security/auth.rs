@@ -42,6 +42,7 @@ const METHODS: &[(&str, Role)] = &[
     ("/engram.v1.Text/Search", Role::Read),
     ("/engram.v1.Text/Context", Role::Read),
     ("/engram.v1.Text/IndexKeywords", Role::Admin),
+    ("/engram.v1.Text/Reembed", Role::Admin),
     ("/engram.v1.Edits/Update", Role::Write),
     ("/engram.v1.Edits/ForgetWhere", Role::Write),
     ("/engram.v1.Edits/ForgetAndDetach", Role::Write),

@@ -7,6 +7,7 @@
 
 mod edges;
 mod load;
+mod reembed;
 mod text;
 mod update;
 
@@ -197,6 +198,7 @@ impl From<&PartitionCommand> for wire::PartitionCommand {
             PartitionCommand::Mark { mark } => Command::Mark(wire::Mark { mark: mark.0 }),
             PartitionCommand::Load(load) => Command::Load(load.into()),
             PartitionCommand::Renew => Command::Renew(wire::Renew {}),
+            PartitionCommand::Reembed(reembed) => Command::Reembed(reembed.into()),
             PartitionCommand::Drop => Command::Drop(wire::Drop {}),
         };
         Self {
@@ -228,6 +230,7 @@ impl TryFrom<wire::PartitionCommand> for PartitionCommand {
             },
             Command::Load(load) => Self::Load(load.try_into()?),
             Command::Renew(wire::Renew {}) => Self::Renew,
+            Command::Reembed(reembed) => Self::Reembed(reembed.try_into()?),
             Command::Drop(wire::Drop {}) => Self::Drop,
         })
     }
@@ -900,6 +903,7 @@ impl From<&OpOutcome> for wire::outcome::Outcome {
             OpOutcome::EdgeChanged => Self::EdgeChanged(wire::Nothing {}),
             OpOutcome::NoSuchMemory => Self::NoSuchMemory(wire::Nothing {}),
             OpOutcome::OverLimit => Self::OverLimit(wire::Nothing {}),
+            OpOutcome::ModelChanging => Self::ModelChanging(wire::Nothing {}),
             OpOutcome::EdgesReplaced { removed, skipped } => {
                 Self::EdgesReplaced(wire::EdgesReplaced {
                     removed: *removed,
@@ -936,6 +940,7 @@ impl TryFrom<wire::outcome::Outcome> for OpOutcome {
             Outcome::EdgeChanged(wire::Nothing {}) => Self::EdgeChanged,
             Outcome::NoSuchMemory(wire::Nothing {}) => Self::NoSuchMemory,
             Outcome::OverLimit(wire::Nothing {}) => Self::OverLimit,
+            Outcome::ModelChanging(wire::Nothing {}) => Self::ModelChanging,
             Outcome::EdgesReplaced(wire::EdgesReplaced { removed, skipped }) => {
                 Self::EdgesReplaced { removed, skipped }
             }

@@ -10,6 +10,7 @@ mod model;
 mod overlay;
 mod purges;
 mod recall;
+mod reembed;
 mod replacements;
 mod runs;
 mod snapshots;

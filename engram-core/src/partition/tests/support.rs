@@ -208,6 +208,9 @@ impl Driven {
             self.partition
                 .apply(command, &bytes_of(command), Batch::new())
                 .expect("applies");
+            if matches!(command, PartitionCommand::Reembed(_)) && self.partition.is_retired() {
+                return self.reopen(None);
+            }
         }
     }
 

@@ -178,7 +178,9 @@ impl Services {
         let mut positions = Positions::default();
         let model = &nearest.embedding_model;
         let (vector, without) = match nearest.query {
-            Some(Near::Vector(vector)) => (compared_with(config, vector, model)?, String::new()),
+            Some(Near::Vector(vector)) => {
+                (compared_with(reading.space, vector, model)?, String::new())
+            }
             Some(Near::Like(id)) => (self.vector_of(reading, &id, &mut positions).await?, id),
             None => return Err(nothing_to_be_near_to().into()),
         };
@@ -201,6 +203,8 @@ impl Services {
                     };
                     hits.extend(answer.hits);
                 }
+                // The vector is of no use to any partition that switches, so there is no partial answer.
+                Err(failure) if failure.is_model_changing() => return Err(failure),
                 Err(failure) => {
                     unsearched.push(partition.0);
                     failed.get_or_insert(failure);

@@ -416,4 +416,11 @@ impl v1::text_server::Text for Services {
     ) -> Result<Response<v1::IndexKeywordsResponse>, Status> {
         serve!(self, request, index_keywords)
     }
+
+    async fn reembed(
+        &self,
+        request: Request<v1::ReembedRequest>,
+    ) -> Result<Response<v1::ReembedResponse>, Status> {
+        serve!(self, request, reembed)
+    }
 }

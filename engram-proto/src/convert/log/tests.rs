@@ -4,8 +4,9 @@ use proptest::collection::{btree_map, btree_set, vec};
 use proptest::option;
 use proptest::prelude::*;
 
-use engram_core::command::{Load, LoadId};
+use engram_core::command::{Load, LoadId, Reembed, ReembedPhase, StagedVector};
 use engram_core::storage::{Family, TableName, TableRef};
+use engram_core::text::VectorKey;
 
 use super::*;
 
@@ -271,8 +272,25 @@ fn arb_command() -> impl Strategy<Value = PartitionCommand> {
         1 => any::<u64>().prop_map(|mark| PartitionCommand::Mark { mark: MarkId(mark) }),
         1 => arb_load().prop_map(PartitionCommand::Load),
         1 => Just(PartitionCommand::Renew),
+        1 => arb_reembed().prop_map(PartitionCommand::Reembed),
         1 => Just(PartitionCommand::Drop),
     ]
+}
+
+fn arb_reembed() -> impl Strategy<Value = Reembed> {
+    use ReembedPhase::{Cancelling, Sealed, Staging, Switching};
+    let phase = prop::sample::select(vec![Staging, Sealed, Switching, Cancelling]);
+    let vector = (any::<[u8; 16]>(), vec(-9.0..9.0_f32, 1..4)).prop_map(|(key, components)| {
+        StagedVector::new(VectorKey(key), Embedding::from_log(components).unwrap())
+    });
+    let vectors = btree_map(any::<[u8; 16]>().prop_map(MemoryHash), vector, 0..4);
+    (any::<u64>(), phase, ".{0,6}", 1..9_u32, vectors).prop_map(
+        |(round, phase, model, dimension, vectors)| {
+            let mut command = Reembed::new(round, phase, model, dimension);
+            command.vectors = vectors;
+            command
+        },
+    )
 }
 
 fn arb_load() -> impl Strategy<Value = Load> {
@@ -314,6 +332,7 @@ fn arb_outcome() -> impl Strategy<Value = OpOutcome> {
         }),
         any::<bool>().prop_map(|existed| OpOutcome::Forgotten { existed }),
         Just(OpOutcome::EdgeChanged),
+        Just(OpOutcome::ModelChanging),
         rejection.prop_map(OpOutcome::Rejected),
         any::<bool>().prop_map(|fresh| OpOutcome::Restored { fresh }),
         any::<[u64; 2]>().prop_map(|[memories, edges]| OpOutcome::Loaded { memories, edges }),
