@@ -25,6 +25,7 @@ mod list;
 pub mod memory;
 pub mod output;
 pub mod recall;
+mod reembed;
 mod replace_edges;
 pub mod search;
 pub mod space;

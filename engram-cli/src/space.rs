@@ -1,4 +1,4 @@
-//! `engram space create|list|describe|alter|drop`.
+//! `engram space create|list|describe|alter|reembed|drop`.
 
 use std::time::Duration;
 
@@ -12,6 +12,7 @@ use super::cluster::watch::WaitArgs;
 use super::context::{ClientArgs, parse_half_life};
 use super::failure::{Exit, Failure};
 use super::output::{line, metric_name, partition_json, quantization_name, space_json, table};
+use super::reembed::{self, ReembedArgs};
 use super::text::{escape, shell_word};
 use engram_seams::Seams;
 
@@ -48,6 +49,11 @@ pub enum SpaceCommand {
         #[command(flatten)]
         wait: WaitArgs,
     },
+    /// Change the embedder of a space, or give it one
+    ///
+    /// The cluster embeds every content again in the background, and the old vectors answer until the
+    /// new ones are complete. Ctrl-C only ends the wait. Without options, the command shows the progress.
+    Reembed(ReembedArgs),
     /// Delete a space and all its data
     Drop {
         /// Name of the space
@@ -188,6 +194,9 @@ pub async fn run(
             client_args.output.print(&space_json(&space), || {
                 format!("created space {} ({})", space.name, summary(&space))
             })?;
+        }
+        SpaceCommand::Reembed(args) => {
+            return reembed::run(args, &client, client_args, seams).await;
         }
         SpaceCommand::List => list(&client, client_args).await?,
         SpaceCommand::Describe { name } => {

@@ -35,6 +35,7 @@ mod memories;
 mod pipeline;
 mod placement;
 mod pool;
+mod reembed;
 mod requests;
 mod retry;
 mod routing;

@@ -165,6 +165,16 @@ async fn on_memories(client: &Client, method: &str, json: &Value) -> Result<Valu
                 .await?;
             json!({"memories": all(&answer.memories), "next_page_token": answer.next_page_token})
         }
+        "Text/Reembed" => {
+            let answer = space
+                .reembed(message!(ReembedRequest, json, [embedder, cancel]))
+                .await?;
+            let state = answer
+                .state()
+                .as_str_name()
+                .trim_start_matches("REEMBED_STATE_");
+            json!({"state": state.to_lowercase(), "dimension": answer.dimension})
+        }
         "Lookup/Count" => {
             json!({"count": space.count(message!(CountRequest, json, [filter])).await?.count})
         }

@@ -9,6 +9,7 @@ mod grpc;
 mod http;
 mod listing;
 mod memories;
+mod reembed;
 mod refusals;
 #[path = "../rig/mod.rs"]
 mod rig;
@@ -43,6 +44,7 @@ async fn conforms(door: &Door) {
         filters::every_read_filters_alike,
         filters::forget_by_filter,
         expiry::hidden_then_swept,
+        reembed::refused_change_keeps_the_vectors,
         refusals::bad_input_changes_nothing,
     );
     // By itself: on a cluster it moves replicas, which other spaces share.
