@@ -662,6 +662,9 @@ impl Truth {
                     self.memories.insert(memory.id.to_string());
                 }
                 Op::RestoreMemory(_)
+                | Op::RememberText(..)
+                | Op::RestoreText(..)
+                | Op::IndexText(_)
                 | Op::RestoreEdge(_)
                 | Op::Update(_)
                 | Op::Expire(_)
