@@ -169,11 +169,7 @@ async fn on_memories(client: &Client, method: &str, json: &Value) -> Result<Valu
             let answer = space
                 .reembed(message!(ReembedRequest, json, [embedder, cancel]))
                 .await?;
-            let state = answer
-                .state()
-                .as_str_name()
-                .trim_start_matches("REEMBED_STATE_");
-            json!({"state": state.to_lowercase(), "dimension": answer.dimension})
+            json!({"state": answer.state().as_str_name(), "dimension": answer.dimension})
         }
         "Lookup/Count" => {
             json!({"count": space.count(message!(CountRequest, json, [filter])).await?.count})

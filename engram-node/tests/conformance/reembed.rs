@@ -17,7 +17,7 @@ pub async fn refused_change_keeps_the_vectors(space: Space<'_>) {
     space.refused("Text/Reembed", both, "INVALID_REQUEST").await;
     for request in [json!({"cancel": true}), json!({})] {
         let progress = space.call("Text/Reembed", request).await;
-        assert_eq!(progress["state"], "idle", "{progress}");
+        assert_eq!(progress["state"], "REEMBED_STATE_IDLE", "{progress}");
         assert_eq!(progress["dimension"], 2);
     }
     assert_eq!(space.recall("").await, ids("a"));
