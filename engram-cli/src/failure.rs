@@ -29,7 +29,7 @@ Exit codes:
   2  invalid command line, or an unusable file or directory
   3  no node responded in time, or it is unknown whether the change was applied
   4  request refused (invalid, already exists, not found or not permitted); nothing was changed,
-     except for rows that import --on-error stop had already loaded";
+     except for what import --on-error stop or add had already stored";
 
 /// The code with which a node ends an import or a restore that does not fit into its memory.
 pub(crate) const MEMORY_FULL: &str = "MEMORY_FULL";

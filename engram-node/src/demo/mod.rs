@@ -3,6 +3,7 @@
 //!
 //! Exit code 0 only if everything held: each acknowledged write found again and all replicas equal.
 
+mod question;
 mod sample;
 mod tour;
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use engram_client::{Client, types as v1};
 use engram_core::types::{MemoryId, Metric, SlotRange};
 
-use super::sample;
+use super::{question, sample};
 use crate::harness::ledger::{Audit, Writers};
 use crate::harness::processes::LocalCluster;
 use crate::harness::wait::until;
@@ -72,6 +72,8 @@ impl Tour {
         self.load(&client, directory).await?;
         self.recall(&client).await?;
         self.spread(&client).await?;
+        self.heading("Search: a question in words, whose answer takes two passages")?;
+        Box::pin(question::ask(&client.with_deadline(LIMIT))).await?;
         self.survive(&client, dimension).await?;
         self.verify(&client).await?;
         line(&format!(
@@ -382,7 +384,7 @@ impl Tour {
 
     /// What to try next by hand.
     pub fn further(&self, directory: &Path, keep: bool) -> Result<(), Failure> {
-        let start = sample::START;
+        let (start, places) = (sample::START, question::SPACE);
         let program = std::env::current_exe().unwrap_or_else(|_| "engram".into());
         let preparation = match keep {
             true => format!(
@@ -397,6 +399,7 @@ impl Tour {
         line(&format!(
             "{preparation}\n   \
              engram cluster nodes\n   \
+             engram search {places} \"which tower stands near the mouth of the Arno?\" --explain\n   \
              engram recall {SPACE} --like river.n.09411430\n   \
              engram spread {SPACE} --seed {start} --seed river.n.09411430=0.5 --explain\n   \
              engram neighbors {SPACE} {start}\n   \
@@ -500,14 +503,14 @@ fn report(audit: &Audit) -> Result<(), Failure> {
     )
 }
 
-fn held(condition: bool, otherwise: &str) -> Result<(), Failure> {
+pub(super) fn held(condition: bool, otherwise: &str) -> Result<(), Failure> {
     match condition {
         true => Ok(()),
         false => Err(Failure::new(Exit::Negative, otherwise, "the nodes' logs")),
     }
 }
 
-fn indent(text: &str) -> String {
+pub(super) fn indent(text: &str) -> String {
     text.lines()
         .map(|line| format!("   {line}").trim_end().to_owned())
         .collect::<Vec<_>>()

@@ -356,7 +356,8 @@ impl LocalCluster {
         node.arguments(&mut command, join);
         command.args(&self.options).args(&node.options);
         for (name, _) in std::env::vars_os() {
-            if name.to_string_lossy().starts_with("ENGRAM_") {
+            let text = name.to_string_lossy();
+            if text.starts_with("ENGRAM_") && !text.starts_with("ENGRAM_MODEL_") {
                 command.env_remove(name);
             }
         }
