@@ -524,6 +524,11 @@ pub const REGISTRY: &[Bug] = &[
         "spread against the oracle: activation from nowhere",
     ),
     bug(
+        "staged-vector-outlives-content",
+        "a change of model keeps the vector that it staged for a content that was replaced since",
+        "text is indexed and embedded",
+    ),
+    bug(
         "stamps-begin-anew",
         "a node that starts forgets how late its last stamps were",
         "progress is monotone: stamps that go back with the clock",
@@ -532,11 +537,6 @@ pub const REGISTRY: &[Bug] = &[
         "stopped-leader-believed",
         "who rests is content that the leader's node lives, whatever became of its replicas",
         "who rests has a leader",
-    ),
-    bug(
-        "staged-vector-outlives-content",
-        "a change of model keeps the vector that it staged for a content that was replaced since",
-        "text is indexed and embedded",
     ),
     bug(
         "text-index-keeps-old-terms",
@@ -607,6 +607,11 @@ pub const REGISTRY: &[Bug] = &[
         "window-sealed-late-on-replay",
         "rebuilding the index after a restart seals its windows one command late",
         "equal topology digests",
+    ),
+    bug(
+        "write-model-unchecked",
+        "a partition that has switched takes the vectors of the model before",
+        "text is indexed and embedded",
     ),
 ];
 

@@ -14,6 +14,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 
 use crate::edit::{Edit, EditAnswer};
+use crate::text::{TextAnswer, TextCall};
 
 /// A simulated client, from 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -122,6 +123,7 @@ pub enum Op {
         exclusive: bool,
     },
     Edit(Edit),
+    Text(TextCall),
     DropSpace,
     DescribeSpace,
     /// One partition of a space.
@@ -180,6 +182,7 @@ impl Op {
             Self::Restore { .. } => "restore",
             Self::Export => "export",
             Self::Edit(edit) => edit.call.kind(),
+            Self::Text(call) => call.kind(),
             Self::CreateSpace { .. } => "create-space",
             Self::DropSpace => "drop-space",
             Self::DescribeSpace => "describe-space",
@@ -192,6 +195,9 @@ impl Op {
     pub fn is_read(&self) -> bool {
         if let Self::Edit(edit) = self {
             return edit.call.level().is_some();
+        }
+        if let Self::Text(call) = self {
+            return call.is_read();
         }
         matches!(
             self,
@@ -308,6 +314,7 @@ pub enum Answer {
     },
     Exported(Contents),
     Edit(EditAnswer),
+    Text(TextAnswer),
     Space {
         id: u64,
     },

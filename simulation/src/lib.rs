@@ -32,6 +32,7 @@ pub mod replicas;
 pub mod run;
 pub mod shrink;
 pub mod swarm;
+pub mod text;
 pub mod thread;
 mod wal;
 pub mod workload;

@@ -353,7 +353,7 @@ impl Fault {
 }
 
 impl WorkloadKind {
-    pub const ALL: [Self; 11] = [
+    pub const ALL: [Self; 12] = [
         Self::Register,
         Self::Set,
         Self::Counter,
@@ -365,6 +365,7 @@ impl WorkloadKind {
         Self::Walk,
         Self::Load,
         Self::Edits,
+        Self::Text,
     ];
 
     /// A stable name, for tables and the command line.
@@ -382,6 +383,7 @@ impl WorkloadKind {
             Self::Walk => "walk",
             Self::Load => "load",
             Self::Edits => "edits",
+            Self::Text => "text",
         }
     }
 }
@@ -424,4 +426,6 @@ pub enum WorkloadKind {
     Load,
     /// Updates, expiry, listing, counting and forgetting by filter, against a sequential model.
     Edits,
+    /// Notes, documents and searches, while the space gets a keyword index and changes its model.
+    Text,
 }

@@ -487,6 +487,7 @@ impl Run {
                 complaints.push("the upgrade is not finished".to_owned());
             }
             complaints.extend(self.world.altered_spaces());
+            complaints.extend(self.world.reembeddings());
             if self.world.client_tasks() > 0 {
                 complaints.push("clients still wait for answers".into());
             }

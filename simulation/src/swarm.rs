@@ -16,6 +16,7 @@ use crate::plan::{
     CutOff, DiskPlan, Fault, FaultEvent, Host, NetworkPlan, NodePlan, Plan, SpacePlan,
     WorkloadKind, WorkloadPlan,
 };
+use crate::workload::EMBEDDED_DIMENSION;
 
 /// What a run needs at least to count (see [`crate::run`]).
 pub const SAFETY_MIN: Duration = Duration::from_secs(60);
@@ -37,7 +38,8 @@ const LATER_WORKLOADS: [WorkloadKind; 2] = [WorkloadKind::Backup, WorkloadKind::
 /// Share of seeds that have each of them, and in which a node leaves.
 const LATER_SHARE: f64 = 0.3;
 /// Workloads that come beside the others.
-const EXTRA_WORKLOADS: [WorkloadKind; 2] = [WorkloadKind::Load, WorkloadKind::Edits];
+const EXTRA_WORKLOADS: [WorkloadKind; 3] =
+    [WorkloadKind::Load, WorkloadKind::Edits, WorkloadKind::Text];
 /// Nodes that stay when one leaves.
 pub const STAYING_MIN: usize = 3;
 /// How long before that a new node joins where there would be too few.
@@ -74,6 +76,8 @@ const UPGRADES: f64 = 0.15;
 const GOES_BACK: f64 = 0.85;
 /// Share of the seeds that have the edits workload beside their others.
 const EDITS: f64 = 0.25;
+/// Share of the seeds that have the text workload beside their others.
+const TEXTS: f64 = 0.25;
 /// Share of the seeds with four nodes that stay as they are, in which a voter of the cluster map is replaced.
 const SUCCESSIONS: f64 = 0.5;
 /// Share of the seeds that end with a drained node.
@@ -179,6 +183,7 @@ pub fn plan(seed: u64) -> Plan {
     }
     plan.options.zones = generator(b"zones", seed).random_range(1..=3);
     add_edits(&mut generator(b"edits", seed), &mut plan);
+    add_text(&mut generator(b"text", seed), &mut plan);
     plan
 }
 
@@ -198,6 +203,28 @@ fn add_edits(rng: &mut StdRng, plan: &mut Plan) {
     plan.spaces.push(SpacePlan {
         replicas: REPLICAS as u32,
         ..draw_space(rng, WorkloadKind::Edits, plan.nodes)
+    });
+}
+
+fn add_text(rng: &mut StdRng, plan: &mut Plan) {
+    if !rng.random_bool(TEXTS) {
+        return;
+    }
+    let operations = rng.random_range(50..=70);
+    plan.workloads.push(WorkloadPlan {
+        kind: WorkloadKind::Text,
+        clients: 3,
+        operations,
+        every: plan.safety / operations,
+        local_percent: 0,
+    });
+    // Release 0.1 creates no space with an embedder. Both dimensions give the cosine metric.
+    let is_upgraded = |event: &FaultEvent| matches!(event.fault, Fault::Upgrade { .. });
+    let has_embedder = rng.random_bool(0.5) && !plan.faults.iter().any(is_upgraded);
+    plan.spaces.push(SpacePlan {
+        replicas: REPLICAS as u32,
+        dimension: if has_embedder { EMBEDDED_DIMENSION } else { 5 },
+        ..draw_space(rng, WorkloadKind::Text, plan.nodes)
     });
 }
 

@@ -139,7 +139,7 @@ fn is_for_other_model(op: &Op, model: &str) -> bool {
     let lacks_vector =
         |memory: &Remember| !is_blank(&memory.content) && !memory.labels.contains(NAME_LABEL);
     match (op.embedding_model(), op) {
-        (Some(named), _) => named != model,
+        (Some(named), _) => named != model && !planted!("write-model-unchecked"),
         (None, Op::Remember(memory) | Op::RememberText(memory, _)) => lacks_vector(memory),
         (
             None,

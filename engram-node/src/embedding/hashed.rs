@@ -8,8 +8,8 @@ use super::{Chunk, EmbedError, Embedded, Embedders, Format, Model, Purpose};
 
 const DIMENSION_MAX: u32 = 4_096;
 
-/// Embeds a text as the bag of its hashed words. The name `hashed-N` gives N dimensions. A token is
-/// a run of characters between white space.
+/// Embeds a text as the bag of its hashed words. The name `hashed-N` gives N dimensions, and
+/// `hashed-N@S` is another model, whose components are shifted by S. A token is a run of characters between white space.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Hashed;
 
@@ -21,7 +21,10 @@ impl Hashed {
 #[async_trait]
 impl Embedders for Hashed {
     async fn model(&self, name: &str) -> Result<Model, EmbedError> {
-        let dimension = name.strip_prefix("hashed-").and_then(|it| it.parse().ok());
+        let dimension = shifted(name)
+            .0
+            .strip_prefix("hashed-")
+            .and_then(|it| it.parse().ok());
         let dimension = dimension.filter(|it| (1..=DIMENSION_MAX).contains(it));
         Ok(Model {
             identity: name.to_owned(),
@@ -40,7 +43,7 @@ impl Embedders for Hashed {
         let model = self.model(name).await?;
         model.check_identity(name, identity)?;
         let embed = |text: &String| Embedded {
-            vector: bag_of_words(text, model.dimension as usize),
+            vector: bag_of_words(text, model.dimension as usize, shifted(name).1),
             truncated: count(text) > Self::TOKENS_MAX,
         };
         Ok(texts.iter().map(embed).collect())
@@ -87,6 +90,14 @@ impl Embedders for Hashed {
     }
 }
 
+/// The name without its shift, and the shift.
+fn shifted(name: &str) -> (&str, usize) {
+    let parts = name.split_once('@');
+    parts
+        .and_then(|(base, shift)| Some((base, shift.parse().ok()?)))
+        .unwrap_or((name, 0))
+}
+
 fn count(text: &str) -> usize {
     text.split_whitespace().count()
 }
@@ -100,7 +111,7 @@ fn prefix(text: &str, tokens: usize) -> &str {
 }
 
 /// Of unit length, also for a text without words.
-fn bag_of_words(text: &str, dimension: usize) -> Vec<f32> {
+fn bag_of_words(text: &str, dimension: usize, shift: usize) -> Vec<f32> {
     let mut vector = vec![0.0_f32; dimension];
     let words = prefix(text, Hashed::TOKENS_MAX).split(|c: char| !c.is_alphanumeric());
     for word in words.filter(|word| !word.is_empty()) {
@@ -110,6 +121,7 @@ fn bag_of_words(text: &str, dimension: usize) -> Vec<f32> {
     if vector.iter().all(|value| *value == 0.0) {
         vector[0] = 1.0;
     }
+    vector.rotate_right(shift % dimension);
     let length = vector.iter().map(|value| value * value).sum::<f32>().sqrt();
     vector.iter().map(|value| value / length).collect()
 }

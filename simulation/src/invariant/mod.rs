@@ -36,6 +36,7 @@ mod seen;
 mod session;
 mod spaces;
 mod spread;
+mod text;
 mod undamaged;
 mod upgrades;
 mod votes;
@@ -179,7 +180,7 @@ impl Ended<'_> {
 
 type Judge = fn(&Ended<'_>, &mut Findings<'_>);
 
-const JUDGES: [(&str, Judge); 13] = [
+const JUDGES: [(&str, Judge); 14] = [
     ("acknowledged writes are kept", acknowledged::judge),
     ("nothing is applied twice", exactly_once::judge),
     ("linearizable reads", linearizable::judge),
@@ -193,6 +194,7 @@ const JUDGES: [(&str, Judge); 13] = [
     ("bulk loads are whole", loads::judge),
     ("memories keep their birth", births::judge),
     ("edits agree with a model", edits::judge),
+    ("text is indexed and embedded", text::judge),
 ];
 
 /// Judges the history of a run that is over.

@@ -2,6 +2,7 @@
 
 mod copies;
 mod edits;
+mod text;
 mod walks;
 
 use std::collections::BTreeMap;

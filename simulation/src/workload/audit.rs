@@ -12,6 +12,7 @@ use super::{Actor, Remember, spread};
 use crate::history::{Level, Op, Record};
 use crate::invariant::acknowledged::dropped_spaces;
 use crate::plan::{SpacePlan, WorkloadKind};
+use crate::text::TextCall;
 
 /// Attempts at each question before the cluster counts as unavailable.
 const ATTEMPTS: u32 = 5;
@@ -55,6 +56,10 @@ pub enum Question {
     List {
         space: String,
         owner: u64,
+    },
+    /// The space of the text workload.
+    Survey {
+        space: String,
     },
 }
 
@@ -143,6 +148,12 @@ pub fn questions(records: &[Record], spaces: &[SpacePlan]) -> Vec<Question> {
         questions.extend(sources.iter().map(of));
     }
     for space in spaces {
+        // Its dimension may have changed.
+        if space.name == WorkloadKind::Text.name() {
+            let space = space.name.clone();
+            questions.push(Question::Survey { space });
+            continue;
+        }
         questions.extend((0..QUERIES).map(|_| Question::Recall {
             space: space.name.clone(),
             dimension: space.dimension,
@@ -242,6 +253,7 @@ async fn ask_once(actor: &mut Actor, question: &Question) -> bool {
         }
         Question::Export { space } => actor.export(space).await,
         Question::List { space, owner } => actor.list_batch(space, *owner).await,
+        Question::Survey { space } => actor.text(space, TextCall::Survey).await,
         Question::Describe { space } => {
             // That it is gone is an answer too.
             actor.describe_space(space).await;

@@ -19,12 +19,14 @@ mod register;
 mod set;
 mod spaces;
 mod spread;
+mod text;
 mod trappings;
 mod walk;
 
 use actor::ONE;
 pub use actor::{Actor, Remember, Shared};
 pub use prepare::{prepare, request_of};
+pub use text::EMBEDDED_DIMENSION;
 pub use trappings::passes;
 
 use std::sync::Arc;
@@ -65,6 +67,7 @@ pub async fn run(mut actor: Actor, task: Task, stop: Arc<AtomicBool>) {
             WorkloadKind::Backup => backup::turn(&mut actor, &mut operator, &task, turn).await,
             WorkloadKind::Walk => walk::turn(&mut actor, &task).await,
             WorkloadKind::Edits => edits::turn(&mut actor, &mut batch, &task).await,
+            WorkloadKind::Text => text::turn(&mut actor, &task, turn).await,
             WorkloadKind::Load => load::turn(&mut actor, &task, turn).await,
         }
     }

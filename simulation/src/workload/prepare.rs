@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use engram_client::types as v1;
 
-use super::{Actor, ONE, Remember, backup, counter, edges, set, spread, walk};
+use super::{Actor, ONE, Remember, backup, counter, edges, set, spread, text, walk};
 use crate::invariant::{confidence, metric_of};
 use crate::plan::{SpacePlan, WorkloadKind};
 
@@ -21,6 +21,8 @@ pub fn request_of(space: &SpacePlan) -> v1::CreateSpaceRequest {
     let fades = space.dimension.is_multiple_of(2);
     // There, no replica's word alone is enough.
     let by_majority = space.name == WorkloadKind::Counter.name();
+    let embeds =
+        space.name == WorkloadKind::Text.name() && space.dimension == text::EMBEDDED_DIMENSION;
     v1::CreateSpaceRequest {
         name: space.name.clone(),
         dimension: space.dimension,
@@ -32,6 +34,7 @@ pub fn request_of(space: &SpacePlan) -> v1::CreateSpaceRequest {
             true => v1::LocalFallback::Refused.into(),
             false => v1::LocalFallback::Unspecified.into(),
         },
+        embedder: if embeds { text::EMBEDDERS[0] } else { "" }.to_owned(),
         if_not_exists: true,
         ..Default::default()
     }
@@ -56,6 +59,7 @@ pub async fn prepare(mut actor: Actor, kind: WorkloadKind, share: (usize, usize)
         | WorkloadKind::Recall
         | WorkloadKind::Spaces
         | WorkloadKind::Edits
+        | WorkloadKind::Text
         | WorkloadKind::Load => Vec::new(),
     };
     for id in ids.into_iter().skip(place).step_by(clients) {

@@ -70,6 +70,16 @@ impl World {
         altered.collect()
     }
 
+    /// Complaints about changes of model that are not over.
+    #[must_use]
+    pub fn reembeddings(&self) -> Vec<String> {
+        let map = self.newest_map();
+        let spaces = map.iter().flat_map(|map| map.spaces.values());
+        let jobs = spaces.filter_map(|space| Some((&space.config.name, space.reembedding()?)));
+        jobs.map(|(name, job)| format!("{name} is still changing its model: {job:?}"))
+            .collect()
+    }
+
     /// What the nodes have on their disks, where all of it can be read.
     #[must_use]
     pub fn disks(&self) -> Vec<DiskObservation> {
