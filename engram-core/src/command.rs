@@ -469,7 +469,8 @@ pub struct Detach {
     pub slot: HashSlot,
     /// Hashes, so that a purged id is not written to the logs of other partitions.
     pub targets: BTreeSet<MemoryHash>,
-    /// What is removed is to leave the log and the snapshots, too.
+    /// What is removed is to leave the log and the snapshots, too. Without targets, whatever the
+    /// partition has forgotten is.
     pub purge: bool,
 }
 

@@ -228,7 +228,9 @@ async fn compare(
     let moved = stored.avoid_taken_ids(space, &mut found.inputs).await?;
     if moved > 0 {
         let count = counted(moved, "file takes", "files take");
-        let warning = format!("{count} the id of a file that no longer exists at its old path");
+        let warning = format!(
+            "{count} the id of a file that no longer exists at its old path; files that were deleted or changed during the move keep their old documents until you forget them"
+        );
         summary.warnings.push(warning);
     }
     let replaced = stored

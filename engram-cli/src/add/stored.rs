@@ -25,6 +25,8 @@ struct StoredDocument {
     origin: String,
     directory: Option<String>,
     is_record: bool,
+    /// The first chunk without its title. Read only to decide whether a file has moved.
+    beginning: String,
 }
 
 /// The documents whose origin is one of the roots or beneath one, by id.
@@ -68,7 +70,7 @@ impl Stored {
     }
 
     /// Gives a new file its absolute path as its id if another memory has the short one, unless that
-    /// came from a file that no longer exists. Returns how many files replace such a document.
+    /// came from a file that no longer exists and began with the same text. Returns how many files replace such a document.
     pub async fn avoid_taken_ids(
         &self,
         space: &SpaceClient,
@@ -84,7 +86,7 @@ impl Stored {
         for input in new {
             match taken.get(&input.id) {
                 None => {}
-                Some(Some(stored)) if !stored.is_record && is_gone(&stored.origin) => moved += 1,
+                Some(Some(stored)) if stored.has_moved_to(input) => moved += 1,
                 Some(_) => input.id.clone_from(&input.origin),
             }
         }
@@ -140,6 +142,17 @@ impl Stored {
     }
 }
 
+impl StoredDocument {
+    /// A missing file alone proves nothing: it may be on another machine, or have been temporary.
+    fn has_moved_to(&self, input: &mut Input) -> bool {
+        let first = |input: &mut Input| input.documents(false).ok()?.next().ok()?;
+        let begins_alike = |text: &str| text.trim_start().starts_with(&self.beginning);
+        !self.is_record
+            && is_gone(&self.origin)
+            && first(input).is_some_and(|(document, _)| begins_alike(&document.text))
+    }
+}
+
 /// Whether it is certain that there is no such file.
 fn is_gone(origin: &str) -> bool {
     match Path::new(origin).symlink_metadata() {
@@ -163,11 +176,23 @@ async fn origins(
             ..Default::default()
         };
         for memory in space.get_with(request).await?.memories {
-            let document = document_of(&memory).map(|(_, document)| document);
+            let document = document_of(&memory).map(|(_, document)| StoredDocument {
+                beginning: without_title(&memory).trim().to_owned(),
+                ..document
+            });
             found.insert(memory.id, document);
         }
     }
     Ok(found)
+}
+
+fn without_title(chunk: &v1::Memory) -> &str {
+    let properties = chunk.json_properties();
+    let title = properties
+        .get(PROPERTY)
+        .and_then(|marks| marks["title"].as_str());
+    let text = title.and_then(|title| chunk.content.strip_prefix(title)?.strip_prefix('\n'));
+    text.unwrap_or(&chunk.content)
 }
 
 fn document_of(chunk: &v1::Memory) -> Option<(String, StoredDocument)> {
@@ -177,6 +202,7 @@ fn document_of(chunk: &v1::Memory) -> Option<(String, StoredDocument)> {
         origin: marks[ORIGIN].as_str().unwrap_or_default().to_owned(),
         directory: directory.and_then(|it| it.as_str()).map(str::to_owned),
         is_record: marks[SINGLE_HIT] == true,
+        beginning: String::new(),
     };
     Some((marks[DOCUMENT].as_str()?.to_owned(), document))
 }

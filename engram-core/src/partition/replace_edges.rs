@@ -86,7 +86,7 @@ impl Step<'_> {
             self.clear_edge(key)?;
         }
         // Earlier entries of this log hold the target's id and the edges' properties.
-        if detach.purge && !found.is_empty() {
+        if detach.purge && (!found.is_empty() || detach.targets.is_empty()) {
             self.purge();
         }
         let removed = found.len() as u64;

@@ -8,6 +8,7 @@ use engram_proto::v1;
 use super::Services;
 use super::failure::Failure;
 use super::input;
+use super::names::without_names;
 use super::reads::{Reading, unfit};
 use super::token::{Freshness, Positions};
 use crate::routing::Deadline;
@@ -27,10 +28,21 @@ impl Services {
             freshness: &freshness,
             deadline,
         };
-        let filter = request.filter;
+        let (filter, mut positions) = (without_names(&space, request.filter), Positions::default());
+        let mut total = self.count_matches(&reading, filter, &mut positions).await?;
+        total.token = Some(positions.token());
+        Ok(total)
+    }
+
+    pub(super) async fn count_matches(
+        &self,
+        reading: &Reading<'_>,
+        filter: String,
+        positions: &mut Positions,
+    ) -> Result<v1::CountResponse, Failure> {
         let query = Query::Count(CountQuery { filter });
-        let (mut total, mut positions) = (v1::CountResponse::default(), Positions::default());
-        for (partition, read) in self.ask_all(&reading, &query).await {
+        let mut total = v1::CountResponse::default();
+        for (partition, read) in self.ask_all(reading, &query).await {
             let read = read?;
             positions.note(partition, &read.position);
             let Answer::Count(answer) = read.answer else {
@@ -39,7 +51,6 @@ impl Services {
             total.count += answer.count;
             total.scanned += answer.scanned;
         }
-        total.token = Some(positions.token());
         Ok(total)
     }
 }

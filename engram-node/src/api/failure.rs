@@ -38,6 +38,10 @@ pub enum Failure {
     NoKeywordIndex { name: String },
     #[error("space {name:?} has no embedder, so a search by meaning needs the question's vector")]
     NoEmbedder { name: String },
+    #[error(
+        "document {document:?} has several chunks, and this write would change only one of them"
+    )]
+    ChunkedDocument { document: String },
     #[error("the keyword index is still being built: {pending} memories are left")]
     IndexBuilding { pending: u64 },
     #[error(

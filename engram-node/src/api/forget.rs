@@ -155,6 +155,9 @@ impl Services {
             return Ok(None);
         }
         let detached = self.detach(detaching, &mut positions).await?;
+        if space.text.is_some() {
+            Box::pin(self.forget_derived(&reading, &forget, (&[], true), &mut positions)).await?;
+        }
         if detached == 0 {
             return Ok(None);
         }

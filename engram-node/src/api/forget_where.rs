@@ -18,6 +18,7 @@ use super::detach::Detaching;
 use super::failure::{Failure, InputError};
 use super::input;
 use super::list::PageQuery;
+use super::names::without_names;
 use super::reads::Reading;
 use super::token::{Freshness, Positions};
 use super::writes::{home_of, write_of};
@@ -44,7 +45,12 @@ impl Services {
         input::filter(&request.filter)?;
         let space = self.space(&request.space, deadline).await?;
         let detach = self.detaches(request.detach, request.purge)?;
-        let request = v1::ForgetWhereRequest { detach, ..request };
+        let filter = without_names(&space, request.filter);
+        let request = v1::ForgetWhereRequest {
+            detach,
+            filter,
+            ..request
+        };
         let reading = Reading {
             space: &space,
             freshness: &Freshness::Linearizable,
@@ -110,6 +116,10 @@ impl Services {
             .await?;
             query.after = page.next;
             if page.next.is_none() && !std::mem::take(&mut progress.missed) {
+                if request.purge && reading.space.text.is_some() {
+                    // Chunks and names that were removed earlier may have been on any partition.
+                    self.detach_listed(reading, request, &[], progress).await?;
+                }
                 return Ok(true);
             }
         }

@@ -14,6 +14,7 @@ use prost::Message as _;
 use super::Services;
 use super::failure::{Failure, InputError};
 use super::input;
+use super::names::without_names;
 use super::reads::{Reading, unfit};
 use super::token::{Freshness, Positions};
 use crate::routing::Deadline;
@@ -46,17 +47,18 @@ impl Services {
     ) -> Result<v1::ListResponse, Failure> {
         input::at_most("limit", "memories", request.limit as usize, LIST_LIMIT_MAX)?;
         input::filter(&request.filter)?;
+        let after = after_of(&request.page_token)?;
+        let freshness = Freshness::of(request.consistency, request.token)?;
+        let space = self.space_for(&request.space, &freshness, deadline).await?;
         let query = PageQuery {
-            filter: &request.filter,
-            after: after_of(&request.page_token)?,
+            filter: &without_names(&space, request.filter),
+            after,
             limit: match request.limit {
                 0 => LIST_LIMIT_DEFAULT,
                 limit => limit as usize,
             },
             with_embedding: request.with_embedding,
         };
-        let freshness = Freshness::of(request.consistency, request.token)?;
-        let space = self.space_for(&request.space, &freshness, deadline).await?;
         let reading = Reading {
             space: &space,
             freshness: &freshness,

@@ -15,6 +15,7 @@ use super::input;
 use super::reads::Reading;
 use super::text_writes::no_text;
 use super::token::Positions;
+use crate::control::SpaceRecord;
 
 /// Vertices whose associations one query reads, so that its answer fits a message.
 const VERTICES_PER_QUERY_MAX: usize = 128;
@@ -105,6 +106,17 @@ impl Services {
             }
         }
         Ok(unused)
+    }
+}
+
+/// Names stay out of listings, counts and removals by filter, unless the filter has their label.
+pub(super) fn without_names(space: &SpaceRecord, filter: String) -> String {
+    if space.text.is_none() || filter.contains(NAME_LABEL) {
+        return filter;
+    }
+    match filter.as_str() {
+        "" => format!("not label = {NAME_LABEL:?}"),
+        filter => format!("not label = {NAME_LABEL:?} and ({filter})"),
     }
 }
 

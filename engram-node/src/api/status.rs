@@ -140,6 +140,11 @@ fn judge(failure: &Failure) -> Verdict {
             "NO_EMBEDDER",
             "search with --mode keyword, or run: engram space reembed SPACE --embedder builtin",
         ),
+        Failure::ChunkedDocument { .. } => refused(
+            Code::FailedPrecondition,
+            "CHUNKED_DOCUMENT",
+            "add the document again with engram add, or forget it first",
+        ),
         Failure::IndexBuilding { .. } => passing(
             Code::Unavailable,
             "INDEX_BUILDING",

@@ -23,7 +23,10 @@ impl Services {
         let space = self.space(&request.space, deadline).await?;
         let requester = self.requester(request.request.take().as_ref())?;
         let id = request.id.clone();
-        let op = Op::Update(update_of(&space.config, request)?);
+        let update = update_of(&space.config, request)?;
+        self.refuse_partial_write(&space, (&id, update.content.is_some()), deadline)
+            .await?;
+        let op = Op::Update(update);
         let (op, truncated) = self.prepare_one(&space, op, deadline).await?;
         match self.write_one(&space, requester, op, deadline).await? {
             (OpOutcome::Remembered { version, .. }, token) => Ok(v1::UpdateResponse {

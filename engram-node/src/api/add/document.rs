@@ -8,7 +8,7 @@ use engram_core::limits::{LABELS_MAX, MEMORY_ID_BYTES_MAX};
 use engram_core::text::document::{DOCUMENT, PROPERTY, SINGLE_HIT};
 use engram_core::text::{self, NAME_LABEL};
 use engram_core::types::{
-    MemoryId, Relation, Unit, Value, Values, check_parts_with_values, set_property,
+    MemoryId, Relation, Unit, Value, Values, check_parts_with_values, set_property, values_bytes,
 };
 use engram_proto::convert::{DecodeError, values_from_api};
 use engram_proto::v1;
@@ -25,13 +25,20 @@ const DOCUMENT_BYTES_MAX: usize = 8 << 20;
 const TITLE_BYTES_MAX: usize = 1_024;
 /// Entities of a document, and its triples.
 const ENTITIES_MAX: usize = 256;
+/// Bytes of a document's labels and properties, times the chunks that each get a copy.
+pub(super) const COPIED_PROPERTIES_BYTES_MAX: usize = 16 << 20;
+/// Chunks of a document that are linked to its title and its entities. With more, a long document would
+/// turn those names into hubs, which a search does not follow.
+const TITLED_CHUNKS_MAX: usize = 8;
 
 /// The `source` of the associations that `add` writes, and replaces.
 const LINK_SOURCE: &str = "engram.add";
 /// The field of a chunk's property that changes whenever the chunk would be written differently.
 pub(super) const CHUNK_DIGEST: &str = "digest";
 /// The field that the first chunk gets last: the digest of the document that is stored completely.
-pub(super) const COMPLETE: &str = "complete";
+const COMPLETE: &str = "complete";
+/// The field of the first chunk with the digest of its content, which an update may change.
+const CONTENT_DIGEST: &str = "content";
 /// The field of the first chunk with the number of chunks.
 pub(super) const CHUNKS: &str = "chunks";
 
@@ -146,6 +153,13 @@ impl Document {
         }
         let mut seen = BTreeSet::new();
         parts.retain(|part| seen.insert(blake3::hash(part.text.as_bytes()).as_bytes().to_owned()));
+        let what = "the labels and properties of all chunks of a document";
+        input::at_most(
+            what,
+            "bytes",
+            self.copied_bytes(parts.len()),
+            COPIED_PROPERTIES_BYTES_MAX,
+        )?;
         let id = |(place, part): (usize, &Chunk)| match place {
             0 => Ok(self.id.clone()),
             _ => input::memory_id(
@@ -163,7 +177,7 @@ impl Document {
             true => part.text.clone(),
             false => text::titled(&self.title, &part.text),
         };
-        let mut edges = self.name_links(part);
+        let mut edges = self.name_links(place, part);
         let names = edges.iter().map(|edge| edge.to.clone()).collect();
         if self.has_links {
             let next = ids.get(place + 1).map(|next| (next, text::next_link()));
@@ -172,6 +186,9 @@ impl Document {
             edges.extend(links.map(|(to, (relation, weight))| edge(to.clone(), relation, weight)));
         }
         let mut marks = self.marks(place, part);
+        if place == 0 {
+            marks.insert(CONTENT_DIGEST.into(), Value::Text(digest(&content)));
+        }
         let links = Vec::from_iter(edges.iter().map(|it| (&it.to, &it.relation, it.weight)));
         let digest = digest(&(&content, &self.labels, &self.properties, &marks, links));
         marks.insert(CHUNK_DIGEST.into(), Value::Text(digest.clone()));
@@ -185,14 +202,14 @@ impl Document {
         }
     }
 
-    fn name_links(&self, part: &Chunk) -> Vec<OutEdge> {
-        let links = match (
-            self.has_links,
-            self.entities.is_empty() && self.triples.is_empty(),
-        ) {
-            (false, _) => Vec::new(),
-            (true, true) => text::links(&self.title, &part.text),
-            (true, false) => text::supplied_links(&self.title, &self.entities, &self.triples),
+    fn name_links(&self, place: usize, part: &Chunk) -> Vec<OutEdge> {
+        let is_supplied = !self.entities.is_empty() || !self.triples.is_empty();
+        let links = match (is_supplied, place < TITLED_CHUNKS_MAX) {
+            _ if !self.has_links => Vec::new(),
+            (true, true) => text::supplied_links(&self.title, &self.entities, &self.triples),
+            (true, false) => Vec::new(),
+            (false, true) => text::links(&self.title, &part.text),
+            (false, false) => text::links("", &part.text),
         };
         let links = links.into_iter();
         links
@@ -218,6 +235,22 @@ impl Document {
                 .then(|| (SINGLE_HIT.into(), Value::Boolean(true))),
         );
         marks
+    }
+
+    pub fn copied_bytes(&self, chunks: usize) -> usize {
+        let labels: usize = self.labels.iter().map(String::len).sum();
+        chunks * (labels + values_bytes(&self.properties))
+    }
+
+    /// The number of chunks, if the stored first chunk says that this very document was completed.
+    pub fn completed_chunks(&self, first: &v1::Memory) -> Option<u64> {
+        let has = |field, digest| mark(first, field) == Some(Value::Text(digest));
+        let is_same =
+            has(COMPLETE, self.digest.clone()) && has(CONTENT_DIGEST, digest(&first.content));
+        match mark(first, CHUNKS) {
+            Some(Value::Integer(chunks)) if is_same => chunks.try_into().ok(),
+            _ => None,
+        }
     }
 
     /// The marks of the first chunk once all of the document is stored.

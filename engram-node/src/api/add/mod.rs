@@ -4,6 +4,7 @@
 //! state: what is stored says what is left to do, so any repetition finishes the work.
 
 mod document;
+mod guard;
 mod store;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,7 +15,7 @@ use engram_core::types::{MemoryId, Value, Values};
 use engram_proto::v1;
 
 pub(super) use self::document::chunks_of;
-use self::document::{CHUNK_DIGEST, CHUNKS, COMPLETE, Document, PlannedChunk, mark};
+use self::document::{CHUNK_DIGEST, COPIED_PROPERTIES_BYTES_MAX, Document, PlannedChunk, mark};
 use super::Services;
 use super::failure::{Failure, InputError};
 use super::input;
@@ -65,6 +66,8 @@ struct Plan {
     /// The memories of the `writes` of all changes, in order. Time may run out before the last.
     embedded: Vec<Op>,
     waiting: Vec<Op>,
+    /// Of the labels and properties of all chunks.
+    property_bytes: usize,
 }
 
 impl Services {
@@ -125,22 +128,29 @@ impl Services {
         let mut changed = Vec::new();
         for (place, document) in documents.into_iter().enumerate() {
             let first = stored.get(document.id.as_str());
-            let added = report(&document, first);
-            if !added.unchanged {
-                changed.push((place, document, first.is_some()));
+            let chunks = self
+                .intact_chunks(reading, &document, first, positions)
+                .await?;
+            response.documents.push(v1::AddedDocument {
+                id: document.id.to_string(),
+                done: chunks.is_some(),
+                unchanged: chunks.is_some(),
+                chunks: chunks.unwrap_or(0) as u32,
+            });
+            if chunks.is_none() {
+                changed.push((place, document));
             }
-            response.documents.push(added);
         }
         let (mut plan, mut round, mut changed) =
             (Plan::default(), ROUND_CHUNKS, changed.into_iter());
         loop {
             let began = seams.clock.monotonic();
             while plan.waiting.len() < round
-                && let Some((place, document, exists)) = changed.next()
+                && plan.property_bytes < COPIED_PROPERTIES_BYTES_MAX
+                && let Some(document) = changed.next()
             {
-                let change = self
-                    .change(reading, (place, document), exists, positions)
-                    .await?;
+                let change = self.change(reading, document, positions).await?;
+                plan.property_bytes += change.document.copied_bytes(change.chunks);
                 for chunk in &change.writes {
                     plan.waiting
                         .push(change.document.remember(chunk, change.marks(chunk))?);
@@ -167,12 +177,30 @@ impl Services {
         }
     }
 
+    /// The number of the document's chunks, if all of them are stored as it is given.
+    async fn intact_chunks(
+        &self,
+        reading: &Reading<'_>,
+        document: &Document,
+        first: Option<&v1::Memory>,
+        positions: &mut Positions,
+    ) -> Result<Option<u64>, Failure> {
+        match first.and_then(|first| document.completed_chunks(first)) {
+            // One of them may have been forgotten since.
+            Some(chunks) if chunks > 1 => {
+                let filter = chunks_of(document.id.as_str());
+                let stored = self.count_matches(reading, filter, positions).await?.count;
+                Ok((stored == chunks).then_some(chunks))
+            }
+            chunks => Ok(chunks),
+        }
+    }
+
     /// Compares a document's chunks with those that are stored.
     async fn change(
         &self,
         reading: &Reading<'_>,
         (place, mut document): (usize, Document),
-        exists: bool,
         positions: &mut Positions,
     ) -> Result<Change, Failure> {
         let (title, text) = (document.title.clone(), std::mem::take(&mut document.text));
@@ -182,10 +210,7 @@ impl Services {
         let parts = self.before(reading.deadline, parts).await?;
         let plan = move || document.plan(parts).map(|chunks| (document, chunks));
         let (document, mut writes) = self.router().seams().blocking(plan).await?;
-        let mut stored = match exists || writes.len() > 1 {
-            true => self.stored_chunks(reading, &document.id, positions).await?,
-            false => BTreeMap::new(),
-        };
+        let mut stored = self.stored_chunks(reading, &document.id, positions).await?;
         let (chunks, stored_ids) = (writes.len(), stored.keys().cloned().collect());
         writes.retain(|chunk| {
             let is_stored =
@@ -262,20 +287,5 @@ fn checked(request: v1::AddRequest) -> Result<(Vec<Document>, Vec<MemoryId>), In
     match ids.find(|id| !seen.insert(*id)) {
         Some(twice) => Err(InputError::DocumentTwice(twice.to_string())),
         None => Ok((documents, removals)),
-    }
-}
-
-/// What is known of a document from its stored first chunk.
-fn report(document: &Document, first: Option<&v1::Memory>) -> v1::AddedDocument {
-    let mark = |field| first.and_then(|first| mark(first, field));
-    let unchanged = mark(COMPLETE) == Some(Value::Text(document.digest.clone()));
-    v1::AddedDocument {
-        id: document.id.to_string(),
-        done: unchanged,
-        unchanged,
-        chunks: match mark(CHUNKS) {
-            Some(Value::Integer(chunks)) if unchanged => chunks as u32,
-            _ => 0,
-        },
     }
 }
