@@ -38,7 +38,7 @@ pub(super) fn decode(bytes: &[u8]) -> Result<String, NotText> {
     if foreign > FOREIGN_BYTES_FREE.max(bytes.len() / 3) {
         return Err(NotText::Encoding);
     }
-    Ok(unix_lines(text))
+    Ok(unix_lines(text).replace('\0', ""))
 }
 
 pub(super) fn unix_lines(text: &str) -> String {
@@ -54,9 +54,10 @@ fn unmarked(bytes: &[u8]) -> &'static Encoding {
         .filter(|at| at % 2 == 1)
         .count();
     let even = memchr::memchr_iter(0, bytes).count() - odd;
-    // A stray zero in other text is rarer than a space or a line end.
+    // Stray zeros in other text are rarer than its spaces and line ends.
+    let blanks = memchr::memchr2_iter(b' ', b'\n', bytes).count();
     match (
-        odd + even > bytes.len() / 200,
+        odd + even > (blanks / 2).max(bytes.len() / 200).max(1),
         odd > 2 * even,
         even > 2 * odd,
     ) {
@@ -68,9 +69,7 @@ fn unmarked(bytes: &[u8]) -> &'static Encoding {
 
 fn is_binary(text: &str) -> bool {
     let is_unusual = |byte: &u8| *byte < b' ' && !b"\t\n\x0b\x0c\r\x1b".contains(byte);
-    text.starts_with("%PDF-")
-        || text.contains('\0')
-        || text.bytes().filter(is_unusual).count() > 1 + text.len() / 50
+    text.starts_with("%PDF-") || text.bytes().filter(is_unusual).count() > 1 + text.len() / 50
 }
 
 /// Appends UTF-8 as it is and any other byte as Windows-1252, so that one pasted character does not
@@ -137,7 +136,8 @@ mod tests {
         let utf16 =
             |text: &str, unit: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(unit).collect();
         let marked = format!("\u{feff}{CLEAN}");
-        let saved: [Vec<u8>; 9] = [
+        let saved: [Vec<u8>; 10] = [
+            CLEAN.replace('5', "5\0").into(),
             marked.clone().into(),
             CLEAN.replace('\n', "\r\n").into(),
             CLEAN.replace('\n', "\r").into(),

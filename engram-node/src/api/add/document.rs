@@ -151,6 +151,7 @@ impl Document {
                 line,
             });
         }
+        parts.iter_mut().for_each(skip_blank_lines);
         let mut seen = BTreeSet::new();
         parts.retain(|part| seen.insert(blake3::hash(part.text.as_bytes()).as_bytes().to_owned()));
         let what = "the labels and properties of all chunks of a document";
@@ -325,6 +326,14 @@ fn check_sizes(given: &v1::Document) -> Result<(), InputError> {
     input::at_most("labels", "labels", given.labels.len(), LABELS_MAX)?;
     input::at_most("entities", "entities", given.entities.len(), ENTITIES_MAX)?;
     input::at_most("triples", "triples", given.triples.len(), ENTITIES_MAX)
+}
+
+/// A text that fits into one chunk comes back as it is.
+fn skip_blank_lines(part: &mut Chunk) {
+    let blank = &part.text[..part.text.len() - part.text.trim_start().len()];
+    let length = blank.rfind('\n').map_or(0, |end| end + 1);
+    part.line += blank.matches('\n').count() as u32;
+    part.text.drain(..length);
 }
 
 /// Whether the text's first line is the title already, perhaps as a Markdown heading.
