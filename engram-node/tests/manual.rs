@@ -157,6 +157,18 @@ fn free_ports(range: Range<u16>) -> BTreeMap<u16, u16> {
     ports
 }
 
+/// Whether a variable says where the built-in model is cached, or how to download it.
+fn finds_the_model(name: &str) -> bool {
+    let prefixes = [
+        "ENGRAM_MODEL_",
+        "HF_",
+        "SSL_CERT_",
+        "XDG_CACHE_HOME",
+        "HOME",
+    ];
+    prefixes.iter().any(|it| name.starts_with(it)) || name.to_uppercase().ends_with("_PROXY")
+}
+
 /// Runs a page's commands in one shell, with only the ports changed. Returns their standard output.
 fn run_session(page: &str, port_range: Range<u16>) -> String {
     let ports = free_ports(port_range);
@@ -182,6 +194,7 @@ fn run_session(page: &str, port_range: Range<u16>) -> String {
         .args(["-eux", "-o", "pipefail", "-c", &script])
         .current_dir(directory.path())
         .env_clear()
+        .envs(std::env::vars().filter(|(name, _)| finds_the_model(name)))
         .env("PATH", path)
         .env("ENGRAM_ENDPOINT", address(7400))
         .env("ENGRAM_LISTEN", address(7400))
@@ -227,6 +240,14 @@ fn the_quickstart_runs() {
     let output = run_session("docs/quickstart.md", 23_000..25_000);
     for content in ["coffee with Ada", "written while a node was down"] {
         assert!(output.contains(content), "{content} is not in {output}");
+    }
+}
+
+#[test]
+fn the_text_session_runs() {
+    let output = run_session("docs/text.md", 29_000..30_000);
+    for part in ["3 added", "path: ", "[meeting.md]"] {
+        assert!(output.contains(part), "{part} is not in {output}");
     }
 }
 

@@ -7,9 +7,10 @@ use serde_json::{Value, json};
 use crate::door::Refusal;
 
 pub async fn call(client: &Client, method: &str, request: &Value) -> Result<Value, Refusal> {
-    let answer = match method.starts_with("Spaces/") {
-        true => Box::pin(on_spaces(client, method, request)).await,
-        false => Box::pin(on_memories(client, method, request)).await,
+    let answer = match method.split_once('/') {
+        Some(("Spaces", _)) => Box::pin(on_spaces(client, method, request)).await,
+        Some(("Text", _)) => Box::pin(on_text(client, method, request)).await,
+        _ => Box::pin(on_memories(client, method, request)).await,
     };
     answer.map_err(|error| Refusal {
         code: error.code,
@@ -77,7 +78,7 @@ async fn on_spaces(client: &Client, method: &str, json: &Value) -> Result<Value,
             let request = message!(
                 CreateSpaceRequest,
                 json,
-                [name, dimension, partitions, replicas]
+                [name, dimension, partitions, replicas, keywords]
             );
             json!({"dimension": client.create_space(request).await?.dimension})
         }
@@ -87,6 +88,41 @@ async fn on_spaces(client: &Client, method: &str, json: &Value) -> Result<Value,
                 .await?;
             json!({"memories": described.memories, "edges": described.edges})
         }
+        _ => panic!("no translation of {method}"),
+    })
+}
+
+async fn on_text(client: &Client, method: &str, json: &Value) -> Result<Value, Error> {
+    let space = client.space(field::<String>(json, "space"));
+    let mode = json["mode"]
+        .as_str()
+        .and_then(v1::SearchMode::from_str_name);
+    let mode = mode.unwrap_or_default().into();
+    Ok(match method {
+        "Text/Add" => {
+            let documents = field::<Vec<Value>>(json, "documents");
+            let documents = documents
+                .iter()
+                .map(|it| message!(Document, it, [id, title, text, labels, single_hit]));
+            let request = message!(AddRequest, json, [remove], documents: documents.collect());
+            let answer = space.add(request).await?;
+            let document = |it: &v1::AddedDocument| json!({"id": it.id, "unchanged": it.unchanged, "chunks": it.chunks});
+            json!({
+                "documents": answer.documents.iter().map(document).collect::<Value>(),
+                "complete": answer.complete,
+                "chunks_removed": answer.chunks_removed,
+            })
+        }
+        "Text/Search" => {
+            let request = message!(SearchRequest, json, [query, limit, filter], mode: mode);
+            json!({"hits": with_ids(&space.search(request).await?.hits, |it| &it.id)})
+        }
+        "Text/Context" => {
+            let request = message!(ContextRequest, json, [query, tokens, filter], mode: mode);
+            let answer = space.context(request).await?;
+            json!({"text": answer.text, "tokens": answer.tokens, "passages": with_ids(&answer.passages, |it| &it.id)})
+        }
+        "Text/IndexKeywords" => json!({"pending": space.index_keywords().await?.pending}),
         _ => panic!("no translation of {method}"),
     })
 }

@@ -13,6 +13,7 @@ mod reembed;
 mod refusals;
 #[path = "../rig/mod.rs"]
 mod rig;
+mod text;
 
 use std::panic::AssertUnwindSafe;
 
@@ -46,6 +47,8 @@ async fn conforms(door: &Door) {
         expiry::hidden_then_swept,
         reembed::refused_change_keeps_the_vectors,
         refusals::bad_input_changes_nothing,
+        text::add_search_context,
+        text::keywords_for_an_existing_space,
     );
     // By itself: on a cluster it moves replicas, which other spaces share.
     run_cases!(door, listing::stable_pages);
