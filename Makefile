@@ -180,6 +180,14 @@ bench-embed: bootstrap ## the built-in embedding model beside Python's onnxrunti
 	@$(CARGO) build $(SELECT) --example embed_texts --profile $(PROFILE)
 	@benches/embed/run.sh throughput.py $(TARGET_DIR)/$(PROFILE_DIR)/examples/embed_texts $(ARGS)
 
+bench-quality: bootstrap ## retrieval quality of every search mode, and BM25 beside bm25s (ENGRAM_DATA=directory that holds retrieval/, ARGS="--keep DIR")
+	@$(CARGO) build $(SELECT) --bins --examples --profile $(PROFILE)
+	@scripts/bench-text.sh quality $(TARGET_DIR)/$(PROFILE_DIR) $(ARGS)
+
+bench-search: bootstrap ## search beside plain recall on 100,000 passages, and adding a directory again (ENGRAM_DATA=directory that holds retrieval/ and wordnet/)
+	@$(CARGO) build $(SELECT) --bins --examples --profile $(PROFILE)
+	@scripts/bench-text.sh speed $(TARGET_DIR)/$(PROFILE_DIR) $(ARGS)
+
 bench-edges: bootstrap ## bytes of an association after many observations of it were folded
 	@$(CARGO) run --locked --profile simulation -p engram-benches --no-default-features --bin edges -- $(ARGS)
 

@@ -1,0 +1,68 @@
+"""One Engram node on loopback, driven by its command line and over HTTP/JSON."""
+
+import json
+import subprocess
+import tempfile
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from http.client import HTTPConnection
+from pathlib import Path
+from typing import Any
+
+MODES = ("vector", "keyword", "fused", "graph")
+
+
+class Node:
+    def __init__(self, binary: Path, endpoint: str, scratch: Path) -> None:
+        self.binary, self.endpoint, self.scratch = binary, endpoint, scratch
+        self.connection = HTTPConnection(endpoint)
+
+    def run(self, *words: str | Path) -> Any:
+        # The node closes a connection that is idle during a long command.
+        self.connection.close()
+        command = [self.binary, *words, f"--endpoint={self.endpoint}", "--output=json"]
+        return json.loads(subprocess.run(command, check=True, stdout=subprocess.PIPE).stdout)
+
+    def add(self, space: str, records: list[dict[str, Any]], *options: str) -> Any:
+        path = self.scratch / f"{space}.jsonl"
+        path.write_text("".join(json.dumps(record) + "\n" for record in records))
+        return self.run("add", space, path, *options)
+
+    def post(self, method: str, body: bytes) -> bytes:
+        headers = {"content-type": "application/json"}
+        self.connection.request("POST", f"/engram.v1.{method}", body, headers)
+        response = self.connection.getresponse()
+        answer = response.read()
+        if response.status != 200:
+            raise RuntimeError(f"{method}: {answer.decode()}")
+        return answer
+
+    def search(self, space: str, query: str, mode: str, limit: int) -> Any:
+        request = {"space": space, "query": query, "mode": mode, "limit": limit}
+        return json.loads(self.post("Text/Search", json.dumps(request).encode()))["hits"]
+
+
+@contextmanager
+def running(binary: Path, directory: Path | None, config: str = "") -> Iterator[Node]:
+    """The node's data is kept in `directory`, if there is one."""
+    with tempfile.TemporaryDirectory() as temporary:
+        scratch = (directory or Path(temporary)).resolve()
+        scratch.mkdir(parents=True, exist_ok=True)
+        data, log, config_file = scratch / "data", scratch / "engram.log", scratch / "engram.toml"
+        config_file.write_text(config)
+        addresses = data / "addresses.json"
+        addresses.unlink(missing_ok=True)
+        ports = [f"--{port}=127.0.0.1:0" for port in ("listen", "peer-listen", "http-listen")]
+        command = [str(binary), "start", f"--data-dir={data}", f"--config={config_file}", *ports]
+        with log.open("w") as output:
+            process = subprocess.Popen(command, stderr=output, stdout=output)
+        try:
+            while not addresses.exists():
+                if process.poll() is not None:
+                    raise RuntimeError(log.read_text())
+                time.sleep(0.05)
+            yield Node(binary, json.loads(addresses.read_text())["client"], scratch)
+        finally:
+            process.terminate()
+            process.wait()

@@ -1,0 +1,135 @@
+"""Latency of search beside a plain recall, and the cost of adding a directory again."""
+
+import argparse
+import json
+import time
+import uuid
+from pathlib import Path
+from statistics import median, quantiles
+from typing import Any
+
+import numpy as np
+from corpora import MULTI_HOP, data_directory, print_header, print_row, read
+from node import MODES, Node, running
+from passages import passages, provider, real_passages
+
+LIMIT = 10
+QUERIES_PER_TURN = 20
+# Fewer unlinked vectors than this make no further window of the index.
+WINDOW = 256
+FILES = 400
+PASSAGES_PER_FILE = 5
+CHANGED_FILES = FILES // 20
+
+Call = tuple[str, bytes]
+
+
+def load(node: Node, size: int) -> None:
+    space = f"passages-{size}"
+    node.add(space, passages(size), "--embedder=mixed")
+    describe = ("space", "describe", space)
+    while node.run(*describe)["partitions"][0]["replicas"][0]["index_tail"] >= WINDOW:
+        time.sleep(0.5)
+
+
+def calls(size: int, kind: str) -> list[Call]:
+    """The multi-hop questions, each with one of WordNet's held-out vectors."""
+    texts = [query["text"] for collection in MULTI_HOP for query in read(collection, "queries")]
+    vectors = np.load(data_directory() / "wordnet" / "queries.f16.npy").astype(float).round(5)
+
+    def call(text: str, vector: list[float]) -> Call:
+        request: dict[str, Any] = {"space": f"passages-{size}", "limit": LIMIT}
+        if kind == "recall":
+            request |= {"vector": {"components": vector}}
+        else:
+            request |= {"query": text, "vector": vector, "mode": kind}
+        method = "Memories/Recall" if kind == "recall" else "Text/Search"
+        return method, json.dumps(request).encode()
+
+    return list(map(call, texts, vectors.tolist()))
+
+
+def milliseconds(node: Node, call: Call) -> float:
+    start = time.perf_counter()
+    answer = node.post(*call)
+    elapsed = time.perf_counter() - start
+    if not json.loads(answer)["hits"]:
+        raise RuntimeError(f"{call[0]} found nothing")
+    return 1_000 * elapsed
+
+
+def latency(node: Node, sizes: list[int]) -> None:
+    for size in sizes:
+        load(node, size)
+    kinds = ("recall", *MODES)
+    cases = {(size, kind): calls(size, kind) for size in sizes for kind in kinds}
+    times: dict[tuple[int, str], list[float]] = {case: [] for case in cases}
+    # The cases take turns, and each starts elsewhere, so that none finds the processor's caches
+    # warm from another's run of the same question. The first pass is not counted.
+    count = len(cases[sizes[0], "recall"])
+    for start in range(0, 2 * count, QUERIES_PER_TURN):
+        for place, (case, requests) in enumerate(cases.items()):
+            first = start + place * count // len(cases)
+            turn = [requests[at % count] for at in range(first, first + QUERIES_PER_TURN)]
+            times[case] += [milliseconds(node, call) for call in turn]
+
+    print_header("passages", *(f"{kind}, p50 (p99) ms" for kind in kinds), "graph / recall")
+    for size in sizes:
+        row = {kind: times[size, kind][count:] for kind in kinds}
+        cells = (f"{median(it):.2f} ({quantiles(it, n=100)[-1]:.2f})" for it in row.values())
+        print_row(str(size), *cells, f"{median(row['graph']) / median(row['recall']):.2f}")
+
+
+def write_file(directory: Path, number: int, records: list[dict[str, Any]]) -> None:
+    # The mark keeps an earlier run's vectors from answering.
+    mark = uuid.uuid4().hex[:8]
+    sections = (f"## {record['title']}\n\n{record['text']}\n" for record in records)
+    (directory / f"{number}.md").write_text(f"# Notes {mark}\n\n" + "\n".join(sections))
+
+
+def adding_again(node: Node) -> None:
+    """With the built-in model. A changed file gets entirely new text."""
+    directory = node.scratch / "files"
+    directory.mkdir(exist_ok=True)
+    real = real_passages()
+    texts = [real[at : at + PASSAGES_PER_FILE] for at in range(0, len(real), PASSAGES_PER_FILE)]
+    node.add("warm-up", real[:1])
+    node.search("warm-up", "loads the model", "vector", 1)
+
+    def add(step: str, space: str) -> None:
+        start = time.perf_counter()
+        added = node.run("add", space, directory)
+        seconds = time.perf_counter() - start
+        counts = (str(added[key]) for key in ("chunks_written", "embedded", "cache_hits"))
+        print_row(step, f"{seconds:.2f}", *counts)
+
+    print_header(f"{FILES} files", "seconds", "chunks written", "embedded", "cache hits")
+    for number in range(FILES):
+        write_file(directory, number, texts[number])
+    add("first time", "files")
+    for number in range(CHANGED_FILES):
+        write_file(directory, number * FILES // CHANGED_FILES, texts[FILES + number])
+    add(f"after {CHANGED_FILES} changed", "files")
+    add("to a second space", "files-again")
+    for space in ("files", "files-again"):
+        node.run("space", "drop", space, "--yes")
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("binaries", type=Path, help="directory with engram")
+    parser.add_argument("--keep", type=Path, help="directory that keeps the spaces for another run")
+    parser.add_argument("--sizes", nargs="+", type=int, default=[10_000, 100_000])
+    parser.add_argument("--only", choices=("latency", "add"))
+    options = parser.parse_args()
+    with provider() as url:
+        config = f'[embedders.mixed]\nurl = "{url}"\nmodel = "mixed"\n'
+        with running(options.binaries / "engram", options.keep, config) as node:
+            if options.only != "add":
+                latency(node, options.sizes)
+            if options.only != "latency":
+                adding_again(node)
+
+
+if __name__ == "__main__":
+    main()
