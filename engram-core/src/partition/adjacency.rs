@@ -218,6 +218,24 @@ impl PartitionAdjacency {
         Ok(())
     }
 
+    /// Whether more than `edges_max` edges from visible memories certainly lead to a memory, as far as
+    /// the first `scan_max` sources in the arrays tell. Ignores the query's relations.
+    pub(super) fn has_more_in_edges(
+        &self,
+        memory: MemoryHash,
+        edges_max: usize,
+        scan_max: usize,
+    ) -> Result<bool, StorageError> {
+        let mut count = 0;
+        for source in self.graph.unchanged_sources(memory).take(scan_max) {
+            count += usize::from(self.selection.is_none() || !self.hides(source)?);
+            if count > edges_max {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     /// Whether the query's filter, or its expiry, hides a memory that exists.
     pub(super) fn hides(&self, memory: MemoryHash) -> Result<bool, StorageError> {
         let hides = |selection: &Arc<Selection>| Ok(!selection.has_memory(memory)?);

@@ -289,6 +289,17 @@ impl GraphVersion {
 }
 
 impl GraphVersion {
+    /// The sources that certainly have an edge into a memory: those of the arrays that have no note.
+    pub fn unchanged_sources(&self, memory: MemoryHash) -> impl Iterator<Item = MemoryHash> {
+        let arrays = self.arrays.as_ref().filter(|_| self.notes.is_some());
+        arrays.into_iter().flat_map(move |arrays| {
+            let sources = arrays.find(memory).map(|vertex| arrays.in_sources(vertex));
+            (sources.into_iter().flatten().copied())
+                .filter(move |source| arrays.is_here(*source) && !self.changed.contains(*source))
+                .map(move |source| arrays.name(source))
+        })
+    }
+
     /// Edges into a memory that the log has; `false` where neither arrays nor notes can tell.
     pub fn in_edges(
         &self,

@@ -17,7 +17,7 @@ use crate::index::{Ask, DEFAULT_EFFORT, Hit, VectorId};
 use crate::keys;
 use crate::limits;
 use crate::storage::Family;
-use crate::types::{Memory, MemoryId, Quantization, Sequence};
+use crate::types::{Memory, MemoryHash, MemoryId, Quantization, Sequence};
 
 /// Steps to read a cached record, beside one for each byte.
 const RECORD_STEPS: usize = 3_000;
@@ -71,6 +71,27 @@ impl Partition {
     /// # Errors
     /// When the query does not fit the space, a bound is exceeded, or storage cannot be read.
     pub fn recall(&self, query: &RecallQuery<'_>) -> Result<Recalled, ReadError> {
+        let (view, hits) = self.owned_hits(query)?;
+        let mut recalled = Recalled::empty(&view);
+        for (hit, owner) in hits {
+            recalled.add(hit, view.record(owner)?);
+        }
+        Ok(recalled)
+    }
+
+    /// The hashes and distances of the memories of [`Self::recall`], without reading them.
+    ///
+    /// # Errors
+    /// As [`Self::recall`].
+    pub fn nearest(&self, query: &RecallQuery<'_>) -> Result<Vec<(MemoryHash, f32)>, ReadError> {
+        let hits = self.owned_hits(query)?.1.into_iter();
+        Ok(hits.map(|(hit, owner)| (owner, hit.distance)).collect())
+    }
+
+    fn owned_hits(
+        &self,
+        query: &RecallQuery<'_>,
+    ) -> Result<(PartitionView, Vec<(Hit, MemoryHash)>), ReadError> {
         let pin = |published: &Published| {
             let view = self.view_of(published);
             (published.selection(&view, query.filter.cloned()), view)
@@ -78,7 +99,7 @@ impl Partition {
         let (selection, view) = pin(&self.published.read());
         query.check(view.state.config.dimension)?;
         if query.limit == 0 {
-            return Ok(Recalled::empty(&view));
+            return Ok((view, Vec::new()));
         }
         let hits = self.search(&view, selection.as_ref(), query)?;
         drop(selection);
@@ -90,14 +111,9 @@ impl Partition {
             (self.search(&view, selection.as_ref(), query)?, view)
         };
         // No vector has died since the view, so each still has the owner that it had then.
-        let owners = Vec::from_iter(hits.iter().map(|hit| held.attributes.owner(hit.id)));
-        drop(held);
-        let mut recalled = Recalled::empty(&view);
-        for (hit, owner) in hits.into_iter().zip(owners) {
-            let record = owner.map(|owner| view.record(owner)).transpose()?;
-            recalled.add(hit, record.flatten());
-        }
-        Ok(recalled)
+        let owned = |hit: Hit| held.attributes.owner(hit.id).map(|owner| (hit, owner));
+        let hits = hits.into_iter().filter_map(owned).collect();
+        Ok((view, hits))
     }
 
     /// The answer of [`Self::recall`] to a query with a filter, if it takes neither the disk, nor a

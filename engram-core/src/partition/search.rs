@@ -26,6 +26,14 @@ impl Partition {
         self.text.read().statistics(terms, published.state.memories)
     }
 
+    /// As [`Self::keyword_statistics`], unless it would wait for a write. An async task may call it.
+    #[must_use]
+    pub fn try_keyword_statistics(&self, terms: &[Term]) -> Option<Statistics> {
+        let published = self.published.try_read()?;
+        let index = self.text.try_read()?;
+        Some(index.statistics(terms, published.state.memories))
+    }
+
     /// The memories with the best BM25 scores, best first.
     ///
     /// # Errors

@@ -7,9 +7,13 @@ use super::Partition;
 use super::adjacency::PartitionAdjacency;
 use super::view::ReadError;
 use crate::filter::Filter;
+use crate::search::EdgeAsk;
 use crate::spread::Adjacency as _;
 use crate::types::MemoryHash;
 use crate::walk::{Heading, WalkEdge};
+
+/// Sources that are looked at to recognise a hub, for each edge that the vertex may have.
+const HUB_SCAN_FACTOR: usize = 4;
 
 /// What a partition knows of a vertex.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -32,6 +36,8 @@ pub struct Surroundings {
     /// In any order. Sources that the filter hides are left out. A direction that has more edges
     /// than the limit is represented by some of them, more than the limit.
     pub edges: Vec<WalkEdge>,
+    /// It has more incoming edges than the limit, and they were not read.
+    pub is_hub: bool,
 }
 
 impl Partition {
@@ -47,8 +53,28 @@ impl Partition {
         now_millis: u64,
     ) -> Result<Vec<Surroundings>, ReadError> {
         let graph = self.adjacency(filter, None, now_millis);
-        let around = |vertex: &MemoryHash| self.around(&graph, *vertex, fan_max);
+        let around = |vertex: &MemoryHash| self.around(&graph, *vertex, fan_max, false);
         vertices.iter().map(around).collect()
+    }
+
+    /// As [`Self::surroundings`], but a hub may be marked instead of being read. Many names are hubs,
+    /// and a search does not follow them.
+    ///
+    /// # Errors
+    /// When storage cannot be read.
+    pub fn surroundings_without_hubs(
+        &self,
+        asks: &[EdgeAsk],
+        filter: Option<Filter>,
+        now_millis: u64,
+    ) -> Result<Vec<Surroundings>, ReadError> {
+        let graph = self.adjacency(filter, None, now_millis);
+        let around = |ask: &EdgeAsk| {
+            let scan_max = ask.edges_max.saturating_mul(HUB_SCAN_FACTOR);
+            let is_hub = graph.has_more_in_edges(ask.vertex, ask.edges_max, scan_max)?;
+            self.around(&graph, ask.vertex, ask.edges_max, is_hub)
+        };
+        asks.iter().map(around).collect()
     }
 
     fn kind(
@@ -70,6 +96,7 @@ impl Partition {
         graph: &PartitionAdjacency,
         at: MemoryHash,
         fan_max: usize,
+        is_hub: bool,
     ) -> Result<Surroundings, ReadError> {
         let is_visible = |kind| matches!(kind, VertexKind::Name | VertexKind::Memory);
         let kind = self.kind(graph, at)?;
@@ -84,6 +111,13 @@ impl Partition {
             relation: edge.relation,
             weight: edge.weight,
         }));
+        if is_hub {
+            return Ok(Surroundings {
+                kind,
+                edges,
+                is_hub,
+            });
+        }
         let incoming = Cell::new(0);
         let select = |source| {
             if incoming.get() > fan_max || kind == VertexKind::Hidden {
@@ -101,6 +135,10 @@ impl Partition {
                 weight: edge.weight,
             });
         })?;
-        Ok(Surroundings { kind, edges })
+        Ok(Surroundings {
+            kind,
+            edges,
+            is_hub,
+        })
     }
 }

@@ -208,12 +208,10 @@ impl Services {
         asks: &[EdgeAsk],
         positions: &mut Positions,
     ) -> Result<EdgeAnswer, Failure> {
-        let vertices = Vec::from_iter(asks.iter().map(|ask| ask.vertex));
-        let fan_max = asks.iter().map(|ask| ask.edges_max).max().unwrap_or(0);
         let filter = &rounds.request.filter;
-        let around = self.surroundings(&rounds.reading, filter, (&vertices, fan_max), positions);
+        let around = self.surroundings_without_hubs(&rounds.reading, filter, asks, positions);
         let mut answer = EdgeAnswer::default();
-        for (vertex, around) in vertices.iter().zip(around.await?) {
+        for (EdgeAsk { vertex, .. }, around) in asks.iter().zip(around.await?) {
             // A name can be missing if it was removed while a new link to it was on its way.
             let is_linked_as_name = || around.edges.iter().any(|it| is_name_link(&it.relation));
             match around.kind {

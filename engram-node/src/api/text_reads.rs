@@ -3,8 +3,10 @@
 use std::time::Duration;
 
 use engram_core::partition::Surroundings;
+use engram_core::search::EdgeAsk;
 use engram_core::text::{Statistics, Terms};
 use engram_core::types::MemoryHash;
+use engram_core::walk::Heading;
 use engram_proto::convert::{hashes_to_peer, join_surroundings};
 use engram_proto::peer::served::Answer;
 use engram_proto::peer::text_query::Query;
@@ -109,14 +111,52 @@ impl Services {
         (vertices, fan_max): (&[MemoryHash], usize),
         positions: &mut Positions,
     ) -> Result<Vec<Surroundings>, Failure> {
+        let limits = peer::SurroundingsQuery {
+            fan_max: fan_max as u32,
+            ..Default::default()
+        };
+        self.ask_surroundings(reading, filter, (vertices, limits), positions)
+            .await
+    }
+
+    /// As [`Self::surroundings`], but a hub may have no incoming edges at all.
+    pub(super) async fn surroundings_without_hubs(
+        &self,
+        reading: &Reading<'_>,
+        filter: &str,
+        asks: &[EdgeAsk],
+        positions: &mut Positions,
+    ) -> Result<Vec<Surroundings>, Failure> {
+        let vertices = Vec::from_iter(asks.iter().map(|ask| ask.vertex));
+        let limits = peer::SurroundingsQuery {
+            edges_max: asks.iter().map(|ask| ask.edges_max as u32).collect(),
+            ..Default::default()
+        };
+        let mut found = self
+            .ask_surroundings(reading, filter, (&vertices, limits), positions)
+            .await?;
+        for hub in found.iter_mut().filter(|it| it.is_hub) {
+            // These are of partitions that have too few to see a hub.
+            hub.edges.retain(|edge| edge.heading != Heading::In);
+        }
+        Ok(found)
+    }
+
+    async fn ask_surroundings(
+        &self,
+        reading: &Reading<'_>,
+        filter: &str,
+        (vertices, limits): (&[MemoryHash], peer::SurroundingsQuery),
+        positions: &mut Positions,
+    ) -> Result<Vec<Surroundings>, Failure> {
         let mut joined = vec![Surroundings::default(); vertices.len()];
         if vertices.is_empty() {
             return Ok(joined);
         }
         let query = Query::Surroundings(peer::SurroundingsQuery {
             vertices: hashes_to_peer(vertices),
-            fan_max: fan_max as u32,
             now_millis: self.router().seams().clock.wall_millis(),
+            ..limits
         });
         for answer in self.ask_text(reading, filter, query, positions).await? {
             if answer.surroundings.len() != vertices.len() {

@@ -59,6 +59,10 @@ pub fn execute_within(
     query: &peer::ReadQuery,
     steps: usize,
 ) -> Option<peer::Served> {
+    if let Some(Query::Text(query)) = &query.query {
+        let answer = super::text::answer_within(partition, query, steps)?;
+        return Some(served(partition, Answer::Text(answer)));
+    }
     let Some(Query::Recall(query)) = &query.query else {
         return None;
     };

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use engram_core::filter::Filter;
 use engram_core::partition::{Partition, RecallQuery, Scored};
+use engram_core::search::EdgeAsk;
 use engram_core::text::{Term, VectorKey, document};
 use engram_core::types::MemoryHash;
 use engram_proto::convert::{DecodeError, keywords_from_peer, memory_to_api, sixteens};
@@ -13,6 +14,8 @@ use super::refusal::Refusal;
 
 /// Bytes of content after which a page of contents to embed takes no further one.
 const UNSTAGED_BYTES_MAX: usize = 1 << 20;
+/// Steps of about a nanosecond to look up one term.
+const TERM_STEPS: usize = 200;
 
 pub(super) fn answer(
     partition: &Partition,
@@ -26,11 +29,7 @@ pub(super) fn answer(
             answer.statistics = Some((&partition.keyword_statistics(&terms)).into());
         }
         Query::Candidates(query) => return candidates(partition, query, filter),
-        Query::Surroundings(query) => {
-            let (vertices, fan_max) = (hashes(&query.vertices)?, query.fan_max as usize);
-            let found = partition.surroundings(&vertices, fan_max, filter, query.now_millis);
-            answer.surroundings = found.map_err(refuse)?.iter().map(Into::into).collect();
-        }
+        Query::Surroundings(query) => answer.surroundings = surroundings(partition, query, filter)?,
         Query::Scores(query) => return scores(partition, query, filter.as_ref()),
         Query::Unstaged(query) => answer.unstaged = Some(unstaged(partition, query)?),
         Query::Cached(query) => {
@@ -44,6 +43,44 @@ pub(super) fn answer(
         }
     }
     Ok(answer)
+}
+
+/// The answer of [`answer`], if it can be given without blocking and within `steps`.
+pub(super) fn answer_within(
+    partition: &Partition,
+    query: &peer::TextQuery,
+    steps: usize,
+) -> Option<TextAnswer> {
+    let Some(Query::Statistics(query)) = &query.query else {
+        return None;
+    };
+    if (query.terms.len() + 1) * TERM_STEPS > steps {
+        return None;
+    }
+    let terms = Vec::from_iter(query.terms.iter().copied().map(Term));
+    Some(TextAnswer {
+        statistics: Some((&partition.try_keyword_statistics(&terms)?).into()),
+        ..TextAnswer::default()
+    })
+}
+
+fn surroundings(
+    partition: &Partition,
+    query: &peer::SurroundingsQuery,
+    filter: Option<Filter>,
+) -> Result<Vec<peer::Surroundings>, Refusal> {
+    let vertices = hashes(&query.vertices)?;
+    let found = if query.edges_max.is_empty() {
+        partition.surroundings(&vertices, query.fan_max as usize, filter, query.now_millis)
+    } else {
+        let ask = |(vertex, edges_max): (MemoryHash, &u32)| EdgeAsk {
+            vertex,
+            edges_max: *edges_max as usize,
+        };
+        let asks = Vec::from_iter(vertices.into_iter().zip(&query.edges_max).map(ask));
+        partition.surroundings_without_hubs(&asks, filter, query.now_millis)
+    };
+    Ok(found.map_err(refuse)?.iter().map(Into::into).collect())
 }
 
 fn candidates(
@@ -60,8 +97,8 @@ fn candidates(
     if !question.vector.is_empty() {
         let mut nearest = RecallQuery::new(&question.vector, limit);
         nearest.filter = filter.as_ref();
-        let hits = partition.recall(&nearest).map_err(refuse)?.hits.into_iter();
-        let hits = hits.map(|hit| (hit.memory.id.hash(), f64::from(hit.distance)));
+        let hits = partition.nearest(&nearest).map_err(refuse)?.into_iter();
+        let hits = hits.map(|(memory, distance)| (memory, f64::from(distance)));
         answer.nearest = hits.map(candidate).collect();
     }
     if !question.terms.is_empty() {

@@ -87,6 +87,7 @@ impl From<&Surroundings> for peer::Surroundings {
         Self {
             kind: kind.into(),
             edges: surroundings.edges.iter().map(edge).collect(),
+            is_hub: surroundings.is_hub,
         }
     }
 }
@@ -106,6 +107,7 @@ pub fn join_surroundings(
         Kind::Name => VertexKind::Name,
         Kind::Memory => VertexKind::Memory,
     };
+    joined.is_hub |= message.is_hub;
     let malformed = || DecodeError::NotUnderstood("an edge of a search");
     for edge in message.edges {
         let slot = edge.slot.map(u16::try_from).transpose();

@@ -4,6 +4,7 @@ use super::support::*;
 use crate::command::{IndexText, Op, OpOutcome, Update};
 use crate::filter::Filter;
 use crate::partition::{BackupRecord, VertexKind};
+use crate::search::EdgeAsk;
 use crate::text::{KeywordQuery, MemoryText, NAME_LABEL, Terms, VectorKey};
 use crate::types::{EdgeContext, MemoryHash};
 
@@ -142,4 +143,38 @@ fn a_filter_hides_the_sources_of_a_name_but_not_the_name() {
             [(Name, 2), (Hidden, 0), (Absent, 0)]
         );
     }
+}
+
+#[test]
+fn a_hub_is_marked_only_if_enough_visible_edges_remain() {
+    let mut driven = Driven::new();
+    let source = |number: u32, targets: &[&str]| {
+        let mut memory = remember(&number.to_string(), None);
+        memory.labels.insert(format!("n{number}"));
+        memory.edges = targets.iter().map(|to| out_edge(to, 1.0)).collect();
+        Op::RememberText(memory, MemoryText::of(""))
+    };
+    for number in 0..4 {
+        driven.op(source(number, &["name"]));
+    }
+    let around = |driven: &Driven, filter: Option<&str>| {
+        let filter = filter.map(|text| Filter::parse(text).unwrap());
+        let asks = [EdgeAsk {
+            vertex: id("name").hash(),
+            edges_max: 3,
+        }];
+        let found = driven
+            .partition
+            .surroundings_without_hubs(&asks, filter, 0)
+            .unwrap();
+        (found[0].is_hub, found[0].edges.len())
+    };
+    assert_eq!(around(&driven, None), (false, 4));
+    let job = driven.partition.graph_job().unwrap();
+    driven.partition.commit_graph(job.build().unwrap());
+    assert_eq!(around(&driven, None), (true, 0));
+    assert_eq!(around(&driven, Some("label = \"n0\"")), (false, 1));
+
+    driven.op(forget("0", driven.partition.context()));
+    assert_eq!(around(&driven, None), (false, 3));
 }
