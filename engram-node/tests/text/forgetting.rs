@@ -17,7 +17,7 @@ fn contains(bytes: &[u8], text: &str) -> bool {
 }
 
 /// Records of the store that hold the secret, the log and the snapshots included.
-fn traces(project: &Project) -> usize {
+pub(crate) fn traces(project: &Project) -> usize {
     let disk = os::seams(RocksOptions::default()).disk;
     let store = disk
         .open_store(&project.at("memory/store"))

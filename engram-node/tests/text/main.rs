@@ -1,6 +1,7 @@
 //! `add`, `search` and `context` with the real binary. The tests of `model` use the built-in model.
 
 mod copies;
+mod documents;
 mod files;
 mod forgetting;
 mod model;
