@@ -643,15 +643,21 @@ pub const fn is_active(_name: &'static str) -> bool {
 }
 
 #[cfg(feature = "planted")]
-pub use active::{Active, UnknownBug, activate, is_active, reached, sites_met};
+pub use active::{
+    Active, UnknownBug, activate, activate_in_process, is_active, reached, sites_met,
+};
 
 #[cfg(feature = "planted")]
 mod active {
     use std::cell::{Cell, RefCell};
     use std::collections::BTreeSet;
     use std::marker::PhantomData;
+    use std::sync::OnceLock;
 
     use super::REGISTRY;
+
+    /// The bug that is active in all threads.
+    static IN_PROCESS: OnceLock<&'static str> = OnceLock::new();
 
     thread_local! {
         /// The bug that is active here, and how often its site asked.
@@ -681,10 +687,24 @@ mod active {
     /// # Errors
     /// When the registry has no bug of this name.
     pub fn activate(name: &str) -> Result<Active, UnknownBug> {
-        let bug = REGISTRY.iter().find(|bug| bug.name == name);
-        let bug = bug.ok_or_else(|| UnknownBug(name.to_owned()))?;
-        ACTIVE.set(Some((bug.name, 0)));
+        ACTIVE.set(Some((registered(name)?, 0)));
         Ok(Active(PhantomData))
+    }
+
+    /// Plants a bug in all threads until the process ends. Only the first call has an effect.
+    ///
+    /// # Errors
+    /// When the registry has no bug of this name.
+    pub fn activate_in_process(name: &str) -> Result<(), UnknownBug> {
+        let name = registered(name)?;
+        IN_PROCESS.get_or_init(|| name);
+        Ok(())
+    }
+
+    fn registered(name: &str) -> Result<&'static str, UnknownBug> {
+        let bug = REGISTRY.iter().find(|bug| bug.name == name);
+        bug.map(|bug| bug.name)
+            .ok_or_else(|| UnknownBug(name.to_owned()))
     }
 
     /// How often the site of the active bug was reached since it was activated: 0 means that the
@@ -704,6 +724,9 @@ mod active {
     /// See [`crate::planted!`].
     #[must_use]
     pub fn is_active(name: &'static str) -> bool {
+        if let Some(active) = IN_PROCESS.get() {
+            return *active == name;
+        }
         match ACTIVE.get() {
             Some((active, reached)) if active == name => {
                 ACTIVE.set(Some((active, reached + 1)));
