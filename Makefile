@@ -91,6 +91,25 @@ test-split: RUNS ?= 20
 test-split: build ## split a cluster of real processes again and again, changing associations on both sides (RUNS=20)
 	@$(TARGET_DIR)/debug/split --runs $(RUNS) $(ARGS)
 
+.PHONY: jepsen jepsen-long jepsen-planted
+JEPSEN_OUTPUT ?= $(TARGET_DIR)/jepsen/$(shell date +%Y%m%d-%H%M%S)
+JEPSEN_SELECTION := kill-all,pause,partition-one,partition-bridge,torn-writes,fsync-failure,join,kill+partition-halves+clock
+
+jepsen: build ## real clusters under eight kinds of faults, with checkers: jepsen/README.md
+	@$(TARGET_DIR)/debug/engram-jepsen run --nemesis $(JEPSEN_SELECTION) --vary --time 25 --output $(JEPSEN_OUTPUT) $(ARGS)
+
+jepsen-long: JEPSEN_JOBS ?= 3
+jepsen-long: bootstrap ## all workloads under each nemesis for 60 s, on 3 and 5 nodes (JEPSEN_JOBS=3)
+	@$(CARGO) build $(SELECT) --bins --examples --profile $(PROFILE)
+	@CARGO=$(CARGO) scripts/test-compat.sh $(TARGET_DIR)/$(PROFILE_DIR)/engram-jepsen run --nemesis all --nodes 3,5 --vary \
+	  --time 60 --jobs $(JEPSEN_JOBS) --output $(JEPSEN_OUTPUT) $(ARGS)
+
+# Its own target directory keeps the binary with planted bugs apart; compiled dependencies are shared.
+jepsen-planted: build ## bugs planted in real nodes, each of which a checker must catch
+	@CARGO_BUILD_BUILD_DIR=$(abspath $(TARGET_DIR)) $(CARGO) build $(SELECT) --target-dir $(TARGET_DIR)/planted \
+	  --features engram-simulation/planted --bin engram --example folded_edges
+	@jepsen/planted.sh $(TARGET_DIR)/debug/engram-jepsen $(TARGET_DIR)/planted/debug/engram $(JEPSEN_OUTPUT)
+
 check: bootstrap ## read-only: formatting, lints, licences and sources of dependencies
 	@$(CARGO) fmt --all --check
 	@$(CARGO) clippy $(SELECT) --all-targets -- -D warnings

@@ -17,6 +17,8 @@ may_mount() {
   return "$status"
 }
 
+installed() { command -v "$1" >/dev/null; }
+
 # offer TEST NEED CHECK...
 offer() {
   local name=$1 need=$2
@@ -28,3 +30,4 @@ offer one_topology_on_avx2 "a CPU with AVX2" cpu_has avx2 fma
 offer one_topology_on_avx512 "a CPU with AVX-512" cpu_has avx2 fma avx512f avx512bw
 offer a_full_disk_of_one_node_loses_nothing "the right to mount a file system" may_mount
 offer a_node_whose_disk_stays_full_is_replaced "the right to mount a file system" may_mount
+offer a_browser_shows_the_report_of_a_violation "chromium" installed chromium

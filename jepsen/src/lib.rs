@@ -1,13 +1,27 @@
 //! Black-box fault injection against real Engram processes.
 //!
-//! Clients record what they asked and what they were told ([`history`]); a nemesis harms the
-//! processes ([`split`] through the proxies of [`links`]); checkers judge the history against what is
-//! found afterwards ([`lost`], [`edges`]). What counts as acknowledged, refused or unknown is fixed
-//! in `history`, before any checker.
+//! The program `engram-jepsen` ([`cli`]) starts a cluster, runs workloads against it while a nemesis
+//! injects faults, records a history, and checks it. README.md describes the parts.
+//!
+//! The program `split` measures convergence after a network split: [`split`] cuts the proxies of
+//! [`links`], and [`lost`] and [`edges`] judge the writes of [`history`].
 
 pub mod binary;
+pub mod cli;
+mod cluster;
 pub mod edges;
+mod edn;
+mod events;
 pub mod history;
+mod judge;
 pub mod links;
 pub mod lost;
+mod matrix;
+mod nemesis;
+mod network;
+mod process;
+mod report;
+mod run;
+mod shim;
 pub mod split;
+mod workload;

@@ -7,6 +7,8 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use engram_node::seams::{Datagrams, Seams, Stream};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, ReadHalf, WriteHalf};
@@ -18,6 +20,8 @@ const COPY_BYTES: usize = 64 << 10;
 const DATAGRAM_BYTES_MAX: usize = 64 << 10;
 /// Attempts to find a number that is free for TCP and UDP alike.
 const PAIR_ATTEMPTS: usize = 32;
+/// How long a lost segment holds up its stream: the least retransmission timeout of Linux.
+const RETRANSMISSION: Duration = Duration::from_millis(200);
 
 /// From one node to another, by their positions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -49,6 +53,39 @@ struct Gate {
     is_open: bool,
     /// Counts the cuts after which streams stay dead.
     generation: u64,
+    delay: Duration,
+    loss_percent: u8,
+}
+
+/// Applies delay and loss, and counts the datagrams and stream chunks that met any fault.
+#[derive(Clone)]
+struct Faults {
+    seams: Seams,
+    affected: Arc<AtomicU64>,
+}
+
+impl Faults {
+    fn count_if(&self, is_affected: bool) -> bool {
+        self.affected
+            .fetch_add(u64::from(is_affected), Ordering::Relaxed);
+        is_affected
+    }
+
+    fn loses(&self, gate: Gate) -> bool {
+        let draw = || u128::from_le_bytes(self.seams.random_id()) % 100;
+        self.count_if(gate.loss_percent > 0 && draw() < u128::from(gate.loss_percent))
+    }
+
+    /// A stream never loses bytes; it waits for their retransmission.
+    async fn hold_up(&self, gate: Gate) {
+        self.count_if(!gate.is_open);
+        if self.count_if(!gate.delay.is_zero()) {
+            self.seams.clock.sleep(gate.delay).await;
+        }
+        if self.loses(gate) {
+            self.seams.clock.sleep(RETRANSMISSION).await;
+        }
+    }
 }
 
 type Gates = BTreeMap<Way, watch::Sender<Gate>>;
@@ -60,6 +97,7 @@ pub struct Links {
     nodes: Vec<String>,
     /// The proxy of each link.
     proxies: BTreeMap<Way, String>,
+    faults: Faults,
 }
 
 impl Links {
@@ -72,11 +110,26 @@ impl Links {
         for _ in 0..nodes {
             listens.push(free_pair(seams).await?);
         }
+        Self::between(seams, listens).await
+    }
+
+    /// Starts the proxies between nodes with these peer addresses.
+    ///
+    /// # Errors
+    /// When no ports are free.
+    pub async fn between(seams: &Seams, listens: Vec<String>) -> std::io::Result<Self> {
+        let nodes = listens.len();
+        let faults = Faults {
+            seams: seams.clone(),
+            affected: Arc::default(),
+        };
         let ways = (0..nodes).flat_map(|from| (0..nodes).map(move |to| Way { from, to }));
         let ways: Vec<Way> = ways.filter(|way| way.from != way.to).collect();
         let open = Gate {
             is_open: true,
             generation: 0,
+            delay: Duration::ZERO,
+            loss_percent: 0,
         };
         let gates: Gates = ways
             .iter()
@@ -90,6 +143,7 @@ impl Links {
                 target: listens[way.to].clone(),
                 there: gate(way),
                 back: gate(way.back()),
+                faults: faults.clone(),
             };
             proxies.insert(way, proxy.start().await?);
         }
@@ -97,6 +151,7 @@ impl Links {
             gates,
             nodes: listens,
             proxies,
+            faults,
         })
     }
 
@@ -121,10 +176,27 @@ impl Links {
     pub fn split(&self, one: &[usize], other: &[usize]) {
         for (from, to) in one.iter().flat_map(|a| other.iter().map(move |b| (*a, *b))) {
             let way = Way { from, to };
-            for way in [way, way.back()] {
-                self.gates[&way].send_modify(|gate| gate.is_open = false);
-            }
+            self.cut(way);
+            self.cut(way.back());
         }
+    }
+
+    /// Cuts one direction of a link.
+    pub fn cut(&self, way: Way) {
+        self.gates[&way].send_modify(|gate| gate.is_open = false);
+    }
+
+    /// Sets the delay and the loss rate of all links.
+    pub fn impair(&self, delay: Duration, loss_percent: u8) {
+        for gate in self.gates.values() {
+            gate.send_modify(|gate| (gate.delay, gate.loss_percent) = (delay, loss_percent));
+        }
+    }
+
+    /// Datagrams and stream chunks that were blocked, delayed or lost since the last call.
+    #[must_use]
+    pub fn take_affected(&self) -> u64 {
+        self.faults.affected.swap(0, Ordering::Relaxed)
     }
 
     /// Opens all links.
@@ -161,6 +233,7 @@ struct Proxy {
     target: String,
     there: watch::Receiver<Gate>,
     back: watch::Receiver<Gate>,
+    faults: Faults,
 }
 
 impl Proxy {
@@ -178,7 +251,7 @@ impl Proxy {
         };
         let address = listener.local_addr()?.to_string();
         let forward = pass_datagrams(
-            self.seams.clone(),
+            self.faults.clone(),
             datagrams,
             self.target.clone(),
             self.there.clone(),
@@ -196,6 +269,7 @@ impl Proxy {
     fn pass(&self, near: Box<dyn Stream>) {
         let (seams, target) = (self.seams.clone(), self.target.clone());
         let (mut there, back) = (self.there.clone(), self.back.clone());
+        let faults = self.faults.clone();
         self.seams.spawn("proxied stream", async move {
             // A connection is made when the link is open both ways.
             let mut answers = back.clone();
@@ -213,8 +287,8 @@ impl Proxy {
             };
             let (near_reads, near_writes) = tokio::io::split(near);
             let (far_reads, far_writes) = tokio::io::split(far);
-            let to = copy(near_reads, far_writes, there);
-            let from = copy(far_reads, near_writes, back);
+            let to = copy(near_reads, far_writes, there, &faults);
+            let from = copy(far_reads, near_writes, back, &faults);
             tokio::join!(to, from);
         });
     }
@@ -229,11 +303,14 @@ async fn copy(
     mut from: ReadHalf<Box<dyn Stream>>,
     mut to: WriteHalf<Box<dyn Stream>>,
     mut gate: watch::Receiver<Gate>,
+    faults: &Faults,
 ) {
     let born = gate.borrow().generation;
     let mut buffer = vec![0; COPY_BYTES];
     loop {
         let read = from.read(&mut buffer).await;
+        let current = *gate.borrow();
+        faults.hold_up(current).await;
         let Ok(passing) = until_open(&mut gate).await else {
             return;
         };
@@ -259,12 +336,12 @@ async fn copy(
 }
 
 async fn pass_datagrams(
-    seams: Seams,
+    faults: Faults,
     socket: Arc<dyn Datagrams>,
     target: String,
     gate: watch::Receiver<Gate>,
 ) {
-    let Ok(target) = seams.net.resolve(&target).await else {
+    let Ok(target) = faults.seams.net.resolve(&target).await else {
         return;
     };
     let mut buffer = vec![0; DATAGRAM_BYTES_MAX];
@@ -276,9 +353,20 @@ async fn pass_datagrams(
         if gate.has_changed().is_err() {
             return;
         }
-        if gate.borrow().is_open {
-            drop(socket.send_to(&buffer[..length], target).await);
+        let current = *gate.borrow();
+        if faults.count_if(!current.is_open) || faults.loses(current) {
+            continue;
         }
+        if !faults.count_if(!current.delay.is_zero()) {
+            drop(socket.send_to(&buffer[..length], target).await);
+            continue;
+        }
+        let (socket, datagram) = (socket.clone(), buffer[..length].to_vec());
+        let clock = faults.seams.clock.clone();
+        faults.seams.spawn("delayed datagram", async move {
+            clock.sleep(current.delay).await;
+            drop(socket.send_to(&datagram, target).await);
+        });
     }
 }
 

@@ -1,0 +1,76 @@
+//! Workloads. Each file holds one workload's clients, its checker, and histories that it must reject.
+
+mod client;
+mod edges;
+mod recall;
+mod register;
+mod replicas;
+mod session;
+mod set;
+mod spread;
+
+use anyhow::{Context as _, Result};
+use async_trait::async_trait;
+use engram_client::types as v1;
+
+pub use self::client::{Client, Context};
+use crate::events::History;
+use crate::judge::Checked;
+
+/// `replicas` is last, so that it sees the effects of all others.
+pub const ALL: &[&dyn Workload] = &[
+    &register::Register,
+    &set::Set,
+    &session::Session,
+    &edges::Edges,
+    &recall::Recall,
+    &spread::Spread,
+    &replicas::Replicas,
+];
+
+#[async_trait(?Send)]
+pub trait Workload {
+    /// Also the name of its space.
+    fn name(&self) -> &'static str;
+
+    fn summary(&self) -> &'static str;
+
+    /// The operations that must each succeed under load for a run to be valid.
+    /// Empty for a workload without clients.
+    fn required(&self) -> &'static [&'static str];
+
+    /// Creates the space, before any fault.
+    async fn setup(&self, context: &Context<'_>) -> Result<()> {
+        context.create_space(2, 3).await
+    }
+
+    /// Runs clients until [`Client::next`] returns false.
+    async fn run(&self, context: &Context<'_>);
+
+    /// Makes the final reads, after the cluster has recovered.
+    async fn finish(&self, _context: &Context<'_>) -> Result<()> {
+        Ok(())
+    }
+
+    /// Judges a history, with no other knowledge of the run.
+    fn check(&self, history: &History) -> Result<Checked>;
+}
+
+pub fn find(name: &str) -> Result<&'static dyn Workload> {
+    let found = ALL.iter().copied().find(|it| it.name() == name);
+    found.with_context(|| format!("no workload is called {name:?}; see `engram-jepsen list`"))
+}
+
+fn memory(id: String, content: String) -> v1::Memory {
+    v1::Memory {
+        id,
+        content,
+        ..Default::default()
+    }
+}
+
+/// The number in an id or content that a workload wrote. Anything else becomes a number that no
+/// client writes, so that the checker reports it.
+fn number(text: &str) -> u64 {
+    text.parse().unwrap_or(u64::MAX)
+}
