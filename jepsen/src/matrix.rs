@@ -120,8 +120,6 @@ fn row(judgement: &Judgement) -> String {
         }
         _ => judgement.status.to_string(),
     };
-    let recovery = judgement.recovery_seconds.iter().flatten().copied();
-    let recovery = recovery.reduce(f64::max);
     let cells = [
         settings.nemesis(),
         settings.nodes.to_string(),
@@ -130,8 +128,17 @@ fn row(judgement: &Judgement) -> String {
         judgement.faults_proven.to_string(),
         judgement.acknowledged.to_string(),
         judgement.unknown.to_string(),
-        recovery.map_or_else(String::new, |seconds| format!("{seconds:.1} s")),
+        longest(&judgement.recovery_seconds),
         crate::cli::printable(&result).replace('|', "\\|"),
     ];
     format!("| {} |", cells.join(" | "))
+}
+
+fn longest(recoveries: &[Option<f64>]) -> String {
+    let longest = recoveries.iter().flatten().copied().reduce(f64::max);
+    let longest = longest.map(|seconds| format!("{seconds:.1} s"));
+    let unobserved = recoveries.iter().filter(|it| it.is_none()).count();
+    let unobserved = (unobserved > 0).then(|| format!("{unobserved} not observed"));
+    let parts: Vec<String> = longest.into_iter().chain(unobserved).collect();
+    parts.join(", ")
 }

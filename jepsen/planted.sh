@@ -1,0 +1,29 @@
+#!/usr/bin/env bash
+# Plants bugs in real nodes, one per run; the named checker must catch each. Called by `make jepsen-planted`.
+#   planted.sh HARNESS PLANTED_BINARY OUTPUT_DIRECTORY
+set -euo pipefail
+harness=$1 binary=$2 output=$3
+mkdir -p "$output"
+missed=0
+
+# catch BUG WORKLOAD NEMESIS
+catch() {
+  local bug=$1 workload=$2 nemesis=$3 printed
+  printed="$("$harness" run --binary "$binary" --plant "$bug" --workload "$workload" --nemesis "$nemesis" \
+    --time 25 --output "$output/$bug")" || true
+  if grep -E "^$workload +failed" <<<"$printed" | sed "s/^/caught $bug: /"; then return; fi
+  printf 'MISSED %s:\n%s\n' "$bug" "$printed"
+  missed=$((missed + 1))
+}
+
+# Without a bug the same binary must pass, or the failures below would prove nothing.
+"$harness" run --binary "$binary" --nemesis lost-writes+partition-one --time 25 --output "$output/control" | tail -2
+
+catch ack-before-fsync set lost-writes
+catch read-without-barrier register partition-one
+catch expected-version-too-lax register none
+catch session-token-ignored session partition-one
+catch local-edge-not-synced edges lost-writes
+catch recall-without-filter recall none
+
+((missed == 0))
