@@ -122,6 +122,12 @@ async fn on_text(client: &Client, method: &str, json: &Value) -> Result<Value, E
             let answer = space.context(request).await?;
             json!({"text": answer.text, "tokens": answer.tokens, "passages": with_ids(&answer.passages, |it| &it.id)})
         }
+        "Text/Reembed" => {
+            let answer = space
+                .reembed(message!(ReembedRequest, json, [embedder, cancel]))
+                .await?;
+            json!({"state": answer.state().as_str_name(), "dimension": answer.dimension})
+        }
         "Text/IndexKeywords" => json!({"pending": space.index_keywords().await?.pending}),
         _ => panic!("no translation of {method}"),
     })
@@ -200,12 +206,6 @@ async fn on_memories(client: &Client, method: &str, json: &Value) -> Result<Valu
                 .list(message!(ListRequest, json, [filter, limit, page_token]))
                 .await?;
             json!({"memories": all(&answer.memories), "next_page_token": answer.next_page_token})
-        }
-        "Text/Reembed" => {
-            let answer = space
-                .reembed(message!(ReembedRequest, json, [embedder, cancel]))
-                .await?;
-            json!({"state": answer.state().as_str_name(), "dimension": answer.dimension})
         }
         "Lookup/Count" => {
             json!({"count": space.count(message!(CountRequest, json, [filter])).await?.count})

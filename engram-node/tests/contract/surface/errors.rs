@@ -6,7 +6,7 @@ use super::source::{SourceFile, quoted_words};
 
 /// Elsewhere an upper-case word without an underscore is a table heading or a placeholder.
 const FILES_OF_CODES: [&str; 3] = ["/status.rs", "/error.rs", "/failure.rs"];
-const VARIABLE_PREFIXES: [&str; 4] = ["ENGRAM_", "AWS_", "CARGO_", "OUT_DIR"];
+const VARIABLE_PREFIXES: [&str; 6] = ["ENGRAM_", "AWS_", "CARGO_", "HF_", "XDG_", "OUT_DIR"];
 
 /// How the server reports a code. Empty for codes of the client and the command line.
 #[derive(Default)]
@@ -39,7 +39,7 @@ fn is_code(file: &SourceFile, at: usize, word: &str) -> bool {
         && !word.contains(|it: char| it.is_ascii_lowercase())
         && (word.contains('_') || FILES_OF_CODES.iter().any(|it| file.path.ends_with(it)))
         && !VARIABLE_PREFIXES.iter().any(|it| word.starts_with(it))
-        && !["value_name = ", "env = ", "var(", "var_os("]
+        && !["value_name = ", "env = ", "var(", "var_os(", "starts_with("]
             .iter()
             .any(|it| before.ends_with(it))
 }
