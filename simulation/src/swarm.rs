@@ -856,7 +856,7 @@ mod tests {
                 || plan.faults.len() > earlier.faults.len()
                 || plan.options != earlier.options
         };
-        let plans: Vec<Plan> = (0..32_000).map(plan).collect();
+        let plans: Vec<Plan> = (0..48_000).map(plan).collect();
         let (later, others): (Vec<_>, Vec<_>) = plans.iter().partition(|plan| is_later(plan));
         assert!(later.len() > 150 && others.len() > 20);
         assert!(others.iter().all(|one| **one == earlier_plan(one.seed)));
