@@ -10,7 +10,9 @@ use std::num::NonZeroUsize;
 use std::time::Duration;
 
 use engram_core::types::{NodeId, PartitionId};
-use foca::{Foca, Identity, Notification, PostcardCodec, Runtime, State, Timer};
+use foca::{
+    Codec as _, Foca, Header, Identity, Message, Notification, PostcardCodec, Runtime, State, Timer,
+};
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 use serde::{Deserialize, Serialize};
@@ -213,6 +215,7 @@ impl Swim {
                     incarnation: 0,
                 };
                 log_failure("announce", self.foca.announce(target, &mut collected));
+                collected.datagrams.extend(self.suspicion_of(node));
             }
             Event::Announce { .. } => {}
             Event::Tell(rumour) => self.tell(&rumour),
@@ -237,6 +240,17 @@ impl Swim {
         collected.effects.rumours = rumours.take();
         collected.effects.refused += std::mem::take(&mut rumours.refused);
         collected.effects
+    }
+
+    /// A datagram that tells a suspected node of the suspicion, so that it can refute it.
+    ///
+    /// foca gossips a suspicion only a few times, and cancels its timeout when this node rejoins. After
+    /// a split, a node that answers every probe could otherwise stay suspect for ever.
+    fn suspicion_of(&self, node: NodeId) -> Option<(Member, Vec<u8>)> {
+        let mut members = self.foca.iter_members();
+        let suspect = members.find(|it| it.id().node == node && it.state() == State::Suspect)?;
+        let datagram = gossip(self.foca.identity(), suspect.id(), suspect)?;
+        Some((suspect.id().clone(), datagram))
     }
 
     /// Passes a rumour on; one that takes too much room is left to the exchange.
@@ -275,6 +289,22 @@ impl Swim {
             .map(|member| (member.id().node, liveness(member.state())))
             .collect()
     }
+}
+
+/// A gossip datagram in foca's format: a header, the number of updates, and the one update.
+fn gossip(from: &Member, to: &Member, update: &foca::Member<Member>) -> Option<Vec<u8>> {
+    let header = Header {
+        src: from.clone(),
+        // The lowest one changes nothing that the receiver knows of the sender.
+        src_incarnation: 0,
+        dst: to.clone(),
+        message: Message::Gossip,
+    };
+    let mut datagram = Vec::new();
+    PostcardCodec.encode_header(&header, &mut datagram).ok()?;
+    datagram.extend(1_u16.to_be_bytes());
+    PostcardCodec.encode_member(update, &mut datagram).ok()?;
+    Some(datagram)
 }
 
 fn log_failure(what: &'static str, outcome: Result<(), foca::Error>) {

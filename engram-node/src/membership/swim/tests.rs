@@ -123,6 +123,22 @@ fn a_node_with_an_older_incarnation_is_told_and_comes_back() {
     });
 }
 
+/// What a split leaves behind: a suspicion that is no longer gossiped and has no timeout.
+#[test]
+fn a_greeting_ends_a_suspicion_that_its_node_never_heard_of() {
+    let mut net = Net::meet(2);
+    let one = &mut net.nodes.get_mut(&address(1)).expect("node 1").foca;
+    let two = one.iter_members().next().expect("node 2");
+    let suspicion = foca::Member::new(two.id().clone(), two.incarnation(), State::Suspect);
+    one.apply_many([suspicion].into_iter(), false, Collected::default())
+        .expect("applied");
+    let later = net.now + PATIENCE / 2;
+    net.run_until("time passes", |net| net.now >= later);
+    assert!(net.sees(1, 2, Liveness::Suspect), "probes do not end it");
+    net.greet(1, 2);
+    net.run_until("2 is alive", |net| net.sees(1, 2, Liveness::Alive));
+}
+
 #[test]
 fn a_node_that_leaves_is_dead_at_once() {
     let mut net = Net::meet(3);
