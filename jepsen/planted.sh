@@ -6,11 +6,11 @@ harness=$1 binary=$2 output=$3
 mkdir -p "$output"
 missed=0
 
-# catch BUG WORKLOAD NEMESIS
+# catch BUG WORKLOAD NEMESIS [SECONDS]
 catch() {
-  local bug=$1 workload=$2 nemesis=$3 printed
+  local bug=$1 workload=$2 nemesis=$3 seconds=${4:-25} printed
   printed="$("$harness" run --binary "$binary" --plant "$bug" --workload "$workload" --nemesis "$nemesis" \
-    --time 25 --output "$output/$bug")" || true
+    --time "$seconds" --output "$output/$bug")" || true
   if grep -E "^$workload +failed" <<<"$printed" | sed "s/^/caught $bug: /"; then return; fi
   printf 'MISSED %s:\n%s\n' "$bug" "$printed"
   missed=$((missed + 1))
@@ -19,7 +19,8 @@ catch() {
 # Without a bug the same binary must pass, or the failures below would prove nothing.
 "$harness" run --binary "$binary" --nemesis lost-writes+partition-one --time 25 --output "$output/control" | tail -2
 
-catch ack-before-fsync set lost-writes
+# Short, because after several power cuts this bug can leave the cluster unable to serve the final read.
+catch ack-before-fsync set lost-writes 5
 catch read-without-barrier register partition-one
 catch expected-version-too-lax register none
 catch session-token-ignored session partition-one
