@@ -414,19 +414,20 @@ impl Actor {
     /// Version and value; the inner `None` when there is no such memory, the outer without an
     /// answer.
     pub async fn get(&self, space: &str, id: &str, level: Level) -> Option<Option<(u64, String)>> {
-        self.get_through(&self.client, space, id, level).await
+        self.get_through(&self.client, space, id, level, false)
+            .await
     }
 
     /// As [`Actor::get`] of what is now, asked at any node, by one who knows nothing of the space.
     pub async fn get_anywhere(&mut self, space: &str, id: &str) {
         let client = self.anywhere();
-        self.get_through(&client, space, id, Level::Linearizable)
+        self.get_through(&client, space, id, Level::Linearizable, false)
             .await;
     }
 
     /// Reads a memory linearizably through every node at once.
     pub async fn get_everywhere(&self, space: &str, id: &str) {
-        let get = |client| self.get_through(client, space, id, Level::Linearizable);
+        let get = |client| self.get_through(client, space, id, Level::Linearizable, true);
         futures::future::join_all(self.through.iter().map(get)).await;
     }
 
@@ -464,12 +465,14 @@ impl Actor {
         self.through[node].clone()
     }
 
+    /// `joins_session`: the actor's own session goes on with what this other client has read.
     async fn get_through(
         &self,
         client: &Client,
         space: &str,
         id: &str,
         level: Level,
+        joins_session: bool,
     ) -> Option<Option<(u64, String)>> {
         let request = v1::GetRequest {
             ids: vec![id.to_owned()],
@@ -484,6 +487,9 @@ impl Actor {
                 Op::Get { id, level },
                 to.get_with(request),
                 |message| {
+                    if joins_session {
+                        self.client.absorb(message.token.as_ref());
+                    }
                     let found = message.memories.first();
                     let found = found.map(|memory| self.seen(space, memory));
                     (Answer::Got(found), message.token)
