@@ -46,6 +46,14 @@ test: bootstrap ## unit, property, model and cluster tests
 	  $(CARGO) test $(SELECT) $(TESTS) $(ARGS); \
 	fi
 	@$(if $(ARGS),:,$(call conditional_tests,$(TESTS)))
+	@$(if $(ARGS),:,$(MAKE) --no-print-directory test-python)
+
+.PHONY: test-python python-stubs dist bench-python
+test-python: build ## the Python package and the MCP server against real nodes (ARGS="-k NAME")
+	@scripts/test-python.sh $(TARGET_DIR)/debug/engram $(ARGS)
+
+python-stubs: ## regenerate the Python package's messages after a change of engram.v1
+	@"$$(scripts/python-venv.sh)/bin/python" python/generate_stubs.py
 
 # Without RocksDB, so that the optimised build is a matter of two minutes. Fifty times as many cases, and
 # of whole replicas five hundred times: 100,000 for each property of edges.
@@ -207,6 +215,10 @@ bench-search: bootstrap ## search beside plain recall on 100,000 passages, and a
 	@$(CARGO) build $(SELECT) --bins --examples --profile $(PROFILE)
 	@scripts/bench-text.sh speed $(TARGET_DIR)/$(PROFILE_DIR) $(ARGS)
 
+bench-python: bootstrap ## the Python client beside a bare stub and the command line
+	@$(CARGO) build $(SELECT) --bins --examples --profile $(PROFILE)
+	@benches/python/run.sh $(TARGET_DIR)/$(PROFILE_DIR)/engram $(ARGS)
+
 bench-edges: bootstrap ## bytes of an association after many observations of it were folded
 	@$(CARGO) run --locked --profile simulation -p engram-benches --no-default-features --bin edges -- $(ARGS)
 
@@ -218,6 +230,10 @@ demo-data: ## draw the demo's sample again (ENGRAM_DATA=directory that holds wor
 	@scripts/make_demo_data.py \
 	  --wordnet "$${ENGRAM_DATA:?set it to the directory that holds wordnet/}/wordnet" \
 	  --out engram-node/assets/wordnet
+
+dist: $(if $(BINARY),,bootstrap) ## the Python wheels and a stripped binary archive, in target/dist (PROFILE=release|dev, BINARY=prebuilt)
+	@$(if $(BINARY),:,$(CARGO) build $(SELECT) --bins --examples --profile $(PROFILE))
+	@scripts/dist.sh $(or $(BINARY),$(TARGET_DIR)/$(PROFILE_DIR)/engram) $(TARGET_DIR)/dist
 
 image: bootstrap ## a container image, engram:TAG (PROFILE=release|dev, BASE=image)
 	@$(CARGO) build $(SELECT) --bins --examples --profile $(PROFILE)

@@ -50,7 +50,7 @@ pub async fn run(command: &mut ClientCommand, seams: &Seams) -> Result<Exit, Fai
     ended
 }
 
-fn failure(error: &OpenError, path: &Path) -> Failure {
+pub(super) fn failure(error: &OpenError, path: &Path) -> Failure {
     let path = path.to_string_lossy();
     let path = shell_word(&path);
     let (exit, code, next) = match error {

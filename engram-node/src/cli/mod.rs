@@ -2,6 +2,7 @@
 #![warn(clippy::print_stdout, clippy::print_stderr)]
 
 pub mod cert;
+mod hold;
 mod local;
 pub mod repair;
 pub mod start;
@@ -46,6 +47,9 @@ enum Command {
     Repair(repair::RepairArgs),
     #[command(flatten)]
     Client(Box<ClientCommand>),
+    /// Serve a directory on its socket until standard input closes
+    #[command(hide = true)]
+    Hold(hold::HoldArgs),
     /// Create TLS certificates for a cluster
     Cert(cert::CertArgs),
     /// Create bearer tokens for clients
@@ -125,6 +129,7 @@ async fn run(command: Command, matches: &ArgMatches, seams: &Seams) -> Result<Ex
         Command::Demo(args) => demo::run(&args, seams).await,
         Command::Start(args) => start::run(args, seams).await,
         Command::Repair(args) => repair::run(&args, seams),
+        Command::Hold(args) => Box::pin(hold::run(&args, seams)).await,
         Command::Client(mut command) => {
             if let Some((_, matches)) = matches.subcommand() {
                 local::choose_target(&mut command, matches)?;
@@ -154,6 +159,7 @@ impl Command {
     fn output(&self) -> Output {
         match self {
             Self::Repair(args) => args.output,
+            Self::Hold(_) => Output::Json,
             Self::Client(command) => command.client().output,
             _ => Output::Table,
         }

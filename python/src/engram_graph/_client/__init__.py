@@ -1,0 +1,1 @@
+"""What every call needs: connections, retries, request ids, the session, and local mode."""

@@ -1,0 +1,162 @@
+"""One call: attempts at one node after another, until an answer, a refusal or the deadline.
+
+An attempt is repeated only if that cannot apply a change twice.
+"""
+
+import os
+import random
+import time
+from dataclasses import dataclass
+from enum import Enum
+from typing import Any, Generic, TypeVar
+
+from google.protobuf.message import Message
+
+from engram_graph._client.endpoints import Endpoints
+from engram_graph._client.ids import RequestIds
+from engram_graph._client.local import LocalNode
+from engram_graph._client.session import Session
+from engram_graph._client.status import AttemptFailed
+from engram_graph._client.transport import Transport
+from engram_graph._proto import engram_pb2 as pb
+from engram_graph.errors import EngramError, InvalidError, Outcome, UnavailableError
+
+R = TypeVar("R", bound=Message)
+
+ATTEMPT_SECONDS = 5.0
+"""Time after which an attempt is given up in favour of another node."""
+BACKOFF_FIRST_SECONDS = 0.015
+BACKOFF_MAX_SECONDS = 0.4
+
+_jitter = random.SystemRandom()
+
+
+class Safety(Enum):
+    READ = "changes nothing"
+    REPEATABLE = "has a request id, or is idempotent"
+    ONCE = "is repeated only if the attempt is known to have changed nothing"
+
+
+@dataclass(frozen=True)
+class Rpc(Generic[R]):
+    """A method of the API."""
+
+    name: str
+    response: type[R]
+    safety: Safety
+    patience: float = 0.0
+    """Share of the remaining time that one attempt may take, if that exceeds ATTEMPT_SECONDS."""
+    is_streamed: bool = False
+    """The node sends several answers, and the last one is the result."""
+
+
+class Client:
+    def __init__(self, transport: Transport, endpoints: Endpoints, local: LocalNode | None) -> None:
+        self.transport = transport
+        self.endpoints = endpoints
+        self.local = local
+        self.ids = RequestIds()
+        self.session = Session()
+        self._process = os.getpid()
+
+    @property
+    def is_inherited(self) -> bool:
+        return os.getpid() != self._process
+
+    def address(self) -> str:
+        if os.getpid() != self._process:
+            # Both processes would issue the same request ids, and writes would count as retries.
+            message = "this connection was opened before the process forked"
+            raise InvalidError("FORKED", message, hint="connect again in the new process")
+        return self.endpoints.current
+
+    async def call(
+        self, rpc: Rpc[R], request: Message, timeout: float, request_id: pb.RequestId | None = None
+    ) -> R:
+        """`request_id` is the field of `request` that gets the id of a write."""
+        address, left = self.address(), timeout
+        deadline = time.monotonic() + timeout
+        retries = None
+        if request_id is not None:
+            self.ids.issue(request_id)
+        try:
+            while True:
+                limit = min(left, max(ATTEMPT_SECONDS, left * rpc.patience))
+                try:
+                    raw = await self.transport.call(
+                        address, rpc.name, request.SerializeToString(), limit, rpc.is_streamed
+                    )
+                    break
+                except AttemptFailed as failure:
+                    retries = retries or Retries(self, rpc.safety, deadline)
+                    address = await retries.after(failure, address)
+                except EngramError as error:
+                    raise (retries.judged(error) if retries else error) from None
+                left = max(deadline - time.monotonic(), 0.001)
+                if request_id is not None:
+                    request_id.retried = True
+        finally:
+            if request_id is not None:
+                self.ids.release(request_id)
+        answer: Any = rpc.response.FromString(raw)
+        if (token := getattr(answer, "token", None)) is not None:
+            self.session.merge(token)
+        result: R = answer
+        return result
+
+    async def close(self) -> None:
+        if self.is_inherited:
+            return
+        await self.transport.close()
+        if self.local is not None:
+            await self.local.stop(self.transport)
+
+
+class Retries:
+    """What a call remembers of its failed attempts."""
+
+    def __init__(self, client: Client, safety: Safety, deadline: float) -> None:
+        self._client = client
+        self._safety = safety
+        self._deadline = deadline
+        self._attempts = 0
+        self._was_unknown = False
+        self._followed_hint = False
+
+    def judged(self, error: EngramError) -> EngramError:
+        """Gives the last attempt's error the outcome of the whole call."""
+        # These refusals hold for an earlier attempt too. Others say nothing about what it did.
+        is_decided = error.code == "VERSION_MISMATCH" or (
+            isinstance(error, InvalidError) and error.code != "CLOSED"
+        )
+        if self._safety is Safety.READ:
+            error.outcome = Outcome.NOT_APPLIED
+        elif self._was_unknown and not is_decided:
+            error.outcome = Outcome.UNKNOWN
+        return error
+
+    async def after(self, failure: AttemptFailed, address: str) -> str:
+        """Waits, and returns the address for the next attempt; or raises the call's error."""
+        client, error = self._client, self.judged(failure.error)
+        self._was_unknown |= error.outcome is Outcome.UNKNOWN
+        if isinstance(error, UnavailableError):
+            client.endpoints.failed(address)
+        if failure.is_connection and client.local is not None:
+            try:
+                client.local.revive()
+            except EngramError as cause:
+                cause.outcome = error.outcome
+                raise cause from None
+        may_repeat = self._safety is not Safety.ONCE or error.outcome is Outcome.NOT_APPLIED
+        hint = failure.leader_hint
+        # Not twice in a row: two nodes may name each other.
+        self._followed_hint = not self._followed_hint and hint in client.endpoints.addresses
+        backoff = min(BACKOFF_FIRST_SECONDS * 2 ** min(self._attempts, 10), BACKOFF_MAX_SECONDS)
+        wait = 0.0 if self._followed_hint else _jitter.uniform(backoff / 2, backoff)
+        # An attempt with hardly any time would replace the cause with a timeout.
+        is_late = time.monotonic() + wait + BACKOFF_FIRST_SECONDS >= self._deadline
+        if not error.retryable or not may_repeat or is_late:
+            raise error from None
+        self._attempts += 1
+        await client.transport.sleep(wait)
+        return hint if self._followed_hint else client.address()

@@ -1,0 +1,217 @@
+"""Writes and reads of many memories and associations."""
+
+import os
+import time
+from collections.abc import AsyncGenerator, Callable, Iterable, Iterator
+from itertools import chain
+
+from engram_graph._client.client import Retries, Rpc, Safety
+from engram_graph._client.status import AttemptFailed, protocol_error
+from engram_graph._client.transport import Stream
+from engram_graph._convert import edge_of, memory_of
+from engram_graph._operations.base import SpaceBase
+from engram_graph._operations.batches import (
+    Batch,
+    EdgeLike,
+    Embeddings,
+    MemoryLike,
+    edge_batches,
+    memory_batches,
+)
+from engram_graph._operations.importer import STALL_SECONDS, Importer
+from engram_graph._operations.progress import progress_bar
+from engram_graph._proto import engram_pb2 as pb
+from engram_graph.errors import EngramError, Outcome, RejectedError, UnavailableError, invalid
+from engram_graph.types import BulkReport, Edge, Memory, Rejection
+
+LOAD_SILENCE_SECONDS = 30
+"""A node that works on a load reports every second."""
+
+_IMPORT_EDGES = Rpc("Edits/ImportEdges", pb.ImportAck, Safety.REPEATABLE, 0.5)
+
+
+class Bulk(SpaceBase):
+    async def remember_many(
+        self,
+        memories: Iterable[MemoryLike],
+        *,
+        embeddings: Embeddings | None = None,
+        progress: bool | None = None,
+    ) -> BulkReport:
+        """Streams memories, or dictionaries with their fields. Row i of `embeddings` is for item i.
+
+        If some are refused, the others are stored, and RejectedError lists the refused ones.
+        """
+        report = BulkReport()
+        has_embedder = embeddings is None and bool((await self.describe()).settings.embedder)
+        batches = memory_batches(memories, embeddings, report.rejected, has_embedder=has_embedder)
+        with progress_bar(progress, self.name, "memories", memories) as advance:
+            return await self._import(batches, report, advance)
+
+    async def associate_many(
+        self, edges: Iterable[EdgeLike], *, replace: bool = False, progress: bool | None = None
+    ) -> BulkReport:
+        """Streams edges, dictionaries with their fields, or (from, to, relation[, weight]).
+
+        Each adds evidence, or with `replace` replaces the association. If some are refused, the
+        others are stored, and RejectedError lists the refused ones.
+        """
+        report = BulkReport()
+        batches = edge_batches(edges, report.rejected, replace=replace)
+        with progress_bar(progress, self.name, "edges", edges) as advance:
+            return await self._import(batches, report, advance)
+
+    async def _import(
+        self, batches: Iterator[Batch], report: BulkReport, advance: Callable[[int], object]
+    ) -> BulkReport:
+        def acknowledged(batch: Batch, ack: pb.ImportAck) -> None:
+            # An edge with much evidence is several items of a batch.
+            refused = {batch.positions[it.position]: it for it in ack.rejected}
+            items = len(set(batch.positions))
+            report.rejected += [Rejection(at, it.code, it.reason) for at, it in refused.items()]
+            report.memories += ack.memories
+            report.edges += items - len(refused) if batch.message.edges else 0
+            report.truncated += ack.truncated
+            advance(items)
+
+        importer = Importer(self._client, self.name, self._timeout, acknowledged)
+        begun = 0
+        try:
+            for batch in batches:
+                begun += 1
+                if isinstance(batch.message, pb.ImportBatch):
+                    await importer.send(batch)
+                else:
+                    request = batch.message
+                    ack = await self._write(_IMPORT_EDGES, request, least_timeout=STALL_SECONDS)
+                    acknowledged(batch, ack)
+            await importer.finish()
+        except BaseException as error:
+            if begun:
+                stored = report.memories + report.edges
+                error.add_note(f"{stored} items were acknowledged; others may have been stored.")
+                # These apply to the whole stream, so without an acknowledgement nothing was stored.
+                is_refused = isinstance(error, EngramError) and error.code in _REFUSALS
+                if isinstance(error, EngramError) and (stored or not is_refused):
+                    error.outcome = Outcome.UNKNOWN
+            raise
+        finally:
+            importer.close()
+        if report.rejected:
+            report.rejected.sort(key=lambda rejection: rejection.position)
+            raise RejectedError(report)
+        return report
+
+    async def bulk_load(
+        self,
+        memories: Iterable[MemoryLike] = (),
+        edges: Iterable[EdgeLike] = (),
+        *,
+        load_id: bytes | None = None,
+        progress: bool | None = None,
+    ) -> BulkReport:
+        """Fills a space that has never been written to, bypassing the log.
+
+        Memories need an id and have no embedding; edges have no properties. One bad item stores
+        nothing. After an unknown outcome, send the same items with the same `load_id`.
+        """
+        load_id = load_id or os.urandom(16)
+        rejected: list[Rejection] = []
+        batches = chain(
+            memory_batches(memories, None, rejected, needs_ids=True), edge_batches(edges, rejected)
+        )
+        first = pb.BulkLoadPart(space=self.name, load=load_id)
+        # A stream cannot be repeated, so a retried call finds a node that answers.
+        await self.describe()
+        stream = self._client.transport.stream(self._client.address(), "Memories/BulkLoad")
+        is_complete = False
+        try:
+            with progress_bar(progress, self.name, "rows", None) as advance:
+                for part in chain([first], _load_parts(batches, rejected, advance)):
+                    is_complete = part.last
+                    if not await stream.send(part.SerializeToString(), LOAD_SILENCE_SECONDS):
+                        break
+                done = await _load_result(stream)
+        except AttemptFailed as failure:
+            raise _load_error(failure.error, load_id, is_complete) from None
+        finally:
+            stream.cancel()
+        self._client.session.merge(done.token)
+        for partition in done.partitions:
+            if partition.failure:
+                message = f"partition {partition.partition}: {partition.failure}"
+                error = UnavailableError("INCOMPLETE", message, outcome=Outcome.UNKNOWN)
+                raise _load_error(error, load_id, is_complete)
+        return BulkReport(done.memories, done.edges)
+
+    async def export(
+        self,
+        *,
+        memories: bool = True,
+        edges: bool = True,
+        with_embedding: bool = True,
+        dangling_edges: bool = False,
+    ) -> AsyncGenerator[Memory | Edge, None]:
+        """Yields the memories and associations of the space. The timeout applies to each batch.
+
+        `dangling_edges` includes associations whose target does not exist.
+        """
+        request = pb.ExportRequest(
+            space=self.name, memories=memories, edges=edges, embeddings=memories and with_embedding
+        )
+        headers = (("engram-export-dangling-edges", "true"),) if dangling_edges else ()
+        client, has_yielded = self._client, False
+        retries = Retries(client, Safety.READ, time.monotonic() + self._timeout)
+        address = client.address()
+        while True:
+            stream = client.transport.stream(address, "Memories/Export", headers)
+            try:
+                await stream.send(request.SerializeToString(), self._timeout)
+                await stream.finish()
+                while (raw := await stream.receive(self._timeout)) is not None:
+                    batch, has_yielded = pb.ExportBatch.FromString(raw), True
+                    for memory in batch.memories:
+                        yield memory_of(memory)
+                    for edge in batch.edges:
+                        yield edge_of(edge)
+                return
+            except AttemptFailed as failure:
+                if has_yielded:
+                    raise retries.judged(failure.error) from None
+                address = await retries.after(failure, address)
+            finally:
+                stream.cancel()
+
+
+_REFUSALS = {"UNKNOWN_SPACE", "ROLE_TOO_LOW", "TOKEN_REQUIRED", "TOKEN_UNKNOWN"}
+
+
+def _load_parts(
+    batches: Iterable[Batch], rejected: list[Rejection], advance: Callable[[int], object]
+) -> Iterator[pb.BulkLoadPart]:
+    for batch in batches:
+        if rejected:
+            break
+        if not isinstance(batch.message, pb.ImportBatch):
+            raise invalid("a bulk load stores no properties of edges; use `associate_many`")
+        yield pb.BulkLoadPart(memories=batch.message.memories, edges=batch.message.edges)
+        advance(len(batch.positions))
+    if rejected:
+        raise invalid(f"item {rejected[0].position}: {rejected[0].reason}")
+    yield pb.BulkLoadPart(last=True)
+
+
+async def _load_result(stream: Stream) -> pb.BulkLoadProgress:
+    while (raw := await stream.receive(LOAD_SILENCE_SECONDS)) is not None:
+        progress = pb.BulkLoadProgress.FromString(raw)
+        if progress.phase == pb.BulkLoadProgress.PHASE_DONE:
+            return progress
+    raise protocol_error("the node ended the load without its result")
+
+
+def _load_error(error: EngramError, load_id: bytes, is_complete: bool) -> EngramError:
+    if not is_complete:
+        error.outcome = Outcome.NOT_APPLIED
+    elif error.outcome is Outcome.UNKNOWN:
+        error.hint = f"the same items with load_id=bytes.fromhex({load_id.hex()!r})"
+    return error

@@ -1,0 +1,139 @@
+"""The client for asyncio."""
+
+from types import TracebackType
+from typing import Self, Unpack
+
+from google.protobuf.message import DecodeError
+
+from engram_graph._client.client import Client, Rpc, Safety
+from engram_graph._client.nonblocking import AsyncTransport
+from engram_graph._client.opening import ConnectOptions, Target, check_keywords, open_client
+from engram_graph._convert import enum_number, put_decay
+from engram_graph._operations.base import checked_timeout, space_info
+from engram_graph._operations.bulk import Bulk
+from engram_graph._operations.edges import Edges
+from engram_graph._operations.lookup import Lookup
+from engram_graph._operations.memories import Memories
+from engram_graph._operations.queries import Queries
+from engram_graph._operations.text import Text
+from engram_graph._proto import engram_pb2 as pb
+from engram_graph.errors import AlreadyExistsError, NotFoundError, invalid
+from engram_graph.types import SpaceInfo, SpaceSettings
+
+TIMEOUT_SECONDS = 10.0
+MODEL_SECONDS = 1800
+"""Creating a space may wait this long for the first download of its model."""
+
+_CREATE = Rpc("Spaces/CreateSpace", pb.Space, Safety.REPEATABLE)
+_CREATE_WITH_MODEL = Rpc("Spaces/CreateSpace", pb.Space, Safety.REPEATABLE, 1.0)
+_LIST = Rpc("Spaces/ListSpaces", pb.ListSpacesResponse, Safety.READ)
+# A space of that name may have been made again meanwhile.
+_DROP = Rpc("Spaces/DropSpace", pb.DropSpaceResponse, Safety.ONCE, 1.0)
+
+
+class AsyncSpace(Memories, Lookup, Edges, Queries, Text, Bulk):
+    """A named set of memories and the associations between them."""
+
+
+class AsyncDatabase:
+    """A connection to a cluster or a directory. Use it from one event loop at a time."""
+
+    def __init__(self, client: Client, timeout: float) -> None:
+        self._client = client
+        self._timeout = timeout
+
+    async def space(
+        self, name: str, *, create: bool = False, **settings: Unpack[SpaceSettings]
+    ) -> AsyncSpace:
+        """Returns a space, and with `create` creates it if it is missing.
+
+        An existing space must have the settings that are given. Without `create` and settings,
+        this makes no call.
+        """
+        check_keywords(settings, SpaceSettings)
+        space = AsyncSpace(self._client, name, self._timeout)
+        if not create and not settings:
+            return space
+        try:
+            existing = (await space.describe()).settings
+        except NotFoundError:
+            if not create:
+                raise
+            await self._create(name, settings)
+            return space
+        for setting, wanted in settings.items():
+            if (actual := getattr(existing, setting)) != wanted:
+                message = f"the space {name!r} exists with {setting}={actual!r}, not {wanted!r}"
+                raise AlreadyExistsError("SPACE_EXISTS", message, hint="another name")
+        return space
+
+    async def _create(self, name: str, settings: SpaceSettings) -> None:
+        is_for_text = "dimension" not in settings
+        request = pb.CreateSpaceRequest(
+            name=name,
+            if_not_exists=True,
+            dimension=settings.get("dimension"),
+            embedder=settings.get("embedder", "builtin" if is_for_text else None),
+            keywords=settings.get("keywords", is_for_text),
+            metric=enum_number(pb.Metric, "METRIC", settings.get("metric", "cosine")),
+            partitions=settings.get("partitions"),
+            replicas=settings.get("replicas"),
+            embedding_model=settings.get("embedding_model"),
+            m=settings.get("m"),
+            ef_construction=settings.get("ef_construction"),
+        )
+        if (decay := settings.get("decay")) is not None:
+            put_decay(request.decay, decay)
+        if quantization := settings.get("quantization"):
+            request.quantization = enum_number(pb.Quantization, "QUANTIZATION", quantization)
+        if not settings.get("local_fallback", True):
+            request.local_fallback = pb.LOCAL_FALLBACK_REFUSED
+        if request.embedder:
+            await self._client.call(_CREATE_WITH_MODEL, request, max(self._timeout, MODEL_SECONDS))
+        else:
+            await self._client.call(_CREATE, request, self._timeout)
+
+    async def list_spaces(self) -> list[SpaceInfo]:
+        """Returns the settings of every space."""
+        answer = await self._client.call(_LIST, pb.ListSpacesRequest(), self._timeout)
+        return [space_info(space) for space in answer.spaces]
+
+    async def drop_space(self, name: str) -> None:
+        """Deletes a space and all its data."""
+        await self._client.call(_DROP, pb.DropSpaceRequest(name=name), self._timeout)
+
+    def session_token(self) -> bytes:
+        """Returns what this connection has read and written, for `join_session` elsewhere."""
+        token = pb.SessionToken()
+        self._client.session.fill(token)
+        return token.SerializeToString()
+
+    def join_session(self, token: bytes) -> None:
+        """Makes reads with session consistency see what another connection has seen."""
+        try:
+            self._client.session.merge(pb.SessionToken.FromString(token))
+        except DecodeError:
+            raise invalid("the token does not come from `session_token`") from None
+
+    async def close(self) -> None:
+        """Closes the connections. In local mode, waits until the server has stopped."""
+        await self._client.close()
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(
+        self,
+        kind: type[BaseException] | None,
+        error: BaseException | None,
+        traceback: TracebackType | None,
+    ) -> None:
+        await self.close()
+
+
+async def connect_async(
+    target: Target, *, timeout: float = TIMEOUT_SECONDS, **options: Unpack[ConnectOptions]
+) -> AsyncDatabase:
+    """As `connect`, for asyncio."""
+    client = await open_client(target, options, checked_timeout(timeout), AsyncTransport)
+    return AsyncDatabase(client, timeout)

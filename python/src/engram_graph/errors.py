@@ -1,0 +1,113 @@
+"""Exceptions. Each says whether a failed write was applied."""
+
+from enum import StrEnum
+from typing import Any
+
+from engram_graph.types import BulkReport
+
+
+class Outcome(StrEnum):
+    """Whether a failed write happened. It is NOT_APPLIED for every read."""
+
+    NOT_APPLIED = "not applied"
+    APPLIED = "applied"
+    PARTIAL = "partly applied"
+    """Some items of a bulk write were stored, and the error says which."""
+    UNKNOWN = "unknown"
+    """It may have happened, or may yet happen. A new call may apply it a second time."""
+
+
+class EngramError(Exception):
+    """A failed call. Branch on the class or on `code`, not on the message."""
+
+    def __init__(
+        self,
+        code: str,
+        message: str,
+        *,
+        outcome: Outcome = Outcome.NOT_APPLIED,
+        retryable: bool = False,
+        hint: str = "",
+    ) -> None:
+        super().__init__(code, message)
+        self.code = code
+        """A stable name, such as WRONG_DIMENSION."""
+        self.message = message
+        self.outcome = outcome
+        self.retryable = retryable
+        """The same call may succeed later. The client has already retried until its timeout."""
+        self.hint = hint
+        """The step to try next; may be empty."""
+
+    def __str__(self) -> str:
+        text = f"{self.message} ({self.code})"
+        if self.outcome is Outcome.UNKNOWN:
+            text += "; it is unknown whether the change was applied"
+        return f"{text}; try: {self.hint}" if self.hint else text
+
+
+class InvalidError(EngramError, ValueError):
+    """The request is wrong; repeating it cannot help."""
+
+
+class NotFoundError(EngramError):
+    """The space, memory or database does not exist."""
+
+
+class AlreadyExistsError(EngramError):
+    """The name is taken."""
+
+
+class ConflictError(EngramError):
+    """The state is not what the request expected, for example another version."""
+
+
+class ExhaustedError(EngramError):
+    """A limit was reached, or the node is too busy."""
+
+
+class UnauthenticatedError(EngramError):
+    """The token is missing or unknown."""
+
+
+class PermissionDeniedError(EngramError):
+    """The token's role does not allow the call."""
+
+
+class UnavailableError(EngramError):
+    """No node could serve the call."""
+
+
+class DeadlineExceededError(UnavailableError):
+    """No answer came in time."""
+
+
+class UnsupportedError(EngramError):
+    """The server is too old for the call."""
+
+
+class InternalError(EngramError):
+    """A defect of the server, or damaged data."""
+
+
+class RejectedError(EngramError):
+    """A bulk write stored all of its items except those in `report.rejected`."""
+
+    def __init__(self, report: BulkReport) -> None:
+        first, stored = report.rejected[0], report.memories + report.edges
+        super().__init__(
+            "ITEMS_REJECTED",
+            f"{len(report.rejected)} items were rejected and {stored} were stored; "
+            f"item {first.position}: {first.reason}",
+            outcome=Outcome.PARTIAL if stored else Outcome.NOT_APPLIED,
+            hint="correct the items in this exception's `report.rejected`, and send only those",
+        )
+        self.report = report
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return type(self), (self.report,)
+
+
+def invalid(message: str) -> InvalidError:
+    """Returns the error for an argument that the client refuses itself."""
+    return InvalidError("INVALID_ARGUMENT", message)

@@ -1,0 +1,142 @@
+"""The blocking client. It runs the coroutines of `aio` on a transport that never suspends."""
+
+import functools
+import inspect
+from collections.abc import AsyncGenerator, Awaitable, Callable, Generator
+from types import TracebackType
+from typing import Any, Concatenate, ParamSpec, Self, TypeVar, Unpack
+
+from engram_graph._client.blocking import BlockingTransport, iterate, run
+from engram_graph._client.opening import ConnectOptions, Target, open_client
+from engram_graph._operations.base import checked_timeout
+from engram_graph.aio import TIMEOUT_SECONDS, AsyncDatabase, AsyncSpace
+from engram_graph.types import Consistency, SpaceSettings
+
+P = ParamSpec("P")
+T = TypeVar("T")
+
+
+def _blocking(
+    method: Callable[Concatenate[Any, P], Awaitable[T]],
+) -> Callable[Concatenate[Any, P], T]:
+    @functools.wraps(method)
+    def call(self: Any, /, *args: P.args, **kwargs: P.kwargs) -> T:
+        return run(method(self._inner, *args, **kwargs))
+
+    return call
+
+
+def _iterating(
+    method: Callable[Concatenate[Any, P], AsyncGenerator[T, None]],
+) -> Callable[Concatenate[Any, P], Generator[T, None, None]]:
+    @functools.wraps(method)
+    def call(self: Any, /, *args: P.args, **kwargs: P.kwargs) -> Generator[T, None, None]:
+        return iterate(method(self._inner, *args, **kwargs))
+
+    signature = inspect.signature(method).replace(return_annotation=Generator)
+    call.__dict__["__signature__"] = signature
+    return call
+
+
+class Space:
+    """A named set of memories and the associations between them."""
+
+    def __init__(self, inner: AsyncSpace) -> None:
+        self._inner = inner
+        self.name = inner.name
+
+    def __repr__(self) -> str:
+        return f"Space({self.name!r})"
+
+    def with_options(
+        self, *, timeout: float | None = None, consistency: Consistency | None = None
+    ) -> "Space":
+        """Returns the same space with another timeout in seconds, or another consistency of reads."""
+        return Space(self._inner.with_options(timeout=timeout, consistency=consistency))
+
+    describe = _blocking(AsyncSpace.describe)
+
+    add = _blocking(AsyncSpace.add)
+    add_many = _blocking(AsyncSpace.add_many)
+    search = _blocking(AsyncSpace.search)
+    context = _blocking(AsyncSpace.context)
+    index_keywords = _blocking(AsyncSpace.index_keywords)
+    reembed = _blocking(AsyncSpace.reembed)
+
+    remember = _blocking(AsyncSpace.remember)
+    update = _blocking(AsyncSpace.update)
+    forget = _blocking(AsyncSpace.forget)
+    forget_where = _blocking(AsyncSpace.forget_where)
+
+    get = _blocking(AsyncSpace.get)
+    get_many = _blocking(AsyncSpace.get_many)
+    missing = _blocking(AsyncSpace.missing)
+    count = _blocking(AsyncSpace.count)
+    list_page = _blocking(AsyncSpace.list_page)
+    list = _iterating(AsyncSpace.list)
+
+    associate = _blocking(AsyncSpace.associate)
+    strengthen = _blocking(AsyncSpace.strengthen)
+    dissociate = _blocking(AsyncSpace.dissociate)
+    replace_edges = _blocking(AsyncSpace.replace_edges)
+    neighbors = _blocking(AsyncSpace.neighbors)
+    neighborhood = _blocking(AsyncSpace.neighborhood)
+    find_path = _blocking(AsyncSpace.find_path)
+
+    recall = _blocking(AsyncSpace.recall)
+    spread = _blocking(AsyncSpace.spread)
+
+    remember_many = _blocking(AsyncSpace.remember_many)
+    associate_many = _blocking(AsyncSpace.associate_many)
+    bulk_load = _blocking(AsyncSpace.bulk_load)
+    export = _iterating(AsyncSpace.export)
+
+
+class Database:
+    """A connection to a cluster or a directory. Threads may share it."""
+
+    def __init__(self, inner: AsyncDatabase) -> None:
+        self._inner = inner
+
+    def space(self, name: str, *, create: bool = False, **settings: Unpack[SpaceSettings]) -> Space:
+        """Returns a space, and with `create` creates it if it is missing.
+
+        An existing space must have the settings that are given. Without `create` and settings,
+        this makes no call.
+        """
+        return Space(run(self._inner.space(name, create=create, **settings)))
+
+    list_spaces = _blocking(AsyncDatabase.list_spaces)
+    drop_space = _blocking(AsyncDatabase.drop_space)
+    close = _blocking(AsyncDatabase.close)
+
+    def session_token(self) -> bytes:
+        """Returns what this connection has read and written, for `join_session` elsewhere."""
+        return self._inner.session_token()
+
+    def join_session(self, token: bytes) -> None:
+        """Makes reads with session consistency see what another connection has seen."""
+        self._inner.join_session(token)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(
+        self,
+        kind: type[BaseException] | None,
+        error: BaseException | None,
+        traceback: TracebackType | None,
+    ) -> None:
+        self.close()
+
+
+def connect(
+    target: Target, *, timeout: float = TIMEOUT_SECONDS, **options: Unpack[ConnectOptions]
+) -> Database:
+    """Opens a directory, or connects to a cluster.
+
+    `target` is a path, an endpoint such as "https://host:7400", or a list of endpoints. `timeout`
+    is the time in seconds that a call may take, retries included.
+    """
+    client = run(open_client(target, options, checked_timeout(timeout), BlockingTransport))
+    return Database(AsyncDatabase(client, timeout))

@@ -1,0 +1,288 @@
+"""The values that calls take and return."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from datetime import datetime, timedelta
+from typing import Any, Literal, Protocol, TypedDict
+
+
+class SupportsArray(Protocol):
+    """A numpy array, or anything that numpy converts."""
+
+    def __array__(self) -> Any: ...
+
+
+Vector = Sequence[float] | SupportsArray
+Properties = Mapping[str, Any]
+"""Any JSON values, by name."""
+Filter = Mapping[str, Any] | str | None
+"""Values to match, which are escaped, or an expression, which is sent as it is."""
+Consistency = Literal["linearizable", "session", "stale"]
+Direction = Literal["out", "in", "both"]
+Durability = Literal["majority", "local"]
+Metric = Literal["cosine", "dot", "l2"]
+Quantization = Literal["int8", "int8_on_disk"]
+SearchMode = Literal["vector", "keyword", "fused", "graph"]
+
+
+@dataclass(slots=True)
+class Memory:
+    """A vertex of the graph. The server sets `version` and the times in milliseconds."""
+
+    id: str = ""
+    content: str = ""
+    labels: list[str] = field(default_factory=list)
+    properties: dict[str, Any] = field(default_factory=dict)
+    embedding: Vector | None = None
+    embedding_model: str = ""
+    confidence: float = 1.0
+    expires_at: datetime | None = None
+    version: int = 0
+    created_millis: int = 0
+    updated_millis: int = 0
+
+
+@dataclass(slots=True)
+class Edge:
+    """An association. `evidence` is the sum of the confidences of its observations."""
+
+    from_id: str
+    to_id: str
+    relation: str
+    weight: float = 1.0
+    evidence: float = 1.0
+    properties: dict[str, Any] = field(default_factory=dict)
+    updated_millis: int = 0
+
+
+@dataclass(slots=True)
+class OutEdge:
+    """An association that leaves the memory being written."""
+
+    to_id: str
+    relation: str
+    weight: float = 1.0
+    confidence: float = 1.0
+    properties: dict[str, Any] = field(default_factory=dict)
+
+
+@dataclass(slots=True)
+class Document:
+    """A text to chunk, embed and link. Without an id, one is derived from its contents."""
+
+    text: str
+    id: str = ""
+    title: str = ""
+    labels: Sequence[str] = ()
+    properties: Properties | None = None
+    format: Literal["text", "markdown"] = "text"
+    single_hit: bool = False
+    """A search returns the document once instead of each of its chunks."""
+    origin: str = ""
+    entities: Sequence[str] = ()
+    """Names to link to, instead of those found in the text."""
+    triples: Sequence[tuple[str, str, str]] = ()
+
+
+@dataclass(slots=True)
+class Written:
+    id: str
+    version: int
+    created: bool
+    truncated: bool
+    """The content is stored whole, but only its beginning is searched."""
+
+
+@dataclass(slots=True)
+class Added:
+    id: str
+    chunks: int
+    unchanged: bool
+
+
+@dataclass(slots=True)
+class Replaced:
+    removed: int
+    skipped: list[int]
+    """Positions of the edges that exist with another source, and were left unchanged."""
+
+
+@dataclass(slots=True)
+class Page:
+    memories: list[Memory]
+    next_page_token: str
+    """Empty on the last page."""
+
+
+@dataclass(slots=True)
+class Step:
+    """A memory on a path, and the association that led to it."""
+
+    id: str
+    relation: str
+    weight: float
+    """The association's weight; in a spread, the activation that arrived by it."""
+    reversed: bool
+
+
+@dataclass(slots=True)
+class Explanation:
+    vector: float | None
+    keyword: float | None
+    relevance: float
+    activation: float
+    path: list[Step]
+
+
+@dataclass(slots=True)
+class Hit:
+    """A result of `recall` or `search`. A greater score is better."""
+
+    id: str
+    score: float
+    memory: Memory
+    """Without its embedding. With `with_content=False` it has only the id."""
+    explanation: Explanation | None = None
+
+
+@dataclass(slots=True)
+class Passage:
+    id: str
+    score: float
+    truncated: bool
+
+
+@dataclass(slots=True)
+class Context:
+    text: str
+    """The passages, best first, each under a line "[ID]"."""
+    tokens: int
+    passages: list[Passage]
+
+
+@dataclass(slots=True)
+class Neighbors:
+    edges: list[Edge]
+    truncated: bool
+
+
+@dataclass(slots=True)
+class Neighborhood:
+    hops: dict[str, int]
+    """The distance of each member, nearest first."""
+    truncated: bool
+    complete_hops: int
+    missing: list[str]
+
+
+@dataclass(slots=True)
+class Path:
+    steps: list[Step]
+    strength: float
+
+
+@dataclass(slots=True)
+class Activated:
+    id: str
+    activation: float
+    score: float
+    """What orders the result: the activation, combined with the similarity if there is a query."""
+    similarity: float | None
+    path: list[Step]
+    memory: Memory
+
+
+@dataclass(slots=True)
+class Spread:
+    activated: list[Activated]
+    total: int
+    """Activated memories, including those beyond the limit."""
+    missing_seeds: list[str]
+    confidence: float
+    """1 unless activation was lost with unreachable partitions."""
+    excluded_partitions: list[int]
+    error_bound: float | None
+    reinforced: int
+
+
+@dataclass(slots=True)
+class Rejection:
+    position: int
+    """Index of the item in the input."""
+    code: str
+    reason: str
+
+
+@dataclass(slots=True)
+class BulkReport:
+    memories: int = 0
+    edges: int = 0
+    truncated: int = 0
+    """Memories of which only the beginning is searched."""
+    rejected: list[Rejection] = field(default_factory=list)
+
+
+@dataclass(slots=True)
+class Reembedding:
+    state: str
+    """`idle`, `embedding`, `switching` or `cancelling`."""
+    embedder: str
+    target: str
+    embedded: int
+    total: int
+    failure: str
+
+
+@dataclass(frozen=True, slots=True)
+class PowerLaw:
+    """Multiplies a weight by `(1 + age / scale) ** -exponent`."""
+
+    scale: timedelta
+    exponent: float
+
+
+Decay = timedelta | PowerLaw | None
+"""How weights fade: with a half-life, by a power law, or not at all."""
+
+
+class SpaceSettings(TypedDict, total=False):
+    """Settings of a new space. Without `dimension`, it gets the built-in embedder and keywords."""
+
+    dimension: int
+    embedder: str | None
+    keywords: bool
+    metric: Metric
+    partitions: int
+    replicas: int
+    embedding_model: str
+    decay: Decay
+    quantization: Quantization | None
+    local_fallback: bool
+    m: int
+    ef_construction: int
+
+
+@dataclass(slots=True)
+class SpaceInfo:
+    name: str
+    dimension: int
+    embedder: str | None
+    keywords: bool
+    metric: str
+    partitions: int
+    replicas: int
+    embedding_model: str
+    decay: Decay
+    quantization: str | None
+    local_fallback: bool
+    m: int
+    ef_construction: int
+
+
+@dataclass(slots=True)
+class SpaceDescription:
+    settings: SpaceInfo
+    memories: int
+    edges: int
+    index_bytes: int
+    purging: bool

@@ -1,0 +1,87 @@
+import inspect
+import itertools
+from types import SimpleNamespace
+
+import pytest
+
+import engram_graph
+from nodes import Node
+
+_names = (f"space-{number}" for number in itertools.count())
+
+
+@pytest.fixture(scope="session")
+def shared_node(tmp_path_factory):
+    with Node(tmp_path_factory.mktemp("shared") / "data") as node:
+        yield node
+
+
+@pytest.fixture(scope="session")
+def shared_db(shared_node):
+    with engram_graph.connect(shared_node.address, timeout=60) as db:
+        yield db
+
+
+@pytest.fixture
+def space_name():
+    return next(_names)
+
+
+class Awaitable:
+    """Gives the blocking client the interface of the other one, so that each test covers both."""
+
+    def __init__(self, inner):
+        self.inner = inner
+
+    def __getattr__(self, name):
+        method = getattr(self.inner, name)
+        if not callable(method):
+            return method
+
+        async def call(*args, **kwargs):
+            return wrapped(method(*args, **kwargs))
+
+        async def iterate(*args, **kwargs):
+            for item in method(*args, **kwargs):
+                yield item
+
+        twin = getattr(engram_graph.AsyncSpace, name, None) or getattr(
+            engram_graph.AsyncDatabase, name
+        )
+        if inspect.isasyncgenfunction(twin):
+            return iterate
+        return (
+            call if inspect.iscoroutinefunction(twin) else lambda *a, **k: wrapped(method(*a, **k))
+        )
+
+
+def wrapped(value):
+    return Awaitable(value) if isinstance(value, engram_graph.Space) else value
+
+
+@pytest.fixture(params=["blocking", "asyncio"])
+async def either(request):
+    """Connects with each of the two clients in turn, and closes what it has opened."""
+    opened = []
+
+    async def connect(target, **options):
+        options.setdefault("timeout", 60)
+        if request.param == "blocking":
+            opened.append(Awaitable(engram_graph.connect(target, **options)))
+        else:
+            opened.append(await engram_graph.connect_async(target, **options))
+        return opened[-1]
+
+    yield SimpleNamespace(connect=connect)
+    for db in opened:
+        await db.close()
+
+
+@pytest.fixture
+async def database(either, shared_node):
+    return await either.connect(shared_node.address)
+
+
+@pytest.fixture
+async def vector_space(database, space_name):
+    return await database.space(space_name, create=True, dimension=3, metric="dot", partitions=2)

@@ -1,0 +1,219 @@
+"""Lost answers, dead nodes and timeouts."""
+
+import asyncio
+import contextlib
+import json
+import signal
+import socket
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+import engram_graph as eg
+from engram_graph._client import ids, session
+from engram_graph._operations import batches
+from engram_graph._proto import engram_pb2, envelopes_pb2
+from nodes import Node, engram, free_addresses, wait_until
+
+
+class Relay:
+    """Passes connections to a node. On demand it cuts one instead of passing on an answer."""
+
+    def __init__(self, target):
+        host, port = target.split(":")
+        self.target = (host, int(port))
+        self.listener = socket.create_server(("127.0.0.1", 0))
+        self.address = f"127.0.0.1:{self.listener.getsockname()[1]}"
+        self.answers_to_lose = 0
+        self.closes_after_loss = False
+        threading.Thread(target=self.accept, daemon=True).start()
+
+    def accept(self):
+        with contextlib.suppress(OSError), self.listener:
+            while True:
+                client, node = self.listener.accept()[0], socket.create_connection(self.target)
+                for ends in ((client, node, False), (node, client, True)):
+                    threading.Thread(target=self.pump, args=ends, daemon=True).start()
+
+    def pump(self, source, sink, is_from_node):
+        with contextlib.suppress(OSError), source, source.makefile("rb") as frames:
+            if not is_from_node:
+                sink.sendall(frames.read(24))
+            while len(header := frames.read(9)) == 9:
+                body = frames.read(int.from_bytes(header[:3]))
+                is_data = header[3] == 0
+                if is_from_node and is_data and self.answers_to_lose:
+                    self.answers_to_lose -= 1
+                    if self.closes_after_loss:
+                        self.close()
+                    break
+                sink.sendall(header + body)
+        with contextlib.suppress(OSError):
+            sink.shutdown(socket.SHUT_RDWR)
+
+    def close(self):
+        with contextlib.suppress(OSError):
+            self.listener.shutdown(socket.SHUT_RDWR)
+
+
+@pytest.fixture
+def relay(shared_node):
+    relay = Relay(shared_node.address)
+    yield relay
+    relay.close()
+
+
+async def test_a_write_whose_answer_is_lost_applies_once(either, relay, space_name, monkeypatch):
+    monkeypatch.setattr(batches, "BATCH_ITEMS_MAX", 5)
+    db = await either.connect(relay.address, discover=False)
+    space = await db.space(space_name, create=True, dimension=1)
+    await space.remember(id="b")
+    for write in (
+        lambda: space.remember(id="a", expected_version=0),
+        lambda: space.associate("a", "b", "r"),
+        lambda: space.associate("a", "b", "r", properties={"k": 1}),
+        lambda: space.associate_many([("a", "b", "r")] * 98),
+    ):
+        relay.answers_to_lose = 2
+        await write()
+        assert relay.answers_to_lose == 0
+    assert [edge.evidence for edge in (await space.neighbors("a")).edges] == [100]
+    relay.answers_to_lose = 1
+    assert await space.forget("a")
+
+
+async def test_errors_say_whether_the_write_was_applied(either, relay, shared_db, space_name):
+    db = await either.connect(relay.address, discover=False)
+    space = (await db.space(space_name, create=True, dimension=1)).with_options(timeout=1)
+    relay.answers_to_lose, relay.closes_after_loss = 1, True
+    with pytest.raises(eg.UnavailableError, match="unknown whether") as raised:
+        await space.remember(id="sent")
+    assert raised.value.outcome is eg.Outcome.UNKNOWN
+    with pytest.raises(eg.UnavailableError) as raised:
+        await space.with_options(timeout=0.2).remember(id="never sent")
+    assert (raised.value.code, raised.value.outcome) == ("CONNECTION_REFUSED", "not applied")
+    assert shared_db.space(space_name).missing("never sent") == ["never sent"]
+
+
+async def test_dropping_a_space_is_not_repeated(either, relay, space_name):
+    db = await either.connect(relay.address, discover=False)
+    await db.space(space_name, create=True, dimension=1)
+    relay.answers_to_lose = 1
+    with pytest.raises(eg.UnavailableError) as raised:
+        await db.drop_space(space_name)
+    assert raised.value.outcome is eg.Outcome.UNKNOWN
+
+
+async def test_a_silent_node_ends_calls_at_their_timeout(shared_node, vector_space):
+    space = vector_space.with_options(timeout=0.2)
+    shared_node.process.send_signal(signal.SIGSTOP)
+    try:
+        for call, outcome in [
+            (space.count, "not applied"),
+            (lambda: anext(space.export()), "not applied"),
+            (space.remember, "unknown"),
+        ]:
+            with pytest.raises(eg.DeadlineExceededError) as raised:
+                await call()
+            assert raised.value.outcome == outcome
+    finally:
+        shared_node.process.send_signal(signal.SIGCONT)
+
+
+async def test_concurrent_writes_each_count_once(shared_node, space_name, monkeypatch):
+    monkeypatch.setattr(ids, "REQUESTS_PER_CLIENT", 64)
+    async with await eg.connect_async(shared_node.address, timeout=60) as db:
+        space = await db.space(space_name, create=True, dimension=1)
+        await space.remember(id="a")
+        await space.remember(id="b")
+        await asyncio.gather(*(space.strengthen("a", "b", "r") for _ in range(300)))
+        assert (await space.neighbors("a")).edges[0].evidence == 300
+
+
+def test_no_unanswered_id_leaves_the_remembered_range():
+    issuer, stuck = ids.RequestIds(), engram_pb2.RequestId()
+    issuer.issue(stuck)
+    seen = set()
+    for _ in range(3 * ids.REQUESTS_PER_CLIENT):
+        issuer.issue(id := engram_pb2.RequestId())
+        issuer.release(id)
+        seen.add((id.client, id.counter))
+    assert len(seen) == 3 * ids.REQUESTS_PER_CLIENT
+    assert max(n for client, n in seen if client == stuck.client) == ids.REQUESTS_PER_CLIENT
+    assert len({client for client, _ in seen}) == 2
+
+
+def test_sets_of_local_changes_join():
+    def context(floor, *above):
+        def dots(numbers):
+            return [{"actor": b"a" * 16, "n": n} for n in numbers]
+
+        message = envelopes_pb2.OverlayContext(floors=dots([floor]), above=dots(above))
+        return message.SerializeToString()
+
+    assert session.join_overlays(context(1, 3, 5, 8), context(4, 8, 9)) == context(5, 8, 9)
+
+
+def test_a_writer_loses_and_doubles_nothing_while_nodes_are_killed(tmp_path, monkeypatch):
+    monkeypatch.setattr(batches, "BATCH_ITEMS_MAX", 5)
+    ports = free_addresses(9)
+    with contextlib.ExitStack() as stack:
+        nodes = [stack.enter_context(Node(tmp_path / "0", listen=ports[:3]))]
+        for n in (1, 2):
+            node = Node(tmp_path / str(n), f"--join={ports[1]}", listen=ports[3 * n : 3 * n + 3])
+            nodes.append(stack.enter_context(node))
+        everywhere = ["--endpoint=" + ",".join(ports[::3]), "--deadline=60s"]
+
+        def is_formed():
+            listed = json.loads(engram("cluster", "nodes", "--output=json", *everywhere))["nodes"]
+            return [node["votes"] for node in listed] == [True] * 3
+
+        wait_until(is_formed, "all nodes vote")
+        # The client is told of one node, and has to find the others.
+        db = stack.enter_context(eg.connect(nodes[0].address, timeout=60))
+        space = db.space(
+            "s", create=True, dimension=1, partitions=3, replicas=3, local_fallback=False
+        )
+        space.remember_many([eg.Memory(id) for id in ("single", "stream", "target")])
+        stop, written = threading.Event(), {"single": 0, "stream": 0}
+
+        def write_singly():
+            while not stop.is_set():
+                # Each of these fails, or counts twice, if a retry applies again.
+                space.remember(id=f"m{written['single']}", expected_version=0)
+                space.strengthen("single", "target", "r")
+                written["single"] += 1
+
+        def edges():
+            while not stop.wait(0.002):
+                written["stream"] += 1
+                yield ("stream", "target", f"r{written['stream'] % 50}")
+
+        def wait_for_progress(writers):
+            goal = {"single": written["single"] + 10, "stream": written["stream"] + 100}
+
+            def has_progressed():
+                for writer in writers:
+                    assert not writer.done(), writer.result()
+                return all(written[name] >= goal[name] for name in goal)
+
+            wait_until(has_progressed, "the writers make progress")
+
+        with ThreadPoolExecutor() as pool:
+            writers = [pool.submit(write_singly), pool.submit(space.associate_many, edges())]
+            try:
+                for node in nodes:
+                    wait_for_progress(writers)
+                    node.kill()
+                    wait_for_progress(writers)
+                    node.start()
+                    engram("cluster", "health", "--wait", *everywhere)
+            finally:
+                stop.set()
+        writers[0].result()
+        assert writers[1].result().edges == written["stream"]
+        assert space.missing(f"m{n}" for n in range(written["single"])) == []
+        assert space.count() == 3 + written["single"]
+        for id, count in written.items():
+            assert sum(edge.evidence for edge in space.neighbors(id).edges) == count
