@@ -146,13 +146,13 @@ def put_vector(target: Any, field: str, vector: Vector) -> None:
     array = numpy.asarray(vector, dtype="<f4")
     if array.ndim == 0 or array.size == 0 or array.size != array.shape[-1]:
         raise invalid(f"expected one vector, not an array of shape {array.shape}")
-    target.MergeFromString(_packed_header(type(target), field, array.nbytes) + array.tobytes())
+    target.MergeFromString(_packed_header(target.DESCRIPTOR, field, array.nbytes) + array.tobytes())
 
 
 @cache
 def _packed_header(message: Any, field: str, length: int) -> bytes:
     header = bytearray()
-    for number in (message.DESCRIPTOR.fields_by_name[field].number << 3 | 2, length):
+    for number in (message.fields_by_name[field].number << 3 | 2, length):
         while number > 0x7F:
             header.append(number & 0x7F | 0x80)
             number >>= 7

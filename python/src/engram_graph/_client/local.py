@@ -116,6 +116,11 @@ class LocalNode:
         self.address = "unix://" + quote_from_bytes(os.fsencode(self._socket_path()))
         _NODES.add(self)
 
+    @property
+    def has_link(self) -> bool:
+        """The directory's path is too long for a socket, so a temporary link leads to it."""
+        return self._link_directory is not None
+
     def _socket_path(self) -> Path:
         path = self._directory / SOCKET_FILE
         if len(os.fsencode(path)) <= ADDRESS_BYTES_MAX:

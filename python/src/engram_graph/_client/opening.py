@@ -59,7 +59,9 @@ async def open_client(
         # gRPC would send the socket's path, which is not a valid authority.
         settings = ChannelSettings(None, (("grpc.default_authority", "localhost"),), metadata)
         client = Client(transport_for(settings), endpoints.Endpoints([local.address]), local)
-        weakref.finalize(client, _clean_up, client.transport, local, os.getpid())
+        finalizer = weakref.finalize(client, _clean_up, client.transport, local, os.getpid())
+        # The child ends with this process anyway, and other exit handlers may still write.
+        finalizer.atexit = local.has_link
         may_use = None
     else:
         addresses, schemes = endpoints.parse(place)
@@ -90,7 +92,7 @@ async def open_client(
 
 
 def _clean_up(transport: Transport, local: LocalNode, owner: int) -> None:
-    """Runs when a client that was not closed is collected, or when the interpreter exits."""
+    """Runs when a client that was not closed is collected."""
     if os.getpid() == owner and isinstance(transport, BlockingTransport):
         run(transport.close())
     local.abandon()
