@@ -1,1 +1,21 @@
-//! The Model Context Protocol server of Engram.
+//! The Model Context Protocol server of Engram. The guide is docs/mcp.md.
+//!
+//! It is an ordinary client of a cluster or a local directory and keeps no data of its own, so any
+//! number of servers can share a space. `tools` is the table of tools, `graph` stores the entities
+//! and relations of the reference memory server, and `stdio` and `http` are the transports.
+#![warn(clippy::print_stdout, clippy::print_stderr)]
+
+mod error;
+mod graph;
+mod handler;
+mod http;
+pub mod limits;
+mod server;
+mod space;
+mod stdio;
+mod tools;
+
+pub use self::error::Error;
+pub use self::graph::{Imported, MemoryFile};
+pub use self::http::{HttpListener, HttpOptions};
+pub use self::server::{Options, Server};

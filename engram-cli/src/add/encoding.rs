@@ -10,7 +10,7 @@ const BLOCK_BYTES: u64 = 64 << 10;
 const FOREIGN_BYTES_FREE: usize = 8;
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub(super) enum NotText {
+pub(crate) enum NotText {
     #[error("it is not a text file")]
     Binary,
     #[error("its encoding is not UTF-8, UTF-16 or Windows-1252; save it as UTF-8")]
@@ -18,7 +18,7 @@ pub(super) enum NotText {
 }
 
 /// Decodes UTF-8 or UTF-16, with or without a byte order mark, or Windows-1252.
-pub(super) fn decode(bytes: &[u8]) -> Result<String, NotText> {
+pub(crate) fn decode(bytes: &[u8]) -> Result<String, NotText> {
     if bytes.starts_with(b"\xff\xfe\0\0") || bytes.starts_with(b"\0\0\xfe\xff") {
         return Err(NotText::Encoding);
     }

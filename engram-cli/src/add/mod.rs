@@ -3,7 +3,7 @@
 //! Removals come last and need proof, so a failed run or an unreadable file removes nothing.
 
 mod check;
-mod encoding;
+pub(crate) mod encoding;
 mod find;
 mod input;
 mod markdown;

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use clap::ArgMatches;
-use engram_cli::context::Connector;
+use engram_cli::context::{ClientArgs, Connector};
 use engram_cli::{ClientCommand, DatabaseUse};
 
 use super::failure::{Exit, Failure};
@@ -13,7 +13,7 @@ use crate::local::{OpenError, OpenOptions};
 use crate::seams::Seams;
 
 /// Chooses between `--local` and `--endpoint`: a flag beats the environment, which beats the default.
-pub fn choose_target(command: &mut ClientCommand, matches: &ArgMatches) -> Result<(), Failure> {
+pub fn choose_target(client: &mut ClientArgs, matches: &ArgMatches) -> Result<(), Failure> {
     let (local, endpoint) = (
         matches.value_source("local"),
         matches.value_source("endpoint"),
@@ -26,7 +26,7 @@ pub fn choose_target(command: &mut ClientCommand, matches: &ArgMatches) -> Resul
         ));
     }
     if local < endpoint {
-        command.client_mut().local = None;
+        client.local = None;
     }
     Ok(())
 }

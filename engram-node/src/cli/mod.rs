@@ -4,6 +4,7 @@
 pub mod cert;
 mod hold;
 mod local;
+mod mcp;
 pub mod repair;
 pub mod start;
 pub mod token;
@@ -54,6 +55,12 @@ enum Command {
     Cert(cert::CertArgs),
     /// Create bearer tokens for clients
     Token(token::TokenArgs),
+    /// Serve memory to an agent over the Model Context Protocol
+    ///
+    /// Offers the nine tools of the reference memory server, and remember, search, context, related and
+    /// forget. It speaks on standard input and output unless --http is given, and creates its space if
+    /// that is missing.
+    Mcp(context::WithClient<mcp::McpArgs>),
     /// Print a completion script for a shell
     Completions {
         /// Shell to generate the script for
@@ -132,13 +139,16 @@ async fn run(command: Command, matches: &ArgMatches, seams: &Seams) -> Result<Ex
         Command::Hold(args) => Box::pin(hold::run(&args, seams)).await,
         Command::Client(mut command) => {
             if let Some((_, matches)) = matches.subcommand() {
-                local::choose_target(&mut command, matches)?;
+                local::choose_target(command.client_mut(), matches)?;
             }
             Box::pin(local::run(&mut command, seams)).await
         }
         Command::Cert(args) => local(cert::run(&args, seams).map_err(|error| error.to_string())),
         Command::Token(args) => {
             local(token::run(&args, &*seams.entropy).map_err(|error| error.to_string()))
+        }
+        Command::Mcp(command) => {
+            Box::pin(mcp::run(command, matches.subcommand_matches("mcp"))).await
         }
         Command::Completions { shell } => {
             clap_complete::generate(shell, &mut Cli::command(), "engram", &mut std::io::stdout());
@@ -161,6 +171,7 @@ impl Command {
             Self::Repair(args) => args.output,
             Self::Hold(_) => Output::Json,
             Self::Client(command) => command.client().output,
+            Self::Mcp(command) => command.client.output,
             _ => Output::Table,
         }
     }

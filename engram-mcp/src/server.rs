@@ -1,0 +1,124 @@
+//! The server: what it is opened with, and what runs beside its transport.
+
+use std::sync::Arc;
+
+use engram_client::Client;
+
+use crate::error::Error;
+use crate::graph::{Graph, Imported, MemoryFile};
+use crate::handler::Handler;
+use crate::http::HttpListener;
+use crate::limits::{PAGE_BYTES_DEFAULT, PAGE_BYTES_MAX, PAGE_BYTES_MIN};
+use crate::space::Setup;
+use crate::stdio;
+use crate::tools::Context;
+
+const DEFAULT_SPACE: &str = "memory";
+
+/// What the tools may do.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Options {
+    /// The only space that the tools can reach. Without it they use the space `memory`, and a call
+    /// of one of Engram's own tools may name another.
+    pub space: Option<String>,
+    /// The embedder to give a space that has none; empty for none. Without it, a space that the
+    /// server creates gets the built-in one, and others stay as they are.
+    pub embedder: Option<String>,
+    /// Offer only the tools that read, and write nothing.
+    pub read_only: bool,
+    /// The size at which an answer continues on another page.
+    pub page_bytes: usize,
+    /// Receives warnings for the operator. It must not write to standard output.
+    pub warn: fn(&str),
+}
+
+impl Default for Options {
+    fn default() -> Self {
+        Self {
+            space: None,
+            embedder: None,
+            read_only: false,
+            page_bytes: PAGE_BYTES_DEFAULT,
+            warn: |_| {},
+        }
+    }
+}
+
+/// An MCP server over one database.
+pub struct Server {
+    context: Arc<Context>,
+    setup: Setup,
+}
+
+impl Server {
+    /// Creates the space if it is missing. It does not wait for a model.
+    ///
+    /// # Errors
+    /// If the database does not answer, or the space does not suit the options.
+    pub async fn open(client: Client, mut options: Options) -> Result<Self, Error> {
+        options.page_bytes = options.page_bytes.clamp(PAGE_BYTES_MIN, PAGE_BYTES_MAX);
+        let name = options.space.as_deref().unwrap_or(DEFAULT_SPACE);
+        let setup = Setup::begin(&client, name, &options).await?;
+        let graph = Graph::new(client.space(name));
+        let context = Arc::new(Context {
+            client,
+            graph,
+            options,
+        });
+        Ok(Self { context, setup })
+    }
+
+    /// Adds what the graph lacks of a file. `None` if the same records were imported before.
+    ///
+    /// # Errors
+    /// If the server is read-only or a write fails. A repetition completes the import.
+    pub async fn import(&self, file: &MemoryFile) -> Result<Option<Imported>, Error> {
+        if self.context.options.read_only {
+            return Err(Error::Invalid("a read-only server cannot import".into()));
+        }
+        self.context.graph.import(file).await
+    }
+
+    /// Serves one client on standard input and output, until the input ends or `shutdown` completes.
+    ///
+    /// # Errors
+    /// If the client does not speak MCP.
+    pub async fn serve_stdio(&self, shutdown: impl Future<Output = ()>) -> Result<(), Error> {
+        let handler = Handler::new(Arc::clone(&self.context)).with_subscriptions();
+        self.with_upkeep(stdio::serve(handler, shutdown)).await
+    }
+
+    /// Serves streamable HTTP until `shutdown` completes.
+    ///
+    /// # Errors
+    /// If the socket fails.
+    pub async fn serve_http(
+        &self,
+        listener: HttpListener,
+        shutdown: impl Future<Output = ()>,
+    ) -> Result<(), Error> {
+        let handler = Handler::new(Arc::clone(&self.context));
+        self.with_upkeep(listener.serve(handler, shutdown)).await
+    }
+
+    /// Upkeep stops wherever it is when serving ends: the next start resumes it.
+    async fn with_upkeep<T>(&self, serving: impl Future<Output = T>) -> T {
+        let Context {
+            client,
+            graph,
+            options,
+        } = &*self.context;
+        let upkeep = async {
+            if !options.read_only {
+                self.setup.finish(client, options.warn).await;
+                graph.index_deferred_entities(options.warn).await;
+            }
+            std::future::pending().await
+        };
+        tokio::select! {
+            ended = Box::pin(serving) => ended,
+            never = Box::pin(upkeep) => never,
+        }
+    }
+}

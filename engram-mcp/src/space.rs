@@ -1,0 +1,119 @@
+//! Prepares the server's space without making the start wait for a model.
+//!
+//! A new space has only a keyword index, and gets its embedder by a change of model while the tools
+//! are already in use. Until that change is accepted, a marker memory names the embedder, so that a
+//! later start can tell this space from one that is meant to have none.
+
+use std::time::Duration;
+
+use engram_client::{Client, ErrorKind, types};
+
+use crate::error::Error;
+use crate::server::Options;
+
+const DEFAULT_EMBEDDER: &str = "builtin";
+const MARKER_ID: &str = "mcp:embedder";
+const MARKER_PROPERTY: &str = "embedder";
+/// Long enough to download a model.
+const MODEL_WAIT: Duration = Duration::from_secs(30 * 60);
+
+/// What the space still lacks.
+pub(crate) struct Setup {
+    space: String,
+    /// Empty: none.
+    embedder: String,
+    keywords: bool,
+}
+
+impl Setup {
+    pub async fn begin(client: &Client, name: &str, options: &Options) -> Result<Self, Error> {
+        let space = match client.describe_space(name).await {
+            Err(error) if error.kind == ErrorKind::NotFound && !options.read_only => {
+                let embedder = options.embedder.as_deref().unwrap_or(DEFAULT_EMBEDDER);
+                create(client, name, embedder).await?
+            }
+            described => described?.space.unwrap_or_default(),
+        };
+        let embedder = match (&options.embedder, space.embedder.as_str()) {
+            (Some(wanted), "") => wanted.clone(),
+            (None, "") => marked_embedder(client, name).await?,
+            (Some(wanted), actual) if wanted != actual => {
+                return Err(Error::Invalid(format!(
+                    "space {name} exists, and its embedder is {actual}; leave out --embedder, or \
+                     change it with engram space reembed"
+                )));
+            }
+            _ => String::new(),
+        };
+        Ok(Self {
+            space: name.to_owned(),
+            embedder,
+            keywords: !space.keywords,
+        })
+    }
+
+    /// Starts the jobs that the database then runs by itself.
+    pub async fn finish(&self, client: &Client, warn: fn(&str)) {
+        let name = &self.space;
+        if self.keywords
+            && let Err(error) = client.space(name).index_keywords().await
+        {
+            let error = Error::from(error);
+            warn(&format!(
+                "space {name} has no keyword index, which remember, search and context need: {error}"
+            ));
+        }
+        if !self.embedder.is_empty()
+            && let Err(error) = self.add_embedder(client).await
+        {
+            warn(&format!(
+                "space {name} is searched by keywords and links until a later start can load its \
+                 embedder: {error}"
+            ));
+        }
+    }
+
+    async fn add_embedder(&self, client: &Client) -> Result<(), Error> {
+        let request = types::ReembedRequest {
+            embedder: self.embedder.clone(),
+            ..Default::default()
+        };
+        let patient = client.with_deadline(MODEL_WAIT).space(&self.space);
+        patient.reembed(request).await?;
+        // A marker that stays is harmless: it is not read once the space has an embedder.
+        drop(client.space(&self.space).forget(MARKER_ID).await);
+        Ok(())
+    }
+}
+
+async fn create(client: &Client, name: &str, embedder: &str) -> Result<types::Space, Error> {
+    let request = types::CreateSpaceRequest {
+        name: name.to_owned(),
+        keywords: true,
+        if_not_exists: true,
+        ..Default::default()
+    };
+    let space = match client.create_space(request).await {
+        // Another process created it meanwhile, with other settings.
+        Err(error) if error.kind == ErrorKind::AlreadyExists => {
+            return Ok(client.describe_space(name).await?.space.unwrap_or_default());
+        }
+        created => created?,
+    };
+    if !embedder.is_empty() {
+        let mut marker = types::Memory {
+            id: MARKER_ID.to_owned(),
+            ..Default::default()
+        };
+        marker.set_property(MARKER_PROPERTY, embedder);
+        client.space(name).remember(marker).await?;
+    }
+    Ok(space)
+}
+
+async fn marked_embedder(client: &Client, name: &str) -> Result<String, Error> {
+    let marker = client.space(name).get(MARKER_ID).await?;
+    let properties = marker.unwrap_or_default().json_properties();
+    let embedder = properties.get(MARKER_PROPERTY).and_then(|it| it.as_str());
+    Ok(embedder.unwrap_or_default().to_owned())
+}

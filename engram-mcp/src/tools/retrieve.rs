@@ -1,0 +1,372 @@
+//! Engram's own tools that read: `search`, `context` and `related`.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use engram_client::SpaceClient;
+use engram_client::types::{self, SearchMode, neighbors_request};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::view::{View, Window};
+use super::{About, Context, Effect, Reply, Tool, json_bytes};
+use crate::error::{Error, is_embedder_down};
+use crate::graph::{entity_id, get_many};
+use crate::limits::{HITS_MAX, RELATED_MAX};
+
+/// What a page needs besides its list: keys, the cursor and a warning.
+const PAGE_OVERHEAD: usize = 256;
+/// Converts the size of a page into the greatest token budget.
+const BYTES_PER_TOKEN: usize = 4;
+/// The greatest budget that the database accepts.
+const CONTEXT_TOKENS: usize = 1_000_000;
+const KEYWORDS_ONLY: &str = "The embedder is unavailable, so only keywords were compared, and \
+    entities that changed recently may be missing. search_nodes finds those.";
+
+pub(super) fn tools() -> Vec<Tool> {
+    vec![
+        Tool::new(&SEARCH, search),
+        Tool::new(&CONTEXT, pack_context),
+        Tool::new(&RELATED, related),
+    ]
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+enum Mode {
+    #[default]
+    Graph,
+    Fused,
+    Vector,
+    Keyword,
+}
+
+/// Runs a query. If it needs the embedder in vain, it falls back to keywords and returns a warning.
+async fn with_fallback<T, F: Future<Output = Result<T, engram_client::Error>>>(
+    mode: Mode,
+    query: impl Fn(SearchMode) -> F,
+) -> Result<(T, Option<String>), Error> {
+    let asked = match mode {
+        Mode::Graph => SearchMode::Graph,
+        Mode::Fused => SearchMode::Fused,
+        Mode::Vector => SearchMode::Vector,
+        Mode::Keyword => SearchMode::Keyword,
+    };
+    match Box::pin(query(asked)).await {
+        Ok(answer) => return Ok((answer, None)),
+        Err(error) if is_embedder_down(&error) && mode != Mode::Vector => {}
+        Err(error) => return Err(error.into()),
+    }
+    let answer = Box::pin(query(SearchMode::Keyword)).await?;
+    Ok((answer, Some(KEYWORDS_ONLY.to_owned())))
+}
+
+const SEARCH: About = About {
+    name: "search",
+    title: "Search memory",
+    effect: Effect::Reads,
+    description: "Find the memories that best answer a question, among remembered texts, documents \
+        and the entities of the knowledge graph. Ranks by meaning, keywords and associations, best \
+        first. The last hits may be unrelated, so judge each by its content.",
+};
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct Search {
+    /// A question or some keywords.
+    query: String,
+    /// Most hits in this page.
+    #[serde(default = "default_hits")]
+    #[schemars(range(min = 1, max = 100))]
+    limit: usize,
+    /// Only memories that match, such as: label = "work" and property.year >= 2020
+    #[serde(default)]
+    filter: String,
+    /// "vector" ranks by meaning, "keyword" by words, "fused" by both, "graph" adds associations.
+    #[serde(default)]
+    mode: Mode,
+    /// The nextCursor of the previous page. Leave it out for the first page.
+    #[serde(default)]
+    cursor: String,
+    /// Another space to use instead of the server's own.
+    #[serde(default)]
+    space: String,
+}
+
+fn default_hits() -> usize {
+    10
+}
+
+#[derive(Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+struct Hits {
+    hits: Vec<Hit>,
+    /// Present if there is more: pass it as cursor.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    next_cursor: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    warning: Option<String>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct Hit {
+    #[serde(flatten)]
+    memory: View,
+    /// Greater is better. It is comparable only within one search.
+    score: f64,
+}
+
+impl Reply for Hits {}
+
+async fn search(context: Arc<Context>, given: Search) -> Result<Hits, Error> {
+    let window = Window::new(&given.cursor, given.limit)?;
+    let space = context.space(&given.space).await?;
+    let (answer, warning) = with_fallback(given.mode, |mode| {
+        space.search(types::SearchRequest {
+            query: given.query.clone(),
+            filter: given.filter.clone(),
+            mode: mode.into(),
+            // The ranking depends on the limit, so every page asks for the same one.
+            limit: HITS_MAX as u32,
+            with_content: true,
+            ..Default::default()
+        })
+    })
+    .await?;
+    let (page_bytes, none) = (context.options.page_bytes, types::Memory::default());
+    let mut hits = Vec::from_iter(window.of(&answer.hits).iter().map(|hit| Hit {
+        memory: View::new(
+            hit.id.clone(),
+            hit.memory.as_ref().unwrap_or(&none),
+            page_bytes,
+        ),
+        score: (hit.score * 1e4).round() / 1e4,
+    }));
+    let next_cursor = window.fit(&mut hits, page_bytes - PAGE_OVERHEAD, answer.hits.len());
+    Ok(Hits {
+        hits,
+        next_cursor,
+        warning,
+    })
+}
+
+const CONTEXT: About = About {
+    name: "context",
+    title: "Gather context",
+    effect: Effect::Reads,
+    description: "Get what memory holds on a question as one text within a token budget: the best \
+        passages without near-duplicates, each under a line [ID] to cite. Use it before you answer \
+        or start a task. Use search to see single hits with their labels and properties.",
+};
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct Question {
+    /// A question, or a description of the task.
+    query: String,
+    /// Most tokens of the text. The server may allow fewer.
+    #[serde(default = "default_tokens")]
+    #[schemars(range(min = 1))]
+    tokens: usize,
+    /// Only memories that match, such as: label = "work" and property.year >= 2020
+    #[serde(default)]
+    filter: String,
+    /// Another space to use instead of the server's own.
+    #[serde(default)]
+    space: String,
+}
+
+fn default_tokens() -> usize {
+    2_000
+}
+
+#[derive(Serialize, JsonSchema)]
+struct Passages {
+    text: String,
+    /// The tokens that the text has.
+    tokens: u32,
+    /// The ids of its passages, best first.
+    ids: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    warning: Option<String>,
+}
+
+impl Reply for Passages {
+    fn text(&self) -> String {
+        let text = match self.text.as_str() {
+            "" => "No memory matches within this token budget.",
+            text => text,
+        };
+        match &self.warning {
+            Some(warning) => format!("{warning}\n\n{text}"),
+            None => text.to_owned(),
+        }
+    }
+}
+
+async fn pack_context(context: Arc<Context>, given: Question) -> Result<Passages, Error> {
+    if given.tokens == 0 {
+        return Err(Error::Invalid("tokens must be at least 1".to_owned()));
+    }
+    let space = context.space(&given.space).await?;
+    let tokens_max = (context.options.page_bytes / BYTES_PER_TOKEN).min(CONTEXT_TOKENS);
+    let (answer, warning) = with_fallback(Mode::Graph, |mode| {
+        space.context(types::ContextRequest {
+            query: given.query.clone(),
+            filter: given.filter.clone(),
+            mode: mode.into(),
+            tokens: given.tokens.min(tokens_max) as u32,
+            ..Default::default()
+        })
+    })
+    .await?;
+    Ok(Passages {
+        text: answer.text,
+        tokens: answer.tokens,
+        ids: answer.passages.into_iter().map(|it| it.id).collect(),
+        warning,
+    })
+}
+
+const RELATED: About = About {
+    name: "related",
+    title: "Follow associations",
+    effect: Effect::Reads,
+    description: "Read one memory and those that are directly associated with it, strongest first. \
+        Call it again with one of their ids to go further. An id that starts with \"name:\" stands \
+        for a name, and leads to the texts that mention it.",
+};
+
+#[derive(Clone, Copy, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+enum Direction {
+    Out,
+    In,
+    #[default]
+    Both,
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct Origin {
+    /// The id of a memory, or the name of an entity.
+    id: String,
+    /// "out" follows associations from this memory, "in" those that point to it.
+    #[serde(default)]
+    direction: Direction,
+    /// Only associations with one of these relations.
+    #[serde(default)]
+    relations: Vec<String>,
+    /// Most associations in this page.
+    #[serde(default = "default_related")]
+    #[schemars(range(min = 1, max = 100))]
+    limit: usize,
+    /// The nextCursor of the previous page. Leave it out for the first page.
+    #[serde(default)]
+    cursor: String,
+    /// Another space to use instead of the server's own.
+    #[serde(default)]
+    space: String,
+}
+
+fn default_related() -> usize {
+    20
+}
+
+#[derive(Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+struct Neighbourhood {
+    memory: View,
+    related: Vec<Neighbour>,
+    /// Present if there is more: pass it as cursor.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    next_cursor: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    warning: Option<String>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct Neighbour {
+    relation: String,
+    /// "out" if the association points to this memory, "in" if it starts there.
+    direction: Direction,
+    /// The strength of the association, from 0 to 1.
+    weight: f64,
+    #[serde(flatten)]
+    memory: View,
+}
+
+impl Reply for Neighbourhood {}
+
+async fn related(context: Arc<Context>, given: Origin) -> Result<Neighbourhood, Error> {
+    let window = Window::new(&given.cursor, given.limit)?;
+    let space = context.space(&given.space).await?;
+    let origin = find(&space, &given.id).await?;
+    let direction = match given.direction {
+        Direction::Out => neighbors_request::Direction::Out,
+        Direction::In => neighbors_request::Direction::In,
+        Direction::Both => neighbors_request::Direction::Both,
+    };
+    let request = types::NeighborsRequest {
+        id: origin.id.clone(),
+        direction: direction.into(),
+        relations: given.relations,
+        // Which of several equal weights make the cut depends on the limit, so it is always the same.
+        limit: RELATED_MAX as u32,
+        ..Default::default()
+    };
+    let answer = space.neighbors(request).await?;
+    let edges = window.of(&answer.edges);
+    let ids = Vec::from_iter(edges.iter().map(|it| other_end(it, &origin.id).1.clone()));
+    let memories = get_many(&space, &ids).await?;
+    let memories: HashMap<&String, _> = memories.iter().map(|it| (&it.id, it)).collect();
+    // A memory that was forgotten between the two reads is shown empty.
+    let (page_bytes, gone) = (context.options.page_bytes, types::Memory::default());
+    let mut related = Vec::from_iter(edges.iter().map(|edge| {
+        let (direction, id) = other_end(edge, &origin.id);
+        let memory = memories.get(id).copied().unwrap_or(&gone);
+        Neighbour {
+            relation: edge.relation.clone(),
+            direction,
+            weight: edge.weight,
+            memory: View::new(id.clone(), memory, page_bytes),
+        }
+    }));
+    let memory = View::new(origin.id.clone(), &origin, page_bytes);
+    let room = (page_bytes - PAGE_OVERHEAD).saturating_sub(json_bytes(&memory));
+    let next_cursor = window.fit(&mut related, room, answer.edges.len());
+    let warning = answer.truncated.then(|| {
+        format!("Only the {RELATED_MAX} strongest associations are listed. Name some relations.")
+    });
+    Ok(Neighbourhood {
+        memory,
+        related,
+        next_cursor,
+        warning,
+    })
+}
+
+fn other_end<'a>(edge: &'a types::Edge, origin: &str) -> (Direction, &'a String) {
+    match edge.from == origin {
+        true => (Direction::Out, &edge.to),
+        false => (Direction::In, &edge.from),
+    }
+}
+
+/// The memory with this id, or else the entity with this name.
+async fn find(space: &SpaceClient, id: &str) -> Result<types::Memory, Error> {
+    let found = match space.get(id).await {
+        // A name need not be a valid id.
+        Err(error) if error.kind == engram_client::ErrorKind::Invalid => None,
+        found => found?,
+    };
+    let found = match found {
+        None => space.get(&entity_id(id)).await?,
+        found => found,
+    };
+    found.ok_or_else(|| {
+        Error::Invalid(format!(
+            "there is no memory or entity {id:?}; use search to find its id"
+        ))
+    })
+}

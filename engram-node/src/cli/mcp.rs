@@ -1,0 +1,204 @@
+//! `engram mcp`: serves memory to an agent. Standard output belongs to the protocol.
+
+use std::fs::File;
+use std::io::{IsTerminal as _, Read as _};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::path::{Path, PathBuf};
+
+use clap::{ArgMatches, Args};
+use engram_cli::context::{ClientArgs, Connector, WithClient};
+use engram_mcp::limits::{FILE_BYTES_MAX, PAGE_BYTES_DEFAULT, PAGE_BYTES_MAX, PAGE_BYTES_MIN};
+use engram_mcp::{Error, HttpListener, HttpOptions, MemoryFile, Options, Server};
+
+use super::failure::{Exit, Failure};
+use super::{local, output, text};
+use crate::local::OpenOptions;
+use crate::server::signals;
+
+#[derive(Clone, Debug, Args)]
+pub struct McpArgs {
+    /// Confine all tools to this space [default: "memory", and a call may name another]
+    #[arg(long, value_name = "NAME")]
+    space: Option<String>,
+    /// Offer only the tools that read
+    #[arg(long)]
+    read_only: bool,
+    /// First import a memory.jsonl of the reference memory server; repeat for several files
+    ///
+    /// It adds what is missing. A file whose records were imported before is skipped.
+    #[arg(long, value_name = "FILE", conflicts_with = "read_only")]
+    import: Vec<PathBuf>,
+    /// Embedder for a space that has none: builtin, none, or a name from the configuration
+    ///
+    /// A space that this command creates gets builtin by default. The model loads in the background.
+    #[arg(long, value_name = "NAME", conflicts_with = "read_only")]
+    embedder: Option<String>,
+    /// Size at which an answer continues on another page
+    #[arg(long, value_name = "BYTES", default_value_t = PAGE_BYTES_DEFAULT,
+          value_parser = clap::builder::RangedU64ValueParser::<usize>::new()
+              .range(PAGE_BYTES_MIN as u64..=PAGE_BYTES_MAX as u64))]
+    page_bytes: usize,
+    /// Serve streamable HTTP at /mcp instead of stdio, on IP:PORT or a loopback PORT
+    #[arg(long, value_name = "ADDRESS", num_args = 0..=1, default_missing_value = "7480",
+          value_parser = parse_address, help_heading = "HTTP")]
+    http: Option<SocketAddr>,
+    /// File with the bearer token that MCP clients must send; required off loopback
+    #[arg(long, value_name = "FILE", requires = "http", help_heading = "HTTP")]
+    http_token_file: Option<PathBuf>,
+    /// Also accept requests for this host name; repeat for several
+    #[arg(long, value_name = "HOST", requires = "http", help_heading = "HTTP")]
+    allow_host: Vec<String>,
+    /// Accept requests with this Origin header, such as http://localhost:6274; repeat for several
+    #[arg(long, value_name = "ORIGIN", requires = "http", help_heading = "HTTP")]
+    allow_origin: Vec<String>,
+}
+
+/// Serves until standard input ends, or until SIGTERM or SIGINT.
+pub async fn run(
+    command: WithClient<McpArgs>,
+    matches: Option<&ArgMatches>,
+) -> Result<Exit, Failure> {
+    let WithClient { args, mut client } = command;
+    if let Some(matches) = matches {
+        local::choose_target(&mut client, matches)?;
+    }
+    // Mistakes in the arguments come first, before a directory or a space is created.
+    let files = args.import.iter().map(|path| read_file(path));
+    let files = files.collect::<Result<Vec<_>, _>>()?;
+    let listener = match args.http {
+        Some(address) => Some(listen(&args, address).await?),
+        None => None,
+    };
+    let Some(path) = client.local.as_deref().map(expand_home) else {
+        return Box::pin(serve(&args, &client, files, listener)).await;
+    };
+    let options = OpenOptions::default()
+        .create(!args.read_only)
+        .wait(client.deadline);
+    let opened = options.open(&path).await;
+    let database = opened.map_err(|error| local::failure(&error, &path))?;
+    client.connector = Some(Connector::new(database.client_builder()));
+    let ended = Box::pin(serve(&args, &client, files, listener)).await;
+    database.close().await;
+    ended
+}
+
+async fn serve(
+    args: &McpArgs,
+    client: &ClientArgs,
+    files: Vec<MemoryFile>,
+    listener: Option<HttpListener>,
+) -> Result<Exit, Failure> {
+    let mut options = Options::default();
+    options.space.clone_from(&args.space);
+    options.embedder = args.embedder.as_deref().map(|name| match name {
+        "none" => String::new(),
+        name => name.to_owned(),
+    });
+    options.read_only = args.read_only;
+    options.page_bytes = args.page_bytes;
+    options.warn = warn;
+    let server = Server::open(client.connect()?, options).await;
+    let server = server.map_err(failure)?;
+    for (path, file) in args.import.iter().zip(files) {
+        import(&server, path, &file).await?;
+    }
+    // Until here a signal ends the process at once, and the next start completes an import.
+    let shutdown = signals()?;
+    let ended = match listener {
+        Some(listener) => {
+            output::note(&format!("Serving MCP at {}", listener.url()));
+            server.serve_http(listener, shutdown).await
+        }
+        None => {
+            if std::io::stdin().is_terminal() {
+                output::note("Waiting for an MCP client on standard input. Ctrl-D ends it.");
+            }
+            server.serve_stdio(shutdown).await
+        }
+    };
+    ended.map(|()| Exit::Ok).map_err(failure)
+}
+
+async fn import(server: &Server, path: &Path, file: &MemoryFile) -> Result<(), Failure> {
+    let name = path.display();
+    for warning in file.warnings() {
+        warn(&format!("{name}: {warning}"));
+    }
+    let mut summary = match server.import(file).await.map_err(failure)? {
+        None => format!("{name} was imported before; nothing was added"),
+        Some(added) => format!(
+            "Imported {name}: added {} entities, {} observations and {} relations",
+            added.entities, added.observations, added.relations
+        ),
+    };
+    if file.skipped() > 0 {
+        summary = format!("{summary}; skipped {} damaged records", file.skipped());
+    }
+    output::note(&text::escape(&summary));
+    Ok(())
+}
+
+async fn listen(args: &McpArgs, address: SocketAddr) -> Result<HttpListener, Failure> {
+    let mut options = HttpOptions::default();
+    options.address = address;
+    options.hosts.clone_from(&args.allow_host);
+    options.origins.clone_from(&args.allow_origin);
+    if let Some(path) = &args.http_token_file {
+        let bytes = engram_seams::settings::read(&expand_home(path));
+        let bytes = bytes.map_err(|error| unusable(path, error))?;
+        let token = text::decode(&bytes).map_err(|error| unusable(path, error))?;
+        options.token = Some(token.trim().to_owned());
+    }
+    let listener = HttpListener::bind(options).await.map_err(failure)?;
+    if !address.ip().is_loopback() {
+        warn("this port has no TLS; keep it on a private network, or behind a proxy that has TLS");
+    }
+    Ok(listener)
+}
+
+fn read_file(path: &Path) -> Result<MemoryFile, Failure> {
+    let mut bytes = Vec::new();
+    File::open(expand_home(path))
+        .and_then(|file| file.take(FILE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes))
+        .map_err(|error| unusable(path, error))?;
+    if bytes.len() > FILE_BYTES_MAX {
+        let reason = format!("it has more than {} MiB; split it", FILE_BYTES_MAX >> 20);
+        return Err(unusable(path, reason));
+    }
+    let text = text::decode(&bytes).map_err(|error| unusable(path, error))?;
+    MemoryFile::parse(&text).map_err(|error| unusable(path, error))
+}
+
+/// An MCP client starts its servers without a shell, which would have done this.
+fn expand_home(path: &Path) -> PathBuf {
+    match (path.strip_prefix("~"), std::env::home_dir()) {
+        (Ok(rest), Some(home)) => home.join(rest),
+        _ => path.to_owned(),
+    }
+}
+
+fn parse_address(text: &str) -> Result<SocketAddr, String> {
+    let port = text.strip_prefix("localhost:").unwrap_or(text);
+    match port.parse::<u16>() {
+        Ok(port) => Ok(SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), port)),
+        Err(_) => (text.parse())
+            .map_err(|_| "expected PORT or IP:PORT, for example 127.0.0.1:7480".to_owned()),
+    }
+}
+
+fn warn(message: &str) {
+    output::note(&format!("warning: {}", text::escape(message)));
+}
+
+fn unusable(path: &Path, reason: impl std::fmt::Display) -> Failure {
+    Failure::usage(format!("{}: {reason}", path.display()), "engram help mcp")
+}
+
+fn failure(error: Error) -> Failure {
+    match error {
+        Error::Client(error) => Failure::from(*error),
+        Error::Invalid(message) => Failure::usage(message, "engram help mcp"),
+        other => Failure::new(Exit::Unavailable, other.to_string(), ""),
+    }
+}

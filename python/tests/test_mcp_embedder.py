@@ -1,0 +1,114 @@
+"""The server starts without its model, takes it up when it can, and outlasts its failure."""
+
+import asyncio
+import contextlib
+import json
+import threading
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+from mcp_support import call, engram, engram_json, entity, eventually, refusal, stdio
+
+MEANINGS = [("boat", "vessel", "barge"), ("tea", "drink", "coffee")]
+
+
+class Mock(BaseHTTPRequestHandler):
+    """A model hub that never answers, and a provider that knows a few synonyms."""
+
+    def do_GET(self):
+        self.server.asked.set()
+        self.server.closing.wait()
+
+    def do_POST(self):
+        texts = json.loads(self.rfile.read(int(self.headers["Content-Length"])))["input"]
+        data = [
+            {"index": index, "embedding": [sum(map(text.count, it)) + 0.01 for it in MEANINGS]}
+            for index, text in enumerate(texts)
+        ]
+        body = json.dumps({"data": data}).encode()
+        self.send_response(200 if self.server.works else 404)
+        self.send_header("Content-Length", str(len(body)))
+        self.end_headers()
+        self.wfile.write(body)
+
+    def log_message(self, *_):
+        pass
+
+
+@contextlib.contextmanager
+def mock():
+    with ThreadingHTTPServer(("127.0.0.1", 0), Mock) as server:
+        server.works, server.asked, server.closing = True, threading.Event(), threading.Event()
+        server.url = f"http://127.0.0.1:{server.server_port}"
+        threading.Thread(target=server.serve_forever, args=[0.02]).start()
+        try:
+            yield server
+        finally:
+            server.closing.set()
+            server.shutdown()
+
+
+async def best(client, query):
+    """The id of the nearest memory, if the space has vectors."""
+    result = await client.call_tool("search", {"query": query, "mode": "vector"})
+    hits = [] if result.is_error else result.structured_content["hits"]
+    return hits[0]["id"] if hits else None
+
+
+def test_the_tools_work_while_the_model_does_not_arrive(tmp_path):
+    async def scenario(hub):
+        env = {"HF_ENDPOINT": hub.url, "ENGRAM_MODEL_CACHE_DIR": str(tmp_path / "models")}
+        # The second start still knows that the space is meant to get the model.
+        for name in ["Lock 3", "Lock 4"]:
+            hub.asked.clear()
+            async with stdio(tmp_path / "db", env=env) as client:
+                assert await asyncio.to_thread(hub.asked.wait, 30)
+                await call(client, "create_entities", entities=[entity(name, "has oak gates")])
+                await call(client, "remember", text=f"{name} leaks.")
+                assert (await call(client, "open_nodes", names=[name]))["entities"]
+                hits = (await call(client, "search", query=f"{name} gates"))["hits"]
+                assert hits[0]["id"] == f"entity:{name}"
+
+    with mock() as hub:
+        asyncio.run(scenario(hub))
+
+
+def test_entities_are_stored_while_the_embedder_is_down_and_indexed_later(tmp_path):
+    async def scenario(provider):
+        provider.works = False
+        async with stdio(tmp_path, "--embedder", "mock") as client:
+            await call(client, "create_entities", entities=[entity("Kettle", "makes tea")])
+
+        async def finds(query, id):
+            return await best(client, query) == id
+
+        provider.works = True
+        async with stdio(tmp_path) as client:
+            await eventually(lambda: finds("drink", "entity:Kettle"))
+
+            provider.works = False
+            await call(client, "create_entities", entities=[entity("Heron", "a barge")])
+            additions = [
+                {"entityName": name, "contents": ["green"]} for name in ["Kettle", "Heron"]
+            ]
+            await call(client, "add_observations", observations=additions)
+            graph = await call(client, "read_graph")
+            assert graph["entities"] == [
+                entity("Kettle", "makes tea", "green"),
+                entity("Heron", "a barge", "green"),
+            ]
+            assert "only keywords" in (await call(client, "search", query="tea"))["warning"]
+            assert "EMBEDDER_FAILED" in await refusal(client, "remember", text="a note")
+
+        provider.works = True
+        async with stdio(tmp_path) as client:
+            await eventually(lambda: finds("vessel", "entity:Heron"))
+            await eventually(lambda: finds("coffee", "entity:Kettle"))
+            assert await call(client, "read_graph") == graph
+
+    with mock() as provider:
+        settings = f'[embedders.mock]\nurl = "{provider.url}/v1"\nmodel = "mock"\n'
+        (tmp_path / "engram.toml").write_text(settings)
+        asyncio.run(scenario(provider))
+    assert engram_json("count", "memory", "--local", tmp_path)["count"] == 2
+    ended = engram("mcp", "--local", tmp_path, "--embedder", "none")
+    assert ended.returncode == 2 and b"its embedder is mock" in ended.stderr
