@@ -22,6 +22,8 @@ import engram_graph
 
 PROTOS = Path(__file__).resolve().parents[2] / "engram-proto" / "proto"
 DIMENSION = 384
+# The index links vectors a window at a time, so fewer than this stay in its tail.
+INDEX_WINDOW = 256
 # The user's settings could make the node join a real cluster.
 ENVIRONMENT = {name: it for name, it in os.environ.items() if not name.startswith("ENGRAM_")}
 
@@ -113,9 +115,8 @@ def recall(binary: Path, scratch: Path, memories: int, queries: int) -> None:
 def wait_for_index(binary: Path, endpoint: str) -> None:
     while True:
         partitions = json.loads(engram(binary, endpoint, "cluster", "partitions", "bench"))
-        if not any(
-            it["index_tail"] for part in partitions["partitions"] for it in part["replicas"]
-        ):
+        replicas = [it for part in partitions["partitions"] for it in part["replicas"]]
+        if all(replica["index_tail"] < INDEX_WINDOW for replica in replicas):
             return
         time.sleep(0.2)
 

@@ -141,7 +141,10 @@ async def test_an_async_embedder_and_a_value_that_is_not_json(shared_db, space_n
         return embed(texts)
 
     store = EngramStore(shared_db, space_name, index=INDEX | {"embed": embed_later})
+    await store.aput(("u1",), "k", {"text": "coffee"})
+    created = store.get(("u1",), "k").created_at
     await store.aput(("u1",), "k", {"text": "tea"})
+    assert store.get(("u1",), "k").created_at == created
     assert (await store.asearch(("u1",), query="tea"))[0].score == pytest.approx(1)
     assert store.search(("u1",), filter={"absent": {"$gt": 1}}) == []
     with pytest.raises(ValueError, match="'k' is not JSON"):

@@ -181,6 +181,8 @@ def test_vectors_of_any_type_and_layout(shared_db, vector):
         ({"embedding": [1, 2]}, "WRONG_DIMENSION"),
         ({"embedding": []}, "empty"),
         ({"embedding": numpy.ones((3, 3))}, r"shape \(3, 3\)"),
+        ({"embedding": [[1, 2, 3]]}, "flat list"),
+        ({"id": 0}, "the id must be a text, not 0"),
         ({"embedding": "tea"}, "use `search`"),
         ({"properties": {"when": datetime.now(UTC)}}, "'when': datetime is not a JSON value"),
         ({"properties": {"when": numpy.datetime64(1, "ns")}}, "datetime64 is not a JSON value"),

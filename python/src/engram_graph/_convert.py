@@ -4,6 +4,7 @@ Encoders fill a message in place, because building and copying one takes twice a
 """
 
 import math
+import struct
 from collections.abc import Iterable, Mapping
 from datetime import UTC, datetime, timedelta
 from functools import cache
@@ -27,9 +28,18 @@ def plain(value: Any) -> Any:
     return value.tolist() if hasattr(value, "tolist") else value
 
 
+def text_of(name: str, value: object) -> str:
+    """protobuf's own error names neither the value nor the field."""
+    if not isinstance(value, str):
+        raise invalid(f"{name} must be a text, not {value!r:.80}")
+    return value
+
+
 def texts(values: str | Iterable[str]) -> list[str]:
     """Takes a single text as one value, not as its characters."""
-    return [values] if isinstance(values, str) else list(values)
+    if isinstance(values, str):
+        return [values]
+    return [text_of("each id, label, key or relation", value) for value in values]
 
 
 def positive(name: str, value: int) -> int:
@@ -133,20 +143,24 @@ def _value_of(value: Value) -> Any:
 
 
 def put_vector(target: Any, field: str, vector: Vector) -> None:
-    """Fills a `repeated float`. An array is copied as bytes, without a float object per component."""
-    if not hasattr(vector, "__array__"):
-        if isinstance(vector, str | bytes):
-            raise invalid("a vector is a list of numbers; use `search` to ask in words")
-        if len(vector) == 0:
-            raise invalid("the vector is empty")
-        getattr(target, field).extend(vector)
-        return
-    import numpy
+    """Fills a `repeated float`. Packing the bytes here is several times as fast as `extend`."""
+    if hasattr(vector, "__array__"):
+        import numpy
 
-    array = numpy.asarray(vector, dtype="<f4")
-    if array.ndim == 0 or array.size == 0 or array.size != array.shape[-1]:
-        raise invalid(f"expected one vector, not an array of shape {array.shape}")
-    target.MergeFromString(_packed_header(target.DESCRIPTOR, field, array.nbytes) + array.tobytes())
+        array = numpy.asarray(vector, dtype="<f4")
+        if array.ndim == 0 or array.size != array.shape[-1]:
+            raise invalid(f"expected one vector, not an array of shape {array.shape}")
+        packed = array.tobytes()
+    elif isinstance(vector, str | bytes):
+        raise invalid("a vector is a list of numbers; use `search` to ask in words")
+    else:
+        try:
+            packed = struct.pack(f"<{len(vector)}f", *vector)
+        except (struct.error, TypeError, OverflowError) as error:
+            raise invalid(f"a vector is a flat list of 32-bit floats: {error}") from None
+    if not packed:
+        raise invalid("the vector is empty")
+    target.MergeFromString(_packed_header(target.DESCRIPTOR, field, len(packed)) + packed)
 
 
 @cache
@@ -161,8 +175,8 @@ def _packed_header(message: Any, field: str, length: int) -> bytes:
 
 
 def put_memory(target: pb.Memory, memory: Memory) -> None:
-    target.id = memory.id
-    target.content = memory.content
+    target.id = text_of("the id", memory.id)
+    target.content = text_of("the content", memory.content)
     if memory.labels:
         target.labels.extend(texts(memory.labels))
     if memory.properties:
@@ -177,9 +191,14 @@ def put_memory(target: pb.Memory, memory: Memory) -> None:
 
 
 def memory_of(source: pb.Memory) -> Memory:
+    # This runs for each hit of each query, so the common kinds are tried first.
     properties: dict[str, Any] = {}
-    simple = source.properties
+    exact, simple = source.values, source.properties
+    for key in exact:
+        properties[key] = exact[key].integer or _value_of(exact[key])
     for key in simple:
+        if key in properties:
+            continue
         value = simple[key]
         if text := value.text:
             properties[key] = text
@@ -187,9 +206,6 @@ def memory_of(source: pb.Memory) -> Memory:
             properties[key] = value.list.items[:]
         else:
             properties[key] = kind and getattr(value, kind)
-    exact = source.values
-    for key in exact:
-        properties[key] = _value_of(exact[key])
     expires = source.expires_at_millis
     return Memory(
         source.id,

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Callable, Iterable, Sequence
+from itertools import zip_longest
 from typing import Any, Self
 
 import numpy
@@ -89,13 +90,8 @@ class EngramVectorStore(VectorStore):
         if not contents:
             return []
         memories = [
-            Memory(
-                (ids and ids[at]) or new_memory_id(),
-                content,
-                [],
-                metadatas[at] if metadatas else {},
-            )
-            for at, content in enumerate(contents)
+            Memory(new_memory_id() if id in (None, "") else id, content, [], metadata or {})
+            for content, id, metadata in zip_longest(contents, ids or (), metadatas or ())
         ]
         vectors = None if self._embedding is None else self._embedding.embed_documents(contents)
         self.space.remember_many(memories, embeddings=vectors)

@@ -33,7 +33,9 @@ class AsyncTransport:
         if address not in self._channels:
             self._channels[address] = self._settings.open(grpc.aio, address)
         bind = getattr(self._channels[address], kind)
-        return self._methods.setdefault((address, method), bind(f"/engram.v1.{method}"))
+        return self._methods.setdefault(
+            (address, method), bind(f"/engram.v1.{method}", _registered_method=True)
+        )
 
     async def call(
         self, address: str, method: str, request: bytes, timeout: float, is_streamed: bool

@@ -17,6 +17,9 @@ _OPTIONS: list[tuple[str, Any]] = [
     ("grpc.primary_user_agent", "engram-graph"),
     ("grpc.max_receive_message_length", MESSAGE_BYTES_MAX),
     ("grpc.enable_http_proxy", 0),
+    # Only this client knows which calls may be repeated.
+    ("grpc.enable_retries", 0),
+    ("grpc.enable_channelz", 0),
     ("grpc.use_local_subchannel_pool", 1),
     ("grpc.initial_reconnect_backoff_ms", 100),
     ("grpc.max_reconnect_backoff_ms", 500),

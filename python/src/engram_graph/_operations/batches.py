@@ -6,7 +6,7 @@ from itertools import zip_longest
 from typing import Any
 
 from engram_graph._client.ids import new_memory_id
-from engram_graph._convert import put_memory, put_values, put_vector
+from engram_graph._convert import put_memory, put_values, put_vector, text_of
 from engram_graph._proto import edits_pb2 as edits
 from engram_graph._proto import engram_pb2 as pb
 from engram_graph.errors import EngramError, invalid
@@ -150,8 +150,9 @@ def _put_edge(batch: Batch, edge: Edge, position: int, replace: bool) -> None:
     messages = batch.message.edges
     message = messages.add()
     try:
-        setattr(message, "from", edge.from_id)
-        message.to, message.relation, message.weight = edge.to_id, edge.relation, edge.weight
+        setattr(message, "from", text_of("the source's id", edge.from_id))
+        message.to = text_of("the target's id", edge.to_id)
+        message.relation, message.weight = text_of("the relation", edge.relation), edge.weight
         if edge.evidence != 1:
             if not 0 <= edge.evidence <= EVIDENCE_MAX:
                 raise invalid(f"evidence must be from 0 to {EVIDENCE_MAX}, not {edge.evidence}")

@@ -37,7 +37,7 @@ def direction_number(direction: Direction) -> Any:
 
 
 def _ends(from_id: str, to_id: str, relation: str) -> dict[str, Any]:
-    return {"from": from_id, "to": to_id, "relation": relation}
+    return dict(zip(("from", "to", "relation"), texts([from_id, to_id, relation]), strict=True))
 
 
 class Edges(SpaceBase):

@@ -25,7 +25,9 @@ _COUNT = Rpc("Lookup/Count", lookup.CountResponse, Safety.READ, 0.5)
 class Lookup(SpaceBase):
     async def get(self, id: str, *, with_embedding: bool = False) -> Memory | None:
         """Returns a memory, or None."""
-        answer = await self._read(_GET, pb.GetRequest(ids=[id], with_embedding=with_embedding))
+        answer = await self._read(
+            _GET, pb.GetRequest(ids=texts([id]), with_embedding=with_embedding)
+        )
         return memory_of(answer.memories[0]) if answer.memories else None
 
     async def get_many(

@@ -5,7 +5,7 @@ from datetime import datetime
 
 from engram_graph._client.client import Rpc, Safety
 from engram_graph._client.ids import new_memory_id
-from engram_graph._convert import millis, put_memory, put_values, put_vector, texts
+from engram_graph._convert import millis, put_memory, put_values, put_vector, text_of, texts
 from engram_graph._operations.base import SpaceBase
 from engram_graph._proto import edits_pb2 as edits
 from engram_graph._proto import engram_pb2 as pb
@@ -42,7 +42,7 @@ class Memories(SpaceBase):
         """
         request = pb.RememberRequest(expected_version=expected_version)
         memory = Memory(
-            id or new_memory_id(),
+            new_memory_id() if id is None else id,
             content,
             texts(labels),
             dict(properties or {}),
@@ -85,7 +85,7 @@ class Memories(SpaceBase):
     ) -> Written:
         """Changes the named fields of a memory and keeps the rest. Removals apply first."""
         request = edits.UpdateRequest(
-            id=id,
+            id=text_of("the id", id),
             content=content,
             embedding_model=embedding_model,
             unset_embedding=unset_embedding,
@@ -118,7 +118,9 @@ class Memories(SpaceBase):
         `detach` also removes the edges that point to it. `purge` detaches it and erases it from
         the logs and indexes.
         """
-        request = pb.ForgetRequest(id=id, purge=purge, expected_version=expected_version)
+        request = pb.ForgetRequest(
+            id=text_of("the id", id), purge=purge, expected_version=expected_version
+        )
         if detach or purge:
             return (await self._write(_DETACH, request)).existed
         return (await self._write(_FORGET, request)).existed

@@ -13,6 +13,7 @@ from engram_graph._convert import (
     put_values,
     put_vector,
     steps_of,
+    text_of,
     texts,
 )
 from engram_graph._operations.base import SpaceBase
@@ -223,8 +224,8 @@ def _encoded(given: str | Document | Mapping[str, Any]) -> pb.Document:
         document = Document(given) if isinstance(given, str) else given
         document = document if isinstance(document, Document) else Document(**document)
         message = pb.Document(
-            id=document.id,
-            text=document.text,
+            id=text_of("the id", document.id),
+            text=text_of("the text", document.text),
             title=document.title,
             format=enum_number(pb.DocumentFormat, "DOCUMENT_FORMAT", document.format),
             labels=texts(document.labels),
