@@ -44,11 +44,18 @@ fn hint(error: &engram_client::Error) -> String {
     }
 }
 
-/// Whether the embedder cannot be used at present, whatever the text is.
-pub(crate) fn is_embedder_down(error: &engram_client::Error) -> bool {
+/// Whether the call might succeed without the embedder. One that hangs, as during a download, can
+/// use up the deadline before the node says so, and then looks like a node that does not answer.
+pub(crate) fn may_be_embedder(error: &engram_client::Error) -> bool {
     matches!(
         error.code.as_str(),
-        "EMBEDDER_BUSY" | "EMBEDDER_FAILED" | "EMBEDDER_SLOW" | "UNKNOWN_EMBEDDER" | "WRONG_MODEL"
+        "CONNECTION"
+            | "DEADLINE_EXCEEDED"
+            | "EMBEDDER_BUSY"
+            | "EMBEDDER_FAILED"
+            | "EMBEDDER_SLOW"
+            | "UNKNOWN_EMBEDDER"
+            | "WRONG_MODEL"
     )
 }
 

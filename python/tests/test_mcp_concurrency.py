@@ -6,6 +6,7 @@ from itertools import chain
 
 import pytest
 from mcp import Client
+
 from mcp_support import NO_MODEL, call, connect, entity, http_server, relation, stdio
 
 

@@ -19,6 +19,8 @@ class Mock(BaseHTTPRequestHandler):
         self.server.closing.wait()
 
     def do_POST(self):
+        if self.server.hangs:
+            return self.do_GET()
         texts = json.loads(self.rfile.read(int(self.headers["Content-Length"])))["input"]
         data = [
             {"index": index, "embedding": [sum(map(text.count, it)) + 0.01 for it in MEANINGS]}
@@ -38,6 +40,7 @@ class Mock(BaseHTTPRequestHandler):
 def mock():
     with ThreadingHTTPServer(("127.0.0.1", 0), Mock) as server:
         server.works, server.asked, server.closing = True, threading.Event(), threading.Event()
+        server.hangs = False
         server.url = f"http://127.0.0.1:{server.server_port}"
         threading.Thread(target=server.serve_forever, args=[0.02]).start()
         try:
@@ -45,6 +48,11 @@ def mock():
         finally:
             server.closing.set()
             server.shutdown()
+
+
+def configure(directory, provider):
+    settings = f'[embedders.mock]\nurl = "{provider.url}/v1"\nmodel = "mock"\n'
+    (directory / "engram.toml").write_text(settings)
 
 
 async def best(client, query):
@@ -106,9 +114,27 @@ def test_entities_are_stored_while_the_embedder_is_down_and_indexed_later(tmp_pa
             assert await call(client, "read_graph") == graph
 
     with mock() as provider:
-        settings = f'[embedders.mock]\nurl = "{provider.url}/v1"\nmodel = "mock"\n'
-        (tmp_path / "engram.toml").write_text(settings)
+        configure(tmp_path, provider)
         asyncio.run(scenario(provider))
     assert engram_json("count", "memory", "--local", tmp_path)["count"] == 2
     ended = engram("mcp", "--local", tmp_path, "--embedder", "none")
     assert ended.returncode == 2 and b"its embedder is mock" in ended.stderr
+
+
+def test_an_embedder_that_hangs_fails_no_graph_tool_and_no_search(tmp_path):
+    entities = [entity(f"barge {number}") for number in range(32)]
+
+    async def scenario():
+        async with stdio(tmp_path, "--deadline", "3s") as client:
+            searches = [call(client, "search", query="barge") for _ in range(30)]
+            create = call(client, "create_entities", entities=entities)
+            created, *found = await asyncio.gather(create, *searches)
+            assert created == {"entities": entities}
+            assert all("only keywords" in answer["warning"] for answer in found)
+            assert (await call(client, "read_graph"))["entities"] == entities
+
+    with mock() as provider:
+        configure(tmp_path, provider)
+        engram_json("space", "create", "memory", "--embedder", "mock", "--local", tmp_path)
+        provider.hangs = True
+        asyncio.run(scenario())

@@ -5,6 +5,7 @@ import json
 import random
 
 import pytest
+
 from mcp_support import (
     NO_MODEL,
     Reference,

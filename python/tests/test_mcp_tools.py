@@ -7,6 +7,7 @@ from itertools import chain
 
 import pytest
 from mcp import MCPError
+
 from mcp_support import (
     GRAPH_URI,
     NO_MODEL,

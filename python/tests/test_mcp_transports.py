@@ -10,6 +10,7 @@ import urllib.parse
 import httpx2
 from mcp import Client
 from mcp.client.streamable_http import streamable_http_client
+
 from mcp_support import (
     NO_MODEL,
     binary,

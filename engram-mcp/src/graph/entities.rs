@@ -11,7 +11,7 @@ use engram_client::{Outcome, types};
 
 use super::records::{DEFERRED, Entity, Stored, entity_id};
 use super::{Graph, concurrently, get_many};
-use crate::error::{Error, is_conflict, is_embedder_down};
+use crate::error::{Error, is_conflict, may_be_embedder};
 use crate::limits::ATTEMPTS_MAX;
 
 /// Between two attempts to index deferred entities.
@@ -161,7 +161,7 @@ impl Graph {
             let write = self.write(&stored.record, Write::Replace { version }, Content::Indexed);
             match write.await {
                 Ok(_) => self.is_deferring.store(false, Ordering::Relaxed),
-                Err(error) if is_embedder_down(&error) => return Err(error.into()),
+                Err(error) if may_be_embedder(&error) => return Err(error.into()),
                 // One text that the embedder refuses must not hold up the others.
                 Err(error) => refused = Err(error.into()),
             }
@@ -215,17 +215,24 @@ impl Graph {
 
     /// False if another writer came first.
     async fn store(&self, entity: &Entity, write: Write) -> Result<bool, Error> {
+        let mut in_doubt = None;
         if !self.is_deferring.load(Ordering::Relaxed) {
             match self.write(entity, write, Content::Indexed).await {
-                Err(error) if is_embedder_down(&error) && error.outcome == Outcome::NotApplied => {
+                Err(error) if may_be_embedder(&error) => {
                     self.is_deferring.store(true, Ordering::Relaxed);
+                    in_doubt = (error.outcome != Outcome::NotApplied).then_some(error);
                 }
                 written => return Ok(written?),
             }
         }
         let written = self.write(entity, write, Content::Deferred).await;
         self.deferred.notify_one();
-        Ok(written?)
+        match (written, in_doubt) {
+            // Both writes have the same condition, so the success of one rules out the other.
+            (Ok(true), _) => Ok(true),
+            (_, Some(unknown)) => Err(unknown.into()),
+            (written, None) => Ok(written?),
+        }
     }
 
     async fn write(

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::view::{View, Window};
 use super::{About, Context, Effect, Reply, Tool, json_bytes};
-use crate::error::{Error, is_embedder_down};
+use crate::error::{Error, may_be_embedder};
 use crate::graph::{entity_id, get_many};
 use crate::limits::{HITS_MAX, RELATED_MAX};
 
@@ -20,7 +20,7 @@ const PAGE_OVERHEAD: usize = 256;
 const BYTES_PER_TOKEN: usize = 4;
 /// The greatest budget that the database accepts.
 const CONTEXT_TOKENS: usize = 1_000_000;
-const KEYWORDS_ONLY: &str = "The embedder is unavailable, so only keywords were compared, and \
+const KEYWORDS_ONLY: &str = "The search by meaning failed, so only keywords were compared, and \
     entities that changed recently may be missing. search_nodes finds those.";
 
 pub(super) fn tools() -> Vec<Tool> {
@@ -31,7 +31,7 @@ pub(super) fn tools() -> Vec<Tool> {
     ]
 }
 
-#[derive(Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 enum Mode {
     #[default]
@@ -41,7 +41,7 @@ enum Mode {
     Keyword,
 }
 
-/// Runs a query. If it needs the embedder in vain, it falls back to keywords and returns a warning.
+/// Runs a query. If the embedder fails, it falls back to keywords and returns a warning.
 async fn with_fallback<T, F: Future<Output = Result<T, engram_client::Error>>>(
     mode: Mode,
     query: impl Fn(SearchMode) -> F,
@@ -54,7 +54,7 @@ async fn with_fallback<T, F: Future<Output = Result<T, engram_client::Error>>>(
     };
     match Box::pin(query(asked)).await {
         Ok(answer) => return Ok((answer, None)),
-        Err(error) if is_embedder_down(&error) && mode != Mode::Vector => {}
+        Err(error) if may_be_embedder(&error) && matches!(mode, Mode::Graph | Mode::Fused) => {}
         Err(error) => return Err(error.into()),
     }
     let answer = Box::pin(query(SearchMode::Keyword)).await?;
