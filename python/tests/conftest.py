@@ -1,5 +1,6 @@
 import inspect
 import itertools
+from concurrent.futures import ThreadPoolExecutor
 from types import SimpleNamespace
 
 import pytest
@@ -25,6 +26,24 @@ def shared_db(shared_node):
 @pytest.fixture
 def space_name():
     return next(_names)
+
+
+@pytest.fixture(scope="session")
+def empty_space(shared_db):
+    """Returns the name of a new space. Each waits for an election, so several are made at once."""
+    ready = {}
+
+    def take(**settings):
+        def create(name):
+            return shared_db.space(name, create=True, **settings).name
+
+        names = ready.setdefault(repr(settings), [])
+        if not names:
+            with ThreadPoolExecutor(8) as pool:
+                names += pool.map(create, itertools.islice(_names, 8))
+        return names.pop()
+
+    return take
 
 
 class Awaitable:
@@ -83,5 +102,5 @@ async def database(either, shared_node):
 
 
 @pytest.fixture
-async def vector_space(database, space_name):
-    return await database.space(space_name, create=True, dimension=3, metric="dot", partitions=2)
+async def vector_space(database, empty_space):
+    return await database.space(empty_space(dimension=3, metric="dot", partitions=2))

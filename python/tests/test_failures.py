@@ -64,6 +64,11 @@ def relay(shared_node):
     relay.close()
 
 
+@pytest.fixture
+def space_name(empty_space):
+    return empty_space(dimension=1)
+
+
 async def test_a_write_whose_answer_is_lost_applies_once(either, relay, space_name, monkeypatch):
     monkeypatch.setattr(batches, "BATCH_ITEMS_MAX", 5)
     db = await either.connect(relay.address, discover=False)

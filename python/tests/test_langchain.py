@@ -4,15 +4,19 @@ import pytest
 from langchain_core.documents import Document
 from langchain_core.embeddings import Embeddings
 from langchain_tests.integration_tests.retrievers import RetrieversIntegrationTests
-from langchain_tests.integration_tests.vectorstores import VectorStoreIntegrationTests
+from langchain_tests.integration_tests.vectorstores import (
+    EMBEDDING_SIZE,
+    VectorStoreIntegrationTests,
+)
 
 from engram_graph.langchain import EngramRetriever, EngramVectorStore
 
 
 class TestVectorStore(VectorStoreIntegrationTests):
     @pytest.fixture
-    def vectorstore(self, shared_db, space_name):
-        return EngramVectorStore(shared_db, space_name, self.get_embeddings())
+    def vectorstore(self, shared_db, empty_space):
+        space = empty_space(dimension=EMBEDDING_SIZE, keywords=True)
+        return EngramVectorStore(shared_db, space, self.get_embeddings())
 
 
 @pytest.fixture(scope="module")
