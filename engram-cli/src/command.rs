@@ -63,7 +63,10 @@ commands! {
     Space(space::SpaceArgs) => space::run(args, client, seams),
     /// Load memories and associations into a space
     ///
-    /// A memory is a JSON object: {"id", "content", "embedding": [..], "labels": [..],
+    /// Files are JSON, CSV or TSV (with plain, Neo4j or Gremlin headers), edge lists, GraphML or
+    /// Parquet, recognised by their content. A table of memories has a column "id", and one of
+    /// associations has "from" and "to". --dry-run shows how the columns are understood.
+    /// In JSON, a memory is an object: {"id", "content", "embedding": [..], "labels": [..],
     /// "properties": {..}, "confidence"}. An association is {"from", "to", "relation", "weight",
     /// "confidence", "properties": {..}}.
     /// A file holds one object per line, or a JSON array of objects. Row i of the
@@ -133,6 +136,7 @@ impl ClientCommand {
                 DatabaseUse::Create
             }
             Self::Add(_) => DatabaseUse::Create,
+            Self::Import(with) if with.args.dry_run => DatabaseUse::None,
             Self::Import(with) if with.args.create => DatabaseUse::Create,
             Self::Restore(with) if !with.args.dry_run => DatabaseUse::Create,
             Self::Backup(with)

@@ -12,12 +12,14 @@ use serde_json::json;
 
 use super::bulk::jsonl::{EdgeLine, MemoryLine};
 use super::bulk::layout::{
-    BARE_MEMORIES, DANGLING_EDGES, EDGES, EMBEDDINGS, FILES, MANIFEST, MEMORIES, Manifest, Settings,
+    BARE_MEMORIES, DANGLING_EDGES, EDGES, EMBEDDINGS, MANIFEST, MEMORIES, Manifest, Settings,
 };
 use super::bulk::npy::NpyWriter;
 use super::bulk::progress::{Progress, rate, thousands};
+use super::bulk::records::Kind;
 use super::context::ClientArgs;
 use super::failure::{Exit, Failure};
+use super::formats::{ExportFormat, Staged};
 use super::text::shell_word;
 use engram_seams::Seams;
 
@@ -31,6 +33,9 @@ pub struct ExportArgs {
     /// Overwrite an earlier export in the directory
     #[arg(long)]
     pub force: bool,
+    /// Format of the files
+    #[arg(long, value_enum, default_value_t)]
+    pub format: ExportFormat,
 }
 
 pub async fn run(
@@ -43,6 +48,7 @@ pub async fn run(
     let mut writer = Writer::new(
         &args.output_dir,
         &described.space.unwrap_or_default(),
+        args.format,
         args.force,
     )?;
     let request = v1::ExportRequest {
@@ -141,12 +147,20 @@ struct Writer {
     directory: PathBuf,
     dimension: usize,
     manifest: Manifest,
-    memories: BufWriter<File>,
-    embeddings: NpyWriter<BufWriter<File>>,
-    bare: Option<BufWriter<File>>,
-    edges: BufWriter<File>,
+    body: Body,
+    /// JSON Lines in every format, since other tools refuse an edge without its target.
     dangling: Option<BufWriter<File>>,
     written: Written,
+}
+
+enum Body {
+    Lines {
+        memories: BufWriter<File>,
+        embeddings: NpyWriter<BufWriter<File>>,
+        bare: Option<BufWriter<File>>,
+        edges: BufWriter<File>,
+    },
+    Staged(Staged),
 }
 
 /// What was written.
@@ -162,9 +176,14 @@ struct Written {
 }
 
 impl Writer {
-    fn new(directory: &Path, space: &v1::Space, force: bool) -> Result<Self, Failure> {
+    fn new(
+        directory: &Path,
+        space: &v1::Space,
+        format: ExportFormat,
+        force: bool,
+    ) -> Result<Self, Failure> {
         std::fs::create_dir_all(directory).map_err(|error| at(directory, &error))?;
-        for name in FILES {
+        for name in [format.files(), &[BARE_MEMORIES, DANGLING_EDGES, MANIFEST]].concat() {
             let path = directory.join(name);
             if path.exists() && !force {
                 let message = format!("{} already exists", path.display());
@@ -173,7 +192,7 @@ impl Writer {
         }
         let manifest = Manifest {
             complete: false,
-            files: [MEMORIES, EMBEDDINGS, EDGES].map(String::from).into(),
+            files: format.files().iter().copied().map(String::from).collect(),
             settings: Settings::of(space),
         };
         manifest
@@ -183,66 +202,72 @@ impl Writer {
         for name in [BARE_MEMORIES, DANGLING_EDGES] {
             drop(std::fs::remove_file(directory.join(name)));
         }
-        let embeddings = create(directory, EMBEDDINGS)?;
         let dimension = space.dimension as usize;
+        let body = match Staged::new(format, directory).map_err(|error| at(directory, &error))? {
+            Some(staged) => Body::Staged(staged),
+            None => Body::Lines {
+                memories: create(directory, MEMORIES)?,
+                embeddings: NpyWriter::new(create(directory, EMBEDDINGS)?, dimension)?,
+                bare: None,
+                edges: create(directory, EDGES)?,
+            },
+        };
         Ok(Self {
             directory: directory.to_owned(),
             dimension,
             manifest,
-            memories: create(directory, MEMORIES)?,
-            embeddings: NpyWriter::new(embeddings, dimension)?,
-            bare: None,
-            edges: create(directory, EDGES)?,
+            body,
             dangling: None,
             written: Written::default(),
         })
     }
 
     fn memory(&mut self, mut memory: v1::Memory) -> Result<(), Failure> {
-        let embedding = std::mem::take(&mut memory.embedding);
+        match memory.embedding.len() {
+            0 => self.written.bare += 1,
+            actual if actual == self.dimension => self.written.memories += 1,
+            actual => {
+                let message = format!(
+                    "the embedding of memory {:?} has dimension {actual}, but the space has {}",
+                    memory.id, self.dimension
+                );
+                return Err(Failure::new(
+                    Exit::Unavailable,
+                    message,
+                    "engram verify SPACE --deep",
+                ));
+            }
+        }
+        let row = match self.body {
+            Body::Lines { .. } => std::mem::take(&mut memory.embedding),
+            Body::Staged(_) => Vec::new(),
+        };
         let line = WithTimes {
             created_millis: Some(memory.created_millis),
             updated_millis: memory.updated_millis,
             line: &MemoryLine::of(memory),
         };
-        if embedding.is_empty() {
-            self.written.bare += 1;
-            let file = match &mut self.bare {
-                Some(file) => file,
-                None => self.bare.insert(create(&self.directory, BARE_MEMORIES)?),
-            };
-            return write_line(file, &line);
+        match &mut self.body {
+            Body::Staged(staged) => Ok(staged.add(Kind::Memories, &line)?),
+            Body::Lines { bare, .. } if row.is_empty() => {
+                write_line(created(bare, &self.directory, BARE_MEMORIES)?, &line)
+            }
+            Body::Lines {
+                memories,
+                embeddings,
+                ..
+            } => {
+                embeddings.write_row(&row)?;
+                write_line(memories, &line)
+            }
         }
-        if embedding.len() != self.dimension {
-            let (actual, expected) = (embedding.len(), self.dimension);
-            let message = format!(
-                "the embedding of memory {:?} has dimension {actual}, but the space has {expected}",
-                line.line.id
-            );
-            return Err(Failure::new(
-                Exit::Unavailable,
-                message,
-                "engram verify SPACE --deep",
-            ));
-        }
-        self.written.memories += 1;
-        self.embeddings.write_row(&embedding)?;
-        write_line(&mut self.memories, &line)
     }
 
     fn edge(&mut self, edge: &v1::Edge, is_dangling: bool) -> Result<(), Failure> {
-        let file = if is_dangling {
-            self.written.dangling += 1;
-            match &mut self.dangling {
-                Some(file) => file,
-                None => self
-                    .dangling
-                    .insert(create(&self.directory, DANGLING_EDGES)?),
-            }
-        } else {
-            self.written.edges += 1;
-            &mut self.edges
-        };
+        match is_dangling {
+            true => self.written.dangling += 1,
+            false => self.written.edges += 1,
+        }
         let mut properties = edge.json_properties();
         EdgeLine::of(edge).iter().try_for_each(|line| {
             // The first line of an association carries its properties.
@@ -252,13 +277,32 @@ impl Writer {
                 created_millis: None,
                 updated_millis: edge.updated_millis,
             };
-            write_line(file, &line)
+            match &mut self.body {
+                _ if is_dangling => write_line(
+                    created(&mut self.dangling, &self.directory, DANGLING_EDGES)?,
+                    &line,
+                ),
+                Body::Lines { edges, .. } => write_line(edges, &line),
+                Body::Staged(staged) => Ok(staged.add(Kind::Edges, &line)?),
+            }
         })
     }
 
     fn finish(mut self) -> Result<Written, Failure> {
-        let mut files = vec![self.memories, self.edges, self.embeddings.finish()?];
-        for (name, file) in [(BARE_MEMORIES, self.bare), (DANGLING_EDGES, self.dangling)] {
+        let (mut files, bare) = match self.body {
+            Body::Lines {
+                memories,
+                embeddings,
+                bare,
+                edges,
+            } => (vec![memories, edges, embeddings.finish()?], bare),
+            Body::Staged(staged) => {
+                let failed =
+                    |error| Failure::usage(format!("{}: {error}", self.directory.display()), "");
+                (staged.finish(&self.directory).map_err(failed)?, None)
+            }
+        };
+        for (name, file) in [(BARE_MEMORIES, bare), (DANGLING_EDGES, self.dangling)] {
             if let Some(file) = file {
                 self.manifest.files.push(name.to_owned());
                 files.push(file);
@@ -289,6 +333,18 @@ fn create(directory: &Path, name: &str) -> Result<BufWriter<File>, Failure> {
     File::create(&path)
         .map(BufWriter::new)
         .map_err(|error| at(&path, &error))
+}
+
+/// An optional file, which is created at its first use.
+fn created<'a>(
+    file: &'a mut Option<BufWriter<File>>,
+    directory: &Path,
+    name: &str,
+) -> Result<&'a mut BufWriter<File>, Failure> {
+    Ok(match file {
+        Some(file) => file,
+        None => file.insert(create(directory, name)?),
+    })
 }
 
 fn write_line(file: &mut BufWriter<File>, line: &impl Serialize) -> Result<(), Failure> {
@@ -323,7 +379,8 @@ mod tests {
             dimension: 2,
             ..Default::default()
         };
-        let mut writer = Writer::new(directory.path(), &space, false).expect("an empty directory");
+        let mut writer = Writer::new(directory.path(), &space, ExportFormat::Jsonl, false)
+            .expect("an empty directory");
         let memories = [
             memory("a", vec![1.0, 2.0]),
             memory("b", vec![]),
@@ -373,7 +430,7 @@ mod tests {
             assert_eq!(line.into_memory(row, embeddings).as_ref(), Ok(expected));
         }
         assert!(rows.next_row().expect("the end").is_none());
-        let again = Writer::new(directory.path(), &space, false)
+        let again = Writer::new(directory.path(), &space, ExportFormat::Jsonl, false)
             .err()
             .map(|failure| failure.exit);
         assert_eq!(
@@ -381,6 +438,6 @@ mod tests {
             Some(Exit::Usage),
             "files are not overwritten unasked"
         );
-        assert!(Writer::new(directory.path(), &space, true).is_ok());
+        assert!(Writer::new(directory.path(), &space, ExportFormat::Jsonl, true).is_ok());
     }
 }

@@ -19,6 +19,7 @@ pub mod export;
 pub mod failure;
 mod fields;
 mod forget_where;
+pub mod formats;
 pub mod import;
 mod keywords;
 mod list;

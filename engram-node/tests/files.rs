@@ -278,8 +278,8 @@ async fn bad_input_is_refused_with_its_cause_and_nothing_is_stored() {
         ),
         (
             memories,
-            "id,content\na,b\n".into(),
-            ", line 1: expected a JSON object",
+            "name,content\na,b\n".into(),
+            "line 1: no column is the id",
         ),
         (
             memories,

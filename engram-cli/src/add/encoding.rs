@@ -41,7 +41,7 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<String, NotText> {
     Ok(unix_lines(text).replace('\0', ""))
 }
 
-pub(super) fn unix_lines(text: &str) -> String {
+pub(crate) fn unix_lines(text: &str) -> String {
     text.replace("\r\n", "\n").replace('\r', "\n")
 }
 
@@ -67,7 +67,7 @@ fn unmarked(bytes: &[u8]) -> &'static Encoding {
     }
 }
 
-fn is_binary(text: &str) -> bool {
+pub(crate) fn is_binary(text: &str) -> bool {
     let is_unusual = |byte: &u8| *byte < b' ' && !b"\t\n\x0b\x0c\r\x1b".contains(byte);
     text.starts_with("%PDF-") || text.bytes().filter(is_unusual).count() > 1 + text.len() / 50
 }
@@ -85,10 +85,11 @@ fn push_mixed(text: &mut String, bytes: &[u8]) -> usize {
 }
 
 /// [`push_mixed`] for a stream.
-pub(super) struct Mixed<R> {
+pub(crate) struct Mixed<R> {
     source: R,
     undecoded: Vec<u8>,
     decoded: Cursor<String>,
+    has_foreign_bytes: bool,
 }
 
 impl<R: Read> Mixed<R> {
@@ -97,7 +98,13 @@ impl<R: Read> Mixed<R> {
             source,
             undecoded: Vec::new(),
             decoded: Cursor::default(),
+            has_foreign_bytes: false,
         }
+    }
+
+    /// Whether any byte so far was read as Windows-1252.
+    pub fn has_foreign_bytes(&self) -> bool {
+        self.has_foreign_bytes
     }
 
     fn refill(&mut self) -> io::Result<()> {
@@ -107,7 +114,9 @@ impl<R: Read> Mixed<R> {
         let last = self.undecoded.utf8_chunks().last().filter(|_| !ended);
         let whole = self.undecoded.len() - last.map_or(0, |chunk| chunk.invalid().len());
         let mut text = String::new();
-        if push_mixed(&mut text, &self.undecoded[..whole]) > FOREIGN_BYTES_FREE.max(whole / 3) {
+        let foreign = push_mixed(&mut text, &self.undecoded[..whole]);
+        self.has_foreign_bytes |= foreign > 0;
+        if foreign > FOREIGN_BYTES_FREE.max(whole / 3) {
             return Err(io::Error::other(NotText::Encoding));
         }
         self.undecoded.drain(..whole);

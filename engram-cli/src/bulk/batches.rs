@@ -11,9 +11,9 @@ use engram_core::types::Values;
 use tokio::sync::mpsc;
 
 use super::jsonl::BadLine;
-use super::lines::Line;
 use super::load::{LoadError, OnError, Rows, Source, io_error};
 use super::record::Times;
+use super::records::Record;
 use engram_seams::Seams;
 
 /// Items in one batch: what fits one log entry of a partition.
@@ -208,12 +208,12 @@ impl<R: Fn(&str, Option<Vec<f32>>) -> Result<Item, BadLine>> Maker<R> {
         source: Source,
         sender: &mpsc::Sender<Result<Batch, LoadError>>,
     ) -> Result<(), LoadError> {
-        let mut lines = source.into_lines().map_err(io_error(&self.file))?;
+        let mut records = source.into_records().map_err(io_error(&self.file))?;
         let mut batch = Batch {
             is_source_empty: true,
             ..Batch::default()
         };
-        while let Some(line) = lines.next_line().map_err(io_error(&self.file))? {
+        while let Some(line) = records.next_record().map_err(io_error(&self.file))? {
             let row = self.next_row()?;
             if self.rows.is_some() && row.is_none() {
                 return Err(changed(self.file));
@@ -241,13 +241,13 @@ impl<R: Fn(&str, Option<Vec<f32>>) -> Result<Item, BadLine>> Maker<R> {
         Ok(())
     }
 
-    fn take(&self, batch: &mut Batch, line: Line<'_>, row: Option<Vec<f32>>) {
-        let text = line.text.unwrap_or_default();
+    fn take(&self, batch: &mut Batch, line: Record<'_>, row: Option<Vec<f32>>) {
+        let text = &*line.text;
         batch.is_source_empty = false;
         batch.bytes += text.len();
-        let read = match line.text {
-            Ok(text) => (self.read)(text, row).map_err(|bad| (bad.code, bad.reason)),
-            Err(error) => Err(("MALFORMED_LINE", error.to_string())),
+        let read = match line.problem {
+            None => (self.read)(text, row).map_err(|bad| (bad.code, bad.reason)),
+            Some(reason) => Err(("MALFORMED_LINE", reason)),
         };
         match read {
             Ok(item) => batch.add(item, line.number, text),

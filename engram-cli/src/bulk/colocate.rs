@@ -171,11 +171,8 @@ fn read_ids(
 ) -> Result<(Vec<String>, HashMap<String, u32>), ColocateError> {
     let (mut ids, mut numbers) = (Vec::new(), HashMap::new());
     let mut lines = source.preview().map_err(at(path))?;
-    while let Some(line) = lines.next_line().map_err(at(path))? {
-        let memory = line
-            .text
-            .ok()
-            .and_then(|text| read::<MemoryRecord>(text).ok());
+    while let Some(line) = lines.next_record().map_err(at(path))? {
+        let memory = line.parsed::<MemoryRecord>();
         let id = memory.map(|memory| memory.id);
         let Some(id) = id.filter(|id| id.len() <= MEMORY_ID_BYTES_MAX) else {
             continue;
@@ -200,17 +197,17 @@ fn rewrite<T: serde::de::DeserializeOwned + Serialize>(
     to: &Path,
     change: impl Fn(&mut T),
 ) -> Result<(), ColocateError> {
-    let mut lines = source.into_lines().map_err(at(from))?;
+    let mut lines = source.into_records().map_err(at(from))?;
     let mut out = BufWriter::new(File::create(to).map_err(at(to))?);
-    while let Some(line) = lines.next_line().map_err(at(from))? {
+    while let Some(line) = lines.next_record().map_err(at(from))? {
         let changed = |text: &str| {
             let mut record = read::<T>(text).ok()?;
             change(&mut record);
             serde_json::to_string(&record).ok()
         };
-        let text = match line.text {
-            Ok(text) => changed(text).unwrap_or_else(|| text.to_owned()),
-            Err(error) => {
+        let text = match line.problem {
+            None => changed(&line.text).unwrap_or_else(|| line.text.into_owned()),
+            Some(error) => {
                 let cause = format!("{}, line {}: {error}", name_of(from), line.number);
                 serde_json::Value::from(cause).to_string()
             }
@@ -283,11 +280,8 @@ impl Graph {
     ) -> Result<Self, ColocateError> {
         let mut pairs = Vec::new();
         let mut lines = source.preview().map_err(at(path))?;
-        while let Some(line) = lines.next_line().map_err(at(path))? {
-            let edge = line
-                .text
-                .ok()
-                .and_then(|text| read::<EdgeRecord>(text).ok());
+        while let Some(line) = lines.next_record().map_err(at(path))? {
+            let edge = line.parsed::<EdgeRecord>();
             let ends =
                 edge.and_then(|edge| Some((numbers.get(&edge.from)?, numbers.get(&edge.to)?)));
             pairs.extend(ends.map(|(from, to)| (*from, *to)));

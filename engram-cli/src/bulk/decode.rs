@@ -7,6 +7,7 @@ use flate2::bufread::GzDecoder;
 pub(crate) type Reader<'a> = Box<dyn Read + Send + 'a>;
 
 pub(super) const GZIP_MAGIC: &[u8] = b"\x1f\x8b";
+pub(crate) const PARQUET_MAGIC: &[u8] = b"PAR1";
 /// Bytes that identify every format below.
 const HEAD_BYTES: u64 = 8;
 const BUFFER_BYTES: usize = 64 << 10;
@@ -37,12 +38,12 @@ const UNSUPPORTED: &[(&[u8], &str)] = &[
         "it is a zip or .npz archive; extract the file from it first",
     ),
     (
-        b"PAR1",
+        PARQUET_MAGIC,
         "it is a Parquet file; convert it to JSON Lines first",
     ),
 ];
 
-pub(super) fn invalid(message: impl Into<String>) -> io::Error {
+pub(crate) fn invalid(message: impl Into<String>) -> io::Error {
     io::Error::new(ErrorKind::InvalidData, message.into())
 }
 
@@ -53,8 +54,8 @@ pub(crate) fn peek(mut source: Reader<'_>) -> io::Result<(Vec<u8>, Reader<'_>)> 
     Ok((head.clone(), Box::new(Cursor::new(head).chain(source))))
 }
 
-/// The bytes without gzip compression. They are streamed: memory does not grow with the expansion.
-pub(super) fn decompressed(source: Reader<'_>) -> io::Result<Reader<'_>> {
+/// [`peek`] without gzip compression. The bytes are streamed: memory does not grow with the expansion.
+pub(crate) fn gunzipped(source: Reader<'_>) -> io::Result<(Vec<u8>, Reader<'_>)> {
     let (mut head, mut source) = peek(source)?;
     for _ in 0..GZIP_LAYERS_MAX {
         if head.starts_with(GZIP_MAGIC) {
@@ -62,6 +63,12 @@ pub(super) fn decompressed(source: Reader<'_>) -> io::Result<Reader<'_>> {
             (head, source) = peek(Box::new(Gzip(Some(member))))?;
         }
     }
+    Ok((head, source))
+}
+
+/// The bytes without gzip compression, unless they are of a format that is not streamed.
+pub(crate) fn decompressed(source: Reader<'_>) -> io::Result<Reader<'_>> {
+    let (head, source) = gunzipped(source)?;
     match UNSUPPORTED
         .iter()
         .find(|(magic, _)| head.starts_with(magic))

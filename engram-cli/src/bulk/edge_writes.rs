@@ -18,14 +18,18 @@ pub(super) struct Replaced(HashSet<IdKey>);
 
 impl Replaced {
     fn is_first(&mut self, edge: &v1::ImportEdge) -> bool {
-        let mut hasher = blake3::Hasher::new();
-        for part in [&edge.from, &edge.to, &edge.relation] {
-            hasher.update(&part.len().to_le_bytes());
-            hasher.update(part.as_bytes());
-        }
-        let hash = hasher.finalize();
-        self.0.insert(std::array::from_fn(|at| hash.as_bytes()[at]))
+        self.0.insert(edge_key(edge))
     }
+}
+
+pub(super) fn edge_key(edge: &v1::ImportEdge) -> IdKey {
+    let mut hasher = blake3::Hasher::new();
+    for part in [&edge.from, &edge.to, &edge.relation] {
+        hasher.update(&part.len().to_le_bytes());
+        hasher.update(part.as_bytes());
+    }
+    let hash = hasher.finalize();
+    std::array::from_fn(|at| hash.as_bytes()[at])
 }
 
 /// The writes for a batch; with `replaced`, the first line of each association replaces it.

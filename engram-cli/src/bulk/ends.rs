@@ -80,6 +80,23 @@ impl Ends {
         }
     }
 
+    /// Empty memories for the ends that are not known to exist. They count as existing from now on.
+    pub fn take_unknown(&mut self, edges: &[v1::ImportEdge]) -> Vec<v1::Memory> {
+        let unknown = self.unknown(edges);
+        self.add(unknown.iter().map(|id| id_key(id)));
+        let empty = |id| v1::Memory {
+            id,
+            ..Default::default()
+        };
+        unknown.into_iter().map(empty).collect()
+    }
+
+    fn unknown(&self, edges: &[v1::ImportEdge]) -> BTreeSet<String> {
+        let ends = edges.iter().flat_map(|edge| [&edge.from, &edge.to]);
+        let unknown = ends.filter(|id| !self.existing.contains(&id_key(id)));
+        unknown.cloned().collect()
+    }
+
     /// Applies the rule to the associations of a batch.
     pub async fn check(
         &mut self,
@@ -128,9 +145,7 @@ impl Ends {
         &mut self,
         edges: &[v1::ImportEdge],
     ) -> Result<BTreeSet<String>, engram_client::Error> {
-        let ends = edges.iter().flat_map(|edge| [&edge.from, &edge.to]);
-        let unknown = ends.filter(|id| !self.existing.contains(&id_key(id)));
-        let unknown: BTreeSet<String> = unknown.cloned().collect();
+        let unknown = self.unknown(edges);
         let Some(space) = self.space.as_ref().filter(|_| !unknown.is_empty()) else {
             return Ok(unknown);
         };

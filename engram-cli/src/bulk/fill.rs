@@ -1,4 +1,4 @@
-//! Bulk load: the lines of both files, in one stream, into a space that nobody has written to.
+//! Bulk load: the records of all files, in one stream, into a space that nobody has written to.
 //!
 //! What must hold: nothing is kept of a load whose lines did not all arrive; what is not known to be
 //! filled can be filled by the same lines under the same id, which every failure names.
@@ -48,7 +48,7 @@ pub fn name_of(load: [u8; 16]) -> String {
 }
 
 /// The tables of a bulk load have no place for the properties of an association.
-fn plain_edge(line: &str, row: Option<Vec<f32>>) -> Result<Item, BadLine> {
+pub(super) fn plain_edge(line: &str, row: Option<Vec<f32>>) -> Result<Item, BadLine> {
     match edge(line, row)? {
         Item::Edge(_, properties, _) if !properties.is_empty() => Err(bad(
             "INVALID_PROPERTY",
@@ -62,13 +62,15 @@ impl Filler {
     /// # Errors
     /// See [`LoadError`].
     pub async fn fill(&self, input: Input, rejects: &mut Rejects) -> Result<Filled, LoadError> {
-        let filled = self.fill_with(input, &Rules::default(), rejects).await?;
+        let filled = self
+            .fill_with(vec![input], &Rules::default(), rejects)
+            .await?;
         Ok(filled.0)
     }
 
     pub(crate) async fn fill_with(
         &self,
-        input: Input,
+        inputs: Vec<Input>,
         rules: &Rules,
         rejects: &mut Rejects,
     ) -> Result<(Filled, Findings), LoadError> {
@@ -76,13 +78,15 @@ impl Filler {
         let mut load = self.space.bulk_load(self.load).await?;
         let mut ends = Ends::of_empty_space(rules.missing_ends);
         let mut findings = Findings::default();
-        if let Some(source) = input.memories {
+        let (memories, edges): (Vec<_>, Vec<_>) =
+            inputs.into_iter().map(|it| (it.memories, it.edges)).unzip();
+        for source in memories.into_iter().flatten() {
             let read = memory(self.embeddings, None);
             let checks = (&mut ends, &mut findings);
             self.send("memories", source, read, &mut load, checks, rejects)
                 .await?;
         }
-        if let Some(source) = input.edges {
+        for source in edges.into_iter().flatten() {
             let checks = (&mut ends, &mut findings);
             self.send("edges", source, plain_edge, &mut load, checks, rejects)
                 .await?;
@@ -112,14 +116,23 @@ impl Filler {
         rejects: &mut Rejects,
     ) -> Result<(), LoadError> {
         let (file, bytes) = (source.name.clone(), source.bytes);
-        let bar = self.progress.bar(what, (bytes > 0).then_some(0));
+        let (creates_ends, counts_repeats) = (source.creates_ends, source.conversion().is_some());
+        let total = source.known_count().or((bytes > 0).then_some(0));
+        let bar = self.progress.bar(what, total);
         let mut batches = batches(&self.seams, source, None, self.on_error, false, read);
         let mut bytes_read = 0;
         loop {
             let mut batch = batches.recv().await.ok_or_else(|| unfinished(&file))??;
             findings.note_empty_source(&file, &batch);
             ends.add(batch.memories.iter().map(|memory| id_key(&memory.id)));
+            let created = match creates_ends {
+                true => ends.take_unknown(&batch.edges),
+                false => Vec::new(),
+            };
             ends.check(&file, &mut batch, self.on_error).await?;
+            if counts_repeats {
+                findings.repeats.note(&file, &batch);
+            }
             findings.note_dropped_times(&batch);
             let lines = (batch.origins.len() + batch.refused.len()) as u64;
             for refused in batch.refused {
@@ -129,6 +142,10 @@ impl Filler {
                     return Err(reject.into());
                 }
             }
+            if !created.is_empty() {
+                findings.ends_created += created.len() as u64;
+                load.send(created, Vec::new()).await?;
+            }
             if !batch.origins.is_empty() {
                 load.send(batch.memories, batch.edges).await?;
             }
@@ -136,7 +153,7 @@ impl Filler {
             bar.inc(lines);
             // The lines to come are as long as those that were.
             let all = bar.position() as f64 * bytes as f64 / bytes_read.max(1) as f64;
-            bar.set_length(bar.position().max(all as u64));
+            bar.set_length(bar.position().max(total.unwrap_or(0)).max(all as u64));
             if batch.is_last {
                 bar.finish();
                 return Ok(());

@@ -23,14 +23,6 @@ pub const EDGES: &str = "edges.jsonl";
 pub const DANGLING_EDGES: &str = "edges-without-target.jsonl";
 /// Release 0.1 did not write this file.
 pub const MANIFEST: &str = "space.json";
-pub const FILES: [&str; 6] = [
-    MEMORIES,
-    EMBEDDINGS,
-    BARE_MEMORIES,
-    EDGES,
-    DANGLING_EDGES,
-    MANIFEST,
-];
 
 const SPACE_FILE_BYTES_MAX: u64 = 1 << 20;
 

@@ -19,6 +19,7 @@ use super::npy::{NpyError, NpyReader};
 use super::progress::Progress;
 use super::record::{EdgeRecord, MemoryRecord, Times, read};
 use super::rejects::{Reject, Rejects};
+use super::repeats::Repeats;
 pub use super::source::Source;
 use super::source::is_same;
 use super::timed::Timed;
@@ -87,6 +88,10 @@ pub(crate) struct Findings {
     pub truncated: u64,
     /// Memories that the space's embedder leaves without an embedding, because timestamps are kept.
     pub unembedded: u64,
+    /// Empty memories that were stored because an association joins them.
+    pub ends_created: u64,
+    /// Among the records that are not from JSON.
+    pub repeats: Repeats,
 }
 
 impl Findings {
@@ -156,7 +161,7 @@ impl From<engram_client::Error> for LoadError {
     }
 }
 
-pub(super) fn io_error(file: &str) -> impl Fn(std::io::Error) -> LoadError {
+pub(crate) fn io_error(file: &str) -> impl Fn(std::io::Error) -> LoadError {
     let file = file.to_owned();
     move |error| LoadError::Io {
         file: file.clone(),
@@ -271,7 +276,7 @@ impl Input {
         })
     }
 
-    fn check_dimension(&self, expected: u32) -> Result<(), LoadError> {
+    pub(super) fn check_dimension(&self, expected: u32) -> Result<(), LoadError> {
         match &self.embeddings {
             Some(rows) if rows.dimension() != expected as usize => Err(LoadError::Dimension {
                 embeddings: rows.name.clone(),
@@ -408,6 +413,7 @@ impl Loader {
             loaded.edges_time += self.seams.clock.monotonic() - started;
         }
         loaded.edges = totals.stored - loaded.memories;
+        loaded.memories += totals.findings.ends_created;
         totals.findings.ends = totals.ends.into_missing();
         Ok((loaded, totals.findings))
     }
@@ -440,6 +446,9 @@ struct Run<'a, 'b> {
     /// Present when timestamps are kept.
     timed: Option<Timed>,
     has_embedder: bool,
+    counts_repeats: bool,
+    /// Present when missing ends are created, with the time that they get.
+    creator: Option<(Importer, Timed)>,
     bar: ProgressBar,
     /// The unanswered batches, in order.
     sent: VecDeque<Sent>,
@@ -464,6 +473,10 @@ impl<'a, 'b> Run<'a, 'b> {
             totals,
             timed: rules.keep_times.then(timed),
             has_embedder: rules.has_embedder,
+            counts_repeats: source.conversion().is_some(),
+            creator: source
+                .creates_ends
+                .then(|| (loader.space.importer(), timed())),
             bar: loader.progress.bar(what, count_unless_pipe(source)?),
             sent: VecDeque::new(),
             stopped: None,
@@ -494,8 +507,15 @@ impl<'a, 'b> Run<'a, 'b> {
 
     async fn send(&mut self, mut batch: Batch) -> Result<(), LoadError> {
         self.totals.findings.note_empty_source(&self.file, &batch);
-        let ends = &mut self.totals.ends;
-        ends.check(&self.file, &mut batch, self.on_error).await?;
+        if self.creator.is_some() {
+            self.create_ends(&batch).await?;
+        } else {
+            let ends = &mut self.totals.ends;
+            ends.check(&self.file, &mut batch, self.on_error).await?;
+        }
+        if self.counts_repeats {
+            self.totals.findings.repeats.note(&self.file, &batch);
+        }
         for refused in std::mem::take(&mut batch.refused) {
             self.bar.inc(1);
             self.reject(refused)?;
@@ -541,6 +561,30 @@ impl<'a, 'b> Run<'a, 'b> {
         reports
             .into_iter()
             .try_for_each(|report| self.report(report))
+    }
+
+    /// Restores are the writes that leave an existing memory alone, also one that has just been stored.
+    async fn create_ends(&mut self, batch: &Batch) -> Result<(), LoadError> {
+        let memories = self.totals.ends.take_unknown(&batch.edges);
+        let Some((importer, timed)) = self.creator.as_mut().filter(|_| !memories.is_empty()) else {
+            return Ok(());
+        };
+        let failed = |reason: &str| {
+            let error =
+                std::io::Error::other(format!("cannot create the end of an association: {reason}"));
+            io_error(&self.file)(error)
+        };
+        let chunk = timed
+            .unless_present(memories)
+            .map_err(|bad| failed(&bad.reason))?;
+        importer.send_chunk(chunk).await?;
+        for report in importer.finish().await? {
+            self.totals.findings.ends_created += report.memories;
+            if let Some(rejected) = report.rejected.first() {
+                return Err(after_storing(failed(&rejected.reason), self.totals.stored));
+            }
+        }
+        Ok(())
     }
 
     /// Sends associations whose order matters, with no other batch under way.

@@ -1,4 +1,4 @@
-//! Bulk data: reading and writing JSONL and `.npy`, and loading them into a space.
+//! Bulk data: reading and writing JSONL and `.npy`, and loading records into a space.
 //!
 //! Used by `engram import`, `engram export`, the demo and the benchmarks.
 
@@ -15,6 +15,9 @@ pub mod load;
 pub mod npy;
 pub mod progress;
 pub(super) mod record;
+pub(super) mod records;
+pub(super) mod rehearse;
 pub mod rejects;
+pub(super) mod repeats;
 pub(super) mod source;
 mod timed;

@@ -13,6 +13,7 @@ use tempfile::SpooledTempFile;
 use super::decode::{GZIP_MAGIC, Reader, decompressed, peek, utf8};
 use super::lines::{Lines, count};
 use super::load::{LoadError, io_error};
+use super::records::{Conversion, Records, Tag};
 
 /// A preview of a pipe keeps this many bytes in memory, and moves to a temporary file beyond it.
 const SPOOL_MEMORY_BYTES_MAX: usize = 32 << 20;
@@ -24,6 +25,10 @@ pub struct Source {
     pub bytes: u64,
     data: Data,
     records: Option<u64>,
+    /// Applied to JSON records.
+    pub(crate) tag: Option<Tag>,
+    /// Its associations create the memories that they join, if those do not exist.
+    pub(crate) creates_ends: bool,
 }
 
 enum Data {
@@ -34,6 +39,7 @@ enum Data {
         start: u64,
     },
     Pipe(Pipe),
+    Converted(Conversion),
 }
 
 struct Pipe {
@@ -106,11 +112,33 @@ fn metadata(path: &Path) -> io::Result<std::fs::Metadata> {
     }
 }
 
-/// Whether both paths name one existing file or pipe. `/dev/null` may be named any number of times.
-pub(crate) fn is_same(one: &Path, other: &Path) -> bool {
+/// Device and inode of an existing file or pipe. `/dev/null` may be named any number of times.
+pub(crate) fn identity(path: &Path) -> Option<(u64, u64)> {
     let identity = |path: &Path| metadata(path).ok().map(|found| (found.dev(), found.ino()));
-    let null = identity(Path::new("/dev/null"));
-    identity(one).is_some_and(|one| Some(one) == identity(other) && Some(one) != null)
+    identity(path).filter(|found| Some(*found) != identity(Path::new("/dev/null")))
+}
+
+/// Whether both paths name one existing file or pipe.
+pub(crate) fn is_same(one: &Path, other: &Path) -> bool {
+    identity(one).is_some_and(|one| Some(one) == identity(other))
+}
+
+pub(crate) fn temporary_copy(mut bytes: impl Read) -> io::Result<File> {
+    let copied = tempfile::tempfile().and_then(|mut file| {
+        io::copy(&mut bytes, &mut file)?;
+        Ok(file)
+    });
+    copied.map_err(|error| match error.kind() {
+        io::ErrorKind::InvalidData => error,
+        _ => io::Error::other(format!(
+            "cannot copy it to a temporary file: {error}; set TMPDIR to a writable directory with \
+             enough space"
+        )),
+    })
+}
+
+fn has_no_bytes() -> io::Error {
+    io::Error::other("internal error: converted records have no bytes")
 }
 
 impl Source {
@@ -121,23 +149,48 @@ impl Source {
     pub fn open(path: &Path) -> Result<Self, LoadError> {
         let name = name_of(path);
         let (data, bytes) = Data::open(path).map_err(io_error(&name))?;
-        Ok(Self {
+        Ok(Self::new(name, bytes, data))
+    }
+
+    fn new(name: String, bytes: u64, data: Data) -> Self {
+        Self {
             name,
             bytes,
             data,
             records: None,
-        })
+            tag: None,
+            creates_ends: false,
+        }
     }
 
     /// Lines that are part of the program.
     #[must_use]
     pub fn embedded(name: &str, bytes: &'static [u8]) -> Self {
+        Self::new(name.to_owned(), bytes.len() as u64, Data::Static(bytes))
+    }
+
+    /// The records of a file with this many rows.
+    pub(crate) fn converted(name: &str, rows: u64, conversion: Conversion) -> Self {
         Self {
-            name: name.to_owned(),
-            bytes: bytes.len() as u64,
-            data: Data::Static(bytes),
-            records: None,
+            records: Some(rows),
+            ..Self::new(name.to_owned(), 0, Data::Converted(conversion))
         }
+    }
+
+    pub(crate) fn conversion(&self) -> Option<&Conversion> {
+        match &self.data {
+            Data::Converted(conversion) => Some(conversion),
+            Data::Static(_) | Data::File { .. } | Data::Pipe(_) => None,
+        }
+    }
+
+    pub(crate) fn is_known_empty(&self) -> bool {
+        self.records == Some(0)
+    }
+
+    /// The number of records, if it is known without reading.
+    pub(super) fn known_count(&self) -> Option<u64> {
+        self.records
     }
 
     pub(crate) fn is_pipe(&self) -> bool {
@@ -145,8 +198,17 @@ impl Source {
     }
 
     /// The records from the start, without using the source up.
-    pub(crate) fn preview(&mut self) -> io::Result<Lines<Reader<'_>>> {
-        Ok(Lines::new(utf8(self.preview_bytes()?)?))
+    pub(crate) fn preview(&mut self) -> io::Result<Records<'_>> {
+        if let Some(conversion) = self.conversion() {
+            return (conversion.open)().map(Records::Converted);
+        }
+        let tag = self.tag.clone();
+        Ok(Records::Json(Lines::new(utf8(self.preview_bytes()?)?), tag))
+    }
+
+    /// The bytes from the start, without using the source up.
+    pub(crate) fn preview_raw(&mut self) -> io::Result<Reader<'_>> {
+        self.data.preview()
     }
 
     /// The decompressed bytes from the start, without using the source up.
@@ -155,7 +217,7 @@ impl Source {
     }
 
     /// The number of records. Finds damaged compression, too.
-    pub(super) fn count(&mut self) -> Result<u64, LoadError> {
+    pub(crate) fn count(&mut self) -> Result<u64, LoadError> {
         if let Some(records) = self.records {
             return Ok(records);
         }
@@ -178,26 +240,43 @@ impl Source {
 
     /// The decompressed bytes from the start.
     pub(crate) fn into_bytes(self) -> io::Result<Reader<'static>> {
-        decompressed(match self.data {
-            Data::Static(bytes) => Box::new(bytes),
-            Data::File { mut file, start } => {
-                file.seek(SeekFrom::Start(start))?;
-                Box::new(file)
-            }
-            Data::Pipe(mut pipe) => {
-                pipe.spool.rewind()?;
-                Box::new(Replay { pipe, keeps: false })
-            }
-        })
+        decompressed(self.data.into_raw()?)
+    }
+
+    /// A file that holds exactly its bytes: its own, or else a temporary one.
+    pub(crate) fn into_file(self) -> io::Result<File> {
+        match self.data {
+            Data::File { file, start: 0 } => Ok(file),
+            other => temporary_copy(other.into_raw()?),
+        }
     }
 
     /// The records from the start.
-    pub(super) fn into_lines(self) -> io::Result<Lines<Reader<'static>>> {
-        Ok(Lines::new(utf8(self.into_bytes()?)?))
+    pub(super) fn into_records(mut self) -> io::Result<Records<'static>> {
+        if let Some(conversion) = self.conversion() {
+            return (conversion.open)().map(Records::Converted);
+        }
+        let tag = self.tag.take();
+        Ok(Records::Json(Lines::new(utf8(self.into_bytes()?)?), tag))
     }
 }
 
 impl Data {
+    fn into_raw(self) -> io::Result<Reader<'static>> {
+        Ok(match self {
+            Self::Static(bytes) => Box::new(bytes),
+            Self::File { mut file, start } => {
+                file.seek(SeekFrom::Start(start))?;
+                Box::new(file)
+            }
+            Self::Pipe(mut pipe) => {
+                pipe.spool.rewind()?;
+                Box::new(Replay { pipe, keeps: false })
+            }
+            Self::Converted(_) => return Err(has_no_bytes()),
+        })
+    }
+
     fn open(path: &Path) -> io::Result<(Self, u64)> {
         let found = metadata(path)?;
         if found.is_dir() {
@@ -235,6 +314,7 @@ impl Data {
                 pipe.spool.rewind()?;
                 Box::new(Replay { pipe, keeps: true })
             }
+            Self::Converted(_) => return Err(has_no_bytes()),
         })
     }
 }

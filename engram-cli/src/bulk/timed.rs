@@ -88,6 +88,15 @@ impl Timed {
         Ok((chunk.finish(), origins))
     }
 
+    /// A chunk that stores those of these memories that do not exist.
+    pub fn unless_present(&self, memories: Vec<v1::Memory>) -> Result<Vec<u8>, BadLine> {
+        let mut chunk = ChunkBuilder::default();
+        for memory in memories {
+            chunk.push(&self.memory(memory, Times::NONE)?);
+        }
+        Ok(chunk.finish())
+    }
+
     fn memory(&self, memory: v1::Memory, times: Times) -> Result<Op, BadLine> {
         let mut components = memory.embedding;
         let square: f64 = components

@@ -1,0 +1,88 @@
+//! The records of a source as JSON text, whatever the format of its file.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::io;
+
+use serde::Serialize;
+use serde_json::value::{RawValue, to_raw_value};
+
+use super::decode::Reader;
+use super::lines::Lines;
+use super::record::read;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Kind {
+    Memories,
+    Edges,
+}
+
+pub(crate) struct Record<'a> {
+    /// The line on which it starts.
+    pub number: u64,
+    /// JSON, or with a problem whatever identifies the record in the report.
+    pub text: Cow<'a, str>,
+    pub problem: Option<String>,
+}
+
+impl Record<'_> {
+    /// `None` if the import will reject it.
+    pub fn parsed<T: serde::de::DeserializeOwned>(&self) -> Option<T> {
+        read(&self.text).ok().filter(|_| self.problem.is_none())
+    }
+}
+
+type Converted = Box<dyn Iterator<Item = io::Result<Record<'static>>>>;
+
+/// The records of a file that is not JSON.
+pub(crate) struct Conversion {
+    /// Of its first embedding; 0 if it has none.
+    pub dimension: u32,
+    pub open: Box<dyn Fn() -> io::Result<Converted> + Send + Sync>,
+}
+
+/// A label for all memories, or a relation for the associations that name none.
+pub(crate) type Tag = (Kind, String);
+
+pub(crate) enum Records<'a> {
+    Json(Lines<Reader<'a>>, Option<Tag>),
+    Converted(Converted),
+}
+
+impl Records<'_> {
+    pub fn next_record(&mut self) -> io::Result<Option<Record<'_>>> {
+        let (lines, tag) = match self {
+            Self::Converted(records) => return records.next().transpose(),
+            Self::Json(lines, tag) => (lines, tag),
+        };
+        Ok(lines.next_line()?.map(|line| {
+            let text = line.text.unwrap_or_default();
+            let tagged = tag.as_ref().and_then(|tag| tagged(text, tag));
+            Record {
+                number: line.number,
+                text: tagged.map_or(Cow::Borrowed(text), Cow::Owned),
+                problem: line.text.err().map(|error| error.to_string()),
+            }
+        }))
+    }
+}
+
+/// `None` if the record stays as it is; a malformed one is rejected later.
+fn tagged(text: &str, (kind, name): &Tag) -> Option<String> {
+    let mut fields: BTreeMap<String, Option<Box<RawValue>>> = read(text).ok()?;
+    let (key, value) = match kind {
+        Kind::Memories => {
+            let old = fields.remove("labels").flatten();
+            let old = old.map_or(Ok(Vec::new()), |it| serde_json::from_str(it.get()));
+            (
+                "labels",
+                to_raw_value(&[old.ok()?, vec![name.clone()]].concat()),
+            )
+        }
+        Kind::Edges if fields.get("relation").is_some_and(Option::is_some) => return None,
+        Kind::Edges => ("relation", to_raw_value(name)),
+    };
+    fields.insert(key.to_owned(), Some(value.ok()?));
+    serde_json::to_string(&fields).ok()
+}

@@ -1,0 +1,67 @@
+//! Reads and checks an input as an import would, without a space to send it to.
+
+use engram_seams::Seams;
+
+use super::batches::batches;
+use super::fill::plain_edge;
+use super::jsonl::Embeddings;
+use super::load::{Input, LoadError, OnError, edge, memory, unfinished};
+use super::rejects::Reject;
+use super::repeats::Repeats;
+
+#[derive(Debug, Default)]
+pub(crate) struct Rehearsed {
+    pub accepted: u64,
+    pub rejected: u64,
+    /// The first accepted record, as JSON.
+    pub first: Option<String>,
+    pub first_reject: Option<Reject>,
+}
+
+pub(crate) struct Rehearsal<'a> {
+    pub seams: &'a Seams,
+    pub embeddings: Embeddings,
+    pub is_bulk: bool,
+    pub repeats: Repeats,
+}
+
+impl Rehearsal<'_> {
+    /// For an input with one source of records.
+    pub async fn of(&mut self, input: Input) -> Result<Rehearsed, LoadError> {
+        input.check_dimension(self.embeddings.dimension)?;
+        let mut rehearsed = Rehearsed::default();
+        let has_memories = input.memories.is_some();
+        let Some(source) = input.memories.or(input.edges) else {
+            return Ok(rehearsed);
+        };
+        let (file, is_converted) = (source.name.clone(), source.conversion().is_some());
+        let (memory, is_bulk) = (memory(self.embeddings, None), self.is_bulk);
+        let read = move |text: &str, row| match (has_memories, is_bulk) {
+            (true, _) => memory(text, row),
+            (false, true) => plain_edge(text, row),
+            (false, false) => edge(text, row),
+        };
+        let mut batches = batches(
+            self.seams,
+            source,
+            input.embeddings,
+            OnError::Skip,
+            false,
+            read,
+        );
+        loop {
+            let batch = batches.recv().await.ok_or_else(|| unfinished(&file))??;
+            if is_converted {
+                self.repeats.note(&file, &batch);
+            }
+            rehearsed.accepted += batch.origins.len() as u64;
+            rehearsed.rejected += batch.refused.len() as u64;
+            rehearsed.first = rehearsed.first.or(batch.origins.get(0).map(|it| it.text));
+            let reject = batch.refused.into_iter().next().map(|it| it.in_file(&file));
+            rehearsed.first_reject = rehearsed.first_reject.or(reject);
+            if batch.is_last {
+                return Ok(rehearsed);
+            }
+        }
+    }
+}

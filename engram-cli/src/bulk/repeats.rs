@@ -1,0 +1,48 @@
+//! Counts the rows that repeat an earlier memory or association of the same import.
+//!
+//! Other tools keep parallel edges apart, and number each table from 1. Here such rows merge, which
+//! their owner has to know.
+
+use std::collections::HashSet;
+
+use super::batches::Batch;
+use super::edge_writes::edge_key;
+use super::ends::{IdKey, id_key};
+
+/// Distinct records that are remembered. Repeats of later ones are not counted.
+const REPEAT_KEYS_MAX: usize = 3_500_000;
+
+#[derive(Debug, Default)]
+pub(crate) struct Repeats {
+    seen: HashSet<IdKey>,
+    pub memories: Repeated,
+    pub edges: Repeated,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Repeated {
+    pub count: u64,
+    /// File and line.
+    pub first: Option<(String, u64)>,
+}
+
+impl Repeats {
+    pub(super) fn note(&mut self, file: &str, batch: &Batch) {
+        let repeated = match batch.edges.is_empty() {
+            true => &mut self.memories,
+            false => &mut self.edges,
+        };
+        let memories = batch.memories.iter().map(|memory| id_key(&memory.id));
+        for (position, key) in memories.chain(batch.edges.iter().map(edge_key)).enumerate() {
+            if self.seen.contains(&key) {
+                repeated.count += 1;
+                repeated.first.get_or_insert_with(|| {
+                    let origin = batch.origins.get(position);
+                    (file.to_owned(), origin.map_or(0, |origin| origin.line))
+                });
+            } else if self.seen.len() < REPEAT_KEYS_MAX {
+                self.seen.insert(key);
+            }
+        }
+    }
+}

@@ -1,0 +1,191 @@
+//! Delimited text as a table.
+
+use std::io;
+
+use serde_json::Value;
+
+use super::dialect::{Dialect, Shape, detect};
+use super::formula::unescape;
+use super::lines::{Line, Lines};
+use crate::add::encoding::{is_binary, unix_lines};
+use crate::bulk::decode::invalid;
+use crate::formats::detect::Request;
+use crate::formats::header::{Column, Role};
+use crate::formats::stored::Stored;
+use crate::formats::table::{Cell, Layout, Row, Table, check_width};
+use crate::formats::values::{literal, shown};
+
+pub(in crate::formats) fn table(stored: Stored, request: Request<'_>) -> io::Result<Table> {
+    let sample = stored.sample()?;
+    let dialect = detect(&sample, request).map_err(|error| match is_binary(&sample) {
+        true => invalid("it is not JSON, CSV, an edge list, GraphML or Parquet"),
+        false => error,
+    })?;
+    let columns = Reader::new(&stored, dialect)?.columns();
+    check_width(columns.len())?;
+    let separator = match dialect.separator {
+        b'\t' => "tabs".to_owned(),
+        b' ' => "spaces".to_owned(),
+        other => shown(&char::from(other).to_string()),
+    };
+    let line = dialect.first_line;
+    let (layout, description) = match dialect.shape {
+        Shape::Header => (
+            Layout::Delimited {
+                separator: dialect.separator,
+            },
+            format!("table separated by {separator}, header on line {line}"),
+        ),
+        Shape::EdgeList { .. } | Shape::Dictionaries => (
+            Layout::EdgeList,
+            format!("edge list separated by {separator}, from line {line}"),
+        ),
+    };
+    Ok(Table {
+        layout,
+        description,
+        columns,
+        rows: Box::new(move || {
+            let mut reader = Reader::new(&stored, dialect)?;
+            Ok(Box::new(std::iter::from_fn(move || {
+                reader.next_row().transpose()
+            })))
+        }),
+    })
+}
+
+struct Reader {
+    lines: Lines,
+    dialect: Dialect,
+    headings: Vec<String>,
+    /// The file's line ends are converted, and so are those within its cells.
+    has_returns: bool,
+    /// `engram export` wrote it: cells are not padded, and formulas are escaped.
+    is_exported: bool,
+}
+
+fn unpadded(cell: &str) -> &str {
+    // Fixed-width exports pad with NUL, DOS ends a file with Ctrl-Z, and `cat` leaves marks inside.
+    cell.trim_matches(|it: char| it.is_whitespace() || "\0\x1a\u{feff}".contains(it))
+}
+
+impl Reader {
+    fn new(stored: &Stored, dialect: Dialect) -> io::Result<Self> {
+        let mut lines = Lines::new(stored.text()?, dialect);
+        let header = match dialect.shape {
+            Shape::Header => lines.next_line()?,
+            Shape::EdgeList { .. } | Shape::Dictionaries => None,
+        };
+        let cells = header.iter().flat_map(|line| &line.cells);
+        let mut headings: Vec<String> = cells.map(|(cell, _)| unpadded(cell).to_owned()).collect();
+        // Without a heading, a cell in these columns is more likely a stray separator than data.
+        while headings.pop_if(|last| last.is_empty()).is_some() {}
+        Ok(Self {
+            lines,
+            dialect,
+            has_returns: header.is_some_and(|line| line.ends_with_return),
+            is_exported: headings
+                .iter()
+                .any(|it| Column::parse(it).name == Role::Updated.key()),
+            headings,
+        })
+    }
+
+    fn columns(&self) -> Vec<Column> {
+        let names = [Role::From, Role::To, Role::Weight, Role::Properties].map(Role::key);
+        let numbered = |names: &[&str], at: usize| Column {
+            name: names.get(at).copied().unwrap_or_default().to_owned(),
+            ..Column::plain(&(at + 1).to_string())
+        };
+        match self.dialect.shape {
+            Shape::Header => self.headings.iter().map(|it| Column::parse(it)).collect(),
+            Shape::EdgeList { columns } => {
+                (0..columns).map(|at| numbered(&names[..3], at)).collect()
+            }
+            Shape::Dictionaries => (0..names.len()).map(|at| numbered(&names, at)).collect(),
+        }
+    }
+
+    fn next_row(&mut self) -> io::Result<Option<Row>> {
+        while let Some(line) = self.lines.next_line()? {
+            let texts = || line.cells.iter().map(|(cell, _)| unpadded(cell));
+            let is_header =
+                self.headings.len() > 1 && texts().take(self.headings.len()).eq(&self.headings);
+            // Concatenated files repeat their header.
+            if !is_header && !texts().all(str::is_empty) {
+                return Ok(Some(self.row(line)));
+            }
+        }
+        Ok(None)
+    }
+
+    fn row(&self, line: Line) -> Row {
+        let cells = line
+            .cells
+            .iter()
+            .map(|(text, is_quoted)| self.cell(text, *is_quoted));
+        let mut cells: Vec<Cell> = cells.collect();
+        let width = match self.dialect.shape {
+            Shape::Header => self.headings.len(),
+            Shape::EdgeList { columns } => columns,
+            Shape::Dictionaries => {
+                cells.resize(2, Cell::Empty);
+                let rest = line
+                    .raw
+                    .splitn(3, char::from(self.dialect.separator))
+                    .nth(2);
+                cells.extend(rest.into_iter().flat_map(dictionary));
+                cells.len()
+            }
+        };
+        let used = cells
+            .iter()
+            .rposition(|it| *it != Cell::Empty)
+            .map_or(0, |last| last + 1);
+        let problem = if used > width {
+            Some(format!(
+                "the row has {used} cells, but the file has {width} columns; quote cells that \
+                 contain the separator, and give each column a heading"
+            ))
+        } else {
+            (cells.len() == 1 && width > 1).then(|| "the row has no separator".to_owned())
+        };
+        Row {
+            line: line.number,
+            cells,
+            raw: line.raw,
+            problem,
+            is_undirected: false,
+        }
+    }
+
+    fn cell(&self, text: &str, is_quoted: bool) -> Cell {
+        let text = match (self.is_exported, is_quoted) {
+            (true, _) => unescape(text),
+            (false, true) if !text.trim().is_empty() => text.to_owned(),
+            (false, _) => unpadded(text).to_owned(),
+        };
+        match text.is_empty() {
+            true => Cell::Empty,
+            false if self.has_returns && text.contains('\r') => Cell::Text(unix_lines(&text)),
+            false => Cell::Text(text),
+        }
+    }
+}
+
+/// The weight and the other properties.
+fn dictionary(text: &str) -> [Cell; 2] {
+    match literal(text) {
+        Some(Value::Object(mut fields)) => {
+            let weight = fields.remove(Role::Weight.key()).filter(|it| !it.is_null());
+            [
+                weight.map_or(Cell::Empty, Cell::Value),
+                Cell::Value(fields.into()),
+            ]
+        }
+        _ => {
+            let reason = format!("{} is not a dictionary of plain values", shown(text));
+            [Cell::Empty, Cell::Bad(reason)]
+        }
+    }
+}

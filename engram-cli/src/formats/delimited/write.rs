@@ -1,0 +1,84 @@
+//! Writes a sheet as CSV or TSV.
+
+use std::io::{self, Write};
+
+use serde_json::Value;
+
+use super::formula::escape;
+use crate::formats::header::{Role, Type};
+use crate::formats::sheet::{Sheet, SheetColumn, labels_text};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::formats) enum Headings {
+    Plain,
+    Neo4j,
+    Gremlin,
+}
+
+pub(in crate::formats) fn write(
+    sheet: &mut Sheet,
+    separator: u8,
+    style: Headings,
+    out: impl Write,
+) -> io::Result<()> {
+    let mut writer = csv::WriterBuilder::new()
+        .delimiter(separator)
+        .from_writer(out);
+    let columns = sheet.columns();
+    // Gremlin's loaders need an id for each edge.
+    let is_numbered = style == Headings::Gremlin && columns[0].role == Role::From;
+    let headings = columns.iter().map(|column| heading(column, style));
+    writer.write_record(
+        is_numbered
+            .then(|| "~id".to_owned())
+            .into_iter()
+            .chain(headings),
+    )?;
+    for (number, row) in sheet.rows(&columns)?.enumerate() {
+        let cells = columns
+            .iter()
+            .zip(row?)
+            .map(|(column, value)| cell(column.role, value, style));
+        writer.write_record(
+            is_numbered
+                .then(|| format!("e{number}"))
+                .into_iter()
+                .chain(cells),
+        )?;
+    }
+    writer.flush()
+}
+
+fn heading(column: &SheetColumn, style: Headings) -> String {
+    let marked = match (style, column.role) {
+        (Headings::Neo4j, Role::Id) => "id:ID",
+        (Headings::Neo4j, Role::Labels) => ":LABEL",
+        (Headings::Neo4j, Role::From) => ":START_ID",
+        (Headings::Neo4j, Role::To) => ":END_ID",
+        (Headings::Neo4j, Role::Relation) => ":TYPE",
+        (Headings::Neo4j, Role::Embedding) => "embedding:float[]",
+        (Headings::Gremlin, Role::Id) => "~id",
+        (Headings::Gremlin, Role::Labels | Role::Relation) => "~label",
+        (Headings::Gremlin, Role::From) => "~from",
+        (Headings::Gremlin, Role::To) => "~to",
+        (Headings::Plain, _) if column.is_evident => column.name.as_str(),
+        (Headings::Gremlin, _) if column.of == Type::Boolean => {
+            return format!("{}:bool", column.name);
+        }
+        _ => return format!("{}:{}", column.name, column.java_type()),
+    };
+    marked.to_owned()
+}
+
+fn cell(role: Role, value: Value, style: Headings) -> String {
+    match (role, value) {
+        (_, Value::Null) => String::new(),
+        (_, Value::String(text)) => escape(&text),
+        (Role::Labels, Value::Array(labels)) => escape(&labels_text(labels)),
+        (Role::Embedding, Value::Array(items)) if style == Headings::Neo4j => {
+            Vec::from_iter(items.iter().map(Value::to_string)).join(";")
+        }
+        (_, object @ Value::Object(_)) => escape(&object.to_string()),
+        (_, other) => other.to_string(),
+    }
+}

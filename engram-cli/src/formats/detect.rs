@@ -1,0 +1,155 @@
+//! Chooses the reader of a file by its content, since a pipe has no name.
+
+use std::io::{self, Read as _};
+use std::path::Path;
+
+use encoding_rs::{Encoding, UTF_8, WINDOWS_1252};
+
+use super::convert::converted;
+use super::mapping::Mapping;
+use super::options::ReadOptions;
+use super::reading::Reading;
+use super::stored::{SAMPLE_BYTES_MAX, Stored};
+use super::table::Table;
+use super::{delimited, graphml, parquet};
+use crate::bulk::decode::{PARQUET_MAGIC, gunzipped, peek, utf8};
+use crate::bulk::record::read;
+use crate::bulk::records::Kind;
+use crate::bulk::source::{Source, temporary_copy};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Format {
+    Json,
+    /// CSV, TSV or an edge list.
+    Delimited,
+    /// With the encoding that it declares, unless that is one of those that are detected.
+    GraphMl(Option<&'static Encoding>),
+    Parquet,
+}
+
+/// What the command line says about one file.
+#[derive(Clone, Copy)]
+pub(crate) struct Request<'a> {
+    pub path: &'a Path,
+    pub kind: Option<Kind>,
+    /// The label of its memories, and the relation of associations that name none.
+    pub name: Option<&'a str>,
+    /// Take it for JSON without looking at it.
+    pub is_json: bool,
+    pub options: &'a ReadOptions,
+}
+
+/// The records of a file: one source for each kind of record that it has.
+pub(crate) fn open(mut source: Source, request: Request<'_>) -> io::Result<Vec<(Source, Reading)>> {
+    let options = request.options;
+    let (name, mut warning) = (source.name.clone(), None);
+    let mut text = |source: Source, declared| -> io::Result<Stored> {
+        let stored = Stored::new(source.into_file()?, options.encoding.or(declared));
+        warning = stored.check_encoding()?;
+        Ok(stored)
+    };
+    let tables: Vec<Table> = match format_of(&mut source, request)? {
+        Format::Json => return Ok(vec![json(source, request)?]),
+        Format::Delimited => vec![delimited::table(text(source, None)?, request)?],
+        Format::GraphMl(declared) => graphml::tables(&text(source, declared)?, request.kind)?,
+        Format::Parquet => vec![parquet::table(uncompressed(source)?)?],
+    };
+    let mut parts = Vec::new();
+    for table in tables {
+        let (mapping, mut reading) = Mapping::of(&table, &name, request)?;
+        reading.warnings.extend(warning.take());
+        parts.push((converted(&name, table, mapping), reading));
+    }
+    // A graph without edges is not an empty file.
+    if parts.iter().any(|(source, _)| !source.is_known_empty()) {
+        parts.retain(|(source, _)| !source.is_known_empty());
+    }
+    Ok(parts)
+}
+
+fn format_of(source: &mut Source, request: Request<'_>) -> io::Result<Format> {
+    let name = request.path.to_string_lossy().to_lowercase();
+    let has_extension = |extension: &&str| name.trim_end_matches(".gz").ends_with(extension);
+    if request.is_json || [".json", ".jsonl", ".ndjson"].iter().any(has_extension) {
+        return Ok(Format::Json);
+    }
+    if gunzipped(source.preview_raw()?)?
+        .0
+        .starts_with(PARQUET_MAGIC)
+    {
+        return Ok(Format::Parquet);
+    }
+    let mut head = Vec::new();
+    let text = utf8(source.preview_bytes()?)?;
+    text.take(SAMPLE_BYTES_MAX as u64).read_to_end(&mut head)?;
+    let head = String::from_utf8_lossy(&head);
+    let head = head.trim_start_matches(|it: char| it.is_whitespace() || it == '\u{feff}');
+    let is_xml = ["<?xml", "<!", "<graphml"]
+        .iter()
+        .any(|it| head.starts_with(it));
+    Ok(if is_xml {
+        Format::GraphMl(declared_encoding(head))
+    } else if is_json(head) && ![".csv", ".tsv"].iter().any(has_extension) || head.is_empty() {
+        Format::Json
+    } else {
+        Format::Delimited
+    })
+}
+
+/// Also true if the first lines are damaged: they are then rejected one by one.
+fn is_json(head: &str) -> bool {
+    // In a quoted cell of CSV, the quotation mark would be doubled.
+    let is_record = |line: &str| {
+        let key = line.trim_start().strip_prefix('{').map(str::trim_start);
+        key.is_some_and(|key| key.starts_with('"') && !key.starts_with("\"\""))
+    };
+    let mut letters = head.chars().filter(|it| !it.is_whitespace());
+    // An id may start with `{tag}`, and a title with `[`.
+    matches!(
+        (letters.next(), letters.next()),
+        (Some('{'), None | Some('"' | '\'' | '}')) | (Some('['), None | Some('{' | '[' | ']'))
+    ) || head.split(['\n', '\r']).any(is_record)
+}
+
+fn declared_encoding(head: &str) -> Option<&'static Encoding> {
+    let declaration = head.strip_prefix("<?xml")?.split_once("?>")?.0;
+    let value = declaration.split_once("encoding")?.1;
+    let encoding = Encoding::for_label(value.split(['"', '\'']).nth(1)?.as_bytes())?;
+    // Editors change these encodings without changing the declaration.
+    let is_detected = encoding.output_encoding() == UTF_8 || encoding == WINDOWS_1252;
+    (!is_detected).then_some(encoding)
+}
+
+/// Parquet is read from its end, which gzip does not allow.
+fn uncompressed(source: Source) -> io::Result<Stored> {
+    let stored = Stored::new(source.into_file()?, None);
+    let (head, raw) = peek(Box::new(stored.rewound()?))?;
+    Ok(match head.starts_with(PARQUET_MAGIC) {
+        true => stored,
+        false => Stored::new(temporary_copy(gunzipped(raw)?.1)?, None),
+    })
+}
+
+fn json(mut source: Source, request: Request<'_>) -> io::Result<(Source, Reading)> {
+    let kind = match request.kind {
+        Some(kind) => kind,
+        None => kind_of_json(&mut source)?,
+    };
+    source.tag = request.name.map(|name| (kind, name.to_owned()));
+    let mut reading = Reading::new(&source.name, "JSON", kind);
+    reading.name = request.name.map(str::to_owned);
+    Ok((source, reading))
+}
+
+fn kind_of_json(source: &mut Source) -> io::Result<Kind> {
+    type Keys = std::collections::BTreeMap<String, serde::de::IgnoredAny>;
+    let mut records = source.preview()?;
+    while let Some(record) = records.next_record()? {
+        match read::<Keys>(&record.text) {
+            Ok(keys) if keys.contains_key("from") => return Ok(Kind::Edges),
+            Ok(_) => break,
+            Err(_) => {}
+        }
+    }
+    Ok(Kind::Memories)
+}

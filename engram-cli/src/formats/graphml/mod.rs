@@ -1,0 +1,8 @@
+//! GraphML.
+
+mod events;
+mod read;
+mod write;
+
+pub(super) use read::tables;
+pub(super) use write::write;

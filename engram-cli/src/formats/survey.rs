@@ -1,0 +1,195 @@
+//! The first pass over a table. A column gets one type from all of its cells, so that `007` in the
+//! last row keeps `123` in the first row a text as well.
+
+use std::io;
+
+use serde_json::{Number, Value};
+
+use super::header::Type;
+use super::table::{Cell, Table};
+use super::values::{Decimal, boolean, is_code, is_missing, literal, number, shown, vector};
+
+/// A line and its cell, for a message.
+pub(super) type Example = (u64, String);
+
+pub(super) struct Survey {
+    pub rows: u64,
+    /// Rows that have fewer cells than the table has columns, and the line of the first.
+    pub short_rows: Option<(u64, u64)>,
+    /// The line of the last row, if that looks like a spreadsheet's sum.
+    pub total_row: Option<u64>,
+    pub has_undirected: bool,
+    pub columns: Vec<Contents>,
+}
+
+/// What the cells of one column are.
+#[derive(Clone, Default)]
+pub(super) struct Contents {
+    /// Cells that are not empty.
+    pub filled: u64,
+    /// Of these, those that do not stand for a missing value. The counts below are of them.
+    pub values: u64,
+    /// The file states the types.
+    pub is_typed: bool,
+    pub codes: u64,
+    booleans: u64,
+    literals: u64,
+    directions: u64,
+    float_lists: u64,
+    /// The first value is an object.
+    pub is_object: bool,
+    /// The length of the first value that is a vector.
+    pub dimension: Option<usize>,
+    /// By [`Decimal`].
+    numbers: [Numbers; 2],
+    /// A cell that is another number with each decimal mark.
+    pub ambiguous: Option<Example>,
+}
+
+/// The cells of a column, read with one decimal mark.
+#[derive(Clone, Default)]
+pub(super) struct Numbers {
+    pub count: u64,
+    has_floats: bool,
+    /// A cell has this mark, and is no number with the other one.
+    pub is_proven: bool,
+    /// A number that is not from 0 to 1.
+    pub outside_unit: Option<Example>,
+    pub other: Option<Example>,
+}
+
+impl Survey {
+    pub fn of(table: &Table) -> io::Result<Self> {
+        let mut survey = Self {
+            rows: 0,
+            short_rows: None,
+            total_row: None,
+            has_undirected: false,
+            columns: vec![Contents::default(); table.columns.len()],
+        };
+        let named = table.columns.iter().rposition(|it| !it.heading.is_empty());
+        for row in (table.rows)()? {
+            let row = row?;
+            survey.rows += 1;
+            if row.problem.is_some() {
+                continue;
+            }
+            if named.is_some_and(|last| row.cells.len() <= last) {
+                survey.short_rows.get_or_insert((0, row.line)).0 += 1;
+            }
+            let is_total = matches!(row.cells.first(), Some(Cell::Text(it)) if it.eq_ignore_ascii_case("total"));
+            survey.total_row = is_total.then_some(row.line);
+            survey.has_undirected |= row.is_undirected;
+            for (contents, cell) in survey.columns.iter_mut().zip(&row.cells) {
+                contents.add(row.line, cell);
+            }
+        }
+        Ok(survey)
+    }
+}
+
+impl Contents {
+    fn add(&mut self, line: u64, cell: &Cell) {
+        self.filled += u64::from(*cell != Cell::Empty);
+        self.is_typed |= matches!(cell, Cell::Value(_));
+        match cell {
+            Cell::Empty | Cell::NotANumber | Cell::Bad(_) => {}
+            Cell::Text(text) | Cell::Value(Value::String(text)) => self.add_text(line, text),
+            Cell::Value(value) => self.add_value(line, value),
+        }
+    }
+
+    fn add_value(&mut self, line: u64, value: &Value) {
+        self.values += 1;
+        match value {
+            Value::Number(number) => self.numbers.iter_mut().for_each(|it| it.add(line, number)),
+            Value::Object(_) => self.is_object |= self.values == 1,
+            Value::Array(items) if items.iter().all(|it| it.is_number() || it.is_null()) => {
+                if !items.is_empty() {
+                    self.dimension.get_or_insert(items.len());
+                }
+                let is_floats = items.iter().all(|it| it.is_f64() || it.is_null());
+                let fits = items.is_empty() || self.dimension == Some(items.len());
+                self.float_lists += u64::from(is_floats && fits);
+            }
+            _ => {}
+        }
+    }
+
+    fn add_text(&mut self, line: u64, text: &str) {
+        if is_missing(text) {
+            return;
+        }
+        // Parsing stops with the first cell that settles the question.
+        if self.literals == self.values && text.starts_with(['[', '{']) {
+            let value = literal(text);
+            self.is_object |= self.values == 0 && value.as_ref().is_some_and(Value::is_object);
+            self.literals += u64::from(value.is_some());
+        }
+        if self.dimension.is_none()
+            && text.starts_with(|it: char| it.is_ascii_digit() || "[{(-.".contains(it))
+        {
+            self.dimension = vector(text).ok().map(|it| it.len()).filter(|it| *it > 0);
+        }
+        self.values += 1;
+        self.codes += u64::from(is_code(text));
+        self.booleans += u64::from(boolean(text).is_some());
+        let is_direction = ["directed", "undirected"].map(|it| text.eq_ignore_ascii_case(it));
+        self.directions += u64::from(is_direction.contains(&true));
+        let marks = [Decimal::Point, Decimal::Comma];
+        let read = marks.map(|it| number(text, it));
+        for (at, numbers) in self.numbers.iter_mut().enumerate() {
+            match &read[at] {
+                Some(number) => {
+                    numbers.add(line, number);
+                    numbers.is_proven |= read[1 - at].is_none() && text.contains(marks[at].mark());
+                }
+                None => drop(numbers.other.get_or_insert_with(|| (line, shown(text)))),
+            }
+        }
+        if matches!(&read, [Some(one), Some(other)] if one != other) {
+            self.ambiguous.get_or_insert_with(|| (line, shown(text)));
+        }
+    }
+
+    pub fn numbers(&self, decimal: Decimal) -> &Numbers {
+        &self.numbers[decimal as usize]
+    }
+
+    fn all(&self, count: u64) -> bool {
+        self.values > 0 && count == self.values
+    }
+
+    pub fn is_numeric(&self, decimal: Decimal) -> bool {
+        self.codes == 0 && self.all(self.numbers(decimal).count)
+    }
+
+    pub fn is_directions(&self) -> bool {
+        self.all(self.directions)
+    }
+
+    /// All values are lists of floats, of one length.
+    pub fn is_vectors(&self) -> bool {
+        self.dimension.is_some() && self.all(self.float_lists)
+    }
+
+    pub fn inferred(&self, decimal: Decimal) -> Type {
+        match (self.is_numeric(decimal), self.numbers(decimal).has_floats) {
+            (true, true) => Type::Float,
+            (true, false) => Type::Integer,
+            _ if self.all(self.booleans) => Type::Boolean,
+            _ if self.all(self.literals) => Type::Json,
+            _ => Type::Text,
+        }
+    }
+}
+
+impl Numbers {
+    fn add(&mut self, line: u64, number: &Number) {
+        self.count += 1;
+        self.has_floats |= number.is_f64();
+        if !number.as_f64().is_some_and(|it| (0.0..=1.0).contains(&it)) {
+            (self.outside_unit).get_or_insert_with(|| (line, number.to_string()));
+        }
+    }
+}
