@@ -317,7 +317,14 @@ pub(super) fn kind_of(columns: &[Column], wanted: Option<Kind>) -> Result<Kind, 
         can_be(columns, Kind::Memories),
         can_be(columns, Kind::Edges),
     );
+    // Edges may have an id, and then it comes just before their ends or after them.
+    let starts_with_ends = can_be(&columns[..columns.len().min(3)], Kind::Edges);
     let advice = match (wanted, memories, edges) {
+        (None, _, false) | (Some(Kind::Edges), _, false)
+            if is_set(Role::From) || is_set(Role::To) =>
+        {
+            "only one end has a column; name both with --column NAME=from --column NAME=to"
+        }
         (Some(Kind::Memories), _, true) if is_set(Role::From) => {
             "it holds associations; pass it with --edges"
         }
@@ -327,7 +334,9 @@ pub(super) fn kind_of(columns: &[Column], wanted: Option<Kind>) -> Result<Kind, 
         (Some(Kind::Edges), _, true) | (None, false, true) => return Ok(Kind::Edges),
         (None, true, true) if is_set(Role::From) => return Ok(Kind::Edges),
         (None, true, true) if is_set(Role::Id) => return Ok(Kind::Memories),
-        (None, true, true) if !has(columns, Role::Content) => return Ok(Kind::Edges),
+        (None, true, true) if starts_with_ends && !has(columns, Role::Content) => {
+            return Ok(Kind::Edges);
+        }
         (None, true, true) => {
             "its rows can be memories or associations; pass it with --memories or --edges"
         }

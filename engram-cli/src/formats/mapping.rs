@@ -58,6 +58,9 @@ impl Mapping {
             Layout::GraphMl(kind) => kind,
             _ => kind_of(&columns, request.kind).map_err(invalid)?,
         };
+        if (table.layout, kind) == (Layout::EdgeList, Kind::Memories) {
+            columns.iter_mut().for_each(|column| column.name.clear());
+        }
         let survey = Survey::of(table)?;
         let mut planner = Planner {
             layout: table.layout,

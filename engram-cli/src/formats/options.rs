@@ -30,6 +30,10 @@ pub struct ReadOptions {
     /// The first row is data. The columns are from, to and weight, unless --column says otherwise
     #[arg(long, conflicts_with = "header_line")]
     pub(super) no_header: bool,
+    /// Keep capital letters in the names of properties [default: NAME and Name in a plain header
+    /// become name]
+    #[arg(long)]
+    pub(super) keep_case: bool,
     /// Read quotation marks as ordinary characters
     #[arg(long)]
     pub(super) no_quotes: bool,

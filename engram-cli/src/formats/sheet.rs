@@ -13,7 +13,7 @@ use serde::Serialize;
 use serde_json::{Map, Value};
 
 use super::header::{Role, Type, folded};
-use super::values::{Decimal, boolean, is_missing, members, number};
+use super::values::{boolean, is_direction, is_missing, is_number, members};
 use crate::bulk::records::Kind;
 
 /// Properties that get a column of their own.
@@ -189,9 +189,9 @@ fn scalar(value: &Value) -> Option<Scalar> {
         Value::Bool(_) => (Type::Boolean, true),
         Value::Number(number) if number.is_i64() => (Type::Integer, true),
         Value::Number(number) if number.is_f64() => (Type::Float, true),
+        Value::String(text) if is_direction(text) => return None,
         Value::String(text) if !text.trim().is_empty() && !text.contains(is_unusual) => {
-            let is_number = [Decimal::Point, Decimal::Comma].map(|it| number(text, it).is_some());
-            let looks_typed = is_number.contains(&true)
+            let looks_typed = is_number(text)
                 || is_missing(text)
                 || boolean(text).is_some()
                 || text.starts_with(['[', '{']);

@@ -7,7 +7,9 @@ use serde_json::{Number, Value};
 
 use super::header::Type;
 use super::table::{Cell, Table};
-use super::values::{Decimal, boolean, is_code, is_missing, literal, number, shown, vector};
+use super::values::{
+    Decimal, boolean, is_code, is_direction, is_missing, literal, number, shown, vector,
+};
 
 /// A line and its cell, for a message.
 pub(super) type Example = (u64, String);
@@ -134,8 +136,7 @@ impl Contents {
         self.values += 1;
         self.codes += u64::from(is_code(text));
         self.booleans += u64::from(boolean(text).is_some());
-        let is_direction = ["directed", "undirected"].map(|it| text.eq_ignore_ascii_case(it));
-        self.directions += u64::from(is_direction.contains(&true));
+        self.directions += u64::from(is_direction(text));
         let marks = [Decimal::Point, Decimal::Comma];
         let read = marks.map(|it| number(text, it));
         for (at, numbers) in self.numbers.iter_mut().enumerate() {

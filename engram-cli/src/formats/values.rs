@@ -92,6 +92,20 @@ pub(super) fn number(text: &str, decimal: Decimal) -> Option<Number> {
     Number::from_f64(plain.parse().ok()?)
 }
 
+/// With either decimal mark.
+pub(super) fn is_number(text: &str) -> bool {
+    [Decimal::Point, Decimal::Comma]
+        .iter()
+        .any(|it| number(text, *it).is_some())
+}
+
+/// A value of Gephi's column `Type`.
+pub(super) fn is_direction(text: &str) -> bool {
+    ["directed", "undirected"]
+        .iter()
+        .any(|it| text.eq_ignore_ascii_case(it))
+}
+
 /// The integer that a number equals, if it is known exactly.
 pub(super) fn integer(number: Number) -> Option<Number> {
     let Some(float) = number.as_f64().filter(|_| number.is_f64()) else {

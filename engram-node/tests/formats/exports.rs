@@ -31,7 +31,7 @@ async fn every_format_copies_the_space_and_no_cell_is_a_formula() {
         let properties = json!({
             "note": text, *text: 1, "id": "x", "vector": "1;2", "zip": "10115", "count": number, "share": 1.234,
             "flag": true, "big": u64::MAX, "empty": "", "none": null, "nested": {"a": [1, null, text]},
-            "mixed": if number == 0 { json!(1) } else { json!("1") }, "source": "s", "type": "Directed",
+            "mixed": if number == 0 { json!(1) } else { json!("1") }, "source": "s", "Name": "n", "type": "Directed",
         });
         let memory = json!({
             "id": text, "content": text, "labels": [text, "x"], "embedding": [-0.1, 1e-9, number],
@@ -70,7 +70,6 @@ async fn every_format_copies_the_space_and_no_cell_is_a_formula() {
         let text = std::fs::read_to_string(shell.path().join(file)).unwrap();
         assert!(text.contains("'=1+1"), "{file}");
         for cell in text.split([',', ';', '\t', '\n', '\r']) {
-            // Within the JSON column, a quoted string after a comma is inside the quoted cell.
             let start = cell.strip_prefix('"').unwrap_or(cell).trim_start();
             assert!(!start.starts_with(['=', '+', '-', '@']), "{file}: {cell}");
         }

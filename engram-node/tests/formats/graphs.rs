@@ -89,7 +89,7 @@ async fn an_edge_list_creates_only_the_ends_that_are_missing() {
 
     assert_eq!(
         counts(&shell.json(0, "engram import bulk --create --bulk r=e m")),
-        [3, 3, 0]
+        [3, 2, 0]
     );
     assert_eq!(shell.memories("bulk").await, shell.memories("s").await);
     assert_eq!(shell.edges("bulk").await, edges);

@@ -43,8 +43,11 @@ async fn ordinary_files_give_the_result_of_the_clean_one() {
             rows.replace("true", "true,,").replace("FALSE", "FALSE,,")
         )
         .into(),
-        csv.replace("id,content,labels", " ID ,Content,LABELS")
-            .into(),
+        csv.replace(
+            "id,content,labels,zip,price",
+            " ID ,Content,LABELS,ZIP,Price",
+        )
+        .into(),
         csv.replace("\n7,", &format!("\n{header}\n7,")).into(),
         format!(",{header}\n0,{}", rows.replace("\n7,", "\n1,7,")).into(),
     ];
@@ -141,6 +144,35 @@ fn an_ambiguous_file_names_the_flag_that_settles_it() {
 
     let written: Vec<_> = std::fs::read_dir(shell.path()).unwrap().collect();
     assert_eq!(written.len(), 1, "a dry run writes nothing");
+}
+
+#[test]
+fn a_row_of_data_is_not_taken_for_the_header() {
+    let shell = Shell::offline();
+    for text in [
+        ",name,kind\n0,x,id\n",
+        "name,note\nann,went from here to there\n",
+    ] {
+        shell.write("f", text);
+        shell.says(
+            2,
+            "engram import s --dry-run f",
+            "line 1: no column is an id",
+        );
+    }
+    shell.write("f", "id,a\nx,1\nkey,b,c\n");
+    shell.says(
+        1,
+        "engram import s --dry-run f",
+        "line 3: the row has 3 cells",
+    );
+    let names =
+        |options| shell.first("id,Name,camelCase,X,x\na,1,2,3,4\n", options)["properties"].take();
+    assert_eq!(
+        names(""),
+        json!({"name": 1, "camelCase": 2, "X": 3, "x": 4})
+    );
+    assert_eq!(names("--keep-case")["Name"], 1);
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! Finds the separator and the header in the first lines of a file, or that it is an edge list.
 
+use std::cmp::Reverse;
 use std::io;
 
 use crate::add::encoding::unix_lines;
@@ -9,7 +10,7 @@ use crate::formats::detect::Request;
 use crate::formats::header::{Column, can_be, choose, kind_of};
 use crate::formats::options::{Choice, ReadOptions};
 use crate::formats::table::TABLE_COLUMNS_MAX;
-use crate::formats::values::{Decimal, is_missing, number};
+use crate::formats::values::{is_missing, is_number};
 
 /// In order of preference. A space stands for any run of spaces and tabs.
 const SEPARATORS: [u8; 5] = *b"\t;|, ";
@@ -170,34 +171,39 @@ impl Sample<'_> {
             .map(move |(line, text)| split(*line, text, separator))
     }
 
-    /// The widest line that names an id or two ends, and has more cells than the titles above it.
+    /// The first line that names an id or two ends, and has more cells than the titles above it.
     fn header(&self, choices: &[Choice]) -> Option<Dialect> {
-        let mut best: Option<(usize, Dialect)> = None;
-        for &separator in &self.separators {
+        let names = |row: &Split, kinds: &[Kind]| {
+            let columns = columns(row, choices);
+            kinds.iter().any(|kind| can_be(&columns, *kind))
+        };
+        let first_with = |separator: u8| {
             let mut above = 0;
-            for row in self.rows(separator) {
-                // Many a title has the word "id" between spaces.
-                let allows_id = separator != b' ' || self.separators.len() == 1;
-                let is_header = |columns: Vec<Column>| {
-                    can_be(&columns, Kind::Edges) || allows_id && can_be(&columns, Kind::Memories)
-                };
-                let is_wider = best.is_none_or(|(width, _)| row.cells.len() > width);
-                // Spaces also split headings of several words.
-                let is_rival = separator == b' ' && best.is_some();
-                if row.filled() > above
-                    && is_wider
-                    && !is_rival
-                    && is_header(columns(&row, choices))
-                {
-                    best = Some((
-                        row.cells.len(),
-                        self.dialect(separator, row.line, Shape::Header),
-                    ));
-                }
+            let row = self.rows(separator).find(|row| {
+                // Below a header with unknown names, a row of data may have the cell "id".
+                let may_be_data = above > 1 && row.cells.iter().any(|it| is_number(it));
+                let is_wider = row.filled() > above;
                 above = above.max(row.filled());
-            }
-        }
-        best.map(|(_, dialect)| dialect)
+                is_wider && !may_be_data && names(row, &[Kind::Memories, Kind::Edges])
+            });
+            Some((row?, separator))
+        };
+        // Many a sentence has the words "id", "from" and "to", so between spaces they must come first.
+        let with_spaces = || {
+            let mut row = self
+                .rows(b' ')
+                .next()
+                .filter(|_| self.separators.contains(&b' '))?;
+            row.cells.truncate(2);
+            names(&row, &[Kind::Edges]).then_some((row, b' '))
+        };
+        let separators = self.separators.iter().copied();
+        let separators = separators.filter(|it| *it != b' ' || self.separators.len() == 1);
+        let best = separators
+            .filter_map(first_with)
+            .min_by_key(|(row, _)| (row.line, Reverse(row.cells.len())));
+        let (row, separator) = best.or_else(with_spaces)?;
+        Some(self.dialect(separator, row.line, Shape::Header))
     }
 
     /// The first row with several cells, or else the first row.
@@ -248,11 +254,6 @@ impl Sample<'_> {
 
 /// Whether the first of these rows is an edge, and not a header with unknown names.
 fn is_evident(rows: &[Split], separator: u8, kind: Option<Kind>) -> bool {
-    let is_number = |it: &str| {
-        [Decimal::Point, Decimal::Comma]
-            .iter()
-            .any(|mark| number(it, *mark).is_some())
-    };
     let is_integer = |it: &String| !it.is_empty() && it.bytes().all(|byte| byte.is_ascii_digit());
     let joins_numbers = |row: &Split| row.cells[..2].iter().all(is_integer);
     let Some((first, rest)) = rows.split_first() else {

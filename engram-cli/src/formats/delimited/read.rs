@@ -1,5 +1,6 @@
 //! Delimited text as a table.
 
+use std::collections::HashMap;
 use std::io;
 
 use serde_json::Value;
@@ -10,7 +11,7 @@ use super::lines::{Line, Lines};
 use crate::add::encoding::{is_binary, unix_lines};
 use crate::bulk::decode::invalid;
 use crate::formats::detect::Request;
-use crate::formats::header::{Column, Role};
+use crate::formats::header::{Column, Role, folded};
 use crate::formats::stored::Stored;
 use crate::formats::table::{Cell, Layout, Row, Table, check_width};
 use crate::formats::values::{literal, shown};
@@ -21,8 +22,14 @@ pub(in crate::formats) fn table(stored: Stored, request: Request<'_>) -> io::Res
         true => invalid("it is not JSON, CSV, an edge list, GraphML or Parquet"),
         false => error,
     })?;
-    let columns = Reader::new(&stored, dialect)?.columns();
+    let reader = Reader::new(&stored, dialect)?;
+    let mut columns = reader.columns();
     check_width(columns.len())?;
+    // Programs that write types and roles into their headers tell `Name` from `name`.
+    let is_plain = !reader.is_exported && !columns.iter().any(|it| it.is_marked);
+    if is_plain && !request.options.keep_case {
+        lower_case(&mut columns);
+    }
     let separator = match dialect.separator {
         b'\t' => "tabs".to_owned(),
         b' ' => "spaces".to_owned(),
@@ -38,7 +45,7 @@ pub(in crate::formats) fn table(stored: Stored, request: Request<'_>) -> io::Res
         ),
         Shape::EdgeList { .. } | Shape::Dictionaries => (
             Layout::EdgeList,
-            format!("edge list separated by {separator}, from line {line}"),
+            format!("list without a header, separated by {separator}, from line {line}"),
         ),
     };
     Ok(Table {
@@ -52,6 +59,22 @@ pub(in crate::formats) fn table(stored: Stored, request: Request<'_>) -> io::Res
             })))
         }),
     })
+}
+
+/// Gives `NAME` and `Name` the spelling `name`, unless two columns would get it. `camelCase` stays.
+fn lower_case(columns: &mut [Column]) {
+    let mut counts: HashMap<String, usize> = HashMap::new();
+    for column in columns.iter() {
+        *counts.entry(column.name.to_lowercase()).or_default() += 1;
+    }
+    for column in columns {
+        let mut pairs = column.name.chars().zip(column.name.chars().skip(1));
+        let is_camel = pairs.any(|(one, next)| one.is_lowercase() && next.is_uppercase());
+        let lower = column.name.to_lowercase();
+        if !is_camel && counts[&lower] == 1 {
+            column.name = lower;
+        }
+    }
 }
 
 struct Reader {
@@ -86,7 +109,7 @@ impl Reader {
             has_returns: header.is_some_and(|line| line.ends_with_return),
             is_exported: headings
                 .iter()
-                .any(|it| Column::parse(it).name == Role::Updated.key()),
+                .any(|it| folded(&Column::parse(it).name) == folded(Role::Updated.key())),
             headings,
         })
     }
