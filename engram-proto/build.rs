@@ -5,6 +5,7 @@ use std::path::PathBuf;
 const FILES: &[&str] = &[
     "engram/v1/engram.proto",
     "engram/v1/edits.proto",
+    "engram/v1/history.proto",
     "engram/v1/lookup.proto",
     "engram/v1/text.proto",
     "engram/v1/value.proto",

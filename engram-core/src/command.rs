@@ -9,6 +9,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use crate::history::{Fork, HistoryCommand, HistoryOutcome};
 use crate::storage::TableRef;
 use crate::text::{MemoryText, VectorKey};
 use crate::types::{
@@ -43,6 +44,15 @@ pub enum PartitionCommand {
     Renew,
     /// A step of a change of the space's model.
     Reembed(Reembed),
+    /// As `Create`, for a partition that records its changes, or for one of a branch.
+    CreateWithHistory {
+        config: SpaceConfig,
+        slots: SlotRange,
+        fork: Option<Fork>,
+        stamp: Hlc,
+    },
+    /// The proposing leader fills in the stamp.
+    History { stamp: Hlc, command: HistoryCommand },
     /// The last command: the partition and all its state go away.
     Drop,
 }
@@ -179,8 +189,16 @@ impl Op {
     /// A hash slot of the partition that takes the operation.
     #[must_use]
     pub fn home(&self) -> HashSlot {
-        let id = match self {
-            Self::Detach(detach) => return detach.slot,
+        match self.memory_or_slot() {
+            Ok(id) => id.hash_slot(),
+            Err(slot) => slot,
+        }
+    }
+
+    /// The memory that it changes, or whose out-edges it changes; otherwise its slot.
+    pub(crate) fn memory_or_slot(&self) -> Result<&MemoryId, HashSlot> {
+        Ok(match self {
+            Self::Detach(detach) => return Err(detach.slot),
             Self::Remember(Remember { id, .. })
             | Self::Forget(Forget { id, .. })
             | Self::RememberText(Remember { id, .. }, _)
@@ -194,8 +212,7 @@ impl Op {
             | Self::RestoreEdgeWithProperties(RestoreEdge { from, .. }, _)
             | Self::RestoreEdge(RestoreEdge { from, .. }) => from,
             Self::RestoreMemory(restore) | Self::RestoreText(restore, _) => &restore.memory.id,
-        };
-        id.hash_slot()
+        })
     }
 
     /// The first release that can apply it.
@@ -494,7 +511,7 @@ pub struct RestoreEdge {
 }
 
 /// The evidence of an edge without its parts: what a reader sees of it, and nothing else.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EvidenceSums {
     /// Sum of weight x confidence, in multiples of 2^-32; never above `sum_c`.
     pub sum_wc: u128,
@@ -539,8 +556,8 @@ pub enum EdgeChange {
 pub struct Applied {
     /// The partition's sequence after the command.
     pub sequence: Sequence,
-    /// One per operation of a [`Write`], by its index; one, under index 0, for a [`Load`] and for a
-    /// refused [`Reembed`]; none for other commands.
+    /// One per operation of a [`Write`], by its index; one, under index 0, for a [`Load`], a
+    /// [`HistoryCommand`] and a refused [`Reembed`]; none for other commands.
     pub outcomes: Vec<(u32, OpOutcome)>,
 }
 
@@ -585,6 +602,7 @@ pub enum OpOutcome {
     /// Nothing of the command was applied or recorded, because the space is changing its model or
     /// has changed it since the command was prepared.
     ModelChanging,
+    History(HistoryOutcome),
 }
 
 /// Why an operation changed nothing. Only what depends on state is decided at apply; the form of

@@ -14,6 +14,7 @@ pub mod command;
 pub mod edges;
 pub mod embedded;
 pub mod filter;
+pub mod history;
 pub mod index;
 pub mod kernel;
 pub mod keys;

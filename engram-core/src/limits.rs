@@ -101,6 +101,14 @@ pub const SWITCH_BYTES_MAX: u64 = 1 << 30;
 pub const KNOWN_CHUNKS_MAX: usize = 131_072;
 /// Records in one chunk of a backup.
 pub const CHUNK_RECORDS_MAX: usize = 16_384;
+/// Tags and branches of one space, together.
+pub const PINS_PER_SPACE_MAX: usize = 1_024;
+/// Branches between a branch and its root space, itself included.
+pub const BRANCH_DEPTH_MAX: usize = 8;
+/// Longest name of a tag or a branch, in bytes.
+pub const REVISION_NAME_BYTES_MAX: usize = 64;
+/// Past states that one replica keeps indexed for reads.
+pub const PAST_STATES_KEPT: usize = 8;
 /// Warnings start this many milliseconds before a certificate expires: 30 days.
 pub const CERTIFICATE_WARNING_MILLIS: u64 = 30 * 24 * 60 * 60 * 1_000;
 

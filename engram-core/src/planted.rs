@@ -309,6 +309,11 @@ pub const REGISTRY: &[Bug] = &[
         "one log: after a crash it ends short of its mark",
     ),
     bug(
+        "merge-forgets-its-marks",
+        "a merge does not look at what earlier merges have taken from the source",
+        "history: evidence that is merged twice",
+    ),
+    bug(
         "move-finished-twice",
         "the last step of a move, when it comes again, ends the group's next move",
         "moves end when they are done: the map has a replica that has no vote",
@@ -337,6 +342,11 @@ pub const REGISTRY: &[Bug] = &[
         "one-observation-a-request",
         "several observations of one request count as one",
         "backups: a space that was imported from rows lacks evidence",
+    ),
+    bug(
+        "orphaned-merge-is-abandoned",
+        "a merge whose coordinator has died is taken off the map instead of being finished",
+        "history: a merge that is applied in part",
     ),
     bug(
         "overlay-dot-reused",
@@ -554,6 +564,11 @@ pub const REGISTRY: &[Bug] = &[
         "equal topology digests",
     ),
     bug(
+        "trim-keeps-floor",
+        "a trim deletes changes without raising the oldest readable state",
+        "history: a watch with a gap, or a wrong read of the past",
+    ),
+    bug(
         "truncation-keeps-records",
         "cutting the log's end off leaves its records on disk",
         "log matching: after a crash entries of a deposed leader are back",
@@ -602,6 +617,11 @@ pub const REGISTRY: &[Bug] = &[
         "walk-looks-back-at-home",
         "associations into a memory are looked for where memories of that round live, not everywhere",
         "walks: what must be reached backwards is not",
+    ),
+    bug(
+        "watch-page-skips-a-command",
+        "a full page of changes ends behind the command that it stopped in",
+        "history: a watch with a gap",
     ),
     bug(
         "window-sealed-late-on-replay",

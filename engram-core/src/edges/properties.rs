@@ -23,6 +23,17 @@ impl Properties {
         self.0.is_empty()
     }
 
+    /// Properties that are read from the past or from a parent: every removal has seen them.
+    pub fn inherited(values: &Values) -> Self {
+        let mut properties = Self::default();
+        properties.set(Sequence(0), values);
+        properties
+    }
+
+    pub fn is_inherited(&self) -> bool {
+        self.0.values().all(|(written, _)| *written == Sequence(0))
+    }
+
     pub fn set(&mut self, sequence: Sequence, values: &Values) {
         for (key, value) in values {
             self.0.insert(key.clone(), (sequence, value.clone()));

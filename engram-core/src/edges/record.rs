@@ -90,9 +90,12 @@ impl EdgeState {
 
 /// The additive digest of one edge: first 16 bytes, little-endian, of BLAKE3 over the canonical
 /// encoding of key and state. A partition's edge digest is the sum, mod 2^128, over its edges;
-/// an empty state has no record and adds nothing.
+/// an empty state has no record and adds nothing, and what a branch inherits is in its parent's digest.
 #[must_use]
 pub fn digest(key: &EdgeKey, state: &EdgeState) -> u128 {
+    if state.is_inherited() {
+        return 0;
+    }
     first_half(&blake3::hash(&encode_versioned(&(key, state))))
 }
 

@@ -88,6 +88,12 @@ pub struct FoldMark {
     pub sequence: Sequence,
 }
 
+/// No command has this mark.
+const INHERITED: FoldMark = FoldMark {
+    partition: PartitionId(0),
+    sequence: Sequence(0),
+};
+
 /// What the state keeps of one edge. Equal states have equal encodings, whatever led to them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EdgeState {
@@ -347,6 +353,40 @@ impl EdgeState {
             ..Base::empty(mark)
         });
         true
+    }
+
+    /// The state of an edge that is read from the past or from a parent: sums that every removal
+    /// has seen, whatever has been folded there since.
+    pub(crate) fn inherited(sums: &EvidenceSums) -> Self {
+        let mut state = Self::default();
+        state.restore(INHERITED, sums);
+        state
+    }
+
+    pub(super) fn is_inherited(&self) -> bool {
+        let is_inherited = |base: &Base| {
+            base.folded == INHERITED.sequence && base.partition == INHERITED.partition
+        };
+        self.contributions.is_empty()
+            && self.removals.is_empty()
+            && self.base.as_ref().is_some_and(is_inherited)
+    }
+
+    /// Adds evidence that a merge brings. Only a removal that has seen the merge removes it.
+    pub(crate) fn add_sums(&mut self, mark: FoldMark, sums: &EvidenceSums) {
+        let base = self.base.get_or_insert_with(|| Base::empty(mark));
+        base.advance(mark, mark.sequence);
+        base.sum_wc = base.sum_wc.saturating_add(sums.sum_wc);
+        base.sum_c = base.sum_c.saturating_add(sums.sum_c);
+        base.count = base.count.saturating_add(sums.count);
+        base.newest = base.newest.max(sums.newest);
+    }
+
+    /// Whether evidence of `before` is gone, without a fold in between.
+    pub(crate) fn has_lost_any_of(&self, before: &Self) -> bool {
+        let mut dots = before.contributions.keys();
+        before.base.is_some() && self.base.is_none()
+            || dots.any(|dot| !self.contributions.contains_key(dot))
     }
 
     /// How many contributions folding under this frontier would take in, twins included.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::decay::decay_factor;
 use super::state::{Base, Contribution, EdgeState, contribution_of};
-use crate::command::{EdgeChange, OverlayDelta};
+use crate::command::{EdgeChange, EvidenceSums, OverlayDelta};
 use crate::types::{Decay, Dot, EdgeContext, Hlc, Unit};
 
 /// The sums over what is visible of an edge.
@@ -56,6 +56,26 @@ impl EdgeValue {
         self.sum_c = self.sum_c.saturating_add(u128::from(contribution.c.bits()));
         self.newest = self.newest.max(contribution.stamp);
         self.contributions = self.contributions.saturating_add(1);
+    }
+
+    pub(crate) fn of_sums(sums: &EvidenceSums) -> Self {
+        Self {
+            sum_wc: sums.sum_wc,
+            sum_c: sums.sum_c,
+            newest: sums.newest,
+            contributions: sums.count,
+            has_base: true,
+        }
+    }
+
+    /// `None` for an edge that is not there.
+    pub(crate) fn sums(&self) -> Option<EvidenceSums> {
+        (self.contributions > 0).then_some(EvidenceSums {
+            sum_wc: self.sum_wc,
+            sum_c: self.sum_c,
+            count: self.contributions,
+            newest: self.newest,
+        })
     }
 
     fn of_base(base: &Base) -> Self {

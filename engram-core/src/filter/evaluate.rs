@@ -24,6 +24,19 @@ impl Filter {
         self.matches_with_edges(memory, &|_| false)
     }
 
+    /// Whether it tests associations, which [`Self::matches`] does not see.
+    #[must_use]
+    pub fn tests_edges(&self) -> bool {
+        fn tests(expression: &Expression) -> bool {
+            match expression {
+                Expression::And(parts) | Expression::Or(parts) => parts.iter().any(tests),
+                Expression::Not(inner) => tests(inner),
+                Expression::Test(test) => matches!(test, Test::Edge(_)),
+            }
+        }
+        tests(&self.expression)
+    }
+
     pub(crate) fn matches_with_edges(
         &self,
         memory: &Memory,

@@ -41,7 +41,12 @@ impl PartitionIndex {
 
     #[must_use]
     pub fn with_shape(shape: IndexShape) -> Self {
-        let graph = Arc::new(Graph::new(Generation::initial(), shape));
+        Self::beginning_with(shape, Generation::initial())
+    }
+
+    /// An empty index, of a generation without a base.
+    pub(crate) fn beginning_with(shape: IndexShape, generation: Generation) -> Self {
+        let graph = Arc::new(Graph::new(generation, shape));
         Self::from_graphs(shape, vec![graph], Sequence(0))
     }
 

@@ -17,6 +17,8 @@
 //! metadata  02 p 0a                               the load that the partition began with
 //! metadata  02 p 0b                               change of model (since 0.2)
 //! metadata  02 p 0c h                             staged vector of a change of model (since 0.2)
+//! metadata  02 p 0d                               settings of history (since 0.2)
+//! metadata  02 p 0e                               totals of history (since 0.2)
 //! memories  p h                                   memory record
 //! vectors   p v                                   embedding
 //! edges     p 00 h(from) h(to) relation           edge state
@@ -24,11 +26,13 @@
 //! edges     p 02 actor(16) n(8)                   overlay delta
 //! edges     p 03 h(from)                          removals of all out-edges that still wait
 //! edges     p 04 h(from) h(to) relation           properties of an edge (since 0.2)
+//! edges     p 05 to p 0a                          history (since 0.2): see `history.rs`
 //! ```
 //!
 //! `p` is the partition id, `h` a memory's hash, `v` a vector id; integers are big-endian, so that
 //! the order of bytes is the order of numbers. Tags and widths are frozen.
 
+pub(crate) mod history;
 mod value;
 
 use crate::storage::prefix_end;

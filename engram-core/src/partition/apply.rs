@@ -6,6 +6,7 @@
 //! function of the commands alone, however they fall into runs; an error means that nothing of the run
 //! happened.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -13,6 +14,7 @@ use super::apply_memory::{
     apply_forget, apply_remember, apply_update, expire, index_text, restore_memory,
 };
 use super::attributes::{Attributes, MemoryChange};
+use super::history::History;
 use super::load::Loading;
 use super::overlay::Received;
 use super::record::{MarkRecord, PurgeRecord, RequestRecord, StateRecord, VectorRecord};
@@ -58,6 +60,9 @@ struct Done {
     generation: Option<Generation>,
     purges: PurgeRecord,
     reembed: Arc<ReembedRecord>,
+    history: History,
+    purged: BTreeSet<MemoryHash>,
+    hides_inherited: bool,
     renews: bool,
     inserted: Vec<(VectorId, VectorRecord)>,
     killed: Vec<VectorId>,
@@ -151,8 +156,8 @@ impl Partition {
             return self.apply_drop(state.sequence.next(), batch, durability);
         }
         if let [(PartitionCommand::Reembed(command), bytes)] = run {
-            let (view, reembed) = (self.storage.view(), Arc::clone(&applier.reembed));
-            let step = Step::new(self.id, &*view, &state, &covered, reembed);
+            let view = self.storage.view();
+            let step = Step::new(self.id, &*view, &state, &covered, &applier);
             let switched = self.switch(step, &applier, (command, bytes), (&mut batch, durability));
             if let Some(applied) = switched? {
                 return Ok(vec![applied]);
@@ -175,13 +180,7 @@ impl Partition {
                 true => &*self.storage,
                 false => &draft,
             };
-            let step = Step::new(
-                self.id,
-                reader,
-                state,
-                covered,
-                Arc::clone(&applier.reembed),
-            );
+            let step = Step::new(self.id, reader, state, covered, &applier);
             done.push(self.work_out(step, &applier, *logged)?);
         }
         let batches = (batch, draft.into_batch());
@@ -200,7 +199,7 @@ impl Partition {
         step.purges = applier.purges;
         let (mut outcomes, mut table, mut mark) = (Vec::new(), TableChange::default(), None);
         match command {
-            PartitionCommand::Create { .. } => {
+            PartitionCommand::Create { .. } | PartitionCommand::CreateWithHistory { .. } => {
                 return Err(ApplyError::CreatedTwice { partition: self.id });
             }
             PartitionCommand::Drop => unreachable!("it is the whole run"),
@@ -220,7 +219,13 @@ impl Partition {
                     outcomes.push((0, OpOutcome::ModelChanging));
                 }
             }
+            PartitionCommand::History { stamp, command } => {
+                let outcome = self.apply_history(&mut step, *stamp, command)?;
+                outcomes.push((0, OpOutcome::History(outcome)));
+            }
         }
+        step.copy_inherited_vectors()?;
+        step.record_changes(command)?;
         let sequence = step.sequence();
         step.state.log_hash = digest::log_link(&step.state.log_hash, sequence.0, command_bytes);
         step.finish(applier.conflicts)?;
@@ -240,6 +245,9 @@ impl Partition {
             log: Arc::new(step.log),
             purges: step.purges,
             reembed: step.reembed,
+            history: step.history,
+            purged: step.recording.purged_memories,
+            hides_inherited: step.hides_inherited,
             renews: step.renews,
             inserted: step.inserted,
             killed: step.killed,
@@ -287,6 +295,7 @@ impl Partition {
             durability = Durability::Sync;
         }
         let mut published = self.published.write();
+        last.history.write(&published.history, self.id, &mut batch);
         if let Some(mark) = last.mark {
             applier.note_mark(
                 &mut batch,
@@ -306,6 +315,7 @@ impl Partition {
         published.clients = applier.requests.clients();
         published.purges = applier.purges;
         published.reembed = Arc::clone(&applier.reembed);
+        published.history = last.history.clone();
         published.log = Arc::clone(&last.log);
         published.state = Arc::clone(&last.state);
         let shown = run.into_iter().map(|done| self.show(done, &mut published));
@@ -315,14 +325,13 @@ impl Partition {
     /// Shows what a written command did, but for what the last one of its run has the final word on.
     fn show(&self, mut done: Done, published: &mut Published) -> Applied {
         let sequence = done.state.sequence;
+        (self.heirs).hand_over((&*self.storage, self.id), &done.killed, &done.purged);
         self.index_step(&mut done);
         for change in &done.changes {
             Arc::make_mut(&mut published.attributes).apply(change);
         }
-        for change in &done.text_changes {
-            self.text.write().apply(change);
-        }
-        if !done.killed.is_empty() {
+        self.show_text(done.text_changes);
+        if !done.killed.is_empty() || done.hides_inherited {
             published.last_kill = sequence;
         }
         if !done.adopting.is_empty() {
@@ -411,6 +420,7 @@ impl Applier {
         self.conflicts += done.conflicts;
         self.purges = done.purges;
         self.reembed = Arc::clone(&done.reembed);
+        self.history = done.history.clone();
         self.alive.extend(done.inserted.iter().map(|(id, _)| id.0));
         for id in &done.killed {
             self.alive.remove(id.0);

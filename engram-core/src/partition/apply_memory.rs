@@ -100,7 +100,7 @@ fn keeps_vector(before: &MemoryRecord, text: Option<&MemoryText>) -> bool {
 }
 
 /// Gives a memory its new embedding, or none.
-fn replace_vector(
+pub(super) fn replace_vector(
     step: &mut Step<'_>,
     owner: MemoryHash,
     before: Option<VectorId>,
@@ -243,6 +243,7 @@ pub(super) fn apply_forget(
     }
     if forget.purge && (existed || !planted!("purge-needs-memory")) {
         step.purge();
+        step.recording.purged_memories.insert(hash);
     }
     if !planted!("forgetting-keeps-edges") {
         step.remove_out_edges(forget, evidence)?;
@@ -335,7 +336,9 @@ pub(super) fn index_text(
     index: &IndexText,
 ) -> Result<OpOutcome, StorageError> {
     let hash = index.id.hash();
-    let is_meant = |it: &&MemoryRecord| it.memory.version == index.version && it.text.is_none();
+    let is_own = !step.history.settings.inherits(index.version);
+    let is_meant =
+        |it: &&MemoryRecord| is_own && it.memory.version == index.version && it.text.is_none();
     let Some(mut record) = step.memory(hash)?.filter(is_meant).cloned() else {
         return Ok(OpOutcome::NoSuchMemory);
     };

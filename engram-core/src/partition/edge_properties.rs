@@ -15,6 +15,14 @@ fn stored(reader: &dyn Reader, key: &[u8]) -> Result<Option<Properties>, Storage
     read::record(reader, Family::Edges, key, "the properties of an edge")
 }
 
+/// What a branch inherits is in its parent's digest.
+pub(super) fn digest_of(key: &[u8], record: &Properties) -> u128 {
+    match record.is_inherited() {
+        true => 0,
+        false => digest::of_record(key, &keys::encode(record), &[]),
+    }
+}
+
 impl Step<'_> {
     /// The properties of an edge as this command has left them so far.
     pub fn properties(&mut self, edge: &EdgeKey) -> Result<Properties, StorageError> {
@@ -57,7 +65,7 @@ impl Step<'_> {
         };
         let key = keys::edge_properties(self.partition, edge);
         let found = |record: Properties| {
-            let digest = digest::of_record(&key, &keys::encode(&record), &[]);
+            let digest = digest_of(&key, &record);
             Touched::found(record, digest, false)
         };
         Ok(vacant.insert(stored(self.reader, &key)?.map_or_else(Touched::absent, found)))
@@ -72,9 +80,8 @@ impl Step<'_> {
             let mut after = 0;
             match touched.now() {
                 Some(record) => {
-                    let value = keys::encode(record);
-                    after = digest::of_record(&key, &value, &[]);
-                    self.batch.put(Family::Edges, key, value);
+                    after = digest_of(&key, record);
+                    self.batch.put(Family::Edges, key, keys::encode(record));
                 }
                 None => self.batch.delete(Family::Edges, key),
             }

@@ -224,6 +224,19 @@ impl GraphVersion {
         }
     }
 
+    /// For a branch or a past state, which shares the arrays. Its notes are its own, since each keeps
+    /// what was read for it.
+    pub fn detach(&mut self) {
+        let (Some(_), Some(notes)) = (&self.arrays, self.notes.take()) else {
+            return self.let_go();
+        };
+        let mut own = Notes::new();
+        notes
+            .memories()
+            .for_each(|memory| own.insert(memory, Sequence(0)));
+        self.notes = Some(own);
+    }
+
     /// Without arrays, until readers miss them and a job makes new ones.
     pub fn let_go(&mut self) {
         let era = self.era;

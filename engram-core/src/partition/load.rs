@@ -76,7 +76,8 @@ impl Published {
         }
         let no_client = self.clients == 0 && self.state.dropped_client.is_none();
         let is_untouched = no_client && self.log.overlay.is_empty() && !self.reembed.exists();
-        if is_untouched && self.state.sequence < LOAD_SEQUENCE {
+        let is_pinned = self.history.settings.pinned().is_some();
+        if is_untouched && !is_pinned && self.state.sequence < LOAD_SEQUENCE {
             LoadState::Fresh
         } else {
             LoadState::Used
@@ -119,7 +120,10 @@ impl Partition {
         let sequence = step.sequence().max(LOAD_SEQUENCE);
         step.state = StateRecord {
             sequence,
-            memory_digest: load.memory_digest,
+            // It holds the settings of history, and nothing else yet.
+            memory_digest: load
+                .memory_digest
+                .wrapping_add(step.history.settings.digest()),
             edge_digest: load.edge_digest,
             memories,
             edges,
@@ -128,6 +132,7 @@ impl Partition {
             ..step.state.clone()
         };
         step.log.sequence = sequence;
+        step.restart_history();
         let record = LoadRecord {
             id,
             memories,

@@ -14,7 +14,8 @@
 //! is stored), `step` (one command on its way), `overlay` (changes the log does not have yet),
 //! `requests` (applied request ids), `view` (one state as readers see it), `graph`
 //! (the edges as arrays), `attributes` (the index of labels and properties), `select` (the memories
-//! that pass a filter), `text_index` (postings), `reembed` and `switch` (a change of model).
+//! that pass a filter), `text_index` (postings), `reembed` and `switch` (a change of model), `history`
+//! (the change feed, past states and branches).
 
 mod adjacency;
 mod apply;
@@ -27,6 +28,8 @@ mod edge_properties;
 mod expand;
 mod folding;
 mod graph;
+mod history;
+mod lazy_text;
 mod load;
 mod local;
 mod names;
@@ -67,10 +70,13 @@ pub use backup::{BackupKey, BackupRecord};
 pub use compare::Compared;
 pub use folding::{FoldPage, FoldScan, NumberedConflict};
 pub use graph::{BuiltGraph, GraphError, GraphJob, InEdge};
+pub use history::{
+    AddedEdge, ChangePage, ChangeQuery, DiffPage, DiffPlace, HistoryStatus, PlanPage,
+};
 pub use load::LoadState;
 pub(crate) use load::{loaded_memory, memory_digest};
 pub use local::{LocalChange, LocalError, ReceivedOverlay, ReplicaPosition};
-pub use open::{OpenError, PartitionOptions};
+pub use open::{OpenError, Parents, PartitionOptions};
 pub use overlay::{OverlayStats, delta_bytes};
 pub use recall::{RecallHit, RecallQuery, Recalled};
 pub use record::ConflictRecord;
@@ -89,6 +95,8 @@ pub use view::{
 
 use self::attributes::Attributes;
 use self::graph::GraphVersion;
+use self::history::{Heirs, History, Inherited, PastStates, RecentChanges};
+use self::lazy_text::LazyText;
 use self::names::Names;
 use self::overlay::Overlay;
 use self::record::{LoadRecord, PurgeRecord, StateRecord};
@@ -114,8 +122,17 @@ const EDGE_BYTES: u64 = 256;
 /// One replica's copy of one partition.
 pub struct Partition {
     id: PartitionId,
+    /// Shows a branch or a past state with what it inherits.
     storage: Arc<dyn Storage>,
-    index: PartitionIndex,
+    /// The node's store as it is.
+    store: Arc<dyn Storage>,
+    index: Arc<PartitionIndex>,
+    /// Empty unless this is a branch or a past state.
+    inherited: Inherited,
+    heirs: Heirs,
+    past_states: PastStates,
+    recent_changes: RecentChanges,
+    lazy_text: LazyText,
     /// What only the applier needs; held for the length of a command.
     applier: Mutex<Applier>,
     /// Held while overlay changes are written, so that dots become visible in their order.
@@ -162,6 +179,7 @@ struct Published {
     /// The storage as it was, while a load comes into it and once this object is retired.
     frozen: Option<Arc<dyn Reader>>,
     reembed: Arc<ReembedRecord>,
+    history: History,
     purges: PurgeRecord,
     /// The last command that took a vector out of the index.
     last_kill: Sequence,
@@ -188,6 +206,7 @@ struct Applier {
     conflicts: u64,
     purges: PurgeRecord,
     reembed: Arc<ReembedRecord>,
+    history: History,
     /// A run is being applied, or failed: this is ahead of what is written.
     is_ahead: bool,
 }
@@ -390,7 +409,9 @@ impl Partition {
     /// Tells the partition the wall time: views taken from now on hide the memories that have
     /// expired by then. It affects reads only; applying goes by the stamp of each write.
     pub fn set_time(&self, now_millis: u64) {
-        self.now_millis.store(now_millis, Ordering::Relaxed);
+        if !self.past_states.is_past() {
+            self.now_millis.store(now_millis, Ordering::Relaxed);
+        }
     }
 
     /// Memory that the attribute index takes.
@@ -416,6 +437,7 @@ impl Partition {
             state: Arc::clone(&published.state),
             log: Arc::clone(&published.log),
             overlay: published.overlay.view(),
+            history: Arc::clone(&published.history.settings),
             now_millis: self.now_millis.load(Ordering::Relaxed),
         }
     }
@@ -536,10 +558,14 @@ impl Partition {
     }
 
     /// Whether the partition was dropped, replaced by a snapshot or switched to another model since
-    /// this object was taken.
+    /// this object was taken; of a past state, also whether its history has been trimmed or purged.
     #[must_use]
     pub fn is_retired(&self) -> bool {
-        self.published.read().dropped
+        let (dropped, sequence) = {
+            let published = self.published.read();
+            (published.dropped, published.state.sequence)
+        };
+        dropped || self.past_states.is_outdated(sequence)
     }
 
     /// Adds to `batch` the deletion of everything that belongs to the partition, its overlay

@@ -10,6 +10,8 @@ use roaring::RoaringTreemap;
 
 use super::attributes::Attributes;
 use super::graph::GraphVersion;
+use super::history::{BranchStorage, History, Inheritance, PastStates, Settings};
+use super::lazy_text::LazyText;
 use super::overlay::Overlay;
 use super::record::{LoadRecord, MarkRecord, PurgeRecord, StateRecord, VectorRecord};
 use super::reembed::ReembedRecord;
@@ -17,6 +19,7 @@ use super::requests::{RequestBounds, RequestTable};
 use super::text_index::{IndexedText, TextIndex};
 use super::{Applier, Newest, Partition, Published, digest, read};
 use crate::command::OverlayDelta;
+use crate::history::{Fork, HistoryError};
 use crate::index::{
     Generation, IndexShape, PartitionIndex, RebuildError, SourceError, StoredVector, VectorId,
 };
@@ -24,7 +27,7 @@ use crate::kernel::Kernel;
 use crate::keys;
 use crate::storage::{Batch, Family, Order, Reader, Storage, StorageError};
 use crate::types::{
-    EdgeContext, MarkId, OverlayContext, PartitionId, Sequence, SlotRange, SpaceConfig,
+    EdgeContext, Hlc, MarkId, OverlayContext, PartitionId, Sequence, SlotRange, SpaceConfig,
 };
 
 /// What is chosen where the partition runs.
@@ -44,6 +47,9 @@ impl Default for PartitionOptions {
         }
     }
 }
+
+/// Finds the open partition that a branch was forked from.
+pub type Parents<'a> = &'a dyn Fn(PartitionId) -> Option<Arc<Partition>>;
 
 /// Why a partition cannot be opened.
 #[derive(Debug, thiserror::Error)]
@@ -116,44 +122,82 @@ impl Partition {
         batch: &mut Batch,
         options: PartitionOptions,
     ) -> Arc<Self> {
-        let sequence = Sequence(1);
-        // The command's meaning stands for its bytes: a function of the log all the same.
-        let command = keys::encode(&(&config, slots));
+        let parts = Parts::empty(id, first_state(config, slots), Settings::default(), options);
+        parts.written(id, batch).assemble(storage, id)
+    }
+
+    /// As [`Self::create`], for a partition that records its changes.
+    pub fn create_with_history(
+        storage: Arc<dyn Storage>,
+        id: PartitionId,
+        (config, slots): (SpaceConfig, SlotRange),
+        stamp: Hlc,
+        batch: &mut Batch,
+    ) -> Arc<Self> {
+        let state = first_state(config, slots);
+        let settings = Settings::starting(state.sequence, stamp.millis());
+        let parts = Parts::empty(id, state, settings, PartitionOptions::default());
+        parts.written(id, batch).assemble(storage, id)
+    }
+
+    /// Creates a branch of this partition, which copies nothing. Its sequence goes on from the fork.
+    /// Its records are in `batch`, which the caller writes before anything else of the branch.
+    ///
+    /// # Errors
+    /// When the fork is not pinned here, or storage cannot be read.
+    pub fn create_branch(
+        &self,
+        id: PartitionId,
+        (config, fork): (SpaceConfig, Fork),
+        stamp: Hlc,
+        batch: &mut Batch,
+    ) -> Result<Arc<Self>, HistoryError> {
+        if self.history_status().pins.get(&fork.pin) != Some(&fork.at) {
+            return Err(HistoryError::Expired);
+        }
+        let inheritance = Inheritance::of(self, fork.at)?;
+        let inherited = &inheritance.state;
         let state = StateRecord {
-            log_hash: digest::log_link(&[0; 32], sequence.0, &command),
-            config,
-            slots,
-            sequence,
-            memory_digest: 0,
-            edge_digest: 0,
-            memories: 0,
-            edges: 0,
-            folded_edges: 0,
-            next_vector: 0,
-            dropped_client: None,
+            sequence: fork.at,
+            memories: inherited.memories,
+            edges: inherited.edges,
+            // Inherited evidence is in sums.
+            folded_edges: inherited.edges,
+            next_vector: inherited.next_vector,
+            ..first_state(config, inherited.slots)
         };
-        let generation = Generation::initial();
-        let key = keys::generation(id, generation.number);
-        batch.put(Family::Metadata, key, generation.encode());
-        batch.put(Family::Metadata, keys::state(id), keys::encode(&state));
-        let parts = Parts {
-            index: PartitionIndex::with_shape(shape(&state.config, options)),
-            attributes: Attributes::default(),
-            text: TextIndex::default(),
-            requests: RequestTable::new(id, options.requests),
-            alive: RoaringTreemap::new(),
-            newest: Newest::from(&generation),
-            oldest: generation.number,
-            marks: VecDeque::new(),
-            conflicts: 0,
-            purges: PurgeRecord::default(),
-            reembed: Arc::default(),
-            loaded: None,
-            adopted: OverlayContext::default(),
-            overlay: Overlay::new(OverlayContext::default()),
-            state,
+        let settings = Settings {
+            fork: Some(fork),
+            first_vector: state.next_vector,
+            ..Settings::starting(fork.at, stamp.millis())
         };
-        parts.assemble(storage, id)
+        let storage = BranchStorage::open(&self.store, id, &settings)?;
+        let mut parts = Parts::empty(id, state, settings, PartitionOptions::default());
+        parts.heritage = Some(Heritage {
+            storage: Arc::new(storage),
+            inheritance,
+            past_states: PastStates::default(),
+        });
+        Ok(parts
+            .written(id, batch)
+            .assemble(Arc::clone(&self.store), id))
+    }
+
+    /// A past state of this partition, which has no records or vectors of its own.
+    pub(super) fn past_state(
+        &self,
+        storage: Arc<dyn Storage>,
+        inheritance: Inheritance,
+        past_states: PastStates,
+    ) -> Arc<Self> {
+        let (state, options) = (inheritance.state.clone(), PartitionOptions::default());
+        let mut parts = Parts::empty(self.id, state, Settings::default(), options);
+        parts.heritage = Some(Heritage {
+            storage,
+            inheritance,
+            past_states,
+        });
+        parts.assemble(Arc::clone(&self.store), self.id)
     }
 
     /// Opens the partition from its records. Links come from `index_snapshot` where it fits; the
@@ -179,11 +223,67 @@ impl Partition {
         index_snapshot: Option<&mut dyn Read>,
         options: PartitionOptions,
     ) -> Result<Arc<Self>, OpenError> {
-        let parts = Parts::load(&*storage.view(), id, index_snapshot, options)?;
+        Self::open_among(storage, id, index_snapshot, (options, &|_| None))
+    }
+
+    /// As [`Self::open_with`]. A branch needs its parent from `parents`, and is incomplete without it.
+    ///
+    /// # Errors
+    /// See [`OpenError`].
+    pub fn open_among(
+        storage: Arc<dyn Storage>,
+        id: PartitionId,
+        index_snapshot: Option<&mut dyn Read>,
+        (options, parents): (PartitionOptions, Parents<'_>),
+    ) -> Result<Arc<Self>, OpenError> {
+        let view = storage.view();
+        let mut parts = Parts::load(&*view, id, index_snapshot, options)?;
+        if let Some(fork) = parts.history.settings.fork {
+            let incomplete = || OpenError::Incomplete { partition: id };
+            let parent = parents(fork.parent).ok_or_else(incomplete)?;
+            let mut inheritance =
+                Inheritance::of(&parent, fork.at).map_err(|error| match error {
+                    HistoryError::Storage(error) => error.into(),
+                    _ => incomplete(),
+                })?;
+            inheritance.add_own(&*view, id)?;
+            parts.heritage = Some(Heritage {
+                storage: Arc::new(BranchStorage::open(&storage, id, &parts.history.settings)?),
+                inheritance,
+                past_states: PastStates::default(),
+            });
+        }
         let partition = parts.assemble(storage, id);
         partition.let_go()?;
         partition.sweep_unfinished_load()?;
         Ok(partition)
+    }
+}
+
+fn first_state(config: SpaceConfig, slots: SlotRange) -> StateRecord {
+    let sequence = Sequence(1);
+    // The command's meaning stands for its bytes: a function of the log all the same.
+    let command = keys::encode(&(&config, slots));
+    StateRecord {
+        log_hash: digest::log_link(&[0; 32], sequence.0, &command),
+        config,
+        slots,
+        sequence,
+        memory_digest: 0,
+        edge_digest: 0,
+        memories: 0,
+        edges: 0,
+        folded_edges: 0,
+        next_vector: 0,
+        dropped_client: None,
+    }
+}
+
+/// That of a branch begins behind the vectors that it inherits.
+fn first_generation(state: &StateRecord) -> Generation {
+    Generation {
+        first: VectorId(state.next_vector),
+        ..Generation::initial()
     }
 }
 
@@ -214,10 +314,86 @@ struct Parts {
     purges: PurgeRecord,
     reembed: Arc<ReembedRecord>,
     loaded: Option<LoadRecord>,
+    history: History,
+    heritage: Option<Heritage>,
+}
+
+/// What makes a partition a branch or a past state.
+struct Heritage {
+    storage: Arc<dyn Storage>,
+    inheritance: Inheritance,
+    past_states: PastStates,
 }
 
 impl Parts {
-    fn assemble(self, storage: Arc<dyn Storage>, id: PartitionId) -> Arc<Partition> {
+    fn empty(
+        id: PartitionId,
+        state: StateRecord,
+        settings: Settings,
+        options: PartitionOptions,
+    ) -> Self {
+        let generation = first_generation(&state);
+        Self {
+            attributes: Attributes::default(),
+            text: TextIndex::default(),
+            requests: RequestTable::new(id, options.requests),
+            alive: RoaringTreemap::new(),
+            newest: Newest::from(&generation),
+            oldest: generation.number,
+            index: PartitionIndex::beginning_with(shape(&state.config, options), generation),
+            marks: VecDeque::new(),
+            conflicts: 0,
+            purges: PurgeRecord::default(),
+            reembed: Arc::default(),
+            loaded: None,
+            adopted: OverlayContext::default(),
+            overlay: Overlay::new(OverlayContext::default()),
+            history: History {
+                settings: Arc::new(settings),
+                ..History::default()
+            },
+            heritage: None,
+            state,
+        }
+    }
+
+    /// Puts the records of a new partition into `batch`.
+    fn written(mut self, id: PartitionId, batch: &mut Batch) -> Self {
+        self.state.memory_digest = self.history.settings.digest();
+        let generation = first_generation(&self.state);
+        let key = keys::generation(id, generation.number);
+        batch.put(Family::Metadata, key, generation.encode());
+        batch.put(Family::Metadata, keys::state(id), keys::encode(&self.state));
+        self.history.write(&History::default(), id, batch);
+        self
+    }
+
+    fn assemble(self, store: Arc<dyn Storage>, id: PartitionId) -> Arc<Partition> {
+        let (storage, attributes, graph, inherited, past_states) = match self.heritage {
+            Some(Heritage {
+                storage,
+                inheritance,
+                past_states,
+            }) => {
+                let Inheritance {
+                    attributes,
+                    graph,
+                    vectors,
+                    ..
+                } = inheritance;
+                (storage, attributes, graph, vectors, past_states)
+            }
+            None => {
+                let (storage, attributes) = (Arc::clone(&store), Arc::new(self.attributes));
+                (
+                    storage,
+                    attributes,
+                    GraphVersion::default(),
+                    Vec::new(),
+                    PastStates::default(),
+                )
+            }
+        };
         let Self {
             mut requests,
             alive,
@@ -236,8 +412,9 @@ impl Parts {
             }),
             state: Arc::new(self.state),
             overlay: self.overlay,
-            graph: GraphVersion::default(),
-            attributes: Arc::new(self.attributes),
+            graph,
+            attributes,
+            history: self.history.clone(),
             conflicts,
             requests: requests.digest(),
             clients: requests.clients(),
@@ -250,7 +427,13 @@ impl Parts {
         Arc::new(Partition {
             id,
             storage,
-            index: self.index,
+            store,
+            index: Arc::new(self.index),
+            lazy_text: LazyText::new(!inherited.is_empty()),
+            inherited,
+            heirs: Default::default(),
+            past_states,
+            recent_changes: Default::default(),
             applier: Mutex::new(Applier {
                 requests,
                 alive,
@@ -259,6 +442,7 @@ impl Parts {
                 conflicts,
                 purges,
                 reembed: self.reembed,
+                history: self.history,
                 is_ahead: false,
             }),
             overlay_writer: Mutex::new(()),
@@ -326,11 +510,15 @@ impl Parts {
             IndexedText::of(record).inspect(|indexed| text.insert(hash, indexed));
         };
         // Records that the state does not count are those of an unfinished load.
-        let attributes = match state.memories {
-            0 => Attributes::default(),
+        // A branch derives its indexes from its parent's.
+        let history = History::read(reader, id)?;
+        let attributes = match (state.memories, history.settings.fork) {
+            (0, _) | (_, Some(_)) => Attributes::default(),
             _ => Attributes::read_with(reader, id, index_text)?,
         };
         Ok(Self {
+            history,
+            heritage: None,
             overlay: load_overlay(reader, id, &adopted)?,
             attributes,
             text,

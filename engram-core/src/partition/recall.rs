@@ -6,9 +6,10 @@
 //! time with the applier held off.
 
 use std::cell::RefCell;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use super::attributes::Steps;
+use super::attributes::{Attributes, Steps};
 use super::record::MemoryRecord;
 use super::view::{PartitionView, ReadError};
 use super::{Partition, Published, Selection, read};
@@ -94,21 +95,30 @@ impl Partition {
     ) -> Result<(PartitionView, Vec<(Hit, MemoryHash)>), ReadError> {
         let pin = |published: &Published| {
             let view = self.view_of(published);
-            (published.selection(&view, query.filter.cloned()), view)
+            let inherits = !self.inherited.is_empty();
+            let attributes = inherits.then(|| Arc::clone(&published.attributes));
+            (
+                published.selection(&view, query.filter.cloned()),
+                attributes,
+                view,
+            )
         };
-        let (selection, view) = pin(&self.published.read());
+        let (selection, attributes, view) = pin(&self.published.read());
         query.check(view.state.config.dimension)?;
         if query.limit == 0 {
             return Ok((view, Vec::new()));
         }
-        let hits = self.search(&view, selection.as_ref(), query)?;
-        drop(selection);
+        let hits = self.search(&view, (selection.as_ref(), attributes.as_deref()), query)?;
+        drop((selection, attributes));
         let held = self.published.read();
         let (hits, view) = if held.last_kill <= view.sequence() {
             (hits, view)
         } else {
-            let (selection, view) = pin(&held);
-            (self.search(&view, selection.as_ref(), query)?, view)
+            let (selection, attributes, view) = pin(&held);
+            (
+                self.search(&view, (selection.as_ref(), attributes.as_deref()), query)?,
+                view,
+            )
         };
         // No vector has died since the view, so each still has the owner that it had then.
         let owned = |hit: Hit| held.attributes.owner(hit.id).map(|owner| (hit, owner));
@@ -122,7 +132,7 @@ impl Partition {
     pub fn recall_within(&self, query: &RecallQuery<'_>, steps: usize) -> Option<Recalled> {
         let filter = query
             .filter
-            .filter(|_| query.exclude.is_none() && query.limit > 0)?;
+            .filter(|_| query.exclude.is_none() && query.limit > 0 && self.inherited.is_empty())?;
         let held = self.published.try_read()?;
         let config = &held.state.config;
         query.check(config.dimension).ok()?;
@@ -139,7 +149,7 @@ impl Partition {
         let view = self.view_of(&held);
         let selection = Selection::decided(view.clone(), &held, matches);
         let mut recalled = Recalled::empty(&view);
-        for hit in self.search(&view, Some(&selection), query).ok()? {
+        for hit in self.search(&view, (Some(&selection), None), query).ok()? {
             let key = keys::memory(self.id, held.attributes.owner(hit.id)?);
             let bytes = view.reader.get_cached(Family::Memories, &key)?;
             steps.spend(bytes.len())?;
@@ -148,10 +158,11 @@ impl Partition {
         Some(recalled)
     }
 
+    /// `attributes` tell a branch or a past state which of its ancestors' vectors it has.
     fn search(
         &self,
         view: &PartitionView,
-        selection: Option<&Selection>,
+        (selection, attributes): (Option<&Selection>, Option<&Attributes>),
         query: &RecallQuery<'_>,
     ) -> Result<Vec<Hit>, ReadError> {
         let effort = if query.effort == 0 {
@@ -173,7 +184,8 @@ impl Partition {
             // What lives in the index now and was there at the view lived at the view.
             let there = id.0 < view.state.next_vector && Some(id) != excluded;
             let passes = |selection: &Selection| selection.has_vector(id).map_err(fail) == Ok(true);
-            there && selection.is_none_or(passes)
+            let has = || attributes.is_none_or(|it| it.row_of_vector(id).is_some());
+            there && selection.map_or_else(has, passes)
         };
         let stored = |id| match read::vector(&*view.reader, view.partition, id) {
             Ok(vector) => vector.map(|vector| vector.components),
@@ -189,13 +201,17 @@ impl Partition {
             accept: &accept,
             stored: &stored,
         };
-        let hits = match selection {
+        // Few of a branch's candidates are in its own index.
+        let mut hits = match selection.filter(|_| self.inherited.is_empty()) {
             Some(selection) => {
                 let (count, mut candidates) = selection.candidates()?;
                 self.index.search_among(ask, count, &mut candidates)
             }
             None => (self.index).search_stored(ask.query, ask.limit, effort, &accept, &stored),
         };
+        for layer in &self.inherited {
+            layer.search(ask, (selection, view.state.config.metric), &mut hits)?;
+        }
         failed
             .into_inner()
             .map_or(Ok(hits), |error| Err(error.into()))

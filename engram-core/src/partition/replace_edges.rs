@@ -80,14 +80,19 @@ impl Step<'_> {
 
     pub fn detach(&mut self, detach: &Detach) -> Result<OpOutcome, StorageError> {
         let mut found = self.live_in_edges(&detach.targets, EDGES_PER_DETACH_MAX + 1)?;
-        let complete = found.len() <= EDGES_PER_DETACH_MAX;
+        let mut complete = found.len() <= EDGES_PER_DETACH_MAX;
         found.truncate(EDGES_PER_DETACH_MAX);
         for key in &found {
             self.clear_edge(key)?;
         }
-        // Earlier entries of this log hold the target's id and the edges' properties.
-        if detach.purge && (!found.is_empty() || detach.targets.is_empty()) {
-            self.purge();
+        if detach.purge {
+            let (erased, is_all) =
+                self.erase_in_edges(&detach.targets, &found, EDGES_PER_DETACH_MAX)?;
+            complete &= is_all;
+            // Earlier entries of this log hold the target's id and the edges' properties.
+            if found.len() + erased > 0 || detach.targets.is_empty() {
+                self.purge();
+            }
         }
         let removed = found.len() as u64;
         Ok(OpOutcome::Detached { removed, complete })
@@ -133,7 +138,7 @@ impl Step<'_> {
         Ok(record.is_some_and(|record| has_evidence(&record.state)))
     }
 
-    fn clear_edge(&mut self, key: &EdgeKey) -> Result<(), StorageError> {
+    pub fn clear_edge(&mut self, key: &EdgeKey) -> Result<(), StorageError> {
         self.load_edge(key)?;
         self.change_found(key, |state| state.clear());
         self.change_properties(key, |properties| *properties = Properties::default())

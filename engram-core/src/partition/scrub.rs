@@ -1,5 +1,6 @@
 //! Verification: digests noted at marks, and digests added up again from the disk.
 
+use super::history::Settings;
 use super::record::{MarkRecord, MemoryRecord};
 use super::view::{PartitionView, ReadError};
 use super::{Partition, digest, read};
@@ -86,9 +87,18 @@ impl PartitionView {
     fn memory_digest(&self) -> Result<u128, StorageError> {
         let range = keys::partition_records(self.partition);
         let mut sum = self.reembed_digest()?;
+        sum = sum.wrapping_add(Settings::read(&*self.reader, self.partition)?.digest());
+        let history = keys::history::all(self.partition);
+        for entry in read::range(&*self.reader, Family::Edges, &history) {
+            let (key, value) = entry?;
+            sum = sum.wrapping_add(digest::of_record(&key, &value, &[]));
+        }
         for entry in read::range(&*self.reader, Family::Memories, &range) {
             let (key, value) = entry?;
             let record = MemoryRecord::decode(&value)?;
+            if self.history.inherits(record.memory.version) {
+                continue;
+            }
             let mut embedding = Vec::new();
             if let Some(id) = record.vector {
                 let vector = read::vector(&*self.reader, self.partition, id)?;
@@ -109,11 +119,16 @@ impl PartitionView {
             sum = sum.wrapping_add(edges::digest(&key, &record.state));
         }
         let removals = keys::all_source_removals(self.partition);
-        for range in [removals, keys::all_edge_properties(self.partition)] {
-            for entry in read::range(&*self.reader, Family::Edges, &range) {
-                let (key, value) = entry?;
-                sum = sum.wrapping_add(digest::of_record(&key, &value, &[]));
-            }
+        for entry in read::range(&*self.reader, Family::Edges, &removals) {
+            let (key, value) = entry?;
+            sum = sum.wrapping_add(digest::of_record(&key, &value, &[]));
+        }
+        let properties = keys::all_edge_properties(self.partition);
+        for entry in read::range(&*self.reader, Family::Edges, &properties) {
+            let (key, value) = entry?;
+            let record =
+                keys::decode(&value).map_err(|error| error.at("the properties of an edge"))?;
+            sum = sum.wrapping_add(super::edge_properties::digest_of(&key, &record));
         }
         Ok(sum)
     }

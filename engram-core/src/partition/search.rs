@@ -23,15 +23,20 @@ impl Partition {
     #[must_use]
     pub fn keyword_statistics(&self, terms: &[Term]) -> Statistics {
         let published = self.published.read();
-        self.text.read().statistics(terms, published.state.memories)
+        self.text
+            .read()
+            .statistics(terms, published.attributes.len() as u64)
     }
 
     /// As [`Self::keyword_statistics`], unless it would wait for a write. An async task may call it.
     #[must_use]
     pub fn try_keyword_statistics(&self, terms: &[Term]) -> Option<Statistics> {
         let published = self.published.try_read()?;
-        let index = self.text.try_read()?;
-        Some(index.statistics(terms, published.state.memories))
+        let index = self
+            .text
+            .try_read()
+            .filter(|_| !self.lazy_text.is_missing())?;
+        Some(index.statistics(terms, published.attributes.len() as u64))
     }
 
     /// The memories with the best BM25 scores, best first.
@@ -148,7 +153,7 @@ impl Partition {
     /// Whether a memory is not in the keyword index.
     #[must_use]
     pub fn has_unindexed(&self) -> bool {
-        self.keyword_statistics(&[]).pending > 0
+        self.inherited.is_empty() && self.keyword_statistics(&[]).pending > 0
     }
 
     /// The first memories behind `after` that are not in the keyword index, in the order of their

@@ -11,7 +11,7 @@ use crate::filter::{EdgeTest, Filter};
 use crate::index::VectorId;
 use crate::limits::LIST_LIMIT_MAX;
 use crate::storage::StorageError;
-use crate::types::{EdgeKey, Memory, MemoryHash, MemoryId, Relation};
+use crate::types::{EdgeKey, Memory, MemoryHash, MemoryId, Relation, Sequence};
 
 /// A listing sorts the matches when fewer than one memory in so many passes; otherwise it goes
 /// through all memories in order.
@@ -43,6 +43,7 @@ pub struct Listed {
     pub memories: Vec<FoundMemory>,
     /// Further memories pass.
     pub has_more: bool,
+    pub sequence: Sequence,
 }
 
 impl Partition {
@@ -182,6 +183,7 @@ impl Selection {
         let mut listed = Listed {
             memories: Vec::new(),
             has_more: false,
+            sequence: self.view.sequence(),
         };
         let mut bytes = 0;
         for row in self.in_order(after)? {
@@ -192,8 +194,9 @@ impl Selection {
                 listed.has_more = true;
                 break;
             }
+            // Only a purge takes a record from under the index of a branch or a past state.
             let Some(record) = self.view.record(self.attributes.hash(row))? else {
-                unreachable!("the attribute index holds a memory that its view does not");
+                continue;
             };
             bytes += record.encode().len();
             let found = self.view.found(record, with_embedding)?;

@@ -8,7 +8,7 @@
 use std::io::{self, Read, Write};
 use std::sync::Arc;
 
-use super::open::{OpenError, PartitionOptions};
+use super::open::{OpenError, Parents, PartitionOptions};
 use super::requests::TableCheck;
 use super::snapshot_check::contradiction;
 use super::stream::{
@@ -88,12 +88,21 @@ fn ranges(id: PartitionId) -> Vec<(Family, KeyRange)> {
         (Family::Metadata, KeyRange::of_prefix(keys::loaded(id))),
         (Family::Metadata, KeyRange::of_prefix(keys::reembed(id))),
         (Family::Metadata, keys::all_staged(id)),
+        (
+            Family::Metadata,
+            KeyRange::of_prefix(keys::history::settings(id)),
+        ),
+        (
+            Family::Metadata,
+            KeyRange::of_prefix(keys::history::totals(id)),
+        ),
         (Family::Memories, records.clone()),
         (Family::Vectors, records),
         (Family::Edges, keys::all_edges(id)),
         (Family::Edges, keys::all_reverse_edges(id)),
         (Family::Edges, keys::all_source_removals(id)),
         (Family::Edges, keys::all_edge_properties(id)),
+        (Family::Edges, keys::history::all(id)),
     ]
 }
 
@@ -105,10 +114,13 @@ impl Partition {
     pub fn snapshot(&self) -> Result<PartitionSnapshot, SnapshotError> {
         let mut index = Vec::new();
         self.index.save(&mut index)?;
-        Ok(PartitionSnapshot {
-            view: self.view(),
-            index,
-        })
+        let published = self.published.read();
+        let mut view = self.view_of(&published);
+        if !self.inherited.is_empty() {
+            // A branch sends its own records; its parent travels in the same stream.
+            view.reader = self.store.view();
+        }
+        Ok(PartitionSnapshot { view, index })
     }
 
     /// Replaces the log-derived state of the partition by a snapshot, and writes `batch` with its
@@ -139,6 +151,21 @@ impl Partition {
         batch: Batch,
         options: PartitionOptions,
     ) -> Result<Arc<Self>, InstallError> {
+        Self::install_among(storage, id, source, batch, (options, &|_| None))
+    }
+
+    /// As [`Self::install_with`]. If the snapshot is of a branch, `parents` has its parent, which
+    /// is installed first.
+    ///
+    /// # Errors
+    /// See [`InstallError`].
+    pub fn install_among(
+        storage: Arc<dyn Storage>,
+        id: PartitionId,
+        source: &mut dyn Read,
+        batch: Batch,
+        (options, parents): (PartitionOptions, Parents<'_>),
+    ) -> Result<Arc<Self>, InstallError> {
         let mut chunks = ChunkReader::start(source)?;
         check_header(&mut chunks, id)?;
         clear(&*storage, id)?;
@@ -146,7 +173,8 @@ impl Partition {
         let mut last = batch;
         last.delete(Family::Metadata, keys::installing(id));
         storage.write(last, Durability::Sync)?;
-        let partition = Self::open_with(storage, id, Some(&mut index.as_slice()), options)?;
+        let partition =
+            Self::open_among(storage, id, Some(&mut index.as_slice()), (options, parents))?;
         partition.drop_adopted_overlay()?;
         Ok(partition)
     }

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::attributes::{Indexed, MemoryChange};
-use super::digest;
+use super::history::{History, Recording};
 use super::load::Loading;
 use super::record::{
     ConflictRecord, MemoryRecord, PurgeRecord, SourceRemovals, StateRecord, VectorRecord,
@@ -14,6 +14,7 @@ use super::record::{
 use super::reembed::ReembedRecord;
 use super::text_index::{IndexedText, TextChange};
 use super::touched::Touched;
+use super::{Applier, digest};
 use crate::edges::{EdgeRecord, Properties};
 use crate::index::VectorId;
 use crate::keys;
@@ -30,12 +31,16 @@ pub struct Step<'a> {
     pub log: EdgeContext,
     pub batch: Batch,
     /// Boxed: most commands have one, and the map takes room for eleven.
-    memories: BTreeMap<MemoryHash, Box<Touched<MemoryRecord>>>,
+    pub memories: BTreeMap<MemoryHash, Box<Touched<MemoryRecord>>>,
     pub edges: BTreeMap<EdgeKey, Touched<EdgeRecord>>,
     pub edge_properties: BTreeMap<EdgeKey, Touched<Properties>>,
     pub removals: BTreeMap<MemoryHash, Touched<SourceRemovals>>,
     pub inserted: Vec<(VectorId, VectorRecord)>,
     pub killed: Vec<VectorId>,
+    /// A branch has replaced or removed a vector of its parent.
+    pub hides_inherited: bool,
+    pub history: History,
+    pub recording: Recording,
     /// Every change of a memory, in order, for the attribute index.
     pub changes: Vec<MemoryChange>,
     /// The same for the text index.
@@ -62,12 +67,12 @@ pub struct Step<'a> {
 
 impl<'a> Step<'a> {
     /// The next command over `state`, which is what `reader` holds.
-    pub fn new(
+    pub(super) fn new(
         partition: PartitionId,
         reader: &'a dyn Reader,
         state: &StateRecord,
         covered: &EdgeContext,
-        reembed: Arc<ReembedRecord>,
+        applier: &Applier,
     ) -> Self {
         let state = StateRecord {
             sequence: state.sequence.next(),
@@ -92,7 +97,10 @@ impl<'a> Step<'a> {
             changes: Vec::new(),
             text_changes: Vec::new(),
             purges: PurgeRecord::default(),
-            reembed,
+            reembed: Arc::clone(&applier.reembed),
+            hides_inherited: false,
+            history: applier.history.clone(),
+            recording: Recording::default(),
             renews: false,
             adopting: Vec::new(),
             graph_touched: Vec::new(),
@@ -133,6 +141,9 @@ impl<'a> Step<'a> {
             return Ok(Touched::absent());
         };
         let record = MemoryRecord::decode(&bytes)?;
+        if self.history.settings.inherits(record.memory.version) {
+            return Ok(Touched::found(record, 0, true));
+        }
         let embedding = match record.vector {
             Some(id) => self.components(id)?,
             None => Vec::new(),
@@ -199,7 +210,29 @@ impl<'a> Step<'a> {
     }
 
     pub fn kill_vector(&mut self, id: VectorId) {
-        self.killed.push(id);
+        match id.0 < self.history.settings.first_vector {
+            true => self.hides_inherited = true,
+            false => self.killed.push(id),
+        }
+    }
+
+    /// Gives each record that a branch writes a vector of its own, so that no purge in the parent can
+    /// take it away. To be called once, after the command's operations.
+    pub fn copy_inherited_vectors(&mut self) -> Result<(), StorageError> {
+        let first = self.history.settings.first_vector;
+        let changed = self
+            .memories
+            .iter()
+            .filter(|(_, it)| first > 0 && it.is_changed());
+        let records = changed.filter_map(|(hash, touched)| Some((*hash, touched.now()?.clone())));
+        for (hash, mut record) in Vec::from_iter(records) {
+            if let Some(id) = record.vector.filter(|id| id.0 < first) {
+                self.kill_vector(id);
+                record.vector = Some(self.insert_vector(hash, self.components(id)?));
+                self.set_memory(hash, Some(record));
+            }
+        }
+        Ok(())
     }
 
     /// Notes that what this command forgets is to leave the index, too.

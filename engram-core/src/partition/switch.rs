@@ -32,6 +32,8 @@ impl Partition {
             staging: None,
             has_switched: true,
         });
+        step.restart_history();
+        step.history.write(&applier.history, self.id, batch);
         let (sequence, state) = (step.sequence(), &mut step.state);
         state.config.dimension = command.dimension;
         state.config.embedding_model.clone_from(&command.model);

@@ -109,8 +109,9 @@ impl TextIndex {
     }
 
     fn remove(&mut self, hash: MemoryHash, text: &MemoryText) {
+        // A branch lacks what its parent's backfill has indexed since.
         let Some((document, _)) = self.numbers.remove(&hash) else {
-            unreachable!("the text index lacks a memory that has terms");
+            return;
         };
         for (term, _) in text.terms.iter() {
             let Some(postings) = self.postings.get_mut(&term) else {

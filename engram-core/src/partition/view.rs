@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::Partition;
+use super::history::Settings;
 use super::overlay::OverlayView;
 use super::read;
 use super::record::{MemoryRecord, SourceRemovals, StateRecord};
@@ -46,6 +47,7 @@ pub struct PartitionView {
     /// What the log covers: its sequence and the overlay dots that it has adopted.
     pub(super) log: Arc<EdgeContext>,
     pub(super) overlay: OverlayView,
+    pub(super) history: Arc<Settings>,
     /// Memories that have expired by this time are hidden.
     pub(super) now_millis: u64,
 }

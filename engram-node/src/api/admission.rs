@@ -10,6 +10,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tonic::{Request, Response, Status};
 
 use super::failure::Failure;
+use super::history::{HistoryFailure, POINT_SEPARATOR};
 use super::input::Requester;
 use super::token::Freshness;
 use super::{REQUESTS_IN_FLIGHT_MAX, Services, WAIT_DEFAULT, WAIT_MAX, status};
@@ -116,6 +117,9 @@ impl Services {
         if let Some(space) = self.router().map().space(name) {
             return Ok(space.clone());
         }
+        if name.contains(POINT_SEPARATOR) {
+            return Err(HistoryFailure::PastIsReadOnly(name.to_owned()).into());
+        }
         let seams = self.router().seams();
         let mut map = self.router().watch_map();
         let wait = deadline.left(seams).min(SPACE_WAIT);
@@ -130,7 +134,7 @@ impl Services {
         })
     }
 
-    /// As [`Self::space`], for a read. A session that has seen a partition which this node's map does
+    /// As [`Self::space`], for a read, which may name a point in the past. A session that has seen a partition which this node's map does
     /// not know yet is not shown what that map has under the name: it may have been dropped since.
     ///
     /// # Errors
@@ -149,7 +153,10 @@ impl Services {
             let cause = "the partition is not in this node's cluster map yet".into();
             return Err(Failure::Read(ReadError::Behind { partition, cause }));
         }
-        self.space(name, deadline).await
+        match name.contains(POINT_SEPARATOR) {
+            true => Box::pin(self.revision(name, deadline)).await,
+            false => self.space(name, deadline).await,
+        }
     }
 
     /// Waits until this node's map is as wanted; false when the deadline came first.

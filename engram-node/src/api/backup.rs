@@ -62,7 +62,9 @@ impl Services {
         if !request.known.len().is_multiple_of(32) {
             return Err(InputError::Missing("part of the hash of a known chunk").into());
         }
-        let space = self.space(&request.space, deadline).await?;
+        let space = self
+            .space_for(&request.space, &Freshness::Linearizable, deadline)
+            .await?;
         let id = PartitionId(request.partition);
         let place = space.partitions.iter().find(|place| place.id == id);
         let place = *place.ok_or(InputError::Missing(
@@ -219,6 +221,7 @@ impl Walk {
 fn page_query(view: &View, close: bool) -> ReadQuery {
     let (view, after) = (view.handle, view.after.clone());
     ReadQuery {
+        as_of: None,
         model: None,
         query: Some(Query::BackUpPage(BackUpPageQuery { view, after, close })),
     }

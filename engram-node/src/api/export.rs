@@ -26,7 +26,9 @@ impl Services {
         with_dangling_edges: bool,
         deadline: Deadline,
     ) -> Result<Answers<v1::ExportBatch>, Failure> {
-        let space = self.space(&request.space, deadline).await?;
+        let space = self
+            .space_for(&request.space, &Freshness::Linearizable, deadline)
+            .await?;
         let flags = request_flags(&request, with_dangling_edges);
         let first = Some((0, bytes::Bytes::new()));
         let (services, space) = (self.clone(), std::sync::Arc::new(space));

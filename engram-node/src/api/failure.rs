@@ -53,6 +53,8 @@ pub enum Failure {
     )]
     SwitchTooLarge { bytes: u64 },
     #[error(transparent)]
+    History(#[from] super::history::HistoryFailure),
+    #[error(transparent)]
     Embedder(#[from] EmbedError),
     #[error(transparent)]
     Write(#[from] WriteError),

@@ -1,5 +1,7 @@
 //! Forget: removes one memory, its out-edges and, on request, the associations that point to it.
 
+use std::collections::BTreeSet;
+
 use engram_core::command::{Expected, Forget, Op, OpOutcome, Rejection};
 use engram_core::planted;
 use engram_core::types::MemoryHash;
@@ -35,7 +37,7 @@ impl Services {
     }
 
     /// The memory goes first, so that a compare-and-set that fails changes nothing.
-    async fn forget_one(
+    pub(super) async fn forget_one(
         &self,
         request: v1::ForgetRequest,
         detach: bool,
@@ -69,6 +71,14 @@ impl Services {
             ))
             .await?;
         }
+        let mut branches = BTreeSet::new();
+        if purge && forget.expected == Expected::Anything {
+            Box::pin(self.purge_in_branches(&reading, &request.id, &mut branches)).await?;
+        }
+        let former_names = match purge {
+            true => Box::pin(self.former_names(&reading, &[forget.id.hash()])).await?,
+            false => Vec::new(),
+        };
         let op = Op::Forget(forget.clone());
         let written = self.write_one(&space, requester, op, deadline).await;
         let (existed, token) = match (written, &detaching) {
@@ -84,6 +94,17 @@ impl Services {
             let rest = self.forget_derived(&reading, &forget, (&targets, detach), &mut positions);
             Box::pin(rest).await.map_err(|cause| Failure::Incomplete {
                 what: "the memory was forgotten, but not all of its chunks and names",
+                cause: cause.to_string(),
+            })?;
+        }
+        if purge {
+            let rest = async {
+                self.purge_in_branches(&reading, &request.id, &mut branches)
+                    .await?;
+                self.purge_absent(&reading, &former_names).await
+            };
+            Box::pin(rest).await.map_err(|cause| Failure::Incomplete {
+                what: "the memory was purged, but not from all branches and all of history",
                 cause: cause.to_string(),
             })?;
         }

@@ -86,6 +86,9 @@ impl Services {
             limit: LIST_LIMIT_MAX,
             with_embedding: false,
         };
+        if request.purge && !Box::pin(self.purge_matches_in_branches(reading, request)).await? {
+            return Ok(false);
+        }
         while !last_start.has_passed(seams) {
             let page = self.page(reading, &query, &mut progress.positions).await?;
             let hash = |memory: &v1::Memory| input::memory_id("id", &memory.id).map(|id| id.hash());
@@ -100,6 +103,8 @@ impl Services {
                     &mut progress.positions,
                 ))
                 .await?;
+                let ids = Vec::from_iter(page.memories.iter().map(|memory| memory.id.clone()));
+                Box::pin(self.prepare_purge(reading, &ids)).await?;
             }
             if request.detach && !page.memories.is_empty() {
                 self.detach_listed(reading, request, &hashes, progress)
@@ -116,6 +121,9 @@ impl Services {
             .await?;
             query.after = page.next;
             if page.next.is_none() && !std::mem::take(&mut progress.missed) {
+                if request.purge {
+                    Box::pin(self.purge_former(reading, &request.filter)).await?;
+                }
                 if request.purge && reading.space.text.is_some() {
                     // Chunks and names that were removed earlier may have been on any partition.
                     self.detach_listed(reading, request, &[], progress).await?;

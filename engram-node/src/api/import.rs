@@ -427,6 +427,8 @@ mod tests {
             replicas: 1,
             partitions: partitions.collect(),
             local_fallback: Default::default(),
+            history: None,
+            as_of: None,
             text: None,
         }
     }

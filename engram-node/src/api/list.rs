@@ -3,8 +3,9 @@
 //! Pages follow the hashes of the ids across all partitions, and a page token is the last hash. So
 //! a token does not depend on the layout, on a replica, or on what was written since.
 
+use engram_core::history::Cursor;
 use engram_core::limits::LIST_LIMIT_MAX;
-use engram_core::types::{MemoryHash, MemoryId};
+use engram_core::types::{MemoryHash, MemoryId, PartitionId, Sequence};
 use engram_proto::peer::read_query::Query;
 use engram_proto::peer::served::Answer;
 use engram_proto::peer::{ListAnswer, ListQuery};
@@ -37,6 +38,8 @@ pub(super) struct Page {
     pub memories: Vec<v1::Memory>,
     /// Where the next page begins; `None` after the last.
     pub next: Option<MemoryHash>,
+    /// The state of each partition that was listed.
+    pub sequences: Vec<(PartitionId, Sequence)>,
 }
 
 impl Services {
@@ -66,7 +69,15 @@ impl Services {
         };
         let mut positions = Positions::default();
         let page = self.page(&reading, &query, &mut positions).await?;
+        let cursor = match &space.as_of {
+            Some(point) => point.cursor.clone(),
+            None => Cursor::new(self.router().seams().clock.wall_millis(), page.sequences),
+        };
         Ok(v1::ListResponse {
+            cursor: space
+                .history
+                .map(|_| cursor.to_string())
+                .unwrap_or_default(),
             memories: page.memories,
             next_page_token: page.next.map(token_of).unwrap_or_default(),
             token: Some(positions.token()),
@@ -90,16 +101,20 @@ impl Services {
             bytes_max: bytes_max as u32,
             with_embedding: query.with_embedding,
         });
-        let mut parts = Vec::new();
+        let (mut parts, mut sequences) = (Vec::new(), Vec::new());
         for (partition, read) in self.ask_all(reading, &asked).await {
             let read = read?;
             positions.note(partition, &read.position);
             let Answer::List(answer) = read.answer else {
                 return Err(unfit("a listing"));
             };
+            sequences.push((partition, Sequence(answer.sequence)));
             parts.push(answer);
         }
-        merged(parts, query.limit)
+        Ok(Page {
+            sequences,
+            ..merged(parts, query.limit)?
+        })
     }
 }
 
@@ -162,12 +177,14 @@ mod tests {
                 ..Default::default()
             })),
             has_more,
+            sequence: 0,
         };
         let page =
             |has_more, limit| merged(vec![part(&[0, 4], false), part(&[1, 2], has_more)], limit);
         let expected = |places, next: Option<usize>| Page {
             memories: part(places, false).memories,
             next: next.map(|place| ids[place].hash()),
+            sequences: Vec::new(),
         };
         assert_eq!(page(true, 9), Ok(expected(&[0, 1, 2], Some(2))));
         assert_eq!(page(false, 2), Ok(expected(&[0, 1], Some(1))));

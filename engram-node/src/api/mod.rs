@@ -23,6 +23,7 @@ pub(crate) mod failure;
 mod forget;
 mod forget_where;
 mod get;
+mod history;
 mod import;
 mod index_keywords;
 mod input;
@@ -111,6 +112,7 @@ struct Inner {
     requests: Arc<Semaphore>,
     own: admission::OwnRequests,
     loads: Semaphore,
+    watches: Arc<Semaphore>,
     room: Arc<load::Room>,
     staging: Staging,
     /// What bulk transfers to other nodes keep to.
@@ -196,6 +198,7 @@ impl Services {
                 requests: Arc::new(Semaphore::new(REQUESTS_IN_FLIGHT_MAX)),
                 own: admission::OwnRequests::default(),
                 loads: Semaphore::new(load::LOADS_MAX),
+                watches: Arc::new(Semaphore::new(history::WATCHES_MAX)),
                 room,
                 staging,
                 pace,
@@ -240,7 +243,7 @@ impl Services {
     }
 
     /// Starts what runs beside the calls: the exchange, adoption and folding of edge changes, the
-    /// expiry sweep, the keyword backfill, and changes of model.
+    /// expiry sweep, the keyword backfill, changes of model, and the upkeep of history.
     pub fn start(&self) {
         let Inner {
             overlay,
@@ -255,5 +258,7 @@ impl Services {
         self.router().seams().spawn("keyword-backfill", backfill);
         let reembeds = self.clone().drive_reembeds();
         self.router().seams().spawn("reembeds", reembeds);
+        let upkeep = self.clone().keep_histories();
+        self.router().seams().spawn("history", upkeep);
     }
 }

@@ -83,6 +83,7 @@ impl Services {
         let written = clock.monotonic();
         probe.write_micros = written.saturating_sub(begun).as_micros() as u64;
         let query = ReadQuery {
+            as_of: None,
             model: None,
             query: Some(Query::Status(StatusQuery {})),
         };

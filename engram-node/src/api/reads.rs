@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use engram_core::types::PartitionId;
 use engram_proto::peer::read_query::Query;
 use engram_proto::peer::served::Answer;
-use engram_proto::peer::{ExistsQuery, Question, ReadQuery, text_query};
+use engram_proto::peer::{AsOf, ExistsQuery, Question, ReadQuery, text_query};
 use futures::future::{join_all, try_join_all};
 
 use super::Services;
@@ -30,7 +30,7 @@ impl Services {
         place: PartitionRecord,
         query: Query,
     ) -> Result<(PartitionId, Read), Failure> {
-        let query = read_query(reading.space, query);
+        let query = read_query(reading.space, place.id, query);
         let at = reading.freshness.at(place.id);
         let read = self
             .router()
@@ -60,7 +60,7 @@ impl Services {
                 // It has seen enough; one that has begun anew since has not.
                 let (at, local) = (ReadAt::Session(seen.clone()), router.local());
                 let wait = reading.deadline.left(router.seams());
-                let query = read_query(reading.space, query.clone());
+                let query = read_query(reading.space, place.id, query.clone());
                 if let Ok(read) = router.read_at(local, place.id, &query, &at, wait).await {
                     return (place.id, Ok(read));
                 }
@@ -108,7 +108,7 @@ impl Services {
 
 /// A query that brings or fetches vectors names their model, since a partition may have switched to
 /// another one than this node's map shows, or not yet.
-fn read_query(space: &SpaceRecord, query: Query) -> ReadQuery {
+fn read_query(space: &SpaceRecord, partition: PartitionId, query: Query) -> ReadQuery {
     let has_vector =
         |question: &Option<Question>| question.as_ref().is_some_and(|it| !it.vector.is_empty());
     let uses_vectors = match &query {
@@ -125,6 +125,11 @@ fn read_query(space: &SpaceRecord, query: Query) -> ReadQuery {
     ReadQuery {
         model: uses_vectors.then(|| space.config.embedding_model.clone()),
         query: Some(query),
+        as_of: space.as_of.as_ref().map(|point| AsOf {
+            sequence: point.cursor.sequence(partition).0,
+            millis: point.cursor.millis,
+            pin: point.pin,
+        }),
     }
 }
 

@@ -14,6 +14,7 @@ use futures::future::{join, join_all};
 use super::ControlFailure;
 use super::Services;
 use super::failure::{Failure, InputError};
+use super::history::{retention_in, retention_to_api};
 use super::survey::status_query;
 use crate::control::{
     ControlCommand, ControlOutcome, ControlRefusal, LocalFallback, NewSpace, SpaceRecord,
@@ -58,6 +59,7 @@ impl Services {
         if map.release >= Release::SECOND {
             config.index = config.index.with_algorithm_for(config.metric);
         }
+        let retention = self.retention_of(request.history_millis)?;
         let liveness = self.hosts();
         let partitions = request.partitions.max(1);
         let replicas = match request.replicas {
@@ -80,7 +82,7 @@ impl Services {
             local_fallback: local_fallback_of(&request)?,
         };
         let (id, existed) = self
-            .create_when_free(&wanted, text.clone(), deadline)
+            .create_when_free(&wanted, (text.clone(), retention), deadline)
             .await?;
         if existed && !request.if_not_exists {
             return Err(exists(&request.name));
@@ -105,8 +107,9 @@ impl Services {
             .map()
             .spaces
             .get(&id)
-            .map(|it| it.text.clone());
-        Ok(api_space(&config, shape, known.unwrap_or(text).as_ref()))
+            .map(|it| (it.text.clone(), retention_in(it)));
+        let (text, retention) = known.unwrap_or((text, retention));
+        Ok(api_space(&config, shape, text.as_ref(), retention))
     }
 
     /// Gives `config` the dimension and the model of the embedder that the request names.
@@ -153,13 +156,16 @@ impl Services {
     async fn create_when_free(
         &self,
         wanted: &NewSpace,
-        text: Option<TextSettings>,
+        (text, retention): (Option<TextSettings>, Option<u64>),
         deadline: Deadline,
     ) -> Result<(SpaceId, bool), Failure> {
         let name = wanted.config.name.as_str();
-        let command = match text {
-            Some(text) => ControlCommand::CreateTextSpace(wanted.clone(), text),
-            None => ControlCommand::CreateSpace(wanted.clone()),
+        let command = match (text, retention) {
+            (text, Some(millis)) => {
+                ControlCommand::CreateSpaceWithHistory(wanted.clone(), text, millis)
+            }
+            (Some(text), None) => ControlCommand::CreateTextSpace(wanted.clone(), text),
+            (None, None) => ControlCommand::CreateSpace(wanted.clone()),
         };
         loop {
             let wait = deadline.left(self.router().seams());
@@ -191,7 +197,7 @@ impl Services {
 
     /// Gives the partitions time to get their primaries, so that the first write finds them. It is
     /// a courtesy: writes wait by themselves.
-    async fn wait_ready(&self, space: &SpaceRecord, deadline: Deadline) {
+    pub(super) async fn wait_ready(&self, space: &SpaceRecord, deadline: Deadline) {
         let ready = self.router().deadline(self.ready_wait(deadline));
         let query = status_query();
         let places = space.partitions.iter();
@@ -204,8 +210,9 @@ impl Services {
 
     pub(crate) fn list_spaces(&self) -> v1::ListSpacesResponse {
         let map = self.router().map();
+        let spaces = map.spaces.values().filter(|it| it.parent().is_none());
         v1::ListSpacesResponse {
-            spaces: map.spaces.values().map(api_space_of).collect(),
+            spaces: spaces.map(api_space_of).collect(),
         }
     }
 
@@ -388,15 +395,22 @@ fn config_of(request: &v1::CreateSpaceRequest, seed: u64) -> Result<SpaceConfig,
 /// A space as the API shows it.
 pub fn api_space_of(space: &SpaceRecord) -> v1::Space {
     let shape = (space.partitions.len(), space.replicas, space.local_fallback);
-    api_space(&space.config, shape, space.text.as_ref())
+    api_space(
+        &space.config,
+        shape,
+        space.text.as_ref(),
+        retention_in(space),
+    )
 }
 
 fn api_space(
     config: &SpaceConfig,
     (partitions, replicas, local_fallback): (usize, u32, LocalFallback),
     text: Option<&TextSettings>,
+    retention: Option<u64>,
 ) -> v1::Space {
     v1::Space {
+        history_millis: retention_to_api(retention),
         id: config.space.0,
         embedder: text
             .and_then(|text| text.embedder.clone())

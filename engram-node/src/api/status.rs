@@ -12,9 +12,10 @@ use prost::Message as _;
 use tonic::{Code, Status};
 
 use super::failure::{Failure, InputError, SpreadFailure};
+use super::history::HistoryFailure;
 use crate::control::{ClusterMap, ControlRefusal};
 use crate::embedding::EmbedErrorKind;
-use crate::routing::{LocalWriteError, ReadError, WriteError};
+use crate::routing::{HISTORY_EXPIRED, HISTORY_OFF, LocalWriteError, ReadError, WriteError};
 
 /// What a client is told besides the text.
 struct Verdict {
@@ -165,6 +166,7 @@ fn judge(failure: &Failure) -> Verdict {
             "MODEL_CHANGING",
             "try again after a pause",
         ),
+        Failure::History(error) => judge_history(error),
         Failure::Embedder(error) => judge_embedder(error.kind),
         Failure::Write(error) => judge_write(error),
         Failure::NowhereAccepted { majority, local } => {
@@ -297,6 +299,49 @@ fn judge_input(input: &InputError) -> Verdict {
     }
 }
 
+fn judge_history(failure: &HistoryFailure) -> Verdict {
+    match failure {
+        HistoryFailure::Off => refused(
+            Code::FailedPrecondition,
+            "NO_HISTORY",
+            "engram space alter SPACE --history 24h",
+        ),
+        HistoryFailure::Expired => refused(
+            Code::OutOfRange,
+            "CURSOR_EXPIRED",
+            "engram space describe SPACE shows what is kept; to watch, list the space and start from its cursor",
+        ),
+        HistoryFailure::UnknownTag { .. } => {
+            refused(Code::NotFound, "UNKNOWN_TAG", "engram tag list SPACE")
+        }
+        HistoryFailure::PastIsReadOnly(_) => refused(
+            Code::InvalidArgument,
+            "READ_ONLY_REVISION",
+            "to write from that point, create a branch at it",
+        ),
+        HistoryFailure::Invalid(_) => refused(
+            Code::InvalidArgument,
+            "INVALID_REVISION",
+            "see docs/history.md",
+        ),
+        HistoryFailure::InvalidRule(_) => refused(
+            Code::InvalidArgument,
+            "INVALID_REQUEST",
+            "see docs/history.md",
+        ),
+        HistoryFailure::TooManyChanges => refused(
+            Code::ResourceExhausted,
+            "MERGE_TOO_LARGE",
+            "merge an earlier point of the source first",
+        ),
+        HistoryFailure::Stopping => passing(
+            Code::Unavailable,
+            "WATCH_INTERRUPTED",
+            "resume from the last cursor",
+        ),
+    }
+}
+
 /// The embedder has made its own retries, so the client makes none but for a full queue.
 fn judge_embedder(kind: EmbedErrorKind) -> Verdict {
     const SEE_EMBEDDERS: &str = "see docs/embedders.md";
@@ -379,6 +424,10 @@ fn judge_read(error: &ReadError) -> Verdict {
             )
         },
         ReadError::Behind { .. } => passing(Code::Unavailable, "REPLICAS_BEHIND", SEE_PARTITIONS),
+        ReadError::Invalid(reason) if reason == HISTORY_EXPIRED => {
+            judge_history(&HistoryFailure::Expired)
+        }
+        ReadError::Invalid(reason) if reason == HISTORY_OFF => judge_history(&HistoryFailure::Off),
         ReadError::Invalid(_) => refused(Code::InvalidArgument, "INVALID_REQUEST", ""),
         ReadError::Gone { .. } => refused(Code::NotFound, "UNKNOWN_SPACE", SEE_SPACES),
     }

@@ -92,6 +92,7 @@ impl Services {
 /// What a partition's replica is asked for its status.
 pub(super) fn status_query() -> ReadQuery {
     ReadQuery {
+        as_of: None,
         model: None,
         query: Some(Query::Status(StatusQuery {})),
     }

@@ -92,6 +92,7 @@ impl Services {
         deadline: Deadline,
     ) -> Result<MarkDigests, String> {
         let query = ReadQuery {
+            as_of: None,
             model: None,
             query: Some(Query::Mark(MarkQuery { mark: mark.0, deep })),
         };

@@ -5,6 +5,7 @@
 //! commands give the same map everywhere.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use engram_core::limits::{PARTITIONS_MAX, REPLICAS_MAX};
 use engram_core::planted;
@@ -15,11 +16,13 @@ use engram_core::types::{
 use super::command::{
     ControlCommand, ControlOutcome, ControlRefusal, ControlReply, NewSpace, NodeDescription,
 };
+use super::history::SpaceHistory;
 use super::map::{
     CONTROL_VOTERS_MAX, ClusterId, ClusterMap, GroupRecord, NodeRecord, PartitionRecord,
     SpaceRecord, TextSettings,
 };
 
+mod history;
 mod moves;
 mod reembed;
 
@@ -42,8 +45,12 @@ pub fn apply(map: &mut ClusterMap, command: &ControlCommand) -> ControlReply {
         ControlCommand::InitCluster { cluster, founder } => init_cluster(map, *cluster, founder),
         _ if !map.is_founded() => Err(ControlRefusal::NotInitialized),
         ControlCommand::RegisterNode(node) => register_node(map, node),
-        ControlCommand::CreateSpace(space) => create_space(map, space, None),
-        ControlCommand::CreateTextSpace(space, text) => create_space(map, space, Some(text)),
+        ControlCommand::CreateSpace(space) => create_space(map, space, None, None),
+        ControlCommand::CreateTextSpace(space, text) => create_space(map, space, Some(text), None),
+        ControlCommand::CreateSpaceWithHistory(space, text, retention) => {
+            create_space(map, space, text.as_ref(), Some(*retention))
+        }
+        ControlCommand::ChangeHistory(space, change) => history::change(map, *space, change),
         ControlCommand::IndexKeywords { space } => index_keywords(map, *space),
         ControlCommand::StartReembed { space, target } => reembed::start(map, *space, target),
         ControlCommand::AdvanceReembed {
@@ -231,6 +238,9 @@ fn index_keywords(map: &mut ClusterMap, id: SpaceId) -> Result<ControlOutcome, C
         name: id.to_string(),
     };
     let space = map.spaces.get_mut(&id).ok_or_else(unknown)?;
+    if space.text.is_none() {
+        history::check_unpinned(space, "get a keyword index")?;
+    }
     space.text.get_or_insert_default();
     Ok(ControlOutcome::Done)
 }
@@ -239,6 +249,7 @@ fn create_space(
     map: &mut ClusterMap,
     space: &NewSpace,
     text: Option<&TextSettings>,
+    retention_millis: Option<u64>,
 ) -> Result<ControlOutcome, ControlRefusal> {
     if let Some(existing) = map.space(&space.config.name) {
         return match text_difference(existing, text).or_else(|| difference(existing, space)) {
@@ -260,15 +271,7 @@ fn create_space(
         let name = space.config.name.clone();
         return Err(ControlRefusal::SpaceBeingDropped { name });
     }
-    if map.spaces.len() + map.dropping.len() >= SPACES_MAX {
-        return Err(ControlRefusal::Limit {
-            reason: format!("a cluster can have at most {SPACES_MAX} spaces"),
-        });
-    }
-    if map.partitions().count() + space.placement.len() > CLUSTER_PARTITIONS_MAX {
-        let reason = format!("a cluster can have at most {CLUSTER_PARTITIONS_MAX} partitions");
-        return Err(ControlRefusal::Limit { reason });
-    }
+    check_room(map, space.placement.len())?;
     let id = SpaceId(take(&mut map.next_space));
     let slots = SlotRange::split_evenly(space.placement.len() as u32);
     let mut partitions = Vec::with_capacity(slots.len());
@@ -293,12 +296,27 @@ fn create_space(
             partitions,
             local_fallback: space.local_fallback,
             text: text.cloned(),
+            history: retention_millis.map(|millis| Arc::new(SpaceHistory::new(millis))),
+            as_of: None,
         },
     );
     Ok(ControlOutcome::SpaceCreated {
         space: id,
         existed: false,
     })
+}
+
+fn check_room(map: &ClusterMap, partitions: usize) -> Result<(), ControlRefusal> {
+    if map.spaces.len() + map.dropping.len() >= SPACES_MAX {
+        return Err(ControlRefusal::Limit {
+            reason: format!("a cluster can have at most {SPACES_MAX} spaces"),
+        });
+    }
+    if map.partitions().count() + partitions > CLUSTER_PARTITIONS_MAX {
+        let reason = format!("a cluster can have at most {CLUSTER_PARTITIONS_MAX} partitions");
+        return Err(ControlRefusal::Limit { reason });
+    }
+    Ok(())
 }
 
 fn check_space(map: &ClusterMap, space: &NewSpace) -> Result<(), ControlRefusal> {
@@ -461,11 +479,13 @@ fn drop_space(map: &mut ClusterMap, name: &str) -> Result<ControlOutcome, Contro
         let space = space.config.space;
         return Ok(ControlOutcome::SpaceDropped { space });
     }
-    let Some(id) = map.space(name).map(|space| space.config.space) else {
+    let Some(space) = map.space(name) else {
         return Err(ControlRefusal::UnknownSpace {
             name: name.to_owned(),
         });
     };
+    history::check_drop(map, space)?;
+    let id = space.config.space;
     let dropped = map.spaces.remove_entry(&id);
     if !planted!("name-free-at-once") {
         map.dropping.extend(dropped);
@@ -475,12 +495,16 @@ fn drop_space(map: &mut ClusterMap, name: &str) -> Result<ControlOutcome, Contro
 
 /// The second half, partition by partition: the group has dropped it.
 fn finish_drop(map: &mut ClusterMap, partition: PartitionId, frees_groups: bool) -> ControlOutcome {
-    let mut groups = Vec::new();
+    let (mut groups, mut finished) = (Vec::new(), None);
     map.dropping.retain(|_, space| {
         let gone = space.partitions.extract_if(.., |it| it.id == partition);
         groups.extend(gone.map(|it| it.group));
+        if space.partitions.is_empty() {
+            finished = Some(space.clone());
+        }
         !space.partitions.is_empty()
     });
+    finished.inspect(|space| history::release_fork(map, space));
     if frees_groups {
         // An empty one would keep its nodes from leaving, and its replicas at the number that they had.
         let spaces = map.spaces.values().chain(map.dropping.values());

@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use engram_core::command::ReembedPhase;
 use engram_core::types::{GroupId, MarkId, NodeId, PartitionId, Release, SpaceConfig, SpaceId};
 
+use super::history::HistoryChange;
 use super::map::{
     ClusterId, LocalFallback, MoveCause, MoveId, NodeState, ReembedTarget, TextSettings,
 };
@@ -26,6 +27,9 @@ pub enum ControlCommand {
     CreateSpace(NewSpace),
     /// A space with a keyword index.
     CreateTextSpace(NewSpace, TextSettings),
+    /// A space that keeps its changes for so many milliseconds.
+    CreateSpaceWithHistory(NewSpace, Option<TextSettings>, u64),
+    ChangeHistory(SpaceId, HistoryChange),
     /// The space has a keyword index from now on.
     IndexKeywords {
         space: SpaceId,

@@ -5,13 +5,17 @@
 //! space's partitions cover all slots in order.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use engram_core::command::ReembedPhase;
+use engram_core::history::{Cursor, PinId};
 use engram_core::planted;
 use engram_core::types::{
     GroupId, HashSlot, NodeId, PartitionId, Release, SlotRange, SpaceConfig, SpaceId,
 };
 use serde::{Deserialize, Serialize};
+
+use super::history::{BRANCH_SEPARATOR, MergeJob, Pinned, SpaceHistory};
 
 /// Most voters of the control group; all other nodes follow it as learners.
 pub const CONTROL_VOTERS_MAX: usize = 5;
@@ -24,6 +28,8 @@ pub struct ClusterId(pub [u8; 16]);
 const MAP_FORMAT: u8 = 4;
 /// [`MAP_FORMAT`], then the text settings of the spaces. Written only if a space has some.
 const FORMAT_WITH_TEXT: u8 = 5;
+/// [`FORMAT_WITH_TEXT`], then the histories of the spaces. Written only if a space has one.
+const FORMAT_WITH_HISTORY: u8 = 6;
 /// The format before, without the last fields, and what these are then.
 const FORMAT_BEFORE: u8 = 3;
 const NEW_FIELDS: [u8; 2] = [0, 1];
@@ -33,7 +39,7 @@ const NEW_FIELDS: [u8; 2] = [0, 1];
 pub enum MapError {
     #[error("the cluster map is empty")]
     Empty,
-    #[error("the cluster map has format {0}, but this version reads up to {FORMAT_WITH_TEXT}")]
+    #[error("the cluster map has format {0}, but this version reads up to {FORMAT_WITH_HISTORY}")]
     Format(u8),
     #[error("the cluster map is damaged: {0}")]
     Damaged(String),
@@ -132,6 +138,21 @@ pub struct SpaceRecord {
     /// Set if the space has a keyword index.
     #[serde(skip)]
     pub text: Option<TextSettings>,
+    /// Set if the space keeps its changes.
+    #[serde(skip)]
+    pub history: Option<Arc<SpaceHistory>>,
+    /// Never in the map: set in the copy of a call that reads the past.
+    #[serde(skip)]
+    pub as_of: Option<Arc<Point>>,
+}
+
+/// A point in the history of a space.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Point {
+    pub cursor: Cursor,
+    /// Of the tag that names it.
+    pub pin: Option<PinId>,
 }
 
 /// How a space treats the content of its memories (ADR 0024).
@@ -249,10 +270,16 @@ impl ClusterMap {
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let spaces = self.spaces.iter().chain(&self.dropping);
-        let texts: Vec<(SpaceId, &TextSettings)> = spaces
+        let texts: Vec<(SpaceId, &TextSettings)> = (spaces.clone())
             .filter_map(|(id, space)| Some((*id, space.text.as_ref()?)))
             .collect();
+        let histories: Vec<(SpaceId, &SpaceHistory)> = spaces
+            .filter_map(|(id, space)| Some((*id, space.history.as_deref()?)))
+            .collect();
         let encoded = match texts.is_empty() {
+            _ if !histories.is_empty() => {
+                postcard::to_extend(&((self, texts), histories), vec![FORMAT_WITH_HISTORY])
+            }
             true => postcard::to_extend(self, vec![MAP_FORMAT]),
             false => postcard::to_extend(&(self, texts), vec![FORMAT_WITH_TEXT]),
         };
@@ -272,7 +299,19 @@ impl ClusterMap {
             }
             map
         };
+        let with_histories = |(rest, histories): (_, Vec<(SpaceId, SpaceHistory)>)| {
+            let mut map = with_texts(rest);
+            for (id, history) in histories {
+                if let Some(space) = map.spaces.get_mut(&id).or(map.dropping.get_mut(&id)) {
+                    space.history = Some(Arc::new(history));
+                }
+            }
+            map
+        };
         match *format {
+            FORMAT_WITH_HISTORY => postcard::from_bytes(rest)
+                .map(with_histories)
+                .map_err(damaged),
             FORMAT_WITH_TEXT => postcard::from_bytes(rest).map(with_texts).map_err(damaged),
             MAP_FORMAT => postcard::from_bytes(rest).map_err(damaged),
             FORMAT_BEFORE => postcard::from_bytes(&[rest, &NEW_FIELDS].concat()).map_err(damaged),
@@ -522,6 +561,25 @@ impl GroupRecord {
 }
 
 impl SpaceRecord {
+    /// Its own name, or that of the space that it is a branch of.
+    #[must_use]
+    pub fn root_name(&self) -> &str {
+        let name = self.config.name.as_str();
+        name.split_once(BRANCH_SEPARATOR)
+            .map_or(name, |(root, _)| root)
+    }
+
+    /// The parent of a branch, and the fork in it.
+    #[must_use]
+    pub fn parent(&self) -> Option<&(SpaceId, Pinned)> {
+        self.history.as_ref()?.parent.as_ref()
+    }
+
+    #[must_use]
+    pub fn merge_job(&self) -> Option<&MergeJob> {
+        self.history.as_ref()?.merge.as_ref()
+    }
+
     /// The name of the embedder that the space's vectors come from.
     #[must_use]
     pub fn embedder(&self) -> Option<&str> {

@@ -6,6 +6,7 @@
 
 pub mod apply;
 pub mod command;
+pub mod history;
 pub mod join;
 pub mod machine;
 pub mod map;
@@ -19,10 +20,11 @@ pub use command::{
     ControlCommand, ControlOutcome, ControlRefusal, ControlReply, NewMove, NewSpace,
     NodeDescription,
 };
+pub use history::{HistoryChange, MergeJob, Pinned, SpaceHistory};
 pub use machine::ControlMachine;
 pub use map::{
     ClusterId, ClusterMap, GroupRecord, LocalFallback, MoveCause, MoveId, MoveRecord, NodeRecord,
-    NodeState, PartitionRecord, ReembedTarget, Reembedding, SpaceRecord, TextSettings,
+    NodeState, PartitionRecord, Point, ReembedTarget, Reembedding, SpaceRecord, TextSettings,
 };
 pub use plane::{ControlError, ControlPlane};
 

@@ -365,6 +365,8 @@ fn is_repeatable(command: &ControlCommand) -> bool {
         | ControlCommand::StartReembed { .. }
         | ControlCommand::AdvanceReembed { .. }
         | ControlCommand::CancelReembed { .. }
+        | ControlCommand::CreateSpaceWithHistory(..)
+        | ControlCommand::ChangeHistory(..)
         | ControlCommand::FinishDrop { .. }
         | ControlCommand::AllocateMark
         | ControlCommand::SetNodeState { .. }

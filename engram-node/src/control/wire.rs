@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use engram_core::types::{GroupId, MarkId, NodeId, PartitionId, Release, SpaceConfig, SpaceId};
 use engram_proto::control as wire;
+use engram_proto::convert::{decode_record, encode_record};
 use engram_proto::log::ReembedPhase;
 use prost::Message as _;
 
@@ -51,6 +52,21 @@ pub fn encode_command(command: &ControlCommand) -> Bytes {
             Command::CreateTextSpace(wire::CreateTextSpace {
                 space: Some(space.into()),
                 embedder: text.embedder.clone().unwrap_or_default(),
+            })
+        }
+        ControlCommand::CreateSpaceWithHistory(space, text, retention_millis) => {
+            Command::CreateSpaceWithHistory(wire::CreateSpaceWithHistory {
+                space: Some(space.into()),
+                embedder: text
+                    .as_ref()
+                    .map(|text| text.embedder.clone().unwrap_or_default()),
+                retention_millis: *retention_millis,
+            })
+        }
+        ControlCommand::ChangeHistory(space, change) => {
+            Command::ChangeHistory(wire::ChangeHistory {
+                space: space.0,
+                change: encode_record(change),
             })
         }
         ControlCommand::IndexKeywords { space } => {
@@ -159,6 +175,21 @@ pub fn decode_command(bytes: &[u8]) -> Result<ControlCommand, WireError> {
                 let space = create.space.ok_or(WireError::Missing("the space"))?;
                 let embedder = Some(create.embedder).filter(|name| !name.is_empty());
                 ControlCommand::CreateTextSpace(space.try_into()?, TextSettings::new(embedder))
+            }
+            Command::CreateSpaceWithHistory(create) => {
+                let space = create.space.ok_or(WireError::Missing("the space"))?;
+                let text = |name: String| TextSettings::new(Some(name).filter(|it| !it.is_empty()));
+                let text = create.embedder.map(text);
+                ControlCommand::CreateSpaceWithHistory(
+                    space.try_into()?,
+                    text,
+                    create.retention_millis,
+                )
+            }
+            Command::ChangeHistory(wire::ChangeHistory { space, change }) => {
+                let change =
+                    decode_record(&change).map_err(|it| WireError::Malformed(it.to_string()))?;
+                ControlCommand::ChangeHistory(SpaceId(space), change)
             }
             Command::IndexKeywords(index) => ControlCommand::IndexKeywords {
                 space: SpaceId(index.space),

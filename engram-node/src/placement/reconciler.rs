@@ -10,8 +10,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engram_core::command::PartitionCommand;
+use engram_core::history::Fork;
 use engram_core::planted;
-use engram_core::types::{GroupId, NodeId, PartitionId};
+use engram_core::types::{GroupId, HashSlot, Hlc, NodeId, PartitionId};
 use engram_proto::convert::encode_group_command;
 use tokio_util::sync::CancellationToken;
 
@@ -19,6 +20,7 @@ use super::LocalPartitions;
 use super::mover::Overlays;
 use crate::consensus::{Consensus, GroupSpec};
 use crate::control::{ClusterMap, ControlCommand, ControlPlane, GroupRecord};
+use crate::control::{PartitionRecord, SpaceRecord};
 use crate::seams::Seams;
 
 /// How often the node looks when the map has not changed: while there was something to do lately, and when
@@ -420,11 +422,10 @@ impl Reconciler {
         let Some((space, record)) = map.partition(partition) else {
             return;
         };
-        let command = PartitionCommand::Create {
-            config: space.config.clone(),
-            slots: record.slots,
-        };
-        self.propose(group, partition, &command, "created").await;
+        let stamp = Hlc::from_millis(self.seams.clock.wall_millis());
+        if let Some(command) = creation(&map, space, record, stamp) {
+            self.propose(group, partition, &command, "created").await;
+        }
     }
 
     /// Drops a partition by the group's own log, also where it was not even created yet, and then
@@ -466,7 +467,7 @@ impl Reconciler {
         }
         let here = self.partitions.by_group();
         let exists = here.get(&group).is_some_and(|it| it.contains(&partition));
-        let wants_it = matches!(command, PartitionCommand::Create { .. });
+        let wants_it = *command != PartitionCommand::Drop;
         if exists == wants_it {
             return;
         }
@@ -478,6 +479,39 @@ impl Reconciler {
             }
         }
     }
+}
+
+/// The first command of a partition.
+fn creation(
+    map: &ClusterMap,
+    space: &SpaceRecord,
+    place: PartitionRecord,
+    stamp: Hlc,
+) -> Option<PartitionCommand> {
+    let (mut config, slots) = (space.config.clone(), place.slots);
+    if space.history.is_none() {
+        return Some(PartitionCommand::Create { config, slots });
+    }
+    // A partition's configuration holds a valid space name.
+    space.root_name().clone_into(&mut config.name);
+    let mut fork = None;
+    if let Some((parent, pinned)) = space.parent() {
+        let parent = map
+            .spaces
+            .get(parent)?
+            .partition_of(HashSlot(slots.start))
+            .id;
+        fork = Some(Fork::new(
+            (parent, pinned.cursor.sequence(parent)),
+            pinned.pin,
+        ));
+    }
+    Some(PartitionCommand::CreateWithHistory {
+        config,
+        slots,
+        fork,
+        stamp,
+    })
 }
 
 #[cfg(test)]

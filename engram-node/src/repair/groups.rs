@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use engram_core::keys;
-use engram_core::partition::Partition;
+use engram_core::partition::{Parents, Partition, PartitionOptions};
 use engram_core::storage::{
     Batch, BatchOp, Durability, Family, Order, Salvage, Storage, StorageError,
 };
@@ -216,7 +216,7 @@ impl Reconciler {
         let partitions = GroupPartitions::load(group, &*self.storage)?.alive;
         let mut expected = self.map.partitions_of(group);
         let is_whole = expected.all(|(_, partition)| partitions.contains(&partition.id))
-            && partitions.iter().all(|id| self.matches_digests(*id));
+            && self.match_digests(&partitions);
         Ok(if is_whole {
             usable
         } else {
@@ -233,9 +233,18 @@ impl Reconciler {
         on_the_map.union(&log.voters).any(|it| *it != self.local)
     }
 
-    fn matches_digests(&self, id: PartitionId) -> bool {
-        Partition::open(Arc::clone(&self.storage), id, None).is_ok_and(|partition| {
+    /// Branches come after their parents, which stay open for them.
+    fn match_digests(&self, partitions: &BTreeSet<PartitionId>) -> bool {
+        let mut open: Vec<Arc<Partition>> = Vec::new();
+        partitions.iter().all(|id| {
+            let parents = |parent| open.iter().find(|it| it.id() == parent).cloned();
+            let among = (PartitionOptions::default(), &parents as Parents<'_>);
+            let Ok(partition) = Partition::open_among(Arc::clone(&self.storage), *id, None, among)
+            else {
+                return false;
+            };
             let recomputed = partition.recompute_digests();
+            open.extend(Some(partition).filter(|it| !it.history_status().pins.is_empty()));
             recomputed.is_ok_and(|(digests, view)| digests == view.digests())
         })
     }

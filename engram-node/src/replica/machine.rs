@@ -3,18 +3,20 @@
 //! Snapshot stream: version u8, length u32 (big-endian) and bytes of the list of partitions, then
 //! each living partition's own stream in the order of the ids.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Read, Write};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use engram_core::command::{Applied, OpOutcome, PartitionCommand, Rejection};
+use engram_core::command::{Applied, Op, OpOutcome, PartitionCommand, Rejection};
+use engram_core::history::HistoryError;
 use engram_core::partition::{
-    ApplyError, InstallError, Logged, OpenError, Partition, PartitionSnapshot, SnapshotWriteError,
+    ApplyError, InstallError, Logged, OpenError, Parents, Partition, PartitionOptions,
+    PartitionSnapshot, SnapshotWriteError,
 };
 use engram_core::planted;
 use engram_core::storage::{Batch, Durability, StorageError};
-use engram_core::types::{GroupId, PartitionId, Sequence, SlotRange, SpaceConfig};
+use engram_core::types::{GroupId, PartitionId, Sequence};
 use engram_proto::convert::{DecodeError, decode_group_command, encode_applied};
 use parking_lot::Mutex;
 
@@ -65,16 +67,17 @@ impl DataMachine {
     fn create(
         &self,
         id: PartitionId,
-        config: SpaceConfig,
-        slots: SlotRange,
+        command: PartitionCommand,
         mut batch: Batch,
     ) -> Result<Applied, MachineError> {
+        let Some(created) = self.first_state(id, command, &mut batch)? else {
+            // The branch has been dropped, or its parent has.
+            return self.skip(&PartitionCommand::Renew, batch);
+        };
         let mut partitions = self.partitions.lock();
         let mut changed = partitions.clone();
         changed.alive.insert(id);
         changed.put(self.group, &mut batch);
-        let storage = Arc::clone(&self.shared.storage);
-        let created = Partition::create(storage, id, config, slots, &mut batch);
         self.shared.storage.write(batch, Durability::Buffered)?;
         *partitions = changed;
         let sequence = created.sequence();
@@ -83,6 +86,82 @@ impl DataMachine {
             sequence,
             outcomes: Vec::new(),
         })
+    }
+
+    fn first_state(
+        &self,
+        id: PartitionId,
+        command: PartitionCommand,
+        batch: &mut Batch,
+    ) -> Result<Option<Arc<Partition>>, MachineError> {
+        let storage = Arc::clone(&self.shared.storage);
+        Ok(match command {
+            PartitionCommand::Create { config, slots } => {
+                Some(Partition::create(storage, id, config, slots, batch))
+            }
+            PartitionCommand::CreateWithHistory {
+                config,
+                slots,
+                fork: None,
+                stamp,
+            } => Some(Partition::create_with_history(
+                storage,
+                id,
+                (config, slots),
+                stamp,
+                batch,
+            )),
+            PartitionCommand::CreateWithHistory {
+                config,
+                fork: Some(fork),
+                stamp,
+                ..
+            } if self.partitions.lock().alive.contains(&fork.parent) => {
+                let parent = self.shared.get(fork.parent);
+                let parent = parent.ok_or_else(|| corrupt(fork.parent, "it is incomplete"))?;
+                match parent.create_branch(id, (config, fork), stamp, batch) {
+                    Err(HistoryError::Storage(error)) => return Err(error.into()),
+                    branch => branch.ok(),
+                }
+            }
+            _ => None,
+        })
+    }
+
+    /// Opens the branches again from under which a write to `id` has purged a memory. A purge goes
+    /// to the branches first, so this is rare.
+    fn follow_purges(
+        &self,
+        id: PartitionId,
+        commands: &[PartitionCommand],
+    ) -> Result<(), MachineError> {
+        let ops = commands.iter().flat_map(|command| match command {
+            PartitionCommand::Write(write) => &write.ops[..],
+            _ => &[],
+        });
+        let purged = Vec::from_iter(ops.filter_map(|(_, op)| match op {
+            Op::Forget(forget) if forget.purge => Some(forget.id.hash()),
+            _ => None,
+        }));
+        if purged.is_empty() {
+            return Ok(());
+        }
+        // Whether each partition of the family was opened again. Branches come after their parents.
+        let mut family = BTreeMap::from([(id, false)]);
+        let later = Vec::from_iter(self.partitions.lock().alive.range(id..).copied());
+        for branch in later.into_iter().filter_map(|id| self.shared.get(id)) {
+            if let Some(parent_is_new) =
+                branch.fork().and_then(|it| family.get(&it.parent).copied())
+            {
+                let is_stale = parent_is_new || branch.has_lost_any(&purged)?;
+                if is_stale {
+                    branch.retire();
+                    self.reopen(branch.id())?;
+                }
+                family.insert(branch.id(), is_stale);
+            }
+        }
+        Ok(())
     }
 
     fn drop_partition(
@@ -104,9 +183,7 @@ impl DataMachine {
         Ok(applied)
     }
 
-    /// The partition has switched to another model, so its links are of no use.
     fn reopen(&self, id: PartitionId) -> Result<(), MachineError> {
-        self.shared.remove_index_file(id);
         match self.shared.open_partition(id) {
             Ok(partition) => {
                 self.shared.register(self.group, partition);
@@ -177,11 +254,13 @@ impl DataMachine {
         batch: Batch,
     ) -> Result<Bytes, MachineError> {
         let applied = self.apply_command(id, command, entry, batch)?;
-        self.wake_jobs(id);
+        self.wake_waiters(id);
         Ok(encode_applied(&applied))
     }
 
-    fn wake_jobs(&self, partition: PartitionId) {
+    /// Wakes the watchers and the index jobs of a partition that has applied a command.
+    fn wake_waiters(&self, partition: PartitionId) {
+        self.shared.advances.announce(partition);
         let open = self.shared.get(partition);
         if open.is_some_and(|open| open.has_jobs()) {
             self.shared.work.notify_one();
@@ -203,12 +282,14 @@ impl DataMachine {
             )
         };
         let open = self.shared.get(id);
+        let creates = matches!(
+            command,
+            PartitionCommand::Create { .. } | PartitionCommand::CreateWithHistory { .. }
+        );
         match (command, open) {
-            (PartitionCommand::Create { config, slots }, None) if !alive && !dropped => {
-                self.create(id, config, slots, batch)
-            }
+            (command, None) if creates && !alive && !dropped => self.create(id, command, batch),
             // A second creation of the same partition: whoever asked did not know of the first.
-            (PartitionCommand::Create { .. }, Some(open)) => {
+            (_, Some(open)) if creates => {
                 self.shared.storage.write(batch, Durability::Buffered)?;
                 Ok(Applied {
                     sequence: open.sequence(),
@@ -222,11 +303,17 @@ impl DataMachine {
             (command @ PartitionCommand::Reembed(_), Some(open)) => {
                 let applied = open.apply(&command, entry, batch).map_err(apply_error)?;
                 if open.is_retired() {
+                    // It has switched to another model, so its links are of no use.
+                    self.shared.remove_index_file(id);
                     self.reopen(id)?;
                 }
                 Ok(applied)
             }
-            (command, Some(open)) => open.apply(&command, entry, batch).map_err(apply_error),
+            (command, Some(open)) => {
+                let applied = open.apply(&command, entry, batch).map_err(apply_error)?;
+                self.follow_purges(id, &[command])?;
+                Ok(applied)
+            }
         }
     }
 }
@@ -317,8 +404,9 @@ impl Machine for DataMachine {
         if planted!("run-answers-shifted") {
             applied.rotate_right(1);
         }
+        self.follow_purges(id, &commands)?;
         metrics::histogram!("engram_applied_run_entries").record(run.len() as f64);
-        self.wake_jobs(id);
+        self.wake_waiters(id);
         Ok(applied.iter().map(encode_applied).collect())
     }
 
@@ -371,7 +459,10 @@ impl Machine for DataMachine {
                 None
             };
             let storage = Arc::clone(&self.shared.storage);
-            let open = Partition::install(storage, id, source, batch.unwrap_or_default());
+            let parents = |parent| self.shared.get(parent);
+            let among = (PartitionOptions::default(), &parents as Parents<'_>);
+            let open =
+                Partition::install_among(storage, id, source, batch.unwrap_or_default(), among);
             self.shared
                 .register(self.group, open.map_err(install_error)?);
         }

@@ -8,6 +8,7 @@
 //! partition is in the registry only while its state is whole; which partitions a group has is
 //! itself state of the group, changed by its log.
 
+mod advances;
 mod cleared;
 mod crew;
 mod gate;
@@ -23,7 +24,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use engram_core::keys;
-use engram_core::partition::{OpenError, Partition};
+use engram_core::partition::{OpenError, Parents, Partition, PartitionOptions};
 use engram_core::storage::{Batch, Durability, Family, Storage, StorageError};
 use engram_core::types::{GroupId, Hlc, PartitionId, Release};
 use parking_lot::{Mutex, RwLock};
@@ -68,6 +69,7 @@ struct Shared {
     gate: LinkGate,
     has_linked: AtomicBool,
     cleared: Cleared,
+    advances: advances::Advances,
     staging: Staging,
     /// The last bound of stamps that this process has written.
     kept_stamp: Mutex<Hlc>,
@@ -95,6 +97,7 @@ impl Replicas {
             gate: LinkGate::new(index_tail_max),
             has_linked: AtomicBool::new(false),
             cleared: Cleared::default(),
+            advances: Default::default(),
             staging,
             kept_stamp: Mutex::default(),
         });
@@ -143,6 +146,12 @@ impl Replicas {
     /// Has a worker look for jobs now.
     pub fn wake_jobs(&self) {
         self.shared.work.notify_one();
+    }
+
+    /// Notified whenever the partition has applied a command, while it is held.
+    #[must_use]
+    pub fn advances(&self, partition: PartitionId) -> Arc<Notify> {
+        self.shared.advances.subscribe(partition)
     }
 
     /// Where writers wait for linking.
@@ -245,9 +254,11 @@ impl Shared {
     /// Blocks. Opens a partition with the links that were saved, when there are any.
     fn open_partition(&self, partition: PartitionId) -> Result<Arc<Partition>, OpenError> {
         let storage = Arc::clone(&self.storage);
+        let parents = |parent| self.get(parent);
+        let among = (PartitionOptions::default(), &parents as Parents<'_>);
         match self.seams.disk.open_file(&self.index_file(partition)) {
-            Ok(mut links) => Partition::open(storage, partition, Some(&mut links)),
-            Err(_) => Partition::open(storage, partition, None),
+            Ok(mut links) => Partition::open_among(storage, partition, Some(&mut links), among),
+            Err(_) => Partition::open_among(storage, partition, None, among),
         }
     }
 }

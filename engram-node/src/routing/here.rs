@@ -10,16 +10,15 @@ use engram_core::partition::{LocalChange, LocalError, Partition};
 use engram_core::planted;
 use engram_core::storage::StorageError;
 use engram_core::types::{
-    ActorId, EdgeContext, EdgeKey, GroupId, Hlc, NodeId, PartitionId, Sequence, Unit,
+    ActorId, EdgeContext, EdgeKey, GroupId, Hlc, NodeId, PartitionId, Release, Sequence, Unit,
 };
 use engram_proto::convert::{decode_applied, encode_group_command};
 use engram_proto::peer::read_query::Query;
 use engram_proto::peer::served::Answer;
-use engram_proto::peer::{FollowedGroup, RaftVote, ReadQuery, Served};
+use engram_proto::peer::{AsOf, FollowedGroup, RaftVote, ReadQuery, Served};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use super::MODEL_CHANGING;
 use super::accepted::Accepted;
 use super::answer;
 use super::backups::Backups;
@@ -27,6 +26,7 @@ use super::ports::{Groups, Locals};
 use super::reads::ReadAt;
 use super::refusal::Refusal;
 use super::stamps::{Reading, Stamps};
+use super::{HISTORY_EXPIRED, MODEL_CHANGING};
 use crate::config::BackupCuts;
 use crate::control::ClusterMap;
 use crate::liveness::TOO_LATE;
@@ -35,6 +35,8 @@ use crate::seams::Seams;
 /// Work that one read may do on its async task, in all partitions together: about 0.15 ms. A switch to
 /// a blocking thread and back would take a large part of that.
 const INLINE_STEPS_MAX: usize = 150_000;
+
+const UPGRADE_UNKNOWN: &str = "it has not learned yet that the cluster's upgrade is finished";
 
 type RemovalsOnTheWay = BTreeMap<PartitionId, BTreeMap<Sequence, u32>>;
 
@@ -251,6 +253,12 @@ impl Here {
                 removals = Some(self.removal_starts(&replica, write));
             }
         }
+        if let PartitionCommand::History { stamp, .. } = &mut command {
+            *stamp = self.next_stamp().await?;
+            if self.inner.map.borrow().release < Release::SECOND {
+                return Err(Refusal::Stopped(UPGRADE_UNKNOWN.into()));
+            }
+        }
         let release = match planted!("entries-by-own-release") {
             true => self.inner.seams.release(),
             // It may be behind: then older rules hold for a while longer.
@@ -259,8 +267,7 @@ impl Here {
         if let PartitionCommand::Write(write) = &command
             && write.ops.iter().any(|(_, op)| op.release() > release)
         {
-            let reason = "it has not learned yet that the cluster's upgrade is finished";
-            return Err(Refusal::Stopped(reason.into()));
+            return Err(Refusal::Stopped(UPGRADE_UNKNOWN.into()));
         }
         if let PartitionCommand::Write(write) = &command {
             for deltas in replica.adoptions_before(write) {
@@ -339,6 +346,17 @@ impl Here {
         if (query.model.as_ref()).is_some_and(|model| !replica.has_model(model)) {
             return Err(Refusal::Invalid(MODEL_CHANGING.into()));
         }
+        if let Some(Query::History(history)) = &query.query
+            && let Some(sequence) = history.waits_beyond
+        {
+            // Half of the time is left for the answer.
+            self.wait_beyond(&replica, Sequence(sequence), wait / 2)
+                .await;
+        }
+        let replica = match query.as_of {
+            Some(as_of) => self.past_state(replica, as_of).await?,
+            None => replica,
+        };
         self.hide_expired(&replica);
         let (reader, backups) = (Arc::clone(&replica), self.inner.backups.clone());
         if let Some(Query::BackUpOpen(query)) = &query.query {
@@ -370,6 +388,46 @@ impl Here {
             status.purge_done = self.inner.locals.purged(partition).0;
         }
         Ok(served)
+    }
+
+    async fn wait_beyond(&self, replica: &Partition, sequence: Sequence, wait: Duration) {
+        let advances = self.inner.locals.advances(replica.id());
+        let advanced = advances.notified();
+        if replica.sequence() <= sequence {
+            let _ = self.inner.seams.timeout(wait, advanced).await;
+        }
+    }
+
+    async fn past_state(
+        &self,
+        replica: Arc<Partition>,
+        as_of: AsOf,
+    ) -> Result<Arc<Partition>, Refusal> {
+        let (at, millis) = (Sequence(as_of.sequence), as_of.millis);
+        if let Some(pin) = as_of.pin.filter(|pin| !replica.has_pin(*pin)) {
+            // The tag is dropped, or this replica has not pinned it yet.
+            let leads = self
+                .replica(replica.id())
+                .is_ok_and(|(group, _)| self.leads(group));
+            tracing::debug!(
+                pin,
+                leads,
+                "a read names a pin that the replica does not have"
+            );
+            return Err(if leads {
+                Refusal::Invalid(HISTORY_EXPIRED.into())
+            } else {
+                Refusal::Behind
+            });
+        }
+        match replica.kept_as_of(at, millis) {
+            Some(state) => Ok(state),
+            None => Ok(self
+                .inner
+                .seams
+                .blocking(move || replica.as_of(at, millis))
+                .await?),
+        }
     }
 
     /// The partition's share of [`INLINE_STEPS_MAX`].

@@ -13,6 +13,7 @@ use engram_proto::peer::{
     AcceptLocalRequest, AcceptLocalResponse, CatchUp, ConfirmRequest, ConfirmResponse,
     ProposeRequest, ProposeResponse, RaftVote, ReadRequest, ReadResponse,
 };
+use tokio::sync::Notify;
 
 use crate::consensus::{BarrierError, Consensus, Leadership, ProposeError};
 use crate::replica::{LinkGate, Replicas};
@@ -136,6 +137,11 @@ pub trait Locals: Send + Sync {
     fn keep_stamp(&self, bound: Hlc) -> Result<(), StorageError>;
     /// Has a worker look for jobs now.
     fn wake_jobs(&self) {}
+    /// Notified whenever the partition has applied a command, while it is held.
+    fn advances(&self, partition: PartitionId) -> Arc<Notify> {
+        let _ = partition;
+        Arc::default()
+    }
     /// Where writes with embeddings wait for linking.
     fn gate(&self) -> Option<&LinkGate> {
         None
@@ -170,6 +176,10 @@ impl Locals for Replicas {
 
     fn wake_jobs(&self) {
         Self::wake_jobs(self);
+    }
+
+    fn advances(&self, partition: PartitionId) -> Arc<Notify> {
+        Self::advances(self, partition)
     }
 
     fn gate(&self) -> Option<&LinkGate> {

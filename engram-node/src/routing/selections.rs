@@ -26,6 +26,7 @@ pub(super) fn list(
             .map(|found| memory_to_api(&found.memory, found.embedding))
             .collect(),
         has_more: listed.has_more,
+        sequence: listed.sequence.0,
     })
 }
 

@@ -163,6 +163,8 @@ fn map() -> ClusterMap {
         replicas: 2,
         partitions: vec![PLACE],
         local_fallback: Default::default(),
+        history: None,
+        as_of: None,
         text: None,
     };
     let group = GroupRecord {
@@ -375,6 +377,7 @@ async fn a_linearizable_read_needs_the_leader() {
 #[tokio::test]
 async fn a_follower_answers_once_it_is_as_far_as_its_leader_says() {
     let query = engram_proto::peer::ReadQuery {
+        as_of: None,
         model: None,
         query: Some(Query::Get(GetQuery::default())),
     };

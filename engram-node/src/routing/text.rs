@@ -22,6 +22,10 @@ pub(super) fn answer(
     query: &peer::TextQuery,
 ) -> Result<TextAnswer, Refusal> {
     let filter = filter(&query.filter)?;
+    // A branch without its index caches no vectors, and its parent has most of them.
+    if !matches!(query.query, Some(Query::Cached(_))) {
+        partition.prepare_text().map_err(refuse)?;
+    }
     let mut answer = TextAnswer::default();
     match (query.query.as_ref()).ok_or_else(|| Refusal::Invalid("unknown text query".into()))? {
         Query::Statistics(query) => {

@@ -27,7 +27,7 @@ use engram_core::types::{
 use prost::Message as _;
 use prost::encoding::{WireType, decode_key, decode_varint};
 
-use super::{DecodeError, fixed, values_from_api, values_to_api};
+use super::{DecodeError, decode_record, encode_record, fixed, values_from_api, values_to_api};
 use crate::log as wire;
 
 /// The bytes of a log entry that is applied by the rules of `release`.
@@ -182,10 +182,20 @@ impl From<&PartitionCommand> for wire::PartitionCommand {
     fn from(command: &PartitionCommand) -> Self {
         use wire::partition_command::Command;
         let command = match command {
-            PartitionCommand::Create { config, slots } => Command::Create(wire::Create {
-                config: Some(config.into()),
-                slot_start: u32::from(slots.start),
-                slot_end: u32::from(slots.end),
+            PartitionCommand::Create { config, slots } => Command::Create(create(config, *slots)),
+            PartitionCommand::CreateWithHistory {
+                config,
+                slots,
+                fork,
+                stamp,
+            } => Command::CreateWithHistory(wire::CreateWithHistory {
+                create: Some(create(config, *slots)),
+                fork: fork.as_ref().map(encode_record).unwrap_or_default(),
+                stamp: stamp.0,
+            }),
+            PartitionCommand::History { stamp, command } => Command::History(wire::History {
+                stamp: stamp.0,
+                command: encode_record(command),
             }),
             PartitionCommand::Write(write) => Command::Write(write.into()),
             PartitionCommand::Adopt { deltas } => Command::Adopt(wire::Adopt {
@@ -217,6 +227,25 @@ impl TryFrom<wire::PartitionCommand> for PartitionCommand {
                 config: required("config", create.config)?.try_into()?,
                 slots: slot_range(create.slot_start, create.slot_end)?,
             },
+            Command::CreateWithHistory(wire::CreateWithHistory {
+                create,
+                fork,
+                stamp,
+            }) => {
+                let create = required("create", create)?;
+                Self::CreateWithHistory {
+                    config: required("config", create.config)?.try_into()?,
+                    slots: slot_range(create.slot_start, create.slot_end)?,
+                    fork: (!fork.is_empty())
+                        .then(|| decode_record(&fork))
+                        .transpose()?,
+                    stamp: Hlc(stamp),
+                }
+            }
+            Command::History(history) => Self::History {
+                stamp: Hlc(history.stamp),
+                command: decode_record(&history.command)?,
+            },
             Command::Write(write) => Self::Write(write.try_into()?),
             Command::Adopt(adopt) => Self::Adopt {
                 deltas: all(adopt.deltas)?,
@@ -233,6 +262,14 @@ impl TryFrom<wire::PartitionCommand> for PartitionCommand {
             Command::Reembed(reembed) => Self::Reembed(reembed.try_into()?),
             Command::Drop(wire::Drop {}) => Self::Drop,
         })
+    }
+}
+
+fn create(config: &SpaceConfig, slots: SlotRange) -> wire::Create {
+    wire::Create {
+        config: Some(config.into()),
+        slot_start: u32::from(slots.start),
+        slot_end: u32::from(slots.end),
     }
 }
 
@@ -903,6 +940,7 @@ impl From<&OpOutcome> for wire::outcome::Outcome {
             OpOutcome::EdgeChanged => Self::EdgeChanged(wire::Nothing {}),
             OpOutcome::NoSuchMemory => Self::NoSuchMemory(wire::Nothing {}),
             OpOutcome::OverLimit => Self::OverLimit(wire::Nothing {}),
+            OpOutcome::History(outcome) => Self::History(encode_record(outcome)),
             OpOutcome::ModelChanging => Self::ModelChanging(wire::Nothing {}),
             OpOutcome::EdgesReplaced { removed, skipped } => {
                 Self::EdgesReplaced(wire::EdgesReplaced {
@@ -940,6 +978,7 @@ impl TryFrom<wire::outcome::Outcome> for OpOutcome {
             Outcome::EdgeChanged(wire::Nothing {}) => Self::EdgeChanged,
             Outcome::NoSuchMemory(wire::Nothing {}) => Self::NoSuchMemory,
             Outcome::OverLimit(wire::Nothing {}) => Self::OverLimit,
+            Outcome::History(outcome) => Self::History(decode_record(&outcome)?),
             Outcome::ModelChanging(wire::Nothing {}) => Self::ModelChanging,
             Outcome::EdgesReplaced(wire::EdgesReplaced { removed, skipped }) => {
                 Self::EdgesReplaced { removed, skipped }

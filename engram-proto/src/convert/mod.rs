@@ -3,6 +3,7 @@
 //! [`DecodeError`] that names the part, never a default.
 
 mod backup;
+mod history;
 mod log;
 mod text;
 mod v1;
@@ -12,6 +13,9 @@ mod walk;
 use engram_core::types::{EmbeddingError, MemoryIdError, Release};
 
 pub use backup::{ChunkBuilder, decode_chunk};
+pub use history::{
+    change_to_api, conflict_to_api, decode_record, difference_to_api, encode_record,
+};
 pub use log::{
     decode_applied, decode_group_command, encode_applied, encode_group_command, tables_of,
 };

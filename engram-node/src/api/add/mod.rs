@@ -18,6 +18,7 @@ pub(super) use self::document::chunks_of;
 use self::document::{CHUNK_DIGEST, COPIED_PROPERTIES_BYTES_MAX, Document, PlannedChunk, mark};
 use super::Services;
 use super::failure::{Failure, InputError};
+use super::history::HistoryFailure;
 use super::input;
 use super::list::PageQuery;
 use super::reads::Reading;
@@ -79,6 +80,9 @@ impl Services {
         let space = self
             .text_space(&request.space, &Freshness::Linearizable, deadline)
             .await?;
+        if space.as_of.is_some() {
+            return Err(HistoryFailure::PastIsReadOnly(request.space).into());
+        }
         let reading = &Reading {
             space: &space,
             freshness: &Freshness::Linearizable,

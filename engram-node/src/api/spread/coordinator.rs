@@ -38,8 +38,10 @@ use super::hybrid::Hybrid;
 use super::lead::{BadReport, Lead};
 use super::parameters::{self, Query};
 use super::part::Told;
+use super::part::Views;
 use super::registry::{Heard, Listening};
-use crate::control::SpaceRecord;
+use crate::api::history::HistoryFailure;
+use crate::control::{Point, SpaceRecord};
 use crate::routing::{Deadline, Pauses};
 use crate::seams::BoxFuture;
 
@@ -63,7 +65,7 @@ const EVENTS_MAX: usize = 64;
 /// The node chosen for each partition, and what it has shown of them.
 struct Route {
     participants: Vec<ParticipantPlan>,
-    positions: BTreeMap<NodeId, HashMap<PartitionId, EdgeContext>>,
+    positions: BTreeMap<NodeId, Views>,
     /// Partitions of which no replica answered in time.
     unreachable: Vec<PartitionPlan>,
 }
@@ -162,6 +164,9 @@ impl Services {
             None => seams.clock.wall_millis(),
         };
         let reinforcement = request.reinforcement.as_ref();
+        if reinforcement.is_some() && space.as_of.is_some() {
+            return Err(HistoryFailure::PastIsReadOnly(request.space).into());
+        }
         let requester = reinforcement.and_then(|asked| asked.request.as_ref());
         let requester = self.requester(requester)?;
         let hybrid = match request.nearest {
@@ -490,16 +495,27 @@ impl Services {
         let (router, places) = (self.router(), &reading.space.partitions);
         let at = |partition| reading.freshness.at(partition);
         let ready = router.ready_here(places, at, reading.deadline).await;
+        let as_of = reading.space.as_of.as_deref();
+        let ready_at = |partition| {
+            let newest = ready.get(&partition)?;
+            let Some(Point { cursor, pin }) = as_of else {
+                return Some(newest.clone());
+            };
+            let replica = router.here().partition(partition)?;
+            let past = replica.kept_as_of(cursor.sequence(partition), cursor.millis)?;
+            pin.is_none_or(|pin| replica.has_pin(pin))
+                .then(|| past.context())
+        };
         let asked = places.iter().map(async |place| {
-            if let Some(position) = ready.get(&place.id) {
-                return (place, Ok((router.local(), position.clone())));
+            if let Some(position) = ready_at(place.id) {
+                return (place, Ok((router.local(), position)));
             }
             let read = self.ask(reading, *place, Read::Status(StatusQuery {}));
             let read = read.await.map(|(_, read)| (read.node, read.position));
             (place, read)
         });
         let mut plans: BTreeMap<NodeId, Vec<PartitionPlan>> = BTreeMap::new();
-        let mut positions: BTreeMap<NodeId, HashMap<PartitionId, EdgeContext>> = BTreeMap::new();
+        let mut positions: BTreeMap<NodeId, Views> = BTreeMap::new();
         let (mut unreachable, mut failed) = (Vec::new(), None);
         for (place, read) in join_all(asked).await {
             let plan = PartitionPlan {
@@ -509,8 +525,9 @@ impl Services {
             match read {
                 Ok((node, position)) => {
                     plans.entry(node).or_default().push(plan);
-                    let positions = positions.entry(node).or_default();
-                    positions.insert(place.id, position);
+                    let views = positions.entry(node).or_default();
+                    views.positions.insert(place.id, position);
+                    views.as_of_millis = as_of.map(|point| point.cursor.millis);
                 }
                 Err(failure) => {
                     tracing::debug!(partition = %place.id, ?failure, "no replica for a spread");
@@ -543,7 +560,7 @@ impl Services {
         wait: Duration,
     ) -> (Vec<(NodeId, String)>, Own) {
         let starts = lead.starts();
-        let none = HashMap::new();
+        let none = Views::default();
         let positions = |node| route.positions.get(node).unwrap_or(&none);
         if let [(node, start)] = &*starts
             && *node == self.router().local()
@@ -569,7 +586,7 @@ impl Services {
         &self,
         node: NodeId,
         start: &SpreadStart,
-        positions: &HashMap<PartitionId, EdgeContext>,
+        positions: &Views,
         wait: Duration,
     ) -> Result<(), String> {
         let spreads = &self.inner.spreads;

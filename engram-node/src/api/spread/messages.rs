@@ -14,6 +14,7 @@ use engram_proto::peer::{
 use prost::Message as _;
 use tonic::{Request, Response, Status};
 
+use super::part::Views;
 use super::part::Word;
 use super::{Registry, SPREAD_MESSAGE_BYTES_MAX};
 use crate::api::WAIT_MAX;
@@ -66,7 +67,7 @@ impl Messenger {
         &self,
         node: NodeId,
         start: &SpreadStart,
-        positions: &HashMap<PartitionId, EdgeContext>,
+        positions: &Views,
         wait: Duration,
     ) -> Result<(), String> {
         let position = |(partition, position): (&PartitionId, &EdgeContext)| {
@@ -79,7 +80,8 @@ impl Messenger {
         let message = SpreadStartMessage {
             start: start.encode().into(),
             wait_millis: wait.as_millis() as u64,
-            positions: positions.iter().map(position).collect(),
+            positions: positions.positions.iter().map(position).collect(),
+            as_of_millis: positions.as_of_millis,
         };
         let mut client = self.client(node)?;
         taken(
@@ -209,7 +211,15 @@ impl Spread for SpreadService {
             positions.insert(PartitionId(position.partition), context);
         }
         let wait = Duration::from_millis(message.wait_millis).min(WAIT_MAX);
-        answer(self.registry.start(start, &positions, wait))
+        let as_of_millis = message.as_of_millis;
+        answer(self.registry.start(
+            start,
+            &Views {
+                positions,
+                as_of_millis,
+            },
+            wait,
+        ))
     }
 
     async fn deliver(

@@ -134,6 +134,15 @@ pub enum Trouble {
     Lost { reason: String, exhausted: bool },
 }
 
+/// The states of a node's partitions that a spread reads.
+#[derive(Clone, Debug, Default)]
+pub struct Views {
+    /// Nothing older is read.
+    pub positions: HashMap<PartitionId, EdgeContext>,
+    /// If set, the past states at exactly these positions are read, as of this time.
+    pub as_of_millis: Option<u64>,
+}
+
 /// This node's part in one attempt of one query.
 pub enum Part {
     Exact(Box<Participant<PartitionAdjacency>>),
@@ -148,7 +157,10 @@ impl Part {
     pub fn new(
         here: &Here,
         start: SpreadStart,
-        positions: &HashMap<PartitionId, EdgeContext>,
+        Views {
+            positions,
+            as_of_millis,
+        }: &Views,
         crew: Arc<dyn Crew + Send>,
         called_off: &Arc<AtomicBool>,
     ) -> Result<Self, String> {
@@ -173,6 +185,12 @@ impl Part {
                     "the replica of partition {id} fell back behind the requested position"
                 ));
             }
+            let replica = match as_of_millis.zip(positions.get(&id)) {
+                // Finding the replica has derived the state.
+                Some((millis, at)) => (replica.kept_as_of(at.sequence, millis))
+                    .ok_or_else(|| format!("the past state of partition {id} was evicted"))?,
+                None => replica,
+            };
             let relations = start.parameters.relations.clone();
             let ages = EdgeAges {
                 now_millis: start.now_millis,

@@ -17,6 +17,7 @@ use tokio::sync::mpsc;
 use super::SPREAD_MESSAGE_BYTES_MAX;
 use super::inbox::{AMOUNTS_MAX, Inbox, Slot, inbox};
 use super::messages::Messenger;
+use super::part::Views;
 use super::part::{Doing, Part, Told, Trouble, Word};
 use crate::replica::Hands;
 use crate::routing::{Deadline, Links, Router};
@@ -224,7 +225,7 @@ impl Registry {
     pub fn start(
         &self,
         start: SpreadStart,
-        positions: &HashMap<PartitionId, EdgeContext>,
+        positions: &Views,
         wait: Duration,
     ) -> Result<(), String> {
         if let Some(work) = self.take_part(start, positions, wait)? {
@@ -241,7 +242,7 @@ impl Registry {
     pub(super) fn take_part(
         &self,
         start: SpreadStart,
-        positions: &HashMap<PartitionId, EdgeContext>,
+        positions: &Views,
         wait: Duration,
     ) -> Result<Option<BoxFuture<()>>, String> {
         let crew: Arc<Hands> = Arc::clone(&self.inner.hands);

@@ -18,6 +18,7 @@ use tokio::sync::watch;
 
 use super::coordinator::{Lost, exclude};
 use super::lead::Lead;
+use super::part::Views;
 use super::part::{Told, Word};
 use super::registry::{Heard, Listening, Registry};
 use crate::api::input::Requester;
@@ -171,7 +172,7 @@ async fn a_lone_participant_answers_as_the_engine_does() {
     let mut listening = registry.listen(plan.query).unwrap();
     let (_, start) = coordinator.starts().remove(0);
     registry
-        .start(start, &HashMap::new(), Duration::from_secs(30))
+        .start(start, &Views::default(), Duration::from_secs(30))
         .unwrap();
     let (_, told) = next_report(&mut listening).await;
     let finished = coordinator
@@ -213,12 +214,12 @@ async fn a_later_attempt_replaces_an_earlier_one() {
         ..start
     };
     registry
-        .start(seedless, &HashMap::new(), Duration::from_secs(30))
+        .start(seedless, &Views::default(), Duration::from_secs(30))
         .unwrap();
     let again = Coordinator::new(plan(2, 2, alone())).unwrap();
     let (_, start) = again.starts().remove(0);
     registry
-        .start(start, &HashMap::new(), Duration::from_secs(30))
+        .start(start, &Views::default(), Duration::from_secs(30))
         .unwrap();
     loop {
         let (attempt, told) = next_report(&mut listening).await;
@@ -248,14 +249,17 @@ async fn who_cannot_take_part_says_so() {
         }],
     }];
     let refused = registry
-        .start(start(foreign), &HashMap::new(), wait)
+        .start(start(foreign), &Views::default(), wait)
         .unwrap_err();
     assert!(refused.contains("partition 99"), "{refused}");
     let ahead = EdgeContext {
         sequence: Sequence(1_000),
         ..EdgeContext::default()
     };
-    let positions = HashMap::from([(P, ahead)]);
+    let positions = Views {
+        positions: HashMap::from([(P, ahead)]),
+        as_of_millis: None,
+    };
     let refused = registry
         .start(start(alone()), &positions, wait)
         .unwrap_err();
@@ -333,7 +337,7 @@ async fn async_mode_pushes_all_there_is() {
     let mut lead = Lead::new(plan, registry.clone()).unwrap();
     let (_, start) = lead.starts().remove(0);
     registry
-        .start(start, &HashMap::new(), Duration::from_secs(30))
+        .start(start, &Views::default(), Duration::from_secs(30))
         .unwrap();
     let finished = loop {
         let (_, told) = next_report(&mut listening).await;
@@ -384,7 +388,7 @@ async fn a_query_that_is_dropped_leaves_nothing_behind() {
     let seeds = Vec::new();
     let start = engram_core::spread::SpreadStart { seeds, ..start };
     registry
-        .start(start, &HashMap::new(), Duration::from_secs(600))
+        .start(start, &Views::default(), Duration::from_secs(600))
         .unwrap();
     assert_eq!(registry.held(), (1, 1, 0));
     drop((lead, listening));
@@ -407,7 +411,7 @@ async fn a_start_that_comes_after_the_end_begins_nothing() {
     let start = |attempt| {
         let coordinator = Coordinator::new(plan(9, attempt, alone())).unwrap();
         let (_, start) = coordinator.starts().remove(0);
-        registry.take_part(start, &HashMap::new(), Duration::from_secs(30))
+        registry.take_part(start, &Views::default(), Duration::from_secs(30))
     };
     assert!(start(1).unwrap().is_none(), "it is over");
     assert!(start(2).unwrap().is_some(), "the next attempt is not");

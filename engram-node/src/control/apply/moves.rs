@@ -189,6 +189,16 @@ pub fn alter_space(map: &mut ClusterMap, name: &str, replicas: u32) -> Outcome {
             "{replicas} replicas need {replicas} nodes, but the cluster has {nodes}"
         ));
     }
-    space.replicas = replicas;
+    if space.parent().is_some() {
+        let root = space.root_name();
+        return not_possible(format!(
+            "a branch has the replicas of its space; alter {root:?}"
+        ));
+    }
+    let family = map
+        .spaces
+        .values_mut()
+        .filter(|space| space.root_name() == name);
+    family.for_each(|space| space.replicas = replicas);
     Ok(ControlOutcome::Done)
 }

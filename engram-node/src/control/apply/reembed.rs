@@ -43,6 +43,7 @@ pub(super) fn start(map: &mut ClusterMap, id: SpaceId, target: &ReembedTarget) -
         }
         Some(job) if job.phase != ReembedPhase::Staging => {}
         None | Some(_) => {
+            super::history::check_unpinned(space, "change its model")?;
             space.text.get_or_insert_default().reembedding = Some(Reembedding {
                 target: target.clone(),
                 round,

@@ -7,6 +7,7 @@ use crate::api::Services;
 use crate::routing::MESSAGE_BYTES_MAX;
 use engram_proto::v1::cluster_server::ClusterServer;
 use engram_proto::v1::edits_server::EditsServer;
+use engram_proto::v1::history_server::HistoryServer;
 use engram_proto::v1::lookup_server::LookupServer;
 use engram_proto::v1::memories_server::MemoriesServer;
 use engram_proto::v1::spaces_server::SpacesServer;
@@ -25,11 +26,13 @@ pub fn client_services(routes: Routes, services: &Services) -> Routes {
     let text = TextServer::new(services.clone())
         .max_decoding_message_size(MESSAGE_BYTES_MAX)
         .max_encoding_message_size(MESSAGE_BYTES_MAX);
+    let history = HistoryServer::new(services.clone()).max_encoding_message_size(MESSAGE_BYTES_MAX);
     routes
         .add_service(memories)
         .add_service(lookup)
         .add_service(edits)
         .add_service(text)
+        .add_service(history)
         .add_service(SpacesServer::new(services.clone()))
         .add_service(cluster)
 }

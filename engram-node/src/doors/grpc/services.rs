@@ -424,3 +424,86 @@ impl v1::text_server::Text for Services {
         serve!(self, request, reembed)
     }
 }
+
+#[tonic::async_trait]
+impl v1::history_server::History for Services {
+    type WatchStream = Answers<v1::WatchResponse>;
+    type DiffStream = Answers<v1::DiffBatch>;
+
+    async fn watch(
+        &self,
+        request: Request<v1::WatchRequest>,
+    ) -> Result<Response<Self::WatchStream>, Status> {
+        serve!(self, request, watch)
+    }
+
+    async fn get_cursor(
+        &self,
+        request: Request<v1::GetCursorRequest>,
+    ) -> Result<Response<v1::GetCursorResponse>, Status> {
+        serve!(self, request, get_cursor)
+    }
+
+    async fn list_versions(
+        &self,
+        request: Request<v1::ListVersionsRequest>,
+    ) -> Result<Response<v1::ListVersionsResponse>, Status> {
+        serve!(self, request, list_versions)
+    }
+
+    async fn describe_history(
+        &self,
+        request: Request<v1::DescribeHistoryRequest>,
+    ) -> Result<Response<v1::DescribeHistoryResponse>, Status> {
+        serve!(self, request, describe_history)
+    }
+
+    async fn set_retention(
+        &self,
+        request: Request<v1::SetRetentionRequest>,
+    ) -> Result<Response<v1::SetRetentionResponse>, Status> {
+        serve!(self, request, set_retention)
+    }
+
+    async fn create_tag(
+        &self,
+        request: Request<v1::CreateTagRequest>,
+    ) -> Result<Response<v1::Tag>, Status> {
+        serve!(self, request, create_tag)
+    }
+
+    async fn drop_tag(
+        &self,
+        request: Request<v1::DropTagRequest>,
+    ) -> Result<Response<v1::DropTagResponse>, Status> {
+        serve!(self, request, drop_tag)
+    }
+
+    async fn create_branch(
+        &self,
+        request: Request<v1::CreateBranchRequest>,
+    ) -> Result<Response<v1::Branch>, Status> {
+        serve!(self, request, create_branch)
+    }
+
+    async fn diff(
+        &self,
+        request: Request<v1::DiffRequest>,
+    ) -> Result<Response<Self::DiffStream>, Status> {
+        serve!(self, request, diff)
+    }
+
+    async fn merge(
+        &self,
+        request: Request<v1::MergeRequest>,
+    ) -> Result<Response<v1::MergeResponse>, Status> {
+        serve!(self, request, merge)
+    }
+
+    async fn revert(
+        &self,
+        request: Request<v1::RevertRequest>,
+    ) -> Result<Response<v1::MergeResponse>, Status> {
+        serve!(self, request, revert)
+    }
+}

@@ -1,0 +1,135 @@
+//! What the change feed and a diff report.
+
+use serde::{Deserialize, Serialize};
+
+use super::PinId;
+use crate::command::EvidenceSums;
+use crate::edges::EdgeValue;
+use crate::text::MemoryText;
+use crate::types::{ClientId, EdgeKey, Memory, MemoryHash, MemoryId, Sequence, Values};
+
+/// What a change is about. Hashes, so that a purge leaves no id behind.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Subject {
+    Memory(MemoryHash),
+    Edge(EdgeKey),
+}
+
+/// What made a change.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Origin {
+    #[default]
+    Write,
+    /// A merge between the branch that has this pin and its parent.
+    Merge(PinId),
+    Revert,
+}
+
+/// A memory at one point of history.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub struct MemoryImage {
+    pub memory: Memory,
+    pub embedding: Option<Vec<f32>>,
+    pub text: Option<MemoryText>,
+}
+
+impl MemoryImage {
+    /// Whether both say the same, whatever their versions and times.
+    #[must_use]
+    pub fn same_as(&self, other: &Self) -> bool {
+        let (one, two) = (&self.memory, &other.memory);
+        one.content == two.content
+            && one.labels == two.labels
+            && one.properties == two.properties
+            && one.values == two.values
+            && one.confidence == two.confidence
+            && one.expires_at_millis == two.expires_at_millis
+            && one.embedding_model == two.embedding_model
+            && self.embedding == other.embedding
+    }
+
+    pub(crate) fn are_same(one: Option<&Self>, other: Option<&Self>) -> bool {
+        match (one, other) {
+            (Some(one), Some(other)) => one.same_as(other),
+            (one, other) => one.is_none() && other.is_none(),
+        }
+    }
+}
+
+/// An association at one point of history.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct EdgeImage {
+    pub to: MemoryId,
+    pub evidence: EvidenceSums,
+    pub properties: Values,
+}
+
+impl EdgeImage {
+    #[must_use]
+    pub fn value(&self) -> EdgeValue {
+        EdgeValue::of_sums(&self.evidence)
+    }
+}
+
+/// One entry of the change feed.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub struct Change {
+    pub sequence: Sequence,
+    pub millis: u64,
+    /// `None` for a version that is older than the history.
+    pub writer: Option<ClientId>,
+    pub origin: Origin,
+    pub event: Event,
+}
+
+/// With neither `before` nor `after`, the subject was purged, then or later.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+#[allow(
+    clippy::large_enum_variant,
+    reason = "most events are the large variant"
+)]
+pub enum Event {
+    Memory {
+        hash: MemoryHash,
+        before: Option<Memory>,
+        after: Option<Memory>,
+    },
+    Edge {
+        key: EdgeKey,
+        /// `None` if the source was no memory and the write did not name it.
+        from: Option<MemoryId>,
+        before: Option<EdgeImage>,
+        after: Option<EdgeImage>,
+    },
+    /// Both sides of a merge changed a memory.
+    Conflict {
+        hash: MemoryHash,
+        id: Option<MemoryId>,
+        ours: Option<ClientId>,
+        theirs: Option<ClientId>,
+        is_resolved: bool,
+    },
+}
+
+/// What two revisions have under one key. At least one side is there.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+#[allow(clippy::large_enum_variant, reason = "a page holds few of them")]
+pub enum Difference {
+    Memory {
+        base: Option<MemoryImage>,
+        target: Option<MemoryImage>,
+    },
+    Edge {
+        key: EdgeKey,
+        from: MemoryId,
+        base: Option<EdgeImage>,
+        target: Option<EdgeImage>,
+    },
+}

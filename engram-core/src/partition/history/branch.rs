@@ -1,0 +1,159 @@
+//! The records of a branch: its own, over those of its parent at the fork.
+
+use std::sync::Arc;
+
+use super::past::Past;
+use super::records::Settings;
+use super::tables;
+use crate::history::Fork;
+use crate::keys;
+use crate::keys::history::Table;
+use crate::limits::BRANCH_DEPTH_MAX;
+use crate::storage::{
+    Batch, BatchOp, Durability, Family, Order, Reader, Records, Storage, StorageError, Tables,
+};
+use crate::types::PartitionId;
+
+/// A partition and its forks up to the root, each with the branch's first vector.
+#[derive(Clone)]
+pub struct Lineage {
+    partition: PartitionId,
+    forks: Vec<(Fork, u64)>,
+}
+
+impl Lineage {
+    /// Of a partition with these settings. Those of its ancestors are in `store`.
+    pub fn read(
+        store: &dyn Reader,
+        partition: PartitionId,
+        settings: &Settings,
+    ) -> Result<Self, StorageError> {
+        let link = |settings: &Settings| Some((settings.fork?, settings.first_vector));
+        let (mut forks, mut next) = (Vec::new(), link(settings));
+        while let Some((fork, first_vector)) = next {
+            if forks.len() == BRANCH_DEPTH_MAX {
+                return Err(StorageError::Corrupt {
+                    what: format!("partition {partition}"),
+                    reason: "it has too many ancestors".into(),
+                });
+            }
+            forks.push((fork, first_vector));
+            next = link(&Settings::read(store, fork.parent)?);
+        }
+        Ok(Self { partition, forks })
+    }
+
+    /// The partition's current state in a store.
+    pub fn reader(&self, store: &Arc<dyn Reader>) -> Arc<dyn Reader> {
+        let mut reader = Arc::clone(store);
+        for (depth, (fork, first_vector)) in self.forks.iter().enumerate().rev() {
+            let below = depth.checked_sub(1);
+            reader = Arc::new(Branch {
+                store: Arc::clone(store),
+                partition: below.map_or(self.partition, |below| self.forks[below].0.parent),
+                first_vector: *first_vector,
+                base: Past {
+                    reader,
+                    partition: fork.parent,
+                    at: fork.at,
+                },
+            });
+        }
+        reader
+    }
+}
+
+struct Branch {
+    store: Arc<dyn Reader>,
+    partition: PartitionId,
+    first_vector: u64,
+    base: Past,
+}
+
+impl Reader for Branch {
+    fn get(&self, family: Family, key: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
+        if let Some((table, name)) = Table::of(self.partition, family, key) {
+            return match self.store.get(family, key)? {
+                Some(value) => Ok((!value.is_empty()).then_some(value)),
+                None => self.base.named(table, name),
+            };
+        }
+        match keys::history::parse_vector(self.partition, family, key) {
+            Some(vector) if vector < self.first_vector => self.base.vector(vector),
+            _ => self.store.get(family, key),
+        }
+    }
+
+    fn scan<'a>(&'a self, family: Family, start: &[u8], end: &[u8], order: Order) -> Records<'a> {
+        let Some((table, start)) = Table::of(self.partition, family, start) else {
+            return self.store.scan(family, start, end, order);
+        };
+        let names = tables::names(self.partition, table, start, end);
+        let own = tables::stored(&*self.store, self.partition, table, names);
+        let layer = tables::overlaid(own, self.base.layer(table, names));
+        tables::records(layer, self.partition, table, order)
+    }
+}
+
+/// The store as a branch's partition reads and writes it.
+pub struct BranchStorage {
+    store: Arc<dyn Storage>,
+    lineage: Lineage,
+    newest: Arc<dyn Reader>,
+}
+
+impl BranchStorage {
+    pub fn open(
+        store: &Arc<dyn Storage>,
+        partition: PartitionId,
+        settings: &Settings,
+    ) -> Result<Self, StorageError> {
+        let reader: Arc<dyn Reader> = Arc::<dyn Storage>::clone(store);
+        let lineage = Lineage::read(&*reader, partition, settings)?;
+        Ok(Self {
+            store: Arc::clone(store),
+            newest: lineage.reader(&reader),
+            lineage,
+        })
+    }
+}
+
+impl Reader for BranchStorage {
+    fn get(&self, family: Family, key: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
+        self.newest.get(family, key)
+    }
+
+    fn scan<'a>(&'a self, family: Family, start: &[u8], end: &[u8], order: Order) -> Records<'a> {
+        self.newest.scan(family, start, end, order)
+    }
+}
+
+impl Storage for BranchStorage {
+    fn view(&self) -> Arc<dyn Reader> {
+        self.lineage.reader(&self.store.view())
+    }
+
+    /// A deletion becomes a tombstone, so that the parent's record does not show through.
+    fn write(&self, batch: Batch, durability: Durability) -> Result<(), StorageError> {
+        let (mut own, partition) = (Batch::new(), self.lineage.partition);
+        for op in batch.into_ops() {
+            match op {
+                BatchOp::Put { family, key, value } => own.put(family, key, value),
+                BatchOp::Delete { family, key } if Table::of(partition, family, &key).is_some() => {
+                    own.put(family, key, Vec::new());
+                }
+                BatchOp::Delete { family, key } => own.delete(family, key),
+                BatchOp::DeleteRange { family, start, end } => own.delete_range(family, start, end),
+            }
+        }
+        self.store.write(own, durability)
+    }
+
+    fn tables(&self) -> &dyn Tables {
+        self.store.tables()
+    }
+
+    fn bytes_on_disk(&self) -> u64 {
+        self.store.bytes_on_disk()
+    }
+}

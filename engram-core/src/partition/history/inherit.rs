@@ -1,0 +1,151 @@
+//! Derives the in-memory indexes of a past state or a branch from its parent's. They share all that
+//! has not changed, so the work follows the number of changes.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use super::tables;
+use super::timeline::Timeline;
+use super::vectors::VectorLayer;
+use crate::history::{HistoryError, Position, Subject};
+use crate::index::VectorId;
+use crate::keys;
+use crate::keys::history::{Table, parse_edge_name};
+use crate::partition::attributes::{Attributes, Indexed, MemoryChange};
+use crate::partition::graph::GraphVersion;
+use crate::partition::record::{MemoryRecord, StateRecord};
+use crate::partition::{Partition, read};
+use crate::storage::{Reader, StorageError};
+use crate::types::{EdgeKey, MemoryHash, PartitionId, Sequence};
+
+/// The vectors of a partition's ancestors, the root first.
+pub type Inherited = Vec<Arc<VectorLayer>>;
+
+/// A partition as it was after a command.
+pub struct Inheritance {
+    /// The parent's, with the sequence and the counts of that time.
+    pub state: StateRecord,
+    pub attributes: Arc<Attributes>,
+    pub graph: GraphVersion,
+    pub vectors: Inherited,
+    /// Purges that the parent had applied.
+    pub purges: u64,
+    parent: Timeline,
+}
+
+impl Inheritance {
+    pub fn of(parent: &Partition, at: Sequence) -> Result<Self, HistoryError> {
+        let mut heir = {
+            let published = parent.published.read();
+            let timeline = parent.view_of(&published).timeline();
+            timeline.check(at)?;
+            let end = VectorId(published.state.next_vector);
+            let own = parent.heirs.subscribe(&parent.index, end);
+            Self {
+                state: StateRecord {
+                    sequence: at,
+                    ..(*published.state).clone()
+                },
+                attributes: Arc::clone(&published.attributes),
+                graph: published.graph.clone(),
+                vectors: parent.inherited.iter().cloned().chain([own]).collect(),
+                purges: published.purges.asked,
+                parent: timeline,
+            }
+        };
+        heir.graph.detach();
+        let (timeline, mut seen) = (heir.parent.clone(), BTreeSet::new());
+        for logged in timeline.log(Position::after(at), timeline.sequence) {
+            match logged?.subject().filter(|it| seen.insert((*it).clone())) {
+                Some(Subject::Memory(hash)) => heir.undo_memory(*hash)?,
+                Some(Subject::Edge(key)) => heir.undo_edge(key)?,
+                None => {}
+            }
+        }
+        heir.state.memories = heir.attributes.len() as u64;
+        Ok(heir)
+    }
+
+    fn undo_memory(&mut self, hash: MemoryHash) -> Result<(), StorageError> {
+        let (parent, at) = (&self.parent, self.state.sequence);
+        let now = read::memory(&*parent.reader, parent.partition, hash)?;
+        let then = parent.record(hash, at)?;
+        if let Some(id) = then.as_ref().and_then(|record| record.vector)
+            && now.as_ref().and_then(|record| record.vector) != Some(id)
+            && id.0 >= parent.settings.first_vector
+            && let Some(layer) = self.vectors.last()
+        {
+            layer.keep(
+                id,
+                &Ok(read::vector(&parent.past(at), parent.partition, id)?),
+            );
+        }
+        self.replace_memory(hash, now.as_ref(), then.as_ref());
+        Ok(())
+    }
+
+    fn replace_memory(
+        &mut self,
+        hash: MemoryHash,
+        before: Option<&MemoryRecord>,
+        after: Option<&MemoryRecord>,
+    ) {
+        Arc::make_mut(&mut self.attributes).apply(&MemoryChange {
+            hash,
+            before: before.map(Indexed::of),
+            after: after.map(Indexed::of),
+        });
+        if before.is_some() != after.is_some() {
+            self.graph.note([hash], self.state.sequence);
+        }
+    }
+
+    fn undo_edge(&mut self, key: &EdgeKey) -> Result<(), StorageError> {
+        let exists = |at| Ok::<_, StorageError>(u64::from(self.parent.edge(key, at)?.is_some()));
+        let (then, now) = (exists(self.state.sequence)?, exists(self.parent.sequence)?);
+        self.state.edges = (self.state.edges + then).saturating_sub(now);
+        self.note_edge(key);
+        Ok(())
+    }
+
+    fn note_edge(&mut self, key: &EdgeKey) {
+        self.graph.note([key.from], self.state.sequence);
+        self.graph.note_targets([key.to], self.state.sequence);
+    }
+
+    /// Adds what a branch has written since its fork.
+    pub fn add_own(&mut self, store: &dyn Reader, branch: PartitionId) -> Result<(), StorageError> {
+        for named in tables::stored(store, branch, Table::Memories, (&[], None)) {
+            let (name, value) = named?;
+            let hash = keys::parse_hash(&name).ok_or_else(|| read::bad_key("a memory"))?;
+            let own = value.as_deref().map(MemoryRecord::decode).transpose()?;
+            let inherited = self.parent.record(hash, self.state.sequence)?;
+            self.replace_memory(hash, inherited.as_ref(), own.as_ref());
+        }
+        for named in tables::stored(store, branch, Table::Edges, (&[], None)) {
+            let key = parse_edge_name(Table::Edges, &named?.0);
+            self.note_edge(&key.ok_or_else(|| read::bad_key("an edge"))?);
+        }
+        Ok(())
+    }
+}
+
+impl Partition {
+    /// Whether a purge in an ancestor has erased one of these memories under this branch's indexes.
+    /// The branch has to be opened again then.
+    ///
+    /// # Errors
+    /// When storage cannot be read.
+    pub fn has_lost_any(&self, memories: &[MemoryHash]) -> Result<bool, StorageError> {
+        let (view, attributes) = {
+            let published = self.published.read();
+            (self.view_of(&published), Arc::clone(&published.attributes))
+        };
+        for hash in memories {
+            if attributes.row_of(*hash).is_some() && view.record(*hash)?.is_none() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+}

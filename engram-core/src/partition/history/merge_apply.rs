@@ -1,0 +1,235 @@
+//! Applies a merge or a revert, a page for each command. The partition keeps the job's progress, so
+//! whoever sends the next command continues it, and a late one changes nothing.
+
+use std::sync::Arc;
+
+use super::merger::{EdgeDecision, EdgeWrite, Merger};
+use super::records::{Entry, MergedMark};
+use crate::edges::{EdgeRecord, EdgeState, FoldMark, Properties};
+use crate::history::{
+    HistoryError, HistoryOutcome, MemoryConflict, MemoryImage, MergeProgress, MergeSpec, Position,
+    Subject,
+};
+use crate::keys;
+use crate::partition::apply_memory::replace_vector;
+use crate::partition::record::MemoryRecord;
+use crate::partition::step::Step;
+use crate::planted;
+use crate::storage::{Reader, StorageError};
+use crate::types::{EdgeKey, Memory, MemoryHash};
+
+/// Entries of the source's change log that one command looks at.
+const ENTRIES_PER_MERGE_MAX: usize = planted::bound(256, 3);
+/// A command ends with the memory that brings it to this size, in bytes.
+const MERGE_BYTES: usize = 4 << 20;
+
+type Outcome = Result<HistoryOutcome, HistoryError>;
+
+impl Step<'_> {
+    /// `store` is the state before this command.
+    pub(super) fn merge_page(&mut self, store: &Arc<dyn Reader>, spec: &MergeSpec) -> Outcome {
+        let mut progress = self.history.settings.merge;
+        if spec.job > progress.job {
+            progress = MergeProgress {
+                job: spec.job,
+                next: Some(Position::default()),
+                ..MergeProgress::default()
+            };
+        }
+        let Some(from) = progress.next.take().filter(|_| progress.job == spec.job) else {
+            return Ok(HistoryOutcome::Merged(self.history.settings.merge));
+        };
+        let merger = self.begin_merge(store, spec)?;
+        let mut bytes = 0;
+        for (count, logged) in merger.changes(from).enumerate() {
+            let logged = logged?;
+            if count == ENTRIES_PER_MERGE_MAX || bytes >= MERGE_BYTES {
+                progress.next = Some(logged.position());
+                break;
+            }
+            if let Some(subject) = merger.due(&logged)? {
+                bytes += self.merge_subject(&merger, subject, &mut progress)?;
+            }
+        }
+        let is_whole = progress.next.is_none() && progress.open_conflicts == 0;
+        self.change_settings(|settings| {
+            settings.merge = progress;
+            if let Some(fork) = merger.fork.filter(|_| is_whole) {
+                settings
+                    .merged_through
+                    .insert(fork.pin, merger.until.max(merger.after));
+            }
+        });
+        Ok(HistoryOutcome::Merged(progress))
+    }
+
+    pub(super) fn drop_edges(&mut self, store: &Arc<dyn Reader>, spec: &MergeSpec) -> Outcome {
+        let progress = self.history.settings.merge;
+        if progress.job == spec.job && !progress.has_dropped_edges {
+            let merger = self.begin_merge(store, spec)?;
+            for key in &spec.dropped {
+                self.clear_edge(key)?;
+                self.mark_merged(&merger, &Subject::Edge(key.clone()))?;
+            }
+            self.change_settings(|settings| settings.merge.has_dropped_edges = true);
+        }
+        Ok(HistoryOutcome::Done)
+    }
+
+    pub(super) fn announce(
+        &mut self,
+        store: &Arc<dyn Reader>,
+        spec: &MergeSpec,
+        memories: &[MemoryHash],
+    ) -> Outcome {
+        let merger = self.begin_merge(store, spec)?;
+        for hash in memories {
+            let conflict = merger.memory(*hash)?.conflict;
+            conflict.inspect(|conflict| self.announce_conflict(conflict, false));
+        }
+        Ok(HistoryOutcome::Done)
+    }
+
+    fn begin_merge<'a>(
+        &mut self,
+        store: &Arc<dyn Reader>,
+        spec: &'a MergeSpec,
+    ) -> Result<Merger<'a>, HistoryError> {
+        let merger = Merger::open(store, self.partition, spec)?;
+        (self.recording.writer, self.recording.origin) = (spec.writer, merger.origin());
+        Ok(merger)
+    }
+
+    /// Returns the bytes that it wrote.
+    fn merge_subject(
+        &mut self,
+        merger: &Merger<'_>,
+        subject: &Subject,
+        progress: &mut MergeProgress,
+    ) -> Result<usize, StorageError> {
+        let mut bytes = 0;
+        match subject {
+            Subject::Memory(hash) => {
+                let decision = merger.memory(*hash)?;
+                if let Some(conflict) = &decision.conflict {
+                    self.announce_conflict(conflict, conflict.is_resolved);
+                }
+                if decision.is_open() {
+                    progress.open_conflicts += 1;
+                    return Ok(0);
+                }
+                if let Some(image) = decision.write {
+                    bytes = image.as_ref().map_or(0, MemoryImage::bytes);
+                    self.write_merged_memory(*hash, image)?;
+                    progress.memories += 1;
+                }
+            }
+            // It is merged like any other, and removed once the whole merge has held.
+            Subject::Edge(key) => match merger.edge(key)? {
+                EdgeDecision::Keep => {}
+                EdgeDecision::Wait => return Ok(0),
+                EdgeDecision::Write(write) => {
+                    self.write_merged_edge(key, write)?;
+                    progress.edges += u64::from(!merger.spec.dropped.contains(key));
+                }
+            },
+        }
+        self.mark_merged(merger, subject)?;
+        Ok(bytes)
+    }
+
+    fn mark_merged(&mut self, merger: &Merger<'_>, subject: &Subject) -> Result<(), StorageError> {
+        let Some(fork) = merger.fork else {
+            return Ok(());
+        };
+        let key = keys::history::merged(self.partition, fork.pin, subject);
+        let before = self.take_history(&key)?;
+        let before = before
+            .as_deref()
+            .map(super::past::decode::<MergedMark>)
+            .transpose()?;
+        let mark = before
+            .filter(|mark| mark.source > merger.until)
+            .unwrap_or(MergedMark {
+                source: merger.until,
+                target: self.sequence(),
+            });
+        self.put_history(key, keys::encode(&mark));
+        Ok(())
+    }
+
+    fn announce_conflict(&mut self, conflict: &MemoryConflict, is_resolved: bool) {
+        self.recording.conflicts.push(Entry::Conflict {
+            hash: conflict.hash,
+            ours: conflict.ours.writer,
+            theirs: conflict.theirs.writer,
+            is_resolved,
+        });
+    }
+
+    fn write_merged_memory(
+        &mut self,
+        hash: MemoryHash,
+        image: Option<MemoryImage>,
+    ) -> Result<(), StorageError> {
+        let before = self.memory(hash)?.map(|it| (it.vector, it.memory.created));
+        let (vector, created) = (
+            before.and_then(|(vector, _)| vector),
+            before.map(|(_, at)| at),
+        );
+        let Some(MemoryImage {
+            memory,
+            embedding,
+            text,
+        }) = image
+        else {
+            vector.into_iter().for_each(|id| self.kill_vector(id));
+            self.set_memory(hash, None);
+            return Ok(());
+        };
+        let record = MemoryRecord {
+            vector: replace_vector(self, hash, vector, embedding)?,
+            memory: Memory {
+                version: self.sequence(),
+                created: created.unwrap_or(memory.created),
+                updated: self.recording.stamp,
+                ..memory
+            },
+            text,
+        };
+        self.set_memory(hash, Some(record));
+        Ok(())
+    }
+
+    fn write_merged_edge(&mut self, key: &EdgeKey, write: EdgeWrite) -> Result<(), StorageError> {
+        self.recording
+            .sources
+            .extend(write.from.map(|from| (key.from, from)));
+        self.load_edge(key)?;
+        if write.is_reset {
+            self.clear_edge(key)?;
+            self.recording.resets.insert(key.clone());
+        }
+        let (partition, sequence) = (self.partition, self.sequence());
+        if let (Some(added), Some(touched)) = (write.added, self.edges.get_mut(key)) {
+            let fresh = EdgeRecord {
+                to: write.to,
+                state: EdgeState::default(),
+            };
+            touched.edit(fresh, |record| {
+                record.state.add_sums(
+                    FoldMark {
+                        partition,
+                        sequence,
+                    },
+                    &added,
+                );
+                true
+            });
+        }
+        self.change_properties(key, |properties| {
+            *properties = Properties::default();
+            properties.set(sequence, &write.properties);
+        })
+    }
+}

@@ -1,0 +1,127 @@
+//! Reads what a merge would do, a page at a time, without changing anything.
+
+use serde::{Deserialize, Serialize};
+
+use super::feed::PAGE_BYTES;
+use super::merger::{EdgeDecision, Merger};
+use crate::history::{HistoryError, MemoryConflict, MemoryImage, MergeSpec, Position, Subject};
+use crate::partition::Partition;
+use crate::planted;
+use crate::types::{EdgeKey, MemoryHash, MemoryId};
+
+/// Entries of the change log that one page looks at.
+const ENTRIES_PER_PAGE_MAX: usize = planted::bound(1_024, 5);
+
+/// An association to which one side has added evidence.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct AddedEdge {
+    pub key: EdgeKey,
+    pub from: Option<MemoryId>,
+    pub to: MemoryId,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct PlanPage {
+    pub written: Vec<MemoryHash>,
+    pub forgotten: Vec<MemoryHash>,
+    pub changed_edges: u64,
+    pub added_edges: Vec<AddedEdge>,
+    #[serde(skip)]
+    pub conflicts: Vec<MemoryConflict>,
+    pub next: Option<Position>,
+}
+
+impl Partition {
+    /// What the source's changes from a position on would do to this partition.
+    ///
+    /// # Errors
+    /// When the source is not related, or history is missing.
+    pub fn plan_merge(&self, spec: &MergeSpec, from: Position) -> Result<PlanPage, HistoryError> {
+        let merger = Merger::open(&self.store.view(), self.id, spec)?;
+        let (mut page, mut bytes) = (PlanPage::default(), 0);
+        for (count, logged) in merger.changes(from).enumerate() {
+            let logged = logged?;
+            if count == ENTRIES_PER_PAGE_MAX || bytes >= PAGE_BYTES {
+                page.next = Some(logged.position());
+                break;
+            }
+            match merger.due(&logged)? {
+                Some(Subject::Memory(hash)) => {
+                    let decision = merger.memory(*hash)?;
+                    match decision.write {
+                        Some(Some(_)) => page.written.push(*hash),
+                        Some(None) => page.forgotten.push(*hash),
+                        None => {}
+                    }
+                    if let Some(conflict) = decision.conflict {
+                        let images = [&conflict.base, &conflict.ours.image, &conflict.theirs.image];
+                        bytes += images
+                            .into_iter()
+                            .flatten()
+                            .map(MemoryImage::bytes)
+                            .sum::<usize>();
+                        page.conflicts.push(conflict);
+                    }
+                }
+                Some(Subject::Edge(key)) => {
+                    if let EdgeDecision::Write(write) = merger.edge(key)? {
+                        page.changed_edges += 1;
+                        page.added_edges.extend(write.is_theirs.then(|| AddedEdge {
+                            key: key.clone(),
+                            from: write.from,
+                            to: write.to,
+                        }));
+                    }
+                }
+                None => {}
+            }
+        }
+        Ok(page)
+    }
+
+    /// The memories that this partition has forgotten since the fork, and the evidence that it has
+    /// added and the source has not seen.
+    ///
+    /// # Errors
+    /// As [`Self::plan_merge`].
+    pub fn own_changes(&self, spec: &MergeSpec, from: Position) -> Result<PlanPage, HistoryError> {
+        let merger = Merger::open(&self.store.view(), self.id, spec)?;
+        let (ours, mut page) = (&merger.ours, PlanPage::default());
+        let Some(fork) = merger.fork else {
+            return Ok(page);
+        };
+        let changes = ours.log(from.max(Position::after(fork.at)), ours.sequence);
+        for (count, logged) in changes.enumerate() {
+            let logged = logged?;
+            if count == ENTRIES_PER_PAGE_MAX {
+                page.next = Some(logged.position());
+                break;
+            }
+            let Some(subject) = logged.subject() else {
+                continue;
+            };
+            match subject {
+                _ if ours
+                    .last_change(subject, logged.sequence, ours.sequence)?
+                    .is_some() => {}
+                Subject::Memory(hash) if ours.record(*hash, ours.sequence)?.is_none() => {
+                    page.forgotten.push(*hash);
+                }
+                Subject::Edge(key) if merger.our_evidence(fork, key)?.added.is_some() => {
+                    let from = ours.source_id(key, fork.at)?;
+                    let edge = ours.edge(key, ours.sequence)?;
+                    let key = key.clone();
+                    page.added_edges.extend(edge.map(|edge| AddedEdge {
+                        key,
+                        from,
+                        to: edge.to,
+                    }));
+                }
+                _ => {}
+            }
+        }
+        Ok(page)
+    }
+}

@@ -1,0 +1,332 @@
+//! Decides what a merge or a revert does to each subject. Planning and applying both ask here, the
+//! latter with the target as it is at that moment.
+
+use std::sync::Arc;
+
+use super::past::decode;
+use super::records::MergedMark;
+use super::timeline::{Logged, Timeline};
+use crate::command::EvidenceSums;
+use crate::edges::check_properties;
+use crate::history::{
+    EdgeImage, Fork, HistoryError, MemoryConflict, MemoryImage, MergeKind, MergeSpec, Origin,
+    OwnEvidence, Position, Side, Subject, merge_edge_properties, merge_memory,
+};
+use crate::keys;
+use crate::planted;
+use crate::storage::{Family, Reader, StorageError};
+use crate::types::{EdgeKey, MemoryHash, MemoryId, PartitionId, Sequence, Values};
+
+pub struct Merger<'a> {
+    pub spec: &'a MergeSpec,
+    pub ours: Timeline,
+    /// In a revert, the same as `ours`.
+    pub theirs: Timeline,
+    /// Their changes after this one and up to `until` are merged.
+    pub after: Sequence,
+    pub until: Sequence,
+    /// Of whichever side is the branch; `None` in a revert.
+    pub fork: Option<Fork>,
+}
+
+#[derive(Default)]
+pub struct MemoryDecision {
+    /// `Some(None)` forgets the memory.
+    pub write: Option<Option<MemoryImage>>,
+    pub conflict: Option<MemoryConflict>,
+}
+
+impl MemoryDecision {
+    pub fn is_open(&self) -> bool {
+        self.conflict.as_ref().is_some_and(|it| !it.is_resolved)
+    }
+}
+
+pub enum EdgeDecision {
+    Keep,
+    /// It depends on an open conflict.
+    Wait,
+    Write(EdgeWrite),
+}
+
+pub struct EdgeWrite {
+    pub from: Option<MemoryId>,
+    pub to: MemoryId,
+    /// The evidence that the target has is removed first.
+    pub is_reset: bool,
+    pub added: Option<EvidenceSums>,
+    /// Some of `added` comes from the other side.
+    pub is_theirs: bool,
+    pub properties: Values,
+}
+
+/// The last merges of a subject in both directions.
+struct Marks {
+    into_ours: Option<MergedMark>,
+    into_theirs: Option<MergedMark>,
+}
+
+impl<'a> Merger<'a> {
+    pub fn open(
+        store: &Arc<dyn Reader>,
+        target: PartitionId,
+        spec: &'a MergeSpec,
+    ) -> Result<Self, HistoryError> {
+        let ours = Timeline::open(store, target)?;
+        let (theirs, after, until, fork) = match spec.kind {
+            MergeKind::Revert { to, until } => (ours.clone(), to, until, None),
+            MergeKind::From((source, until)) => {
+                let theirs = Timeline::open(store, source)?;
+                let forked =
+                    |side: &Timeline, parent| side.settings.fork.filter(|it| it.parent == parent);
+                let fork = forked(&theirs, target).or(forked(&ours, source));
+                let fork = fork.ok_or(HistoryError::Unrelated)?;
+                ours.check(fork.at)?;
+                let through = ours.settings.merged_through.get(&fork.pin);
+                (
+                    theirs,
+                    through.copied().unwrap_or(fork.at),
+                    until,
+                    Some(fork),
+                )
+            }
+        };
+        theirs.check(after).and(theirs.check(until))?;
+        Ok(Self {
+            spec,
+            ours,
+            theirs,
+            after,
+            until,
+            fork,
+        })
+    }
+
+    pub fn origin(&self) -> Origin {
+        self.fork
+            .map_or(Origin::Revert, |fork| Origin::Merge(fork.pin))
+    }
+
+    /// Their changes from a position on.
+    pub fn changes(
+        &self,
+        from: Position,
+    ) -> impl Iterator<Item = Result<Logged, StorageError>> + '_ {
+        self.theirs
+            .log(from.max(Position::after(self.after)), self.until)
+    }
+
+    /// The subject of a change, if this is the change at which it is decided: its last one.
+    pub fn due<'b>(&self, logged: &'b Logged) -> Result<Option<&'b Subject>, StorageError> {
+        let Some(subject) = logged.subject() else {
+            return Ok(None);
+        };
+        // A write that follows the start of a revert stays.
+        let until = self.fork.map_or(self.ours.sequence, |_| self.until);
+        let later = self.theirs.last_change(subject, logged.sequence, until)?;
+        Ok(later.is_none().then_some(subject))
+    }
+
+    fn marks(&self, fork: Fork, subject: &Subject) -> Result<Marks, StorageError> {
+        let read = |side: &Timeline| {
+            let key = keys::history::merged(side.partition, fork.pin, subject);
+            side.reader
+                .get(Family::Edges, &key)?
+                .as_deref()
+                .map(decode::<MergedMark>)
+                .transpose()
+        };
+        Ok(Marks {
+            into_ours: read(&self.ours)?.filter(|_| !planted!("merge-forgets-its-marks")),
+            into_theirs: read(&self.theirs)?,
+        })
+    }
+
+    /// The latest state of a subject that both sides have seen.
+    fn base(&self, fork: Fork, marks: &Marks) -> (&Timeline, Sequence) {
+        let back = marks.into_theirs.filter(|back| back.target <= self.until);
+        match (marks.into_ours, back) {
+            (Some(forth), Some(back)) if back.source >= forth.target => (&self.ours, back.source),
+            (Some(forth), _) => (&self.theirs, forth.source),
+            (None, Some(back)) => (&self.ours, back.source),
+            (None, None) if fork.parent == self.ours.partition => (&self.ours, fork.at),
+            (None, None) => (&self.theirs, fork.at),
+        }
+    }
+
+    fn side(timeline: &Timeline, hash: MemoryHash, at: Sequence) -> Result<Side, StorageError> {
+        let image = timeline.memory(hash, at)?;
+        let last = timeline.last_change(&Subject::Memory(hash), timeline.settings.floor, at)?;
+        let record = last
+            .map(|last| timeline.log_record(last))
+            .transpose()?
+            .flatten();
+        let updated = image.as_ref().map(|image| image.memory.updated.millis());
+        Ok(Side {
+            millis: updated
+                .or(record.as_ref().map(|(_, it)| it.millis))
+                .unwrap_or(0),
+            writer: record.map(|(_, record)| record.writer),
+            image,
+        })
+    }
+
+    pub fn memory(&self, hash: MemoryHash) -> Result<MemoryDecision, StorageError> {
+        let change = |ours: Option<&MemoryImage>, wanted: Option<MemoryImage>| {
+            (!MemoryImage::are_same(ours, wanted.as_ref())).then_some(wanted)
+        };
+        let Some(fork) = self.fork else {
+            let ours = self.ours.memory(hash, self.ours.sequence)?;
+            let write = change(ours.as_ref(), self.ours.memory(hash, self.after)?);
+            return Ok(MemoryDecision {
+                write,
+                conflict: None,
+            });
+        };
+        let marks = self.marks(fork, &Subject::Memory(hash))?;
+        if marks
+            .into_ours
+            .is_some_and(|mark| mark.source >= self.until)
+        {
+            return Ok(MemoryDecision::default());
+        }
+        let (side, at) = self.base(fork, &marks);
+        let base = side.memory(hash, at)?;
+        let ours = Self::side(&self.ours, hash, self.ours.sequence)?;
+        let theirs = Self::side(&self.theirs, hash, self.until)?;
+        let merged = merge_memory(hash, base.as_ref(), (&ours, &theirs), &self.spec.policy);
+        Ok(MemoryDecision {
+            write: change(ours.image.as_ref(), merged.image).filter(|_| merged.is_resolved),
+            conflict: (!merged.conflicts.is_empty()).then_some(MemoryConflict {
+                hash,
+                fields: merged.conflicts,
+                is_resolved: merged.is_resolved,
+                base,
+                ours,
+                theirs,
+            }),
+        })
+    }
+
+    /// What a side did to an edge, apart from merging the other side's changes.
+    fn own_evidence(
+        &self,
+        side: &Timeline,
+        key: &EdgeKey,
+        after: Sequence,
+        until: Sequence,
+    ) -> Result<OwnEvidence, StorageError> {
+        let (mut own, mut undos) = (OwnEvidence::default(), side.edge_undos(key, after, until));
+        let mut next = undos.next().transpose()?;
+        while let Some((_, undo)) = next {
+            next = undos.next().transpose()?;
+            let after = match &next {
+                Some((_, later)) => later.before.as_ref().map(|edge| edge.evidence),
+                None => side.edge(key, until)?.map(|edge| edge.evidence),
+            };
+            if undo.origin != self.origin() {
+                own.note(undo.before.map(|edge| edge.evidence), after, undo.is_reset);
+            }
+        }
+        Ok(own)
+    }
+
+    /// What the target did to an edge that the source had not seen at `until`.
+    pub fn our_evidence(&self, fork: Fork, key: &EdgeKey) -> Result<OwnEvidence, StorageError> {
+        let back = self.marks(fork, &Subject::Edge(key.clone()))?.into_theirs;
+        let seen = back
+            .filter(|back| back.target <= self.until)
+            .map_or(fork.at, |back| back.source);
+        self.own_evidence(&self.ours, key, seen, self.ours.sequence)
+    }
+
+    pub fn edge(&self, key: &EdgeKey) -> Result<EdgeDecision, StorageError> {
+        let ours = self.ours.edge(key, self.ours.sequence)?;
+        let from = self.theirs.source_id(key, self.after)?;
+        let Some(fork) = self.fork else {
+            return Ok(reverted(from, ours, self.ours.edge(key, self.after)?));
+        };
+        let marks = self.marks(fork, &Subject::Edge(key.clone()))?;
+        let merged = marks.into_ours.map_or(fork.at, |mark| mark.source);
+        let mut own = self.own_evidence(&self.theirs, key, merged, self.until)?;
+        if own.is_reset && self.theirs.record(key.from, self.until)?.is_none() {
+            // They forgot the source. If the merge keeps it, it keeps its out-edges too.
+            let source = self.memory(key.from)?;
+            if source.is_open() {
+                return Ok(EdgeDecision::Wait);
+            }
+            let stays =
+                source.write.is_none() && self.ours.record(key.from, self.ours.sequence)?.is_some();
+            if stays
+                && self
+                    .theirs
+                    .last_change(&Subject::Memory(key.from), merged, self.until)?
+                    .is_some()
+            {
+                own.is_reset = false;
+            }
+        }
+        let theirs = self.theirs.edge(key, self.until)?;
+        let changes = own.added.is_some() || own.is_reset && ours.is_some();
+        let Some(to) = theirs
+            .iter()
+            .chain(&ours)
+            .next()
+            .filter(|_| changes)
+            .map(|it| it.to.clone())
+        else {
+            return Ok(EdgeDecision::Keep);
+        };
+        let kept = match own.is_reset {
+            true => self
+                .our_evidence(fork, key)?
+                .added
+                .filter(|_| ours.is_some()),
+            false => None,
+        };
+        let (side, at) = self.base(fork, &marks);
+        let added = OwnEvidence::sum(kept, own.added);
+        Ok(EdgeDecision::Write(EdgeWrite {
+            from,
+            to,
+            is_reset: own.is_reset,
+            added,
+            is_theirs: own.added.is_some(),
+            properties: match added {
+                Some(_) => merged_properties([side.edge(key, at)?, ours, theirs]),
+                None => Values::new(),
+            },
+        }))
+    }
+}
+
+fn reverted(
+    from: Option<MemoryId>,
+    now: Option<EdgeImage>,
+    then: Option<EdgeImage>,
+) -> EdgeDecision {
+    let to = then.iter().chain(&now).next().map(|edge| edge.to.clone());
+    to.filter(|_| now != then).map_or(EdgeDecision::Keep, |to| {
+        EdgeDecision::Write(EdgeWrite {
+            from,
+            to,
+            is_reset: true,
+            added: then.as_ref().map(|edge| edge.evidence),
+            is_theirs: false,
+            properties: then.map(|edge| edge.properties).unwrap_or_default(),
+        })
+    })
+}
+
+fn merged_properties([base, ours, theirs]: [Option<EdgeImage>; 3]) -> Values {
+    let newest = |edge: &Option<EdgeImage>| edge.as_ref().map(|edge| edge.evidence.newest);
+    let theirs_is_newer = newest(&theirs) > newest(&ours);
+    let [base, ours, theirs] =
+        [base, ours, theirs].map(|edge| edge.map(|it| it.properties).unwrap_or_default());
+    let merged = merge_edge_properties([&base, &ours, &theirs], theirs_is_newer);
+    match check_properties(&merged) {
+        Ok(()) => merged,
+        Err(_) if theirs_is_newer => theirs,
+        Err(_) => ours,
+    }
+}

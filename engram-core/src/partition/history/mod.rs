@@ -1,0 +1,38 @@
+//! A partition's history (ADR 0026).
+//!
+//! Each command lists what it changed in a change log, and keeps what it replaced in undo records
+//! (`recording`). `past` turns these into a reader of an earlier state, and `branch` puts a branch's
+//! own records over such a reader. `inherit` derives the in-memory indexes of both from the parent's,
+//! so that a past state and a branch are ordinary [`Partition`](super::Partition)s to every read.
+//!
+//! What must hold: all of it is a function of the group's log, which a branch shares with its parent;
+//! a state before the floor is never read.
+
+mod as_of;
+mod branch;
+mod commands;
+mod diff;
+mod erase;
+mod feed;
+mod inherit;
+mod merge_apply;
+mod merge_plan;
+mod merger;
+mod past;
+mod recording;
+mod records;
+mod tables;
+mod timeline;
+mod vectors;
+
+pub(super) use as_of::PastStates;
+pub(super) use branch::BranchStorage;
+pub use commands::HistoryStatus;
+pub use diff::{DiffPage, DiffPlace};
+pub(super) use feed::RecentChanges;
+pub use feed::{ChangePage, ChangeQuery};
+pub(super) use inherit::{Inheritance, Inherited};
+pub use merge_plan::{AddedEdge, PlanPage};
+pub(super) use recording::Recording;
+pub(super) use records::{History, Settings};
+pub(super) use vectors::Heirs;

@@ -1,0 +1,155 @@
+//! The records of a partition as they were after a command: the current ones, with later changes undone.
+
+use std::sync::Arc;
+
+use super::records::{EdgeUndo, MemoryUndo};
+use super::tables::{self, Layer, Names};
+use crate::edges::{EdgeRecord, EdgeState, Properties};
+use crate::history::EdgeImage;
+use crate::keys;
+use crate::keys::history::Table;
+use crate::partition::read;
+use crate::partition::record::MemoryRecord;
+use crate::storage::{Family, Order, Reader, Records, StorageError};
+use crate::types::{PartitionId, Sequence};
+
+pub const LATEST: Sequence = Sequence(u64::MAX);
+
+pub struct Past {
+    /// The current state.
+    pub reader: Arc<dyn Reader>,
+    pub partition: PartitionId,
+    pub at: Sequence,
+}
+
+pub fn decode<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> Result<T, StorageError> {
+    keys::decode(bytes).map_err(|error| error.at("a record of history"))
+}
+
+pub fn parse_undo(key: &[u8]) -> Result<(Vec<u8>, Sequence), StorageError> {
+    keys::history::parse_undo(key).ok_or_else(|| read::bad_key("an undo record"))
+}
+
+impl Past {
+    /// The value that a current record had, if no undo record says otherwise. Edges are reduced to
+    /// their sums, which folding does not change.
+    fn unchanged(&self, table: Table, value: Vec<u8>) -> Result<Option<Vec<u8>>, StorageError> {
+        Ok(match table {
+            Table::Memories => {
+                (MemoryRecord::decode(&value)?.memory.version <= self.at).then_some(value)
+            }
+            Table::Edges => {
+                let EdgeRecord { to, state } = read::decode_edge(&value)?;
+                let state = state.value().sums().map(|sums| EdgeState::inherited(&sums));
+                state.map(|state| EdgeRecord { to, state }.encode())
+            }
+            Table::ReverseEdges => Some(value),
+            Table::EdgeProperties => {
+                let values = decode::<Properties>(&value)?.into_values();
+                Some(keys::encode(&Properties::inherited(&values)))
+            }
+        })
+    }
+
+    /// The value that the first undo record after `at` stands for.
+    fn undone(&self, table: Table, undo: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
+        let edge = || Ok::<_, StorageError>(decode::<EdgeUndo>(undo)?.before);
+        Ok(match table {
+            Table::Memories => match decode::<MemoryUndo>(undo)?.before {
+                Some(before) => self.unchanged(table, before)?,
+                None => None,
+            },
+            Table::Edges => edge()?.map(|EdgeImage { to, evidence, .. }| {
+                let state = EdgeState::inherited(&evidence);
+                EdgeRecord { to, state }.encode()
+            }),
+            // Readers look at the edge itself, so a reverse key too many does no harm.
+            Table::ReverseEdges => Some(keys::encode(&())),
+            Table::EdgeProperties => edge()?
+                .filter(|edge| !edge.properties.is_empty())
+                .map(|edge| keys::encode(&Properties::inherited(&edge.properties))),
+        })
+    }
+
+    pub fn named(&self, table: Table, name: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
+        let current = || {
+            let value = self
+                .reader
+                .get(table.family(), &table.key(self.partition, name))?;
+            value.map_or(Ok(None), |value| self.unchanged(table, value))
+        };
+        // Most memories are unchanged, which their version shows without a search.
+        if table == Table::Memories
+            && let Some(value) = current()?
+        {
+            return Ok(Some(value));
+        }
+        let range = table.undos(self.partition, name, self.at, LATEST);
+        let first = read::range(&*self.reader, Family::Edges, &range).next();
+        match first.transpose()? {
+            Some((_, undo)) => self.undone(table, &undo),
+            None if table == Table::Memories => Ok(None),
+            None => current(),
+        }
+    }
+
+    pub fn layer(&self, table: Table, names: Names<'_>) -> Layer<'_> {
+        let current = tables::stored(&*self.reader, self.partition, table, names);
+        let current = current.map(move |named| {
+            let (name, value) = named?;
+            Ok((
+                name,
+                value.map_or(Ok(None), |value| self.unchanged(table, value))?,
+            ))
+        });
+        let range = table.undo_range(self.partition, names);
+        let mut last: Option<Vec<u8>> = None;
+        let mut first_after = move |key: &[u8], undo: &[u8]| {
+            let (name, sequence) = parse_undo(key)?;
+            if sequence <= self.at || last.as_ref() == Some(&name) {
+                return Ok(None);
+            }
+            last = Some(name.clone());
+            Ok(Some((name, self.undone(table, undo)?)))
+        };
+        let undone = read::range(&*self.reader, Family::Edges, &range).filter_map(move |record| {
+            record
+                .and_then(|(key, undo)| first_after(&key, &undo))
+                .transpose()
+        });
+        tables::overlaid(Box::new(undone), Box::new(current))
+    }
+
+    pub fn vector(&self, vector: u64) -> Result<Option<Vec<u8>>, StorageError> {
+        match self
+            .reader
+            .get(Family::Vectors, &keys::vector(self.partition, vector))?
+        {
+            Some(value) => Ok(Some(value)),
+            None => (self.reader).get(
+                Family::Edges,
+                &keys::history::vector(self.partition, vector),
+            ),
+        }
+    }
+}
+
+impl Reader for Past {
+    fn get(&self, family: Family, key: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
+        if let Some((table, name)) = Table::of(self.partition, family, key) {
+            return self.named(table, name);
+        }
+        match keys::history::parse_vector(self.partition, family, key) {
+            Some(vector) => self.vector(vector),
+            None => self.reader.get(family, key),
+        }
+    }
+
+    fn scan<'a>(&'a self, family: Family, start: &[u8], end: &[u8], order: Order) -> Records<'a> {
+        let Some((table, start)) = Table::of(self.partition, family, start) else {
+            return self.reader.scan(family, start, end, order);
+        };
+        let layer = self.layer(table, tables::names(self.partition, table, start, end));
+        tables::records(layer, self.partition, table, order)
+    }
+}

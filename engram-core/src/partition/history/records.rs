@@ -1,0 +1,161 @@
+//! The records of history. Field and variant order is the on-disk format.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use crate::history::{EdgeImage, Fork, MergeProgress, Origin, PinId, Subject};
+use crate::index::VectorId;
+use crate::keys;
+use crate::partition::{digest, read};
+use crate::storage::{Batch, Family, Reader, StorageError};
+use crate::types::{ClientId, MemoryHash, MemoryId, PartitionId, Sequence};
+
+/// Entries in one record of the change log.
+pub const ENTRIES_PER_RECORD: usize = crate::planted::bound(256, 3);
+
+/// A partition's history as a whole. The default is that of a partition that never had one.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct History {
+    pub settings: Arc<Settings>,
+    pub totals: Totals,
+}
+
+/// What only the commands of history change.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Settings {
+    pub is_on: bool,
+    /// Of the cluster map that last configured it.
+    pub map_index: u64,
+    /// The oldest state that can be read. All changes after it are kept.
+    pub floor: Sequence,
+    /// Since when the partition had that state; `None` after a load, which has no stamp.
+    pub floor_millis: Option<u64>,
+    pub pins: BTreeMap<PinId, Sequence>,
+    pub fork: Option<Fork>,
+    /// Vectors below this id belong to the ancestors.
+    pub first_vector: u64,
+    pub merge: MergeProgress,
+    /// By the pin of the branch: all changes of the other side up to here are merged.
+    pub merged_through: BTreeMap<PinId, Sequence>,
+}
+
+/// What every recorded command changes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Totals {
+    /// Of all keys and values.
+    pub bytes: u64,
+    pub changes: u64,
+    /// The sequence and time of the first record in the change log.
+    pub oldest: Option<(Sequence, u64)>,
+    /// The time of the last one. Times never go back, whatever the leaders' clocks do.
+    pub newest_millis: u64,
+}
+
+/// Some changes of one command.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct LogRecord {
+    pub millis: u64,
+    pub writer: ClientId,
+    pub origin: Origin,
+    pub entries: Vec<Entry>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub enum Entry {
+    /// With its writer, if that is not the command's.
+    Changed(Subject, Option<ClientId>),
+    Conflict {
+        hash: MemoryHash,
+        ours: Option<ClientId>,
+        theirs: Option<ClientId>,
+        is_resolved: bool,
+    },
+}
+
+/// What a command replaced. The creation of a memory has none: its version dates it.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct MemoryUndo {
+    /// The memory's record; `None` where a purge has erased all earlier versions.
+    pub before: Option<Vec<u8>>,
+    /// Its vector, if the command replaced that too. History holds a copy.
+    pub vector: Option<VectorId>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct EdgeUndo {
+    pub from: Option<MemoryId>,
+    pub before: Option<EdgeImage>,
+    /// The command removed evidence.
+    pub is_reset: bool,
+    pub is_purge: bool,
+    pub origin: Origin,
+}
+
+/// The last merge of a subject from one side into the other.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub struct MergedMark {
+    pub source: Sequence,
+    pub target: Sequence,
+}
+
+impl History {
+    pub fn read(reader: &dyn Reader, id: PartitionId) -> Result<Self, StorageError> {
+        let totals = keys::history::totals(id);
+        let totals = read::record(reader, Family::Metadata, &totals, "the totals of history")?;
+        Ok(Self {
+            settings: Arc::new(Settings::read(reader, id)?),
+            totals: totals.unwrap_or_default(),
+        })
+    }
+
+    /// Adds to `batch` what differs from `before`.
+    pub fn write(&self, before: &Self, id: PartitionId, batch: &mut Batch) {
+        if !Arc::ptr_eq(&self.settings, &before.settings) && self.settings != before.settings {
+            let settings = keys::encode(&*self.settings);
+            batch.put(Family::Metadata, keys::history::settings(id), settings);
+        }
+        if self.totals != before.totals {
+            let totals = keys::encode(&self.totals);
+            batch.put(Family::Metadata, keys::history::totals(id), totals);
+        }
+    }
+}
+
+impl Settings {
+    pub fn read(reader: &dyn Reader, id: PartitionId) -> Result<Self, StorageError> {
+        let key = keys::history::settings(id);
+        let settings = read::record(reader, Family::Metadata, &key, "the settings of history")?;
+        Ok(settings.unwrap_or_default())
+    }
+
+    /// The settings of a new partition.
+    pub fn starting(floor: Sequence, millis: u64) -> Self {
+        Self {
+            is_on: true,
+            floor,
+            floor_millis: Some(millis),
+            ..Self::default()
+        }
+    }
+
+    /// Their share in the memory digest.
+    pub fn digest(&self) -> u128 {
+        match *self == Self::default() {
+            true => 0,
+            false => digest::of_record(b"history", &keys::encode(self), &[]),
+        }
+    }
+
+    /// Whether a memory of this version is the parent's. It is in the parent's digest only.
+    pub fn inherits(&self, version: Sequence) -> bool {
+        self.fork.is_some_and(|fork| version <= fork.at)
+    }
+
+    /// The oldest state that something pins.
+    pub fn pinned(&self) -> Option<Sequence> {
+        let own = self.fork.map(|fork| fork.at);
+        self.pins.values().copied().chain(own).min()
+    }
+}

@@ -1,0 +1,182 @@
+//! Watch, and the versions of one memory.
+//!
+//! A watch reads its next page only when the client has taken the last one. So a slow watcher holds
+//! no buffer and slows nobody; it falls behind until the history is trimmed past its cursor.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use engram_core::filter::Filter;
+use engram_core::history::Position;
+use engram_core::limits::LIST_LIMIT_MAX;
+use engram_core::types::{PartitionId, Sequence};
+use engram_proto::v1;
+use futures::{StreamExt as _, stream};
+
+use super::{HistoryFailure, linearizable};
+use crate::api::failure::{Failure, InputError};
+use crate::api::reads::Reading;
+use crate::api::token::{Freshness, Positions};
+use crate::api::{Answers, Services, WAIT_DEFAULT, input};
+use crate::control::{PartitionRecord, SpaceRecord};
+use crate::routing::{Deadline, HistoryQuestion};
+
+/// Watches that one node serves at once.
+pub const WATCHES_MAX: usize = 4_096;
+/// A watch that has caught up pauses this long, so that a busy partition sends pages, not single changes.
+const PAGE_PAUSE: Duration = Duration::from_millis(25);
+/// How often a watch confirms with the leader that its replica is not cut off, and tells the client.
+const CONFIRM_PERIOD: Duration = Duration::from_secs(5);
+/// Changes in a page of versions that names no limit.
+const VERSIONS_DEFAULT: usize = 100;
+
+/// The watch of one partition.
+struct Follower {
+    services: Services,
+    space: Arc<SpaceRecord>,
+    request: Arc<v1::WatchRequest>,
+    place: PartitionRecord,
+    position: Position,
+    confirmed_at: Duration,
+    is_caught_up: bool,
+}
+
+type Page = (PartitionId, Position, Vec<v1::Change>);
+
+impl Follower {
+    async fn next(&mut self) -> Result<Page, Failure> {
+        let (router, id) = (self.services.router(), self.place.id);
+        let clock = &router.seams().clock;
+        loop {
+            if self.is_caught_up {
+                clock.sleep(PAGE_PAUSE).await;
+            }
+            let confirms = clock.monotonic().saturating_sub(self.confirmed_at) >= CONFIRM_PERIOD;
+            let freshness = match confirms {
+                true => Freshness::Linearizable,
+                false => Freshness::Session(Positions::written(id, self.position.sequence)),
+            };
+            let reading = Reading {
+                space: &self.space,
+                freshness: &freshness,
+                deadline: router.deadline(WAIT_DEFAULT),
+            };
+            let question = HistoryQuestion::Changes {
+                after: self.position,
+                filter: self.request.filter.clone(),
+                with_embedding: self.request.with_embedding,
+            };
+            let waits_beyond = (!confirms).then_some(self.position.sequence);
+            let asked = self
+                .services
+                .ask_history(&reading, self.place, (&question, waits_beyond));
+            let ((position, has_more), answer): ((Position, bool), _) = asked.await?;
+            (self.position, self.is_caught_up) =
+                (position, !has_more && !answer.changes.is_empty());
+            if confirms {
+                self.confirmed_at = clock.monotonic();
+            }
+            if confirms || !answer.changes.is_empty() {
+                return Ok((id, position, answer.changes));
+            }
+        }
+    }
+}
+
+impl Services {
+    pub(crate) async fn watch(
+        &self,
+        request: v1::WatchRequest,
+        deadline: Deadline,
+    ) -> Result<Answers<v1::WatchResponse>, Failure> {
+        if !request.filter.is_empty()
+            && Filter::parse(&request.filter)
+                .map_err(InputError::from)?
+                .tests_edges()
+        {
+            return Err(HistoryFailure::InvalidRule(
+                "the filter of a watch cannot test edges".into(),
+            )
+            .into());
+        }
+        let permit = Arc::clone(&self.inner.watches).try_acquire_owned();
+        let permit = permit.map_err(|_| Failure::Busy {
+            what: "watches",
+            limit: WATCHES_MAX,
+        })?;
+        let space = self.space_with_history(&request.space, deadline).await?;
+        let from = Some(request.from.as_str()).filter(|from| !from.is_empty());
+        let mut cursor = self.cursor_at(&space, from, deadline).await?;
+        if from.is_some() {
+            self.check_kept(&space, &cursor, deadline).await?;
+        }
+        let first = v1::WatchResponse {
+            changes: Vec::new(),
+            cursor: cursor.to_string(),
+        };
+        let (space, request) = (Arc::new(space), Arc::new(request));
+        let followers = space.partitions.iter().map(|place| {
+            let follower = Follower {
+                services: self.clone(),
+                space: Arc::clone(&space),
+                request: Arc::clone(&request),
+                place: *place,
+                position: cursor.positions.get(&place.id).copied().unwrap_or_default(),
+                confirmed_at: self.router().seams().clock.monotonic(),
+                is_caught_up: false,
+            };
+            let pages = stream::unfold(follower, async |mut follower| {
+                Some((follower.next().await, follower))
+            });
+            pages.boxed()
+        });
+        let stopped = self.stops().clone().cancelled_owned();
+        let pages = stream::select_all(Vec::from_iter(followers)).take_until(Box::pin(stopped));
+        let pages = pages.chain(stream::iter([Err(HistoryFailure::Stopping.into())]));
+        let (services, mut has_failed) = (self.clone(), false);
+        let pages = pages.take_while(move |page| {
+            std::future::ready(!std::mem::replace(&mut has_failed, page.is_err()))
+        });
+        let responses = pages.map(move |page| {
+            let _held = &permit;
+            let (partition, position, changes) =
+                page.map_err(|failure| services.status(&failure))?;
+            cursor.positions.insert(partition, position);
+            cursor.millis = changes
+                .iter()
+                .fold(cursor.millis, |millis, it| millis.max(it.millis as u64));
+            metrics::counter!("engram_watched_changes_total").increment(changes.len() as u64);
+            let cursor = cursor.to_string();
+            Ok(v1::WatchResponse { changes, cursor })
+        });
+        Ok(Box::pin(stream::iter([Ok(first)]).chain(responses)))
+    }
+
+    pub(crate) async fn list_versions(
+        &self,
+        request: v1::ListVersionsRequest,
+        deadline: Deadline,
+    ) -> Result<v1::ListVersionsResponse, Failure> {
+        input::at_most("limit", "changes", request.limit as usize, LIST_LIMIT_MAX)?;
+        let id = input::memory_id("the memory's id", &request.id)?;
+        let space = self.space_with_history(&request.space, deadline).await?;
+        let question = HistoryQuestion::Versions {
+            memory: id.hash(),
+            until: (request.until > 0).then_some(Sequence(request.until)),
+            limit: match request.limit {
+                0 => VERSIONS_DEFAULT,
+                limit => limit as usize,
+            },
+        };
+        let (reading, place) = (
+            linearizable(&space, deadline),
+            space.partition_of(id.hash_slot()),
+        );
+        let ((next, has_more), answer): ((Position, bool), _) =
+            self.ask_history(&reading, place, (&question, None)).await?;
+        Ok(v1::ListVersionsResponse {
+            changes: answer.changes,
+            next_until: if has_more { next.sequence.0 } else { 0 },
+        })
+    }
+}

@@ -1,0 +1,160 @@
+//! One partition's answers about its history. Blocking.
+
+use engram_core::history::{HistoryError, MergeSpec, Position, Revision};
+use engram_core::partition::{ChangePage, ChangeQuery, DiffPlace, Partition, PlanPage};
+use engram_core::text::NAME_PREFIX;
+use engram_core::types::{Memory, MemoryHash, MemoryId, Sequence};
+use engram_proto::convert::{
+    change_to_api, conflict_to_api, decode_record, difference_to_api, encode_record,
+};
+use engram_proto::peer::{HistoryAnswer, HistoryQuery};
+use serde::{Deserialize, Serialize};
+
+use super::answer;
+use super::refusal::Refusal;
+
+/// The reasons of the [`Refusal::Invalid`] for a point that is not kept, and for a partition without history.
+pub const HISTORY_EXPIRED: &str = "that point is not in the history that the space keeps";
+pub const HISTORY_OFF: &str = "the space keeps no history";
+
+/// Ids in one answer to [`HistoryQuestion::FormerMemories`].
+pub const FORMER_MEMORIES_MAX: usize = 1_000;
+
+/// Variant order is the wire format. Each names the record of its answer.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum HistoryQuestion {
+    /// `HistoryStatus`.
+    Status,
+    /// `Sequence`.
+    SequenceAt { millis: u64 },
+    /// The next `Position`, and whether more changes wait.
+    Changes {
+        after: Position,
+        filter: String,
+        with_embedding: bool,
+    },
+    /// As `Changes`.
+    Versions {
+        memory: MemoryHash,
+        until: Option<Sequence>,
+        limit: usize,
+    },
+    /// `Option<DiffPlace>`.
+    Diff {
+        base: Revision,
+        target: Revision,
+        from: DiffPlace,
+        with_embedding: bool,
+    },
+    /// `PlanPage`.
+    Plan(MergeSpec, Position),
+    /// `PlanPage`.
+    OwnChanges(MergeSpec, Position),
+    /// `Vec<MemoryId>`.
+    FormerMemories {
+        filter: String,
+        after: Option<MemoryHash>,
+    },
+    /// `Vec<MemoryId>`.
+    FormerNames(Vec<MemoryHash>),
+}
+
+impl From<HistoryError> for Refusal {
+    fn from(error: HistoryError) -> Self {
+        match error {
+            HistoryError::Storage(error) => Self::Storage(error.to_string()),
+            HistoryError::Behind => Self::Behind,
+            HistoryError::Expired => Self::Invalid(HISTORY_EXPIRED.into()),
+            HistoryError::Off => Self::Invalid(HISTORY_OFF.into()),
+            error => Self::Invalid(error.to_string()),
+        }
+    }
+}
+
+fn record(record: &impl Serialize) -> HistoryAnswer {
+    HistoryAnswer {
+        record: encode_record(record),
+        ..HistoryAnswer::default()
+    }
+}
+
+fn changes(
+    partition: &Partition,
+    page: ChangePage,
+    passes: impl Fn(&Memory) -> bool,
+) -> HistoryAnswer {
+    let mut answer = record(&(page.next, page.has_more));
+    for (change, embedding) in page.changes {
+        answer
+            .changes
+            .push(change_to_api(partition.id(), (&change, embedding), &passes));
+    }
+    answer
+}
+
+fn plan(page: PlanPage) -> HistoryAnswer {
+    let mut answer = record(&page);
+    answer
+        .conflicts
+        .extend(page.conflicts.into_iter().map(conflict_to_api));
+    answer
+}
+
+pub(super) fn answer(
+    partition: &Partition,
+    query: &HistoryQuery,
+) -> Result<HistoryAnswer, Refusal> {
+    let question = decode_record(&query.question).map_err(|it| Refusal::Invalid(it.to_string()))?;
+    Ok(match question {
+        HistoryQuestion::Status => record(&partition.history_status()),
+        HistoryQuestion::SequenceAt { millis } => record(&partition.sequence_at(millis)?),
+        HistoryQuestion::Changes {
+            after,
+            filter,
+            with_embedding,
+        } => {
+            let (filter, mut query) = (answer::filter(&filter)?, ChangeQuery::default());
+            (query.after, query.filter, query.with_embedding) =
+                (after, filter.as_ref(), with_embedding);
+            let passes = |memory: &Memory| query.filter.is_none_or(|filter| filter.matches(memory));
+            changes(partition, partition.changes(&query)?, passes)
+        }
+        HistoryQuestion::Versions {
+            memory,
+            until,
+            limit,
+        } => changes(partition, partition.versions(memory, until, limit)?, |_| {
+            true
+        }),
+        HistoryQuestion::Diff {
+            base,
+            target,
+            from,
+            with_embedding,
+        } => {
+            let page = partition.diff(base, target, from)?;
+            let (mut answer, differences) = (record(&page.next), page.differences.into_iter());
+            answer
+                .differences
+                .extend(differences.map(|it| difference_to_api(it, with_embedding)));
+            answer
+        }
+        HistoryQuestion::Plan(spec, from) => plan(partition.plan_merge(&spec, from)?),
+        HistoryQuestion::OwnChanges(spec, from) => plan(partition.own_changes(&spec, from)?),
+        HistoryQuestion::FormerMemories { filter, after } => {
+            let filter = answer::filter(&filter)?;
+            let filter = filter.ok_or_else(|| Refusal::Invalid("the filter is missing".into()))?;
+            let found = partition.former_memories(&filter, after, FORMER_MEMORIES_MAX);
+            record(&found.map_err(HistoryError::from)?)
+        }
+        HistoryQuestion::FormerNames(memories) => {
+            let is_name = |id: &MemoryId| id.as_str().starts_with(NAME_PREFIX);
+            record(
+                &partition
+                    .former_targets(&memories, is_name)
+                    .map_err(HistoryError::from)?,
+            )
+        }
+    })
+}
