@@ -190,6 +190,7 @@ fn creation(args: &RestoreArgs, space: &SpaceEntry) -> Result<v1::CreateSpaceReq
         embedding_model: space.embedding_model.clone(),
         embedder: space.embedder.clone(),
         keywords: space.keywords,
+        history_millis: None,
         decay: law.map(|law| v1::Decay { law: Some(law) }),
         if_not_exists: args.resume,
         quantization: quantization.into(),

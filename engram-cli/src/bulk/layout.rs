@@ -111,6 +111,8 @@ impl Settings {
             local_fallback: _,
             embedder,
             keywords,
+            // An export holds one state and no history, so its copy starts with the default.
+            history_millis: _,
         } = space.clone();
         Self {
             dimension,
@@ -169,6 +171,7 @@ impl Settings {
             decay: law.map(|law| v1::Decay { law: Some(law) }),
             embedder: self.embedder.clone(),
             keywords: self.keywords,
+            history_millis: None,
             if_not_exists: true,
             quantization: v1::Quantization::from(quantization).into(),
             local_fallback: match self.refuse_local_fallback {

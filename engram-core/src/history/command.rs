@@ -35,7 +35,10 @@ impl Fork {
 pub enum HistoryCommand {
     /// Starts or stops recording, as the cluster map of this index says, unless a later map has spoken.
     /// A partition with pins does not stop.
-    Configure { is_on: bool, map_index: u64 },
+    Configure {
+        is_on: bool,
+        map_index: u64,
+    },
     /// Deletes some of the oldest changes that are older than this and not pinned.
     Trim {
         retention_millis: u64,

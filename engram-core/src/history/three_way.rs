@@ -89,8 +89,8 @@ impl Policy {
 }
 
 /// The value that combines both sides' changes; `None` in a conflict.
-fn combined<T: PartialEq>(base: Option<T>, ours: T, theirs: T) -> Option<T> {
-    if ours == theirs || base.as_ref() == Some(&theirs) {
+fn combined<T: Copy + PartialEq>(base: Option<T>, ours: T, theirs: T) -> Option<T> {
+    if ours == theirs || base == Some(theirs) {
         Some(ours)
     } else {
         (base == Some(ours)).then_some(theirs)

@@ -238,6 +238,7 @@ fn is_of_state(query: &ReadQuery) -> bool {
             | Query::Recall(_)
             | Query::List(_)
             | Query::Count(_)
+            | Query::History(_)
             | Query::Text(_)
             | Query::Compare(_)
             | Query::Expand(_),

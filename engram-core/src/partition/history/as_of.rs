@@ -99,7 +99,7 @@ impl Partition {
             // No job builds arrays for a past state: it is derived again once its origin has them.
             let misses_arrays = state.graph_wanted.load(Ordering::Relaxed);
             self.graph_wanted.fetch_or(misses_arrays, Ordering::Relaxed);
-            !state.is_retired() && !(misses_arrays && has_arrays)
+            !(state.is_retired() || misses_arrays && has_arrays)
         });
         let fits = |Kept { state, .. }: &Kept| {
             let published = state.published.read();

@@ -244,7 +244,11 @@ impl<'a> Merger<'a> {
         let ours = self.ours.edge(key, self.ours.sequence)?;
         let from = self.theirs.source_id(key, self.after)?;
         let Some(fork) = self.fork else {
-            return Ok(reverted(from, ours, self.ours.edge(key, self.after)?));
+            return Ok(reverted(
+                from,
+                ours.as_ref(),
+                self.ours.edge(key, self.after)?,
+            ));
         };
         let marks = self.marks(fork, &Subject::Edge(key.clone()))?;
         let merged = marks.into_ours.map_or(fork.at, |mark| mark.source);
@@ -277,15 +281,16 @@ impl<'a> Merger<'a> {
         else {
             return Ok(EdgeDecision::Keep);
         };
-        let kept = match own.is_reset {
-            true => self
-                .our_evidence(fork, key)?
-                .added
-                .filter(|_| ours.is_some()),
-            false => None,
-        };
+        let mut added = own.added;
+        if own.is_reset {
+            let unseen = self.our_evidence(fork, key)?;
+            if !unseen.is_reset {
+                // What they have taken from us since their removal stays too.
+                added = theirs.as_ref().map(|edge| edge.evidence);
+            }
+            added = OwnEvidence::sum(added, unseen.added.filter(|_| ours.is_some()));
+        }
         let (side, at) = self.base(fork, &marks);
-        let added = OwnEvidence::sum(kept, own.added);
         Ok(EdgeDecision::Write(EdgeWrite {
             from,
             to,
@@ -302,20 +307,21 @@ impl<'a> Merger<'a> {
 
 fn reverted(
     from: Option<MemoryId>,
-    now: Option<EdgeImage>,
+    now: Option<&EdgeImage>,
     then: Option<EdgeImage>,
 ) -> EdgeDecision {
-    let to = then.iter().chain(&now).next().map(|edge| edge.to.clone());
-    to.filter(|_| now != then).map_or(EdgeDecision::Keep, |to| {
-        EdgeDecision::Write(EdgeWrite {
-            from,
-            to,
-            is_reset: true,
-            added: then.as_ref().map(|edge| edge.evidence),
-            is_theirs: false,
-            properties: then.map(|edge| edge.properties).unwrap_or_default(),
+    let to = then.as_ref().or(now).map(|edge| edge.to.clone());
+    to.filter(|_| now != then.as_ref())
+        .map_or(EdgeDecision::Keep, |to| {
+            EdgeDecision::Write(EdgeWrite {
+                from,
+                to,
+                is_reset: true,
+                added: then.as_ref().map(|edge| edge.evidence),
+                is_theirs: false,
+                properties: then.map(|edge| edge.properties).unwrap_or_default(),
+            })
         })
-    })
 }
 
 fn merged_properties([base, ours, theirs]: [Option<EdgeImage>; 3]) -> Values {

@@ -5,6 +5,7 @@ mod backup;
 mod basics;
 mod converge;
 mod filters;
+mod history;
 mod loads;
 mod model;
 mod overlay;

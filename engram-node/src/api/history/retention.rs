@@ -61,10 +61,14 @@ impl Services {
         self.require_finished_upgrade("history")?;
         let retention = self.retention_of(Some(request.retention_millis))?;
         let space = self.space(&request.space, deadline).await?;
-        let map_index = self.change_history(&space, HistoryChange::SetRetention(retention), deadline)
+        let map_index = self
+            .change_history(&space, HistoryChange::SetRetention(retention), deadline)
             .await?;
         // The leaders would do it too, but a write that follows this call must be recorded.
-        let command = HistoryCommand::Configure { is_on: retention.is_some(), map_index };
+        let command = HistoryCommand::Configure {
+            is_on: retention.is_some(),
+            map_index,
+        };
         let places = space.partitions.iter();
         let told = places.map(|place| self.command_history(*place, command.clone(), deadline));
         try_join_all(told)

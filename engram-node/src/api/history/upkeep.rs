@@ -79,8 +79,11 @@ impl Services {
             pin <= map.index && !space.history.as_deref().is_some_and(is_held)
         };
         let now_millis = self.router().seams().clock.wall_millis();
-        let command =
-            partition.due_history_command((retention_in(space), map.index), is_released, now_millis)?;
+        let command = partition.due_history_command(
+            (retention_in(space), map.index),
+            is_released,
+            now_millis,
+        )?;
         // A revert reads the history that it goes back through.
         let waits = space.merge_job().is_some() && matches!(command, HistoryCommand::Trim { .. });
         (!waits).then_some(command)

@@ -9,14 +9,14 @@
 //! # Cancel safety
 //! A client that goes away drops the query, and with it its [`Lead`], which lets all participants go.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use engram_core::limits::ACTIVATED_MAX;
 use engram_core::spread::{
     Finished, HopStats, ParticipantPlan, PartitionPlan, QueryId, ReportEnd, SpreadPlan, SpreadStart,
 };
-use engram_core::types::{EdgeContext, NodeId, PartitionId};
+use engram_core::types::NodeId;
 use engram_core::walk::WalkDirection;
 use engram_proto::peer::StatusQuery;
 use engram_proto::peer::read_query::Query as Read;

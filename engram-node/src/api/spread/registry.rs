@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engram_core::spread::{Control, HopStats, QueryId, SpreadStart};
-use engram_core::types::{EdgeContext, NodeId, PartitionId};
+use engram_core::types::NodeId;
 use engram_proto::peer::{SpreadFault, SpreadReportMessage};
 use parking_lot::Mutex;
 use prost::Message as _;
