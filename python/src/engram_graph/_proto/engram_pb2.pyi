@@ -1057,7 +1057,7 @@ class BackUpDone(_message.Message):
     def __init__(self, memories: _Optional[int] = ..., edges: _Optional[int] = ..., edges_without_source: _Optional[int] = ...) -> None: ...
 
 class Space(_message.Message):
-    __slots__ = ("id", "name", "dimension", "metric", "partitions", "replicas", "m", "ef_construction", "embedding_model", "decay", "quantization", "local_fallback", "embedder", "keywords")
+    __slots__ = ("id", "name", "dimension", "metric", "partitions", "replicas", "m", "ef_construction", "embedding_model", "decay", "quantization", "local_fallback", "embedder", "keywords", "history_millis")
     ID_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     DIMENSION_FIELD_NUMBER: _ClassVar[int]
@@ -1072,6 +1072,7 @@ class Space(_message.Message):
     LOCAL_FALLBACK_FIELD_NUMBER: _ClassVar[int]
     EMBEDDER_FIELD_NUMBER: _ClassVar[int]
     KEYWORDS_FIELD_NUMBER: _ClassVar[int]
+    HISTORY_MILLIS_FIELD_NUMBER: _ClassVar[int]
     id: int
     name: str
     dimension: int
@@ -1086,7 +1087,8 @@ class Space(_message.Message):
     local_fallback: LocalFallback
     embedder: str
     keywords: bool
-    def __init__(self, id: _Optional[int] = ..., name: _Optional[str] = ..., dimension: _Optional[int] = ..., metric: _Optional[_Union[Metric, str]] = ..., partitions: _Optional[int] = ..., replicas: _Optional[int] = ..., m: _Optional[int] = ..., ef_construction: _Optional[int] = ..., embedding_model: _Optional[str] = ..., decay: _Optional[_Union[Decay, _Mapping]] = ..., quantization: _Optional[_Union[Quantization, str]] = ..., local_fallback: _Optional[_Union[LocalFallback, str]] = ..., embedder: _Optional[str] = ..., keywords: _Optional[bool] = ...) -> None: ...
+    history_millis: int
+    def __init__(self, id: _Optional[int] = ..., name: _Optional[str] = ..., dimension: _Optional[int] = ..., metric: _Optional[_Union[Metric, str]] = ..., partitions: _Optional[int] = ..., replicas: _Optional[int] = ..., m: _Optional[int] = ..., ef_construction: _Optional[int] = ..., embedding_model: _Optional[str] = ..., decay: _Optional[_Union[Decay, _Mapping]] = ..., quantization: _Optional[_Union[Quantization, str]] = ..., local_fallback: _Optional[_Union[LocalFallback, str]] = ..., embedder: _Optional[str] = ..., keywords: _Optional[bool] = ..., history_millis: _Optional[int] = ...) -> None: ...
 
 class Decay(_message.Message):
     __slots__ = ("exponential", "power_law")
@@ -1109,7 +1111,7 @@ class Decay(_message.Message):
     def __init__(self, exponential: _Optional[_Union[Decay.Exponential, _Mapping]] = ..., power_law: _Optional[_Union[Decay.PowerLaw, _Mapping]] = ...) -> None: ...
 
 class CreateSpaceRequest(_message.Message):
-    __slots__ = ("name", "dimension", "metric", "partitions", "replicas", "m", "ef_construction", "embedding_model", "decay", "if_not_exists", "quantization", "local_fallback", "embedder", "keywords")
+    __slots__ = ("name", "dimension", "metric", "partitions", "replicas", "m", "ef_construction", "embedding_model", "decay", "if_not_exists", "quantization", "local_fallback", "embedder", "keywords", "history_millis")
     NAME_FIELD_NUMBER: _ClassVar[int]
     DIMENSION_FIELD_NUMBER: _ClassVar[int]
     METRIC_FIELD_NUMBER: _ClassVar[int]
@@ -1124,6 +1126,7 @@ class CreateSpaceRequest(_message.Message):
     LOCAL_FALLBACK_FIELD_NUMBER: _ClassVar[int]
     EMBEDDER_FIELD_NUMBER: _ClassVar[int]
     KEYWORDS_FIELD_NUMBER: _ClassVar[int]
+    HISTORY_MILLIS_FIELD_NUMBER: _ClassVar[int]
     name: str
     dimension: int
     metric: Metric
@@ -1138,7 +1141,8 @@ class CreateSpaceRequest(_message.Message):
     local_fallback: LocalFallback
     embedder: str
     keywords: bool
-    def __init__(self, name: _Optional[str] = ..., dimension: _Optional[int] = ..., metric: _Optional[_Union[Metric, str]] = ..., partitions: _Optional[int] = ..., replicas: _Optional[int] = ..., m: _Optional[int] = ..., ef_construction: _Optional[int] = ..., embedding_model: _Optional[str] = ..., decay: _Optional[_Union[Decay, _Mapping]] = ..., if_not_exists: _Optional[bool] = ..., quantization: _Optional[_Union[Quantization, str]] = ..., local_fallback: _Optional[_Union[LocalFallback, str]] = ..., embedder: _Optional[str] = ..., keywords: _Optional[bool] = ...) -> None: ...
+    history_millis: int
+    def __init__(self, name: _Optional[str] = ..., dimension: _Optional[int] = ..., metric: _Optional[_Union[Metric, str]] = ..., partitions: _Optional[int] = ..., replicas: _Optional[int] = ..., m: _Optional[int] = ..., ef_construction: _Optional[int] = ..., embedding_model: _Optional[str] = ..., decay: _Optional[_Union[Decay, _Mapping]] = ..., if_not_exists: _Optional[bool] = ..., quantization: _Optional[_Union[Quantization, str]] = ..., local_fallback: _Optional[_Union[LocalFallback, str]] = ..., embedder: _Optional[str] = ..., keywords: _Optional[bool] = ..., history_millis: _Optional[int] = ...) -> None: ...
 
 class ListSpacesRequest(_message.Message):
     __slots__ = ()

@@ -26,14 +26,16 @@ class ListRequest(_message.Message):
     def __init__(self, space: _Optional[str] = ..., filter: _Optional[str] = ..., limit: _Optional[int] = ..., page_token: _Optional[str] = ..., with_embedding: _Optional[bool] = ..., consistency: _Optional[_Union[_engram_pb2.Consistency, str]] = ..., token: _Optional[_Union[_engram_pb2.SessionToken, _Mapping]] = ...) -> None: ...
 
 class ListResponse(_message.Message):
-    __slots__ = ("memories", "next_page_token", "token")
+    __slots__ = ("memories", "next_page_token", "token", "cursor")
     MEMORIES_FIELD_NUMBER: _ClassVar[int]
     NEXT_PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
     TOKEN_FIELD_NUMBER: _ClassVar[int]
+    CURSOR_FIELD_NUMBER: _ClassVar[int]
     memories: _containers.RepeatedCompositeFieldContainer[_engram_pb2.Memory]
     next_page_token: str
     token: _engram_pb2.SessionToken
-    def __init__(self, memories: _Optional[_Iterable[_Union[_engram_pb2.Memory, _Mapping]]] = ..., next_page_token: _Optional[str] = ..., token: _Optional[_Union[_engram_pb2.SessionToken, _Mapping]] = ...) -> None: ...
+    cursor: str
+    def __init__(self, memories: _Optional[_Iterable[_Union[_engram_pb2.Memory, _Mapping]]] = ..., next_page_token: _Optional[str] = ..., token: _Optional[_Union[_engram_pb2.SessionToken, _Mapping]] = ..., cursor: _Optional[str] = ...) -> None: ...
 
 class CountRequest(_message.Message):
     __slots__ = ("space", "filter", "consistency", "token")
