@@ -27,12 +27,15 @@ pub(crate) struct Setup {
 
 impl Setup {
     pub async fn begin(client: &Client, name: &str, options: &Options) -> Result<Self, Error> {
-        let space = match client.describe_space(name).await {
-            Err(error) if error.kind == ErrorKind::NotFound && !options.read_only => {
+        // A node takes a while to deny that a space exists, and none to list those it knows.
+        let mut spaces = client.list_spaces().await?.into_iter();
+        let space = match spaces.find(|space| space.name == name) {
+            Some(space) => space,
+            None if options.read_only => describe(client, name).await?,
+            None => {
                 let embedder = options.embedder.as_deref().unwrap_or(DEFAULT_EMBEDDER);
                 create(client, name, embedder).await?
             }
-            described => described?.space.unwrap_or_default(),
         };
         let embedder = match (&options.embedder, space.embedder.as_str()) {
             (Some(wanted), "") => wanted.clone(),
@@ -86,6 +89,10 @@ impl Setup {
     }
 }
 
+async fn describe(client: &Client, name: &str) -> Result<types::Space, Error> {
+    Ok(client.describe_space(name).await?.space.unwrap_or_default())
+}
+
 async fn create(client: &Client, name: &str, embedder: &str) -> Result<types::Space, Error> {
     let request = types::CreateSpaceRequest {
         name: name.to_owned(),
@@ -94,9 +101,14 @@ async fn create(client: &Client, name: &str, embedder: &str) -> Result<types::Sp
         ..Default::default()
     };
     let space = match client.create_space(request).await {
-        // Another process created it meanwhile, with other settings.
-        Err(error) if error.kind == ErrorKind::AlreadyExists => {
-            return Ok(client.describe_space(name).await?.space.unwrap_or_default());
+        // It may exist after all: the list can be behind, and another process can be faster.
+        Err(error)
+            if matches!(
+                error.kind,
+                ErrorKind::AlreadyExists | ErrorKind::PermissionDenied
+            ) =>
+        {
+            return describe(client, name).await.map_err(|_| error.into());
         }
         created => created?,
     };
