@@ -16,6 +16,7 @@ use tracing::debug;
 use crate::MESSAGE_BYTES_MAX;
 use crate::client::{Client, Inner};
 use crate::error::{Error, ErrorKind, Outcome};
+use crate::history::without_point;
 use crate::machine::{self, Deadline};
 use crate::pipeline::{alone, is_short};
 use crate::pool::Target;
@@ -172,7 +173,7 @@ impl Client {
     }
 
     /// Attempts at one node after another. Each is told its limit, and whether it is a repetition.
-    async fn attempts<R, F>(
+    pub(crate) async fn attempts<R, F>(
         &self,
         call: Call<'_>,
         attempt: impl Fn(Target, Duration, bool) -> F,
@@ -258,7 +259,7 @@ impl Client {
         let preferred = match (hint, route) {
             (Some(hint), _) => Some(hint),
             (None, Route::Memory { space, id }) if self.settings.routing => {
-                self.primary(space, id, deadline).await
+                self.primary(without_point(space), id, deadline).await
             }
             (None, _) => None,
         };
@@ -329,7 +330,7 @@ impl Client {
         if let Route::Memory { space, .. } = route
             && (unreachable || error.leader_hint.is_some())
         {
-            self.inner.routes.stale(space);
+            self.inner.routes.stale(without_point(space));
         }
     }
 }

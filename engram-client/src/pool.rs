@@ -173,7 +173,8 @@ impl Pool {
     }
 
     /// Lazily: nothing is sent before the first call.
-    fn connect(&self, address: &str) -> Result<Channel, Error> {
+    /// A new connection, which no other call shares.
+    pub(crate) fn connect(&self, address: &str) -> Result<Channel, Error> {
         let endpoint = self.endpoint(address)?;
         let Some(machine) = self.source.connector() else {
             return Ok(endpoint.connect_lazy());

@@ -85,7 +85,7 @@ impl ExportStream {
 }
 
 /// One message, within the call's deadline: it bounds the silence, not the whole stream.
-async fn next<T>(
+pub(crate) async fn next<T>(
     stream: &mut Streaming<T>,
     space: &SpaceClient,
     what: &str,
