@@ -7,8 +7,8 @@ use crate::context::{ClientArgs, WithClient};
 use crate::failure::{Exit, Failure};
 use crate::output::Output;
 use crate::{
-    add, backup, cluster, edge, export, import, list, memory, recall, replace_edges, search, space,
-    spread, update, walk,
+    add, backup, cluster, edge, export, history, import, list, memory, recall, replace_edges,
+    search, space, spread, update, walk,
 };
 
 macro_rules! commands {
@@ -72,6 +72,7 @@ commands! {
     /// A file holds one object per line, or a JSON array of objects. Row i of the
     /// .npy file (float16, float32 or float64) belongs to memory i; blank lines do not count. Any
     /// input may be a pipe, - for standard input, or compressed with gzip.
+    /// A file of `engram diff` is applied as a whole, and can be applied again.
     Import(import::ImportArgs) => import::run(args, client, seams),
     /// Export a space to a directory that `engram import` can read
     Export(export::ExportArgs) => export::run(args, client, seams),
@@ -112,9 +113,28 @@ commands! {
     Recall(recall::RecallArgs) => recall::run(args, client),
     /// Spread activation along associations
     Spread(spread::SpreadArgs) => spread::run(args, client),
+    /// Print the changes of a space as they happen
+    ///
+    /// The watch resumes by itself after a node fails. With --output json, each change is one line, and
+    /// a line of kind "cursor" follows the changes that it covers.
+    Watch(history::watch::WatchArgs) => history::watch::run(args, client),
+    /// Show the changes of a memory, the newest first
+    History(history::versions::HistoryArgs) => history::versions::run(args, client),
+    /// Create, list and drop tags, which name a state of a space
+    Tag(history::pins::TagArgs) => history::pins::tag(args, client),
+    /// Create, list and drop branches; every command takes SPACE@BRANCH as its space
+    Branch(history::pins::BranchArgs) => history::pins::branch(args, client),
+    /// Show what differs between two states of a space and its branches
+    Diff(history::diff::DiffArgs) => history::diff::run(args, client),
+    /// Merge a branch into its parent, or a parent into its branch
+    ///
+    /// While conflicts are open, nothing is changed and the exit code is 1. The target is "ours".
+    Merge(history::merge::MergeArgs) => history::merge::merge(args, client),
+    /// Undo all changes since a point, as new changes
+    Revert(history::merge::RevertArgs) => history::merge::revert(args, client),
     /// Inspect and manage nodes and partitions
     Cluster(cluster::ClusterArgs) => cluster::run(args, client, seams),
-    /// Compare the digests of every replica of a space
+    /// Compare the digests of every replica of a space and its branches
     Verify(cluster::VerifyArgs) => cluster::verify(args, client),
 }
 

@@ -272,11 +272,11 @@ pub async fn neighbors(args: &NeighborsArgs, client_args: &ClientArgs) -> Result
         consistency: consistency(args.rules.stale),
         ..Default::default()
     };
-    let answer = client_args
-        .connect()?
-        .space(&args.space)
-        .neighbors(request)
-        .await?;
+    let space = args
+        .rules
+        .past
+        .space(&client_args.connect()?, &args.space)?;
+    let answer = space.neighbors(request).await?;
     let value = json!({
         "edges": answer.edges.iter().map(edge_json).collect::<Vec<_>>(),
         "truncated": answer.truncated,

@@ -20,6 +20,7 @@ use super::bulk::records::Kind;
 use super::context::ClientArgs;
 use super::failure::{Exit, Failure};
 use super::formats::{ExportFormat, Staged};
+use super::history::{AsOfArgs, without_point};
 use super::text::shell_word;
 use engram_seams::Seams;
 
@@ -36,6 +37,8 @@ pub struct ExportArgs {
     /// Format of the files
     #[arg(long, value_enum, default_value_t)]
     pub format: ExportFormat,
+    #[command(flatten)]
+    pub past: AsOfArgs,
 }
 
 pub async fn run(
@@ -44,7 +47,8 @@ pub async fn run(
     seams: &Seams,
 ) -> Result<Exit, Failure> {
     let client = client_args.connect()?;
-    let described = client.describe_space(&args.space).await?;
+    let space = args.past.fixed(&client, &args.space).await?;
+    let described = client.describe_space(without_point(&args.space)).await?;
     let mut writer = Writer::new(
         &args.output_dir,
         &described.space.unwrap_or_default(),
@@ -58,8 +62,9 @@ pub async fn run(
         ..Default::default()
     };
     let started = seams.clock.monotonic();
-    let bar = Progress::Shown.bar("export", Some(described.memories + described.edges));
-    let space = client.space(&args.space);
+    let is_present = space.name() == without_point(&args.space);
+    let total = is_present.then_some(described.memories + described.edges);
+    let bar = Progress::Shown.bar("export", total);
     let mut stream = space.export_with_dangling_edges(request).await?;
     while let Some(batch) = stream.next().await? {
         bar.inc((batch.memories.len() + batch.edges.len()) as u64);

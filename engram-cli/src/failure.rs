@@ -25,7 +25,8 @@ pub enum Exit {
 pub const EXIT_CODES: &str = "\
 Exit codes:
   0  success
-  1  negative result (for example, verify found a difference or get found no such memory)
+  1  negative result (for example, verify found a difference, get found no such memory, or
+     a merge has open conflicts)
   2  invalid command line, or an unusable file or directory
   3  no node responded in time, or it is unknown whether the change was applied
   4  request refused (invalid, already exists, not found or not permitted); nothing was changed,

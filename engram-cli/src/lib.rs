@@ -20,6 +20,7 @@ pub mod failure;
 mod fields;
 mod forget_where;
 pub mod formats;
+pub mod history;
 pub mod import;
 mod keywords;
 mod list;

@@ -7,6 +7,7 @@ use serde_json::json;
 
 use super::context::ClientArgs;
 use super::failure::{Exit, Failure};
+use super::history::AsOfArgs;
 use super::memory::consistency;
 use super::output::{brief, memory_json, table};
 
@@ -29,6 +30,8 @@ pub struct CountArgs {
     /// Read from any replica; the result may be out of date
     #[arg(long)]
     pub stale: bool,
+    #[command(flatten)]
+    pub past: AsOfArgs,
 }
 
 #[derive(Clone, Debug, Args)]
@@ -66,7 +69,7 @@ impl CountArgs {
 }
 
 pub(super) async fn count(args: &CountArgs, client_args: &ClientArgs) -> Result<Exit, Failure> {
-    let space = client_args.connect()?.space(&args.space);
+    let space = args.past.space(&client_args.connect()?, &args.space)?;
     let counted = space.count(args.request()).await?;
     let value = json!({ "count": counted.count, "scanned": counted.scanned });
     client_args.output.print(&value, || match args.explain {
@@ -78,13 +81,16 @@ pub(super) async fn count(args: &CountArgs, client_args: &ClientArgs) -> Result<
 
 pub(super) async fn list(args: &ListArgs, client_args: &ClientArgs) -> Result<Exit, Failure> {
     let selection = &args.selection;
-    let space = client_args.connect()?.space(&selection.space);
+    let client = client_args.connect()?;
+    let space = selection.past.fixed(&client, &selection.space).await?;
     let wanted = if args.all {
         usize::MAX
     } else {
         args.limit as usize
     };
     let (mut memories, mut page_token) = (Vec::new(), args.page_token.clone());
+    // That of the first page: a watch from it misses no change.
+    let mut cursor = None;
     loop {
         let request = v1::ListRequest {
             filter: selection.filter.clone(),
@@ -95,6 +101,7 @@ pub(super) async fn list(args: &ListArgs, client_args: &ClientArgs) -> Result<Ex
             ..Default::default()
         };
         let page = space.list(request).await?;
+        cursor.get_or_insert(page.cursor);
         memories.extend(page.memories);
         page_token = page.next_page_token;
         if page_token.is_empty() || memories.len() >= wanted {
@@ -104,6 +111,7 @@ pub(super) async fn list(args: &ListArgs, client_args: &ClientArgs) -> Result<Ex
     let mut value = json!({
         "memories": memories.iter().map(memory_json).collect::<Vec<_>>(),
         "next_page_token": Some(&page_token).filter(|token| !token.is_empty()),
+        "cursor": cursor.filter(|cursor| !cursor.is_empty()),
     });
     let mut notes = Vec::new();
     if !page_token.is_empty() {

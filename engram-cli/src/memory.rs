@@ -10,6 +10,7 @@ use super::context::ClientArgs;
 use super::ends::{self, EndsArgs};
 use super::failure::{Exit, Failure};
 use super::fields::{ExpiryArgs, all_properties, parse_property};
+use super::history::AsOfArgs;
 use super::output::{brief, decimal, memory_json, table};
 use super::text::{escape, shell_word};
 use super::vector::{VectorFile, metric_of};
@@ -79,6 +80,8 @@ pub struct GetArgs {
     /// Read from any replica; the result may be out of date
     #[arg(long)]
     pub stale: bool,
+    #[command(flatten)]
+    pub past: AsOfArgs,
 }
 
 #[derive(Clone, Debug, Args)]
@@ -259,11 +262,8 @@ pub async fn get(args: &GetArgs, client_args: &ClientArgs) -> Result<Exit, Failu
         consistency: consistency(args.stale),
         ..Default::default()
     };
-    let answer = client_args
-        .connect()?
-        .space(&args.space)
-        .get_with(request)
-        .await?;
+    let space = args.past.space(&client_args.connect()?, &args.space)?;
+    let answer = space.get_with(request).await?;
     let value = json!({
         "memories": answer.memories.iter().map(memory_json).collect::<Vec<_>>(),
         "missing": answer.missing,

@@ -36,6 +36,20 @@ impl Output {
         }
     }
 
+    /// Prints lines of an answer that goes on. False once nothing reads them any more.
+    pub(crate) fn stream(self, lines: &[String]) -> Result<bool, Failure> {
+        let mut out = stdout().lock();
+        let written = lines.iter().try_for_each(|line| match self {
+            Self::Json if out.is_terminal() => writeln!(out, "{}", escape_json(line)),
+            Self::Json => writeln!(out, "{line}"),
+            Self::Table | Self::Dot => writeln!(out, "{}", escape(line)),
+        });
+        match written.and_then(|()| out.flush()) {
+            Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(false),
+            written => Ok(written.map(|()| true)?),
+        }
+    }
+
     /// Prints the error that ends a command to standard error.
     pub fn fail(self, failure: &Failure) {
         match self {
@@ -231,6 +245,7 @@ pub fn space_json(space: &v1::Space) -> Value {
         "embedding_model": space.embedding_model,
         "embedder": Some(&space.embedder).filter(|name| !name.is_empty()),
         "keywords": space.keywords,
+        "history_millis": space.history_millis,
         "decay": decay,
         "local_fallback": match space.local_fallback() {
             v1::LocalFallback::Refused => "refused",

@@ -7,6 +7,7 @@ use serde_json::json;
 use super::context::ClientArgs;
 use super::edge::DirectionArg;
 use super::failure::{Exit, Failure};
+use super::history::AsOfArgs;
 use super::memory::{consistency, hit_table};
 use super::output::memory_json;
 use super::spread::{ScoringArgs, show};
@@ -71,6 +72,8 @@ pub struct RecallArgs {
     /// Read from any replica; the result may be out of date
     #[arg(long)]
     pub stale: bool,
+    #[command(flatten)]
+    pub past: AsOfArgs,
 }
 
 pub async fn run(args: &RecallArgs, client_args: &ClientArgs) -> Result<Exit, Failure> {
@@ -99,7 +102,11 @@ pub async fn run(args: &RecallArgs, client_args: &ClientArgs) -> Result<Exit, Fa
         consistency: consistency(args.stale),
         ..Default::default()
     };
-    let space = client_args.connect()?.space(&args.space);
+    let client = client_args.connect()?;
+    let space = match args.explain {
+        true => args.past.fixed(&client, &args.space).await?,
+        false => args.past.space(&client, &args.space)?,
+    };
     let answer = space.recall(request).await?;
     let hits = answer.hits.iter().map(|hit| {
         json!({ "id": hit.id, "score": hit.score, "memory": hit.memory.as_ref().map(memory_json) })
@@ -151,10 +158,7 @@ async fn spread(
         consistency: consistency(args.stale),
         ..Default::default()
     };
-    let answer = client_args
-        .connect()?
-        .space(&args.space)
-        .spread(request)
-        .await?;
+    let space = args.past.space(&client_args.connect()?, &args.space)?;
+    let answer = space.spread(request).await?;
     show(&answer, client_args, false)
 }

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use super::context::ClientArgs;
 use super::failure::{Exit, Failure};
+use super::history::AsOfArgs;
 use super::memory::consistency;
 use super::output::{Output, decimal, memory_json, shorten, verbatim};
 use super::text::escape;
@@ -64,6 +65,8 @@ struct QuestionArgs {
     /// Read from any replica; the result may be out of date
     #[arg(long)]
     stale: bool,
+    #[command(flatten)]
+    past: AsOfArgs,
 }
 
 #[derive(Clone, Debug, Args)]
@@ -107,7 +110,7 @@ pub(crate) async fn search(args: &SearchArgs, client_args: &ClientArgs) -> Resul
         consistency: consistency(asked.stale),
         ..Default::default()
     };
-    let space = client_args.connect()?.space(&asked.space);
+    let space = asked.past.space(&client_args.connect()?, &asked.space)?;
     let answer = space.search(request).await?;
     if answer.truncated {
         let message = "the question exceeds the model's limit; only its beginning was embedded";
@@ -134,7 +137,7 @@ pub(crate) async fn context(args: &ContextArgs, client_args: &ClientArgs) -> Res
         consistency: consistency(asked.stale),
         ..Default::default()
     };
-    let space = client_args.connect()?.space(&asked.space);
+    let space = asked.past.space(&client_args.connect()?, &asked.space)?;
     let answer = space.context(request).await?;
     if answer.passages.is_empty() {
         client_args

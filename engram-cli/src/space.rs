@@ -11,6 +11,7 @@ use super::cluster::operate::Operator;
 use super::cluster::watch::WaitArgs;
 use super::context::{ClientArgs, parse_half_life};
 use super::failure::{Exit, Failure};
+use super::history::retention;
 use super::output::{line, metric_name, partition_json, quantization_name, space_json, table};
 use super::reembed::{self, ReembedArgs};
 use super::text::{escape, shell_word};
@@ -33,16 +34,20 @@ pub enum SpaceCommand {
         /// Name of the space
         name: String,
     },
-    /// Change the replica count of a space, or give it a keyword index
+    /// Change the replica count or the history of a space, or give it a keyword index
     Alter {
         /// Name of the space
         name: String,
         /// Number of replicas of each partition
-        #[arg(long, required_unless_present = "keywords")]
+        #[arg(long, required_unless_present_any = ["keywords", "history"])]
         replicas: Option<u32>,
         /// Build a keyword index, which `add` and `search` need
         #[arg(long, conflicts_with_all = ["replicas", "dry_run", "on_interrupt"])]
         keywords: bool,
+        /// How long changes are kept: a duration such as 24h, forever, or off
+        #[arg(long, value_name = "TIME", value_parser = retention::parse,
+              conflicts_with_all = ["replicas", "keywords", "dry_run", "on_interrupt"])]
+        history: Option<i64>,
         /// Show the planned moves without starting them
         #[arg(long)]
         dry_run: bool,
@@ -153,6 +158,9 @@ pub struct CreateArgs {
     /// Half-life of association weights, for example 24h
     #[arg(long, value_name = "TIME", value_parser = parse_half_life)]
     pub half_life: Option<Duration>,
+    /// How long changes are kept: a duration, forever, or off [default: 24h]
+    #[arg(long, value_name = "TIME", value_parser = retention::parse)]
+    pub history: Option<i64>,
     /// Fail association writes that cannot reach a majority instead of accepting them on one
     /// replica
     #[arg(long)]
@@ -169,6 +177,11 @@ pub async fn run(
 ) -> Result<Exit, Failure> {
     let client = client_args.connect()?;
     match &args.command {
+        SpaceCommand::Alter {
+            name,
+            history: Some(millis),
+            ..
+        } => return retention::alter(&client.space(name), *millis, client_args).await,
         SpaceCommand::Alter {
             name,
             replicas: None,
@@ -246,6 +259,7 @@ impl CreateArgs {
                 .map_or("", embedder_name)
                 .to_owned(),
             keywords: self.keywords,
+            history_millis: self.history,
             ..self.shape.request(&self.name, self.dimension)
         }
     }
@@ -350,8 +364,10 @@ async fn await_purges(
 async fn describe(client: &Client, args: &ClientArgs, name: &str) -> Result<(), Failure> {
     let answer = client.describe_space(name).await?;
     let space = answer.space.unwrap_or_default();
+    let (history, history_text) = retention::describe(client, &space, answer.confirmed, args).await;
     let value = json!({
         "space": space_json(&space),
+        "history": history,
         "confirmed": answer.confirmed,
         "memories": answer.memories,
         "edges": answer.edges,
@@ -368,7 +384,7 @@ async fn describe(client: &Client, args: &ClientArgs, name: &str) -> Result<(), 
             purging(&answer.purging)
         );
         format!(
-            "{} ({})\n{memories} memories, {edges} associations\n{index}\n\n{}",
+            "{} ({})\n{memories} memories, {edges} associations\n{index}\n{history_text}\n\n{}",
             space.name,
             summary(&space),
             super::cluster::partition_table(&answer.partitions)

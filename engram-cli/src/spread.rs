@@ -14,6 +14,7 @@ use super::compound::{Numbered, Resolver, is_outage, number};
 use super::context::{ClientArgs, parse_half_life};
 use super::edge::DirectionArg;
 use super::failure::{Exit, Failure};
+use super::history::AsOfArgs;
 use super::memory::{consistency, split_number};
 use super::output::{Output, brief, line, memory_json, quoted, table};
 use super::text::escape;
@@ -96,6 +97,8 @@ pub struct SpreadArgs {
     /// Read from any replicas; the result may be out of date
     #[arg(long)]
     pub stale: bool,
+    #[command(flatten)]
+    pub past: AsOfArgs,
     /// In async mode, count activation below this value but do not pass it on
     #[arg(long, value_name = "A", default_value_t = 0.0)]
     pub cut_off: f64,
@@ -296,10 +299,11 @@ pub async fn run(args: &SpreadArgs, client_args: &ClientArgs) -> Result<Exit, Fa
     let explain = args.explain || is_drawing;
     let mut request = args.request(explain)?;
     let client = client_args.connect()?;
+    let space = args.past.fixed(&client, &args.space).await?;
     let resolver = Resolver {
         client: &client,
         args: client_args,
-        space: &args.space,
+        space: space.name(),
         stale: args.stale,
         exact_flags: "--seed-id ID or --weighted-seed ID ACTIVATION",
     };
@@ -307,7 +311,7 @@ pub async fn run(args: &SpreadArgs, client_args: &ClientArgs) -> Result<Exit, Fa
     request
         .seeds
         .extend(seeds.iter().map(|it| seed(&it.id, it.number)));
-    let answer = client.space(&args.space).spread(request).await;
+    let answer = space.spread(request).await;
     let answer = answer.map_err(|error| resolver.refused(&seeds, error))?;
     resolver.explain_missing(&seeds, &answer.missing_seeds);
     show(&answer, client_args, args.explain)

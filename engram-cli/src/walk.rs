@@ -10,6 +10,7 @@ use super::bulk::progress::thousands;
 use super::context::ClientArgs;
 use super::edge::DirectionArg;
 use super::failure::{Exit, Failure};
+use super::history::AsOfArgs;
 use super::memory::consistency;
 use super::output::{Output, decimal, line, quoted, table};
 use super::text::escape;
@@ -78,6 +79,8 @@ pub struct RuleArgs {
     /// Read from any replica; the result may be out of date
     #[arg(long)]
     pub stale: bool,
+    #[command(flatten)]
+    pub past: AsOfArgs,
 }
 
 /// What `neighbors --hops` and `component` ask.
@@ -108,7 +111,10 @@ pub async fn path(args: &PathArgs, client_args: &ClientArgs) -> Result<Exit, Fai
         consistency: consistency(args.rules.stale),
         ..Default::default()
     };
-    let space = client_args.connect()?.space(&args.space);
+    let space = args
+        .rules
+        .past
+        .space(&client_args.connect()?, &args.space)?;
     let answer = space.find_path(request).await?;
     match client_args.output {
         Output::Dot => line(&dot(&answer))?,
@@ -214,7 +220,10 @@ pub async fn around(asked: Around<'_>, client_args: &ClientArgs) -> Result<Exit,
         consistency: consistency(asked.rules.stale),
         ..Default::default()
     };
-    let space = client_args.connect()?.space(asked.space);
+    let space = asked
+        .rules
+        .past
+        .space(&client_args.connect()?, asked.space)?;
     let answer = space.neighborhood(request).await?;
     let member = |member: &v1::NeighborhoodMember| json!({ "id": member.id, "hops": member.hops });
     let value = json!({
@@ -287,6 +296,7 @@ mod tests {
                 relations: Vec::new(),
                 filter: String::new(),
                 stale: false,
+                past: AsOfArgs::default(),
             },
         }
     }

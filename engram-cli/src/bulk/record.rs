@@ -165,7 +165,7 @@ impl TryFrom<MemoryRecord> for MemoryLine {
 
 impl EdgeRecord {
     /// The association and its properties, which are checked as the server would.
-    pub(super) fn into_parts(self) -> Result<(EdgeLine, Values), BadLine> {
+    pub(crate) fn into_parts(self) -> Result<(EdgeLine, Values), BadLine> {
         let mut properties = Values::new();
         for (key, json) in parse_properties(self.properties, self.updated_millis.is_some())? {
             let invalid = |error: &dyn Display| bad("INVALID_PROPERTY", error);

@@ -1,7 +1,7 @@
 //! `engram verify`: the digests of every replica of a space, compared.
 
 use clap::Args;
-use engram_client::types as v1;
+use engram_client::{ErrorKind, types as v1};
 use serde_json::{Value, json};
 
 use crate::context::ClientArgs;
@@ -19,18 +19,33 @@ pub struct VerifyArgs {
 }
 
 pub async fn verify(args: &VerifyArgs, client_args: &ClientArgs) -> Result<Exit, Failure> {
-    let answer = client_args
-        .connect()?
-        .verify(&args.space, args.deep)
-        .await?;
-    client_args
-        .output
-        .print(&verify_json(&answer), || verify_text(&args.space, &answer))?;
-    Ok(if answer.equal {
-        Exit::Ok
-    } else {
-        Exit::Negative
-    })
+    let client = client_args.connect()?;
+    let answer = client.verify(&args.space, args.deep).await?;
+    let branches = match client.space(&args.space).describe_history().await {
+        Ok(history) => history.branches,
+        // A node of release 0.1.
+        Err(error) if error.kind == ErrorKind::Unsupported => Vec::new(),
+        Err(error) if answer.equal => return Err(error.into()),
+        Err(error) => {
+            let message = format!("branches were not verified: {error}");
+            client_args.output.warn(&message);
+            Vec::new()
+        }
+    };
+    let (mut value, mut equal) = (verify_json(&answer), answer.equal);
+    let (mut texts, mut values) = (vec![verify_text(&args.space, &answer)], Vec::new());
+    for v1::Branch { name, .. } in branches {
+        let answer = client.verify(&name, args.deep).await?;
+        equal &= answer.equal;
+        texts.push(format!("branch {name}\n{}", verify_text(&name, &answer)));
+        let mut branch = verify_json(&answer);
+        branch["name"] = name.into();
+        values.push(branch);
+    }
+    value["equal"] = equal.into();
+    value["branches"] = values.into();
+    client_args.output.print(&value, || texts.join("\n\n"))?;
+    Ok(if equal { Exit::Ok } else { Exit::Negative })
 }
 
 fn verify_json(answer: &v1::VerifyResponse) -> Value {

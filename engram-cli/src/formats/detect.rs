@@ -16,6 +16,7 @@ use crate::bulk::decode::{PARQUET_MAGIC, gunzipped, peek, utf8};
 use crate::bulk::record::read;
 use crate::bulk::records::Kind;
 use crate::bulk::source::{Source, temporary_copy};
+use crate::history::diff_file::is_header;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Format {
@@ -39,8 +40,14 @@ pub(crate) struct Request<'a> {
     pub options: &'a ReadOptions,
 }
 
-/// The records of a file: one source for each kind of record that it has.
-pub(crate) fn open(mut source: Source, request: Request<'_>) -> io::Result<Vec<(Source, Reading)>> {
+pub(crate) enum Opened {
+    /// One source for each kind of record that the file has.
+    Records(Vec<(Source, Reading)>),
+    /// The file of `engram diff`.
+    Diff(Box<Source>),
+}
+
+pub(crate) fn open(mut source: Source, request: Request<'_>) -> io::Result<Opened> {
     let options = request.options;
     let (name, mut warning) = (source.name.clone(), None);
     let mut text = |source: Source, declared| -> io::Result<Stored> {
@@ -49,7 +56,10 @@ pub(crate) fn open(mut source: Source, request: Request<'_>) -> io::Result<Vec<(
         Ok(stored)
     };
     let tables: Vec<Table> = match format_of(&mut source, request)? {
-        Format::Json => return Ok(vec![json(source, request)?]),
+        Format::Json if request.kind.is_none() && is_diff(&mut source)? => {
+            return Ok(Opened::Diff(Box::new(source)));
+        }
+        Format::Json => return Ok(Opened::Records(vec![json(source, request)?])),
         Format::Delimited => vec![delimited::table(text(source, None)?, request)?],
         Format::GraphMl(declared) => graphml::tables(&text(source, declared)?, request.kind)?,
         Format::Parquet => vec![parquet::table(uncompressed(source)?)?],
@@ -64,7 +74,13 @@ pub(crate) fn open(mut source: Source, request: Request<'_>) -> io::Result<Vec<(
     if parts.iter().any(|(source, _)| !source.is_known_empty()) {
         parts.retain(|(source, _)| !source.is_known_empty());
     }
-    Ok(parts)
+    Ok(Opened::Records(parts))
+}
+
+fn is_diff(source: &mut Source) -> io::Result<bool> {
+    let mut records = source.preview()?;
+    let first = records.next_record()?;
+    Ok(first.is_some_and(|record| is_header(&record.text)))
 }
 
 fn format_of(source: &mut Source, request: Request<'_>) -> io::Result<Format> {

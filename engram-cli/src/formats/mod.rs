@@ -22,7 +22,7 @@ mod table;
 mod values;
 mod write;
 
-pub(crate) use detect::{Request, open};
+pub(crate) use detect::{Opened, Request, open};
 pub use options::ReadOptions;
 pub(crate) use reading::Reading;
 pub use write::ExportFormat;

@@ -12,7 +12,7 @@ use crate::bulk::record::{MemoryRecord, read};
 use crate::bulk::records::Kind;
 use crate::bulk::source::{identity, name_of};
 use crate::failure::Failure;
-use crate::formats::{self, Reading, Request};
+use crate::formats::{self, Opened, Reading, Request};
 use crate::text::shell_word;
 
 /// The records of an import.
@@ -24,6 +24,8 @@ pub(super) struct Inputs {
     pub readings: Vec<Reading>,
     /// With `--from`, the request that creates a copy of the exported space.
     pub exported: Option<v1::CreateSpaceRequest>,
+    /// Instead of records, the only file is a diff.
+    pub diff: Option<Box<Source>>,
 }
 
 /// A file on the command line.
@@ -135,7 +137,17 @@ impl Inputs {
             is_json,
             options: &args.reading,
         };
-        let parts = formats::open(source, request).map_err(io_error(&name_of(&file.path)))?;
+        let parts = match formats::open(source, request).map_err(io_error(&name_of(&file.path)))? {
+            Opened::Records(parts) => parts,
+            Opened::Diff(source) if file.name.is_none() && Named::all(args).len() == 1 => {
+                self.diff = Some(source);
+                Vec::new()
+            }
+            Opened::Diff(source) => {
+                let message = format!("{} is a diff, which is imported by itself", source.name);
+                return Err(Failure::usage(message, "engram import SPACE FILE"));
+            }
+        };
         for (mut source, reading) in parts {
             let mut input = Input::default();
             if let Some(path) = &file.embeddings {

@@ -111,6 +111,9 @@ pub async fn run(
 ) -> Result<Exit, Failure> {
     let mut rejects = Rejects::new(report_path(args)?);
     let mut inputs = Inputs::open(args)?;
+    if let Some(diff) = inputs.diff.take() {
+        return Box::pin(crate::history::apply::run(*diff, args, client_args)).await;
+    }
     // A bulk load stores nothing unless all of its input can be read.
     if !args.bulk {
         inputs.all.iter_mut().try_for_each(Input::check)?;
