@@ -183,6 +183,11 @@ bench-etcd: bootstrap ## replicated writes beside etcd's, in turns (needs etcd; 
 	@$(CARGO) build $(SELECT) --bins --examples --profile $(PROFILE)
 	@$(TARGET_DIR)/$(PROFILE_DIR)/peer --binary $(TARGET_DIR)/$(PROFILE_DIR)/engram $(ARGS)
 
+.PHONY: bench-history
+bench-history: bootstrap ## watch beside etcd's, forks, reads of branches and tags, diff, merge, the cost to writes (needs etcd and ENGRAM_DATA; ARGS="watch fork")
+	@$(CARGO) build $(SELECT) --bins --examples --profile $(PROFILE)
+	@$(TARGET_DIR)/$(PROFILE_DIR)/history --binary $(TARGET_DIR)/$(PROFILE_DIR)/engram $(ARGS)
+
 bench-import: bootstrap ## a graph without embeddings from JSONL into one node: target/benchmarks/import.md (ARGS="--memories N --edges N")
 	@$(CARGO) build $(SELECT) --bins --examples --profile $(PROFILE)
 	@scripts/bench_import.py $(TARGET_DIR)/$(PROFILE_DIR) $(ARGS)

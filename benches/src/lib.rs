@@ -3,6 +3,8 @@
 //! Each program prints a table for people and one JSON object for documents, and says what it ran
 //! against, so that a figure can be made again.
 
+#[cfg(feature = "cluster")]
+pub mod etcd;
 pub mod latency;
 pub mod processor;
 #[cfg(feature = "cluster")]

@@ -51,6 +51,14 @@ pub fn resident_bytes_of(process: impl std::fmt::Display) -> Option<u64> {
     Some(pages * PAGE_BYTES)
 }
 
+/// Bytes that a process has sent to its disks, in whole pages.
+#[must_use]
+pub fn written_bytes_of(process: u32) -> Option<u64> {
+    let text = read_to_string(format!("/proc/{process}/io")).ok()?;
+    let line = text.lines().find(|line| line.starts_with("write_bytes:"))?;
+    line.split_whitespace().nth(1)?.parse().ok()
+}
+
 /// The most memory that this process ever had, in bytes.
 #[must_use]
 pub fn peak_bytes() -> Option<u64> {

@@ -5,8 +5,6 @@
 //! Only one of the two is under load at any time. etcd is spoken to over its own gRPC API; its binary
 //! comes from the distribution (Debian: etcd-server).
 
-mod etcd;
-
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -15,7 +13,7 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use clap::Parser;
 use engram_benches::latency::{Latencies, Percentiles};
-use engram_benches::program;
+use engram_benches::{etcd, program};
 use engram_client::{Client, types as v1};
 use engram_node::harness::processes::{Fate, LocalCluster};
 use engram_node::harness::wait::until;
@@ -96,9 +94,9 @@ async fn compare(args: &Args, seams: &Seams, directory: &Path) -> anyhow::Result
         // Who begins alternates.
         let (ours, theirs) = if number.is_multiple_of(2) {
             let ours = load_engram(&engram, args, seams, number).await?;
-            (ours, etcd.load(args, seams, number).await?)
+            (ours, load_etcd(&etcd, args, seams, number).await?)
         } else {
-            let theirs = etcd.load(args, seams, number).await?;
+            let theirs = load_etcd(&etcd, args, seams, number).await?;
             (load_engram(&engram, args, seams, number).await?, theirs)
         };
         all_engram.add(&ours.latencies)?;
@@ -151,7 +149,7 @@ async fn create(client: &Client, seams: &Seams, partitions: u32) -> anyhow::Resu
 }
 
 /// What one round of load has brought.
-pub(crate) struct Load {
+struct Load {
     latencies: Latencies,
     time: Duration,
 }
@@ -164,7 +162,7 @@ impl Load {
 
 /// Clients that write until the time is over. `write` is given a client and a number that no other
 /// write has.
-pub(crate) async fn load<F>(
+async fn load<F>(
     args: &Args,
     seams: &Seams,
     write: impl Fn(u64, u64) -> F + Clone + Send + 'static,
@@ -216,6 +214,22 @@ where
         latencies.record(clock.monotonic() - began);
     }
     Ok(latencies)
+}
+
+/// Clients are spread over the three nodes.
+async fn load_etcd(
+    cluster: &etcd::Cluster,
+    args: &Args,
+    seams: &Seams,
+    round: u32,
+) -> anyhow::Result<Load> {
+    let (channels, value) = (cluster.channels().to_vec(), vec![b'v'; args.bytes]);
+    load(args, seams, move |client, number| {
+        let channel = channels[client as usize % channels.len()].clone();
+        let (key, value) = (format!("k{round}-{number}"), value.clone());
+        async move { etcd::put(&channel, key.as_bytes(), &value).await }
+    })
+    .await
 }
 
 async fn load_engram(
