@@ -16,6 +16,7 @@ mod aws;
 #[cfg(feature = "object-store")]
 mod bucket;
 mod directory;
+mod history;
 mod manifest;
 #[cfg(feature = "object-store")]
 mod owner;
@@ -27,6 +28,7 @@ use std::io;
 use std::path::PathBuf;
 
 pub use directory::Directory;
+pub use history::{BranchEntry, PointEntry, StateName};
 pub use manifest::{
     BackupId, ChunkEntry, ChunkHash, DecayEntry, Manifest, ManifestError, PartitionEntry,
     SpaceEntry,

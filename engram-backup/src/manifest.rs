@@ -5,11 +5,12 @@
 //! { ... }
 //! ```
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::{CHUNK_FILE_BYTES_MAX, MANIFEST_BYTES_MAX};
+use super::{BranchEntry, CHUNK_FILE_BYTES_MAX, MANIFEST_BYTES_MAX, PointEntry};
 
 /// The word that a manifest begins with, and the format that is written.
 const MAGIC: &str = "engram-backup";
@@ -80,7 +81,16 @@ pub struct SpaceEntry {
     pub embedder: String,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub keywords: bool,
+    /// The retention as the API writes it; `None`: the default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub history_millis: Option<i64>,
+    /// Its newest state.
     pub partitions: Vec<PartitionEntry>,
+    /// A program that does not know these refuses the backup, and so never deletes their chunks.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub tags: BTreeMap<String, PointEntry>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub branches: Vec<BranchEntry>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -298,7 +308,7 @@ impl Manifest {
                 "the manifest lists a chunk that exceeds the size limit",
             ));
         }
-        for partition in self.spaces.iter().flat_map(|space| &space.partitions) {
+        for partition in self.spaces.iter().flat_map(SpaceEntry::states).flatten() {
             let total = |count: fn(&ChunkEntry) -> u64| {
                 partition
                     .chunks
@@ -314,7 +324,7 @@ impl Manifest {
                 ));
             }
         }
-        Ok(())
+        self.spaces.iter().try_for_each(SpaceEntry::check_history)
     }
 
     #[must_use]
@@ -322,13 +332,14 @@ impl Manifest {
         self.spaces.iter().find(|space| space.name == name)
     }
 
-    /// Every chunk of every partition; one may come more than once.
+    /// Every chunk of every state of every space; one may come more than once.
     pub fn chunks(&self) -> impl Iterator<Item = &ChunkEntry> {
-        self.spaces.iter().flat_map(SpaceEntry::chunks)
+        self.spaces.iter().flat_map(SpaceEntry::all_chunks)
     }
 }
 
 impl SpaceEntry {
+    /// The chunks of its newest state.
     pub fn chunks(&self) -> impl Iterator<Item = &ChunkEntry> {
         self.partitions
             .iter()
@@ -378,6 +389,9 @@ pub(super) mod tests {
                 refuses_local_fallback: false,
                 embedder: String::new(),
                 keywords: false,
+                history_millis: None,
+                tags: BTreeMap::new(),
+                branches: Vec::new(),
                 partitions: vec![PartitionEntry {
                     partition: 1,
                     sequence: 9,
@@ -469,6 +483,41 @@ pub(super) mod tests {
         (space.embedder, space.keywords) = ("builtin".into(), true);
         let read = Manifest::decode(&manifest.id, &manifest.encode());
         assert_eq!(read, Ok(manifest));
+    }
+
+    #[test]
+    fn history_is_written_only_where_a_space_has_it_and_must_be_whole() {
+        let mut manifest = manifest("a");
+        let text = String::from_utf8(manifest.encode()).expect("text");
+        assert!(
+            !["history", "tags", "branches"]
+                .iter()
+                .any(|key| text.contains(key))
+        );
+        let mut fork = PointEntry::new(7);
+        fork.partitions = manifest.spaces[0].partitions.clone();
+        let mut branch = BranchEntry::new("idea".into(), None, fork.clone());
+        branch.partitions = fork.partitions;
+        branch.partitions[0].chunks[0].hash = ChunkHash::of(b"own");
+        manifest.spaces[0].branches.push(branch);
+        let read = Manifest::decode(&manifest.id, &manifest.encode());
+        assert_eq!(read.as_ref(), Ok(&manifest));
+        assert_eq!(manifest.chunks().count(), 3, "shared chunks come once");
+        let damages: [fn(&mut BranchEntry); 4] = [
+            |branch| branch.parent = Some("idea".into()),
+            |branch| branch.name = "idea:v1".into(),
+            |branch| branch.partitions.clear(),
+            |branch| branch.fork.partitions[0].edges += 1,
+        ];
+        for damage in damages {
+            let mut damaged = manifest.clone();
+            damage(&mut damaged.spaces[0].branches[0]);
+            let read = Manifest::decode(&damaged.id, &damaged.encode());
+            assert!(
+                matches!(read, Err(ManifestError::Impossible(_))),
+                "{read:?}"
+            );
+        }
     }
 
     #[test]

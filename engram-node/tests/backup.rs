@@ -14,7 +14,7 @@ use engram_node::harness::ledger::Writers;
 use engram_node::harness::processes::{Fate, LocalCluster};
 use engram_node::harness::wait::until;
 use engram_node::seams::{Seams, os};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 const LIMIT: Duration = Duration::from_secs(120);
 const SPACE: &str = "notes";
@@ -399,4 +399,270 @@ async fn a_backup_under_load_outlives_the_kill_of_a_primary() {
         .filter(|id| !memories.contains_key(*id))
         .collect();
     assert!(lost.is_empty(), "{lost:?}");
+}
+
+impl Rig {
+    async fn remember(&self, space: &str, id: &str, content: &str) {
+        let memory = v1::Memory {
+            id: id.into(),
+            content: content.into(),
+            ..Default::default()
+        };
+        let written = self.client.space(space).remember(memory).await;
+        written.expect("remembered");
+    }
+
+    async fn associate(&self, space: &str, edge: (&str, &str)) {
+        let request = v1::AssociateRequest {
+            edge: Some(edge_ref(edge)),
+            confidence: Some(0.25),
+            ..Default::default()
+        };
+        let written = self.client.space(space).associate(request).await;
+        written.expect("associated");
+    }
+
+    async fn merge(&self, source: &str, target: &str) -> Result<(), engram_client::Error> {
+        let request = v1::MergeRequest {
+            source: source.into(),
+            target: target.into(),
+            ..Default::default()
+        };
+        let merged = self.client.merge(request).await?;
+        assert_eq!(merged.state(), v1::merge_response::State::Merged);
+        Ok(())
+    }
+
+    async fn history(&self, space: &str) -> v1::DescribeHistoryResponse {
+        let described = self.client.space(space).describe_history().await;
+        described.expect("described")
+    }
+
+    /// Gives [`SPACE`] the states of [`REVISIONS`]. Only the branch `merged` has been merged.
+    async fn fill_history(&self) {
+        let line = |name: &str| self.client.space(name);
+        let notes = line(SPACE);
+        notes.set_retention(-1).await.expect("set");
+        notes.create_tag("v1").await.expect("tagged");
+        self.remember(SPACE, "m2", "replaced, with an out-edge")
+            .await;
+        self.associate(SPACE, ("m3", "m22")).await;
+        notes.forget("m4").await.expect("forgotten");
+        notes.create_tag("v2").await.expect("tagged");
+        notes.create_branch("merged").await.expect("forked");
+        self.associate("notes@merged", ("m6", "m43")).await;
+        self.merge("notes@merged", SPACE).await.expect("merged");
+        let request = v1::DissociateRequest {
+            edge: Some(edge_ref(("m7", "m50"))),
+            ..Default::default()
+        };
+        notes.dissociate(request).await.expect("dissociated");
+        self.remember(SPACE, "m4", "back, without an out-edge")
+            .await;
+
+        notes
+            .as_of("v1")
+            .create_branch("idea")
+            .await
+            .expect("forked");
+        self.remember("notes@idea", "m10", "an idea").await;
+        self.associate("notes@idea", ("m11", "m78")).await;
+        line("notes@idea")
+            .create_tag("draft")
+            .await
+            .expect("tagged");
+        line("notes@idea")
+            .create_branch("nested")
+            .await
+            .expect("forked");
+        line("notes@idea").forget("m12").await.expect("forgotten");
+        self.remember("notes@nested", "new", "only here").await;
+    }
+
+    async fn assert_same_history(&self, name: &str, source: &Rig) {
+        for revision in REVISIONS {
+            let (copy, original) = (format!("{name}{revision}"), format!("{SPACE}{revision}"));
+            let is_same = self.content(&copy).await == source.content(&original).await;
+            assert!(is_same, "{copy} differs from {original}");
+        }
+        let summary = |history: v1::DescribeHistoryResponse| {
+            let tags = history.tags.into_iter().map(|tag| (tag.name, tag.millis));
+            (history.retention_millis, Vec::from_iter(tags))
+        };
+        assert_eq!(
+            summary(self.history(name).await),
+            summary(source.history(SPACE).await)
+        );
+    }
+}
+
+const REVISIONS: [&str; 7] = [
+    "",
+    ":v1",
+    ":v2",
+    "@merged",
+    "@idea",
+    "@idea:draft",
+    "@nested",
+];
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn tags_and_branches_come_back_on_another_layout() {
+    let (source, target) = tokio::join!(rig(3), rig(1));
+    source.create(2, 3).await;
+    source.fill().await;
+    let directory = source.repository();
+    let directory = text(&directory);
+    let plain = source.run(&["backup", "create", directory, "--id", "plain"]);
+    assert!(plain["spaces"][0].get("history").is_none(), "{plain}");
+    source.fill_history().await;
+    source.run(&["backup", "create", directory, "--id", "first"]);
+    let second = source.run(&["backup", "create", directory, "--id", "second"]);
+    assert_eq!(second["new_bytes"], 0, "{second}");
+    // The chunks of `plain` are now needed by a tag alone.
+    source.run(&["backup", "remove", directory, "first"]);
+    let removed = source.run(&["backup", "remove", directory, "plain"]);
+    assert_eq!(removed["chunks_removed"], 0, "{removed}");
+    source.run(&["backup", "verify", directory]);
+    let listed = source.run(&["backup", "list", directory]);
+    let tags = &listed["backups"][0]["spaces"][0]["history"]["tags"];
+    assert_eq!(*tags, json!(["notes:v1", "notes:v2", "notes@idea:draft"]));
+
+    let restored = target.run(&["restore", directory, "--partitions", "3", "--replicas", "1"]);
+    target.assert_same_history(SPACE, &source).await;
+    assert_eq!(
+        target.history("notes@nested").await.branch.unwrap().parent,
+        "notes@idea"
+    );
+    let (written, size) = (restored["restored"][0]["memories"].as_u64(), MEMORIES + 10);
+    assert!(
+        written < Some(size),
+        "only differences are written: {restored}"
+    );
+
+    // Its evidence is in the parent already, and must not be added again.
+    let expected =
+        json!([{ "branch": "notes@merged", "associations": 1, "base": "notes@merged.base" }]);
+    assert_eq!(restored["restored"][0]["history"]["unmergeable"], expected);
+    assert!(target.merge("notes@merged", SPACE).await.is_err());
+    // The other branch merges as it does in the original.
+    let mut merged = Vec::new();
+    for rig in [&source, &target] {
+        rig.merge("notes@idea", SPACE).await.expect("merged");
+        let (memories, edges) = rig.content(SPACE).await;
+        let contents = memories
+            .into_iter()
+            .map(|(id, memory)| (id, memory.content));
+        merged.push((Vec::from_iter(contents), edges));
+    }
+    assert!(merged[0] == merged[1]);
+
+    source.run(&[
+        "backup",
+        "create",
+        directory,
+        "--id",
+        "one",
+        "--space",
+        "notes@idea:draft",
+    ]);
+    target.run(&["restore", directory, "--id", "one", "--replicas", "1"]);
+    let draft = source.content("notes@idea:draft").await;
+    assert!(target.content("notes-idea-draft").await == draft);
+    assert!(target.history("notes-idea-draft").await.tags.is_empty());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restore_of_tags_resumes_only_in_its_own_unfinished_space() {
+    let rig = rig(1).await;
+    rig.create(2, 1).await;
+    rig.fill().await;
+    rig.fill_history().await;
+    let directory = rig.repository();
+    let directory = text(&directory);
+    rig.run(&["backup", "create", directory, "--id", "all"]);
+    let restore = [
+        "restore", directory, "--id", "all", "--space", SPACE, "--as", "copy",
+    ];
+    let resume = [&restore[..], &["--resume"]].concat();
+
+    let mut running = rig::command(&rig.cluster, &restore).spawn().expect("begun");
+    rig.wait("the first tag was not restored", async || {
+        let history = rig.client.space("copy").describe_history().await.ok()?;
+        history
+            .tags
+            .iter()
+            .any(|tag| tag.name == "v1")
+            .then_some(())
+    })
+    .await;
+    running.kill().expect("killed");
+    running.wait().expect("ended");
+    rig.run(&resume);
+    rig.assert_same_history("copy", &rig).await;
+
+    // The restore replaces this memory in one of its steps.
+    rig.remember("copy", "m4", "written after the restore")
+        .await;
+    let before = rig.content("copy").await;
+    rig.run(&resume);
+    rig.client
+        .space("copy")
+        .drop_tag("v2")
+        .await
+        .expect("dropped");
+    assert_eq!(rig.exit_of(&resume), Some(4));
+    assert!(rig.content("copy").await == before);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restored_tag_keeps_expired_memories_and_the_chunks_of_a_changed_document() {
+    let rig = rig(1).await;
+    let request = v1::CreateSpaceRequest {
+        name: SPACE.into(),
+        dimension: DIMENSION as u32,
+        keywords: true,
+        ..Default::default()
+    };
+    rig.client.create_space(request).await.expect("created");
+    let document = rig.directory.path().join("tea.txt");
+    let sentences = (0..300).map(|n| format!("Tea number {n} is served at four. "));
+    std::fs::write(&document, String::from_iter(sentences)).expect("written");
+    rig.run(&["add", SPACE, text(&document)]);
+    let chunks = rig.content(SPACE).await.0;
+    assert!(chunks.len() > 1);
+    let notes = rig.client.space(SPACE);
+    let tag = notes.create_tag("clock").await.expect("tagged");
+    let memory = v1::Memory {
+        id: "brief".into(),
+        expires_at_millis: Some(tag.millis + 2_000),
+        ..Default::default()
+    };
+    notes.remember(memory).await.expect("remembered");
+    let first = chunks.keys().next().expect("a chunk");
+    rig.associate(SPACE, ("brief", first)).await;
+    notes.create_tag("v1").await.expect("tagged");
+    let request = v1::UpdateRequest {
+        id: first.clone(),
+        add_labels: vec!["read".into()],
+        ..Default::default()
+    };
+    notes.update(request).await.expect("updated");
+    rig.wait("the memory did not expire", async || {
+        notes.get("brief").await.ok()?.is_none().then_some(())
+    })
+    .await;
+
+    let directory = rig.repository();
+    rig.run(&["backup", "create", text(&directory)]);
+    rig.run(&[
+        "restore",
+        text(&directory),
+        "--space",
+        SPACE,
+        "--as",
+        "copy",
+    ]);
+    assert_eq!(rig.content("copy:v1").await, rig.content("notes:v1").await);
+    assert_eq!(rig.content("copy").await, rig.content(SPACE).await);
 }

@@ -5,20 +5,19 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use clap::Args;
-use engram_client::{Client, types as v1};
+use engram_client::Client;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
-use v1::decay::Law;
 
 use super::super::bulk::progress::{Progress, rate, thousands};
 use super::super::context::ClientArgs;
 use super::super::failure::{Exit, Failure};
-use super::super::output::{metric_name, quantization_name};
-use super::{RepositoryArgs, backup_id, manifest_json, with_credentials};
+use super::source::Source;
+use super::{RepositoryArgs, backup_id, history_note, manifest_json, with_credentials};
 use engram_backup::{
-    BackupId, Brought, DecayEntry, MANIFEST_BYTES_MAX, Manifest, PartitionEntry, Pull, PullError,
-    Records, Repository, RepositoryError, SpaceEntry,
+    BackupId, Brought, MANIFEST_BYTES_MAX, Manifest, PartitionEntry, Pull, PullError, Records,
+    Repository, RepositoryError, SpaceEntry,
 };
 use engram_seams::Seams;
 
@@ -26,7 +25,7 @@ use engram_seams::Seams;
 pub struct CreateArgs {
     #[command(flatten)]
     pub repository: RepositoryArgs,
-    /// Space to back up; may be repeated [default: all spaces]
+    /// Space to back up with its tags and branches, or one SPACE@BRANCH or SPACE:TAG; may be repeated [default: all spaces]
     #[arg(long = "space", value_name = "NAME")]
     pub spaces: Vec<String>,
     /// Name of the backup [default: the current UTC time]
@@ -58,12 +57,9 @@ pub async fn run(
         return Err(RepositoryError::BackupExists { id }.into());
     }
     let client = client_args.connect()?;
-    let cluster = client.status().await?.cluster_id;
-    let spaces = chosen(&client, &args.spaces).await?;
-    let total: u64 = spaces
-        .iter()
-        .map(|space| space.memories + space.edges)
-        .sum();
+    let status = client.status().await?;
+    let spaces = chosen(&client, &args.spaces, &status.release).await?;
+    let total = spaces.iter().map(|space| space.records).sum();
     let bar = Progress::Shown.bar("back up", Some(total));
     let shown = bar.clone();
     let pull = Pull {
@@ -77,48 +73,30 @@ pub async fn run(
     };
     let earlier = earlier(&*repository)?;
     let jobs = spaces.iter().flat_map(|space| {
-        let name = space.space.as_ref().map_or("", |space| space.name.as_str());
-        let model = space
-            .space
-            .as_ref()
-            .map(|space| space.embedding_model.as_str());
-        space
-            .partitions
-            .iter()
-            .map(move |part| (name, model, part.id))
+        let earlier = earlier.as_ref().and_then(|it| it.space(space.name()));
+        (0..space.width()).map(move |index| (space, index, earlier))
     });
-    let known = |name: &str| {
-        let entry = earlier.as_ref().and_then(|manifest| manifest.space(name));
-        entry.map(|entry| {
-            entry
-                .chunks()
-                .map(|chunk| (chunk.hash, chunk.bytes))
-                .collect()
-        })
-    };
-    let (pull, known) = (&pull, &known);
-    let done: Vec<(PartitionEntry, Brought)> = stream::iter(jobs)
-        .map(|(name, model, partition)| {
-            pull.partition_of_model((name, model), partition, known(name).unwrap_or_default())
-        })
+    let done: Vec<Vec<(PartitionEntry, Brought)>> = stream::iter(jobs)
+        .map(|(space, index, earlier)| space.pull(&pull, index, earlier))
         .buffered(usize::from(args.parallel))
         .try_collect()
         .await?;
     bar.finish_and_clear();
     let brought = done
         .iter()
+        .flatten()
         .fold(Brought::default(), |sum, (_, one)| Brought {
             chunks: sum.chunks + one.chunks,
             bytes: sum.bytes + one.bytes,
         });
-    let mut entries = done.into_iter().map(|(entry, _)| entry);
-    let spaces = spaces.iter().map(|described| {
-        let partitions = entries.by_ref().take(described.partitions.len()).collect();
-        space_entry(described.space.clone().unwrap_or_default(), partitions)
+    let mut done = done.into_iter();
+    let spaces = spaces.into_iter().map(|space| {
+        let pulled = done.by_ref().take(space.width());
+        space.into_entry(pulled)
     });
     let manifest = Manifest {
         id,
-        cluster,
+        cluster: status.cluster_id,
         version: env!("CARGO_PKG_VERSION").to_owned(),
         started_millis: started,
         finished_millis: seams.clock.wall_millis(),
@@ -158,11 +136,12 @@ fn report(
         let edges = manifest.spaces.iter().map(SpaceEntry::edges).sum::<u64>();
         let place = &args.repository.place;
         format!(
-            "backup {}: {} spaces, {} memories, {} associations, {} bytes, {} of them new, in \
+            "backup {}: {} spaces{}, {} memories, {} associations, {} bytes, {} of them new, in \
              {:.1} s ({})\n\nto check it, and to restore it:\n  engram backup verify {place} \
              {}\n  engram restore {place} --id {}",
             manifest.id,
             manifest.spaces.len(),
+            history_note(&manifest.spaces),
             thousands(memories),
             thousands(edges),
             thousands(bytes),
@@ -176,10 +155,7 @@ fn report(
 }
 
 /// The spaces to back up, in the order of names.
-async fn chosen(
-    client: &Client,
-    names: &[String],
-) -> Result<Vec<v1::DescribeSpaceResponse>, Failure> {
+async fn chosen(client: &Client, names: &[String], release: &str) -> Result<Vec<Source>, Failure> {
     let names: BTreeSet<String> = match names {
         [] => {
             let spaces = client.list_spaces().await?;
@@ -189,36 +165,9 @@ async fn chosen(
     };
     let mut spaces = Vec::new();
     for name in names {
-        spaces.push(client.describe_space(&name).await?);
+        spaces.push(Source::describe(client, &name, release).await?);
     }
     Ok(spaces)
-}
-
-fn space_entry(space: v1::Space, partitions: Vec<PartitionEntry>) -> SpaceEntry {
-    let law = space.decay.as_ref().and_then(|decay| decay.law.as_ref());
-    SpaceEntry {
-        metric: metric_name(space.metric()).to_owned(),
-        quantization: quantization_name(space.quantization()).to_owned(),
-        refuses_local_fallback: space.local_fallback() == v1::LocalFallback::Refused,
-        decay: law.map(|law| match law {
-            Law::Exponential(law) => DecayEntry::Exponential {
-                half_life_millis: law.half_life_millis,
-            },
-            Law::PowerLaw(law) => DecayEntry::PowerLaw {
-                scale_millis: law.scale_millis,
-                exponent: law.exponent,
-            },
-        }),
-        name: space.name,
-        dimension: space.dimension,
-        replicas: space.replicas,
-        m: space.m,
-        ef_construction: space.ef_construction,
-        embedding_model: space.embedding_model,
-        embedder: space.embedder,
-        keywords: space.keywords,
-        partitions,
-    }
 }
 
 /// The newest backup that can be read: what it has need not be sent again.

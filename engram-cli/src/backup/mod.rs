@@ -4,8 +4,10 @@
 //! no access to it, and no path is ever sent to a node. Formats are in [`engram_backup`].
 
 mod create;
+mod history;
 mod restore;
 mod session;
+mod source;
 
 use std::collections::BTreeSet;
 
@@ -181,7 +183,7 @@ fn list(repository: &dyn Repository, client_args: &ClientArgs) -> Result<Exit, F
         let edges: u64 = manifest.spaces.iter().map(SpaceEntry::edges).sum();
         rows.push(vec![
             id.to_string(),
-            names.join(","),
+            names.join(",") + &history_note(&manifest.spaces),
             thousands(memories),
             thousands(edges),
             thousands(bytes),
@@ -210,6 +212,17 @@ fn list(repository: &dyn Repository, client_args: &ClientArgs) -> Result<Exit, F
     Ok(Exit::Ok)
 }
 
+/// Follows the spaces of a backup in a table or a sentence; empty without tags and branches.
+fn history_note(spaces: &[SpaceEntry]) -> String {
+    let branches = spaces.iter().flat_map(|space| &space.branches);
+    let own: usize = spaces.iter().map(|space| space.tags.len()).sum();
+    let of_branches: usize = branches.clone().map(|branch| branch.tags.len()).sum();
+    match (own + of_branches, branches.count()) {
+        (0, 0) => String::new(),
+        (tags, branches) => format!(" ({tags} tags, {branches} branches)"),
+    }
+}
+
 fn manifest_json(manifest: &Manifest) -> Value {
     let partition = |part: &engram_backup::PartitionEntry| {
         json!({
@@ -222,12 +235,16 @@ fn manifest_json(manifest: &Manifest) -> Value {
         })
     };
     let space = |space: &SpaceEntry| {
-        json!({
+        let mut value = json!({
             "name": space.name,
             "memories": space.memories(),
             "edges": space.edges(),
             "partitions": space.partitions.iter().map(partition).collect::<Vec<_>>(),
-        })
+        });
+        if space.has_tags_or_branches() {
+            value["history"] = history::names_json(space, &space.name);
+        }
+        value
     };
     json!({
         "id": manifest.id.as_str(),

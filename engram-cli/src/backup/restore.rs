@@ -11,12 +11,13 @@ use super::super::bulk::progress::{Progress, rate, thousands};
 use super::super::context::ClientArgs;
 use super::super::failure::{Exit, Failure, MEMORY_FULL};
 use super::super::output::table;
+use super::history::{Plan, Rebuild};
 use super::{RepositoryArgs, backup_id, checked_chunk, session, with_credentials};
 use engram_backup::{DecayEntry, Manifest, Repository, SpaceEntry};
 use engram_seams::Seams;
 
 /// Chunks that may be unanswered.
-const CHUNKS_IN_FLIGHT: usize = 4;
+pub(super) const CHUNKS_IN_FLIGHT: usize = 4;
 /// Refused records that are told one by one.
 const REJECTS_SHOWN: usize = 10;
 
@@ -49,15 +50,20 @@ pub struct RestoreArgs {
 
 /// What became of one space.
 #[derive(Clone, Debug, Default)]
-struct Restored {
-    name: String,
-    memories: u64,
-    edges: u64,
+pub(super) struct Restored {
+    pub name: String,
+    /// With tags and branches, these count each version that was written.
+    pub memories: u64,
+    pub edges: u64,
     /// Records that were there already.
-    present: u64,
-    rejected: u64,
-    first_rejects: Vec<String>,
-    seconds: f64,
+    pub present: u64,
+    pub rejected: u64,
+    pub first_rejects: Vec<String>,
+    /// Expired memories that the cluster removed before their tag or fork was created.
+    pub expired: u64,
+    /// See [`Plan::describe`].
+    pub history: Option<(Value, Vec<String>)>,
+    pub seconds: f64,
 }
 
 pub async fn restore(
@@ -86,17 +92,31 @@ async fn restore_from(
         .iter()
         .map(|space| creation(args, space))
         .collect::<Result<Vec<_>, _>>()?;
+    refuse_repeated(&creations)?;
     check(repository, &spaces)?;
+    let plans = spaces.iter().map(|space| {
+        let plan = || Plan::new(repository, space);
+        space.has_tags_or_branches().then(plan).transpose()
+    });
+    let plans = plans.collect::<Result<Vec<_>, _>>()?;
     if args.dry_run {
-        return dry_run(repository, &manifest, &spaces, &creations, client_args);
+        let planned = (&spaces[..], &plans[..]);
+        return dry_run(repository, &manifest, planned, &creations, client_args);
     }
     let client = client_args.connect()?;
     refuse_existing(args, &client, &creations).await?;
     let mut restored = Vec::new();
-    for (space, creation) in spaces.iter().zip(creations) {
+    for ((space, plan), creation) in spaces.iter().zip(&plans).zip(creations) {
         let name = creation.name.clone();
         client.create_space(creation).await?;
-        let filled = fill(&client, repository, space, &name, seams).await;
+        let filled = match plan {
+            None => fill(&client, repository, space, &name, seams).await,
+            Some(plan) => {
+                let rebuild = Rebuild::begin(&client, &manifest, plan, &name).await?;
+                let rebuilt = Box::pin(rebuild.run(repository, seams)).await;
+                rebuilt.map_err(|failure| interrupted(failure, &name))
+            }
+        };
         restored.push(filled.map_err(|failure| {
             let resume = format!("repeat the command with --id {} --resume", manifest.id);
             let next = match failure.code.as_str() {
@@ -107,7 +127,7 @@ async fn restore_from(
         })?);
     }
     report(repository, &manifest, &restored, client_args)?;
-    let refused = restored.iter().any(|space| space.rejected > 0);
+    let refused = restored.iter().any(|it| it.rejected + it.expired > 0);
     Ok(if refused { Exit::Negative } else { Exit::Ok })
 }
 
@@ -180,7 +200,8 @@ fn creation(args: &RestoreArgs, space: &SpaceEntry) -> Result<v1::CreateSpaceReq
         }),
     });
     Ok(v1::CreateSpaceRequest {
-        name: args.new_name.clone().unwrap_or_else(|| space.name.clone()),
+        // The backup of one branch or tag has the name of that revision.
+        name: (args.new_name.clone()).unwrap_or_else(|| space.name.replace(['@', ':', '+'], "-")),
         dimension: space.dimension,
         metric: metric.into(),
         partitions: args.partitions.unwrap_or(space.partitions.len() as u32),
@@ -190,7 +211,7 @@ fn creation(args: &RestoreArgs, space: &SpaceEntry) -> Result<v1::CreateSpaceReq
         embedding_model: space.embedding_model.clone(),
         embedder: space.embedder.clone(),
         keywords: space.keywords,
-        history_millis: None,
+        history_millis: space.history_millis,
         decay: law.map(|law| v1::Decay { law: Some(law) }),
         if_not_exists: args.resume,
         quantization: quantization.into(),
@@ -205,10 +226,10 @@ fn creation(args: &RestoreArgs, space: &SpaceEntry) -> Result<v1::CreateSpaceReq
 fn check(repository: &dyn Repository, spaces: &[&SpaceEntry]) -> Result<(), Failure> {
     let total = spaces
         .iter()
-        .map(|space| space.chunks().count() as u64)
+        .map(|space| space.all_chunks().count() as u64)
         .sum();
     let bar = Progress::Shown.bar("check", Some(total));
-    for chunk in spaces.iter().flat_map(|space| space.chunks()) {
+    for chunk in spaces.iter().flat_map(|space| space.all_chunks()) {
         if let Err(error) = checked_chunk(repository, chunk) {
             let error = error.unless_unreachable()?;
             let message = format!("chunk {}: {error}; nothing was restored", chunk.hash);
@@ -219,6 +240,18 @@ fn check(repository: &dyn Repository, spaces: &[&SpaceEntry]) -> Result<(), Fail
     }
     bar.finish_and_clear();
     Ok(())
+}
+
+fn refuse_repeated(creations: &[v1::CreateSpaceRequest]) -> Result<(), Failure> {
+    let mut names = std::collections::BTreeSet::new();
+    match creations.iter().find(|it| !names.insert(&it.name)) {
+        None => Ok(()),
+        Some(creation) => {
+            let message = format!("two spaces would be restored as {:?}", creation.name);
+            let next = "restore each with --space NAME --as NEW-NAME";
+            Err(Failure::new(Exit::Refused, message, next))
+        }
+    }
 }
 
 async fn refuse_existing(
@@ -258,10 +291,7 @@ async fn fill(
     let began = seams.clock.monotonic();
     let total = space.memories() + space.edges();
     let bar = Progress::Shown.bar("restore", Some(total));
-    let mut restored = Restored {
-        name: name.to_owned(),
-        ..Restored::default()
-    };
+    let mut restored = Restored::of(name);
     let mut importer = client.space(name).importer().in_flight(CHUNKS_IN_FLIGHT);
     for entry in space.chunks() {
         let bytes = repository.chunk(entry.hash)?;
@@ -272,16 +302,12 @@ async fn fill(
     restored.take(&bar, rest.map_err(|error| interrupted(error, name))?);
     bar.finish_and_clear();
     restored.seconds = (seams.clock.monotonic() - began).as_secs_f64();
-    let answered = restored.memories + restored.edges + restored.present + restored.rejected;
-    if answered != total {
-        let message = format!("the cluster acknowledged only {answered} of {total} records");
-        return Err(Failure::new(Exit::Unavailable, message, ""));
-    }
+    restored.check_answered(total)?;
     Ok(restored)
 }
 
-fn interrupted(error: engram_client::Error, name: &str) -> Failure {
-    let mut failure = Failure::from(error);
+fn interrupted(error: impl Into<Failure>, name: &str) -> Failure {
+    let mut failure: Failure = error.into();
     failure.message = format!(
         "{}; space {name} is only partially restored",
         failure.message
@@ -290,7 +316,27 @@ fn interrupted(error: engram_client::Error, name: &str) -> Failure {
 }
 
 impl Restored {
-    fn take(&mut self, bar: &indicatif::ProgressBar, reports: Vec<BatchReport>) {
+    pub fn of(name: &str) -> Self {
+        Self {
+            name: name.to_owned(),
+            ..Self::default()
+        }
+    }
+
+    pub fn answered(&self) -> u64 {
+        self.memories + self.edges + self.present + self.rejected
+    }
+
+    pub fn check_answered(&self, total: u64) -> Result<(), Failure> {
+        let answered = self.answered();
+        if answered != total {
+            let message = format!("the cluster acknowledged only {answered} of {total} records");
+            return Err(Failure::new(Exit::Unavailable, message, ""));
+        }
+        Ok(())
+    }
+
+    pub fn take(&mut self, bar: &indicatif::ProgressBar, reports: Vec<BatchReport>) {
         for report in reports {
             let rejected = report.rejected.len() as u64;
             bar.inc(report.memories + report.edges + report.present + rejected);
@@ -306,7 +352,7 @@ impl Restored {
     }
 
     fn json(&self) -> Value {
-        json!({
+        let mut value = json!({
             "space": self.name,
             "memories": self.memories,
             "edges": self.edges,
@@ -314,26 +360,37 @@ impl Restored {
             "rejected": self.rejected,
             "first_rejects": self.first_rejects,
             "seconds": self.seconds,
-        })
+        });
+        if let Some((history, _)) = &self.history {
+            value["history"] = history.clone();
+            value["history"]["expired"] = json!(self.expired);
+        }
+        value
     }
 }
 
 fn dry_run(
     repository: &dyn Repository,
     manifest: &Manifest,
-    spaces: &[&SpaceEntry],
+    (spaces, plans): (&[&SpaceEntry], &[Option<Plan<'_>>]),
     creations: &[v1::CreateSpaceRequest],
     client_args: &ClientArgs,
 ) -> Result<Exit, Failure> {
     let pairs = || spaces.iter().zip(creations);
-    let planned = pairs().map(|(space, creation)| {
-        json!({
+    let mut notes = String::new();
+    let planned = pairs().zip(plans).map(|((space, creation), plan)| {
+        let mut value = json!({
             "space": creation.name,
             "memories": space.memories(),
             "edges": space.edges(),
             "partitions": creation.partitions,
             "replicas": creation.replicas,
-        })
+        });
+        if let Some((history, lines)) = plan.as_ref().map(|it| it.describe(&creation.name)) {
+            value["history"] = history;
+            notes += &format!("\n\n{}:\n  {}", creation.name, lines.join("\n  "));
+        }
+        value
     });
     let value = json!({ "id": manifest.id.as_str(), "would_restore": planned.collect::<Vec<_>>() });
     let value = with_credentials(value, repository);
@@ -355,7 +412,7 @@ fn dry_run(
             ">REPLICAS",
         ];
         format!(
-            "backup {} is intact; it would restore:\n\n{}",
+            "backup {} is intact; it would restore:\n\n{}{notes}",
             manifest.id,
             table(&headings, rows)
         )
@@ -386,6 +443,14 @@ fn report(
                 space.seconds,
                 rate(space.memories + space.edges, time),
             ));
+            let history = space.history.iter().flat_map(|(_, lines)| lines);
+            lines.extend(history.map(|line| format!("  {line}")));
+            if space.expired > 0 {
+                let expired = thousands(space.expired);
+                lines.push(format!(
+                    "  {expired} memories that have expired since are MISSING from tags or forks"
+                ));
+            }
             if space.present > 0 {
                 let present = thousands(space.present);
                 lines.push(format!("  {present} already existed and were kept"));
