@@ -127,7 +127,7 @@ fn check_reads(partition: &Partition, state: &State) {
     }
     assert_eq!(paged, expected.memories.len());
 
-    let filter = Filter::parse("k >= 0").expect("parses");
+    let filter = Filter::parse("property.k >= 0").expect("parses");
     let query = vector(0);
     for filter in [None, Some(&filter)] {
         let passing = expected
