@@ -69,6 +69,8 @@ pub struct MergeSpec {
     pub policy: Policy,
     /// Associations that one side added and of which the other side forgot an end.
     pub dropped: BTreeSet<EdgeKey>,
+    /// The target's sequence when they were found.
+    pub planned_at: Sequence,
     pub writer: ClientId,
 }
 
@@ -80,6 +82,7 @@ impl MergeSpec {
             kind,
             policy,
             dropped: BTreeSet::new(),
+            planned_at: Sequence(0),
             writer,
         }
     }

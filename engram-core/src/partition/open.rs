@@ -155,7 +155,7 @@ impl Partition {
         if self.history_status().pins.get(&fork.pin) != Some(&fork.at) {
             return Err(HistoryError::Expired);
         }
-        let inheritance = Inheritance::of(self, fork.at)?;
+        let inheritance = Inheritance::of(self, fork.at, None)?;
         let inherited = &inheritance.state;
         let state = StateRecord {
             sequence: fork.at,
@@ -240,9 +240,10 @@ impl Partition {
         let mut parts = Parts::load(&*view, id, index_snapshot, options)?;
         if let Some(fork) = parts.history.settings.fork {
             let incomplete = || OpenError::Incomplete { partition: id };
+            let first_vector = Some(parts.history.settings.first_vector);
             let parent = parents(fork.parent).ok_or_else(incomplete)?;
             let mut inheritance =
-                Inheritance::of(&parent, fork.at).map_err(|error| match error {
+                Inheritance::of(&parent, fork.at, first_vector).map_err(|error| match error {
                     HistoryError::Storage(error) => error.into(),
                     _ => incomplete(),
                 })?;

@@ -71,14 +71,14 @@ impl Services {
             ))
             .await?;
         }
-        let mut branches = BTreeSet::new();
+        let (mut branches, mut former_names) = (BTreeSet::new(), Vec::new());
+        if purge {
+            former_names = Box::pin(self.former_names(&reading, &[forget.id.hash()])).await?;
+        }
         if purge && forget.expected == Expected::Anything {
             Box::pin(self.purge_in_branches(&reading, &request.id, &mut branches)).await?;
+            Box::pin(self.purge_absent(&reading, &former_names)).await?;
         }
-        let former_names = match purge {
-            true => Box::pin(self.former_names(&reading, &[forget.id.hash()])).await?,
-            false => Vec::new(),
-        };
         let op = Op::Forget(forget.clone());
         let written = self.write_one(&space, requester, op, deadline).await;
         let (existed, token) = match (written, &detaching) {
@@ -183,6 +183,8 @@ impl Services {
             return Ok(None);
         }
         if forget.purge {
+            Box::pin(self.purge_in_branches(&reading, forget.id.as_str(), &mut BTreeSet::new()))
+                .await?;
             // Another call may have removed the memory without a purge.
             let expected = Expected::Absent;
             let op = Op::Forget(Forget { expected, ..forget });

@@ -17,9 +17,6 @@ use super::refusal::Refusal;
 pub const HISTORY_EXPIRED: &str = "that point is not in the history that the space keeps";
 pub const HISTORY_OFF: &str = "the space keeps no history";
 
-/// Ids in one answer to [`HistoryQuestion::FormerMemories`].
-pub const FORMER_MEMORIES_MAX: usize = 1_000;
-
 /// Variant order is the wire format. Each names the record of its answer.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -51,7 +48,7 @@ pub enum HistoryQuestion {
     Plan(MergeSpec, Position),
     /// `PlanPage`.
     OwnChanges(MergeSpec, Position),
-    /// `Vec<MemoryId>`.
+    /// `Vec<MemoryId>`, and the `Option<MemoryHash>` behind which the next page begins.
     FormerMemories {
         filter: String,
         after: Option<MemoryHash>,
@@ -145,7 +142,7 @@ pub(super) fn answer(
         HistoryQuestion::FormerMemories { filter, after } => {
             let filter = answer::filter(&filter)?;
             let filter = filter.ok_or_else(|| Refusal::Invalid("the filter is missing".into()))?;
-            let found = partition.former_memories(&filter, after, FORMER_MEMORIES_MAX);
+            let found = partition.former_memories(&filter, after);
             record(&found.map_err(HistoryError::from)?)
         }
         HistoryQuestion::FormerNames(memories) => {

@@ -47,7 +47,7 @@ pub use backups::{CHUNK_RECORDS_MAX, KNOWN_CHUNKS_MAX};
 pub use deadline::{Deadline, Pauses};
 pub use dialer::{Dialer, link_error};
 pub use here::Here;
-pub use history::{FORMER_MEMORIES_MAX, HISTORY_EXPIRED, HISTORY_OFF, HistoryQuestion};
+pub use history::{HISTORY_EXPIRED, HISTORY_OFF, HistoryQuestion};
 pub use ports::{Groups, LinkError, Links, Locals, Remote};
 pub use purging::Purging;
 pub use reads::{Read, ReadAt, ReadError};

@@ -64,7 +64,7 @@ impl Partition {
         if let Some(state) = self.kept_as_of(at, millis) {
             return Ok(state);
         }
-        let inheritance = Inheritance::of(self, at)?;
+        let inheritance = Inheritance::of(self, at, None)?;
         let past_states = PastStates {
             origin: Some((Arc::downgrade(self), inheritance.purges)),
             ..PastStates::default()

@@ -19,6 +19,8 @@ use crate::types::{Memory, MemoryHash, MemoryId, PropertyValue, Sequence, values
 
 /// Entries of the change log that one page looks at.
 const CHANGES_PER_PAGE_MAX: usize = planted::bound(1_024, 5);
+/// Versions that one search for former memories looks at.
+const VERSIONS_PER_SCAN: usize = planted::bound(65_536, 7);
 /// A page ends with the change that brings it to this size, in bytes.
 pub(super) const PAGE_BYTES: usize = 1 << 20;
 /// Bytes of the changes that a replica keeps decoded for its watchers.
@@ -224,8 +226,8 @@ impl Partition {
         })
     }
 
-    /// Up to `limit` memories behind `after` that exist only in history and of which a version
-    /// passes the filter, in the order of their hashes.
+    /// A page of the memories behind `after` that exist only in history and of which a version passes
+    /// the filter, and the hash behind which the next page begins.
     ///
     /// # Errors
     /// When storage cannot be read.
@@ -233,27 +235,29 @@ impl Partition {
         &self,
         filter: &Filter,
         after: Option<MemoryHash>,
-        limit: usize,
-    ) -> Result<Vec<MemoryId>, StorageError> {
-        let (view, mut found) = (self.view(), Vec::<MemoryId>::new());
+    ) -> Result<(Vec<MemoryId>, Option<MemoryHash>), StorageError> {
+        let (view, mut found, mut last) = (self.view(), Vec::<MemoryId>::new(), None);
         let start = after.map_or(Vec::new(), |after| [&after.0[..], &[0]].concat());
         let range = Table::Memories.undo_range(self.id, (&start, None));
-        for record in read::range(&*view.reader, Family::Edges, &range) {
+        for (count, record) in read::range(&*view.reader, Family::Edges, &range).enumerate() {
             let Some(before) = decode::<MemoryUndo>(&record?.1)?.before else {
                 continue;
             };
             let memory = MemoryRecord::decode(&before)?.memory;
+            let hash = memory.id.hash();
+            let is_full = count >= VERSIONS_PER_SCAN || found.len() >= CHANGES_PER_PAGE_MAX;
+            if is_full && last.is_some_and(|last| last != hash) {
+                return Ok((found, last));
+            }
+            last = Some(hash);
             if found.last() != Some(&memory.id)
                 && filter.matches(&memory)
-                && view.visible(memory.id.hash())?.is_none()
+                && view.visible(hash)?.is_none()
             {
                 found.push(memory.id);
             }
-            if found.len() == limit {
-                break;
-            }
         }
-        Ok(found)
+        Ok((found, None))
     }
 
     /// The targets of the out-edges that these memories had at earlier times.

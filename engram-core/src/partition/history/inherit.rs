@@ -34,12 +34,17 @@ pub struct Inheritance {
 }
 
 impl Inheritance {
-    pub fn of(parent: &Partition, at: Sequence) -> Result<Self, HistoryError> {
+    /// `first_vector` is that of a branch that exists already. The parent has used the same ids since.
+    pub fn of(
+        parent: &Partition,
+        at: Sequence,
+        first_vector: Option<u64>,
+    ) -> Result<Self, HistoryError> {
         let mut heir = {
             let published = parent.published.read();
             let timeline = parent.view_of(&published).timeline();
             timeline.check(at)?;
-            let end = VectorId(published.state.next_vector);
+            let end = VectorId(first_vector.unwrap_or(published.state.next_vector));
             let own = parent.heirs.subscribe(&parent.index, end);
             Self {
                 state: StateRecord {

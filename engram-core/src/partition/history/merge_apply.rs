@@ -1,6 +1,7 @@
 //! Applies a merge or a revert, a page for each command. The partition keeps the job's progress, so
 //! whoever sends the next command continues it, and a late one changes nothing.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::merger::{EdgeDecision, EdgeWrite, Merger};
@@ -40,14 +41,17 @@ impl Step<'_> {
             return Ok(HistoryOutcome::Merged(self.history.settings.merge));
         };
         let merger = self.begin_merge(store, spec)?;
-        let mut bytes = 0;
+        // After a purge, every change of its subject counts as the last.
+        let (mut bytes, mut done) = (0, BTreeSet::new());
         for (count, logged) in merger.changes(from).enumerate() {
             let logged = logged?;
             if count == ENTRIES_PER_MERGE_MAX || bytes >= MERGE_BYTES {
                 progress.next = Some(logged.position());
                 break;
             }
-            if let Some(subject) = merger.due(&logged)? {
+            if let Some(subject) = merger.due(&logged)?
+                && done.insert(subject.clone())
+            {
                 bytes += self.merge_subject(&merger, subject, &mut progress)?;
             }
         }
@@ -68,8 +72,14 @@ impl Step<'_> {
         if progress.job == spec.job && !progress.has_dropped_edges {
             let merger = self.begin_merge(store, spec)?;
             for key in &spec.dropped {
-                self.clear_edge(key)?;
-                self.mark_merged(&merger, &Subject::Edge(key.clone()))?;
+                // A write since the plan stays.
+                let ours = &merger.ours;
+                let since: Vec<_> = ours
+                    .edge_undos(key, spec.planned_at, ours.sequence)
+                    .collect::<Result<_, _>>()?;
+                if since.iter().all(|(_, undo)| undo.origin == merger.origin()) {
+                    self.clear_edge(key)?;
+                }
             }
             self.change_settings(|settings| settings.merge.has_dropped_edges = true);
         }

@@ -7,7 +7,7 @@ use super::merger::{EdgeDecision, Merger};
 use crate::history::{HistoryError, MemoryConflict, MemoryImage, MergeSpec, Position, Subject};
 use crate::partition::Partition;
 use crate::planted;
-use crate::types::{EdgeKey, MemoryHash, MemoryId};
+use crate::types::{EdgeKey, MemoryHash, MemoryId, Sequence};
 
 /// Entries of the change log that one page looks at.
 const ENTRIES_PER_PAGE_MAX: usize = planted::bound(1_024, 5);
@@ -24,6 +24,8 @@ pub struct AddedEdge {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct PlanPage {
+    /// Of the target.
+    pub sequence: Sequence,
     pub written: Vec<MemoryHash>,
     pub forgotten: Vec<MemoryHash>,
     pub changed_edges: u64,
@@ -41,6 +43,7 @@ impl Partition {
     pub fn plan_merge(&self, spec: &MergeSpec, from: Position) -> Result<PlanPage, HistoryError> {
         let merger = Merger::open(&self.store.view(), self.id, spec)?;
         let (mut page, mut bytes) = (PlanPage::default(), 0);
+        page.sequence = merger.ours.sequence;
         for (count, logged) in merger.changes(from).enumerate() {
             let logged = logged?;
             if count == ENTRIES_PER_PAGE_MAX || bytes >= PAGE_BYTES {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::records::{EdgeUndo, MemoryUndo};
-use super::tables::{self, Layer, Names};
+use super::tables::{self, Layer, Named, Names};
 use crate::edges::{EdgeRecord, EdgeState, Properties};
 use crate::history::EdgeImage;
 use crate::keys;
@@ -103,21 +103,36 @@ impl Past {
             ))
         });
         let range = table.undo_range(self.partition, names);
-        let mut last: Option<Vec<u8>> = None;
-        let mut first_after = move |key: &[u8], undo: &[u8]| {
-            let (name, sequence) = parse_undo(key)?;
-            if sequence <= self.at || last.as_ref() == Some(&name) {
-                return Ok(None);
-            }
-            last = Some(name.clone());
-            Ok(Some((name, self.undone(table, undo)?)))
-        };
-        let undone = read::range(&*self.reader, Family::Edges, &range).filter_map(move |record| {
-            record
-                .and_then(|(key, undo)| first_after(&key, &undo))
-                .transpose()
+        let undos = read::range(&*self.reader, Family::Edges, &range).map(|record| {
+            let (key, undo) = record?;
+            Ok::<_, StorageError>((parse_undo(&key)?, undo))
         });
-        tables::overlaid(Box::new(undone), Box::new(current))
+        let (mut undos, mut current) = (undos.peekable(), current.peekable());
+        let mut last_undone = None;
+        // Both advance together, so that a short scan does not read all later undo records.
+        Box::new(std::iter::from_fn(move || {
+            loop {
+                let is_next = match (undos.peek(), current.peek()) {
+                    (None, _) | (_, Some(Err(_))) => false,
+                    (Some(Ok(((undone, _), _))), Some(Ok((stored, _)))) => undone <= stored,
+                    _ => true,
+                };
+                if !is_next {
+                    return current.next();
+                }
+                let ((name, sequence), undo) = match undos.next()? {
+                    Ok(undo) => undo,
+                    Err(error) => return Some(Err(error)),
+                };
+                if sequence > self.at && last_undone.as_ref() != Some(&name) {
+                    last_undone = Some(name.clone());
+                    current.next_if(
+                        |stored: &Named| matches!(stored, Ok((stored, _)) if *stored == name),
+                    );
+                    return Some(self.undone(table, &undo).map(|value| (name, value)));
+                }
+            }
+        }))
     }
 
     pub fn vector(&self, vector: u64) -> Result<Option<Vec<u8>>, StorageError> {

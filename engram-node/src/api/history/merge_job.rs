@@ -58,8 +58,10 @@ impl Services {
             applied
                 .positions
                 .join(&Positions::written(place.id, sequence));
-            // A later job has replaced the counts.
-            if progress.job == job.id {
+            if progress.job != job.id {
+                // A later job has replaced the counts, so only a new plan can rule conflicts out.
+                applied.open_conflicts += 1;
+            } else {
                 applied.memories += progress.memories;
                 applied.edges += progress.edges;
                 applied.open_conflicts += progress.open_conflicts;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use engram_core::history::{MergeSpec, Position};
 use engram_core::partition::{AddedEdge, PlanPage};
-use engram_core::types::{MemoryHash, MemoryId};
+use engram_core::types::{MemoryHash, MemoryId, Sequence};
 use engram_proto::v1;
 use futures::future::try_join_all;
 use prost::Message as _;
@@ -41,6 +41,7 @@ pub struct Plan {
 #[derive(Default)]
 struct Part {
     plan: Plan,
+    planned_at: Option<Sequence>,
     written: Vec<MemoryHash>,
     forgotten: Vec<MemoryHash>,
     added: Vec<AddedEdge>,
@@ -100,7 +101,9 @@ impl Services {
         specs: &mut [MergeSpec],
         is_revert: bool,
     ) -> Result<Plan, Failure> {
-        let mut theirs = self.parts(target, specs, HistoryQuestion::Plan).await?;
+        let mut theirs = self
+            .parts(target, specs, HistoryQuestion::Plan, &|_| {})
+            .await?;
         let mut plan = Plan::default();
         theirs
             .iter_mut()
@@ -112,9 +115,6 @@ impl Services {
         {
             return Ok(plan);
         }
-        let ours = self
-            .parts(target, specs, HistoryQuestion::OwnChanges)
-            .await?;
         let forgotten = |parts: &[Part]| -> BTreeSet<MemoryHash> {
             parts
                 .iter()
@@ -122,14 +122,28 @@ impl Services {
                 .copied()
                 .collect()
         };
-        let (by_theirs, mut by_ours) = (forgotten(&theirs), forgotten(&ours));
-        for written in theirs.iter().flat_map(|part| &part.written) {
-            by_ours.remove(written);
-        }
         let has_end_in = |gone: &BTreeSet<MemoryHash>, edge: &AddedEdge| {
             gone.contains(&edge.key.from) || gone.contains(&edge.key.to)
         };
+        let (by_theirs, added) = (
+            forgotten(&theirs),
+            theirs.iter().flat_map(|part| &part.added),
+        );
+        let mut ends = BTreeSet::from_iter(added.flat_map(|edge| [edge.key.from, edge.key.to]));
+        for written in theirs.iter().flat_map(|part| &part.written) {
+            ends.remove(written);
+        }
+        // The target may have changed far more than the source.
+        let keep_relevant = |page: &mut PlanPage| {
+            page.forgotten.retain(|memory| ends.contains(memory));
+            page.added_edges.retain(|edge| has_end_in(&by_theirs, edge));
+        };
+        let ours = self
+            .parts(target, specs, HistoryQuestion::OwnChanges, &keep_relevant)
+            .await?;
+        let by_ours = forgotten(&ours);
         for ((theirs, ours), spec) in theirs.iter().zip(&ours).zip(specs) {
+            spec.planned_at = theirs.planned_at.unwrap_or_default();
             for edge in theirs
                 .added
                 .iter()
@@ -138,11 +152,7 @@ impl Services {
                 plan.edges -= 1;
                 plan.drop_edge(edge, spec);
             }
-            for edge in ours
-                .added
-                .iter()
-                .filter(|edge| has_end_in(&by_theirs, edge))
-            {
+            for edge in &ours.added {
                 plan.drop_edge(edge, spec);
             }
         }
@@ -154,9 +164,11 @@ impl Services {
         target: &Reading<'_>,
         specs: &[MergeSpec],
         question: fn(MergeSpec, Position) -> HistoryQuestion,
+        trim: &(dyn Fn(&mut PlanPage) + Sync),
     ) -> Result<Vec<Part>, Failure> {
         let places = target.space.partitions.iter().zip(specs);
-        try_join_all(places.map(|(place, spec)| self.part(target, *place, spec, question))).await
+        try_join_all(places.map(|(place, spec)| self.part(target, *place, spec, question, trim)))
+            .await
     }
 
     async fn part(
@@ -165,12 +177,15 @@ impl Services {
         place: PartitionRecord,
         spec: &MergeSpec,
         question: fn(MergeSpec, Position) -> HistoryQuestion,
+        trim: &(dyn Fn(&mut PlanPage) + Sync),
     ) -> Result<Part, Failure> {
         let (mut part, mut next) = (Part::default(), Some(Position::default()));
         while let Some(from) = next {
             let question = question(spec.clone(), from);
-            let (page, answer): (PlanPage, _) =
+            let (mut page, answer): (PlanPage, _) =
                 self.ask_history(target, place, (&question, None)).await?;
+            trim(&mut page);
+            part.planned_at.get_or_insert(page.sequence);
             part.plan.add(Plan {
                 memories: (page.written.len() + page.forgotten.len()) as u64,
                 edges: page.changed_edges,

@@ -15,7 +15,7 @@ use crate::api::reads::Reading;
 use crate::api::token::Positions;
 use crate::api::{Services, input};
 use crate::control::SpaceRecord;
-use crate::routing::{FORMER_MEMORIES_MAX, HistoryQuestion};
+use crate::routing::HistoryQuestion;
 
 impl Services {
     /// The space's own branches. Its pins tell whether this node's map knows them all.
@@ -120,7 +120,7 @@ impl Services {
                     filter: filter.to_owned(),
                     after,
                 };
-                let (ids, _): (Vec<MemoryId>, _) =
+                let ((ids, next), _): ((Vec<MemoryId>, _), _) =
                     self.ask_history(reading, *place, (&question, None)).await?;
                 self.prepare_purge(
                     reading,
@@ -128,8 +128,8 @@ impl Services {
                 )
                 .await?;
                 self.purge_all(reading, if_absent(&ids)?).await?;
-                after = ids.last().map(MemoryId::hash);
-                if ids.len() < FORMER_MEMORIES_MAX {
+                after = next;
+                if after.is_none() {
                     break;
                 }
             }

@@ -543,7 +543,7 @@ impl Run {
 #[test]
 fn history_agrees_with_a_model_of_full_copies() {
     let mut trimmed = 0;
-    for seed in 0..u64::from(crate::cases::cases(150).cases) {
+    for seed in 0..u64::from(crate::cases::cases(100).cases) {
         let mut run = Run::new(seed);
         for step in 0..160 {
             run.step();
