@@ -6,7 +6,7 @@ from types import SimpleNamespace
 import pytest
 
 import engram_graph
-from nodes import Node
+from nodes import Node, Relay
 
 _names = (f"space-{number}" for number in itertools.count())
 
@@ -21,6 +21,13 @@ def shared_node(tmp_path_factory):
 def shared_db(shared_node):
     with engram_graph.connect(shared_node.address, timeout=60) as db:
         yield db
+
+
+@pytest.fixture
+def relay(shared_node):
+    relay = Relay(shared_node.address)
+    yield relay
+    relay.close()
 
 
 @pytest.fixture
@@ -74,7 +81,31 @@ class Awaitable:
         )
 
 
+class AwaitableWatch:
+    def __init__(self, inner):
+        self.inner = inner
+
+    @property
+    def cursor(self):
+        return self.inner.cursor
+
+    async def __anext__(self):
+        return next(self.inner)
+
+    async def next_batch(self):
+        return self.inner.next_batch()
+
+    async def __aenter__(self):
+        self.inner.__enter__()
+        return self
+
+    async def __aexit__(self, *error):
+        self.inner.__exit__(*error)
+
+
 def wrapped(value):
+    if isinstance(value, engram_graph.Watch):
+        return AwaitableWatch(value)
     return Awaitable(value) if isinstance(value, engram_graph.Space) else value
 
 

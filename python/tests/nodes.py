@@ -1,9 +1,11 @@
 """Real nodes on loopback."""
 
+import contextlib
 import json
 import os
 import socket
 import subprocess
+import threading
 import time
 
 BINARY = os.environ["ENGRAM_BINARY"]
@@ -69,3 +71,60 @@ class Node:
 
     def __exit__(self, *_):
         self.kill()
+
+
+def start_cluster(stack, directory):
+    """Returns three voting nodes, and the options with which the command line reaches them."""
+    ports = free_addresses(9)
+    nodes = [stack.enter_context(Node(directory / "0", listen=ports[:3]))]
+    for n in (1, 2):
+        node = Node(directory / str(n), f"--join={ports[1]}", listen=ports[3 * n : 3 * n + 3])
+        nodes.append(stack.enter_context(node))
+    everywhere = ["--endpoint=" + ",".join(ports[::3]), "--deadline=60s"]
+
+    def is_formed():
+        listed = json.loads(engram("cluster", "nodes", "--output=json", *everywhere))["nodes"]
+        return [node["votes"] for node in listed] == [True] * 3
+
+    wait_until(is_formed, "all nodes vote")
+    return nodes, everywhere
+
+
+class Relay:
+    """Passes connections to a node. On demand it cuts one instead of passing on an answer."""
+
+    def __init__(self, target):
+        host, port = target.split(":")
+        self.target = (host, int(port))
+        self.listener = socket.create_server(("127.0.0.1", 0))
+        self.address = f"127.0.0.1:{self.listener.getsockname()[1]}"
+        self.answers_to_lose = 0
+        self.closes_after_loss = False
+        threading.Thread(target=self.accept, daemon=True).start()
+
+    def accept(self):
+        with contextlib.suppress(OSError), self.listener:
+            while True:
+                client, node = self.listener.accept()[0], socket.create_connection(self.target)
+                for ends in ((client, node, False), (node, client, True)):
+                    threading.Thread(target=self.pump, args=ends, daemon=True).start()
+
+    def pump(self, source, sink, is_from_node):
+        with contextlib.suppress(OSError), source, source.makefile("rb") as frames:
+            if not is_from_node:
+                sink.sendall(frames.read(24))
+            while len(header := frames.read(9)) == 9:
+                body = frames.read(int.from_bytes(header[:3]))
+                is_data = header[3] == 0
+                if is_from_node and is_data and self.answers_to_lose:
+                    self.answers_to_lose -= 1
+                    if self.closes_after_loss:
+                        self.close()
+                    break
+                sink.sendall(header + body)
+        with contextlib.suppress(OSError):
+            sink.shutdown(socket.SHUT_RDWR)
+
+    def close(self):
+        with contextlib.suppress(OSError):
+            self.listener.shutdown(socket.SHUT_RDWR)

@@ -2,9 +2,7 @@
 
 import asyncio
 import contextlib
-import json
 import signal
-import socket
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
@@ -14,54 +12,7 @@ import engram_graph as eg
 from engram_graph._client import ids, session
 from engram_graph._operations import batches
 from engram_graph._proto import engram_pb2, envelopes_pb2
-from nodes import Node, engram, free_addresses, wait_until
-
-
-class Relay:
-    """Passes connections to a node. On demand it cuts one instead of passing on an answer."""
-
-    def __init__(self, target):
-        host, port = target.split(":")
-        self.target = (host, int(port))
-        self.listener = socket.create_server(("127.0.0.1", 0))
-        self.address = f"127.0.0.1:{self.listener.getsockname()[1]}"
-        self.answers_to_lose = 0
-        self.closes_after_loss = False
-        threading.Thread(target=self.accept, daemon=True).start()
-
-    def accept(self):
-        with contextlib.suppress(OSError), self.listener:
-            while True:
-                client, node = self.listener.accept()[0], socket.create_connection(self.target)
-                for ends in ((client, node, False), (node, client, True)):
-                    threading.Thread(target=self.pump, args=ends, daemon=True).start()
-
-    def pump(self, source, sink, is_from_node):
-        with contextlib.suppress(OSError), source, source.makefile("rb") as frames:
-            if not is_from_node:
-                sink.sendall(frames.read(24))
-            while len(header := frames.read(9)) == 9:
-                body = frames.read(int.from_bytes(header[:3]))
-                is_data = header[3] == 0
-                if is_from_node and is_data and self.answers_to_lose:
-                    self.answers_to_lose -= 1
-                    if self.closes_after_loss:
-                        self.close()
-                    break
-                sink.sendall(header + body)
-        with contextlib.suppress(OSError):
-            sink.shutdown(socket.SHUT_RDWR)
-
-    def close(self):
-        with contextlib.suppress(OSError):
-            self.listener.shutdown(socket.SHUT_RDWR)
-
-
-@pytest.fixture
-def relay(shared_node):
-    relay = Relay(shared_node.address)
-    yield relay
-    relay.close()
+from nodes import engram, start_cluster, wait_until
 
 
 @pytest.fixture
@@ -162,19 +113,8 @@ def test_sets_of_local_changes_join():
 
 def test_a_writer_loses_and_doubles_nothing_while_nodes_are_killed(tmp_path, monkeypatch):
     monkeypatch.setattr(batches, "BATCH_ITEMS_MAX", 5)
-    ports = free_addresses(9)
     with contextlib.ExitStack() as stack:
-        nodes = [stack.enter_context(Node(tmp_path / "0", listen=ports[:3]))]
-        for n in (1, 2):
-            node = Node(tmp_path / str(n), f"--join={ports[1]}", listen=ports[3 * n : 3 * n + 3])
-            nodes.append(stack.enter_context(node))
-        everywhere = ["--endpoint=" + ",".join(ports[::3]), "--deadline=60s"]
-
-        def is_formed():
-            listed = json.loads(engram("cluster", "nodes", "--output=json", *everywhere))["nodes"]
-            return [node["votes"] for node in listed] == [True] * 3
-
-        wait_until(is_formed, "all nodes vote")
+        nodes, everywhere = start_cluster(stack, tmp_path)
         # The client is told of one node, and has to find the others.
         db = stack.enter_context(eg.connect(nodes[0].address, timeout=60))
         space = db.space(

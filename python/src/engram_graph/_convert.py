@@ -13,11 +13,23 @@ from typing import Any
 from engram_graph._proto import engram_pb2 as pb
 from engram_graph._proto.value_pb2 import Value
 from engram_graph.errors import InvalidError, invalid
-from engram_graph.types import Decay, Edge, Memory, PowerLaw, Properties, Step, Vector
+from engram_graph.types import (
+    Decay,
+    Edge,
+    Memory,
+    Point,
+    PowerLaw,
+    Properties,
+    Retention,
+    Step,
+    Vector,
+)
 
 VALUE_DEPTH_MAX = 16
 INTEGER_MIN, INTEGER_MAX = -(2**63), 2**64 - 1
+RETENTION_MIN = timedelta(seconds=1)
 
+_FOREVER = -1
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _MILLISECOND = timedelta(milliseconds=1)
 _LAST_MILLIS = (datetime.max.replace(tzinfo=UTC) - _EPOCH) // _MILLISECOND
@@ -255,3 +267,29 @@ def decay_of(source: pb.Decay) -> Decay:
     if source.HasField("power_law"):
         return PowerLaw(source.power_law.scale_millis * _MILLISECOND, source.power_law.exponent)
     return None
+
+
+def point_text(point: Point) -> str:
+    if isinstance(point, datetime):
+        return point.astimezone(UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
+    # The API reads an empty point as now.
+    if not isinstance(point, str) or not point:
+        raise invalid(f"a point is a tag, a cursor or a datetime, not {point!r:.80}")
+    return point
+
+
+def retention_millis(retention: Retention) -> int:
+    if retention is None:
+        return 0
+    if retention == "forever":
+        return _FOREVER
+    if not isinstance(retention, timedelta) or retention < RETENTION_MIN:
+        wanted = 'a timedelta of at least a second, "forever" or None'
+        raise invalid(f"history must be {wanted}, not {retention!r:.80}")
+    return retention // _MILLISECOND
+
+
+def retention_of(millis: int) -> Retention:
+    if millis == _FOREVER:
+        return "forever"
+    return min(millis, timedelta.max // _MILLISECOND) * _MILLISECOND or None

@@ -8,12 +8,14 @@ from google.protobuf.message import DecodeError
 from engram_graph._client.client import Client, Rpc, Safety
 from engram_graph._client.nonblocking import AsyncTransport
 from engram_graph._client.opening import ConnectOptions, Target, check_keywords, open_client
-from engram_graph._convert import enum_number, put_decay
-from engram_graph._operations.base import checked_timeout, space_info
+from engram_graph._convert import enum_number, put_decay, retention_millis
+from engram_graph._operations.base import DROP_SPACE, checked_timeout, space_info
 from engram_graph._operations.bulk import Bulk
 from engram_graph._operations.edges import Edges
+from engram_graph._operations.history import History
 from engram_graph._operations.lookup import Lookup
 from engram_graph._operations.memories import Memories
+from engram_graph._operations.merges import Merges
 from engram_graph._operations.queries import Queries
 from engram_graph._operations.text import Text
 from engram_graph._proto import engram_pb2 as pb
@@ -27,11 +29,9 @@ MODEL_SECONDS = 1800
 _CREATE = Rpc("Spaces/CreateSpace", pb.Space, Safety.REPEATABLE)
 _CREATE_WITH_MODEL = Rpc("Spaces/CreateSpace", pb.Space, Safety.REPEATABLE, 1.0)
 _LIST = Rpc("Spaces/ListSpaces", pb.ListSpacesResponse, Safety.READ)
-# A space of that name may have been made again meanwhile.
-_DROP = Rpc("Spaces/DropSpace", pb.DropSpaceResponse, Safety.ONCE, 1.0)
 
 
-class AsyncSpace(Memories, Lookup, Edges, Queries, Text, Bulk):
+class AsyncSpace(Memories, Lookup, Edges, Queries, Text, Bulk, History, Merges):
     """A named set of memories and the associations between them."""
 
 
@@ -88,6 +88,8 @@ class AsyncDatabase:
             request.quantization = enum_number(pb.Quantization, "QUANTIZATION", quantization)
         if not settings.get("local_fallback", True):
             request.local_fallback = pb.LOCAL_FALLBACK_REFUSED
+        if "history" in settings:
+            request.history_millis = retention_millis(settings["history"])
         if request.embedder:
             await self._client.call(_CREATE_WITH_MODEL, request, max(self._timeout, MODEL_SECONDS))
         else:
@@ -100,7 +102,7 @@ class AsyncDatabase:
 
     async def drop_space(self, name: str) -> None:
         """Deletes a space and all its data."""
-        await self._client.call(_DROP, pb.DropSpaceRequest(name=name), self._timeout)
+        await self._client.call(DROP_SPACE, pb.DropSpaceRequest(name=name), self._timeout)
 
     def session_token(self) -> bytes:
         """Returns what this connection has read and written, for `join_session` elsewhere."""

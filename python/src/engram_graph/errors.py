@@ -3,7 +3,7 @@
 from enum import StrEnum
 from typing import Any
 
-from engram_graph.types import BulkReport
+from engram_graph.types import BulkReport, MergeReport
 
 
 class Outcome(StrEnum):
@@ -12,7 +12,7 @@ class Outcome(StrEnum):
     NOT_APPLIED = "not applied"
     APPLIED = "applied"
     PARTIAL = "partly applied"
-    """Some items of a bulk write were stored, and the error says which."""
+    """Some changes of a bulk write or a merge were stored, and the error says which."""
     UNKNOWN = "unknown"
     """It may have happened, or may yet happen. A new call may apply it a second time."""
 
@@ -48,6 +48,13 @@ class EngramError(Exception):
 
 class InvalidError(EngramError, ValueError):
     """The request is wrong; repeating it cannot help."""
+
+
+class CursorExpiredError(InvalidError):
+    """The point is outside the history that the space keeps."""
+
+    cursor = ""
+    """In a watch, the last point that it had reached."""
 
 
 class NotFoundError(EngramError):
@@ -106,6 +113,23 @@ class RejectedError(EngramError):
 
     def __reduce__(self) -> tuple[Any, ...]:
         return type(self), (self.report,)
+
+
+class MergeError(ConflictError):
+    """A merge has open conflicts, or more conflicts than it allows. `report` lists them."""
+
+    def __init__(self, report: MergeReport, outcome: Outcome) -> None:
+        if report.state == "blocked":
+            code, hint = "MERGE_BLOCKED", "a greater `max_conflicts`"
+            message = f"{report.conflict_count} memories are in conflict, which blocks the merge"
+        else:
+            code, hint = "MERGE_CONFLICTS", "`prefer`, `rules` or `resolutions`"
+            message = f"{report.open_conflict_count} memories have open conflicts"
+        super().__init__(code, message, outcome=outcome, hint=hint)
+        self.report = report
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return type(self), (self.report, self.outcome)
 
 
 def invalid(message: str) -> InvalidError:

@@ -9,8 +9,9 @@ from typing import Any, Concatenate, ParamSpec, Self, TypeVar, Unpack
 from engram_graph._client.blocking import BlockingTransport, iterate, run
 from engram_graph._client.opening import ConnectOptions, Target, open_client
 from engram_graph._operations.base import checked_timeout
+from engram_graph._operations.watch import AsyncWatch
 from engram_graph.aio import TIMEOUT_SECONDS, AsyncDatabase, AsyncSpace
-from engram_graph.types import Consistency, SpaceSettings
+from engram_graph.types import Change, Consistency, Filter, Point, SpaceSettings
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -36,6 +37,36 @@ def _iterating(
     signature = inspect.signature(method).replace(return_annotation=Generator)
     call.__dict__["__signature__"] = signature
     return call
+
+
+class Watch:
+    """Iterates over the changes of a space, without gap or duplicate, until it is closed."""
+
+    def __init__(self, inner: AsyncWatch) -> None:
+        self._inner = inner
+
+    @property
+    def cursor(self) -> str:
+        """A watch from here misses nothing. Within a batch, it repeats that batch's changes."""
+        return self._inner.cursor
+
+    next_batch = _blocking(AsyncWatch.next_batch)
+    close = _blocking(AsyncWatch.close)
+
+    def __iter__(self) -> Self:
+        return self
+
+    def __next__(self) -> Change:
+        try:
+            return run(anext(self._inner))
+        except StopAsyncIteration:
+            raise StopIteration from None
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
 
 
 class Space:
@@ -90,6 +121,37 @@ class Space:
     associate_many = _blocking(AsyncSpace.associate_many)
     bulk_load = _blocking(AsyncSpace.bulk_load)
     export = _iterating(AsyncSpace.export)
+
+    cursor = _blocking(AsyncSpace.cursor)
+    history = _iterating(AsyncSpace.history)
+    describe_history = _blocking(AsyncSpace.describe_history)
+    set_history = _blocking(AsyncSpace.set_history)
+    create_tag = _blocking(AsyncSpace.create_tag)
+    drop_tag = _blocking(AsyncSpace.drop_tag)
+    tags = _blocking(AsyncSpace.tags)
+    drop_branch = _blocking(AsyncSpace.drop_branch)
+    branches = _blocking(AsyncSpace.branches)
+    diff = _iterating(AsyncSpace.diff)
+    merge = _blocking(AsyncSpace.merge)
+    revert = _blocking(AsyncSpace.revert)
+
+    def watch(
+        self, since: Point | None = None, *, filter: Filter = None, with_embedding: bool = False
+    ) -> Watch:
+        """Starts to follow the changes after a point, or after now."""
+        return Watch(run(self._inner.watch(since, filter=filter, with_embedding=with_embedding)))
+
+    def as_of(self, point: Point) -> "Space":
+        """Returns the space as it was at a tag, a cursor or a time. It refuses writes."""
+        return Space(self._inner.as_of(point))
+
+    def branch(self, name: str) -> "Space":
+        """Returns an existing branch, without a call."""
+        return Space(self._inner.branch(name))
+
+    def create_branch(self, name: str) -> "Space":
+        """Forks the space, or a past state of it, and returns the branch. Nothing is copied."""
+        return Space(run(self._inner.create_branch(name)))
 
 
 class Database:

@@ -23,6 +23,12 @@ Durability = Literal["majority", "local"]
 Metric = Literal["cosine", "dot", "l2"]
 Quantization = Literal["int8", "int8_on_disk"]
 SearchMode = Literal["vector", "keyword", "fused", "graph"]
+Point = str | datetime
+"""A tag, a cursor or a time. A time without a zone is local."""
+Retention = timedelta | Literal["forever"] | None
+"""How long a space keeps its changes. None: not at all."""
+MergeChoice = Literal["ours", "theirs", "newer", "longer"]
+"""The side that wins a conflict. The target of the merge is "ours", and wins a tie."""
 
 
 @dataclass(slots=True)
@@ -112,6 +118,8 @@ class Page:
     memories: list[Memory]
     next_page_token: str
     """Empty on the last page."""
+    cursor: str = ""
+    """A watch from the first page's cursor has every change that the listing lacks."""
 
 
 @dataclass(slots=True)
@@ -260,6 +268,7 @@ class SpaceSettings(TypedDict, total=False):
     local_fallback: bool
     m: int
     ef_construction: int
+    history: Retention
 
 
 @dataclass(slots=True)
@@ -277,6 +286,7 @@ class SpaceInfo:
     local_fallback: bool
     m: int
     ef_construction: int
+    history: Retention = None
 
 
 @dataclass(slots=True)
@@ -286,3 +296,102 @@ class SpaceDescription:
     edges: int
     index_bytes: int
     purging: bool
+
+
+@dataclass(slots=True)
+class Change:
+    """An entry of the change feed."""
+
+    kind: str
+    """`memory_created`, `memory_updated`, `memory_forgotten`, `memory_left_filter`,
+    `memory_purged`, `edge_changed`, `edge_removed`, `edge_purged` or `merge_conflict`."""
+    id: str
+    """Of the memory, or of the association's source. Empty after a purge."""
+    memory: Memory | None
+    """After the change."""
+    edge: Edge | None
+    """After the change, without decay. A removed one has only its ends and its relation."""
+    id_hash: str
+    """Stands for `id`, also after a purge. Key a copy by it."""
+    to_hash: str
+    partition: int
+    sequence: int
+    millis: int
+    writer: str
+    origin: str
+    """`write`, `merge` or `revert`."""
+    ours_writer: str
+    """In a conflict, who last changed the memory in the target."""
+    theirs_writer: str
+    resolved: bool
+
+
+@dataclass(slots=True)
+class Tag:
+    name: str
+    cursor: str
+    millis: int
+
+
+@dataclass(slots=True)
+class Branch:
+    name: str
+    """SPACE@BRANCH."""
+    parent: str
+    cursor: str
+    """The point in the parent at which it was forked."""
+    millis: int
+
+
+@dataclass(slots=True)
+class HistoryDescription:
+    retention: Retention
+    changes: int
+    bytes: int
+    oldest: datetime | None
+    """The earliest time that can be read."""
+    tags: list[Tag]
+    branches: list[Branch]
+    """Also the branches of branches, each after its parent."""
+    branch: Branch | None
+    """Set if this space is a branch."""
+    merging_from: str
+
+
+@dataclass(slots=True)
+class Difference:
+    """A memory or an association in two revisions. None on the side that lacks it."""
+
+    base: Memory | Edge | None
+    target: Memory | Edge | None
+
+
+@dataclass(slots=True)
+class MergeConflict:
+    """A memory that both sides changed. None on a side that lacks it."""
+
+    id: str
+    fields: list[str]
+    resolved: bool
+    base: Memory | None
+    ours: Memory | None
+    theirs: Memory | None
+    ours_writer: str
+    theirs_writer: str
+
+
+@dataclass(slots=True)
+class MergeReport:
+    state: str
+    """`merged`, `conflicts` or `blocked`."""
+    memories: int
+    """Written or forgotten. Too low if the cluster finished the job without the call."""
+    edges: int
+    conflict_count: int
+    open_conflict_count: int
+    conflicts: list[MergeConflict]
+    """Up to 1,000, the open ones first."""
+    dropped_edge_count: int
+    """Associations that one side added and of which the other side forgot an end."""
+    dropped_edges: list[Edge]
+    """The ends and relations of up to 1,000 of them."""

@@ -127,7 +127,7 @@ class Retries:
         """Gives the last attempt's error the outcome of the whole call."""
         # These refusals hold for an earlier attempt too. Others say nothing about what it did.
         is_decided = error.code == "VERSION_MISMATCH" or (
-            isinstance(error, InvalidError) and error.code != "CLOSED"
+            isinstance(error, InvalidError) and error.code not in ("CLOSED", "CURSOR_EXPIRED")
         )
         if self._safety is Safety.READ:
             error.outcome = Outcome.NOT_APPLIED

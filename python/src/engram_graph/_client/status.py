@@ -85,6 +85,8 @@ def failure_of(status: Any, address: str) -> AttemptFailed:
     error_class = _CLASSES.get(code, errors.InternalError)
     if detail := _detail_of(status):
         outcome = _OUTCOMES.get(detail.outcome, Outcome.UNKNOWN)
+        if detail.code == "CURSOR_EXPIRED":
+            error_class = errors.CursorExpiredError
         error = error_class(
             detail.code, message, outcome=outcome, retryable=detail.retryable, hint=detail.hint
         )

@@ -2,15 +2,22 @@
 
 import copy
 import math
+import time
+from collections.abc import AsyncGenerator
 from typing import Any, Self
 
-from engram_graph._client.client import Client, R, Rpc, Safety
-from engram_graph._convert import decay_of, enum_name, enum_number
+from google.protobuf.message import Message
+
+from engram_graph._client.client import Client, R, Retries, Rpc, Safety
+from engram_graph._client.status import AttemptFailed
+from engram_graph._convert import decay_of, enum_name, enum_number, retention_of
 from engram_graph._proto import engram_pb2 as pb
 from engram_graph.errors import invalid
 from engram_graph.types import Consistency, SpaceDescription, SpaceInfo
 
 _DESCRIBE = Rpc("Spaces/DescribeSpace", pb.DescribeSpaceResponse, Safety.READ)
+# A space of that name may have been made again meanwhile.
+DROP_SPACE = Rpc("Spaces/DropSpace", pb.DropSpaceResponse, Safety.ONCE, 1.0)
 
 
 def checked_timeout(seconds: float) -> float:
@@ -35,6 +42,7 @@ def space_info(space: pb.Space) -> SpaceInfo:
         local_fallback=space.local_fallback != pb.LOCAL_FALLBACK_REFUSED,
         m=space.m,
         ef_construction=space.ef_construction,
+        history=retention_of(space.history_millis),
     )
 
 
@@ -80,3 +88,30 @@ class SpaceBase:
         request.space = self.name
         timeout = max(self._timeout, least_timeout)
         return await self._client.call(rpc, request, timeout, getattr(request, "request", None))
+
+    async def _read_stream(
+        self,
+        method: str,
+        request: Message,
+        timeout: float,
+        headers: tuple[tuple[str, str], ...] = (),
+    ) -> AsyncGenerator[bytes, None]:
+        """Yields the answers, each within the timeout. Only the first is asked for again."""
+        client, has_yielded = self._client, False
+        retries = Retries(client, Safety.READ, time.monotonic() + self._timeout)
+        address = client.address()
+        while True:
+            stream = client.transport.stream(address, method, headers)
+            try:
+                await stream.send(request.SerializeToString(), timeout)
+                await stream.finish()
+                while (raw := await stream.receive(timeout)) is not None:
+                    has_yielded = True
+                    yield raw
+                return
+            except AttemptFailed as failure:
+                if has_yielded:
+                    raise retries.judged(failure.error) from None
+                address = await retries.after(failure, address)
+            finally:
+                stream.cancel()

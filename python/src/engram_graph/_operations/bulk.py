@@ -1,11 +1,11 @@
 """Writes and reads of many memories and associations."""
 
 import os
-import time
 from collections.abc import AsyncGenerator, Callable, Iterable, Iterator
+from contextlib import aclosing
 from itertools import chain
 
-from engram_graph._client.client import Retries, Rpc, Safety
+from engram_graph._client.client import Rpc, Safety
 from engram_graph._client.status import AttemptFailed, protocol_error
 from engram_graph._client.transport import Stream
 from engram_graph._convert import edge_of, memory_of
@@ -160,27 +160,14 @@ class Bulk(SpaceBase):
             space=self.name, memories=memories, edges=edges, embeddings=memories and with_embedding
         )
         headers = (("engram-export-dangling-edges", "true"),) if dangling_edges else ()
-        client, has_yielded = self._client, False
-        retries = Retries(client, Safety.READ, time.monotonic() + self._timeout)
-        address = client.address()
-        while True:
-            stream = client.transport.stream(address, "Memories/Export", headers)
-            try:
-                await stream.send(request.SerializeToString(), self._timeout)
-                await stream.finish()
-                while (raw := await stream.receive(self._timeout)) is not None:
-                    batch, has_yielded = pb.ExportBatch.FromString(raw), True
-                    for memory in batch.memories:
-                        yield memory_of(memory)
-                    for edge in batch.edges:
-                        yield edge_of(edge)
-                return
-            except AttemptFailed as failure:
-                if has_yielded:
-                    raise retries.judged(failure.error) from None
-                address = await retries.after(failure, address)
-            finally:
-                stream.cancel()
+        batches = self._read_stream("Memories/Export", request, self._timeout, headers)
+        async with aclosing(batches):
+            async for raw in batches:
+                batch = pb.ExportBatch.FromString(raw)
+                for memory in batch.memories:
+                    yield memory_of(memory)
+                for edge in batch.edges:
+                    yield edge_of(edge)
 
 
 _REFUSALS = {"UNKNOWN_SPACE", "ROLE_TOO_LOW", "TOKEN_REQUIRED", "TOKEN_UNKNOWN"}

@@ -78,7 +78,8 @@ class Lookup(SpaceBase):
             with_embedding=with_embedding,
         )
         answer = await self._read(_LIST, request)
-        return Page([memory_of(memory) for memory in answer.memories], answer.next_page_token)
+        memories = [memory_of(memory) for memory in answer.memories]
+        return Page(memories, answer.next_page_token, answer.cursor)
 
     async def list(
         self, filter: Filter = None, *, with_embedding: bool = False
