@@ -26,5 +26,7 @@ catch expected-version-too-lax register none
 catch session-token-ignored session partition-one
 catch local-edge-not-synced edges lost-writes
 catch recall-without-filter recall none
+catch watch-page-skips-a-command watch kill 10
+catch merge-forgets-its-marks merge kill 10
 
 ((missed == 0))

@@ -14,6 +14,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 
 use crate::edit::{Edit, EditAnswer};
+use crate::revision::{HistoryAnswer, HistoryCall};
 use crate::text::{TextAnswer, TextCall};
 
 /// A simulated client, from 0.
@@ -124,6 +125,7 @@ pub enum Op {
     },
     Edit(Edit),
     Text(TextCall),
+    History(HistoryCall),
     DropSpace,
     DescribeSpace,
     /// One partition of a space.
@@ -183,6 +185,7 @@ impl Op {
             Self::Export => "export",
             Self::Edit(edit) => edit.call.kind(),
             Self::Text(call) => call.kind(),
+            Self::History(call) => call.kind(),
             Self::CreateSpace { .. } => "create-space",
             Self::DropSpace => "drop-space",
             Self::DescribeSpace => "describe-space",
@@ -197,6 +200,9 @@ impl Op {
             return edit.call.level().is_some();
         }
         if let Self::Text(call) = self {
+            return call.is_read();
+        }
+        if let Self::History(call) = self {
             return call.is_read();
         }
         matches!(
@@ -315,6 +321,7 @@ pub enum Answer {
     Exported(Contents),
     Edit(EditAnswer),
     Text(TextAnswer),
+    History(HistoryAnswer),
     Space {
         id: u64,
     },

@@ -29,6 +29,7 @@ pub mod plan;
 mod probes;
 pub mod pushes;
 pub mod replicas;
+pub mod revision;
 pub mod run;
 pub mod shrink;
 pub mod swarm;

@@ -353,7 +353,7 @@ impl Fault {
 }
 
 impl WorkloadKind {
-    pub const ALL: [Self; 12] = [
+    pub const ALL: [Self; 13] = [
         Self::Register,
         Self::Set,
         Self::Counter,
@@ -366,6 +366,7 @@ impl WorkloadKind {
         Self::Load,
         Self::Edits,
         Self::Text,
+        Self::History,
     ];
 
     /// A stable name, for tables and the command line.
@@ -384,6 +385,7 @@ impl WorkloadKind {
             Self::Load => "load",
             Self::Edits => "edits",
             Self::Text => "text",
+            Self::History => "history",
         }
     }
 }
@@ -428,4 +430,6 @@ pub enum WorkloadKind {
     Edits,
     /// Notes, documents and searches, while the space gets a keyword index and changes its model.
     Text,
+    /// A watch, tags, and branches that are merged while their coordinator crashes.
+    History,
 }

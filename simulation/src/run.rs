@@ -238,7 +238,8 @@ fn manner(kind: WorkloadKind, number: usize) -> Manner {
     let edges = kind == WorkloadKind::Edges;
     let is_hasty = match edges {
         true => !number.is_multiple_of(4),
-        false => number % 4 == 3,
+        // A merge takes many round trips.
+        false => number % 4 == 3 && kind != WorkloadKind::History,
     };
     Manner {
         deadline: if is_hasty { HASTY } else { PATIENT },
@@ -315,6 +316,7 @@ impl Run {
         let stop = self.start_workloads();
         while self.world.safety_elapsed() < self.plan.safety {
             self.step()?;
+            self.spring_ambush();
         }
         self.safety = self.world.safety_elapsed();
         stop.store(true, Ordering::Relaxed);
@@ -329,6 +331,13 @@ impl Run {
         }
         self.wait_until_well(false)?;
         self.watch(true, true)
+    }
+
+    fn spring_ambush(&mut self) {
+        let mut ambush = self.shared.ambush.lock();
+        if let Some(ambush) = ambush.take_if(|_| self.world.has_begun_a_merge()) {
+            self.world.crash_coordinator(ambush.host, ambush.down);
+        }
     }
 
     /// One tick, and whatever is due to be looked at.
@@ -453,7 +462,11 @@ impl Run {
                 continue;
             };
             for place in 0..workload.clients {
-                let actor = self.actor(number, manner(workload.kind, number), workload.every);
+                let mut actor = self.actor(number, manner(workload.kind, number), workload.every);
+                if workload.kind == WorkloadKind::History {
+                    let pin = |host| self.world.pinned_client(number, Host(host), PATIENT);
+                    actor.pinned = (0..self.plan.nodes).map(pin).collect();
+                }
                 let task = Task {
                     kind: workload.kind,
                     space: space.clone(),
@@ -488,6 +501,7 @@ impl Run {
             }
             complaints.extend(self.world.altered_spaces());
             complaints.extend(self.world.reembeddings());
+            complaints.extend(self.world.merges());
             if self.world.client_tasks() > 0 {
                 complaints.push("clients still wait for answers".into());
             }

@@ -87,6 +87,12 @@ impl Services {
             (Err(mismatch @ Failure::Rejected(Rejection::VersionMismatch { .. })), Some(rest)) => {
                 return self.resume_detaching(rest, forget).await?.ok_or(mismatch);
             }
+            (Err(cause), _) if !branches.is_empty() => {
+                return Err(Failure::Incomplete {
+                    what: "the memory was purged from the branches, but maybe not from the space",
+                    cause: cause.to_string(),
+                });
+            }
             (Err(failure), _) => return Err(failure),
         };
         let mut positions = Positions::from_token(Some(token))?;

@@ -14,6 +14,7 @@ use crate::events::{Actor, Event, Kind};
 
 /// Components of an embedding.
 pub const DIMENSION: usize = 8;
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 pub struct Context<'a> {
     pub cluster: &'a Cluster,
@@ -50,6 +51,25 @@ impl Context<'_> {
             self.cluster.wait_for("a write", store).await?;
         }
         Ok(())
+    }
+
+    /// Turns the space's history on, which a cluster refuses until its upgrade is finished. Returns
+    /// false if the run is over first.
+    pub async fn keep_history(&self) -> bool {
+        const FOR_EVER: i64 = -1;
+        self.retry_under_load(async || self.space().set_retention(FOR_EVER).await)
+            .await
+    }
+
+    /// Repeats an unrecorded call until it succeeds. Returns false if the run is over first.
+    pub async fn retry_under_load(&self, mut call: impl AsyncFnMut() -> Result<(), Error>) -> bool {
+        while !self.is_stopped.get() {
+            if call().await.is_ok() {
+                return true;
+            }
+            self.cluster.sleep(RETRY_PAUSE).await;
+        }
+        false
     }
 
     /// `per_node` clients for each founding node, and as many that choose their node themselves.
@@ -102,10 +122,14 @@ impl<'a> Client<'a> {
         }
     }
 
-    pub fn space(&self) -> SpaceClient {
+    /// The client of the library that it asks with.
+    pub fn library(&self) -> &'a engram_client::Client {
         let cluster = self.context.cluster;
-        let client = self.slot.map_or(&cluster.routing, |it| &cluster.pinned[it]);
-        client.space(self.context.workload)
+        self.slot.map_or(&cluster.routing, |it| &cluster.pinned[it])
+    }
+
+    pub fn space(&self) -> SpaceClient {
+        self.library().space(self.context.workload)
     }
 
     /// Waits for the next operation's turn, and returns false when the run is over.

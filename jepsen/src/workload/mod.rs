@@ -2,16 +2,18 @@
 
 mod client;
 mod edges;
+mod merge;
 mod recall;
 mod register;
 mod replicas;
 mod session;
 mod set;
 mod spread;
+mod watch;
 
 use anyhow::{Context as _, Result};
 use async_trait::async_trait;
-use engram_client::types as v1;
+use engram_client::{SpaceClient, types as v1};
 
 pub use self::client::{Client, Context};
 use crate::events::History;
@@ -25,6 +27,8 @@ pub const ALL: &[&dyn Workload] = &[
     &edges::Edges,
     &recall::Recall,
     &spread::Spread,
+    &watch::Watch,
+    &merge::Merge,
     &replicas::Replicas,
 ];
 
@@ -59,6 +63,21 @@ pub trait Workload {
 pub fn find(name: &str) -> Result<&'static dyn Workload> {
     let found = ALL.iter().copied().find(|it| it.name() == name);
     found.with_context(|| format!("no workload is called {name:?}; see `engram-jepsen list`"))
+}
+
+/// All memories and edges of a revision.
+async fn export(revision: &SpaceClient) -> Result<v1::ExportBatch> {
+    let request = v1::ExportRequest {
+        memories: true,
+        edges: true,
+        ..Default::default()
+    };
+    let (mut stream, mut all) = (revision.export(request).await?, v1::ExportBatch::default());
+    while let Some(batch) = stream.next().await? {
+        all.memories.extend(batch.memories);
+        all.edges.extend(batch.edges);
+    }
+    Ok(all)
 }
 
 fn memory(id: String, content: String) -> v1::Memory {

@@ -32,6 +32,7 @@ mod promotions;
 mod recall;
 mod records;
 mod rest;
+mod revisions;
 mod seen;
 mod session;
 mod spaces;
@@ -41,6 +42,7 @@ mod undamaged;
 mod upgrades;
 mod votes;
 mod walk;
+mod watch;
 
 pub use alarms::alarms;
 pub use births::Births;
@@ -180,7 +182,7 @@ impl Ended<'_> {
 
 type Judge = fn(&Ended<'_>, &mut Findings<'_>);
 
-const JUDGES: [(&str, Judge); 14] = [
+const JUDGES: [(&str, Judge); 16] = [
     ("acknowledged writes are kept", acknowledged::judge),
     ("nothing is applied twice", exactly_once::judge),
     ("linearizable reads", linearizable::judge),
@@ -195,6 +197,8 @@ const JUDGES: [(&str, Judge); 14] = [
     ("memories keep their birth", births::judge),
     ("edits agree with a model", edits::judge),
     ("text is indexed and embedded", text::judge),
+    ("a watch has every change once", watch::judge),
+    ("tags stay and merges are whole", revisions::judge),
 ];
 
 /// Judges the history of a run that is over.

@@ -2,6 +2,7 @@
 
 mod copies;
 mod edits;
+mod history;
 mod text;
 mod walks;
 
@@ -22,6 +23,7 @@ use crate::history::{
 use crate::invariant::{Births, CONTRIBUTIONS_MAX, SPREAD_LIMIT};
 use crate::world::{ClientClock, ClientContext};
 use copies::Shelf;
+use history::Ambush;
 
 use super::trappings;
 
@@ -46,6 +48,10 @@ pub struct Shared {
     numbers: Arc<Mutex<BTreeMap<(String, EdgeName), u32>>>,
     /// When each memory was created, as answers said.
     pub births: Arc<Mutex<Births>>,
+    /// Of the history workload's watcher, from which the audit goes on.
+    pub cursor: Arc<Mutex<Option<String>>>,
+    /// Set while a client waits for a merge whose coordinator is to crash.
+    pub ambush: Arc<Mutex<Option<Ambush>>>,
 }
 
 impl Shared {
@@ -107,6 +113,8 @@ pub struct Actor {
     pub client: Client,
     /// Clients that do not know who leads what, each beginning with another node.
     through: Vec<Client>,
+    /// In the history workload, a client for each node that asks only that node, and only once.
+    pub pinned: Vec<Client>,
     pub clock: ClientClock,
     pub rng: StdRng,
     pub shared: Shared,
@@ -132,6 +140,7 @@ impl Actor {
             number: ClientNumber(number),
             client: context.client.clone(),
             through,
+            pinned: Vec::new(),
             clock: context.clock.clone(),
             rng: StdRng::from_rng(&mut context.rng),
             shared,

@@ -61,6 +61,10 @@ pub enum Question {
     Survey {
         space: String,
     },
+    /// The space of the history workload.
+    FinishWatch {
+        space: String,
+    },
 }
 
 /// Everything to ask, from what was asked for so far: first all writes, then all reads.
@@ -152,6 +156,11 @@ pub fn questions(records: &[Record], spaces: &[SpacePlan]) -> Vec<Question> {
         if space.name == WorkloadKind::Text.name() {
             let space = space.name.clone();
             questions.push(Question::Survey { space });
+            continue;
+        }
+        if space.name == WorkloadKind::History.name() {
+            let space = space.name.clone();
+            questions.push(Question::FinishWatch { space });
             continue;
         }
         questions.extend((0..QUERIES).map(|_| Question::Recall {
@@ -254,6 +263,7 @@ async fn ask_once(actor: &mut Actor, question: &Question) -> bool {
         Question::Export { space } => actor.export(space).await,
         Question::List { space, owner } => actor.list_batch(space, *owner).await,
         Question::Survey { space } => actor.text(space, TextCall::Survey).await,
+        Question::FinishWatch { space } => Box::pin(actor.finish_watch(space)).await,
         Question::Describe { space } => {
             // That it is gone is an answer too.
             actor.describe_space(space).await;

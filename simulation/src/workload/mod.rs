@@ -12,6 +12,7 @@ mod backup;
 mod counter;
 mod edges;
 mod edits;
+mod history;
 mod load;
 mod prepare;
 mod recall;
@@ -25,6 +26,7 @@ mod walk;
 
 use actor::ONE;
 pub use actor::{Actor, Remember, Shared};
+pub use history::CLIENTS as HISTORY_CLIENTS;
 pub use prepare::{prepare, request_of};
 pub use text::EMBEDDED_DIMENSION;
 pub use trappings::passes;
@@ -50,6 +52,7 @@ pub struct Task {
 pub async fn run(mut actor: Actor, task: Task, stop: Arc<AtomicBool>) {
     let mut operator = backup::Operator::default();
     let mut batch = edits::Batch::default();
+    let mut progress = history::Progress::default();
     let began = actor.clock.now();
     for turn in 0..task.operations {
         actor.pause_until_about(began + actor.every * turn).await;
@@ -68,6 +71,7 @@ pub async fn run(mut actor: Actor, task: Task, stop: Arc<AtomicBool>) {
             WorkloadKind::Walk => walk::turn(&mut actor, &task).await,
             WorkloadKind::Edits => edits::turn(&mut actor, &mut batch, &task).await,
             WorkloadKind::Text => text::turn(&mut actor, &task, turn).await,
+            WorkloadKind::History => history::turn(&mut actor, &mut progress, &task, turn).await,
             WorkloadKind::Load => load::turn(&mut actor, &task, turn).await,
         }
     }

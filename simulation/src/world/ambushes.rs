@@ -55,6 +55,33 @@ impl World {
         nodes.any(|node| node.with_server(sends) == Some(true))
     }
 
+    /// Whether a replica has applied a part of a merge that the map still holds.
+    #[must_use]
+    pub fn has_begun_a_merge(&self) -> bool {
+        let Some(map) = self.newest_map() else {
+            return false;
+        };
+        let jobs = Vec::from_iter(map.spaces.values().filter_map(|it| it.merge_job()));
+        let has_begun = |server: &Server| {
+            let mut partitions = server.replicas().partitions().into_iter();
+            partitions.any(|(_, it)| {
+                jobs.iter()
+                    .any(|job| job.id == it.history_status().merge.job)
+            })
+        };
+        let mut nodes = self.nodes.iter();
+        !jobs.is_empty() && nodes.any(|node| node.with_server(has_begun) == Some(true))
+    }
+
+    /// Crashes the node that a client has asked for a merge.
+    pub fn crash_coordinator(&mut self, host: Host, down: Duration) {
+        let harmed = self.harm(&Fault::Crash { host, down });
+        self.note(&format!("crash in a merge {host:?}: {harmed}"));
+        if harmed {
+            self.count_fault("crash-in-merge");
+        }
+    }
+
     /// Where a group has another move than the one `seen` last, the end of that one is proposed again.
     pub(super) fn repeat_steps(&mut self, mut seen: BTreeMap<GroupId, MoveId>) {
         let map = self.newest_map();

@@ -32,8 +32,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use engram_client::ClientBuilder;
 use engram_client::types::{AlterSpaceRequest, CreateSpaceRequest};
+use engram_client::{Client, ClientBuilder};
 use parking_lot::Mutex;
 use rand::RngExt as _;
 use rand::rngs::StdRng;
@@ -406,6 +406,22 @@ impl World {
         let mut endpoints: Vec<String> = stay.map(|node| client_address(node.host)).collect();
         let first = first % endpoints.len().max(1);
         endpoints.rotate_left(first);
+        self.client_of(number, endpoints, setup)
+    }
+
+    /// A client that asks only one node, and only once.
+    pub fn pinned_client(&mut self, number: usize, host: Host, deadline: Duration) -> Client {
+        let setup = |it: ClientBuilder| it.routing(false).retry_budget(0).deadline(deadline);
+        self.client_of(number, vec![client_address(host)], setup)
+            .client
+    }
+
+    fn client_of(
+        &mut self,
+        number: usize,
+        endpoints: Vec<String>,
+        setup: impl FnOnce(ClientBuilder) -> ClientBuilder,
+    ) -> ClientContext {
         let around = &self.around;
         let host = self
             .clients

@@ -80,6 +80,16 @@ impl World {
             .collect()
     }
 
+    /// Complaints about merges that are not over.
+    #[must_use]
+    pub fn merges(&self) -> Vec<String> {
+        let map = self.newest_map();
+        let spaces = map.iter().flat_map(|map| map.spaces.values());
+        let jobs = spaces.filter_map(|space| Some((&space.config.name, space.merge_job()?.id)));
+        jobs.map(|(name, job)| format!("merge {job} into {name} is not finished"))
+            .collect()
+    }
+
     /// What the nodes have on their disks, where all of it can be read.
     #[must_use]
     pub fn disks(&self) -> Vec<DiskObservation> {

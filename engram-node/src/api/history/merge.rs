@@ -187,7 +187,7 @@ impl Services {
     }
 
     /// Finishes the job that the target has, if any. What it did counts for this call if it has the
-    /// same source. `None`: it goes on.
+    /// same source. `None`: it has the same source, and goes on.
     async fn finish_earlier(
         &self,
         target: &SpaceRecord,
@@ -206,13 +206,15 @@ impl Services {
             .wait_for_job((&target, job), &mut applied, deadline)
             .await?;
         applied.open_conflicts = 0;
-        Ok(is_done.then(|| {
-            if job.source == source {
-                applied
-            } else {
-                Applied::default()
-            }
-        }))
+        match (job.source == source, is_done) {
+            (true, _) => Ok(is_done.then_some(applied)),
+            (false, true) => Ok(Some(Applied::default())),
+            // RUNNING would promise that this call's merge finishes by itself, but it has not started.
+            (false, false) => Err(Failure::Busy {
+                what: "merges into one space",
+                limit: 1,
+            }),
+        }
     }
 
     /// False if the job is not finished. It goes on without this call.
