@@ -26,7 +26,11 @@ pub struct Context<'a> {
 
 impl Context<'_> {
     pub async fn create_space(&self, partitions: u32, replicas: u32) -> Result<()> {
-        let request = v1::CreateSpaceRequest {
+        self.create(self.space_request(partitions, replicas)).await
+    }
+
+    pub fn space_request(&self, partitions: u32, replicas: u32) -> v1::CreateSpaceRequest {
+        v1::CreateSpaceRequest {
             name: self.workload.to_owned(),
             dimension: DIMENSION as u32,
             metric: v1::Metric::L2.into(),
@@ -34,7 +38,10 @@ impl Context<'_> {
             replicas,
             if_not_exists: true,
             ..Default::default()
-        };
+        }
+    }
+
+    pub async fn create(&self, request: v1::CreateSpaceRequest) -> Result<()> {
         let create = async || Ok(self.cluster.admin.create_space(request.clone()).await?);
         self.cluster.wait_for("a new space", create).await.map(drop)
     }

@@ -12,7 +12,7 @@ use super::merge_plan::Plan;
 use super::{HistoryFailure, POINT_SEPARATOR, linearizable};
 use crate::api::failure::Failure;
 use crate::api::{Services, input};
-use crate::control::{HistoryChange, MergeJob, SpaceRecord};
+use crate::control::{ControlRefusal, HistoryChange, MergeJob, SpaceRecord};
 use crate::routing::Deadline;
 
 const MERGE_RULES_MAX: usize = 256;
@@ -279,7 +279,15 @@ impl Services {
         let nonce = job.nonce;
         let index = self
             .change_history(&target, HistoryChange::StartMerge(job), deadline)
-            .await?;
+            .await
+            .map_err(|failure| match failure {
+                // The proposal may have been repeated after its job had run and another had begun.
+                Failure::Refused(cause @ ControlRefusal::Conflict { .. }) => Failure::Incomplete {
+                    what: "the merge may not have started",
+                    cause: cause.to_string(),
+                },
+                failure => failure,
+            })?;
         let running = self.current_space(&target)?;
         let is_done = match running.merge_job().filter(|job| job.nonce == nonce) {
             Some(job) => {
