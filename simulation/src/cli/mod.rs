@@ -55,6 +55,9 @@ struct Run {
     /// The first of them
     #[arg(long, default_value_t = 1)]
     first: u64,
+    /// Only those whose plan has this text, such as `History`; may be given several times
+    #[arg(long, value_name = "TEXT")]
+    with: Vec<String>,
     /// Seeds that run at the same time
     #[arg(long, default_value_t = 2)]
     jobs: usize,
@@ -143,6 +146,11 @@ struct Mutants {
     time_limit: u64,
     #[arg(long, value_enum, default_value = "table")]
     output: Output,
+}
+
+fn plan_has(seed: u64, texts: &[String]) -> bool {
+    let plan = format!("{:?}", engram_simulation::swarm::plan(seed));
+    texts.iter().all(|text| plan.contains(text))
 }
 
 fn parse_workload(name: &str) -> Result<WorkloadKind, String> {

@@ -208,21 +208,13 @@ struct Queue<'a> {
 }
 
 #[cfg(feature = "planted")]
-impl Queue<'_> {
-    fn is_wanted(&self, seed: u64) -> bool {
-        let plan = format!("{:?}", engram_simulation::swarm::plan(seed));
-        self.with.iter().all(|text| plan.contains(text))
-    }
-}
-
-#[cfg(feature = "planted")]
 impl Iterator for Queue<'_> {
     type Item = Try;
 
     fn next(&mut self) -> Option<Try> {
         loop {
             let next = self.in_turn()?;
-            if self.is_wanted(next.seed) {
+            if super::plan_has(next.seed, self.with) {
                 return Some(next);
             }
         }

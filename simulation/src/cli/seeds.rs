@@ -7,7 +7,7 @@ use engram_simulation::shrink::{Reduction, shrink};
 
 use super::pool::{self, Began};
 use super::summary::{Failure, Summary};
-use super::{Output, Run};
+use super::{Output, Run, plan_has};
 
 /// Seeds between two words of progress.
 const PROGRESS_EVERY: usize = 20;
@@ -18,6 +18,7 @@ pub fn run(arguments: &Run) -> bool {
     let seeds = arguments.first..arguments.first.saturating_add(arguments.seeds);
     let limit = arguments.time_limit.map(Duration::from_secs);
     let is_late = || limit.is_some_and(|limit| began.elapsed() >= limit);
+    let seeds = seeds.filter(|seed| plan_has(*seed, &arguments.with));
     let seeds = seeds.take_while(|_| !is_late());
     pool::each(
         seeds,
