@@ -252,6 +252,18 @@ fn the_text_session_runs() {
 }
 
 #[test]
+fn the_history_session_runs() {
+    let output = run_session("docs/history.md", 30_000..31_000);
+    for part in [
+        "conflict in tea (open)",
+        "1 conflict resolved",
+        "reverted notes to v1",
+    ] {
+        assert!(output.contains(part), "{part} is not in {output}");
+    }
+}
+
+#[test]
 fn the_http_session_runs() {
     let output = run_session("docs/http.md", 27_000..29_000);
     assert!(

@@ -52,21 +52,25 @@ pub async fn eventually(what: &str, mut holds: impl AsyncFnMut() -> bool) {
 #[derive(Clone, Copy)]
 pub struct Space<'a> {
     pub door: &'a Door,
-    pub name: &'static str,
+    pub name: &'a str,
 }
 
 impl<'a> Space<'a> {
-    pub fn new(door: &'a Door, name: &'static str) -> Self {
+    pub fn new(door: &'a Door, name: &'a str) -> Self {
         Self { door, name }
     }
 
-    /// `method` is `Service/Method`. A stream answers with one message: its result, or all of its memories.
+    /// `method` is `Service/Method`. A stream answers with one message: its result, all of its memories
+    /// or differences, or the first changes of a watch.
     pub async fn try_call(&self, method: &str, mut request: Value) -> Result<Value, Refusal> {
         let key = match method.starts_with("Spaces/") {
             true => "name",
             false => "space",
         };
-        request[key] = self.name.into();
+        // These name their spaces in revisions.
+        if request.get("revision").or(request.get("target")).is_none() {
+            request[key] = self.name.into();
+        }
         match &self.door.transport {
             Transport::Grpc(client) => Box::pin(grpc::call(client, method, &request)).await,
             Transport::Http(address) => http::call(address, method, &request).await,

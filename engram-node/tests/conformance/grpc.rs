@@ -10,6 +10,7 @@ pub async fn call(client: &Client, method: &str, request: &Value) -> Result<Valu
     let answer = match method.split_once('/') {
         Some(("Spaces", _)) => Box::pin(on_spaces(client, method, request)).await,
         Some(("Text", _)) => Box::pin(on_text(client, method, request)).await,
+        Some(("History", _)) => Box::pin(on_history(client, method, request)).await,
         _ => Box::pin(on_memories(client, method, request)).await,
     };
     answer.map_err(|error| Refusal {
@@ -133,6 +134,89 @@ async fn on_text(client: &Client, method: &str, json: &Value) -> Result<Value, E
     })
 }
 
+async fn on_history(client: &Client, method: &str, json: &Value) -> Result<Value, Error> {
+    let space = client.space(field::<String>(json, "space") + &field::<String>(json, "revision"));
+    let name = field::<String>(json, "name");
+    let optional = |memory: &Option<v1::Memory>| memory.as_ref().map(memory_json);
+    let changes = |changes: &[v1::Change]| -> Value {
+        let change = |it: &v1::Change| json!({"kind": it.kind().as_str_name(), "memory": optional(&it.memory)});
+        changes.iter().map(change).collect()
+    };
+    let merged = |answer: v1::MergeResponse| {
+        let conflicts = answer
+            .conflicts
+            .iter()
+            .map(|it| json!({"theirs": optional(&it.theirs)}));
+        json!({"state": answer.state().as_str_name(), "conflicts": conflicts.collect::<Value>()})
+    };
+    Ok(match method {
+        "History/Watch" => {
+            let mut watch = space.watch(message!(WatchRequest, json, [from])).await?;
+            let mut response = watch.next().await?;
+            while response.changes.is_empty() {
+                response = watch.next().await?;
+            }
+            json!({"changes": changes(&response.changes), "cursor": response.cursor})
+        }
+        "History/GetCursor" => json!({"cursor": space.cursor().await?}),
+        "History/ListVersions" => {
+            let request = message!(ListVersionsRequest, json, [id]);
+            json!({"changes": changes(&space.versions(request).await?.changes)})
+        }
+        "History/DescribeHistory" => {
+            let answer = space.describe_history().await?;
+            json!({
+                "retention_millis": answer.retention_millis,
+                "tags": answer.tags.iter().map(|it| json!({"name": it.name})).collect::<Value>(),
+                "branches": answer.branches.iter().map(|it| json!({"name": it.name})).collect::<Value>(),
+            })
+        }
+        "History/SetRetention" => {
+            json!(space.set_retention(field(json, "retention_millis")).await?)
+        }
+        "History/CreateTag" => json!({"cursor": space.create_tag(&name).await?.cursor}),
+        "History/DropTag" => json!(space.drop_tag(&name).await?),
+        "History/CreateBranch" => json!({"name": space.create_branch(&name).await?.name}),
+        "History/Diff" => {
+            let mut stream = client
+                .diff(message!(DiffRequest, json, [base, target]))
+                .await?;
+            let mut all = Vec::new();
+            while let Some(batch) = stream.next().await? {
+                all.extend(
+                    batch
+                        .iter()
+                        .map(|it| json!({"target_memory": optional(&it.target_memory)})),
+                );
+            }
+            json!({"differences": all})
+        }
+        "History/Merge" => {
+            let rule = |it: &Value| v1::MergeRule {
+                field: field(it, "field"),
+                choice: v1::MergeChoice::from_str_name(&field::<String>(it, "choice"))
+                    .unwrap_or_default()
+                    .into(),
+            };
+            let rules = field::<Vec<Value>>(json, "rules")
+                .iter()
+                .map(rule)
+                .collect();
+            merged(
+                client
+                    .merge(message!(MergeRequest, json, [source, target], rules: rules))
+                    .await?,
+            )
+        }
+        "History/Revert" => merged(
+            client
+                .revert(message!(RevertRequest, json, [revision]))
+                .await?,
+        ),
+        _ => panic!("no translation of {method}"),
+    })
+}
+
 async fn on_memories(client: &Client, method: &str, json: &Value) -> Result<Value, Error> {
     let space = client.space(field::<String>(json, "space"));
     let all = |memories: &[v1::Memory]| memories.iter().map(memory_json).collect::<Value>();
@@ -205,7 +289,7 @@ async fn on_memories(client: &Client, method: &str, json: &Value) -> Result<Valu
             let answer = space
                 .list(message!(ListRequest, json, [filter, limit, page_token]))
                 .await?;
-            json!({"memories": all(&answer.memories), "next_page_token": answer.next_page_token})
+            json!({"memories": all(&answer.memories), "next_page_token": answer.next_page_token, "cursor": answer.cursor})
         }
         "Lookup/Count" => {
             json!({"count": space.count(message!(CountRequest, json, [filter])).await?.count})

@@ -1,7 +1,7 @@
 //! Calls over HTTP/JSON, as plain as curl's.
 
 use serde_json::Value;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::TcpStream;
 
 use crate::door::Refusal;
@@ -16,8 +16,10 @@ pub async fn call(address: &str, method: &str, request: &Value) -> Result<Value,
     );
     let mut stream = TcpStream::connect(address).await.expect("a connection");
     stream.write_all(request.as_bytes()).await.expect("sent");
-    let mut reply = String::new();
-    stream.read_to_string(&mut reply).await.expect("a reply");
+    let (mut stream, mut reply) = (BufReader::new(stream), String::new());
+    // A watch has no end: it is read up to its first changes.
+    let is_watched = |reply: &str| method == "History/Watch" && reply.contains(r#""changes":[{"#);
+    while !is_watched(&reply) && stream.read_line(&mut reply).await.expect("a reply") > 0 {}
     let (head, body) = reply.split_once("\r\n\r\n").expect("a head and a body");
     let parse = |line| serde_json::from_str(line).expect("JSON");
     let answer = body.lines().map(parse).fold(Value::Null, merged);
@@ -33,13 +35,14 @@ pub async fn call(address: &str, method: &str, request: &Value) -> Result<Value,
     })
 }
 
-/// The last message of a stream, with the memories of all messages.
-fn merged(earlier: Value, mut message: Value) -> Value {
-    if let (Value::Object(mut earlier), Some(Value::Array(all))) =
-        (earlier, message.get_mut("memories"))
-        && let Some(Value::Array(memories)) = earlier.remove("memories")
-    {
-        all.extend(memories);
+/// The last message of a stream, with the memories and differences of all messages.
+fn merged(mut earlier: Value, mut message: Value) -> Value {
+    for key in ["memories", "differences"] {
+        if let (Some(Value::Array(items)), Some(Value::Array(all))) =
+            (earlier.get_mut(key), message.get_mut(key))
+        {
+            all.append(items);
+        }
     }
     message
 }

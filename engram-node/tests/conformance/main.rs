@@ -6,6 +6,7 @@ mod door;
 mod expiry;
 mod filters;
 mod grpc;
+mod history;
 mod http;
 mod listing;
 mod memories;
@@ -45,6 +46,8 @@ async fn conforms(door: &Door) {
         filters::every_read_filters_alike,
         filters::forget_by_filter,
         expiry::hidden_then_swept,
+        history::tag_branch_merge_revert,
+        history::watch_resumes_from_a_cursor,
         reembed::refused_change_keeps_the_vectors,
         refusals::bad_input_changes_nothing,
         text::add_search_context,
