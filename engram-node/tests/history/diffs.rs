@@ -7,7 +7,7 @@ use crate::Db;
 pub fn a_diff_applies_repeatably(db: &Db) {
     db.write("x.json", "[0.1, 0.7]");
     db.run(
-        "space create d --dimension 2 --partitions 3
+        "space create d --dimension 2 --metric l2 --partitions 3
          remember d one --id a --edge r:b --edge r:c
          remember d two --id b --edge r:a
          remember d three --id c
