@@ -627,7 +627,8 @@ async fn a_restored_tag_keeps_expired_memories_and_the_chunks_of_a_changed_docum
     rig.client.create_space(request).await.expect("created");
     let document = rig.directory.path().join("tea.txt");
     let sentences = (0..300).map(|n| format!("Tea number {n} is served at four. "));
-    std::fs::write(&document, String::from_iter(sentences)).expect("written");
+    let content = String::from_iter(sentences);
+    std::fs::write(&document, &content).expect("written");
     rig.run(&["add", SPACE, text(&document)]);
     let chunks = rig.content(SPACE).await.0;
     assert!(chunks.len() > 1);
@@ -642,12 +643,8 @@ async fn a_restored_tag_keeps_expired_memories_and_the_chunks_of_a_changed_docum
     let first = chunks.keys().next().expect("a chunk");
     rig.associate(SPACE, ("brief", first)).await;
     notes.create_tag("v1").await.expect("tagged");
-    let request = v1::UpdateRequest {
-        id: first.clone(),
-        add_labels: vec!["read".into()],
-        ..Default::default()
-    };
-    notes.update(request).await.expect("updated");
+    std::fs::write(&document, content.replacen("four", "five", 1)).expect("written");
+    rig.run(&["add", SPACE, text(&document)]);
     rig.wait("the memory did not expire", async || {
         notes.get("brief").await.ok()?.is_none().then_some(())
     })
