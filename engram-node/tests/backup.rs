@@ -643,6 +643,7 @@ async fn a_restored_tag_keeps_expired_memories_and_the_chunks_of_a_changed_docum
     let first = chunks.keys().next().expect("a chunk");
     rig.associate(SPACE, ("brief", first)).await;
     notes.create_tag("v1").await.expect("tagged");
+    notes.create_branch("unchanged").await.expect("forked");
     std::fs::write(&document, content.replacen("four", "five", 1)).expect("written");
     rig.run(&["add", SPACE, text(&document)]);
     rig.wait("the memory did not expire", async || {
@@ -660,6 +661,12 @@ async fn a_restored_tag_keeps_expired_memories_and_the_chunks_of_a_changed_docum
         "--as",
         "copy",
     ]);
+    let branch = rig.history("copy@unchanged").await.branch;
+    assert_eq!(
+        branch.unwrap().parent,
+        "copy",
+        "expiry is no change of the branch"
+    );
     assert_eq!(rig.content("copy:v1").await, rig.content("notes:v1").await);
     assert_eq!(rig.content("copy").await, rig.content(SPACE).await);
 }

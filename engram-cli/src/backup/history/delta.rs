@@ -124,13 +124,13 @@ impl Delta {
         Ok(delta)
     }
 
-    /// The associations that are removed or written.
-    pub fn into_edges(self) -> impl Iterator<Item = EdgeKey> {
-        let written = self.written.into_iter().filter_map(|key| match key {
-            BackupKey::Edge(key) => Some(key),
+    /// The associations that are removed (`false`), then those that are written (`true`).
+    pub fn into_edges(self) -> impl Iterator<Item = (EdgeKey, bool)> {
+        let removed = self.removed_edges.into_iter().map(|key| (key, false));
+        removed.chain(self.written.into_iter().filter_map(|key| match key {
+            BackupKey::Edge(key) => Some((key, true)),
             BackupKey::Memory(_) => None,
-        });
-        written.chain(self.removed_edges)
+        }))
     }
 
     fn compare(&mut self, mut before: Records<'_>, mut after: Records<'_>) -> Result<(), Failure> {

@@ -44,6 +44,12 @@ pub struct Unmergeable {
     pub base: Option<String>,
 }
 
+/// The last step of a line that removes or writes an association.
+struct Rewrite {
+    step: usize,
+    exists: bool,
+}
+
 impl<'a> Line<'a> {
     fn new(space: &'a SpaceEntry, branch: Option<&'a BranchEntry>) -> Self {
         let tags = branch.map_or(&space.tags, |it| &it.tags).iter();
@@ -81,17 +87,19 @@ impl<'a> Line<'a> {
         }
     }
 
-    /// The associations that the steps from `first` on rewrite, each with the last step that does.
+    /// The associations that the steps from `first` on rewrite.
     fn rewritten(
         &self,
         repository: &dyn Repository,
         first: usize,
-    ) -> Result<BTreeMap<EdgeKey, usize>, Failure> {
+    ) -> Result<BTreeMap<EdgeKey, Rewrite>, Failure> {
         let mut edges = BTreeMap::new();
         for step in first..=self.points.len() {
             if let Some(before) = self.before(step) {
                 let delta = Delta::between(repository, before, self.after(step))?;
-                edges.extend(delta.into_edges().map(|edge| (edge, step)));
+                for (edge, exists) in delta.into_edges() {
+                    edges.insert(edge, Rewrite { step, exists });
+                }
             }
         }
         Ok(edges)
@@ -139,9 +147,12 @@ impl<'a> Plan<'a> {
             let of_parent = &rewritten[&line.name()];
             for (step, (pin, _)) in line.points.iter().enumerate() {
                 if let Pin::Fork(name) = *pin {
-                    let is_shared =
-                        |edge: &&EdgeKey| of_parent.get(edge).is_some_and(|at| *at > step);
-                    let count = rewritten[&Some(name)].keys().filter(is_shared).count();
+                    // One that both have lost, by expiry for example, has no evidence to count.
+                    let is_shared = |(edge, own): &(&EdgeKey, &Rewrite)| {
+                        let other = of_parent.get(*edge);
+                        other.is_some_and(|it| it.step > step && (it.exists || own.exists))
+                    };
+                    let count = rewritten[&Some(name)].iter().filter(is_shared).count();
                     shared.extend((count > 0).then_some((name, count as u64)));
                 }
             }
