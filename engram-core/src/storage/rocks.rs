@@ -34,6 +34,8 @@ use super::{
 
 /// Share of a memory table that goes into a filter of its keys.
 const MEMTABLE_BLOOM_RATIO: f64 = 0.02;
+/// The prefix is a partition id and a tag. The crate has no setter for this option.
+const INSERT_HINT_BY_TABLE: &str = "memtable_insert_with_hint_prefix_extractor=capped:9";
 /// Room in a write batch around the key and the value of an operation.
 const OP_FRAME_BYTES: usize = 12;
 /// Room in a write batch for its header and its sync stamp.
@@ -155,6 +157,11 @@ fn family_options(family: Family, sizes: RocksOptions, cache: &Cache) -> Options
     table.set_pin_top_level_index_and_filter(true);
     table.set_pin_l0_filter_and_index_blocks_in_cache(true);
     let mut options = Options::default();
+    if family == Family::Edges {
+        // A command writes each table of a partition in key order, so an insert can start at the last one.
+        let hinted = options.get_options_from_string(INSERT_HINT_BY_TABLE);
+        options = hinted.unwrap_or_else(|error| unreachable!("a fixed option is refused: {error}"));
+    }
     options.set_block_based_table_factory(&table);
     options.set_write_buffer_size(sizes.write_buffer_bytes);
     // Most keys that are looked for while commands are applied are new, and nowhere. Log entries and vectors
