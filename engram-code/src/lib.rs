@@ -1,0 +1,7 @@
+//! The code graph: files, symbols and documents as memories, and references as associations.
+//!
+//! This crate is a client of Engram. [`languages`] turns the text of one file into facts, and
+//! [`resolve`] turns the facts of a project into references. Neither does any I/O.
+
+pub mod languages;
+pub mod resolve;

@@ -1,0 +1,164 @@
+//! The result of resolving one file.
+
+use serde::{Deserialize, Serialize};
+
+/// The hash of one question that resolution asked about the project. Stable across processes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct Key(pub u64);
+
+/// The references of one file.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Resolved {
+    /// One for each place in the text, so a pair of symbols can occur several times.
+    pub references: Vec<Reference>,
+    /// The calls that have no known target, one for each place in the text.
+    pub unresolved: Vec<Unresolved>,
+    /// Every lookup that the result depends on, including failed ones. Sorted and distinct.
+    pub keys: Vec<Key>,
+}
+
+/// A reference whose target is in the project.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Reference {
+    /// The qualified name of a symbol of the resolved file, or `None` for the file itself.
+    pub from: Option<String>,
+    pub to: Target,
+    pub relation: Relation,
+    pub how: How,
+    /// In `(0, 1]`.
+    pub confidence: f32,
+    /// Counted from 1.
+    pub line: u32,
+    /// The byte offset of the name in its line.
+    pub column: u32,
+}
+
+/// A file, or a symbol of it.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct Target {
+    pub path: String,
+    /// The qualified name.
+    pub symbol: Option<String>,
+}
+
+/// A call without a known target.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Unresolved {
+    /// The qualified name of the calling symbol, or `None` for the file itself.
+    pub from: Option<String>,
+    /// The last name of the callee: `login` for `user.session.login()`.
+    pub name: String,
+    pub reason: Reason,
+    /// Counted from 1.
+    pub line: u32,
+}
+
+/// What a reference does with its target.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Relation {
+    Imports,
+    /// Calls a function, or constructs a type.
+    Calls,
+    /// Extends or implements a type, or overrides a method.
+    Implements,
+    Describes,
+}
+
+impl Relation {
+    /// The name of the association.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Imports => "IMPORTS",
+            Self::Calls => "CALLS",
+            Self::Implements => "IMPLEMENTS",
+            Self::Describes => "DESCRIBES",
+        }
+    }
+}
+
+/// The least certain step on the way to a target. Ordered from most to least certain.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum How {
+    /// Defined in an enclosing scope, or in the same Go package.
+    Scope,
+    /// Named by an import or by a module path.
+    Import,
+    /// A path in a Markdown link or in front matter.
+    Link,
+    /// Brought into scope by an import of all names of a module.
+    GlobImport,
+    /// A member of `self`, `this`, `super` or a Go receiver.
+    Receiver,
+    /// A member of a value whose type is declared.
+    DeclaredType,
+    /// A member of a value whose type follows from a constructor or from a return type.
+    InferredType,
+    /// The only definition of that name in the project.
+    UniqueName,
+}
+
+impl How {
+    /// A stable name in lower case.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Scope => "scope",
+            Self::Import => "import",
+            Self::Link => "link",
+            Self::GlobImport => "glob_import",
+            Self::Receiver => "receiver",
+            Self::DeclaredType => "declared_type",
+            Self::InferredType => "inferred_type",
+            Self::UniqueName => "unique_name",
+        }
+    }
+
+    /// A fixed rank of the evidence, not a measured probability.
+    pub fn confidence(self) -> f32 {
+        match self {
+            Self::Scope | Self::Import | Self::Link => 1.0,
+            Self::GlobImport | Self::Receiver => 0.95,
+            Self::DeclaredType => 0.9,
+            Self::InferredType => 0.8,
+            Self::UniqueName => 0.5,
+        }
+    }
+}
+
+/// Why a call has no known target.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Reason {
+    /// A builtin, or something imported from outside the project.
+    External,
+    /// A method of a value whose type is not known.
+    UnknownReceiver,
+    /// Several definitions fit.
+    Ambiguous,
+    /// A parameter, a variable or a field that holds a function.
+    Dynamic,
+    /// The module or type is in the project, but has no definition of that name.
+    NotFound,
+}
+
+impl Reason {
+    /// A stable name in lower case.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::External => "external",
+            Self::UnknownReceiver => "unknown_receiver",
+            Self::Ambiguous => "ambiguous",
+            Self::Dynamic => "dynamic",
+            Self::NotFound => "not_found",
+        }
+    }
+
+    /// Whether the call may reach a symbol of the project, whose callers are then incomplete.
+    pub fn may_be_internal(self) -> bool {
+        self != Self::External
+    }
+}
