@@ -135,24 +135,21 @@ impl<'a> Step<'a> {
         Ok(self.memories.get(&hash).and_then(|touched| touched.now()))
     }
 
-    fn load_memory(&self, hash: MemoryHash) -> Result<Touched<MemoryRecord>, StorageError> {
+    fn load_memory(&mut self, hash: MemoryHash) -> Result<Touched<MemoryRecord>, StorageError> {
         let key = keys::memory(self.partition, hash);
         let Some(bytes) = self.reader.get(Family::Memories, &key)? else {
             return Ok(Touched::absent());
         };
         let record = MemoryRecord::decode(&bytes)?;
-        if self.history.settings.inherits(record.memory.version) {
-            return Ok(Touched::found(record, 0, true));
+        let mut digest = 0;
+        if !self.history.settings.inherits(record.memory.version) {
+            let embedding = record.vector.map(|id| self.components(id)).transpose()?;
+            digest = digest::of_record(&key, &bytes, &embedding.unwrap_or_default());
         }
-        let embedding = match record.vector {
-            Some(id) => self.components(id)?,
-            None => Vec::new(),
-        };
-        Ok(Touched::found(
-            record,
-            digest::of_record(&key, &bytes, &embedding),
-            true,
-        ))
+        if self.history.settings.is_on {
+            self.recording.note_stored(hash, &record, bytes);
+        }
+        Ok(Touched::found(record, digest, true))
     }
 
     /// The embedding under an id, stored or inserted by this command.

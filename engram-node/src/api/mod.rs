@@ -113,6 +113,7 @@ struct Inner {
     own: admission::OwnRequests,
     loads: Semaphore,
     watches: Arc<Semaphore>,
+    feeds: history::Feeds,
     room: Arc<load::Room>,
     staging: Staging,
     /// What bulk transfers to other nodes keep to.
@@ -199,6 +200,7 @@ impl Services {
                 own: admission::OwnRequests::default(),
                 loads: Semaphore::new(load::LOADS_MAX),
                 watches: Arc::new(Semaphore::new(history::WATCHES_MAX)),
+                feeds: history::Feeds::default(),
                 room,
                 staging,
                 pace,

@@ -8,6 +8,7 @@ use super::timeline::edge_image;
 use crate::command::PartitionCommand;
 use crate::edges::Properties;
 use crate::history::{EdgeImage, Origin, Subject};
+use crate::index::VectorId;
 use crate::keys;
 use crate::keys::history::Table;
 use crate::partition::overlay::edge_of;
@@ -15,7 +16,7 @@ use crate::partition::record::MemoryRecord;
 use crate::partition::step::{Step, replace};
 use crate::partition::{digest, read};
 use crate::storage::{Family, StorageError};
-use crate::types::{ClientId, EdgeKey, Hlc, MemoryHash, MemoryId};
+use crate::types::{ClientId, EdgeKey, Hlc, MemoryHash, MemoryId, Sequence};
 
 /// What a command tells history beside the records that it changes.
 #[derive(Default)]
@@ -34,6 +35,25 @@ pub struct Recording {
     pub(super) conflicts: Vec<Entry>,
     /// Records of history that the command has deleted, which its reader still shows.
     pub(super) deleted: BTreeSet<Vec<u8>>,
+    /// The memories that the command has read, as they were stored.
+    stored: BTreeMap<MemoryHash, StoredMemory>,
+}
+
+struct StoredMemory {
+    bytes: Vec<u8>,
+    version: Sequence,
+    vector: Option<VectorId>,
+}
+
+impl Recording {
+    pub fn note_stored(&mut self, hash: MemoryHash, record: &MemoryRecord, bytes: Vec<u8>) {
+        let stored = StoredMemory {
+            bytes,
+            version: record.memory.version,
+            vector: record.vector,
+        };
+        self.stored.insert(hash, stored);
+    }
 }
 
 impl Step<'_> {
@@ -185,22 +205,16 @@ impl Step<'_> {
             vector: None,
         };
         if !self.recording.purged_memories.contains(&hash) {
-            let Some(touched) = self.memories.get(&hash).filter(|it| it.existed()) else {
+            let Some(before) = self.recording.stored.remove(&hash) else {
                 return Ok(true);
             };
-            let now = touched.now().map(|now| (now.memory.version, now.vector));
-            let Some(bytes) = self
-                .reader
-                .get(Family::Memories, &keys::memory(self.partition, hash))?
-            else {
-                unreachable!("a memory that the command has read is gone");
-            };
-            let before = MemoryRecord::decode(&bytes)?;
+            let now = self.memories.get(&hash).and_then(|touched| touched.now());
+            let now = now.map(|now| (now.memory.version, now.vector));
             // The keyword backfill keeps the version.
-            if now.is_some_and(|(version, _)| version == before.memory.version) {
+            if now.is_some_and(|(version, _)| version == before.version) {
                 return Ok(false);
             }
-            undo.before = Some(bytes);
+            undo.before = Some(before.bytes);
             undo.vector = before
                 .vector
                 .filter(|id| now.and_then(|(_, vector)| vector) != Some(*id));
@@ -213,7 +227,7 @@ impl Step<'_> {
             self.put_history(keys::history::vector(self.partition, id.0), vector);
         }
         let key = Table::Memories.undo(self.partition, &hash.0, self.sequence());
-        self.put_history(key, keys::encode(&undo));
+        self.put_history(key, undo.encode());
         Ok(true)
     }
 

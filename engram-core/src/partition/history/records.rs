@@ -83,6 +83,20 @@ pub struct MemoryUndo {
     pub vector: Option<VectorId>,
 }
 
+impl MemoryUndo {
+    /// The bytes of `keys::encode`, which would copy the record one byte at a time.
+    pub fn encode(&self) -> Vec<u8> {
+        let before = self.before.as_deref();
+        let head = keys::encode(&before.map(<[u8]>::len));
+        [
+            &head,
+            before.unwrap_or_default(),
+            &keys::encode(&self.vector)[1..],
+        ]
+        .concat()
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct EdgeUndo {
     pub from: Option<MemoryId>,

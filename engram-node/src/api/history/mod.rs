@@ -1,6 +1,7 @@
 //! The change feed, revisions, tags, branches and merges (ADR 0026).
 
 mod diff;
+mod feeds;
 mod merge;
 mod merge_job;
 mod merge_plan;
@@ -21,6 +22,7 @@ use engram_proto::peer::{HistoryAnswer, HistoryQuery};
 use futures::future::try_join_all;
 use serde::de::DeserializeOwned;
 
+pub(super) use feeds::Feeds;
 pub(super) use retention::{retention_in, retention_to_api};
 pub(super) use revisions::POINT_SEPARATOR;
 pub(super) use watch::WATCHES_MAX;

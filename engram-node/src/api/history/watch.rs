@@ -1,87 +1,26 @@
 //! Watch, and the versions of one memory.
 //!
-//! A watch reads its next page only when the client has taken the last one. So a slow watcher holds
+//! A watch gets its next page only when the client has taken the last one. So a slow watcher holds
 //! no buffer and slows nobody; it falls behind until the history is trimmed past its cursor.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use engram_core::filter::Filter;
 use engram_core::history::Position;
 use engram_core::limits::LIST_LIMIT_MAX;
-use engram_core::types::{PartitionId, Sequence};
+use engram_core::types::Sequence;
 use engram_proto::v1;
 use futures::{StreamExt as _, stream};
 
 use super::{HistoryFailure, linearizable};
 use crate::api::failure::{Failure, InputError};
-use crate::api::reads::Reading;
-use crate::api::token::{Freshness, Positions};
-use crate::api::{Answers, Services, WAIT_DEFAULT, input};
-use crate::control::{PartitionRecord, SpaceRecord};
+use crate::api::{Answers, Services, input};
 use crate::routing::{Deadline, HistoryQuestion};
 
 /// Watches that one node serves at once.
 pub const WATCHES_MAX: usize = 4_096;
-/// A watch that has caught up pauses this long, so that a busy partition sends pages, not single changes.
-const PAGE_PAUSE: Duration = Duration::from_millis(25);
-/// How often a watch confirms with the leader that its replica is not cut off, and tells the client.
-const CONFIRM_PERIOD: Duration = Duration::from_secs(5);
 /// Changes in a page of versions that names no limit.
 const VERSIONS_DEFAULT: usize = 100;
-
-/// The watch of one partition.
-struct Follower {
-    services: Services,
-    space: Arc<SpaceRecord>,
-    request: Arc<v1::WatchRequest>,
-    place: PartitionRecord,
-    position: Position,
-    confirmed_at: Duration,
-    is_caught_up: bool,
-}
-
-type Page = (PartitionId, Position, Vec<v1::Change>);
-
-impl Follower {
-    async fn next(&mut self) -> Result<Page, Failure> {
-        let (router, id) = (self.services.router(), self.place.id);
-        let clock = &router.seams().clock;
-        loop {
-            if self.is_caught_up {
-                clock.sleep(PAGE_PAUSE).await;
-            }
-            let confirms = clock.monotonic().saturating_sub(self.confirmed_at) >= CONFIRM_PERIOD;
-            let freshness = match confirms {
-                true => Freshness::Linearizable,
-                false => Freshness::Session(Positions::written(id, self.position.sequence)),
-            };
-            let reading = Reading {
-                space: &self.space,
-                freshness: &freshness,
-                deadline: router.deadline(WAIT_DEFAULT),
-            };
-            let question = HistoryQuestion::Changes {
-                after: self.position,
-                filter: self.request.filter.clone(),
-                with_embedding: self.request.with_embedding,
-            };
-            let waits_beyond = (!confirms).then_some(self.position.sequence);
-            let asked = self
-                .services
-                .ask_history(&reading, self.place, (&question, waits_beyond));
-            let ((position, has_more), answer): ((Position, bool), _) = asked.await?;
-            (self.position, self.is_caught_up) =
-                (position, !has_more && !answer.changes.is_empty());
-            if confirms {
-                self.confirmed_at = clock.monotonic();
-            }
-            if confirms || !answer.changes.is_empty() {
-                return Ok((id, position, answer.changes));
-            }
-        }
-    }
-}
 
 impl Services {
     pub(crate) async fn watch(
@@ -114,17 +53,10 @@ impl Services {
             changes: Vec::new(),
             cursor: cursor.to_string(),
         };
-        let (space, request) = (Arc::new(space), Arc::new(request));
+        let space = Arc::new(space);
         let followers = space.partitions.iter().map(|place| {
-            let follower = Follower {
-                services: self.clone(),
-                space: Arc::clone(&space),
-                request: Arc::clone(&request),
-                place: *place,
-                position: cursor.positions.get(&place.id).copied().unwrap_or_default(),
-                confirmed_at: self.router().seams().clock.monotonic(),
-                is_caught_up: false,
-            };
+            let position = cursor.positions.get(&place.id).copied().unwrap_or_default();
+            let follower = self.follow(&space, *place, &request, position);
             let pages = stream::unfold(follower, async |mut follower| {
                 Some((follower.next().await, follower))
             });
