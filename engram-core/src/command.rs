@@ -9,6 +9,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use crate::device_sync::{SyncCommand, SyncOutcome};
 use crate::history::{Fork, HistoryCommand, HistoryOutcome};
 use crate::storage::TableRef;
 use crate::text::{MemoryText, VectorKey};
@@ -53,6 +54,8 @@ pub enum PartitionCommand {
     },
     /// The proposing leader fills in the stamp.
     History { stamp: Hlc, command: HistoryCommand },
+    /// The proposing leader fills in the stamp.
+    Sync { stamp: Hlc, command: SyncCommand },
     /// The last command: the partition and all its state go away.
     Drop,
 }
@@ -557,7 +560,7 @@ pub struct Applied {
     /// The partition's sequence after the command.
     pub sequence: Sequence,
     /// One per operation of a [`Write`], by its index; one, under index 0, for a [`Load`], a
-    /// [`HistoryCommand`] and a refused [`Reembed`]; none for other commands.
+    /// [`HistoryCommand`], a [`SyncCommand`] and a refused [`Reembed`]; none for other commands.
     pub outcomes: Vec<(u32, OpOutcome)>,
 }
 
@@ -603,6 +606,7 @@ pub enum OpOutcome {
     /// has changed it since the command was prepared.
     ModelChanging,
     History(HistoryOutcome),
+    Sync(SyncOutcome),
 }
 
 /// Why an operation changed nothing. Only what depends on state is decided at apply; the form of

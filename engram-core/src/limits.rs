@@ -109,6 +109,14 @@ pub const BRANCH_DEPTH_MAX: usize = 8;
 pub const REVISION_NAME_BYTES_MAX: usize = 64;
 /// Past states that one replica keeps indexed for reads.
 pub const PAST_STATES_KEPT: usize = 8;
+/// Devices that one space has registered, retired ones included.
+pub const DEVICES_MAX: usize = 4_096;
+/// Longest name of a device, in bytes of UTF-8.
+pub const DEVICE_NAME_BYTES_MAX: usize = 128;
+/// Memories and associations in one page of a sync.
+pub const SYNC_PAGE_ITEMS_MAX: usize = crate::planted::bound(1_024, 5);
+/// A page of a sync ends with the item that brings it to this size, in bytes.
+pub const SYNC_PAGE_BYTES: usize = 2 << 20;
 /// Warnings start this many milliseconds before a certificate expires: 30 days.
 pub const CERTIFICATE_WARNING_MILLIS: u64 = 30 * 24 * 60 * 60 * 1_000;
 

@@ -549,6 +549,21 @@ pub const REGISTRY: &[Bug] = &[
         "who rests has a leader",
     ),
     bug(
+        "sync-conflict-overwrites",
+        "the hub accepts a version that is concurrent with its own",
+        "sync: a write is lost although no rule chose the other side",
+    ),
+    bug(
+        "sync-operation-applied-twice",
+        "the hub applies a device's operation again when its push is repeated",
+        "sync: evidence is counted twice",
+    ),
+    bug(
+        "sync-removal-takes-unseen-evidence",
+        "a device's removal also takes the evidence that it had not pulled",
+        "sync: evidence is lost",
+    ),
+    bug(
         "text-index-keeps-old-terms",
         "the keyword index skips a write that replaces a memory",
         "text is indexed and embedded",

@@ -49,7 +49,7 @@ impl OwnEvidence {
 
 impl EvidenceSums {
     /// `None` unless these sums are `part` and at least one more observation.
-    fn without(&self, part: &Self) -> Option<Self> {
+    pub(crate) fn without(&self, part: &Self) -> Option<Self> {
         let rest = Self {
             sum_wc: self.sum_wc.checked_sub(part.sum_wc)?,
             sum_c: self.sum_c.checked_sub(part.sum_c)?,

@@ -76,6 +76,22 @@ pub fn check_field_pattern(pattern: &str) -> bool {
 }
 
 impl Policy {
+    /// The side that wins as a whole, if the policy decides this field.
+    pub(crate) fn choose<'a>(
+        &self,
+        memory: MemoryHash,
+        field: &str,
+        (ours, theirs): (&'a Side, &'a Side),
+    ) -> Option<&'a Side> {
+        let length = |side: &Side| side.image.as_ref().map(|it| it.memory.content.len());
+        Some(match self.choice(memory, field)? {
+            Choice::Theirs => theirs,
+            Choice::Newer if theirs.millis > ours.millis => theirs,
+            Choice::Longer if length(theirs) > length(ours) => theirs,
+            _ => ours,
+        })
+    }
+
     fn choice(&self, memory: MemoryHash, field: &str) -> Option<Choice> {
         let matches = |pattern: &str| {
             pattern == field

@@ -27,11 +27,13 @@
 //! edges     p 03 h(from)                          removals of all out-edges that still wait
 //! edges     p 04 h(from) h(to) relation           properties of an edge (since 0.2)
 //! edges     p 05 to p 0a                          history (since 0.2): see `history.rs`
+//! edges     p 0b to p 13                          device sync (since 0.2): see `device_sync.rs`
 //! ```
 //!
 //! `p` is the partition id, `h` a memory's hash, `v` a vector id; integers are big-endian, so that
 //! the order of bytes is the order of numbers. Tags and widths are frozen.
 
+pub(crate) mod device_sync;
 pub(crate) mod history;
 mod value;
 

@@ -223,8 +223,12 @@ impl Partition {
                 let outcome = self.apply_history(&mut step, *stamp, command)?;
                 outcomes.push((0, OpOutcome::History(outcome)));
             }
+            PartitionCommand::Sync { stamp, command } => {
+                outcomes.push((0, step.apply_sync(*stamp, command)?));
+            }
         }
         step.copy_inherited_vectors()?;
+        step.track_changes(command)?;
         step.record_changes(command)?;
         let sequence = step.sequence();
         step.state.log_hash = digest::log_link(&step.state.log_hash, sequence.0, command_bytes);

@@ -77,7 +77,11 @@ impl Published {
         let no_client = self.clients == 0 && self.state.dropped_client.is_none();
         let is_untouched = no_client && self.log.overlay.is_empty() && !self.reembed.exists();
         let is_pinned = self.history.settings.pinned().is_some();
-        if is_untouched && !is_pinned && self.state.sequence < LOAD_SEQUENCE {
+        if is_untouched
+            && !is_pinned
+            && !self.history.has_sync_role
+            && self.state.sequence < LOAD_SEQUENCE
+        {
             LoadState::Fresh
         } else {
             LoadState::Used

@@ -15,7 +15,7 @@
 //! `requests` (applied request ids), `view` (one state as readers see it), `graph`
 //! (the edges as arrays), `attributes` (the index of labels and properties), `select` (the memories
 //! that pass a filter), `text_index` (postings), `reembed` and `switch` (a change of model), `history`
-//! (the change feed, past states and branches).
+//! (the change feed, past states and branches), `device_sync` (versions and queues for devices).
 
 mod adjacency;
 mod apply;
@@ -23,6 +23,7 @@ mod apply_memory;
 mod attributes;
 mod backup;
 mod compare;
+mod device_sync;
 mod digest;
 mod edge_properties;
 mod expand;
@@ -70,6 +71,7 @@ pub use backup::{BackupKey, BackupRecord};
 pub use compare::Compared;
 pub use folding::{FoldPage, FoldScan, NumberedConflict};
 pub use graph::{BuiltGraph, GraphError, GraphJob, InEdge};
+pub(crate) use history::memory_bytes;
 pub use history::{
     AddedEdge, ChangePage, ChangeQuery, DiffPage, DiffPlace, HistoryStatus, PlanPage,
 };

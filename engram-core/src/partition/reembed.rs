@@ -119,8 +119,12 @@ impl ReembedRecord {
 
     /// Whether the operation has to wait, or to be prepared again for `model`, the partition's.
     pub(super) fn refuses(&self, op: &Op, model: &str) -> bool {
-        let is_sealed = self.staging.as_ref().is_some_and(|it| it.is_sealed);
-        is_sealed && may_need_staging(op) || self.has_switched && is_for_other_model(op, model)
+        self.is_sealed() && may_need_staging(op)
+            || self.has_switched && is_for_other_model(op, model)
+    }
+
+    pub(super) fn is_sealed(&self) -> bool {
+        self.staging.as_ref().is_some_and(|it| it.is_sealed)
     }
 }
 

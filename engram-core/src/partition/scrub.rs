@@ -88,8 +88,9 @@ impl PartitionView {
         let range = keys::partition_records(self.partition);
         let mut sum = self.reembed_digest()?;
         sum = sum.wrapping_add(Settings::read(&*self.reader, self.partition)?.digest());
-        let history = keys::history::all(self.partition);
-        for entry in read::range(&*self.reader, Family::Edges, &history) {
+        let ranges = [keys::history::all, keys::device_sync::all].map(|all| all(self.partition));
+        let records = |range| read::range(&*self.reader, Family::Edges, range);
+        for entry in ranges.iter().flat_map(records) {
             let (key, value) = entry?;
             sum = sum.wrapping_add(digest::of_record(&key, &value, &[]));
         }

@@ -103,6 +103,7 @@ fn ranges(id: PartitionId) -> Vec<(Family, KeyRange)> {
         (Family::Edges, keys::all_source_removals(id)),
         (Family::Edges, keys::all_edge_properties(id)),
         (Family::Edges, keys::history::all(id)),
+        (Family::Edges, keys::device_sync::all(id)),
     ]
 }
 

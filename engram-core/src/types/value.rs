@@ -4,9 +4,10 @@
 //! exactly stays in that form, so that it has the bytes and the type it had in release 0.1; the
 //! rest is a [`Value`].
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, de};
 
 use super::PropertyValue;
 use crate::limits::VALUE_DEPTH_MAX;
@@ -24,8 +25,21 @@ pub enum Value {
     Integer(i128),
     Float(f64),
     Text(String),
-    List(Vec<Value>),
-    Object(Values),
+    List(#[serde(deserialize_with = "nested")] Vec<Value>),
+    Object(#[serde(deserialize_with = "nested")] Values),
+}
+
+/// Stops at a depth that no stored value has, so that a client's record cannot overflow the stack.
+fn nested<'de, D: Deserializer<'de>, T: Deserialize<'de>>(deserializer: D) -> Result<T, D::Error> {
+    thread_local!(static DEPTH: Cell<usize> = const { Cell::new(0) });
+    let depth = DEPTH.get();
+    if depth > 2 * VALUE_DEPTH_MAX {
+        return Err(de::Error::custom("a value is nested too deeply"));
+    }
+    DEPTH.set(depth + 1);
+    let value = T::deserialize(deserializer);
+    DEPTH.set(depth);
+    value
 }
 
 /// Why a property is refused.

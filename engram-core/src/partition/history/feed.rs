@@ -98,7 +98,7 @@ impl RecentChanges {
     }
 }
 
-pub(super) fn memory_bytes(memory: &Memory) -> usize {
+pub fn memory_bytes(memory: &Memory) -> usize {
     let property = |(key, value): (&String, &PropertyValue)| key.len() + value.bytes();
     let properties = memory.properties.iter().map(property).sum::<usize>();
     let labels = memory.labels.iter().map(String::len).sum::<usize>();
@@ -333,7 +333,7 @@ impl Timeline {
     }
 
     /// The id of a memory that exists or is in history.
-    pub(super) fn any_id(&self, hash: MemoryHash) -> Result<Option<MemoryId>, StorageError> {
+    pub fn any_id(&self, hash: MemoryHash) -> Result<Option<MemoryId>, StorageError> {
         if let Some(memory) = self.stored(hash, LATEST)? {
             return Ok(Some(memory.id));
         }

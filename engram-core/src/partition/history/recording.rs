@@ -21,13 +21,13 @@ use crate::types::{ClientId, EdgeKey, Hlc, MemoryHash, MemoryId, Sequence};
 /// What a command tells history beside the records that it changes.
 #[derive(Default)]
 pub struct Recording {
-    pub(super) stamp: Hlc,
-    pub(super) writer: ClientId,
+    pub stamp: Hlc,
+    pub writer: ClientId,
     pub(super) origin: Origin,
     /// The ids of the sources of edges.
-    pub(super) sources: BTreeMap<MemoryHash, MemoryId>,
+    pub sources: BTreeMap<MemoryHash, MemoryId>,
     /// Edges whose evidence a merge has replaced.
-    pub(super) resets: BTreeSet<EdgeKey>,
+    pub resets: BTreeSet<EdgeKey>,
     /// Subjects whose history is erased: what they were before the command is not kept.
     pub(super) purged: BTreeSet<Subject>,
     /// Memories whose history and whose out-edges' history is to be erased.
@@ -133,7 +133,7 @@ impl Step<'_> {
     }
 
     /// Notes who writes and when, and returns the writers of adopted edges.
-    fn describe(
+    pub fn describe(
         &mut self,
         command: &PartitionCommand,
         has_edges: bool,
@@ -161,7 +161,7 @@ impl Step<'_> {
         writers
     }
 
-    fn changed_memories(&self) -> BTreeSet<MemoryHash> {
+    pub fn changed_memories(&self) -> BTreeSet<MemoryHash> {
         let changed = self.memories.iter().filter(|(_, it)| it.is_changed());
         let purged = self
             .recording
@@ -178,7 +178,7 @@ impl Step<'_> {
             .collect()
     }
 
-    fn changed_edges(&self) -> BTreeSet<EdgeKey> {
+    pub fn changed_edges(&self) -> BTreeSet<EdgeKey> {
         let edges = self.edges.iter().filter(|(_, it)| it.is_changed());
         let properties = self
             .edge_properties
@@ -276,7 +276,7 @@ impl Step<'_> {
         Ok(true)
     }
 
-    fn edge_after(&self, key: &EdgeKey, before: Option<&EdgeImage>) -> Option<EdgeImage> {
+    pub fn edge_after(&self, key: &EdgeKey, before: Option<&EdgeImage>) -> Option<EdgeImage> {
         let record = self.edges.get(key)?.now()?;
         let properties = match self.edge_properties.get(key) {
             Some(touched) => touched.now().cloned().map(Properties::into_values),
@@ -289,7 +289,7 @@ impl Step<'_> {
         })
     }
 
-    fn source_id(&mut self, hash: MemoryHash) -> Result<Option<MemoryId>, StorageError> {
+    pub fn source_id(&mut self, hash: MemoryHash) -> Result<Option<MemoryId>, StorageError> {
         match self.recording.sources.get(&hash) {
             Some(id) => Ok(Some(id.clone())),
             None => Ok(self.memory(hash)?.map(|record| record.memory.id.clone())),

@@ -20,6 +20,8 @@ pub const ENTRIES_PER_RECORD: usize = crate::planted::bound(256, 3);
 pub struct History {
     pub settings: Arc<Settings>,
     pub totals: Totals,
+    /// Commands also have to look at the records of device sync.
+    pub has_sync_role: bool,
 }
 
 /// What only the commands of history change.
@@ -121,6 +123,7 @@ impl History {
         Ok(Self {
             settings: Arc::new(Settings::read(reader, id)?),
             totals: totals.unwrap_or_default(),
+            has_sync_role: crate::partition::device_sync::has_role(reader, id)?,
         })
     }
 

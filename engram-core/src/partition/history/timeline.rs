@@ -71,7 +71,7 @@ pub fn edge_image(
 }
 
 impl PartitionView {
-    pub(super) fn timeline(&self) -> Timeline {
+    pub(in crate::partition) fn timeline(&self) -> Timeline {
         Timeline {
             partition: self.partition,
             reader: Arc::clone(&self.reader),

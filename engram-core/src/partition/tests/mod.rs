@@ -4,6 +4,7 @@ mod arrays;
 mod backup;
 mod basics;
 mod converge;
+mod device_sync;
 mod filters;
 mod history;
 mod loads;

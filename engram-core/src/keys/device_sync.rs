@@ -1,0 +1,103 @@
+//! The keys of device sync (ADR 0027), all in the edges family.
+//!
+//! ```text
+//! p 0b                            role, clock and counts
+//! p 0c h                          version of a memory
+//! p 0d h(from) h(to) relation     the hub's state of an edge
+//! p 0e tick                       hub: the subject that last changed then; device: a pending change
+//! p 0f edge(16) tick              device: an edge has this pending operation
+//! p 10 stream(16)                 hub: the last applied tick of a stream
+//! p 11 h                          device: the hub's side of a conflict
+//! p 12 device(16)                 hub: a registered device
+//! p 13                            device: its registration
+//! ```
+
+use super::history::edge_name;
+use super::{KeyRange, edges};
+use crate::device_sync::{DeviceId, Stream, Tick};
+use crate::types::{EdgeKey, MemoryHash, PartitionId};
+
+const SETTINGS: u8 = 0x0b;
+const MEMORY: u8 = 0x0c;
+const EDGE: u8 = 0x0d;
+const QUEUE: u8 = 0x0e;
+const EDGE_OP: u8 = 0x0f;
+const WATERMARK: u8 = 0x10;
+const CONFLICT: u8 = 0x11;
+const DEVICE: u8 = 0x12;
+const LINK: u8 = 0x13;
+
+fn tagged(partition: PartitionId, tag: u8) -> KeyRange {
+    KeyRange::of_prefix(edges(partition, tag, &[]))
+}
+
+pub fn all(partition: PartitionId) -> KeyRange {
+    KeyRange {
+        start: settings(partition),
+        end: edges(partition, LINK + 1, &[]),
+    }
+}
+
+pub fn settings(partition: PartitionId) -> Vec<u8> {
+    edges(partition, SETTINGS, &[])
+}
+
+pub fn memory(partition: PartitionId, hash: MemoryHash) -> Vec<u8> {
+    edges(partition, MEMORY, &[&hash.0])
+}
+
+pub fn edge(partition: PartitionId, key: &EdgeKey) -> Vec<u8> {
+    edges(partition, EDGE, &[&edge_name(key)])
+}
+
+pub fn queued(partition: PartitionId, tick: Tick) -> Vec<u8> {
+    edges(partition, QUEUE, &[&tick.to_be_bytes()])
+}
+
+pub fn queue_after(partition: PartitionId, tick: Tick) -> KeyRange {
+    tagged(partition, QUEUE).after(&queued(partition, tick))
+}
+
+fn edge_ops_prefix(partition: PartitionId, key: &EdgeKey) -> Vec<u8> {
+    edges(
+        partition,
+        EDGE_OP,
+        &[&MemoryHash::of_bytes(&edge_name(key)).0],
+    )
+}
+
+pub fn edge_op(partition: PartitionId, key: &EdgeKey, tick: Tick) -> Vec<u8> {
+    [&edge_ops_prefix(partition, key)[..], &tick.to_be_bytes()].concat()
+}
+
+pub fn edge_ops(partition: PartitionId, key: &EdgeKey) -> KeyRange {
+    KeyRange::of_prefix(edge_ops_prefix(partition, key))
+}
+
+pub fn watermark(partition: PartitionId, stream: Stream) -> Vec<u8> {
+    edges(partition, WATERMARK, &[&stream.0])
+}
+
+pub fn conflict(partition: PartitionId, hash: MemoryHash) -> Vec<u8> {
+    edges(partition, CONFLICT, &[&hash.0])
+}
+
+pub fn conflicts_after(partition: PartitionId, after: Option<MemoryHash>) -> KeyRange {
+    let all = tagged(partition, CONFLICT);
+    match after {
+        Some(hash) => all.after(&conflict(partition, hash)),
+        None => all,
+    }
+}
+
+pub fn device(partition: PartitionId, id: DeviceId) -> Vec<u8> {
+    edges(partition, DEVICE, &[&id.0])
+}
+
+pub fn devices(partition: PartitionId) -> KeyRange {
+    tagged(partition, DEVICE)
+}
+
+pub fn link(partition: PartitionId) -> Vec<u8> {
+    edges(partition, LINK, &[])
+}

@@ -1,0 +1,19 @@
+//! A partition's part in device sync (ADR 0027), as the hub or as a device.
+//!
+//! `tracking` records ordinary writes in the command's own batch. `hub` applies pushes and `feed`
+//! answers pulls. On a device, `queue` holds what is to be pushed and `receive` applies what comes back.
+//!
+//! What must hold: the hub's version of a memory only grows; each operation on an association is
+//! applied once; a device changes an unpushed memory only by a merge that keeps its changes, a
+//! policy, or a purge.
+
+mod commands;
+mod feed;
+mod hub;
+mod queue;
+mod receive;
+mod records;
+mod syncing;
+mod tracking;
+
+pub(super) use records::has_role;

@@ -1,0 +1,387 @@
+//! A device applies what the hub has told it: acknowledgements, and the hub's states.
+
+use super::records::{ConflictRecord, EdgeRecord, Room, Unsynced, VersionRecord, decode, missing};
+use super::syncing::Syncing;
+use super::tracking::has_same_body;
+use crate::device_sync::{
+    Ancestor, Image, MemoryState, Receive, Received, Reconciled, SharedEdge, Tick, Verdict,
+    Version, VersionVector, judge, reconcile,
+};
+use crate::history::{MemoryImage, Policy};
+use crate::keys::device_sync as keys;
+use crate::partition::read;
+use crate::storage::{Family, StorageError};
+use crate::types::MemoryHash;
+
+/// The hub's version of a memory, with its whole image.
+struct Theirs {
+    hash: MemoryHash,
+    version: Version,
+    image: Option<MemoryImage>,
+    is_outside: bool,
+}
+
+impl Syncing<'_, '_> {
+    pub fn receive(&mut self, receive: &Receive) -> Result<Received, StorageError> {
+        let mut received = Received::default();
+        for (hash, _, vector) in &receive.accepted {
+            self.acknowledge(*hash, vector)?;
+        }
+        for (hash, _) in &receive.wanted {
+            let record = self.get::<VersionRecord>(keys::memory(self.partition, *hash))?;
+            if let Some(mut record) = record
+                && let Some(unsynced) = &mut record.unsynced
+            {
+                unsynced.has_new_body = true;
+                self.requeue(*hash, record)?;
+            }
+        }
+        for state in &receive.memories {
+            self.receive_memory(state, &receive.policy, &mut received)?;
+        }
+        for (shared, acknowledged) in &receive.edges {
+            received.edges += u64::from(self.receive_edge(shared, *acknowledged)?);
+        }
+        self.skip_acknowledged()?;
+        Ok(received)
+    }
+
+    fn acknowledge(
+        &mut self,
+        hash: MemoryHash,
+        vector: &VersionVector,
+    ) -> Result<(), StorageError> {
+        let key = keys::memory(self.partition, hash);
+        let Some(mut record) = self.get::<VersionRecord>(key.clone())? else {
+            return Ok(());
+        };
+        match &mut record.unsynced {
+            Some(unsynced) if unsynced.is_in_conflict => return Ok(()),
+            Some(_) if record.version.vector == *vector => {
+                record.unsynced = None;
+                self.dequeue(&mut record)?;
+            }
+            // It was changed again while the push was on its way.
+            Some(unsynced)
+                if !unsynced.base.covers(vector) && record.version.vector.covers(vector) =>
+            {
+                unsynced.base = vector.clone();
+                (unsynced.image, unsynced.is_unknown) = (None, true);
+            }
+            _ => return Ok(()),
+        }
+        self.put(key, &record)
+    }
+
+    fn receive_memory(
+        &mut self,
+        state: &MemoryState,
+        policy: &Policy,
+        received: &mut Received,
+    ) -> Result<(), StorageError> {
+        let hash = state.hash;
+        let is_wanted = state.image.is_some() && !state.is_outside;
+        let record = match self.get::<VersionRecord>(keys::memory(self.partition, hash))? {
+            Some(record) => record,
+            None if is_wanted => {
+                let first = Version {
+                    purged_millis: state.version.purged_millis,
+                    ..Version::default()
+                };
+                VersionRecord::new(state.slot, first)
+            }
+            None => return Ok(()),
+        };
+        let known = (record.unsynced.as_ref()).map_or(&record.version.vector, |it| &it.base);
+        let returns = record.is_outside && is_wanted && state.version.vector.covers(known);
+        if known.covers(&state.version.vector) && !returns {
+            return Ok(());
+        }
+        if record.unsynced.is_some() && state.is_outside && state.image.is_none() {
+            // Its next push brings the hub's version whole.
+            return self.requeue(hash, record);
+        }
+        let ours = self.image(hash)?;
+        let image = match state.image.clone().map(|it| it.completed(ours.as_ref())) {
+            Some(None) => {
+                received.incomplete.push((hash, state.slot));
+                return Ok(());
+            }
+            image => image.flatten(),
+        };
+        let theirs = Theirs {
+            hash,
+            version: state.version.clone(),
+            image,
+            is_outside: state.is_outside,
+        };
+        self.meet(record, (ours.as_ref(), theirs), policy, received)
+    }
+
+    /// Brings the device's version together with one of the hub that it has not seen.
+    fn meet(
+        &mut self,
+        mut record: VersionRecord,
+        (ours, theirs): (Option<&MemoryImage>, Theirs),
+        policy: &Policy,
+        received: &mut Received,
+    ) -> Result<(), StorageError> {
+        let hash = theirs.hash;
+        if let Some(conflict) = self.conflict(hash, &record)?
+            && !theirs
+                .version
+                .vector
+                .covers(&conflict.theirs.version.vector)
+        {
+            return Ok(());
+        }
+        self.close_conflict(hash, &mut record)?;
+        let is_purged = theirs.version.purged_millis > record.version.purged_millis;
+        if is_purged {
+            self.erase(hash);
+        }
+        let Some(mut unsynced) = record.unsynced.take() else {
+            return self.adopt(record, (ours, theirs), received);
+        };
+        match judge(&record.version, &unsynced.base, &theirs.version) {
+            Verdict::Unchanged | Verdict::Stale => {
+                return self.adopt(record, (ours, theirs), received);
+            }
+            // The hub has an earlier change of this device, whose acknowledgement was lost.
+            Verdict::Accept | Verdict::NeedsBody => {
+                record.unsynced = Some(based_on(&record.version, theirs, true));
+                return self.requeue(hash, record);
+            }
+            Verdict::Conflict => {}
+        }
+        let base = unsynced.image.clone().map(|image| image.into_memory());
+        let shares_changes =
+            (record.version.vector).shares_changes(&theirs.version.vector, &unsynced.base);
+        let ancestor = match unsynced.is_unknown || shares_changes {
+            true => Ancestor::Unknown,
+            false => Ancestor::Known(base.as_ref()),
+        };
+        let sides = (
+            (&record.version, ours),
+            (&theirs.version, theirs.image.as_ref()),
+        );
+        match reconcile(hash, ancestor, sides, policy) {
+            Reconciled::Merged {
+                image,
+                was_conflict,
+            } => {
+                *if was_conflict {
+                    &mut received.resolved
+                } else {
+                    &mut received.merged
+                } += 1;
+                self.store_merged(record, image, (ours, theirs), received)
+            }
+            Reconciled::Open(fields) => {
+                if is_purged {
+                    (unsynced.image, unsynced.is_unknown) = (None, true);
+                }
+                unsynced.is_in_conflict = true;
+                record.unsynced = Some(unsynced);
+                self.open_conflict(record, theirs, fields)
+            }
+        }
+    }
+
+    /// Takes the hub's version as it is.
+    fn adopt(
+        &mut self,
+        mut record: VersionRecord,
+        (ours, theirs): (Option<&MemoryImage>, Theirs),
+        received: &mut Received,
+    ) -> Result<(), StorageError> {
+        let (hash, is_outside) = (theirs.hash, theirs.is_outside);
+        let image = theirs.image.filter(|_| !is_outside);
+        let is_purged = theirs.version.purged_millis > record.version.purged_millis;
+        received.memories += u64::from(!MemoryImage::are_same(ours, image.as_ref()));
+        if is_outside {
+            self.evict_out_edges(hash)?;
+        } else if is_purged && image.is_none() {
+            self.remove_out_edges(hash)?;
+        }
+        self.write_memory(hash, image)?;
+        self.dequeue(&mut record)?;
+        (record.version, record.is_outside) = (theirs.version, is_outside);
+        self.put(keys::memory(self.partition, hash), &record)
+    }
+
+    /// Stores the result of a merge as a change that includes both versions.
+    fn store_merged(
+        &mut self,
+        mut record: VersionRecord,
+        mut image: Option<MemoryImage>,
+        (ours, theirs): (Option<&MemoryImage>, Theirs),
+        received: &mut Received,
+    ) -> Result<(), StorageError> {
+        let has_purge_to_push = record.version.purged_millis > theirs.version.purged_millis;
+        if MemoryImage::are_same(image.as_ref(), theirs.image.as_ref()) && !has_purge_to_push {
+            return self.adopt(record, (ours, theirs), received);
+        }
+        let hash = theirs.hash;
+        if let Some(image) = &mut image {
+            let times = ours
+                .iter()
+                .copied()
+                .chain(&theirs.image)
+                .map(|it| it.memory.updated);
+            image.memory.updated = times.max().unwrap_or(image.memory.updated);
+        }
+        received.memories += u64::from(!MemoryImage::are_same(ours, image.as_ref()));
+        let has_new_body = !has_same_body(image.as_ref(), theirs.image.as_ref());
+        self.write_memory(hash, image)?;
+        record.version.join(&theirs.version);
+        record.unsynced = Some(based_on(&record.version, theirs, has_new_body));
+        let millis = record.version.millis;
+        self.queue_memory(hash, record, millis)
+    }
+
+    fn conflict(
+        &mut self,
+        hash: MemoryHash,
+        record: &VersionRecord,
+    ) -> Result<Option<ConflictRecord>, StorageError> {
+        match record.unsynced.as_ref().is_some_and(|it| it.is_in_conflict) {
+            true => self.get(keys::conflict(self.partition, hash)),
+            false => Ok(None),
+        }
+    }
+
+    fn open_conflict(
+        &mut self,
+        mut record: VersionRecord,
+        theirs: Theirs,
+        fields: Vec<String>,
+    ) -> Result<(), StorageError> {
+        let hash = theirs.hash;
+        let theirs = MemoryState {
+            hash,
+            slot: record.slot,
+            version: theirs.version,
+            image: theirs.image.map(Image::of),
+            is_outside: theirs.is_outside,
+        };
+        self.settings.conflicts += 1;
+        self.put(
+            keys::conflict(self.partition, hash),
+            &ConflictRecord { fields, theirs },
+        )?;
+        self.dequeue(&mut record)?;
+        self.put(keys::memory(self.partition, hash), &record)
+    }
+
+    pub fn close_conflict(
+        &mut self,
+        hash: MemoryHash,
+        record: &mut VersionRecord,
+    ) -> Result<(), StorageError> {
+        if let Some(unsynced) = &mut record.unsynced
+            && std::mem::take(&mut unsynced.is_in_conflict)
+        {
+            self.settings.conflicts -= 1;
+            self.delete(keys::conflict(self.partition, hash))?;
+        }
+        Ok(())
+    }
+
+    /// Returns the conflicts that it decided, and the memory behind which the next page begins.
+    pub fn resolve(
+        &mut self,
+        policy: &Policy,
+        after: Option<MemoryHash>,
+    ) -> Result<(u64, Option<MemoryHash>), StorageError> {
+        let (open, mut room, mut last) = (self.settings.conflicts, Room::of_share(1), None);
+        let (reader, range) = (
+            self.step.reader,
+            keys::conflicts_after(self.partition, after),
+        );
+        for entry in read::range(reader, Family::Edges, &range) {
+            if room.is_full() {
+                return Ok((open - self.settings.conflicts, last));
+            }
+            let state = decode::<ConflictRecord>(&entry?.1)?.theirs;
+            room.take(state.bytes());
+            last = Some(state.hash);
+            if policy.rules.is_empty() && !policy.by_memory.contains_key(&state.hash) {
+                continue;
+            }
+            let record = self.get(keys::memory(self.partition, state.hash))?;
+            let record = record.ok_or_else(|| missing("the version of a conflict"))?;
+            let ours = self.image(state.hash)?;
+            let theirs = Theirs {
+                hash: state.hash,
+                version: state.version,
+                image: state.image.map(Image::into_memory),
+                is_outside: state.is_outside,
+            };
+            self.meet(
+                record,
+                (ours.as_ref(), theirs),
+                policy,
+                &mut Received::default(),
+            )?;
+        }
+        Ok((open - self.settings.conflicts, None))
+    }
+
+    /// Replays the pending operations over the hub's state. Says whether the edge changed.
+    fn receive_edge(
+        &mut self,
+        shared: &SharedEdge,
+        acknowledged: Tick,
+    ) -> Result<bool, StorageError> {
+        let key = keys::edge(self.partition, &shared.key);
+        let mut record = match self.get::<EdgeRecord>(key.clone())? {
+            Some(record) => record,
+            None if shared.is_outside || shared.image().is_none() => return Ok(false),
+            None => EdgeRecord::new(shared.clone()),
+        };
+        let mut ops = self.pending_ops(&record)?;
+        for op in ops.extract_if(.., |op| op.id.tick <= acknowledged) {
+            self.dequeue_op(&mut record, op.id.tick)?;
+        }
+        if shared.tick >= record.shared.tick {
+            record.shared = shared.clone();
+            // The same state again must not bring back the ids that a pending removal has erased.
+            for seen in ops.iter().filter_map(|op| op.removal.as_ref()) {
+                record.shared.change(Some(seen), None, (shared.tick, None));
+            }
+        }
+        if record.shared.is_outside && ops.is_empty() {
+            record.shared.clear();
+        }
+        let mut view = record.shared.clone();
+        ops.iter().for_each(|op| view.apply(op, Tick::MAX));
+        self.put(key, &record)?;
+        self.write_edge(&view)
+    }
+
+    /// Removes the out-edges of a memory that has left the filter, but for those with pending operations.
+    fn evict_out_edges(&mut self, hash: MemoryHash) -> Result<(), StorageError> {
+        for key in self.step.out_edges(hash)? {
+            let record: Option<EdgeRecord> = self.get(keys::edge(self.partition, &key))?;
+            if let Some(mut record) = record {
+                record.shared.is_outside = true;
+                self.receive_edge(&record.shared, 0)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The base of a change that includes the hub's version. What the change has purged is not kept.
+fn based_on(version: &Version, theirs: Theirs, has_new_body: bool) -> Unsynced {
+    let is_unknown = version.purged_millis > theirs.version.purged_millis;
+    let image = theirs.image.filter(|_| !is_unknown);
+    Unsynced {
+        base: theirs.version.vector,
+        image: image.map(Image::of).map(Box::new),
+        is_unknown,
+        has_new_body,
+        is_in_conflict: false,
+    }
+}

@@ -1,0 +1,249 @@
+//! Records what an ordinary command changes: on the hub for the next pulls, on a device for the next push.
+
+use super::records::{EdgeRecord, Queued, Role, Unsynced, VersionRecord, memory_image};
+use super::syncing::Syncing;
+use crate::command::PartitionCommand;
+use crate::device_sync::{Addition, DeviceId, Image, Seen, SharedEdge, Stream, Version};
+use crate::history::{EdgeImage, MemoryImage, Subject};
+use crate::keys::device_sync as keys;
+use crate::partition::history::edge_image;
+use crate::partition::read;
+use crate::partition::step::Step;
+use crate::storage::StorageError;
+use crate::types::{ClientId, EdgeKey, HashSlot, MemoryHash, MemoryId};
+
+/// An edge before and after a change.
+pub struct EdgeChange {
+    pub before: Option<EdgeImage>,
+    pub after: Option<EdgeImage>,
+    pub has_lost_evidence: bool,
+    pub writer: ClientId,
+}
+
+impl Step<'_> {
+    /// To be called once, after the command's operations.
+    pub fn track_changes(&mut self, command: &PartitionCommand) -> Result<(), StorageError> {
+        // Folding changes no sums, and a command of sync keeps its own records.
+        let is_exempt = matches!(
+            command,
+            PartitionCommand::Fold { .. } | PartitionCommand::Sync { .. }
+        );
+        if !self.history.has_sync_role || is_exempt {
+            return Ok(());
+        }
+        let edges = self.changed_edges();
+        let writers = self.describe(command, !edges.is_empty());
+        let (stamp, writer) = (self.recording.stamp, self.recording.writer);
+        let mut memories = self.changed_memories();
+        memories.extend(&self.recording.purged_memories);
+        let mut sync = Syncing::open(self, stamp)?;
+        if sync.settings.role == Role::None {
+            return Ok(());
+        }
+        for hash in memories {
+            sync.track_memory(hash)?;
+        }
+        for key in edges {
+            let change = sync.edge_change(&key, writers.get(&key).copied().unwrap_or(writer))?;
+            sync.track_edge(&key, change)?;
+        }
+        sync.finish();
+        Ok(())
+    }
+}
+
+pub fn has_same_body(one: Option<&MemoryImage>, other: Option<&MemoryImage>) -> bool {
+    (one.zip(other)).is_some_and(|(one, other)| {
+        one.memory.content == other.memory.content && one.embedding == other.embedding
+    })
+}
+
+impl Syncing<'_, '_> {
+    fn track_memory(&mut self, hash: MemoryHash) -> Result<(), StorageError> {
+        let after = self.image(hash)?;
+        let before = match self.step.memories.get(&hash).is_some_and(|it| it.existed()) {
+            true => memory_image(self.step.reader, self.partition, hash)?,
+            false => None,
+        };
+        let is_purge = self.step.recording.purged_memories.contains(&hash);
+        let version = |image: &Option<MemoryImage>| image.as_ref().map(|it| it.memory.version);
+        // The keyword backfill keeps the version.
+        if version(&before) == version(&after) && !is_purge {
+            return Ok(());
+        }
+        let slot = after
+            .iter()
+            .chain(&before)
+            .next()
+            .map(|it| it.memory.id.hash_slot());
+        let stored: Option<VersionRecord> = self.get(keys::memory(self.partition, hash))?;
+        let is_hub = self.settings.role == Role::Hub;
+        let mut record = match (stored.filter(|it| !it.is_outside), slot) {
+            (Some(record), _) => record,
+            (None, Some(slot)) if is_hub => VersionRecord::initial(slot, before.as_ref()),
+            (None, Some(slot)) => unsent(slot),
+            (None, None) => return Ok(()),
+        };
+        let has_new_body = !has_same_body(before.as_ref(), after.as_ref());
+        if is_purge {
+            let created = before.as_ref().map_or(0, |it| it.memory.created.millis());
+            let known = record.version.millis.max(record.version.purged_millis + 1);
+            record.version.purged_millis = self.stamp.millis().max(known).max(created);
+        }
+        if is_hub {
+            let (tick, millis) = (self.tick(), self.stamp.millis());
+            record.version = record.version.next(DeviceId::HUB, tick, millis);
+            return self.publish_memory(hash, record, (0, has_new_body));
+        }
+        let unsynced = record.unsynced.get_or_insert_with(|| Unsynced {
+            base: record.version.vector.clone(),
+            image: before.map(Image::of).map(Box::new),
+            ..Unsynced::default()
+        });
+        unsynced.has_new_body |= has_new_body;
+        if is_purge {
+            (unsynced.image, unsynced.is_unknown) = (None, true);
+            self.close_conflict(hash, &mut record)?;
+        }
+        self.queue_memory(hash, record, self.stamp.millis())
+    }
+
+    fn edge_change(&mut self, key: &EdgeKey, writer: ClientId) -> Result<EdgeChange, StorageError> {
+        let (step, partition) = (&mut *self.step, self.partition);
+        step.load_edge(key)?;
+        let (mut before, mut stored) = (None, None);
+        if step.edges.get(key).is_some_and(|it| it.existed()) {
+            before = edge_image(step.reader, partition, key)?;
+            stored = read::edge(step.reader, partition, key)?;
+        }
+        let now = step.edges.get(key).and_then(|it| it.now());
+        let has_lost =
+            (stored.zip(now)).is_some_and(|(stored, now)| now.state.has_lost_any_of(&stored.state));
+        Ok(EdgeChange {
+            after: step.edge_after(key, before.as_ref()),
+            before,
+            has_lost_evidence: has_lost || step.recording.resets.contains(key),
+            writer,
+        })
+    }
+
+    /// The id of an edge's source, if the command names it or it is a memory, or was one before.
+    pub fn source_id(&mut self, hash: MemoryHash) -> Result<Option<MemoryId>, StorageError> {
+        match self.step.source_id(hash)? {
+            Some(id) => Ok(Some(id)),
+            None => {
+                Ok(read::memory(self.step.reader, self.partition, hash)?.map(|it| it.memory.id))
+            }
+        }
+    }
+
+    pub fn track_edge(
+        &mut self,
+        key: &EdgeKey,
+        mut change: EdgeChange,
+    ) -> Result<(), StorageError> {
+        let from = self.source_id(key.from)?;
+        let stored: Option<EdgeRecord> = self.get(keys::edge(self.partition, key))?;
+        let (is_hub, is_new) = (self.settings.role == Role::Hub, stored.is_none());
+        let mut record = match (stored, from.as_ref().map(MemoryId::hash_slot)) {
+            (Some(record), _) => record,
+            (None, Some(slot)) => {
+                let held = change.before.as_ref().filter(|_| is_hub);
+                EdgeRecord::new(SharedEdge::initial((key.clone(), slot), from.clone(), held))
+            }
+            // Without the source's id there is no way to its partition, as in an export.
+            (None, None) => return Ok(()),
+        };
+        if let (Role::Device { lineage, .. }, true) = (self.settings.role, is_new) {
+            let held = change.before.as_ref().filter(|_| change.after.is_some());
+            if let (_, Some(mut addition)) = Addition::between((None, held), false, from.clone()) {
+                addition.is_initial = true;
+                let stream = Stream::of(lineage, self.partition, ClientId::default());
+                self.queue_edge(&mut record, stream, (false, Some(addition)))?;
+            } else {
+                change.before = None;
+            }
+        }
+        let images = (change.before.as_ref(), change.after.as_ref());
+        let (is_reset, addition) = Addition::between(images, change.has_lost_evidence, from);
+        if !is_reset && addition.is_none() {
+            return Ok(());
+        }
+        if let Role::Device { lineage, .. } = self.settings.role {
+            let stream = Stream::of(lineage, self.partition, change.writer);
+            return self.queue_edge(&mut record, stream, (is_reset, addition));
+        }
+        let (before, tick) = (record.shared.tick, self.tick());
+        let all = is_reset.then(|| Seen {
+            pulled: tick,
+            ..Seen::default()
+        });
+        record
+            .shared
+            .change(all.as_ref(), addition.as_ref(), (tick, None));
+        record.push = 0;
+        self.publish_edge(&record, before)
+    }
+
+    /// Removes the out-edges of a memory that another side has purged. That side has not seen them all.
+    pub fn remove_out_edges(&mut self, hash: MemoryHash) -> Result<(), StorageError> {
+        for key in self.step.out_edges(hash)? {
+            let change = EdgeChange {
+                before: self.edge(&key)?,
+                after: None,
+                has_lost_evidence: true,
+                writer: ClientId(
+                    self.stamp
+                        .0
+                        .to_be_bytes()
+                        .repeat(2)
+                        .try_into()
+                        .unwrap_or_default(),
+                ),
+            };
+            self.step.clear_edge(&key)?;
+            self.track_edge(&key, change)?;
+        }
+        Ok(())
+    }
+
+    /// Stores a memory's version on the hub, and moves it to the end of the feed.
+    pub fn publish_memory(
+        &mut self,
+        hash: MemoryHash,
+        mut record: VersionRecord,
+        (push, has_new_body): (u64, bool),
+    ) -> Result<(), StorageError> {
+        if record.queued > 0 {
+            self.delete(keys::queued(self.partition, record.queued))?;
+        }
+        (record.queued, record.push) = (self.tick(), push);
+        if has_new_body {
+            record.body_tick = record.queued;
+        }
+        let changed = Queued::Changed(Subject::Memory(hash));
+        self.insert(keys::queued(self.partition, record.queued), &changed);
+        self.put(keys::memory(self.partition, hash), &record)
+    }
+
+    /// The same for an edge that last changed at the tick `before`.
+    pub fn publish_edge(&mut self, record: &EdgeRecord, before: u64) -> Result<(), StorageError> {
+        let SharedEdge { key, tick, .. } = &record.shared;
+        self.delete(keys::queued(self.partition, before))?;
+        let changed = Queued::Changed(Subject::Edge(key.clone()));
+        self.insert(keys::queued(self.partition, *tick), &changed);
+        self.put(keys::edge(self.partition, key), record)
+    }
+}
+
+/// On a device, the record of a memory that has nothing in common with the hub.
+pub fn unsent(slot: HashSlot) -> VersionRecord {
+    let unsynced = Unsynced {
+        has_new_body: true,
+        ..Unsynced::default()
+    };
+    VersionRecord {
+        unsynced: Some(unsynced),
+        ..VersionRecord::new(slot, Version::default())
+    }
+}
