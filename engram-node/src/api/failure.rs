@@ -55,6 +55,8 @@ pub enum Failure {
     #[error(transparent)]
     History(#[from] super::history::HistoryFailure),
     #[error(transparent)]
+    Sync(#[from] super::sync::SyncFailure),
+    #[error(transparent)]
     Embedder(#[from] EmbedError),
     #[error(transparent)]
     Write(#[from] WriteError),

@@ -48,6 +48,7 @@ mod spaces;
 mod spread;
 pub(crate) mod status;
 mod survey;
+mod sync;
 mod text_reads;
 mod text_writes;
 mod token;

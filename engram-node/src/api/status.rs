@@ -13,9 +13,11 @@ use tonic::{Code, Status};
 
 use super::failure::{Failure, InputError, SpreadFailure};
 use super::history::HistoryFailure;
+use super::sync::SyncFailure;
 use crate::control::{ClusterMap, ControlRefusal};
 use crate::embedding::EmbedErrorKind;
 use crate::routing::{HISTORY_EXPIRED, HISTORY_OFF, LocalWriteError, ReadError, WriteError};
+use engram_core::device_sync::SyncRefusal;
 
 /// What a client is told besides the text.
 struct Verdict {
@@ -167,6 +169,7 @@ fn judge(failure: &Failure) -> Verdict {
             "try again after a pause",
         ),
         Failure::History(error) => judge_history(error),
+        Failure::Sync(error) => judge_sync(error),
         Failure::Embedder(error) => judge_embedder(error.kind),
         Failure::Write(error) => judge_write(error),
         Failure::NowhereAccepted { majority, local } => {
@@ -339,6 +342,39 @@ fn judge_history(failure: &HistoryFailure) -> Verdict {
             "WATCH_INTERRUPTED",
             "resume from the last cursor",
         ),
+    }
+}
+
+fn judge_sync(failure: &SyncFailure) -> Verdict {
+    let unmet = |code, hint| refused(Code::FailedPrecondition, code, hint);
+    match failure {
+        SyncFailure::Refused(SyncRefusal::Retired) => refused(
+            Code::PermissionDenied,
+            "DEVICE_RETIRED",
+            "engram sync register joins again under a new identity",
+        ),
+        SyncFailure::Refused(SyncRefusal::UnknownDevice) => refused(
+            Code::NotFound,
+            "UNKNOWN_DEVICE",
+            "engram sync devices SPACE; if the space was created again or restored: engram sync unregister, then register",
+        ),
+        SyncFailure::Refused(SyncRefusal::TooManyDevices) => refused(
+            Code::ResourceExhausted,
+            "TOO_MANY_DEVICES",
+            "use another space",
+        ),
+        SyncFailure::Refused(SyncRefusal::OtherRole) => unmet(
+            "SYNC_ROLE_CONFLICT",
+            "register every device with the same space of the cluster",
+        ),
+        SyncFailure::Refused(_) => unmet("NOT_REGISTERED", "engram sync register"),
+        SyncFailure::OtherModel { .. } => unmet(
+            "SYNC_MODEL_MISMATCH",
+            "give both spaces the same model (engram space reembed), or sync into a new directory",
+        ),
+        SyncFailure::Invalid(_) => {
+            refused(Code::InvalidArgument, "INVALID_REQUEST", "see docs/sync.md")
+        }
     }
 }
 

@@ -139,10 +139,19 @@ impl DataMachine {
             PartitionCommand::Write(write) => &write.ops[..],
             _ => &[],
         });
-        let purged = Vec::from_iter(ops.filter_map(|(_, op)| match op {
+        let mut purged = Vec::from_iter(ops.filter_map(|(_, op)| match op {
             Op::Forget(forget) if forget.purge => Some(forget.id.hash()),
             _ => None,
         }));
+        for command in commands {
+            if let PartitionCommand::Sync { command, .. } = command {
+                purged.extend(
+                    command
+                        .states()
+                        .filter_map(|state| Some(state.purge()?.hash)),
+                );
+            }
+        }
         if purged.is_empty() {
             return Ok(());
         }

@@ -47,6 +47,7 @@ pub fn execute(partition: &Partition, query: &peer::ReadQuery) -> Result<peer::S
         Query::Count(query) => Answer::Count(selections::count(partition, query)?),
         Query::Text(query) => Answer::Text(super::text::answer(partition, query)?),
         Query::History(query) => Answer::History(super::history::answer(partition, query)?),
+        Query::Sync(question) => Answer::Sync(super::sync::answer(partition, question)?),
         // Asked of the pinned views.
         Query::BackUpOpen(_) | Query::BackUpPage(_) => return Err(invalid()),
     };

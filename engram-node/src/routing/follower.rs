@@ -239,6 +239,7 @@ fn is_of_state(query: &ReadQuery) -> bool {
             | Query::List(_)
             | Query::Count(_)
             | Query::History(_)
+            | Query::Sync(_)
             | Query::Text(_)
             | Query::Compare(_)
             | Query::Expand(_),

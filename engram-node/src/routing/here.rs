@@ -237,8 +237,8 @@ impl Here {
         let clock = &self.inner.seams.clock;
         let until = clock.monotonic() + wait;
         let mut removals = None;
+        self.pass_gate(&replica, &command, wait).await?;
         if let PartitionCommand::Write(write) = &mut command {
-            self.pass_gate(&replica, write, wait).await?;
             write.stamp = self.next_stamp().await?;
             if write.ops.iter().any(|(_, op)| op.needs_context()) {
                 if !planted!("removal-without-barrier") {
@@ -253,7 +253,9 @@ impl Here {
                 removals = Some(self.removal_starts(&replica, write));
             }
         }
-        if let PartitionCommand::History { stamp, .. } = &mut command {
+        if let PartitionCommand::History { stamp, .. } | PartitionCommand::Sync { stamp, .. } =
+            &mut command
+        {
             *stamp = self.next_stamp().await?;
             if self.inner.map.borrow().release < Release::SECOND {
                 return Err(Refusal::Stopped(UPGRADE_UNKNOWN.into()));
@@ -303,13 +305,17 @@ impl Here {
     async fn pass_gate(
         &self,
         replica: &Partition,
-        write: &Write,
+        command: &PartitionCommand,
         wait: Duration,
     ) -> Result<(), Refusal> {
-        let embeds = |(_, op): &(u32, Op)| op.has_embedding();
+        let embeds = match command {
+            PartitionCommand::Write(write) => write.ops.iter().any(|(_, op)| op.has_embedding()),
+            PartitionCommand::Sync { command, .. } => command.states().any(|it| it.has_embedding()),
+            _ => false,
+        };
         match self.inner.locals.gate() {
             // Half of the time is left for the log.
-            Some(gate) if write.ops.iter().any(embeds) => gate
+            Some(gate) if embeds => gate
                 .pass(&self.inner.seams, replica, wait / 2)
                 .await
                 .map_err(|lags| Refusal::Overloaded(lags.to_string())),

@@ -26,6 +26,7 @@ mod refusal;
 mod selections;
 mod server;
 mod stamps;
+mod sync;
 #[cfg(test)]
 mod tests;
 mod text;

@@ -2,7 +2,8 @@
 
 use bytes::Bytes;
 use engram_core::history::{
-    Change, Difference, EdgeImage, Event, MemoryConflict, MemoryImage, Origin,
+    Change, Choice, Difference, EdgeImage, Event, MemoryConflict, MemoryImage, Origin, Policy,
+    check_field_pattern,
 };
 use engram_core::keys;
 use engram_core::types::{ClientId, Decay, EdgeKey, Memory, MemoryHash, MemoryId, PartitionId};
@@ -170,4 +171,41 @@ pub fn conflict_to_api(conflict: MemoryConflict) -> api::MergeConflict {
         ours_writer: writer(conflict.ours.writer),
         theirs_writer: writer(conflict.theirs.writer),
     }
+}
+
+/// # Errors
+/// The cause, unless the number names a side.
+pub fn choice_from_api(number: i32) -> Result<Choice, String> {
+    match api::MergeChoice::try_from(number) {
+        Ok(api::MergeChoice::Ours) => Ok(Choice::Ours),
+        Ok(api::MergeChoice::Theirs) => Ok(Choice::Theirs),
+        Ok(api::MergeChoice::Newer) => Ok(Choice::Newer),
+        Ok(api::MergeChoice::Longer) => Ok(Choice::Longer),
+        _ => Err("a rule or resolution has no choice".into()),
+    }
+}
+
+/// # Errors
+/// The cause, if a rule names no field or either names no side.
+pub fn policy_from_api(
+    rules: &[api::MergeRule],
+    resolutions: &[api::MergeResolution],
+) -> Result<Policy, String> {
+    let mut policy = Policy::default();
+    for api::MergeRule { field, choice } in rules {
+        if !check_field_pattern(field) {
+            return Err(format!(
+                "a rule names the field {field:?}; use content, confidence, expires_at, existence, size, properties.KEY, properties.* or *"
+            ));
+        }
+        policy
+            .rules
+            .push((field.clone(), choice_from_api(*choice)?));
+    }
+    for api::MergeResolution { id, choice } in resolutions {
+        policy
+            .by_memory
+            .insert(MemoryHash::of(id), choice_from_api(*choice)?);
+    }
+    Ok(policy)
 }

@@ -197,6 +197,10 @@ impl From<&PartitionCommand> for wire::PartitionCommand {
                 stamp: stamp.0,
                 command: encode_record(command),
             }),
+            PartitionCommand::Sync { stamp, command } => Command::Sync(wire::DeviceSync {
+                stamp: stamp.0,
+                command: encode_record(command),
+            }),
             PartitionCommand::Write(write) => Command::Write(write.into()),
             PartitionCommand::Adopt { deltas } => Command::Adopt(wire::Adopt {
                 deltas: deltas.iter().map(Into::into).collect(),
@@ -245,6 +249,10 @@ impl TryFrom<wire::PartitionCommand> for PartitionCommand {
             Command::History(history) => Self::History {
                 stamp: Hlc(history.stamp),
                 command: decode_record(&history.command)?,
+            },
+            Command::Sync(sync) => Self::Sync {
+                stamp: Hlc(sync.stamp),
+                command: decode_record(&sync.command)?,
             },
             Command::Write(write) => Self::Write(write.try_into()?),
             Command::Adopt(adopt) => Self::Adopt {
@@ -941,6 +949,7 @@ impl From<&OpOutcome> for wire::outcome::Outcome {
             OpOutcome::NoSuchMemory => Self::NoSuchMemory(wire::Nothing {}),
             OpOutcome::OverLimit => Self::OverLimit(wire::Nothing {}),
             OpOutcome::History(outcome) => Self::History(encode_record(outcome)),
+            OpOutcome::Sync(outcome) => Self::Sync(encode_record(outcome)),
             OpOutcome::ModelChanging => Self::ModelChanging(wire::Nothing {}),
             OpOutcome::EdgesReplaced { removed, skipped } => {
                 Self::EdgesReplaced(wire::EdgesReplaced {
@@ -979,6 +988,7 @@ impl TryFrom<wire::outcome::Outcome> for OpOutcome {
             Outcome::NoSuchMemory(wire::Nothing {}) => Self::NoSuchMemory,
             Outcome::OverLimit(wire::Nothing {}) => Self::OverLimit,
             Outcome::History(outcome) => Self::History(decode_record(&outcome)?),
+            Outcome::Sync(outcome) => Self::Sync(decode_record(&outcome)?),
             Outcome::ModelChanging(wire::Nothing {}) => Self::ModelChanging,
             Outcome::EdgesReplaced(wire::EdgesReplaced { removed, skipped }) => {
                 Self::EdgesReplaced { removed, skipped }

@@ -14,7 +14,8 @@ use engram_core::types::{EmbeddingError, MemoryIdError, Release};
 
 pub use backup::{ChunkBuilder, decode_chunk};
 pub use history::{
-    change_to_api, conflict_to_api, decode_record, difference_to_api, encode_record,
+    change_to_api, choice_from_api, conflict_to_api, decode_record, difference_to_api,
+    encode_record, policy_from_api,
 };
 pub use log::{
     decode_applied, decode_group_command, encode_applied, encode_group_command, tables_of,

@@ -1,9 +1,8 @@
 //! Merge and revert: validate, plan, start the job and wait for it.
 
-use engram_core::history::{
-    Choice, HistoryCommand, MergeKind, MergeSpec, Policy, check_field_pattern,
-};
+use engram_core::history::{HistoryCommand, MergeKind, MergeSpec, Policy};
 use engram_core::types::{MemoryId, SpaceId};
+use engram_proto::convert::{choice_from_api, policy_from_api};
 use engram_proto::v1::{self, merge_response::State};
 use futures::future::join_all;
 
@@ -32,18 +31,6 @@ struct Merging {
     applied: Applied,
 }
 
-fn choice(number: i32) -> Result<Choice, HistoryFailure> {
-    match v1::MergeChoice::try_from(number) {
-        Ok(v1::MergeChoice::Ours) => Ok(Choice::Ours),
-        Ok(v1::MergeChoice::Theirs) => Ok(Choice::Theirs),
-        Ok(v1::MergeChoice::Newer) => Ok(Choice::Newer),
-        Ok(v1::MergeChoice::Longer) => Ok(Choice::Longer),
-        _ => Err(HistoryFailure::InvalidRule(
-            "a rule or resolution has no choice".into(),
-        )),
-    }
-}
-
 /// One policy for each partition of the target, in slot order.
 fn policies(request: &v1::MergeRequest, target: &SpaceRecord) -> Result<Vec<Policy>, Failure> {
     input::at_most("rules", "rules", request.rules.len(), MERGE_RULES_MAX)?;
@@ -53,7 +40,6 @@ fn policies(request: &v1::MergeRequest, target: &SpaceRecord) -> Result<Vec<Poli
         request.resolutions.len(),
         MERGE_RESOLUTIONS_MAX,
     )?;
-    let mut policy = Policy::default();
     for rule in &request.rules {
         input::at_most(
             "a rule's field",
@@ -61,23 +47,15 @@ fn policies(request: &v1::MergeRequest, target: &SpaceRecord) -> Result<Vec<Poli
             rule.field.len(),
             MERGE_FIELD_BYTES_MAX,
         )?;
-        if !check_field_pattern(&rule.field) {
-            return Err(HistoryFailure::InvalidRule(format!(
-                "a rule names the field {:?}; use content, confidence, expires_at, existence, size, properties.KEY, properties.* or *",
-                rule.field
-            ))
-            .into());
-        }
-        policy
-            .rules
-            .push((rule.field.clone(), choice(rule.choice)?));
     }
+    let policy = policy_from_api(&request.rules, &[]).map_err(HistoryFailure::InvalidRule)?;
     let mut policies = vec![policy; target.partitions.len()];
     for resolution in &request.resolutions {
         let id = input::memory_id("a resolution's id", &resolution.id)?;
+        let choice = choice_from_api(resolution.choice).map_err(HistoryFailure::InvalidRule)?;
         policies[part_of(target, &id)]
             .by_memory
-            .insert(id.hash(), choice(resolution.choice)?);
+            .insert(id.hash(), choice);
     }
     Ok(policies)
 }

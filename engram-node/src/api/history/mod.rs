@@ -60,7 +60,7 @@ fn history_of(space: &SpaceRecord) -> Result<&SpaceHistory, HistoryFailure> {
     space.history.as_deref().ok_or(HistoryFailure::Off)
 }
 
-fn linearizable(space: &SpaceRecord, deadline: Deadline) -> Reading<'_> {
+pub(super) fn linearizable(space: &SpaceRecord, deadline: Deadline) -> Reading<'_> {
     Reading {
         space,
         freshness: &Freshness::Linearizable,

@@ -11,6 +11,7 @@ use engram_proto::v1::history_server::HistoryServer;
 use engram_proto::v1::lookup_server::LookupServer;
 use engram_proto::v1::memories_server::MemoriesServer;
 use engram_proto::v1::spaces_server::SpacesServer;
+use engram_proto::v1::sync_server::SyncServer;
 use engram_proto::v1::text_server::TextServer;
 use tonic::service::Routes;
 
@@ -27,12 +28,16 @@ pub fn client_services(routes: Routes, services: &Services) -> Routes {
         .max_decoding_message_size(MESSAGE_BYTES_MAX)
         .max_encoding_message_size(MESSAGE_BYTES_MAX);
     let history = HistoryServer::new(services.clone()).max_encoding_message_size(MESSAGE_BYTES_MAX);
+    let sync = SyncServer::new(services.clone())
+        .max_decoding_message_size(MESSAGE_BYTES_MAX)
+        .max_encoding_message_size(MESSAGE_BYTES_MAX);
     routes
         .add_service(memories)
         .add_service(lookup)
         .add_service(edits)
         .add_service(text)
         .add_service(history)
+        .add_service(sync)
         .add_service(SpacesServer::new(services.clone()))
         .add_service(cluster)
 }

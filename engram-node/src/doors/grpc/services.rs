@@ -507,3 +507,55 @@ impl v1::history_server::History for Services {
         serve!(self, request, revert)
     }
 }
+
+#[tonic::async_trait]
+impl v1::sync_server::Sync for Services {
+    async fn list_devices(
+        &self,
+        request: Request<v1::ListDevicesRequest>,
+    ) -> Result<Response<v1::ListDevicesResponse>, Status> {
+        serve!(self, request, list_devices)
+    }
+
+    async fn retire_device(
+        &self,
+        request: Request<v1::RetireDeviceRequest>,
+    ) -> Result<Response<v1::RetireDeviceResponse>, Status> {
+        serve!(self, request, retire_device)
+    }
+
+    async fn check_in(
+        &self,
+        request: Request<v1::SyncRequest>,
+    ) -> Result<Response<v1::SyncResponse>, Status> {
+        serve!(self, request, check_in)
+    }
+
+    async fn push(
+        &self,
+        request: Request<v1::SyncRequest>,
+    ) -> Result<Response<v1::SyncResponse>, Status> {
+        serve!(self, request, push)
+    }
+
+    async fn pull(
+        &self,
+        request: Request<v1::SyncRequest>,
+    ) -> Result<Response<v1::SyncResponse>, Status> {
+        serve!(self, request, pull)
+    }
+
+    async fn read_device(
+        &self,
+        request: Request<v1::SyncRequest>,
+    ) -> Result<Response<v1::SyncResponse>, Status> {
+        serve!(self, request, read_device)
+    }
+
+    async fn write_device(
+        &self,
+        request: Request<v1::SyncRequest>,
+    ) -> Result<Response<v1::SyncResponse>, Status> {
+        serve!(self, request, write_device)
+    }
+}

@@ -1,0 +1,36 @@
+//! One partition's answers for device sync. Blocking.
+
+use bytes::Bytes;
+use engram_core::device_sync::SyncQuestion;
+use engram_core::partition::Partition;
+use engram_proto::convert::{decode_record, encode_record};
+
+use super::answer::filter;
+use super::refusal::Refusal;
+
+pub(super) fn answer(partition: &Partition, question: &[u8]) -> Result<Bytes, Refusal> {
+    let question = decode_record(question).map_err(|it| Refusal::Invalid(it.to_string()))?;
+    let answer = match question {
+        SyncQuestion::Devices(only) => partition.devices(only).map(|it| encode_record(&it)),
+        SyncQuestion::Pull(pull, place, shares) => {
+            let filter = filter(&pull.filter)?;
+            let page = partition.pull((filter.as_ref(), &pull.own_pushes), place, shares);
+            page.map(|it| encode_record(&it))
+        }
+        SyncQuestion::Fetch(asked, shares) => {
+            let filter = filter(&asked.filter)?;
+            let page = partition.fetch(filter.as_ref(), asked, shares);
+            page.map(|it| encode_record(&it))
+        }
+        SyncQuestion::Status => partition.device_status().map(|it| encode_record(&it)),
+        SyncQuestion::Pending(after) => partition.pending(after).map(|it| encode_record(&it)),
+        SyncQuestion::Conflicts(after) => {
+            partition.sync_conflicts(after).map(|it| encode_record(&it))
+        }
+        SyncQuestion::NewPurges(purges) => {
+            partition.new_purges(&purges).map(|it| encode_record(&it))
+        }
+        _ => return Err(Refusal::Invalid("the question is not known".into())),
+    };
+    answer.map_err(|error| Refusal::Storage(error.to_string()))
+}
