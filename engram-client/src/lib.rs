@@ -42,6 +42,7 @@ mod retry;
 mod routing;
 mod session;
 mod streams;
+mod sync;
 mod text;
 
 pub use builder::{ClientBuilder, TlsOptions};
@@ -55,6 +56,9 @@ pub use load::BulkLoad;
 pub use machine::{Connecting, Connection, InProcess, Machine};
 pub use memories::SpaceClient;
 pub use streams::{BackUpStream, DANGLING_EDGES_HEADER, ExportStream, SpreadStream};
+pub use sync::{
+    ConflictSide, DeviceSync, Registration, SyncConflict, SyncProgress, SyncReport, SyncStatus,
+};
 
 /// The messages of the `engram.v1` API.
 pub mod types {

@@ -70,6 +70,21 @@ impl Source {
         uuid::Builder::from_unix_timestamp_millis(machine.wall_millis(), &random).into_uuid()
     }
 
+    /// A random number that is not 0.
+    pub(crate) fn random(&self) -> u64 {
+        let Some(machine) = &self.0 else {
+            return rand::random::<u64>().max(1);
+        };
+        let mut random = [0; 8];
+        machine.fill_random(&mut random);
+        u64::from_le_bytes(random).max(1)
+    }
+
+    pub(crate) fn wall_millis(&self) -> u64 {
+        let since_epoch = || std::time::UNIX_EPOCH.elapsed().unwrap_or_default();
+        (self.0.as_ref()).map_or_else(|| since_epoch().as_millis() as u64, |it| it.wall_millis())
+    }
+
     /// A random duration in the upper half of `0..=limit`, so that clients which failed together
     /// do not come back together.
     pub(crate) fn jittered(&self, limit: Duration) -> Duration {

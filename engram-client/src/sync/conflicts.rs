@@ -1,0 +1,113 @@
+//! A device's open conflicts, and their resolution.
+
+use engram_core::device_sync::{
+    Conflict, ConflictsAfter, DeviceId, DeviceRead, MemoryState, SyncCommand, SyncOutcome,
+};
+use engram_core::history::Policy;
+use engram_proto::convert::{memory_to_api, policy_from_api};
+use engram_proto::v1;
+
+use super::DeviceSync;
+use super::link::Linked;
+use crate::error::{Error, ErrorKind};
+
+/// Two versions of a memory that do not combine. Until it is resolved, each side keeps its own.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub struct SyncConflict {
+    pub id: String,
+    /// The fields in conflict, as rules name them; `*` if only a whole version can be chosen.
+    pub fields: Vec<String>,
+    /// The device's version.
+    pub ours: ConflictSide,
+    /// The hub's version.
+    pub theirs: ConflictSide,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub struct ConflictSide {
+    /// Without its embedding. `None` if it was forgotten.
+    pub memory: Option<v1::Memory>,
+    /// The device that wrote it, as [`crate::SpaceClient::devices`] lists it. `None`: it was written
+    /// on the hub.
+    pub device: Option<String>,
+    /// When, in milliseconds since the Unix epoch.
+    pub millis: u64,
+}
+
+fn side(state: MemoryState) -> ConflictSide {
+    let device = Some(state.version.device).filter(|device| *device != DeviceId::HUB);
+    ConflictSide {
+        memory: (state.image).map(|image| memory_to_api(&image.into_memory().memory, None)),
+        device: device.map(|device| device.to_string()),
+        millis: state.version.millis,
+    }
+}
+
+fn shown(conflict: Conflict) -> SyncConflict {
+    let (ours, theirs) = (side(conflict.ours), side(conflict.theirs));
+    let id = ours
+        .memory
+        .iter()
+        .chain(&theirs.memory)
+        .next()
+        .map(|it| it.id.clone());
+    SyncConflict {
+        id: id.unwrap_or_default(),
+        fields: conflict.fields,
+        ours,
+        theirs,
+    }
+}
+
+pub(super) fn policy_of(
+    rules: &[v1::MergeRule],
+    resolutions: &[v1::MergeResolution],
+) -> Result<Policy, Error> {
+    policy_from_api(rules, resolutions)
+        .map_err(|cause| Error::new(ErrorKind::Invalid, "INVALID_REQUEST", cause))
+}
+
+impl DeviceSync {
+    /// Up to `limit` open conflicts. Needs no connection to the hub.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn conflicts(&self, limit: usize) -> Result<Vec<SyncConflict>, Error> {
+        let (mut conflicts, mut after) = (Vec::new(), None);
+        loop {
+            let (page, next): (Vec<Conflict>, ConflictsAfter) = self
+                .space
+                .read_device(&DeviceRead::Conflicts(after))
+                .await?;
+            conflicts.extend(page.into_iter().take(limit - conflicts.len()).map(shown));
+            after = next;
+            if after.is_none() || conflicts.len() == limit {
+                return Ok(conflicts);
+            }
+        }
+    }
+
+    /// Decides the open conflicts that a resolution or a rule covers, and returns their number. The
+    /// device is "ours". Needs no connection to the hub: the next push sends the results.
+    ///
+    /// # Errors
+    /// See [`Error`]; among them `NOT_REGISTERED`.
+    pub async fn resolve(
+        &self,
+        rules: &[v1::MergeRule],
+        resolutions: &[v1::MergeResolution],
+    ) -> Result<u64, Error> {
+        let policy = policy_of(rules, resolutions)?;
+        Linked::read(&self.space).await?;
+        let command = SyncCommand::Resolve {
+            policy,
+            after: None,
+        };
+        match self.space.write_device(&command).await? {
+            SyncOutcome::Resolved(resolved, _) => Ok(resolved),
+            _ => Err(Error::unfit("a resolution")),
+        }
+    }
+}

@@ -1,0 +1,308 @@
+//! One sync: the check-in, then the pages of a push and of a pull.
+
+use std::collections::BTreeMap;
+
+use engram_core::device_sync::{
+    DeviceRead, Fetch, HubRead, Page, Pending, Places, Pull, Push, Pushed, Receive, Received,
+    SyncCommand, SyncOutcome, Tick, Ticks, Verdict,
+};
+use engram_core::types::EdgeKey;
+use futures::future::try_join;
+
+use super::calls::Method;
+use super::link::{Link, Linked};
+use super::{DeviceSync, SyncProgress, SyncReport};
+use crate::client::Client;
+use crate::error::Error;
+use crate::machine::Source;
+use crate::memories::SpaceClient;
+
+/// How often a push starts again for what its own merges have changed. The next sync takes the rest.
+const PASSES_MAX: usize = 8;
+/// Finished pushes that a device keeps for its next pull. That of an older one is pulled back.
+const OWN_PUSHES_KEPT: usize = 32;
+/// Check-ins of one sync; each further one follows a change of identity.
+const CHECK_INS_MAX: usize = 4;
+
+pub(super) struct Round<'a> {
+    sync: &'a DeviceSync,
+    hub: SpaceClient,
+    linked: Linked,
+    /// The token that the hub has accepted.
+    token: u64,
+    /// The pushes of this round that are finished, and not yet passed by a pull.
+    own_pushes: Vec<u64>,
+    has_pushed: bool,
+    /// Where a finished pull ended, and the pushes that it has passed.
+    pulled: Option<(Places, Vec<u64>)>,
+    report: SyncReport,
+}
+
+/// What the device has to learn from the hub's answer to one page.
+#[derive(Default)]
+struct Answered {
+    receive: Receive,
+    fetch: Fetch,
+    /// The last pushed operation of each association.
+    acknowledged: BTreeMap<EdgeKey, Tick>,
+}
+
+impl<'a> Round<'a> {
+    pub async fn begin(sync: &'a DeviceSync, hub: &Client) -> Result<Self, Error> {
+        let linked = Linked::read(&sync.space).await?;
+        let mut round = Self {
+            sync,
+            hub: hub.space(linked.link.remote_space.clone()),
+            linked,
+            token: 0,
+            own_pushes: Vec::new(),
+            has_pushed: false,
+            pulled: None,
+            report: SyncReport::default(),
+        };
+        for _ in 0..CHECK_INS_MAX {
+            if Box::pin(round.check_in()).await? {
+                return Ok(round);
+            }
+        }
+        Err(Error::protocol(
+            "the hub takes every identity of this device for a copy",
+        ))
+    }
+
+    fn source(&self) -> &'a Source {
+        &self.sync.space.client.inner.source
+    }
+
+    /// False if the hub has another token: the device then has a new identity, or has read the token
+    /// that another process has stored meanwhile.
+    async fn check_in(&mut self) -> Result<bool, Error> {
+        let (space, source) = (&self.sync.space, self.source());
+        let fresh = source.random();
+        let propose = |link: &mut Link| {
+            if link.next_token == 0 {
+                link.next_token = fresh;
+            }
+        };
+        self.linked.change(space, propose).await?;
+        let link = &self.linked.link;
+        let (lineage, device, call) = (link.lineage, link.device, link.check_in());
+        if !link.is_ready {
+            let command = SyncCommand::BecomeDevice { lineage, device };
+            while space.write_device(&command).await? == SyncOutcome::Again {}
+        }
+        let outcome: SyncOutcome = self
+            .hub
+            .exchange(Method::CheckIn, &(&self.linked.model, &call))
+            .await?;
+        if outcome == SyncOutcome::Done {
+            self.token = call.next_token;
+            return Ok(true);
+        }
+        let renew = |link: &mut Link| {
+            if (link.token, link.next_token) == (call.token, call.next_token) {
+                link.take_new_identity(source);
+            }
+        };
+        self.linked.change(space, renew).await?;
+        self.report.has_new_identity |= self.linked.link.device != device;
+        Ok(false)
+    }
+
+    pub async fn push(&mut self) -> Result<(), Error> {
+        let (id, mut ticks) = (self.source().random(), Ticks::new());
+        let pushed = |report: &SyncReport| report.pushed_memories + report.pushed_edges;
+        let before = pushed(&self.report);
+        for _ in 0..PASSES_MAX {
+            if !Box::pin(self.push_pending(id, &mut ticks)).await? {
+                break;
+            }
+        }
+        self.has_pushed = true;
+        if pushed(&self.report) > before {
+            self.own_pushes.push(id);
+        }
+        Ok(())
+    }
+
+    /// Each page is sent while the device applies the answer to the one before. Says whether that
+    /// has queued changes again.
+    async fn push_pending(&mut self, id: u64, ticks: &mut Ticks) -> Result<bool, Error> {
+        let stored = &self.linked.stored;
+        let (total, mut done) = (stored.pending_memories + stored.pending_edges, 0);
+        let (mut answered, mut has_requeued) = (Answered::default(), false);
+        loop {
+            let read = DeviceRead::Pending(ticks.clone());
+            let (page, next): (Pending, Ticks) = self.sync.space.read_device(&read).await?;
+            let (has_more, count) = (page.has_more, page.memories.len() + page.edges.len());
+            let both = try_join(self.send(id, page), self.apply(answered));
+            let ((sent, pushed), received) = both.await?;
+            (*ticks, answered, done) = (next, sent, done + count as u64);
+            has_requeued |= self.note(&received) || !answered.receive.wanted.is_empty();
+            self.report.pushed_edges += (count - pushed.verdicts.len()) as u64;
+            for (_, verdict) in pushed.verdicts {
+                self.report.pushed_memories +=
+                    u64::from(matches!(verdict, Verdict::Accept | Verdict::Unchanged));
+                self.report.stale += u64::from(verdict == Verdict::Stale);
+            }
+            let total = total.max(done);
+            (self.sync.on_progress)(SyncProgress::Pushing { done, total });
+            if !has_more {
+                let received = self.apply(answered).await?;
+                return Ok(self.note(&received) || has_requeued);
+            }
+        }
+    }
+
+    async fn send(&self, id: u64, page: Pending) -> Result<(Answered, Pushed), Error> {
+        let (mut answered, mut push) = (Answered::default(), Push::default());
+        if page.memories.is_empty() && page.edges.is_empty() {
+            return Ok((answered, Pushed::default()));
+        }
+        (push.device, push.id) = (self.linked.link.device, id);
+        (push.memories, push.edges) = (page.memories, page.edges);
+        let pushed: Pushed = self
+            .hub
+            .exchange(Method::Push, &(&self.linked.model, &push))
+            .await?;
+        let verdicts = BTreeMap::from_iter(pushed.verdicts.iter().copied());
+        for state in push.memories.into_iter().map(|memory| memory.state) {
+            let (hash, slot) = (state.hash, state.slot);
+            match verdicts.get(&hash).ok_or_else(|| Error::unfit("a push"))? {
+                Verdict::Accept | Verdict::Unchanged => {
+                    answered
+                        .receive
+                        .accepted
+                        .push((hash, slot, state.version.vector));
+                }
+                Verdict::NeedsBody => answered.receive.wanted.push((hash, slot)),
+                _ => answered.fetch.memories.push((hash, slot)),
+            }
+        }
+        for op in push.edges {
+            if answered
+                .acknowledged
+                .insert(op.key.clone(), op.id.tick)
+                .is_none()
+            {
+                answered.fetch.edges.push((op.key, op.slot));
+            }
+        }
+        Ok((answered, pushed))
+    }
+
+    async fn read_hub(&self, read: HubRead) -> Result<(Page, Places, bool), Error> {
+        let call = (self.linked.link.device, &self.linked.model, read);
+        self.hub.exchange(Method::Pull, &call).await
+    }
+
+    /// Applies an answer, and all that the device has to fetch because of it.
+    async fn apply(&self, answered: Answered) -> Result<Received, Error> {
+        let Answered {
+            mut receive,
+            mut fetch,
+            acknowledged,
+        } = answered;
+        let (link, mut total) = (&self.linked.link, Received::default());
+        loop {
+            let brings_states = !receive.memories.is_empty() || !receive.edges.is_empty();
+            if !brings_states && !fetch.is_empty() {
+                fetch.filter.clone_from(&link.filter);
+                let (page, ..) = self.read_hub(HubRead::Fetch(fetch)).await?;
+                let tick = |key: &EdgeKey| acknowledged.get(key).copied().unwrap_or(0);
+                for edge in page.edges {
+                    let tick = tick(&edge.key);
+                    receive.edges.push((edge, tick));
+                }
+                (receive.memories, fetch) = (page.memories, page.rest);
+            }
+            if receive != Receive::default() {
+                (receive.lineage, receive.policy) = (link.lineage, link.policy.clone());
+                let command =
+                    SyncCommand::Receive(self.linked.model.clone(), std::mem::take(&mut receive));
+                let SyncOutcome::Received(mut received) =
+                    self.sync.space.write_device(&command).await?
+                else {
+                    return Err(Error::unfit("the changes of a sync"));
+                };
+                fetch.memories.append(&mut received.incomplete);
+                total.add(received);
+            }
+            if fetch.is_empty() {
+                return Ok(total);
+            }
+        }
+    }
+
+    /// Says whether the device may have made changes of its own.
+    fn note(&mut self, received: &Received) -> bool {
+        self.report.pulled_memories += received.memories;
+        self.report.pulled_edges += received.edges;
+        self.report.merged += received.merged;
+        self.report.resolved += received.resolved;
+        received.merged + received.resolved > 0
+    }
+
+    /// Each page is read while the device applies the one before. Says whether the device has merged any.
+    pub async fn pull(&mut self) -> Result<bool, Error> {
+        let (link, mut pull) = (&self.linked.link, Pull::default());
+        pull.filter.clone_from(&link.filter);
+        pull.own_pushes = [&link.own_pushes[..], &self.own_pushes].concat();
+        let mut next = self
+            .read_hub(HubRead::Pull(pull.clone(), link.places.clone()))
+            .await?;
+        let (mut done, mut has_merged) = (0, false);
+        loop {
+            let (page, places, has_more) = next;
+            done += (page.memories.len() + page.edges.len()) as u64;
+            let mut answered = Answered::default();
+            (answered.receive.memories, answered.fetch) = (page.memories, page.rest);
+            answered
+                .receive
+                .edges
+                .extend(page.edges.into_iter().map(|edge| (edge, 0)));
+            let ahead = async {
+                match has_more {
+                    true => self
+                        .read_hub(HubRead::Pull(pull.clone(), places.clone()))
+                        .await
+                        .map(Some),
+                    false => Ok(None),
+                }
+            };
+            let (received, ahead) = Box::pin(try_join(self.apply(answered), ahead)).await?;
+            has_merged |= self.note(&received);
+            (self.sync.on_progress)(SyncProgress::Pulling { done });
+            let Some(ahead) = ahead else {
+                self.own_pushes.clear();
+                self.pulled = Some((places, pull.own_pushes));
+                return Ok(has_merged);
+            };
+            let advance = |link: &mut Link| link.places.clone_from(&places);
+            self.linked.change(&self.sync.space, advance).await?;
+            next = ahead;
+        }
+    }
+
+    pub async fn finish(mut self) -> Result<SyncReport, Error> {
+        let now = Some(self.source().wall_millis());
+        let record = |link: &mut Link| {
+            if link.next_token == self.token {
+                (link.token, link.next_token, link.is_ready) = (self.token, 0, true);
+            }
+            if let Some((places, passed)) = &self.pulled {
+                (link.places, link.pulled_millis) = (places.clone(), now);
+                link.own_pushes.retain(|push| !passed.contains(push));
+            }
+            link.own_pushes.extend(&self.own_pushes);
+            let surplus = link.own_pushes.len().saturating_sub(OWN_PUSHES_KEPT);
+            link.own_pushes.drain(..surplus);
+            if self.has_pushed {
+                link.pushed_millis = now;
+            }
+        };
+        self.linked.change(&self.sync.space, record).await?;
+        self.report.conflicts = Linked::read_any(&self.sync.space).await?.stored.conflicts;
+        Ok(self.report)
+    }
+}
