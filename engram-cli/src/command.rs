@@ -8,7 +8,7 @@ use crate::failure::{Exit, Failure};
 use crate::output::Output;
 use crate::{
     add, backup, cluster, edge, export, history, import, list, memory, recall, replace_edges,
-    search, space, spread, update, walk,
+    search, space, spread, sync, update, walk,
 };
 
 macro_rules! commands {
@@ -132,6 +132,11 @@ commands! {
     Merge(history::merge::MergeArgs) => history::merge::merge(args, client),
     /// Undo all changes since a point, as new changes
     Revert(history::merge::RevertArgs) => history::merge::revert(args, client),
+    /// Work offline in a directory, and sync it with a cluster
+    ///
+    /// --local names this device's directory, and --endpoint the cluster. A sync that leaves conflicts open
+    /// ends with exit code 1.
+    Sync(sync::SyncArgs) => sync::run(args, client),
     /// Inspect and manage nodes and partitions
     Cluster(cluster::ClusterArgs) => cluster::run(args, client, seams),
     /// Compare the digests of every replica of a space and its branches
@@ -155,6 +160,7 @@ impl ClientCommand {
             Self::Space(with) if matches!(with.args.command, space::SpaceCommand::Create(_)) => {
                 DatabaseUse::Create
             }
+            Self::Sync(with) => with.args.database_use(),
             Self::Add(_) => DatabaseUse::Create,
             Self::Import(with) if with.args.dry_run => DatabaseUse::None,
             Self::Import(with) if with.args.create => DatabaseUse::Create,

@@ -30,6 +30,9 @@ pub struct ClientArgs {
     /// Set by the program that has opened `local`.
     #[arg(skip)]
     pub connector: Option<Connector>,
+    /// Set by the program that has parsed the command line.
+    #[arg(skip)]
+    pub has_endpoint_flag: bool,
     /// Bearer token
     #[arg(
         long,

@@ -32,6 +32,7 @@ mod replace_edges;
 pub mod search;
 pub mod space;
 pub mod spread;
+pub mod sync;
 pub mod text;
 mod update;
 pub mod vector;

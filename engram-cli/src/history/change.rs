@@ -103,7 +103,7 @@ pub(super) fn weighted(edge: &v1::Edge) -> String {
 }
 
 /// The fields that a memory has, by the names that merge rules use.
-pub(super) fn fields(memory: &v1::Memory) -> BTreeMap<String, String> {
+pub(crate) fn fields(memory: &v1::Memory) -> BTreeMap<String, String> {
     let properties = memory.json_properties().into_iter();
     let properties = properties.map(|(key, it)| (format!("properties.{key}"), it.to_string()));
     let mut fields = BTreeMap::from_iter(properties);
@@ -120,7 +120,7 @@ pub(super) fn fields(memory: &v1::Memory) -> BTreeMap<String, String> {
 }
 
 /// Values of one field, shortened so that the first place where they differ stays visible.
-pub(super) fn excerpts<const N: usize>(values: [Option<&String>; N], width: usize) -> [String; N] {
+pub(crate) fn excerpts<const N: usize>(values: [Option<&String>; N], width: usize) -> [String; N] {
     let present = Vec::from_iter(values.iter().flatten());
     let common = |pair: &[&&String]| {
         let letters = pair[0].chars().zip(pair[1].chars());

@@ -1,14 +1,14 @@
 //! The commands on the history of a space (docs/history.md).
 
 pub(crate) mod apply;
-mod change;
+pub(crate) mod change;
 pub(crate) mod diff;
 pub(crate) mod diff_file;
 pub(crate) mod merge;
 pub(crate) mod pins;
 mod point;
 pub(crate) mod retention;
-mod rules;
+pub(crate) mod rules;
 pub(crate) mod versions;
 pub(crate) mod watch;
 

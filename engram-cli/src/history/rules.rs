@@ -15,7 +15,7 @@ const EXAMPLE: &str = r#"a file like {"rules": [{"field": "content", "choice": "
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, expecting = "an object")]
-pub(super) struct Rules {
+pub(crate) struct Rules {
     #[serde(default)]
     rules: Vec<Rule>,
     #[serde(default)]

@@ -11,6 +11,7 @@ pub mod token;
 
 use std::process::ExitCode;
 
+use clap::parser::ValueSource;
 use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use engram_cli::ClientCommand;
 pub use engram_cli::{
@@ -138,8 +139,15 @@ async fn run(command: Command, matches: &ArgMatches, seams: &Seams) -> Result<Ex
         Command::Repair(args) => repair::run(&args, seams),
         Command::Hold(args) => Box::pin(hold::run(&args, seams)).await,
         Command::Client(mut command) => {
-            if let Some((_, matches)) = matches.subcommand() {
-                local::choose_target(command.client_mut(), matches)?;
+            match matches.subcommand() {
+                // It uses both the directory and the cluster.
+                Some(("sync", matches)) => {
+                    let source = matches.value_source("endpoint");
+                    command.client_mut().has_endpoint_flag =
+                        source == Some(ValueSource::CommandLine);
+                }
+                Some((_, matches)) => local::choose_target(command.client_mut(), matches)?,
+                None => {}
             }
             Box::pin(local::run(&mut command, seams)).await
         }
