@@ -3,5 +3,7 @@
 //! This crate is a client of Engram. [`languages`] turns the text of one file into facts, and
 //! [`resolve`] turns the facts of a project into references. Neither does any I/O.
 
+pub mod git;
 pub mod languages;
 pub mod resolve;
+pub mod schema;

@@ -1,0 +1,286 @@
+//! How a source tree is stored in a space: ids, labels, properties and relations.
+//!
+//! The indexer writes this layout and the queries read it. docs/code.md describes it for users.
+
+use std::collections::HashMap;
+
+use engram_client::types::{Edge, Memory, Value, value::Kind};
+use engram_client::{Error, SpaceClient};
+use serde::{Deserialize, Serialize};
+
+/// The longest id of a memory, in bytes.
+pub const ID_BYTES_MAX: usize = 512;
+/// The longest id of a file. It leaves room for the names of its symbols.
+const FILE_ID_BYTES_MAX: usize = 400;
+const BRANCH_NAME_BYTES_MAX: usize = 64;
+const HASH_DIGITS: usize = 16;
+
+/// The property `source` of every derived association. Any other association is authored.
+pub const SOURCE: &str = "engram-code";
+
+/// Labels. Each derived memory has exactly one of them.
+pub mod label {
+    /// A source file.
+    pub const FILE: &str = "code:file";
+    /// A Markdown file.
+    pub const DOCUMENT: &str = "code:document";
+    pub const SYMBOL: &str = "code:symbol";
+    /// A file or symbol that no longer exists, kept for what a person added to it. It has no
+    /// content and no derived association.
+    pub const REMOVED: &str = "code:removed";
+    /// The [`IndexState`](super::IndexState).
+    pub const INDEX: &str = "code:index";
+
+    /// The labels of what exists in the tree.
+    pub const LIVE: [&str; 3] = [FILE, DOCUMENT, SYMBOL];
+    /// A filter for [`LIVE`].
+    pub const LIVE_FILTER: &str = r#"label in ("code:file", "code:document", "code:symbol")"#;
+}
+
+/// The derived properties of a memory. A list or a flag is absent when it is empty or false.
+pub mod property {
+    /// `login`; of a file, `auth.ts`.
+    pub const NAME: &str = "name";
+    /// Symbols only: `AuthService.login`.
+    pub const QUALIFIED: &str = "qualified";
+    /// `file`, `document`, or a [`SymbolKind::name`](crate::languages::SymbolKind::name).
+    pub const KIND: &str = "kind";
+    /// Relative to the indexed directory, separated by `/`.
+    pub const PATH: &str = "path";
+    /// A [`Language::name`](crate::languages::Language::name).
+    pub const LANGUAGE: &str = "language";
+    /// Counted from 1.
+    pub const START_LINE: &str = "start_line";
+    /// Inclusive.
+    pub const END_LINE: &str = "end_line";
+    /// Symbols only. A long one is cut.
+    pub const SIGNATURE: &str = "signature";
+    /// Symbols only: the hash of the whole signature.
+    pub const SIGNATURE_HASH: &str = "signature_hash";
+    /// The hash of the definition's own text, without that of the symbols inside it. Moving a
+    /// definition does not change it.
+    pub const BODY_HASH: &str = "body_hash";
+    /// Files only: the hash of the whole text.
+    pub const FILE_HASH: &str = "file_hash";
+    /// The sorted last names of the calls that may reach the project but have no known target.
+    /// `property.unresolved has "login"` finds the possible callers of a `login`.
+    pub const UNRESOLVED: &str = "unresolved";
+    /// The sorted last names of the calls to builtins and to code outside the project.
+    pub const EXTERNAL: &str = "external";
+    /// Flag: the content is only the beginning of the text.
+    pub const CLIPPED: &str = "clipped";
+    /// Flag, files only: syntax errors or a limit may have hidden symbols and references.
+    pub const PARTIAL: &str = "partial";
+    /// Documents only.
+    pub const TITLE: &str = "title";
+    /// Documents only: a list, from the front matter.
+    pub const TAGS: &str = "tags";
+
+    /// Any other property is authored.
+    pub const DERIVED: [&str; 17] = [
+        NAME, QUALIFIED, KIND, PATH, LANGUAGE, START_LINE, END_LINE, SIGNATURE, SIGNATURE_HASH,
+        BODY_HASH, FILE_HASH, UNRESOLVED, EXTERNAL, CLIPPED, PARTIAL, TITLE, TAGS,
+    ];
+}
+
+/// Relations. An association's weight is its confidence.
+pub mod relation {
+    /// From a file to each symbol that has no parent.
+    pub const DEFINES: &str = "DEFINES";
+    /// From a symbol to its members.
+    pub const CONTAINS: &str = "CONTAINS";
+    /// From a file or symbol to a file or symbol.
+    pub const IMPORTS: &str = "IMPORTS";
+    pub const CALLS: &str = "CALLS";
+    /// From a type to its base or interface, and from a method to the one that it overrides.
+    pub const IMPLEMENTS: &str = "IMPLEMENTS";
+    /// From a document to what it links to.
+    pub const DESCRIBES: &str = "DESCRIBES";
+}
+
+/// The derived properties of an association. `DEFINES` and `CONTAINS` have only `source`.
+pub mod edge_property {
+    pub const SOURCE: &str = "source";
+    /// The line of the first of the most certain references, counted from 0 at the `start_line` of
+    /// the association's source. Moving a symbol therefore changes none of its associations.
+    /// [`edge_line`](super::edge_line) gives the line in the file.
+    pub const LINE_OFFSET: &str = "line_offset";
+    /// A [`How::name`](crate::resolve::How::name).
+    pub const HOW: &str = "how";
+
+    /// Any other property is authored.
+    pub const DERIVED: [&str; 3] = [SOURCE, LINE_OFFSET, HOW];
+}
+
+/// The id of a file: its path. A path that is too long, or that has a `:` and could so be taken
+/// for a symbol, is cut and ends in `~` and a hash.
+pub fn file_id(path: &str) -> String {
+    match path.len() <= FILE_ID_BYTES_MAX && !path.contains(':') {
+        true => path.to_owned(),
+        false => shortened(&path.replace(':', "_"), '~', path, FILE_ID_BYTES_MAX),
+    }
+}
+
+/// The id of a symbol: `src/auth.ts:AuthService.login`. One that is too long is cut and ends in
+/// `~` and a hash.
+pub fn symbol_id(path: &str, qualified: &str) -> String {
+    let id = format!("{}:{qualified}", file_id(path));
+    match id.len() <= ID_BYTES_MAX {
+        true => id,
+        false => shortened(&id, '~', &id, ID_BYTES_MAX),
+    }
+}
+
+/// The id of the file that a file's or symbol's id belongs to.
+pub fn file_id_of(id: &str) -> &str {
+    id.split_once(':').map_or(id, |(file, _)| file)
+}
+
+fn shortened(readable: &str, separator: char, unique: &str, bytes_max: usize) -> String {
+    let kept = readable.floor_char_boundary(bytes_max - HASH_DIGITS - 1);
+    format!("{}{separator}{}", &readable[..kept], hash_text(unique))
+}
+
+/// The form of all hashes in properties: 16 hexadecimal digits of BLAKE3.
+pub fn hash_text(text: &str) -> String {
+    blake3::hash(text.as_bytes()).to_hex()[..HASH_DIGITS].to_owned()
+}
+
+/// The name of the Engram branch of a git branch: the same, if Engram allows it. Otherwise other
+/// characters become `-`, and a hash is appended.
+pub fn branch_name(git_branch: &str) -> String {
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || "_-./".contains(c);
+    if (1..=BRANCH_NAME_BYTES_MAX).contains(&git_branch.len()) && git_branch.chars().all(is_allowed) {
+        return git_branch.to_owned();
+    }
+    let readable = git_branch.replace(|c| !is_allowed(c), "-");
+    shortened(&readable, '-', git_branch, BRANCH_NAME_BYTES_MAX)
+}
+
+/// The space that holds a git branch: `space` itself for the default branch, which is the
+/// [`IndexState::git_branch`] of `space`, and otherwise `space@BRANCH`.
+pub fn space_of_branch(space: &str, default_branch: Option<&str>, git_branch: &str) -> String {
+    match default_branch == Some(git_branch) {
+        true => space.to_owned(),
+        false => format!("{space}@{}", branch_name(git_branch)),
+    }
+}
+
+/// Whether the indexer wrote the association.
+pub fn is_derived(edge: &Edge) -> bool {
+    text_of(&edge.properties, edge_property::SOURCE) == Some(SOURCE)
+}
+
+/// How a derived reference was resolved.
+pub fn edge_how(edge: &Edge) -> Option<&str> {
+    text_of(&edge.properties, edge_property::HOW)
+}
+
+/// The line of a derived reference in its file, given the `start_line` of its source.
+pub fn edge_line(edge: &Edge, source_start_line: u32) -> Option<u32> {
+    let offset = edge.properties.get(edge_property::LINE_OFFSET)?.to_json().as_i64()?;
+    u32::try_from(offset.checked_add(source_start_line.into())?).ok()
+}
+
+fn text_of<'a>(properties: &'a HashMap<String, Value>, key: &str) -> Option<&'a str> {
+    match &properties.get(key)?.kind {
+        Some(Kind::Text(text)) => Some(text),
+        _ => None,
+    }
+}
+
+/// What a space or branch was indexed from. It is the memory [`IndexState::ID`], whose properties
+/// are these fields.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct IndexState {
+    /// Absent without git, and before the first commit.
+    pub commit: Option<String>,
+    /// Absent without git, and for a detached `HEAD`.
+    pub git_branch: Option<String>,
+    /// The tree differed from the commit.
+    pub dirty: bool,
+    /// When the last finished run read the tree, in milliseconds since the Unix epoch. 0: never.
+    pub indexed_millis: u64,
+    /// False while a run writes, and after one was interrupted: the graph may then be a mixture of
+    /// two trees, and the other fields describe the last finished run.
+    pub complete: bool,
+    /// Files and documents.
+    pub files: u64,
+    pub symbols: u64,
+    /// Files that could not be indexed.
+    pub skipped: u64,
+    /// Changes with every run that writes. A local cache is valid for one value.
+    pub run: String,
+    /// While incomplete: the server's time of the first run that did not finish, if that is not
+    /// the time of this record.
+    pub unfinished_since_millis: Option<i64>,
+}
+
+impl IndexState {
+    pub const ID: &str = "engram:code-index";
+
+    /// The state of a space, a branch or a past state. `None`: it was never indexed.
+    ///
+    /// # Errors
+    /// When the space does not exist or cannot be read.
+    pub async fn read(space: &SpaceClient) -> Result<Option<Self>, Error> {
+        Ok(space.get(Self::ID).await?.as_ref().map(Self::from_memory))
+    }
+
+    /// A record that cannot be understood reads as incomplete.
+    pub fn from_memory(memory: &Memory) -> Self {
+        serde_json::from_value(memory.json_properties().into()).unwrap_or_default()
+    }
+
+    pub fn to_memory(&self) -> Memory {
+        let mut memory = Memory {
+            id: Self::ID.to_owned(),
+            labels: vec![label::INDEX.to_owned()],
+            ..Memory::default()
+        };
+        if let Ok(serde_json::Value::Object(fields)) = serde_json::to_value(self) {
+            for (key, value) in fields.into_iter().filter(|(_, value)| !value.is_null()) {
+                memory.set_property(key, value);
+            }
+        }
+        memory
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ids_are_readable_bounded_and_distinct() {
+        assert_eq!(symbol_id("src/auth.ts", "Auth.login"), "src/auth.ts:Auth.login");
+        assert_ne!(file_id("a.py:b.py"), symbol_id("a.py", "b.py"));
+        assert_ne!(file_id("a:b.py"), file_id("a_b.py"));
+        let long = "é".repeat(600);
+        let ids = ["a", "b"].map(|end| symbol_id(&long, &format!("{long}{end}")));
+        assert_ne!(ids[0], ids[1]);
+        assert!(ids[0].len() <= ID_BYTES_MAX);
+        assert_eq!(file_id_of(&ids[0]), file_id(&long));
+    }
+
+    #[test]
+    fn branch_names_are_valid_and_distinct() {
+        assert_eq!(branch_name("feature/12-login"), "feature/12-login");
+        assert_ne!(branch_name("fix#1"), branch_name("fix+1"));
+        assert!(branch_name("größe@2").starts_with("gr--e-2-"));
+        assert_eq!(branch_name(&"x".repeat(200)).len(), BRANCH_NAME_BYTES_MAX);
+    }
+
+    #[test]
+    fn the_state_survives_as_a_memory() {
+        let state = IndexState {
+            commit: Some("abc".into()),
+            indexed_millis: 7,
+            complete: true,
+            ..IndexState::default()
+        };
+        assert_eq!(IndexState::from_memory(&state.to_memory()), state);
+    }
+}
