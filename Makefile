@@ -188,6 +188,11 @@ bench-history: bootstrap ## watch beside etcd's, forks, reads of branches and ta
 	@$(CARGO) build $(SELECT) --bins --examples --profile $(PROFILE)
 	@$(TARGET_DIR)/$(PROFILE_DIR)/history --binary $(TARGET_DIR)/$(PROFILE_DIR)/engram $(ARGS)
 
+.PHONY: bench-sync
+bench-sync: bootstrap ## device sync beside PostgreSQL with pgvector (ARGS="transfer --sizes 1000")
+	@$(CARGO) build $(SELECT) --bins --examples --profile $(PROFILE)
+	@scripts/bench-sync.sh $(TARGET_DIR)/$(PROFILE_DIR) $(ARGS)
+
 bench-import: bootstrap ## a graph without embeddings from JSONL into one node: target/benchmarks/import.md (ARGS="--memories N --edges N")
 	@$(CARGO) build $(SELECT) --bins --examples --profile $(PROFILE)
 	@scripts/bench_import.py $(TARGET_DIR)/$(PROFILE_DIR) $(ARGS)

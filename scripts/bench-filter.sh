@@ -3,8 +3,7 @@
 #
 #   scripts/bench-filter.sh BINARIES [OPTION...]
 #
-# ENGRAM_DATA: directory that holds wordnet/. POSTGRES_BIN: directory with initdb and pg_ctl of a
-# PostgreSQL that has pgvector 0.8 or later; without it, micromamba installs one from conda-forge.
+# ENGRAM_DATA: directory that holds wordnet/. POSTGRES_BIN: see postgres-bin.sh.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 : "${ENGRAM_DATA:?set it to the directory that holds wordnet/}"
@@ -14,14 +13,7 @@ venv=$cache/bench-filter-venv
 [ -d "$venv" ] || python3 -m venv "$venv"
 "$venv/bin/pip" install --quiet --disable-pip-version-check -r benches/filter/requirements.txt
 
-postgres=${POSTGRES_BIN:-$cache/bench-filter-postgres/bin}
-if [ ! -x "$postgres/initdb" ]; then
-  if [ -n "${POSTGRES_BIN:-}" ] || ! command -v micromamba >/dev/null; then
-    echo "PostgreSQL with pgvector is missing: set POSTGRES_BIN, or install micromamba" >&2
-    exit 1
-  fi
-  micromamba create --yes --quiet --prefix "$(dirname "$postgres")" -c conda-forge postgresql pgvector
-fi
+postgres=$(scripts/postgres-bin.sh)
 
 binaries=$1
 shift

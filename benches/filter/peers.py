@@ -1,51 +1,32 @@
 """pgvector through its server, and Qdrant Edge in this process. Both index every property."""
 
-import os
-import subprocess
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from socket import create_server
 
 import psycopg
 import qdrant_edge as qdrant
 from measure import Search, timed
 from pgvector.psycopg import register_vector
+from postgres import server
 from psycopg import sql
 from workload import LIMIT, Condition, Query, Workload
 
 
 @contextmanager
 def pgvector(binaries: Path, scratch: Path, workload: Workload) -> Iterator[Search]:
-    # PostgreSQL refuses to run as root; in a user namespace it has another id.
-    as_user = ["unshare", "--user", "--map-user=1000"] if os.geteuid() == 0 else []
+    with (
+        server(binaries, scratch) as address,
+        psycopg.connect(address, autocommit=True) as connection,
+    ):
+        fill_table(connection, workload)
 
-    def run(program: str, *words: str) -> None:
-        command = [*as_user, str(binaries / program), "-D", str(scratch / "postgres"), *words]
-        subprocess.run(command, check=True, stdout=subprocess.DEVNULL)
+        def search(query: Query) -> list[int]:
+            tests = " and ".join(f"{it.column} {it.operator} {it.value}" for it in query.conditions)
+            text = f"select id from words where {tests or 'true'} order by v <=> %b limit {LIMIT}"
+            return [row[0] for row in connection.execute(text, [query.vector], prepare=False)]
 
-    with create_server(("127.0.0.1", 0)) as free:
-        port = free.getsockname()[1]
-    settings = f"-h 127.0.0.1 -p {port} -k '' -c shared_buffers=2GB -c maintenance_work_mem=2GB"
-    run("initdb", "--username=bench", "--auth=trust")
-    run("pg_ctl", "start", "-o", settings, "-l", str(scratch / "postgres.log"))
-    try:
-        address = f"postgresql://bench@127.0.0.1:{port}/postgres"
-        with psycopg.connect(address, autocommit=True) as connection:
-            fill_table(connection, workload)
-
-            def search(query: Query) -> list[int]:
-                tests = " and ".join(
-                    f"{it.column} {it.operator} {it.value}" for it in query.conditions
-                )
-                text = (
-                    f"select id from words where {tests or 'true'} order by v <=> %b limit {LIMIT}"
-                )
-                return [row[0] for row in connection.execute(text, [query.vector], prepare=False)]
-
-            yield timed(search)
-    finally:
-        run("pg_ctl", "stop", "-m", "immediate")
+        yield timed(search)
 
 
 def fill_table(connection: psycopg.Connection[tuple[int, ...]], workload: Workload) -> None:

@@ -9,5 +9,8 @@ pub mod latency;
 pub mod processor;
 #[cfg(feature = "cluster")]
 pub mod program;
+pub mod report;
 pub mod rmat;
+#[cfg(feature = "cluster")]
+pub mod spaces;
 pub mod worker;

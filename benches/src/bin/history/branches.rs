@@ -3,11 +3,11 @@
 use anyhow::{Context as _, ensure};
 use engram_benches::processor::written_bytes_of;
 use engram_benches::program::Nodes;
+use engram_benches::report::{Figure, median};
+use engram_benches::spaces::{self, BATCH, LIMIT, timed};
 use engram_client::{Client, SpaceClient, types as v1};
 use engram_node::seams::Seams;
 
-use crate::report::{Figure, median};
-use crate::spaces::{self, BATCH, LIMIT, timed};
 use crate::{Args, Part};
 
 /// The larger branch has this many times the changes.

@@ -3,8 +3,6 @@
 
 mod branches;
 mod reads;
-mod report;
-mod spaces;
 mod watch;
 mod writes;
 
@@ -13,9 +11,8 @@ use std::path::PathBuf;
 use anyhow::ensure;
 use clap::{Parser, ValueEnum, value_parser};
 use engram_benches::program::{self, Nodes};
+use engram_benches::report::{self, Figure};
 use engram_node::seams::Seams;
-
-use self::report::Figure;
 
 /// Measures history and prints each figure beside its target.
 #[derive(Debug, Parser)]
@@ -105,8 +102,7 @@ async fn measure(args: &Args, seams: &Seams) -> anyhow::Result<()> {
         }
         eprintln!("{part:?} took {:.0?}", seams.clock.monotonic() - began);
     }
-    let json = serde_json::to_string_pretty(&serde_json::json!({ "figures": figures }))?;
-    println!("{}\n\n{json}", report::table(&figures));
+    report::print(&figures)?;
     ensure!(failed.is_empty(), "these parts failed: {failed:?}");
     Ok(())
 }

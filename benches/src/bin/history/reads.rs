@@ -7,6 +7,8 @@ use std::path::Path;
 
 use anyhow::{Context as _, ensure};
 use engram_benches::program::Nodes;
+use engram_benches::report::{Figure, median};
+use engram_benches::spaces::{self, LIMIT, timed};
 use engram_client::{SpaceClient, types as v1};
 use engram_node::cli::bulk::npy::NpyReader;
 use engram_node::seams::Seams;
@@ -14,8 +16,6 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 use crate::Args;
-use crate::report::{Figure, median};
-use crate::spaces::{self, LIMIT, timed};
 
 const SPACE: &str = "wordnet";
 const NEAREST: usize = 10;

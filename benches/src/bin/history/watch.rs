@@ -8,14 +8,15 @@ use anyhow::{Context as _, ensure};
 use engram_benches::etcd;
 use engram_benches::latency::{Latencies, Percentiles};
 use engram_benches::program::Nodes;
+use engram_benches::report::Figure;
+use engram_benches::spaces;
 use engram_client::types as v1;
 use engram_node::seams::{Clock, Seams};
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt as _, TryStreamExt as _};
 use tokio::sync::oneshot;
 
-use crate::report::Figure;
-use crate::{Args, spaces};
+use crate::Args;
 
 const SPACE: &str = "watched";
 const VALUE_BYTES: usize = 100;

@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use engram_benches::program::Nodes;
+use engram_benches::report::{Figure, median};
+use engram_benches::spaces::{self, BATCH, stored};
 use engram_client::{SpaceClient, types as v1};
 use engram_node::seams::{Clock, Seams};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 
 use crate::Args;
-use crate::report::{Figure, median};
-use crate::spaces::{self, BATCH, stored};
 
 const CLIENTS: usize = 64;
 const CONTENT_BYTES: usize = 256;

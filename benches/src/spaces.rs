@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use anyhow::ensure;
-use engram_benches::program::Nodes;
 use engram_client::{BatchReport, Client, SpaceClient, types as v1};
 use engram_node::harness::wait::until;
 use engram_node::seams::Seams;
+
+use crate::program::Nodes;
 
 /// Longest wait for anything.
 pub const LIMIT: Duration = Duration::from_secs(600);

@@ -58,7 +58,14 @@ impl Figure {
     }
 }
 
-pub fn table(figures: &[Figure]) -> String {
+/// Prints a table for people and a JSON object for documents.
+pub fn print(figures: &[Figure]) -> serde_json::Result<()> {
+    let json = serde_json::to_string_pretty(&serde_json::json!({ "figures": figures }))?;
+    println!("{}\n\n{json}", table(figures));
+    Ok(())
+}
+
+fn table(figures: &[Figure]) -> String {
     let head = format!(
         "| {:<52} | {:>8} | Target | Result | From |\n| --- | ---: | --- | --- | --- |",
         "Figure", "Value"

@@ -1,0 +1,90 @@
+//! Device sync between local-mode directories and real nodes, beside PostgreSQL with pgvector. The
+//! method is in docs/benchmarks.md.
+
+mod baseline;
+mod changes;
+mod device;
+mod model;
+mod transfer;
+mod workload;
+
+use std::path::PathBuf;
+
+use anyhow::ensure;
+use clap::{Parser, ValueEnum, value_parser};
+use engram_benches::{program, report};
+use engram_node::seams::Seams;
+
+/// Measures device sync and prints each figure beside its target.
+#[derive(Debug, Parser)]
+struct Args {
+    /// What to measure [default: all]
+    parts: Vec<Part>,
+    /// The server
+    #[arg(long, default_value = "target/release/engram")]
+    binary: PathBuf,
+    /// A Python that has psycopg; scripts/bench-sync.sh installs one
+    #[arg(long, default_value = "python3")]
+    python: PathBuf,
+    /// Directory with initdb and pg_ctl of a PostgreSQL that has pgvector
+    #[arg(long, env = "POSTGRES_BIN")]
+    postgres: Option<PathBuf>,
+    /// Memories to push and pull
+    #[arg(long, value_delimiter = ',', default_value = "1000,10000", value_parser = value_parser!(u64).range(1..))]
+    sizes: Vec<u64>,
+    /// Rounds of pushes and pulls
+    #[arg(long, default_value_t = 3, value_parser = value_parser!(u32).range(1..))]
+    rounds: u32,
+    /// How many of these rounds include the baseline with an HNSW index, which is slow
+    #[arg(long, default_value_t = 1)]
+    index_rounds: u32,
+    /// Memories of the small space
+    #[arg(long, default_value_t = 1_000, value_parser = value_parser!(u64).range(changes::CHANGES..))]
+    small: u64,
+    /// Memories of the large space
+    #[arg(long, default_value_t = 100_000, value_parser = value_parser!(u64).range(changes::CHANGES..))]
+    large: u64,
+    /// Syncs of ten changes in each space
+    #[arg(long, default_value_t = 21, value_parser = value_parser!(u64).range(1..))]
+    change_rounds: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum Part {
+    Transfer,
+    Changes,
+    Model,
+}
+
+fn main() -> anyhow::Result<()> {
+    let args = Args::parse();
+    program::run(async |seams| measure(&args, seams).await)
+}
+
+/// A part that fails does not cost the figures of the others.
+async fn measure(args: &Args, seams: &Seams) -> anyhow::Result<()> {
+    let (mut figures, mut failed) = (Vec::new(), Vec::new());
+    let parts = match args.parts.is_empty() {
+        true => Part::value_variants(),
+        false => &args.parts,
+    };
+    for part in parts {
+        let began = seams.clock.monotonic();
+        let measured = match part {
+            Part::Transfer => Box::pin(transfer::measure(args, seams)).await,
+            Part::Changes => Box::pin(changes::measure(args, seams)).await,
+            Part::Model => Box::pin(model::measure(args, seams)).await,
+        };
+        match measured {
+            Ok(measured) => figures.extend(measured),
+            Err(error) => {
+                eprintln!("{part:?}: {error:#}");
+                failed.push(part);
+            }
+        }
+        eprintln!("{part:?} took {:.0?}", seams.clock.monotonic() - began);
+    }
+    report::print(&figures)?;
+    ensure!(failed.is_empty(), "these parts failed: {failed:?}");
+    Ok(())
+}
