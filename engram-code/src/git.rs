@@ -8,8 +8,13 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
 /// Git sets these for its hooks. They would override the directory that the caller named.
-const LOCATION_VARIABLES: [&str; 5] =
-    ["GIT_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE", "GIT_COMMON_DIR", "GIT_PREFIX"];
+const LOCATION_VARIABLES: [&str; 5] = [
+    "GIT_DIR",
+    "GIT_WORK_TREE",
+    "GIT_INDEX_FILE",
+    "GIT_COMMON_DIR",
+    "GIT_PREFIX",
+];
 
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -34,16 +39,25 @@ impl Repository {
     /// # Errors
     /// When there is a repository, but git is missing or refuses it.
     pub fn open(directory: &Path) -> Result<Option<Self>, GitError> {
-        let directory = directory.canonicalize().unwrap_or_else(|_| directory.to_owned());
-        let is_top = |parent: &Path| parent.join(".git").is_file() || parent.join(".git/HEAD").exists();
+        let directory = directory
+            .canonicalize()
+            .unwrap_or_else(|_| directory.to_owned());
+        let is_top =
+            |parent: &Path| parent.join(".git").is_file() || parent.join(".git/HEAD").exists();
         let Some(top) = directory.ancestors().find(|parent| is_top(parent)) else {
             return Ok(None);
         };
         let is_below = top != directory;
-        let mut repository = Self { directory, git_dir: PathBuf::new() };
+        let mut repository = Self {
+            directory,
+            git_dir: PathBuf::new(),
+        };
         let path = repository.output(&["rev-parse", "--absolute-git-dir"])?;
         repository.git_dir = OsStr::from_bytes(path.strip_suffix(b"\n").unwrap_or(&path)).into();
-        let is_ignored = is_below && repository.line(&["check-ignore", "--quiet", "."])?.is_some();
+        let is_ignored = is_below
+            && repository
+                .line(&["check-ignore", "--quiet", "."])?
+                .is_some();
         Ok((!is_ignored).then_some(repository))
     }
 
@@ -66,7 +80,13 @@ impl Repository {
     /// When git fails.
     pub fn commit(&self, revision: &str) -> Result<Option<String>, GitError> {
         let commit = format!("{revision}^{{commit}}");
-        self.line(&["rev-parse", "--quiet", "--verify", "--end-of-options", &commit])
+        self.line(&[
+            "rev-parse",
+            "--quiet",
+            "--verify",
+            "--end-of-options",
+            &commit,
+        ])
     }
 
     /// Whether a file below the directory differs from `HEAD`, or is neither tracked nor ignored.
@@ -74,7 +94,13 @@ impl Repository {
     /// # Errors
     /// When git fails.
     pub fn is_dirty(&self) -> Result<bool, GitError> {
-        let status = ["status", "--porcelain", "--untracked-files=normal", "--", "."];
+        let status = [
+            "status",
+            "--porcelain",
+            "--untracked-files=normal",
+            "--",
+            ".",
+        ];
         Ok(!self.output(&status)?.is_empty())
     }
 
@@ -118,7 +144,9 @@ impl Repository {
     fn line(&self, args: &[&str]) -> Result<Option<String>, GitError> {
         let output = self.run(args)?;
         match output.status.code() {
-            Some(0) => Ok(Some(String::from_utf8_lossy(output.stdout.trim_ascii_end()).into_owned())),
+            Some(0) => Ok(Some(
+                String::from_utf8_lossy(output.stdout.trim_ascii_end()).into_owned(),
+            )),
             Some(1) => Ok(None),
             _ => Err(failed(args, &output)),
         }
@@ -127,11 +155,19 @@ impl Repository {
     fn run(&self, args: &[&str]) -> Result<Output, GitError> {
         let mut command = Command::new("git");
         // No lock that could fail the user's own commands, and no monitor program.
-        command.args(["--no-pager", "--no-optional-locks", "-c", "core.fsmonitor=false"]);
+        command.args([
+            "--no-pager",
+            "--no-optional-locks",
+            "-c",
+            "core.fsmonitor=false",
+        ]);
         for name in LOCATION_VARIABLES {
             command.env_remove(name);
         }
-        command.args(args).current_dir(&self.directory).stdin(Stdio::null());
+        command
+            .args(args)
+            .current_dir(&self.directory)
+            .stdin(Stdio::null());
         command.output().map_err(GitError::Start)
     }
 }
@@ -140,6 +176,9 @@ fn failed(args: &[&str], output: &Output) -> GitError {
     let stderr = String::from_utf8_lossy(&output.stderr);
     GitError::Failed {
         command: args.first().copied().unwrap_or_default().to_owned(),
-        message: stderr.lines().next().map_or_else(|| output.status.to_string(), str::to_owned),
+        message: stderr
+            .lines()
+            .next()
+            .map_or_else(|| output.status.to_string(), str::to_owned),
     }
 }

@@ -5,5 +5,6 @@
 
 pub mod git;
 pub mod languages;
+pub mod query;
 pub mod resolve;
 pub mod schema;

@@ -78,8 +78,23 @@ pub mod property {
 
     /// Any other property is authored.
     pub const DERIVED: [&str; 17] = [
-        NAME, QUALIFIED, KIND, PATH, LANGUAGE, START_LINE, END_LINE, SIGNATURE, SIGNATURE_HASH,
-        BODY_HASH, FILE_HASH, UNRESOLVED, EXTERNAL, CLIPPED, PARTIAL, TITLE, TAGS,
+        NAME,
+        QUALIFIED,
+        KIND,
+        PATH,
+        LANGUAGE,
+        START_LINE,
+        END_LINE,
+        SIGNATURE,
+        SIGNATURE_HASH,
+        BODY_HASH,
+        FILE_HASH,
+        UNRESOLVED,
+        EXTERNAL,
+        CLIPPED,
+        PARTIAL,
+        TITLE,
+        TAGS,
     ];
 }
 
@@ -150,7 +165,8 @@ pub fn hash_text(text: &str) -> String {
 /// characters become `-`, and a hash is appended.
 pub fn branch_name(git_branch: &str) -> String {
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || "_-./".contains(c);
-    if (1..=BRANCH_NAME_BYTES_MAX).contains(&git_branch.len()) && git_branch.chars().all(is_allowed) {
+    if (1..=BRANCH_NAME_BYTES_MAX).contains(&git_branch.len()) && git_branch.chars().all(is_allowed)
+    {
         return git_branch.to_owned();
     }
     let readable = git_branch.replace(|c| !is_allowed(c), "-");
@@ -178,7 +194,11 @@ pub fn edge_how(edge: &Edge) -> Option<&str> {
 
 /// The line of a derived reference in its file, given the `start_line` of its source.
 pub fn edge_line(edge: &Edge, source_start_line: u32) -> Option<u32> {
-    let offset = edge.properties.get(edge_property::LINE_OFFSET)?.to_json().as_i64()?;
+    let offset = edge
+        .properties
+        .get(edge_property::LINE_OFFSET)?
+        .to_json()
+        .as_i64()?;
     u32::try_from(offset.checked_add(source_start_line.into())?).ok()
 }
 
@@ -255,7 +275,10 @@ mod tests {
 
     #[test]
     fn ids_are_readable_bounded_and_distinct() {
-        assert_eq!(symbol_id("src/auth.ts", "Auth.login"), "src/auth.ts:Auth.login");
+        assert_eq!(
+            symbol_id("src/auth.ts", "Auth.login"),
+            "src/auth.ts:Auth.login"
+        );
         assert_ne!(file_id("a.py:b.py"), symbol_id("a.py", "b.py"));
         assert_ne!(file_id("a:b.py"), file_id("a_b.py"));
         let long = "é".repeat(600);

@@ -1,0 +1,220 @@
+//! The direct callers and callees of a symbol.
+
+use engram_client::types::Edge;
+use engram_client::types::neighbors_request::Direction;
+use schemars::JsonSchema;
+use serde::Serialize;
+
+use super::error::within;
+use super::limits::{CALLS_MAX, CANDIDATES_MAX, OVERRIDES_MAX};
+use super::reach::{DISPATCH_CONFIDENCE, constructed_type, rounded};
+use super::{CodeGraph, Error, Index, Item, Unresolved};
+use crate::languages::SymbolKind;
+use crate::schema::{self, relation};
+
+/// The answer of [`CodeGraph::callers`].
+#[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
+#[non_exhaustive]
+pub struct Callers {
+    pub index: Index,
+    pub symbol: Item,
+    /// The most confident first.
+    pub callers: Vec<Call>,
+    /// There are more callers than the limit.
+    pub truncated: bool,
+    /// Places that call something of this name, but are not resolved. They may be callers too.
+    pub unresolved: Vec<Unresolved>,
+    pub unresolved_truncated: bool,
+}
+
+/// The answer of [`CodeGraph::callees`].
+#[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
+#[non_exhaustive]
+pub struct Callees {
+    pub index: Index,
+    pub symbol: Item,
+    /// The most confident first.
+    pub callees: Vec<Call>,
+    /// There are more callees than the limit.
+    pub truncated: bool,
+    /// Names that it calls and that may be in the project, but are not resolved.
+    pub unresolved: Vec<String>,
+    /// Builtins and names from outside the project that it calls.
+    pub external: Vec<String>,
+}
+
+/// The other end of a call.
+#[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
+#[non_exhaustive]
+pub struct Call {
+    #[serde(flatten)]
+    pub item: Item,
+    /// The line of the call in the caller's file. Of several calls, the first.
+    pub line: Option<u32>,
+    /// How the call was resolved, such as "import", or "authored" if a person added it.
+    pub how: String,
+    /// From 0 to 1.
+    pub confidence: f64,
+    /// The call names this instead: a method that the symbol overrides, or the type it constructs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub via: Option<String>,
+}
+
+impl Call {
+    fn new(item: Item, edge: &Edge, caller_line: u32) -> Self {
+        Self {
+            item,
+            line: schema::edge_line(edge, caller_line),
+            how: how(edge).to_owned(),
+            confidence: rounded(edge.weight),
+            via: None,
+        }
+    }
+}
+
+pub(super) fn how(edge: &Edge) -> &str {
+    schema::edge_how(edge).unwrap_or("authored")
+}
+
+fn rank(calls: &mut [Call]) {
+    calls.sort_by(|a, b| {
+        let by_place =
+            || (&a.item.path, a.line, &a.item.id).cmp(&(&b.item.path, b.line, &b.item.id));
+        b.confidence.total_cmp(&a.confidence).then_with(by_place)
+    });
+}
+
+impl CodeGraph {
+    /// What calls a symbol. `symbol` is an id, a qualified name, a name or `PATH:LINE`.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn callers(&self, symbol: &str, limit: usize) -> Result<Callers, Error> {
+        within("the limit", limit, 1, CALLS_MAX)?;
+        let (index, symbol) = self.lookup(symbol).await?;
+        let possible = self.possible_callers(std::slice::from_ref(&symbol), limit);
+        let ((callers, truncated), (unresolved, unresolved_truncated)) =
+            futures::try_join!(self.calls_to(&symbol, limit), possible)?;
+        Ok(Callers {
+            index,
+            symbol,
+            callers,
+            truncated,
+            unresolved,
+            unresolved_truncated,
+        })
+    }
+
+    /// What a symbol calls. `symbol` is as for [`Self::callers`].
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn callees(&self, symbol: &str, limit: usize) -> Result<Callees, Error> {
+        within("the limit", limit, 1, CALLS_MAX)?;
+        let (index, symbol) = self.lookup(symbol).await?;
+        let (callees, truncated) = self.calls_from(&symbol, limit).await?;
+        let (unresolved, external) = (
+            symbol.details.unresolved.clone(),
+            symbol.details.external.clone(),
+        );
+        Ok(Callees {
+            index,
+            symbol,
+            callees,
+            truncated,
+            unresolved,
+            external,
+        })
+    }
+
+    pub(super) async fn calls_from(
+        &self,
+        caller: &Item,
+        limit: usize,
+    ) -> Result<(Vec<Call>, bool), Error> {
+        let found = self
+            .edges(&caller.id, Direction::Out, &[relation::CALLS], limit)
+            .await?;
+        let mut items = self
+            .items(found.edges.iter().map(|it| it.to.clone()).collect())
+            .await?;
+        let call = |edge: &Edge| Some(Call::new(items.remove(&edge.to)?, edge, caller.start_line));
+        let mut calls = Vec::from_iter(found.edges.iter().filter_map(call));
+        calls.sort_by(|a, b| {
+            b.confidence
+                .total_cmp(&a.confidence)
+                .then(a.line.cmp(&b.line))
+        });
+        Ok((calls, found.truncated))
+    }
+
+    pub(super) async fn calls_to(
+        &self,
+        callee: &Item,
+        limit: usize,
+    ) -> Result<(Vec<Call>, bool), Error> {
+        let (mut edges, mut is_cut) = (Vec::new(), false);
+        for (target, factor) in self.call_targets(callee).await? {
+            let found = self
+                .edges(&target, Direction::In, &[relation::CALLS], limit)
+                .await?;
+            is_cut |= found.truncated;
+            edges.extend(found.edges.into_iter().map(|edge| Edge {
+                weight: edge.weight * factor,
+                ..edge
+            }));
+        }
+        // A caller is listed once, by its most confident call.
+        edges.sort_by(|a, b| b.weight.total_cmp(&a.weight));
+        let mut items = self
+            .items(edges.iter().map(|it| it.from.clone()).collect())
+            .await?;
+        let mut calls = Vec::from_iter(edges.iter().filter_map(|edge| {
+            let caller = items.remove(&edge.from)?;
+            let (line, via) = (
+                caller.start_line,
+                (edge.to != callee.id).then(|| edge.to.clone()),
+            );
+            // An override that calls its base does not call itself by that.
+            (via.is_none() || caller.id != callee.id).then(|| Call {
+                via,
+                ..Call::new(caller, edge, line)
+            })
+        }));
+        rank(&mut calls);
+        is_cut |= calls.len() > limit;
+        calls.truncate(limit);
+        Ok((calls, is_cut))
+    }
+
+    /// What a call can name in order to run `callee`, each with the confidence that it does.
+    async fn call_targets(&self, callee: &Item) -> Result<Vec<(String, f64)>, Error> {
+        let mut targets = vec![(callee.id.clone(), 1.0)];
+        if let Some(class) = constructed_type(&callee.id) {
+            targets.push((class.to_owned(), 1.0));
+            return Ok(targets);
+        }
+        if callee.kind != SymbolKind::Method.name() {
+            return Ok(targets);
+        }
+        let mut expanded = 0;
+        for _ in 0..OVERRIDES_MAX {
+            let level = expanded..targets.len().min(CANDIDATES_MAX);
+            expanded = level.end;
+            for position in level {
+                let bases = self.edges(
+                    &targets[position].0,
+                    Direction::Out,
+                    &[relation::IMPLEMENTS],
+                    CANDIDATES_MAX,
+                );
+                for base in bases.await?.edges {
+                    if targets.iter().all(|(id, _)| *id != base.to) {
+                        targets.push((base.to, DISPATCH_CONFIDENCE));
+                    }
+                }
+            }
+        }
+        Ok(targets)
+    }
+}

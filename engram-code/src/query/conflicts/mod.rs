@@ -1,0 +1,255 @@
+//! Where the changes of two branches collide, in three tiers of growing cost.
+//!
+//! Each side is compared with the common base by Engram's diff, so the cost follows the changes.
+
+mod base;
+mod changes;
+mod tiers;
+
+use std::path::PathBuf;
+
+use schemars::JsonSchema;
+use serde::Serialize;
+
+use self::changes::Changes;
+use super::error::within;
+use super::limits::CONFLICTS_MAX;
+use super::{ChangeKind, CodeGraph, Error, Family, Index, Item, Step};
+use crate::schema::relation;
+
+/// The relations by which code uses a symbol.
+const USES: [&str; 3] = [relation::CALLS, relation::IMPLEMENTS, relation::IMPORTS];
+
+/// How [`CodeGraph::conflicts`] compares.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct ConflictOptions {
+    /// Most conflicts of each tier.
+    pub limit: usize,
+    /// The revision to compare both sides with, such as `repo:v1`.
+    pub base: Option<String>,
+    /// A directory of the git repository. With it, the default base is the index of git's merge
+    /// base. Otherwise it is the point at which the Engram branches forked.
+    pub repository: Option<PathBuf>,
+}
+
+impl Default for ConflictOptions {
+    fn default() -> Self {
+        Self {
+            limit: 100,
+            base: None,
+            repository: None,
+        }
+    }
+}
+
+/// What is compared.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+#[non_exhaustive]
+pub struct Sides {
+    pub a: Index,
+    pub b: Index,
+    pub base: Index,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum ConflictKind {
+    /// Both sides changed the symbol, differently.
+    SameSymbol,
+    /// One side removed the symbol or changed its signature, and new or edited code of the other uses it.
+    BrokenUse,
+    /// The symbol is, or depends on, a change of each side.
+    OverlappingImpact,
+}
+
+/// The conflicts of one kind.
+#[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
+#[non_exhaustive]
+pub struct Tier {
+    /// 1, 2 or 3.
+    pub tier: u8,
+    pub kind: ConflictKind,
+    pub conflicts: Vec<Conflict>,
+    /// A limit was reached, so there may be more.
+    pub truncated: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
+#[non_exhaustive]
+pub struct Conflict {
+    /// Where the changes meet.
+    pub symbol: Item,
+    pub a: Side,
+    pub b: Side,
+    /// The product of the confidences of both sides' paths.
+    pub confidence: f64,
+}
+
+/// What one branch contributes to a conflict.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+#[non_exhaustive]
+pub struct Side {
+    /// The id of what it changed.
+    pub id: String,
+    pub change: ChangeKind,
+    /// The references between that and the symbol. Empty if they are the same.
+    pub steps: Vec<Step>,
+}
+
+/// One of the two branches.
+#[derive(Debug)]
+struct Branch {
+    graph: CodeGraph,
+    changes: Changes,
+}
+
+/// A comparison in progress. Call [`Self::next_tier`] until it returns `None`.
+#[derive(Debug)]
+pub struct Conflicts {
+    sides: Sides,
+    a: Branch,
+    b: Branch,
+    limit: usize,
+    tiers_done: u8,
+    /// The ids of the changes of `a` and `b` that an earlier tier has paired.
+    reported: std::collections::HashSet<(String, String)>,
+}
+
+impl Conflicts {
+    pub fn sides(&self) -> &Sides {
+        &self.sides
+    }
+
+    /// Computes the next of the three tiers.
+    ///
+    /// # Errors
+    /// If a read fails. The call can be repeated.
+    pub async fn next_tier(&mut self) -> Result<Option<Tier>, Error> {
+        let (kind, (mut conflicts, is_cut)) = match self.tiers_done {
+            0 => (
+                ConflictKind::SameSymbol,
+                (tiers::same_symbols(&self.a, &self.b), false),
+            ),
+            1 => (
+                ConflictKind::BrokenUse,
+                Box::pin(tiers::broken_uses(&self.a, &self.b)).await?,
+            ),
+            2 => (
+                ConflictKind::OverlappingImpact,
+                Box::pin(tiers::overlaps(&self.a, &self.b)).await?,
+            ),
+            _ => return Ok(None),
+        };
+        self.tiers_done += 1;
+        conflicts.sort_by(|x, y| {
+            let place = |it: &Conflict| it.a.steps.len() + it.b.steps.len();
+            let by_ids = || (&x.symbol.id, &x.a.id, &x.b.id).cmp(&(&y.symbol.id, &y.a.id, &y.b.id));
+            y.confidence
+                .total_cmp(&x.confidence)
+                .then(place(x).cmp(&place(y)))
+                .then_with(by_ids)
+        });
+        conflicts.retain(|it| self.reported.insert((it.a.id.clone(), it.b.id.clone())));
+        let truncated = is_cut || conflicts.len() > self.limit;
+        conflicts.truncate(self.limit);
+        Ok(Some(Tier {
+            tier: self.tiers_done,
+            kind,
+            conflicts,
+            truncated,
+        }))
+    }
+}
+
+impl CodeGraph {
+    /// Reads what two branches changed. Their names are as for [`Self::branch`].
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn conflicts(
+        &self,
+        a: &str,
+        b: &str,
+        options: &ConflictOptions,
+    ) -> Result<Conflicts, Error> {
+        within("the limit", options.limit, 1, CONFLICTS_MAX)?;
+        let family = self.family().await?;
+        let spaces = [family.space_of(a)?, family.space_of(b)?];
+        let sides = Box::pin(self.sides(&family, &spaces, options)).await?;
+        let read = async |index: &Index| {
+            let changes = Changes::read(&self.client, &sides.base.space, &index.space).await?;
+            Ok::<_, Error>(Branch {
+                graph: Self::new(&self.client, &index.space),
+                changes,
+            })
+        };
+        let (a, b) = futures::try_join!(Box::pin(read(&sides.a)), Box::pin(read(&sides.b)))?;
+        Ok(Conflicts {
+            sides,
+            a,
+            b,
+            limit: options.limit,
+            tiers_done: 0,
+            reported: Default::default(),
+        })
+    }
+
+    async fn sides(
+        &self,
+        family: &Family,
+        spaces: &[String; 2],
+        options: &ConflictOptions,
+    ) -> Result<Sides, Error> {
+        let Some(fork) = family.fork_point(&spaces[0], &spaces[1]) else {
+            return Err(Error::Invalid(format!(
+                "both names stand for {}; name two branches",
+                spaces[0]
+            )));
+        };
+        let [a, b] = spaces.each_ref().map(|space| self.at_same_point(space));
+        let base = Self::new(&self.client, options.base.as_ref().unwrap_or(&fork));
+        let (a, b, base) = futures::try_join!(a.index(), b.index(), base.index())?;
+        let mut sides = Sides {
+            a,
+            b,
+            base,
+            warning: None,
+        };
+        let repository = options
+            .repository
+            .clone()
+            .filter(|_| options.base.is_none());
+        let commit = base::merge_base(repository, &sides.a, &sides.b).await;
+        let Some(commit) =
+            commit.filter(|it| sides.base.dirty || sides.base.commit.as_ref() != Some(it))
+        else {
+            return Ok(sides);
+        };
+        // The versions of a branch go on with those of its parent, but only up to the fork.
+        for space in [&family.root, &spaces[0], &spaces[1]] {
+            if let Some(revision) = Self::new(&self.client, space)
+                .revision_of_commit(&commit)
+                .await?
+            {
+                match Self::new(&self.client, &revision).index().await {
+                    Ok(base) if base.commit.as_ref() == Some(&commit) => {
+                        return Ok(Sides { base, ..sides });
+                    }
+                    Err(Error::Client(error)) if error.code != "CURSOR_EXPIRED" => {
+                        return Err(Error::Client(error));
+                    }
+                    _ => {}
+                }
+            }
+        }
+        sides.warning = Some(format!(
+            "no index of the merge base {commit} is kept, so the base is the state at which the Engram \
+             branches forked; what differs between the two can appear as a change of a branch"
+        ));
+        Ok(sides)
+    }
+}

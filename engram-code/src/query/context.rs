@@ -1,0 +1,190 @@
+//! The code that answers a question, as one text within a token budget.
+
+use std::collections::HashSet;
+
+use schemars::JsonSchema;
+use serde::Serialize;
+
+use super::error::within;
+use super::limits::{HITS_MAX, TOKENS_MAX};
+use super::reads::together;
+use super::{Call, CodeGraph, Error, Hit, Index, Item};
+
+/// A budget has room for about one passage in this many tokens.
+const TOKENS_PER_HIT: usize = 100;
+const HITS_MIN: usize = 10;
+/// The best passages whose callers and callees are named, and how many of each.
+const EXPANDED_PASSAGES: usize = 3;
+const NEIGHBOURS: usize = 5;
+/// The callers and callees get up to one in this many tokens.
+const NEIGHBOUR_SHARE: usize = 4;
+/// The tokenizer's time is not linear in the length of a word, so lines are cut here.
+const LINE_BYTES: usize = 2_000;
+const CUT: &str = "…\n";
+
+/// The answer of [`CodeGraph::context`].
+#[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
+#[non_exhaustive]
+pub struct Context {
+    pub index: Index,
+    /// The passages, the best first, each under a line `[PATH:LINES] NAME` to cite.
+    pub text: String,
+    /// Tokens of the text in o200k_base.
+    pub tokens: usize,
+    pub passages: Vec<Passage>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+#[non_exhaustive]
+pub struct Passage {
+    pub id: String,
+    /// Such as `src/auth.ts:10-24`.
+    pub location: String,
+    /// The text has only a part of it.
+    pub truncated: bool,
+}
+
+fn count(text: &str) -> usize {
+    tiktoken_rs::o200k_base_singleton().count_ordinary(text)
+}
+
+fn clipped(line: &str) -> &str {
+    &line[..line.floor_char_boundary(LINE_BYTES)]
+}
+
+/// The lines of a passage. Each ends in a newline.
+fn lines_of(hit: &Hit) -> Vec<String> {
+    let item = &hit.item;
+    let heading = format!("[{}] {}", item.location(), item.details.qualified);
+    let lines = [heading.trim_end()]
+        .into_iter()
+        .chain(hit.content.trim_end().lines());
+    let mut lines = Vec::from_iter(lines.map(|line| format!("{}\n", clipped(line))));
+    lines.extend(item.details.is_clipped.then(|| CUT.to_owned()));
+    lines
+}
+
+fn neighbour_line(role: &str, call: &Call) -> String {
+    let Item { signature, id, .. } = &call.item;
+    let what = if signature.is_empty() { id } else { signature };
+    format!("{role} [{}] {}\n", call.item.location(), clipped(what))
+}
+
+/// Passages that are added while they fit.
+struct Packer {
+    left: usize,
+    packed: Vec<(Passage, String)>,
+}
+
+impl Packer {
+    /// Only the best passage is cut to fit.
+    fn add(&mut self, hit: &Hit) -> bool {
+        let lines = lines_of(hit);
+        let size = |lines: &[String]| count(&lines.concat()) + 1;
+        let mut kept = lines.len();
+        if size(&lines) > self.left {
+            if !self.packed.is_empty() {
+                return false;
+            }
+            let lengths = Vec::from_iter(1..lines.len());
+            kept =
+                lengths.partition_point(|length| size(&lines[..*length]) + count(CUT) <= self.left);
+            if kept == 0 {
+                return false;
+            }
+        }
+        let text = lines[..kept].concat() + if kept < lines.len() { CUT } else { "" };
+        self.left = self.left.saturating_sub(count(&text) + 1);
+        let has_long_line = hit.content.lines().any(|line| line.len() > LINE_BYTES);
+        let passage = Passage {
+            id: hit.item.id.clone(),
+            location: hit.item.location(),
+            truncated: kept < lines.len() || has_long_line || hit.item.details.is_clipped,
+        };
+        self.packed.push((passage, text));
+        true
+    }
+
+    /// Appends lines to a passage while they fit into `share`.
+    fn extend(&mut self, position: usize, lines: &[String], share: &mut usize) {
+        for line in lines {
+            let size = count(line);
+            if size <= self.left.min(*share) {
+                (self.left, *share) = (self.left - size, *share - size);
+                self.packed[position].1.push_str(line);
+            }
+        }
+    }
+
+    /// Tokens do not add up exactly across a joint, so the whole text is counted again.
+    fn finish(mut self, tokens: usize) -> (String, Vec<Passage>) {
+        loop {
+            let texts = Vec::from_iter(self.packed.iter().map(|(_, text)| text.as_str()));
+            let text = texts.join("\n").trim_end().to_owned();
+            if count(&text) <= tokens {
+                return (
+                    text,
+                    self.packed
+                        .into_iter()
+                        .map(|(passage, _)| passage)
+                        .collect(),
+                );
+            }
+            self.packed.pop();
+        }
+    }
+}
+
+impl CodeGraph {
+    /// The hits of [`Self::find`] as one text of at most `tokens` tokens. The best ones are followed
+    /// by the signatures of their callers and callees, as far as those fit.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn context(&self, question: &str, tokens: usize) -> Result<Context, Error> {
+        within("the number of tokens", tokens, 1, TOKENS_MAX)?;
+        let found = Box::pin(self.find(
+            question,
+            (tokens / TOKENS_PER_HIT).clamp(HITS_MIN, HITS_MAX),
+        ))
+        .await?;
+        let mut reads = Vec::new();
+        for hit in found.hits.iter().take(EXPANDED_PASSAGES) {
+            reads.push(Box::pin(self.neighbour_lines(&hit.item)));
+        }
+        let neighbours = together(reads).await?;
+
+        let mut packer = Packer {
+            left: tokens,
+            packed: Vec::new(),
+        };
+        let (mut share, mut seen) = (tokens / NEIGHBOUR_SHARE, HashSet::new());
+        for (rank, hit) in found.hits.iter().enumerate() {
+            if seen.insert(&hit.content) && packer.add(hit) {
+                let lines = neighbours.get(rank).map_or(&[][..], Vec::as_slice);
+                packer.extend(packer.packed.len() - 1, lines, &mut share);
+            }
+        }
+        let (text, passages) = packer.finish(tokens);
+        Ok(Context {
+            index: found.index,
+            tokens: count(&text),
+            text,
+            passages,
+            warning: found.warning,
+        })
+    }
+
+    async fn neighbour_lines(&self, item: &Item) -> Result<Vec<String>, Error> {
+        let ((callers, _), (callees, _)) = futures::try_join!(
+            self.calls_to(item, NEIGHBOURS),
+            self.calls_from(item, NEIGHBOURS)
+        )?;
+        let callers = callers.iter().map(|call| neighbour_line("called by", call));
+        Ok(callers
+            .chain(callees.iter().map(|call| neighbour_line("calls", call)))
+            .collect())
+    }
+}

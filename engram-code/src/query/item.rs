@@ -1,0 +1,202 @@
+//! What the answers share.
+
+use engram_client::types::Memory;
+use schemars::JsonSchema;
+use serde::Serialize;
+use serde_json::Value;
+
+use super::error::Error;
+use crate::schema::{IndexState, label, property};
+
+/// What an answer is from.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+#[non_exhaustive]
+pub struct Index {
+    pub space: String,
+    /// Null without git.
+    pub commit: Option<String>,
+    pub git_branch: Option<String>,
+    /// The indexed tree had uncommitted changes.
+    pub dirty: bool,
+    /// When the tree was read, in milliseconds since the Unix epoch.
+    pub indexed_millis: u64,
+    /// False while the indexer writes, or after it was interrupted. The answer may then be wrong.
+    pub complete: bool,
+}
+
+impl Index {
+    pub(super) fn new(space: &str, state: Option<IndexState>) -> Result<Self, Error> {
+        let space = space.to_owned();
+        let Some(state) = state else {
+            return Err(Error::NotIndexed { space });
+        };
+        Ok(Self {
+            space,
+            commit: state.commit,
+            git_branch: state.git_branch,
+            dirty: state.dirty,
+            indexed_millis: state.indexed_millis,
+            complete: state.complete,
+        })
+    }
+}
+
+/// A file, a document or a symbol.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
+#[non_exhaustive]
+pub struct Item {
+    pub id: String,
+    /// Such as "function" or "file". It is "memory" for what a person linked to the code.
+    pub kind: String,
+    pub path: String,
+    pub start_line: u32,
+    pub end_line: u32,
+    /// Symbols only.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub signature: String,
+    #[serde(skip)]
+    pub(super) details: Box<Details>,
+}
+
+/// The properties that no answer shows as they are.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Details {
+    /// It exists in the tree.
+    pub is_live: bool,
+    pub name: String,
+    /// Empty for a file.
+    pub qualified: String,
+    pub signature_hash: String,
+    pub body_hash: String,
+    pub file_hash: String,
+    pub unresolved: Vec<String>,
+    pub external: Vec<String>,
+    pub is_clipped: bool,
+}
+
+impl Item {
+    pub(super) fn new(memory: &Memory) -> Self {
+        let id = memory.id.clone();
+        if !memory
+            .labels
+            .iter()
+            .any(|it| label::LIVE.contains(&it.as_str()))
+        {
+            let kind = "memory".to_owned();
+            return Self {
+                id,
+                kind,
+                ..Self::default()
+            };
+        }
+        let properties = memory.json_properties();
+        let get = |key: &str| properties.get(key).unwrap_or(&Value::Null);
+        let text = |key| get(key).as_str().unwrap_or_default().to_owned();
+        let line = |key| get(key).as_u64().and_then(|it| u32::try_from(it).ok());
+        let texts = |key| {
+            let values = get(key).as_array().into_iter().flatten();
+            values.filter_map(Value::as_str).map(String::from).collect()
+        };
+        Self {
+            id,
+            kind: text(property::KIND),
+            path: text(property::PATH),
+            start_line: line(property::START_LINE).unwrap_or(1),
+            end_line: line(property::END_LINE).unwrap_or(1),
+            signature: text(property::SIGNATURE),
+            details: Box::new(Details {
+                is_live: true,
+                name: text(property::NAME),
+                qualified: text(property::QUALIFIED),
+                signature_hash: text(property::SIGNATURE_HASH),
+                body_hash: text(property::BODY_HASH),
+                file_hash: text(property::FILE_HASH),
+                unresolved: texts(property::UNRESOLVED),
+                external: texts(property::EXTERNAL),
+                is_clipped: get(property::CLIPPED) == true,
+            }),
+        }
+    }
+
+    /// `None` unless the memory is a file or symbol that exists in the tree.
+    pub(super) fn live(memory: &Memory) -> Option<Self> {
+        Some(Self::new(memory)).filter(|item| item.details.is_live)
+    }
+
+    pub(super) fn is_symbol(&self) -> bool {
+        !self.details.qualified.is_empty()
+    }
+
+    /// Where to cite it: `src/auth.ts:10-24`.
+    pub fn location(&self) -> String {
+        match (self.path.as_str(), self.start_line, self.end_line) {
+            ("", ..) => self.id.clone(),
+            (path, start, end) if start == end => format!("{path}:{start}"),
+            (path, start, end) => format!("{path}:{start}-{end}"),
+        }
+    }
+
+    /// How a definition became `new`; `None` if at most its place changed.
+    pub(super) fn change_to(&self, new: &Self) -> Option<ChangeKind> {
+        if self.details.signature_hash != new.details.signature_hash {
+            return Some(ChangeKind::Signature);
+        }
+        (self.details.body_hash != new.details.body_hash).then_some(ChangeKind::Body)
+    }
+}
+
+/// A place with calls whose targets are not known.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+#[non_exhaustive]
+pub struct Unresolved {
+    #[serde(flatten)]
+    pub item: Item,
+    /// The names in question that it calls.
+    pub names: Vec<String>,
+}
+
+/// How a definition changed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum ChangeKind {
+    Added,
+    /// Its text changed, but not its signature.
+    Body,
+    Signature,
+    Removed,
+}
+
+impl ChangeKind {
+    /// For people: `signature changed`.
+    pub fn describe(self) -> &'static str {
+        match self {
+            Self::Added => "added",
+            Self::Body => "changed",
+            Self::Signature => "signature changed",
+            Self::Removed => "removed",
+        }
+    }
+}
+
+/// A changed file or symbol, in its new state unless it was removed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
+#[non_exhaustive]
+pub struct Change {
+    #[serde(flatten)]
+    pub item: Item,
+    pub change: ChangeKind,
+}
+
+impl Change {
+    /// `None` if at most the place of the definition changed.
+    pub(super) fn between(old: Option<Item>, new: Option<Item>) -> Option<Self> {
+        let (change, item) = match (old, new) {
+            (None, None) => return None,
+            (None, Some(new)) => (ChangeKind::Added, new),
+            (Some(old), None) => (ChangeKind::Removed, old),
+            (Some(old), Some(new)) => (old.change_to(&new)?, new),
+        };
+        Some(Self { item, change })
+    }
+}

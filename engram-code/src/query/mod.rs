@@ -1,0 +1,134 @@
+//! Questions about an indexed source tree. The guide is docs/code-queries.md.
+//!
+//! ```no_run
+//! # async fn example(client: engram_client::Client) -> Result<(), engram_code::query::Error> {
+//! use engram_code::query::{CodeGraph, ImpactOptions};
+//!
+//! let graph = CodeGraph::new(&client, "repo");
+//! for dependent in graph.impact("AuthService.login", &ImpactOptions::default()).await?.dependents {
+//!     println!("{} {}", dependent.item.id, dependent.confidence);
+//! }
+//! # Ok(()) }
+//! ```
+//!
+//! Answers serialise to the JSON of the command line and of the MCP tools. An answer takes several
+//! reads, which are one snapshot only if the space names a point, as `repo:v1` does.
+
+mod calls;
+mod components;
+mod conflicts;
+mod context;
+mod cycles;
+mod error;
+mod find;
+mod impact;
+mod item;
+pub mod limits;
+mod lookup;
+mod reach;
+mod reads;
+mod worktree;
+
+use engram_client::{Client, SpaceClient};
+
+pub use calls::{Call, Callees, Callers};
+pub use conflicts::{Conflict, ConflictKind, ConflictOptions, Conflicts, Side, Sides, Tier};
+pub use context::{Context, Passage};
+pub use cycles::{Cycle, CycleOptions, CycleStep, Cycles};
+pub use error::Error;
+pub use find::{Found, Hit};
+pub use impact::{Dependent, Impact, ImpactOptions, WorktreeDiff};
+pub use item::{Change, ChangeKind, Index, Item, Unresolved};
+pub use reach::Step;
+
+use crate::schema::{self, IndexState};
+
+/// The code graph in one space, branch or past state. Cheap to clone.
+#[derive(Clone, Debug)]
+pub struct CodeGraph {
+    client: Client,
+    space: SpaceClient,
+}
+
+impl CodeGraph {
+    /// `space` is `repo`, `repo@branch`, or either with `:POINT`. Sends nothing.
+    pub fn new(client: &Client, space: &str) -> Self {
+        Self {
+            client: client.clone(),
+            space: client.space(space),
+        }
+    }
+
+    /// The commit and time that the graph is from.
+    ///
+    /// # Errors
+    /// [`Error::NotIndexed`], or a failed read.
+    pub async fn index(&self) -> Result<Index, Error> {
+        let state = IndexState::read(&self.space).await?;
+        Index::new(self.space.name(), state)
+    }
+
+    /// The graph of another branch of the same space, at the same point if this one names one.
+    /// `name` is the default branch, a git branch, an Engram branch, or `SPACE@BRANCH`.
+    ///
+    /// # Errors
+    /// [`Error::UnknownBranch`], or a failed read.
+    pub async fn branch(&self, name: &str) -> Result<Self, Error> {
+        let space = self.family().await?.space_of(name)?;
+        Ok(self.at_same_point(&space))
+    }
+
+    fn at_same_point(&self, space: &str) -> Self {
+        match self.space.name().split_once(':') {
+            Some((_, point)) => Self::new(&self.client, &format!("{space}:{point}")),
+            None => Self::new(&self.client, space),
+        }
+    }
+
+    async fn family(&self) -> Result<Family, Error> {
+        let root = self.space.name().split(['@', ':']).next();
+        let root = Self::new(&self.client, root.unwrap_or_default());
+        let history = async { Ok(root.space.describe_history().await?) };
+        let (index, history) = futures::try_join!(root.index(), history)?;
+        Ok(Family {
+            root: index.space,
+            default_branch: index.git_branch,
+            branches: history.branches,
+        })
+    }
+}
+
+/// A space and its branches.
+struct Family {
+    root: String,
+    default_branch: Option<String>,
+    branches: Vec<engram_client::types::Branch>,
+}
+
+impl Family {
+    fn branch(&self, space: &str) -> Option<&engram_client::types::Branch> {
+        self.branches.iter().find(|branch| branch.name == space)
+    }
+
+    fn space_of(&self, name: &str) -> Result<String, Error> {
+        let of_git = schema::space_of_branch(&self.root, self.default_branch.as_deref(), name);
+        let exists = |space: &&str| *space == self.root || self.branch(space).is_some();
+        if let Some(space) = [&*of_git, name].into_iter().find(exists) {
+            return Ok(space.to_owned());
+        }
+        let others = self
+            .branches
+            .iter()
+            .filter_map(|it| Some(it.name.split_once('@')?.1));
+        let known = [self.default_branch.as_deref().unwrap_or(&self.root)]
+            .into_iter()
+            .chain(others);
+        Err(Error::UnknownBranch {
+            name: name.to_owned(),
+            known: known
+                .take(limits::CANDIDATES_MAX)
+                .map(String::from)
+                .collect(),
+        })
+    }
+}
