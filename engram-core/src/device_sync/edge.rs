@@ -58,29 +58,29 @@ pub struct OpId {
 pub struct Seen {
     /// The hub's tick of the state that it had pulled.
     pub pulled: Tick,
-    /// The last of its own unacknowledged operations in each stream.
-    pub own: BTreeMap<Stream, Tick>,
+    /// The first and the last of its own unacknowledged operations in each stream.
+    pub own: BTreeMap<Stream, (Tick, Tick)>,
 }
 
 impl Seen {
     /// Takes in an earlier operation of the device on the same association.
     pub(crate) fn include(&mut self, op: &EdgeOp) {
+        self.pulled = (op.removal.iter()).fold(self.pulled, |pulled, seen| pulled.max(seen.pulled));
         let earlier = op.removal.iter().flat_map(|seen| &seen.own);
-        for (stream, tick) in earlier.chain([(&op.id.stream, &op.id.tick)]) {
-            let own = self.own.entry(*stream).or_default();
-            *own = (*own).max(*tick);
+        for (stream, (first, last)) in earlier.chain([(&op.id.stream, &(op.id.tick, op.id.tick))]) {
+            let own = self.own.entry(*stream).or_insert((*first, *last));
+            *own = (own.0.min(*first), own.1.max(*last));
         }
         while self.own.len() > STREAMS_MAX {
             let oldest = self.own.values().min().copied();
-            self.own.retain(|_, tick| Some(*tick) != oldest);
+            self.own.retain(|_, ticks| Some(*ticks) != oldest);
         }
     }
 
     fn covers(&self, origin: &Origin) -> bool {
         let is_own = |id: OpId| {
-            self.own
-                .get(&id.stream)
-                .is_some_and(|tick| id.tick <= *tick)
+            let ticks = self.own.get(&id.stream);
+            ticks.is_some_and(|(first, last)| (*first..=*last).contains(&id.tick))
         };
         origin.tick <= self.pulled
             || origin.op.is_some_and(is_own)
@@ -147,7 +147,11 @@ impl EdgeOp {
     /// # Errors
     /// When no device could have made it.
     pub fn check(&self) -> Result<(), InvalidChange> {
-        let own = self.removal.iter().flat_map(|seen| seen.own.values());
+        let own = self
+            .removal
+            .iter()
+            .flat_map(|seen| seen.own.values())
+            .map(|(_, last)| last);
         let fits = own.clone().count() <= STREAMS_MAX;
         let fits = fits && own.chain([&self.id.tick]).all(|tick| *tick <= TICK_MAX);
         require(fits, "an operation's ticks are out of range")?;
@@ -162,7 +166,7 @@ impl EdgeOp {
     /// About the size of its encoding.
     #[must_use]
     pub fn bytes(&self) -> usize {
-        let removal = self.removal.as_ref().map_or(0, |seen| seen.own.len() * 32);
+        let removal = self.removal.as_ref().map_or(0, |seen| seen.own.len() * 40);
         let addition = |it: &Addition| ids_bytes(&it.from, &it.to) + values_bytes(&it.properties);
         ITEM_BYTES + removal + self.addition.as_ref().map_or(0, addition)
     }

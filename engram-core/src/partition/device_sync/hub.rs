@@ -116,7 +116,7 @@ impl Syncing<'_, '_> {
             return Ok(());
         }
         // What the removal took the place of must not arrive after it.
-        for (stream, tick) in op.removal.iter().flat_map(|seen| &seen.own) {
+        for (stream, (_, tick)) in op.removal.iter().flat_map(|seen| &seen.own) {
             self.advance(*stream, *tick)?;
         }
         let mut record = match self.get(keys::edge(self.partition, &op.key))? {

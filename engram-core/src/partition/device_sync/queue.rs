@@ -5,17 +5,17 @@ use super::records::{
     memory_image, missing, stored, subjects_after, tick_of,
 };
 use super::syncing::Syncing;
-use super::tracking::{EdgeChange, unsent};
+use super::tracking::unsent;
 use crate::device_sync::{
     Addition, Conflict, DeviceStatus, EdgeOp, Image, OpId, Pending, Place, PushedMemory, Seen,
     Stream, Tick,
 };
-use crate::history::Subject;
+use crate::history::{EdgeImage, Subject};
 use crate::keys::device_sync as keys;
 use crate::limits::SYNC_PAGE_ITEMS_MAX;
 use crate::partition::{Partition, read};
 use crate::storage::{Family, StorageError};
-use crate::types::{ClientId, EdgeKey, MemoryHash};
+use crate::types::{MemoryHash, MemoryId};
 
 impl Syncing<'_, '_> {
     /// Gives a changed memory its next version, and moves it to the end of the queue.
@@ -67,7 +67,10 @@ impl Syncing<'_, '_> {
         let (key, mut removal) = (record.shared.key.clone(), None);
         if is_reset {
             let seen = removal.insert(Seen::default());
-            seen.pulled = record.shared.tick;
+            // The device shows nothing of an edge outside its filter.
+            if !record.shared.is_outside {
+                seen.pulled = record.shared.tick;
+            }
             for op in self.pending_ops(record)? {
                 seen.include(&op);
                 self.dequeue_op(record, op.id.tick)?;
@@ -133,7 +136,7 @@ impl Syncing<'_, '_> {
             self.settings.backfill = place;
             match subject {
                 Subject::Memory(hash) => self.backfill_memory(hash)?,
-                Subject::Edge(key) => self.backfill_edge(&key)?,
+                Subject::Edge(key) => self.track_held_edge(&key, None)?,
             }
         }
         let is_done = subjects.next().is_none();
@@ -157,15 +160,22 @@ impl Syncing<'_, '_> {
         Ok(())
     }
 
-    fn backfill_edge(&mut self, key: &EdgeKey) -> Result<(), StorageError> {
-        let held = self.edge(key)?;
-        let change = EdgeChange {
-            before: held.clone(),
-            after: held,
-            has_lost_evidence: false,
-            writer: ClientId::default(),
+    /// Queues what the device had of an edge before it registered.
+    pub fn queue_held_edge(
+        &mut self,
+        record: &mut EdgeRecord,
+        held: Option<&EdgeImage>,
+        from: Option<MemoryId>,
+    ) -> Result<(), StorageError> {
+        let (Role::Device { lineage, .. }, (_, Some(mut addition))) = (
+            self.settings.role,
+            Addition::between((None, held), false, from),
+        ) else {
+            return Ok(());
         };
-        self.track_edge(key, change)
+        addition.is_initial = true;
+        let stream = Stream::of(lineage, self.partition, self.own_client());
+        self.queue_edge(record, stream, (false, Some(addition)))
     }
 }
 

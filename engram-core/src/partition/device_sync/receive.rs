@@ -56,7 +56,9 @@ impl Syncing<'_, '_> {
             return Ok(());
         };
         match &mut record.unsynced {
-            Some(unsynced) if unsynced.is_in_conflict => return Ok(()),
+            Some(unsynced) if unsynced.is_in_conflict || !vector.covers(&unsynced.awaited) => {
+                return Ok(());
+            }
             Some(_) if record.version.vector == *vector => {
                 record.unsynced = None;
                 self.dequeue(&mut record)?;
@@ -80,25 +82,34 @@ impl Syncing<'_, '_> {
         received: &mut Received,
     ) -> Result<(), StorageError> {
         let hash = state.hash;
-        let is_wanted = state.image.is_some() && !state.is_outside;
-        let record = match self.get::<VersionRecord>(keys::memory(self.partition, hash))? {
-            Some(record) => record,
-            None if is_wanted => {
-                let first = Version {
-                    purged_millis: state.version.purged_millis,
-                    ..Version::default()
-                };
-                VersionRecord::new(state.slot, first)
-            }
-            None => return Ok(()),
-        };
+        // Also of a memory that the device never had it keeps the version, or a late page could bring an older one.
+        let record = self.get::<VersionRecord>(keys::memory(self.partition, hash))?;
+        let mut record = record.unwrap_or_else(|| {
+            let first = Version {
+                purged_millis: state.version.purged_millis,
+                ..Version::default()
+            };
+            VersionRecord::new(state.slot, first)
+        });
         let known = (record.unsynced.as_ref()).map_or(&record.version.vector, |it| &it.base);
-        let returns = record.is_outside && is_wanted && state.version.vector.covers(known);
-        if known.covers(&state.version.vector) && !returns {
+        let crosses = record.is_outside != state.is_outside && state.version.vector.covers(known);
+        if known.covers(&state.version.vector) && !(crosses && record.unsynced.is_none()) {
             return Ok(());
         }
-        if record.unsynced.is_some() && state.is_outside && state.image.is_none() {
-            // Its next push brings the hub's version whole.
+        if (record.unsynced.iter()).any(|it| !state.version.vector.covers(&it.awaited)) {
+            return Ok(());
+        }
+        if let Some(unsynced) = &mut record.unsynced
+            && state.is_outside
+            && state.image.is_none()
+            && !matches!(
+                judge(&record.version, &unsynced.base, &state.version),
+                Verdict::Unchanged | Verdict::Stale
+            )
+        {
+            // The next push brings the hub's version whole.
+            unsynced.awaited = state.version.vector.clone();
+            self.close_conflict(hash, &mut record)?;
             return self.requeue(hash, record);
         }
         let ours = self.image(hash)?;
@@ -335,11 +346,9 @@ impl Syncing<'_, '_> {
         acknowledged: Tick,
     ) -> Result<bool, StorageError> {
         let key = keys::edge(self.partition, &shared.key);
-        let mut record = match self.get::<EdgeRecord>(key.clone())? {
-            Some(record) => record,
-            None if shared.is_outside || shared.image().is_none() => return Ok(false),
-            None => EdgeRecord::new(shared.clone()),
-        };
+        self.track_held_edge(&shared.key, Some(shared.slot))?;
+        let record = self.get::<EdgeRecord>(key.clone())?;
+        let mut record = record.unwrap_or_else(|| EdgeRecord::new(shared.clone()));
         let mut ops = self.pending_ops(&record)?;
         for op in ops.extract_if(.., |op| op.id.tick <= acknowledged) {
             self.dequeue_op(&mut record, op.id.tick)?;
@@ -351,7 +360,7 @@ impl Syncing<'_, '_> {
                 record.shared.change(Some(seen), None, (shared.tick, None));
             }
         }
-        if record.shared.is_outside && ops.is_empty() {
+        if record.shared.is_outside {
             record.shared.clear();
         }
         let mut view = record.shared.clone();
@@ -382,6 +391,6 @@ fn based_on(version: &Version, theirs: Theirs, has_new_body: bool) -> Unsynced {
         image: image.map(Image::of).map(Box::new),
         is_unknown,
         has_new_body,
-        is_in_conflict: false,
+        ..Unsynced::default()
     }
 }

@@ -67,6 +67,8 @@ pub struct Unsynced {
     /// Some version since `base` has another body.
     pub has_new_body: bool,
     pub is_in_conflict: bool,
+    /// The hub has this version, outside the filter. Whatever arrives late about an earlier one is ignored.
+    pub awaited: VersionVector,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

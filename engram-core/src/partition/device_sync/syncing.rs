@@ -16,7 +16,7 @@ use crate::partition::record::MemoryRecord;
 use crate::partition::step::{Step, replace};
 use crate::partition::{digest, read};
 use crate::storage::{Family, StorageError};
-use crate::types::{EdgeKey, Hlc, Memory, MemoryHash, PartitionId};
+use crate::types::{ClientId, EdgeKey, Hlc, Memory, MemoryHash, PartitionId};
 
 /// A record that the command has looked at.
 struct Held {
@@ -56,6 +56,12 @@ impl<'s, 'a> Syncing<'s, 'a> {
         // Tick 1 dates what the hub held before.
         self.settings.tick = (self.settings.tick.max(1) + 1).max(self.stamp.0);
         self.settings.tick
+    }
+
+    /// The writer of operations that no client has asked for. A copy of the directory makes its own at
+    /// other times, so they must not share a stream.
+    pub fn own_client(&self) -> ClientId {
+        ClientId(u128::from(self.stamp.0).to_le_bytes())
     }
 
     fn held(&mut self, key: Vec<u8>) -> Result<&mut Held, StorageError> {
@@ -224,7 +230,10 @@ impl<'s, 'a> Syncing<'s, 'a> {
             text: image.text,
         };
         self.step.set_memory(hash, Some(record));
-        Ok(())
+        match before {
+            None => self.track_dangling_edges(hash),
+            Some(_) => Ok(()),
+        }
     }
 
     /// The edge as the command has left it so far.

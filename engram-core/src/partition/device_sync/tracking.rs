@@ -9,7 +9,7 @@ use crate::keys::device_sync as keys;
 use crate::partition::history::edge_image;
 use crate::partition::read;
 use crate::partition::step::Step;
-use crate::storage::StorageError;
+use crate::storage::{Family, StorageError};
 use crate::types::{ClientId, EdgeKey, HashSlot, MemoryHash, MemoryId};
 
 /// An edge before and after a change.
@@ -40,12 +40,18 @@ impl Step<'_> {
         if sync.settings.role == Role::None {
             return Ok(());
         }
-        for hash in memories {
-            sync.track_memory(hash)?;
+        for hash in &memories {
+            sync.track_memory(*hash)?;
         }
         for key in edges {
             let change = sync.edge_change(&key, writers.get(&key).copied().unwrap_or(writer))?;
             sync.track_edge(&key, change)?;
+        }
+        for hash in memories {
+            let touched = sync.step.memories.get(&hash);
+            if touched.is_some_and(|it| !it.existed() && it.now().is_some()) {
+                sync.track_dangling_edges(hash)?;
+            }
         }
         sync.finish();
         Ok(())
@@ -151,18 +157,13 @@ impl Syncing<'_, '_> {
                 let held = change.before.as_ref().filter(|_| is_hub);
                 EdgeRecord::new(SharedEdge::initial((key.clone(), slot), from.clone(), held))
             }
-            // Without the source's id there is no way to its partition, as in an export.
+            // There is no way to its partition until the source is a memory.
             (None, None) => return Ok(()),
         };
-        if let (Role::Device { lineage, .. }, true) = (self.settings.role, is_new) {
-            let held = change.before.as_ref().filter(|_| change.after.is_some());
-            if let (_, Some(mut addition)) = Addition::between((None, held), false, from.clone()) {
-                addition.is_initial = true;
-                let stream = Stream::of(lineage, self.partition, ClientId::default());
-                self.queue_edge(&mut record, stream, (false, Some(addition)))?;
-            } else {
-                change.before = None;
-            }
+        if is_new && !is_hub {
+            // The hub need not hear of what is gone before it was pushed.
+            change.before.take_if(|_| change.after.is_none());
+            self.queue_held_edge(&mut record, change.before.as_ref(), from.clone())?;
         }
         let images = (change.before.as_ref(), change.after.as_ref());
         let (is_reset, addition) = Addition::between(images, change.has_lost_evidence, from);
@@ -185,6 +186,48 @@ impl Syncing<'_, '_> {
         self.publish_edge(&record, before)
     }
 
+    /// Starts to track an edge that the partition had before it got its role. That needs the hash slot
+    /// of the source, which is known if the source is a memory.
+    pub fn track_held_edge(
+        &mut self,
+        key: &EdgeKey,
+        slot: Option<HashSlot>,
+    ) -> Result<(), StorageError> {
+        if self
+            .get::<EdgeRecord>(keys::edge(self.partition, key))?
+            .is_some()
+        {
+            return Ok(());
+        }
+        let Some(held) = self.edge(key)? else {
+            return Ok(());
+        };
+        let from = self.source_id(key.from)?;
+        let Some(slot) = from.as_ref().map(MemoryId::hash_slot).or(slot) else {
+            return Ok(());
+        };
+        if self.settings.role != Role::Hub {
+            let mut record = EdgeRecord::new(SharedEdge::new(key.clone(), slot));
+            return self.queue_held_edge(&mut record, Some(&held), from);
+        }
+        let mut shared = SharedEdge::initial((key.clone(), slot), from, Some(&held));
+        shared.tick = self.tick();
+        self.publish_edge(&EdgeRecord::new(shared), 0)
+    }
+
+    /// For a new memory, whose out-edges may be older than it and than the partition's role.
+    pub fn track_dangling_edges(&mut self, hash: MemoryHash) -> Result<(), StorageError> {
+        if self.step.state.edges == 0 {
+            return Ok(());
+        }
+        let range = crate::keys::out_edges(self.partition, hash);
+        for entry in read::range(self.step.reader, Family::Edges, &range) {
+            let key = crate::keys::parse_edge(&entry?.0).ok_or_else(|| read::bad_key("an edge"))?;
+            self.track_held_edge(&key, None)?;
+        }
+        Ok(())
+    }
+
     /// Removes the out-edges of a memory that another side has purged. That side has not seen them all.
     pub fn remove_out_edges(&mut self, hash: MemoryHash) -> Result<(), StorageError> {
         for key in self.step.out_edges(hash)? {
@@ -192,14 +235,7 @@ impl Syncing<'_, '_> {
                 before: self.edge(&key)?,
                 after: None,
                 has_lost_evidence: true,
-                writer: ClientId(
-                    self.stamp
-                        .0
-                        .to_be_bytes()
-                        .repeat(2)
-                        .try_into()
-                        .unwrap_or_default(),
-                ),
+                writer: self.own_client(),
             };
             self.step.clear_edge(&key)?;
             self.track_edge(&key, change)?;

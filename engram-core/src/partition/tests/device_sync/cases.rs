@@ -163,3 +163,20 @@ fn a_record_with_a_bottomless_value_is_refused() {
     let deepest = (0..16).fold(Value::Null, |inner, _| Value::List(vec![inner]));
     assert_eq!(keys::decode(&keys::encode(&deepest)), Ok(deepest));
 }
+
+#[test]
+fn edges_from_before_the_registration_sync_when_their_source_becomes_a_memory() {
+    let clock = Clock::new(1_000.into());
+    let (hub, mut device) = (Side::new(&clock), Side::new(&clock));
+    hub.write(vec![associate("m", "n", 0.5)]);
+    device.write(vec![associate("m", "o", 0.25)]);
+    let hub = hub.into_hub();
+    device.register();
+    device.sync(&hub);
+    device.write(text("m", "late"));
+    device.sync(&hub);
+    for to in ["n", "o"] {
+        assert!(hub.edge("m", to).is_some());
+        assert_eq!(device.edge("m", to), hub.edge("m", to));
+    }
+}

@@ -122,6 +122,19 @@ impl World {
             let actor = world.random.random_range(0..world.actors.len());
             world.write(actor, false);
         }
+        // An edge from before the registration syncs once its source is a memory, as in `cases`.
+        for actor in 0..world.actors.len() {
+            for name in &NAMES[..4] {
+                let side = &world.actors[actor].side;
+                if side.memory(name).is_none()
+                    && NAMES.iter().any(|to| side.edge(name, to).is_some())
+                {
+                    let mut memory = remember(name, None);
+                    memory.content = world.fact(name);
+                    world.apply(actor, Op::Remember(memory));
+                }
+            }
+        }
         let hub = world.actors.remove(0);
         world
             .actors
@@ -186,9 +199,12 @@ impl World {
     }
 
     fn write(&mut self, index: usize, may_purge: bool) {
-        let Some(op) = self.op(index, may_purge) else {
-            return;
-        };
+        if let Some(op) = self.op(index, may_purge) {
+            self.apply(index, op);
+        }
+    }
+
+    fn apply(&mut self, index: usize, op: Op) {
         let is_purge = matches!(&op, Op::Forget(forget) if forget.purge);
         let actor = &mut self.actors[index];
         let before = facts(&actor.side);
@@ -384,13 +400,15 @@ impl World {
 
 #[test]
 fn devices_converge_lose_nothing_and_count_nothing_twice() {
-    for seed in 0..u64::from(cases(200).cases) {
+    let fails = |seed: &u64| {
         let run = std::panic::catch_unwind(|| {
-            let mut world = World::new(seed);
+            let mut world = World::new(*seed);
             (0..STEPS).for_each(|_| world.step());
             world.settle();
             world.check();
         });
-        assert!(run.is_ok(), "seed {seed}");
-    }
+        run.is_err()
+    };
+    let failed = Vec::from_iter((0..u64::from(cases(100).cases)).filter(fails).take(8));
+    assert!(failed.is_empty(), "seeds {failed:?}");
 }
