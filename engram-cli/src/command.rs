@@ -7,8 +7,8 @@ use crate::context::{ClientArgs, WithClient};
 use crate::failure::{Exit, Failure};
 use crate::output::Output;
 use crate::{
-    add, backup, cluster, edge, export, history, import, list, memory, recall, replace_edges,
-    search, space, spread, sync, update, walk,
+    add, backup, cluster, edge, export, history, import, list, memory, reaches, recall,
+    replace_edges, search, space, spread, sync, update, walk,
 };
 
 macro_rules! commands {
@@ -107,6 +107,8 @@ commands! {
     Neighbors(edge::NeighborsArgs) => edge::neighbors(args, client),
     /// Find the shortest or the strongest path between two memories
     Path(walk::PathArgs) => walk::path(args, client),
+    /// Say whether any path of associations leads from one memory to another
+    Reaches(reaches::ReachesArgs) => reaches::run(args, client),
     /// Show the connected component of a memory
     Component(walk::ComponentArgs) => walk::component(args, client),
     /// Find the memories nearest to a vector or to another memory

@@ -26,6 +26,7 @@ mod keywords;
 mod list;
 pub mod memory;
 pub mod output;
+mod reaches;
 pub mod recall;
 mod reembed;
 mod replace_edges;

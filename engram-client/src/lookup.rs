@@ -33,6 +33,27 @@ impl SpaceClient {
         Ok(answer)
     }
 
+    /// Whether any path of associations leads from one memory to another.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn reaches(
+        &self,
+        mut request: v1::ReachesRequest,
+    ) -> Result<v1::ReachesResponse, Error> {
+        request.space.clone_from(&self.name);
+        request.token = self.session_for(request.token, request.consistency);
+        let answer = (self.client)
+            .call(
+                Call::read("reaches", Route::Any).large(),
+                |_| request.clone(),
+                |channel, request| async move { lookup(channel).reaches(request).await },
+            )
+            .await?;
+        self.client.absorb(answer.token.as_ref());
+        Ok(answer)
+    }
+
     /// How many memories pass a filter.
     ///
     /// # Errors

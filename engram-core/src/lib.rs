@@ -23,6 +23,7 @@ pub mod limits;
 pub mod load;
 pub mod partition;
 pub mod planted;
+pub mod reach;
 pub mod search;
 pub mod spread;
 pub mod storage;

@@ -109,6 +109,10 @@ pub const BRANCH_DEPTH_MAX: usize = 8;
 pub const REVISION_NAME_BYTES_MAX: usize = 64;
 /// Past states that one replica keeps indexed for reads.
 pub const PAST_STATES_KEPT: usize = 8;
+/// Memories and associations, together, of one reachability index. A larger graph is walked.
+pub const REACH_ITEMS_MAX: usize = 8_000_000;
+/// Memory for the reachability indexes of one node, in bytes, beside the one that was used last.
+pub const REACH_BYTES_MAX: usize = 256 << 20;
 /// Devices that one space has registered, retired ones included.
 pub const DEVICES_MAX: usize = 4_096;
 /// Longest name of a device, in bytes of UTF-8.

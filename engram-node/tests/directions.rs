@@ -185,3 +185,70 @@ async fn paths_reinforcement_and_decay_use_the_stored_association() {
     let refused = space.spread(pushed).await.expect_err("refused");
     assert!(refused.message.contains("exact mode"), "{refused}");
 }
+
+async fn reaches(space: &SpaceClient, from: u32, to: u32) -> v1::ReachesResponse {
+    let request = v1::ReachesRequest {
+        from: format!("m{from}"),
+        to: format!("m{to}"),
+        relations: vec!["up".into()],
+        ..Default::default()
+    };
+    space.reaches(request).await.expect("an answer")
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_reachability_index_agrees_with_the_walk_and_is_never_stale() {
+    let rig = rig(3, 3, &[]).await;
+    drop(space(&rig, "reach", 4, graph()).await);
+    let space = rig.cluster.client_of(0).expect("a client").space("reach");
+    let indexed = async |from, to| {
+        let look = async || Some(reaches(&space, from, to).await).filter(|it| it.indexed);
+        rig.wait("no index was built", look).await
+    };
+    // Each association of this relation leads to a greater number.
+    let mut reached = vec![std::collections::BTreeSet::new(); MEMORIES as usize];
+    for from in (0..EXISTING).rev() {
+        let targets = graph()
+            .into_iter()
+            .filter(|it| it.relation == "up" && it.from == format!("m{from}"));
+        let targets = targets.map(|it| it.to[1..].parse::<usize>().expect("a number"));
+        reached[from as usize] = targets
+            .flat_map(|to| reached[to].clone())
+            .chain([from])
+            .collect();
+    }
+    for (from, to) in (0..MEMORIES)
+        .step_by(6)
+        .flat_map(|from| (0..MEMORIES).map(move |to| (from, to)))
+    {
+        let answer = indexed(from, to).await;
+        assert_eq!(
+            answer.reaches,
+            reached[from as usize].contains(&to),
+            "{from} to {to}"
+        );
+        assert_eq!(answer.missing.is_empty(), to < EXISTING);
+    }
+
+    let back = v1::EdgeRef {
+        from: "m36".into(),
+        to: "m0".into(),
+        relation: "up".into(),
+    };
+    let request = v1::AssociateRequest {
+        edge: Some(back),
+        ..Default::default()
+    };
+    let before = space.cursor().await.expect("a cursor");
+    space.associate(request).await.expect("stored");
+    let walked = reaches(&space, 36, 0).await;
+    assert_eq!((walked.reaches, walked.indexed), (true, false));
+    assert!(indexed(36, 0).await.reaches);
+    assert!(!reaches(&space.as_of(&before), 36, 0).await.reaches);
+    space.forget("m0").await.expect("forgotten");
+    assert_eq!(reaches(&space, 36, 0).await.missing, ["m0"]);
+    for (to, exit) in [("m36", 0), ("m0", 1)] {
+        let output = command(&rig.cluster, &["reaches", "reach", "m36", to]).output();
+        assert_eq!(output.expect("it runs").status.code(), Some(exit));
+    }
+}

@@ -1,11 +1,21 @@
 //! A partition's part of a walk (`crate::walk`): which of its memories are there, and the edges at
 //! them. Read as spreading reads: from the arrays where there are any, both ways.
 
-use super::adjacency::PartitionAdjacency;
+use std::collections::BTreeSet;
+
+use super::adjacency::{EdgeAges, PartitionAdjacency};
 use super::view::ReadError;
+use super::{Partition, read};
+use crate::limits::DIRECTED_DEGREE_MAX;
+use crate::reach::GraphPage;
 use crate::spread::Adjacency as _;
-use crate::types::MemoryHash;
+use crate::storage::Family;
+use crate::types::{Decay, MemoryHash, Relation, Unit};
 use crate::walk::{Ask, Expanded, Heading, WalkEdge};
+use crate::{keys, planted};
+
+/// A page for the reachability index ends with the memory that brings it to so many memories and edges.
+const GRAPH_PAGE_ITEMS: usize = planted::bound(65_536, 7);
 
 impl PartitionAdjacency {
     /// Answers what a walk asks of this partition.
@@ -63,6 +73,46 @@ impl PartitionAdjacency {
             }));
         expanded.cut(edges_max);
         Ok(())
+    }
+}
+
+impl Partition {
+    /// The memories behind one, with their out-edges of these relations that have any weight before decay.
+    /// `None` if one memory has more edges than a page may.
+    ///
+    /// # Errors
+    /// When storage cannot be read.
+    pub fn graph_page(
+        &self,
+        after: Option<MemoryHash>,
+        relations: Option<BTreeSet<Relation>>,
+    ) -> Result<Option<GraphPage>, ReadError> {
+        let ages = EdgeAges {
+            now_millis: 0,
+            decay: Some(Decay::None),
+        };
+        let (adjacency, view) = (self.adjacency(None, relations, ages), self.view());
+        let mut range = keys::partition_records(self.id);
+        if let Some(after) = after {
+            range = range.after(&keys::memory(self.id, after));
+        }
+        let (mut page, mut edges) = (GraphPage::default(), Vec::new());
+        for entry in read::range(&*view.reader, Family::Memories, &range) {
+            if page.memories.len() + page.edges.len() >= GRAPH_PAGE_ITEMS {
+                page.next = page.memories.last().copied();
+                break;
+            }
+            let from = keys::parse_hash(&entry?.0).ok_or_else(|| read::bad_key("a memory"))?;
+            edges.clear();
+            adjacency.out_edges(from, &mut edges)?;
+            if edges.len() > DIRECTED_DEGREE_MAX {
+                return Ok(None);
+            }
+            page.memories.push(from);
+            let followed = edges.iter().filter(|edge| edge.weight > Unit::ZERO);
+            page.edges.extend(followed.map(|edge| (from, edge.to)));
+        }
+        Ok(Some(page))
     }
 }
 

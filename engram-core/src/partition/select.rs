@@ -60,6 +60,12 @@ impl Partition {
         self.published.read().has_expired(now_millis)
     }
 
+    /// Whether reads hide a stored memory at present.
+    #[must_use]
+    pub fn hides_expired(&self) -> bool {
+        self.has_expired(self.now_millis.load(std::sync::atomic::Ordering::Relaxed))
+    }
+
     /// At most `limit` of the stored memories that have expired by this time, the oldest first.
     ///
     /// # Errors

@@ -36,6 +36,7 @@ mod peers;
 mod placement;
 mod probe;
 mod put_edge;
+mod reach;
 mod reads;
 mod recall;
 mod reembed;
@@ -115,6 +116,7 @@ struct Inner {
     loads: Semaphore,
     watches: Arc<Semaphore>,
     feeds: history::Feeds,
+    reach_indexes: reach::Indexes,
     room: Arc<load::Room>,
     staging: Staging,
     /// What bulk transfers to other nodes keep to.
@@ -202,6 +204,7 @@ impl Services {
                 loads: Semaphore::new(load::LOADS_MAX),
                 watches: Arc::new(Semaphore::new(history::WATCHES_MAX)),
                 feeds: history::Feeds::default(),
+                reach_indexes: reach::Indexes::default(),
                 room,
                 staging,
                 pace,

@@ -139,23 +139,7 @@ impl Services {
         let (outcome, positions) = self
             .walk(&reading, &rules, goal, &ids[..1], parameters)
             .await?;
-        match outcome.end {
-            WalkEnd::Complete => {}
-            WalkEnd::TooManyMemories { hops } => {
-                return Err(Failure::WalkTooLarge {
-                    what: "memories",
-                    max: WALK_MEMORIES_MAX,
-                    hops,
-                });
-            }
-            WalkEnd::TooManyEdges { hops } => {
-                return Err(Failure::WalkTooLarge {
-                    what: "associations",
-                    max: WALK_EDGES_MAX,
-                    hops,
-                });
-            }
-        }
+        require_complete(&outcome)?;
         let missing = names(&outcome, &ids);
         let (steps, strength) = match outcome.path {
             Some(path) => (path.steps, path.strength.to_f64()),
@@ -168,6 +152,27 @@ impl Services {
             edges_read: outcome.edges_read as u64,
             token: Some(positions.token()),
         })
+    }
+
+    /// Whether a path of any length leads from the first id to the second, and the ids that have no memory.
+    pub(super) async fn walk_to(
+        &self,
+        reading: &Reading<'_>,
+        ids: &[MemoryId; 2],
+        relations: Vec<String>,
+    ) -> Result<(bool, Vec<String>, Positions), Failure> {
+        let mut rules = self.rules(relations, String::new(), None)?;
+        rules.decay = Some(Decay::None);
+        let goal = Goal::Path {
+            to: start(&ids[1]),
+            by: PathBy::Hops,
+        };
+        let parameters = parameters(WalkDirection::Out, u32::MAX);
+        let (outcome, positions) = self
+            .walk(reading, &rules, goal, &ids[..1], parameters)
+            .await?;
+        require_complete(&outcome)?;
+        Ok((outcome.path.is_some(), names(&outcome, ids), positions))
     }
 
     fn rules(
@@ -284,6 +289,15 @@ impl Services {
 pub(super) fn homes(space: &SpaceRecord) -> Homes {
     let places = space.partitions.iter();
     Homes(places.map(|place| (place.slots, place.id)).collect())
+}
+
+fn require_complete(outcome: &WalkOutcome) -> Result<(), Failure> {
+    let (what, max, hops) = match outcome.end {
+        WalkEnd::Complete => return Ok(()),
+        WalkEnd::TooManyMemories { hops } => ("memories", WALK_MEMORIES_MAX, hops),
+        WalkEnd::TooManyEdges { hops } => ("associations", WALK_EDGES_MAX, hops),
+    };
+    Err(Failure::WalkTooLarge { what, max, hops })
 }
 
 fn internal(error: &WalkError) -> Failure {

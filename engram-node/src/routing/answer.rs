@@ -48,6 +48,7 @@ pub fn execute(partition: &Partition, query: &peer::ReadQuery) -> Result<peer::S
         Query::Text(query) => Answer::Text(super::text::answer(partition, query)?),
         Query::History(query) => Answer::History(super::history::answer(partition, query)?),
         Query::Sync(question) => Answer::Sync(super::sync::answer(partition, question)?),
+        Query::Reach(query) => Answer::Reach(reach(partition, query)?),
         // Asked of the pinned views.
         Query::BackUpOpen(_) | Query::BackUpPage(_) => return Err(invalid()),
     };
@@ -64,6 +65,10 @@ pub fn execute_within(
     if let Some(Query::Text(query)) = &query.query {
         let answer = super::text::answer_within(partition, query, steps)?;
         return Some(served(partition, Answer::Text(answer)));
+    }
+    if let Some(Query::Reach(query)) = &query.query {
+        let answer = (!query.wants_page).then(|| reach(partition, query).ok())??;
+        return Some(served(partition, Answer::Reach(answer)));
     }
     let Some(Query::Recall(query)) = &query.query else {
         return None;
@@ -226,6 +231,18 @@ fn expand(partition: &Partition, query: &peer::ExpandQuery) -> Result<peer::Expa
     let adjacency = partition.adjacency(filter(&query.filter)?, relations, ages);
     let expanded = adjacency.expand(&ask).map_err(refuse)?;
     Ok(expanded_to_peer(&ask, &expanded))
+}
+
+fn reach(partition: &Partition, query: &peer::ReachQuery) -> Result<peer::ReachAnswer, Refusal> {
+    let mut answer = peer::ReachAnswer::default();
+    if query.wants_page {
+        let after = query.after[..].try_into().ok().map(MemoryHash);
+        let relations = Some(relations(&query.relations)?).filter(|it| !it.is_empty());
+        let page = partition.graph_page(after, relations).map_err(refuse)?;
+        answer.page = engram_proto::convert::encode_record(&page);
+    }
+    answer.has_expired = partition.hides_expired();
+    Ok(answer)
 }
 
 pub(super) fn filter(text: &str) -> Result<Option<Filter>, Refusal> {

@@ -240,6 +240,7 @@ fn is_of_state(query: &ReadQuery) -> bool {
             | Query::Count(_)
             | Query::History(_)
             | Query::Sync(_)
+            | Query::Reach(_)
             | Query::Text(_)
             | Query::Compare(_)
             | Query::Expand(_),

@@ -38,6 +38,7 @@ const METHODS: &[(&str, Role)] = &[
     ("/engram.v1.Lookup/Missing", Role::Read),
     ("/engram.v1.Lookup/List", Role::Read),
     ("/engram.v1.Lookup/Count", Role::Read),
+    ("/engram.v1.Lookup/Reaches", Role::Read),
     ("/engram.v1.Text/Add", Role::Write),
     ("/engram.v1.Text/Search", Role::Read),
     ("/engram.v1.Text/Context", Role::Read),

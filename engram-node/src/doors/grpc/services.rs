@@ -334,6 +334,13 @@ impl v1::lookup_server::Lookup for Services {
         serve!(self, request, count)
     }
 
+    async fn reaches(
+        &self,
+        request: Request<v1::ReachesRequest>,
+    ) -> Result<Response<v1::ReachesResponse>, Status> {
+        serve!(self, request, reaches)
+    }
+
     async fn missing(
         &self,
         request: Request<v1::MissingRequest>,
