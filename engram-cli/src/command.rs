@@ -7,7 +7,7 @@ use crate::context::{ClientArgs, WithClient};
 use crate::failure::{Exit, Failure};
 use crate::output::Output;
 use crate::{
-    add, backup, cluster, edge, export, history, import, list, memory, reaches, recall,
+    add, backup, cluster, edge, export, file, history, import, list, memory, reaches, recall,
     replace_edges, search, space, spread, sync, update, walk,
 };
 
@@ -139,6 +139,8 @@ commands! {
     /// --local names this device's directory, and --endpoint the cluster. A sync that leaves conflicts open
     /// ends with exit code 1.
     Sync(sync::SyncArgs) => sync::run(args, client),
+    /// Find the file that a memory refers to, in this machine's git clones
+    File(file::FileArgs) => file::run(args, client),
     /// Inspect and manage nodes and partitions
     Cluster(cluster::ClusterArgs) => cluster::run(args, client, seams),
     /// Compare the digests of every replica of a space and its branches
@@ -163,6 +165,7 @@ impl ClientCommand {
                 DatabaseUse::Create
             }
             Self::Sync(with) => with.args.database_use(),
+            Self::File(with) => with.args.database_use(),
             Self::Add(_) => DatabaseUse::Create,
             Self::Import(with) if with.args.dry_run => DatabaseUse::None,
             Self::Import(with) if with.args.create => DatabaseUse::Create,

@@ -18,6 +18,7 @@ pub mod ends;
 pub mod export;
 pub mod failure;
 mod fields;
+mod file;
 mod forget_where;
 pub mod formats;
 pub mod history;

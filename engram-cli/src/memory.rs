@@ -1,5 +1,7 @@
 //! `engram remember|get|forget`.
 
+use std::path::PathBuf;
+
 use clap::Args;
 use engram_client::types as v1;
 use serde_json::{Value, json};
@@ -10,6 +12,7 @@ use super::context::ClientArgs;
 use super::ends::{self, EndsArgs};
 use super::failure::{Exit, Failure};
 use super::fields::{ExpiryArgs, all_properties, parse_property};
+use super::file::add_reference;
 use super::history::AsOfArgs;
 use super::output::{brief, decimal, memory_json, table};
 use super::text::{escape, shell_word};
@@ -42,6 +45,9 @@ pub struct RememberArgs {
     /// Property with a JSON value; the key is taken exactly as given. Repeatable
     #[arg(long, num_args = 2, value_names = ["KEY", "JSON"], allow_hyphen_values = true)]
     pub property_json: Vec<String>,
+    /// Refer to this file of a git clone, in a form that resolves on other machines; it is not read
+    #[arg(long, value_name = "PATH")]
+    pub file: Option<PathBuf>,
     /// Confidence of the memory, in [0, 1]
     #[arg(long)]
     pub confidence: Option<f64>,
@@ -180,6 +186,9 @@ pub(crate) fn report_truncated(truncated: bool, value: &mut Value, client_args: 
 pub async fn remember(args: &RememberArgs, client_args: &ClientArgs) -> Result<Exit, Failure> {
     let client = client_args.connect()?;
     let exact_edges = args.exact_edges()?;
+    let mut properties =
+        all_properties(&args.properties, &args.property_text, &args.property_json)?;
+    add_reference(&mut properties, args.file.as_deref())?;
     let line = MemoryLine {
         // An empty id is filled in by the client; for the check it has to be one.
         id: if args.id.is_empty() {
@@ -189,7 +198,7 @@ pub async fn remember(args: &RememberArgs, client_args: &ClientArgs) -> Result<E
         },
         content: args.content.clone(),
         labels: args.labels.clone(),
-        properties: all_properties(&args.properties, &args.property_text, &args.property_json)?,
+        properties,
         expires_at_millis: args.expiry.millis(),
         confidence: args.confidence,
         ..Default::default()

@@ -1,5 +1,7 @@
 //! `engram update`.
 
+use std::path::PathBuf;
+
 use clap::Args;
 use engram_client::types as v1;
 use serde_json::{Value, json};
@@ -7,6 +9,7 @@ use serde_json::{Value, json};
 use super::context::ClientArgs;
 use super::failure::{Exit, Failure};
 use super::fields::{ExpiryArgs, all_properties, parse_property};
+use super::file::add_reference;
 use super::text::escape;
 use super::vector::VectorFile;
 
@@ -51,6 +54,9 @@ pub struct UpdateArgs {
     /// Property with a JSON value; the key is taken exactly as given. Repeatable
     #[arg(long, num_args = 2, value_names = ["KEY", "JSON"], allow_hyphen_values = true)]
     pub property_json: Vec<String>,
+    /// Refer to this file of a git clone, in a form that resolves on other machines; it is not read
+    #[arg(long, value_name = "PATH")]
+    pub file: Option<PathBuf>,
     /// Property to remove. Repeatable
     #[arg(long = "unset-property", value_name = "KEY")]
     pub unset_properties: Vec<String>,
@@ -71,7 +77,9 @@ pub struct UpdateArgs {
 }
 
 pub(super) async fn run(args: &UpdateArgs, client_args: &ClientArgs) -> Result<Exit, Failure> {
-    let properties = all_properties(&args.properties, &args.property_text, &args.property_json)?;
+    let mut properties =
+        all_properties(&args.properties, &args.property_text, &args.property_json)?;
+    add_reference(&mut properties, args.file.as_deref())?;
     let embedding = args
         .vector_file
         .as_ref()

@@ -27,6 +27,7 @@ mod edge_edits;
 mod edits;
 mod ends;
 mod error;
+pub mod files;
 mod history;
 mod import;
 mod load;

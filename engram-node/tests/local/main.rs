@@ -2,6 +2,7 @@
 
 mod commands;
 mod directories;
+mod file_references;
 mod sharing;
 
 use std::fs;
