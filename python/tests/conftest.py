@@ -71,9 +71,7 @@ class Awaitable:
             for item in method(*args, **kwargs):
                 yield item
 
-        twin = getattr(engram_graph.AsyncSpace, name, None) or getattr(
-            engram_graph.AsyncDatabase, name
-        )
+        twin = getattr(getattr(engram_graph, f"Async{type(self.inner).__name__}"), name)
         if inspect.isasyncgenfunction(twin):
             return iterate
         return (
@@ -106,7 +104,11 @@ class AwaitableWatch:
 def wrapped(value):
     if isinstance(value, engram_graph.Watch):
         return AwaitableWatch(value)
-    return Awaitable(value) if isinstance(value, engram_graph.Space) else value
+    return (
+        Awaitable(value)
+        if isinstance(value, engram_graph.Space | engram_graph.DeviceSync)
+        else value
+    )
 
 
 @pytest.fixture(params=["blocking", "asyncio"])

@@ -1,7 +1,16 @@
 """The Python client of Engram, a memory graph for agents and retrieval."""
 
+from engram_graph._operations.devices import AsyncDeviceSync
 from engram_graph._operations.watch import AsyncWatch
 from engram_graph.aio import AsyncDatabase, AsyncSpace, connect_async
+from engram_graph.devices import (
+    ConflictSide,
+    Device,
+    SyncConflict,
+    SyncReport,
+    SyncRetry,
+    SyncStatus,
+)
 from engram_graph.errors import (
     AlreadyExistsError,
     ConflictError,
@@ -20,7 +29,8 @@ from engram_graph.errors import (
     UnavailableError,
     UnsupportedError,
 )
-from engram_graph.sync import Database, Space, Watch, connect
+from engram_graph.files import FileReference, KnownClone
+from engram_graph.sync import Database, DeviceSync, Space, Watch, connect
 from engram_graph.types import (
     Activated,
     Added,
@@ -63,27 +73,33 @@ __all__ = [
     "Added",
     "AlreadyExistsError",
     "AsyncDatabase",
+    "AsyncDeviceSync",
     "AsyncSpace",
     "AsyncWatch",
     "Branch",
     "BulkReport",
     "Change",
     "ConflictError",
+    "ConflictSide",
     "Context",
     "CursorExpiredError",
     "Database",
     "DeadlineExceededError",
+    "Device",
+    "DeviceSync",
     "Difference",
     "Document",
     "Edge",
     "EngramError",
     "ExhaustedError",
     "Explanation",
+    "FileReference",
     "Filter",
     "HistoryDescription",
     "Hit",
     "InternalError",
     "InvalidError",
+    "KnownClone",
     "Memory",
     "MergeConflict",
     "MergeError",
@@ -107,6 +123,10 @@ __all__ = [
     "SpaceInfo",
     "Spread",
     "Step",
+    "SyncConflict",
+    "SyncReport",
+    "SyncRetry",
+    "SyncStatus",
     "Tag",
     "UnauthenticatedError",
     "UnavailableError",

@@ -11,7 +11,9 @@ from engram_graph._client.opening import ConnectOptions, Target, check_keywords,
 from engram_graph._convert import enum_number, put_decay, retention_millis
 from engram_graph._operations.base import DROP_SPACE, checked_timeout, space_info
 from engram_graph._operations.bulk import Bulk
+from engram_graph._operations.devices import Devices
 from engram_graph._operations.edges import Edges
+from engram_graph._operations.files import Files
 from engram_graph._operations.history import History
 from engram_graph._operations.lookup import Lookup
 from engram_graph._operations.memories import Memories
@@ -31,11 +33,11 @@ _CREATE_WITH_MODEL = Rpc("Spaces/CreateSpace", pb.Space, Safety.REPEATABLE, 1.0)
 _LIST = Rpc("Spaces/ListSpaces", pb.ListSpacesResponse, Safety.READ)
 
 
-class AsyncSpace(Memories, Lookup, Edges, Queries, Text, Bulk, History, Merges):
+class AsyncSpace(Memories, Lookup, Edges, Queries, Text, Bulk, History, Merges, Devices):
     """A named set of memories and the associations between them."""
 
 
-class AsyncDatabase:
+class AsyncDatabase(Files):
     """A connection to a cluster or a directory. Use it from one event loop at a time."""
 
     def __init__(self, client: Client, timeout: float) -> None:

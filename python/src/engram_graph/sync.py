@@ -9,6 +9,7 @@ from typing import Any, Concatenate, ParamSpec, Self, TypeVar, Unpack
 from engram_graph._client.blocking import BlockingTransport, iterate, run
 from engram_graph._client.opening import ConnectOptions, Target, open_client
 from engram_graph._operations.base import checked_timeout
+from engram_graph._operations.devices import AsyncDeviceSync
 from engram_graph._operations.watch import AsyncWatch
 from engram_graph.aio import TIMEOUT_SECONDS, AsyncDatabase, AsyncSpace
 from engram_graph.types import Change, Consistency, Filter, Point, SpaceSettings
@@ -67,6 +68,23 @@ class Watch:
 
     def __exit__(self, *_: object) -> None:
         self.close()
+
+
+class DeviceSync:
+    """The sync of one space of a directory. The timeout applies to each page of a transfer."""
+
+    def __init__(self, inner: AsyncDeviceSync) -> None:
+        self._inner = inner
+
+    register = _blocking(AsyncDeviceSync.register)
+    status = _blocking(AsyncDeviceSync.status)
+    push = _blocking(AsyncDeviceSync.push)
+    pull = _blocking(AsyncDeviceSync.pull)
+    all = _blocking(AsyncDeviceSync.all)
+    conflicts = _blocking(AsyncDeviceSync.conflicts)
+    resolve = _blocking(AsyncDeviceSync.resolve)
+    unregister = _blocking(AsyncDeviceSync.unregister)
+    keep_in_sync = _iterating(AsyncDeviceSync.keep_in_sync)
 
 
 class Space:
@@ -135,6 +153,13 @@ class Space:
     merge = _blocking(AsyncSpace.merge)
     revert = _blocking(AsyncSpace.revert)
 
+    devices = _blocking(AsyncSpace.devices)
+    retire_device = _blocking(AsyncSpace.retire_device)
+
+    def sync(self, *, token: str | None = None) -> DeviceSync:
+        """Returns the sync of this space of a directory. `token` is for the cluster."""
+        return DeviceSync(self._inner.sync(token=token))
+
     def watch(
         self, since: Point | None = None, *, filter: Filter = None, with_embedding: bool = False
     ) -> Watch:
@@ -171,6 +196,12 @@ class Database:
     list_spaces = _blocking(AsyncDatabase.list_spaces)
     drop_space = _blocking(AsyncDatabase.drop_space)
     close = _blocking(AsyncDatabase.close)
+
+    file_reference = _blocking(AsyncDatabase.file_reference)
+    locate_file = _blocking(AsyncDatabase.locate_file)
+    add_clone = _blocking(AsyncDatabase.add_clone)
+    remove_clone = _blocking(AsyncDatabase.remove_clone)
+    list_clones = _blocking(AsyncDatabase.list_clones)
 
     def session_token(self) -> bytes:
         """Returns what this connection has read and written, for `join_session` elsewhere."""

@@ -57,6 +57,7 @@ class Client:
         self.local = local
         self.ids = RequestIds()
         self.session = Session()
+        self.is_closed = False
         self._process = os.getpid()
 
     @property
@@ -107,6 +108,7 @@ class Client:
     async def close(self) -> None:
         if self.is_inherited:
             return
+        self.is_closed = True
         await self.transport.close()
         if self.local is not None:
             await self.local.stop(self.transport)

@@ -50,6 +50,12 @@ def find_binary() -> str:
     raise errors.NotFoundError("NO_BINARY", "local mode needs the Engram server", hint=_INSTALL)
 
 
+def no_binary(binary: str, error: OSError) -> EngramError:
+    return errors.NotFoundError(
+        "NO_BINARY", f"cannot run {binary}: {error.strerror}", hint=_INSTALL
+    )
+
+
 class _Child:
     def __init__(self, binary: str, directory: Path, create: bool) -> None:
         self._binary = binary
@@ -67,8 +73,7 @@ class _Child:
             )
         except OSError as error:
             self._log.close()
-            message = f"cannot run {binary}: {error.strerror}"
-            raise errors.NotFoundError("NO_BINARY", message, hint=_INSTALL) from None
+            raise no_binary(binary, error) from None
 
     def has_announced(self) -> bool | None:
         """None while it starts; False if it ended instead."""
@@ -105,10 +110,10 @@ class _Child:
 
 class LocalNode:
     def __init__(self, directory: Path, binary: str | None) -> None:
-        self._directory = directory.expanduser().absolute()
+        self.directory = directory.expanduser().absolute()
         binary = binary or find_binary()
         # The working directory may change before a new child has to take over.
-        self._binary = os.path.abspath(binary) if os.sep in binary else binary
+        self.binary = os.path.abspath(binary) if os.sep in binary else binary
         self._lock = threading.Lock()
         self._owner = os.getpid()
         self._child: _Child | None = None
@@ -122,17 +127,17 @@ class LocalNode:
         return self._link_directory is not None
 
     def _socket_path(self) -> Path:
-        path = self._directory / SOCKET_FILE
+        path = self.directory / SOCKET_FILE
         if len(os.fsencode(path)) <= ADDRESS_BYTES_MAX:
             return path
         is_short = len(os.fsencode(tempfile.gettempdir())) <= ADDRESS_BYTES_MAX // 2
         self._link_directory = tempfile.mkdtemp(prefix="engram-", dir=None if is_short else "/tmp")
         link = Path(self._link_directory, "d")
-        link.symlink_to(self._directory)
+        link.symlink_to(self.directory)
         return link / SOCKET_FILE
 
     async def start(self, transport: Transport, create: bool) -> None:
-        self._child = child = _Child(self._binary, self._directory, create)
+        self._child = child = _Child(self.binary, self.directory, create)
         while (is_ready := child.has_announced()) is None:
             await transport.sleep(_POLL_SECONDS)
         if not is_ready:
@@ -145,7 +150,7 @@ class LocalNode:
             if ended is None or ended.process.poll() is None:
                 return
             failure = ended.failure() if ended.process.returncode > 0 else None
-            self._child = _Child(self._binary, self._directory, create=False)
+            self._child = _Child(self.binary, self.directory, create=False)
             ended.reap()
             if failure is not None:
                 raise failure

@@ -121,13 +121,15 @@ def _place_of(target: Target) -> Path | Sequence[str]:
     return Path(target)
 
 
-def _authorization(token: str | None) -> tuple[tuple[str, str], ...] | None:
-    if token is None:
-        return None
+def checked_token(token: str) -> str:
     token = token.strip().removeprefix("\ufeff")
     if not token or not token.isascii() or not token.isprintable():
         raise InvalidError("BAD_TOKEN", "the token is empty, or has characters that no token has")
-    return (("authorization", f"Bearer {token}"),)
+    return token
+
+
+def _authorization(token: str | None) -> tuple[tuple[str, str], ...] | None:
+    return None if token is None else (("authorization", f"Bearer {checked_token(token)}"),)
 
 
 def _credentials(schemes: set[str], options: ConnectOptions) -> grpc.ChannelCredentials | None:
