@@ -114,6 +114,11 @@ async def test_associations_and_walks(vector_space):
     assert await space.find_path("a", "d") is None
     with pytest.raises(eg.NotFoundError, match="absent"):
         await space.find_path("a", "absent")
+    assert await space.reaches("a", "c", relations="next")
+    assert not await space.reaches("a", "b", relations="see")
+    assert not await space.reaches("c", "a")
+    with pytest.raises(eg.NotFoundError, match="absent"):
+        await space.reaches("a", "absent")
 
     await space.replace_edges("d", [eg.OutEdge("a", "x"), eg.OutEdge("b", "x")], source="job")
     assert (await space.replace_edges("d", [eg.OutEdge("b", "x")], source="job")).removed == 1

@@ -131,6 +131,7 @@ class Space:
     neighbors = _blocking(AsyncSpace.neighbors)
     neighborhood = _blocking(AsyncSpace.neighborhood)
     find_path = _blocking(AsyncSpace.find_path)
+    reaches = _blocking(AsyncSpace.reaches)
 
     recall = _blocking(AsyncSpace.recall)
     spread = _blocking(AsyncSpace.spread)

@@ -8,7 +8,7 @@ from engram_graph._convert import memory_of, positive, texts
 from engram_graph._operations.base import SpaceBase
 from engram_graph._proto import engram_pb2 as pb
 from engram_graph._proto import lookup_pb2 as lookup
-from engram_graph.errors import InvalidError
+from engram_graph.errors import InvalidError, NotFoundError
 from engram_graph.filters import expression
 from engram_graph.types import Filter, Memory, Page
 
@@ -18,6 +18,7 @@ LIST_LIMIT_MAX = 1000
 
 _GET = Rpc("Memories/Get", pb.GetResponse, Safety.READ)
 _MISSING = Rpc("Lookup/Missing", lookup.MissingResponse, Safety.READ)
+_REACHES = Rpc("Lookup/Reaches", lookup.ReachesResponse, Safety.READ, 0.5)
 _LIST = Rpc("Lookup/List", lookup.ListResponse, Safety.READ, 0.5)
 _COUNT = Rpc("Lookup/Count", lookup.CountResponse, Safety.READ, 0.5)
 
@@ -57,6 +58,15 @@ class Lookup(SpaceBase):
             request = lookup.MissingRequest(ids=wanted[start : start + LOOKUP_IDS_MAX])
             absent += (await self._read(_MISSING, request)).missing
         return absent
+
+    async def reaches(self, from_id: str, to_id: str, *, relations: Iterable[str] = ()) -> bool:
+        """Says whether a path of any length leads to a memory. Raises if an end is missing."""
+        request = lookup.ReachesRequest(to=to_id, relations=texts(relations))
+        setattr(request, "from", from_id)
+        answer = await self._read(_REACHES, request)
+        if answer.missing:
+            raise NotFoundError("UNKNOWN_MEMORY", f"{answer.missing[0]!r} does not exist")
+        return answer.reaches
 
     async def count(self, filter: Filter = None) -> int:
         """Counts the memories that pass a filter."""

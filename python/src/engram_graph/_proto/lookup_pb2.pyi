@@ -7,6 +7,33 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 
 DESCRIPTOR: _descriptor.FileDescriptor
 
+class ReachesRequest(_message.Message):
+    __slots__ = ("space", "to", "relations", "consistency", "token")
+    SPACE_FIELD_NUMBER: _ClassVar[int]
+    FROM_FIELD_NUMBER: _ClassVar[int]
+    TO_FIELD_NUMBER: _ClassVar[int]
+    RELATIONS_FIELD_NUMBER: _ClassVar[int]
+    CONSISTENCY_FIELD_NUMBER: _ClassVar[int]
+    TOKEN_FIELD_NUMBER: _ClassVar[int]
+    space: str
+    to: str
+    relations: _containers.RepeatedScalarFieldContainer[str]
+    consistency: _engram_pb2.Consistency
+    token: _engram_pb2.SessionToken
+    def __init__(self, space: _Optional[str] = ..., to: _Optional[str] = ..., relations: _Optional[_Iterable[str]] = ..., consistency: _Optional[_Union[_engram_pb2.Consistency, str]] = ..., token: _Optional[_Union[_engram_pb2.SessionToken, _Mapping]] = ..., **kwargs) -> None: ...
+
+class ReachesResponse(_message.Message):
+    __slots__ = ("reaches", "missing", "indexed", "token")
+    REACHES_FIELD_NUMBER: _ClassVar[int]
+    MISSING_FIELD_NUMBER: _ClassVar[int]
+    INDEXED_FIELD_NUMBER: _ClassVar[int]
+    TOKEN_FIELD_NUMBER: _ClassVar[int]
+    reaches: bool
+    missing: _containers.RepeatedScalarFieldContainer[str]
+    indexed: bool
+    token: _engram_pb2.SessionToken
+    def __init__(self, reaches: _Optional[bool] = ..., missing: _Optional[_Iterable[str]] = ..., indexed: _Optional[bool] = ..., token: _Optional[_Union[_engram_pb2.SessionToken, _Mapping]] = ...) -> None: ...
+
 class ListRequest(_message.Message):
     __slots__ = ("space", "filter", "limit", "page_token", "with_embedding", "consistency", "token")
     SPACE_FIELD_NUMBER: _ClassVar[int]
