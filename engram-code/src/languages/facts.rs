@@ -4,6 +4,8 @@ use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
+use super::ir::Program;
+
 /// The facts of one file. The serialised form is valid for one [`VERSION`](super::VERSION).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -22,6 +24,7 @@ pub struct FileFacts {
     pub doc: String,
     /// In source order. A parent comes before its children.
     pub symbols: Vec<Symbol>,
+    pub(crate) program: Program,
 }
 
 /// A named definition.
@@ -30,7 +33,8 @@ pub struct FileFacts {
 pub struct Symbol {
     pub name: String,
     /// Unique within the file, and stable under unrelated edits: `AuthService.login`. The second
-    /// and later definitions of one name end in `#2`, `#3` and so on.
+    /// and later definitions of one name end in `#2`, `#3` and so on. Rust methods of one name
+    /// that implement different traits end in the trait: `Id.fmt@Display`.
     pub qualified: String,
     pub kind: SymbolKind,
     /// The index in [`FileFacts::symbols`] of the symbol that contains this one. The byte range of

@@ -1,0 +1,344 @@
+//! Collects the symbols, scopes and uses that a language's extractor finds.
+
+use rustc_hash::FxHashMap;
+
+use super::ir::{
+    Entry, Expr, ExprId, Locator, Name, Owner, Program, SymbolId, TextId, Use, UseKind, Wrapper,
+};
+use super::scopes::{ScopeId, ScopeKind, Scopes};
+use super::syntax::Node;
+use super::{FileFacts, Symbol, SymbolKind, prose};
+use crate::resolve::How;
+
+/// Longer names are cut; qualified names stay unique through their number.
+const MAX_NAME_BYTES: usize = 256;
+
+pub(super) const UNKNOWN: ExprId = 0;
+pub(super) const NOTHING: ExprId = 1;
+pub(super) const FOREIGN: ExprId = 2;
+
+/// The place to return to after a scope or a definition.
+#[derive(Clone, Copy)]
+pub(super) struct Place {
+    scope: ScopeId,
+    symbol: Option<SymbolId>,
+}
+
+/// A definition, as an extractor describes it.
+pub(super) struct Definition<'t> {
+    pub name: &'t str,
+    pub kind: SymbolKind,
+    /// With decorators, `export` and the like.
+    pub whole: Node<'t>,
+    pub signature: &'t str,
+    pub doc: String,
+    /// The type of a method that is defined outside of it.
+    pub receiver: Option<&'t str>,
+    /// The trait, which tells apart methods of one name on one type.
+    pub variant: Option<&'t str>,
+}
+
+impl<'t> Definition<'t> {
+    /// The signature ends before `body`, and the comments above are the documentation.
+    pub fn new(name: &'t str, kind: SymbolKind, whole: Node<'t>, body: Option<Node<'t>>) -> Self {
+        let signature = whole.source(whole.start()..body.map_or(whole.end(), Node::start));
+        let doc = prose::comments_above(whole);
+        Self { name, kind, whole, signature, doc, receiver: None, variant: None }
+    }
+}
+
+/// What the qualified name of a symbol is made of, besides its name.
+struct Qualifier<'t> {
+    container: Option<SymbolId>,
+    receiver: Option<&'t str>,
+    variant: Option<&'t str>,
+}
+
+pub(super) struct Builder<'t> {
+    pub facts: FileFacts,
+    pub scopes: Scopes,
+    program: Program,
+    place: Place,
+    line_starts: Vec<u32>,
+    strings: FxHashMap<Name, TextId>,
+    qualifiers: Vec<Qualifier<'t>>,
+    types: FxHashMap<(Option<SymbolId>, &'t str), SymbolId>,
+}
+
+impl<'t> Builder<'t> {
+    pub fn new(text: &'t str) -> Self {
+        let breaks = memchr::memchr_iter(b'\n', text.as_bytes()).map(|at| at as u32 + 1);
+        let exprs = vec![Expr::Unknown, Expr::Nothing, Expr::Foreign];
+        Self {
+            facts: FileFacts::default(),
+            scopes: Scopes::new(),
+            program: Program { exprs, ..Program::default() },
+            place: Place { scope: 0, symbol: None },
+            line_starts: std::iter::once(0).chain(breaks).collect(),
+            strings: FxHashMap::default(),
+            qualifiers: Vec::new(),
+            types: FxHashMap::default(),
+        }
+    }
+
+    pub fn set_package(&mut self, name: &str) {
+        name.clone_into(&mut self.program.package);
+    }
+
+    pub fn add(&mut self, expr: Expr) -> ExprId {
+        self.program.exprs.push(expr);
+        self.program.exprs.len() as ExprId - 1
+    }
+
+    pub fn intern(&mut self, text: &str) -> TextId {
+        *self.strings.entry(Name::of(text)).or_insert_with(|| {
+            self.program.strings.push(text.to_owned());
+            self.program.strings.len() as TextId - 1
+        })
+    }
+
+    pub fn text(&mut self, text: &str) -> ExprId {
+        let text = self.intern(text);
+        self.add(Expr::Text(text))
+    }
+
+    pub fn locate(&mut self, locator: Locator, text: &str) -> ExprId {
+        let text = self.intern(text);
+        self.add(Expr::Locate(locator, text))
+    }
+
+    /// The meaning of `name` at byte `at` of the current scope.
+    pub fn lookup(&mut self, name: Name, at: u32) -> ExprId {
+        let pending = self.scopes.refer(self.place.scope, name, at);
+        self.add(Expr::Unlinked(pending))
+    }
+
+    pub fn via(&mut self, how: How, value: ExprId) -> ExprId {
+        self.add(Expr::Via(how, value))
+    }
+
+    pub fn declared(&mut self, value: ExprId) -> ExprId {
+        self.via(How::DeclaredType, value)
+    }
+
+    /// `self` or `this` in a method of `class`.
+    pub fn receiver(&mut self, class: ExprId) -> ExprId {
+        let instance = self.add(Expr::Instance(class));
+        self.via(How::Receiver, instance)
+    }
+
+    pub fn constructed(&mut self, class: ExprId) -> ExprId {
+        let instance = self.add(Expr::Instance(class));
+        self.via(How::InferredType, instance)
+    }
+
+    /// An instance of `base<content>`, where `base` has the name of a well-known wrapper.
+    pub fn generic(&mut self, base: ExprId, wrapper: Wrapper, content: ExprId) -> ExprId {
+        let wrapped = self.add(Expr::Wrap(wrapper, content));
+        self.add(Expr::Generic(base, wrapped))
+    }
+
+    pub fn returns(&mut self, function: SymbolId, value: ExprId, is_async: bool) {
+        let value = if is_async { self.add(Expr::Wrap(Wrapper::Future, value)) } else { value };
+        self.entry(Owner::Symbol(function), Name::RETURNS, value);
+    }
+
+    pub fn entry(&mut self, owner: Owner, name: Name, value: ExprId) {
+        self.program.entries.push(Entry { owner, name, value });
+    }
+
+    pub fn scope(&self) -> ScopeId {
+        self.place.scope
+    }
+
+    pub fn scope_kind(&self) -> ScopeKind {
+        self.scopes.kind(self.place.scope)
+    }
+
+    pub fn is_top_level(&self) -> bool {
+        matches!(self.scope_kind(), ScopeKind::Module(_))
+    }
+
+    /// The innermost symbol around the current place.
+    pub fn symbol(&self) -> Option<SymbolId> {
+        self.place.symbol
+    }
+
+    pub fn enter(&mut self, kind: ScopeKind) -> Place {
+        let outer = self.place;
+        self.place.scope = self.scopes.open(outer.scope, kind);
+        outer
+    }
+
+    /// Attributes the uses and definitions that follow to `symbol`.
+    pub fn enter_symbol(&mut self, symbol: Option<SymbolId>) -> Place {
+        let outer = self.place;
+        self.place.symbol = symbol.or(outer.symbol);
+        outer
+    }
+
+    /// Attributes the uses that follow to the file.
+    pub fn enter_file(&mut self) -> Place {
+        let outer = self.place;
+        self.place.symbol = None;
+        outer
+    }
+
+    pub fn leave(&mut self, outer: Place) {
+        self.place = outer;
+    }
+
+    /// Binds a name in the whole of the current scope.
+    pub fn bind(&mut self, name: Name, value: ExprId) {
+        self.bind_in(self.place.scope, name, value, 0);
+    }
+
+    /// Binds a name from byte `from` on, where it shadows earlier bindings.
+    pub fn bind_from(&mut self, name: Name, value: ExprId, from: u32) {
+        self.bind_in(self.place.scope, name, value, from);
+    }
+
+    pub fn bind_in(&mut self, scope: ScopeId, name: Name, value: ExprId, from: u32) {
+        match self.scopes.kind(scope) {
+            ScopeKind::Module(module) => self.entry(Owner::of(module), name, value),
+            ScopeKind::Class(class) => {
+                self.entry(Owner::Symbol(class), name, value);
+                self.scopes.bind(scope, name, value, from);
+            }
+            ScopeKind::Function | ScopeKind::Block => self.scopes.bind(scope, name, value, from),
+        }
+    }
+
+    /// Imports all names of a module into the current scope.
+    pub fn bind_glob(&mut self, module: ExprId) {
+        self.bind(Name::GLOBS, module);
+    }
+
+    /// Gives another value to a name that some enclosing scope binds.
+    pub fn reassign(&mut self, name: Name, value: ExprId) {
+        self.scopes.reassign(self.place.scope, name, value);
+    }
+
+    /// Binds a top-level variable. Only its first assignment defines a symbol.
+    pub fn variable(&mut self, definition: Definition<'t>) -> SymbolId {
+        let name = Name::of(definition.name);
+        if let Some(symbol) = self.scopes.variable(self.place.scope, name) {
+            return symbol;
+        }
+        let (symbol, value) = self.define(definition);
+        self.scopes.add_variable(self.place.scope, name, symbol);
+        self.bind(name, value);
+        symbol
+    }
+
+    /// Adds a symbol, and returns it with the expression for it.
+    pub fn define(&mut self, definition: Definition<'t>) -> (SymbolId, ExprId) {
+        let Definition { name, kind, whole, signature, doc, receiver, variant } = definition;
+        let id = self.facts.symbols.len() as SymbolId;
+        let container = self.place.symbol;
+        let parent = receiver.and_then(|receiver| self.type_named(receiver)).or(container);
+        if !matches!(kind, SymbolKind::Method | SymbolKind::Module | SymbolKind::Macro) {
+            self.types.entry((container, name)).or_insert(id);
+        }
+        self.qualifiers.push(Qualifier { container, receiver, variant });
+        self.facts.symbols.push(Symbol {
+            name: prose::cut(name, MAX_NAME_BYTES).to_owned(),
+            qualified: String::new(),
+            kind,
+            parent,
+            bytes: whole.start()..whole.end(),
+            start_line: self.position(whole.start()).0,
+            end_line: self.position(whole.end().saturating_sub(1).max(whole.start())).0,
+            signature: prose::signature(signature),
+            doc,
+        });
+        (id, self.add(Expr::Def(id)))
+    }
+
+    /// The kind of the symbol that `value` is, if it is one.
+    pub fn defined_kind(&self, value: ExprId) -> Option<SymbolKind> {
+        match self.program.exprs[value as usize] {
+            Expr::Def(symbol) => Some(self.facts.symbols[symbol as usize].kind),
+            _ => None,
+        }
+    }
+
+    /// An earlier definition in the current container.
+    pub fn type_named(&self, name: &'t str) -> Option<SymbolId> {
+        self.types.get(&(self.place.symbol, name)).copied()
+    }
+
+    fn position(&self, byte: u32) -> (u32, u32) {
+        let line = self.line_starts.partition_point(|&start| start <= byte);
+        (line as u32, byte - self.line_starts[line - 1])
+    }
+
+    pub fn refer(&mut self, kind: UseKind, target: ExprId, at: u32) {
+        let (line, column) = self.position(at);
+        self.program.uses.push(Use { kind, from: self.place.symbol, target, line, column });
+    }
+
+    /// Records a call whose callee ends in the identifier `name`, and returns its result.
+    pub fn call(&mut self, callee: ExprId, name: Node) -> ExprId {
+        if !name.text().is_empty() {
+            let text = self.intern(prose::cut(name.text(), MAX_NAME_BYTES));
+            self.refer(UseKind::Call(text), callee, name.start());
+        }
+        self.add(Expr::Call(callee))
+    }
+
+    /// Records that the current symbol, a method, may override one that `class` inherits.
+    pub fn overrides(&mut self, class: ExprId, name: Node) {
+        let inherited = self.add(Expr::Super(class));
+        let method = self.add(Expr::Member(inherited, Name::of(name.text())));
+        self.refer(UseKind::Implements, method, name.start());
+    }
+
+    /// Records a base of `class`, which is the current symbol.
+    pub fn extends(&mut self, class: SymbolId, base: ExprId, at: u32) {
+        self.entry(Owner::Symbol(class), Name::BASES, base);
+        self.refer(UseKind::Implements, base, at);
+    }
+
+    pub fn finish(mut self) -> FileFacts {
+        self.qualify();
+        self.facts.program = self.scopes.link(self.program);
+        self.facts
+    }
+
+    fn qualify(&mut self) {
+        let symbols = &mut self.facts.symbols;
+        let plain = |symbol: &Symbol, qualifier: &Qualifier<'t>| {
+            (qualifier.container, qualifier.receiver, Name::of(&symbol.name))
+        };
+        let mut namesakes = FxHashMap::<_, u32>::default();
+        for (symbol, qualifier) in symbols.iter().zip(&self.qualifiers) {
+            *namesakes.entry(plain(symbol, qualifier)).or_default() += 1;
+        }
+        let mut taken = FxHashMap::<Name, u32>::default();
+        for (id, qualifier) in self.qualifiers.iter().enumerate() {
+            let container = qualifier.container.map(|at| symbols[at as usize].qualified.as_str());
+            let parts = [container, qualifier.receiver, Some(symbols[id].name.as_str())];
+            let parts = parts.into_iter().flatten().map(|part| prose::cut(part, MAX_NAME_BYTES));
+            let mut name = parts.collect::<Vec<_>>().join(".");
+            if let Some(variant) = qualifier.variant
+                && namesakes[&plain(&symbols[id], qualifier)] > 1
+            {
+                name.push('@');
+                name.extend(prose::cut(variant, MAX_NAME_BYTES).split_whitespace());
+            }
+            name.truncate(name.floor_char_boundary(MAX_NAME_BYTES));
+            let base = Name::of(&name);
+            let mut number = taken.get(&base).copied().unwrap_or(0);
+            // A quoted name in a script can itself end in a number.
+            symbols[id].qualified = loop {
+                number += 1;
+                let candidate = if number == 1 { name.clone() } else { format!("{name}#{number}") };
+                if taken.insert(Name::of(&candidate), 1).is_none() {
+                    break candidate;
+                }
+            };
+            taken.insert(base, number);
+        }
+    }
+}

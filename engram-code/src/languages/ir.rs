@@ -1,0 +1,280 @@
+//! The part of a file's facts that only resolution reads.
+//!
+//! Local scopes are gone by the time a file is in this form: a use of a local name has been
+//! replaced by the expression that was bound to it. What remains are closed expressions, the
+//! [`Entry`]s that other files can look up, and the [`Use`]s to resolve.
+
+use serde::{Deserialize, Serialize};
+
+use crate::resolve::How;
+
+/// An index into [`Program::exprs`].
+pub(crate) type ExprId = u32;
+/// An index into [`Program::strings`].
+pub(crate) type TextId = u32;
+/// An index into the symbols of the file.
+pub(crate) type SymbolId = u32;
+
+/// Combines two hashes. The result is part of stored keys, so it changes only with `VERSION`.
+pub(crate) const fn mix(a: u64, b: u64) -> u64 {
+    let mut x = a.wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(29) ^ b;
+    x = (x ^ (x >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+    x = (x ^ (x >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+    x ^ (x >> 31)
+}
+
+/// The hash of an identifier. Its low bits hold the [`Space`], and whether it starts with `_`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(crate) struct Name(#[serde(with = "postcard::fixint::le")] pub u64);
+
+/// Separates the meanings that one identifier can have in one scope.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Space {
+    Value,
+    /// Types and modules. As members in Rust: fields, and the items of trait implementations.
+    Type,
+    Macro,
+    /// The names in Python's `__all__`, and the methods of Rust's traits.
+    Listed,
+}
+
+impl Name {
+    /// The value of a variable, or an instance of the type that an alias names.
+    pub const VALUE: Self = Self::of("<value>");
+    pub const RETURNS: Self = Self::of("<returns>");
+    pub const BASES: Self = Self::of("<bases>");
+    /// The modules all of whose names are imported.
+    pub const GLOBS: Self = Self::of("<globs>");
+    /// The module that contains a Rust module.
+    pub const PARENT: Self = Self::of("<parent>");
+    /// The target of a Rust type's `Deref`.
+    pub const DEREF: Self = Self::of("<deref>");
+    /// Present if a Python module has a literal `__all__`.
+    pub const EXPORT_LIST: Self = Self::of("<export list>");
+    /// `module.exports`, the library of a crate, or the entry points of a package.
+    pub const MAIN: Self = Self::of("<main>");
+    /// The imports of a Go file that have no alias.
+    pub const IMPORTS: Self = Self::of("<imports>");
+    pub const BASE_URL: Self = Self::of("<base url>");
+    /// The path mappings of a `tsconfig.json`: pattern and target, separated by a line break.
+    pub const PATHS: Self = Self::of("<paths>");
+
+    /// FNV-1a, which can run at compile time.
+    pub const fn of(text: &str) -> Self {
+        let bytes = text.as_bytes();
+        let mut hash = 0xcbf2_9ce4_8422_2325_u64;
+        let mut at = 0;
+        while at < bytes.len() {
+            hash = (hash ^ bytes[at] as u64).wrapping_mul(0x100_0000_01b3);
+            at += 1;
+        }
+        let underscored = !bytes.is_empty() && bytes[0] == b'_';
+        Self((mix(hash, 0) & !7) | ((underscored as u64) << 2))
+    }
+
+    pub const fn all<const N: usize>(texts: [&str; N]) -> [Self; N] {
+        let mut names = [Self(0); N];
+        let mut at = 0;
+        while at < N {
+            names[at] = Self::of(texts[at]);
+            at += 1;
+        }
+        names
+    }
+
+    pub const fn to(self, space: Space) -> Self {
+        Self((self.0 & !3) | space as u64)
+    }
+
+    pub fn is_in(self, space: Space) -> bool {
+        self == self.to(space)
+    }
+
+    pub fn is_underscored(self) -> bool {
+        self.0 & 4 != 0
+    }
+}
+
+/// A type of the language or its library that holds values of another type.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(crate) enum Wrapper {
+    Sequence,
+    Future,
+    /// `Option` or `Result`.
+    Optional,
+    /// `Box`, `Arc` and others that dereference to their content.
+    Pointer,
+    Lock,
+    /// A lock's guard, perhaps inside a `Result` or a future.
+    Guard,
+}
+
+/// How a text names something outside its file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(crate) enum Locator {
+    /// A path from the directory of the file.
+    File,
+    /// A top-level module, or the leading dots of a relative import.
+    Python,
+    Script,
+    GoPackage,
+    /// `a/b` for `mod b;` inside `mod a { }`.
+    RustModule,
+    RustCrate,
+    /// The directory of a path dependency.
+    CargoPath,
+    /// A dependency that the workspace's manifest describes.
+    CargoWorkspace,
+    /// The destination of a Markdown link.
+    Link,
+    /// An item of `relates_to`.
+    Mention,
+}
+
+/// What is statically known about a value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(crate) enum Expr {
+    Unknown,
+    /// `None` or `null`: says nothing about the other values of a variable.
+    Nothing,
+    /// A value of a built-in type.
+    Foreign,
+    /// A definition outside the project.
+    External,
+    Text(TextId),
+    /// A name that awaits the lookup in its scopes. Finished programs have none.
+    Unlinked(u32),
+    Def(SymbolId),
+    /// The file, or an inline Rust module of it.
+    Module(Option<SymbolId>),
+    /// A name at the top level of such a module.
+    Global(Option<SymbolId>, Name),
+    Locate(Locator, TextId),
+    /// `value.name`
+    Member(ExprId, Name),
+    /// A member of a module or a type, never of an instance.
+    Path(ExprId, Name),
+    /// The result of a call.
+    Call(ExprId),
+    Instance(ExprId),
+    /// The members that a class inherits.
+    Super(ExprId),
+    Wrap(Wrapper, ExprId),
+    Unwrap(Wrapper, ExprId),
+    /// An instance of the first if the project defines that type, and else the second.
+    Generic(ExprId, ExprId),
+    /// One of the two, depending on control flow.
+    Either(ExprId, ExprId),
+    /// The first, or the second if the first does not exist.
+    Or(ExprId, ExprId),
+    Via(How, ExprId),
+    /// A Rust item that only its module and the modules below it can import.
+    Private(ExprId),
+    /// The type of a Rust `impl`, and one of its items.
+    Impl(ExprId, ExprId),
+    /// What `require` returns for a module.
+    Require(ExprId),
+}
+
+impl Expr {
+    /// Replaces each operand.
+    pub fn map(self, mut f: impl FnMut(ExprId) -> ExprId) -> Self {
+        match self {
+            Self::Unknown
+            | Self::Nothing
+            | Self::Foreign
+            | Self::External
+            | Self::Text(_)
+            | Self::Unlinked(_)
+            | Self::Def(_)
+            | Self::Module(_)
+            | Self::Global(..)
+            | Self::Locate(..) => self,
+            Self::Member(a, name) => Self::Member(f(a), name),
+            Self::Path(a, name) => Self::Path(f(a), name),
+            Self::Call(a) => Self::Call(f(a)),
+            Self::Instance(a) => Self::Instance(f(a)),
+            Self::Super(a) => Self::Super(f(a)),
+            Self::Wrap(wrapper, a) => Self::Wrap(wrapper, f(a)),
+            Self::Unwrap(wrapper, a) => Self::Unwrap(wrapper, f(a)),
+            Self::Generic(a, b) => Self::Generic(f(a), f(b)),
+            Self::Either(a, b) => Self::Either(f(a), f(b)),
+            Self::Or(a, b) => Self::Or(f(a), f(b)),
+            Self::Via(how, a) => Self::Via(how, f(a)),
+            Self::Private(a) => Self::Private(f(a)),
+            Self::Impl(a, b) => Self::Impl(f(a), f(b)),
+            Self::Require(a) => Self::Require(f(a)),
+        }
+    }
+
+    /// A declared type overrules whatever is assigned to the same name.
+    pub fn is_declared(self) -> bool {
+        matches!(self, Self::Via(How::DeclaredType, _))
+    }
+}
+
+/// The namespace of an entry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Owner {
+    /// The top level of the file; in Go, of its package.
+    Module,
+    /// This file alone, also in Go.
+    File,
+    Symbol(SymbolId),
+    /// The top-level symbol of this name, which in Go may be in another file.
+    Named(Name),
+    /// The exports of a script.
+    Exports,
+    /// The `impl` blocks of the crate for types of this name.
+    Impls(Name),
+    /// The macros and the trait methods of the crate.
+    Crate,
+    /// All manifests of this kind in the project.
+    Manifests,
+    /// The file that a Rust `mod` declaration names.
+    Child(Locator, TextId),
+}
+
+impl Owner {
+    pub fn of(module: Option<SymbolId>) -> Self {
+        module.map_or(Self::Module, Self::Symbol)
+    }
+}
+
+/// A binding that other files can look up.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Entry {
+    pub owner: Owner,
+    pub name: Name,
+    pub value: ExprId,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum UseKind {
+    /// With the last name of the callee.
+    Call(TextId),
+    Import,
+    Implements,
+    Describes,
+}
+
+/// A place in the text that refers to something.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Use {
+    pub kind: UseKind,
+    pub from: Option<SymbolId>,
+    pub target: ExprId,
+    pub line: u32,
+    pub column: u32,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Program {
+    /// Distinct, and each after its operands.
+    pub exprs: Vec<Expr>,
+    pub strings: Vec<String>,
+    pub entries: Vec<Entry>,
+    pub uses: Vec<Use>,
+    /// The name in the package clause of a Go file.
+    pub package: String,
+}

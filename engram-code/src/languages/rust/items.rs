@@ -1,0 +1,279 @@
+//! Rust: items.
+
+use super::paths::{SELF_TYPE, last_name, main_bound};
+use super::{Rust, field_name};
+use crate::languages::SymbolKind;
+use crate::languages::builder::{Definition, UNKNOWN};
+use crate::languages::ir::{Expr, ExprId, Locator, Name, Owner, Space, SymbolId, UseKind};
+use crate::languages::kinds::{Field, Kind};
+use crate::languages::scopes::ScopeKind;
+use crate::languages::syntax::Node;
+
+/// The header of an `impl` block.
+#[derive(Clone, Copy)]
+struct Impl<'t> {
+    class: ExprId,
+    label: &'t str,
+    owner: Owner,
+    interface: Option<(ExprId, Node<'t>)>,
+}
+
+impl<'t> Rust<'_, 't> {
+    pub(super) fn item(&mut self, node: Node<'t>) -> Option<()> {
+        match node.kind() {
+            Kind::FunctionItem | Kind::FunctionSignatureItem => {
+                let (symbol, _) = self.define(node, SymbolKind::Function, &[Space::Value])?;
+                self.function(node, symbol, false);
+            }
+            Kind::ConstItem | Kind::StaticItem => {
+                let kind = if node.kind() == Kind::ConstItem { SymbolKind::Constant } else { SymbolKind::Variable };
+                let (symbol, _) = self.define(node, kind, &[Space::Value])?;
+                self.typed_item(node, symbol);
+            }
+            Kind::TypeItem => {
+                let (symbol, _) = self.define(node, SymbolKind::Type, &[Space::Type])?;
+                self.typed_item(node, symbol);
+            }
+            Kind::StructItem | Kind::UnionItem | Kind::EnumItem => self.data_type(node)?,
+            Kind::TraitItem => self.interface(node)?,
+            Kind::ImplItem => self.implementation(node)?,
+            Kind::ModItem => self.module(node)?,
+            Kind::UseDeclaration => self.import(node, node.get(Field::Argument)?, None)?,
+            Kind::ExternCrateDeclaration => {
+                let (name, alias) = (node.get(Field::Name)?, node.get(Field::Alias)?);
+                let value = self.segment(None, name, Space::Type);
+                self.bind_item(node, Name::of(alias.text()).to(Space::Type), value);
+            }
+            Kind::MacroDefinition => {
+                let name = node.get(Field::Name)?;
+                let signature = node.source(node.start()..name.end());
+                let definition = Definition::new(name.text(), SymbolKind::Macro, node, None);
+                let (_, value) = self.b.define(Definition { signature, ..definition });
+                let name = Name::of(name.text()).to(Space::Macro);
+                self.b.bind(name, value);
+                if self.b.is_top_level() {
+                    self.b.entry(Owner::Crate, name, value);
+                }
+            }
+            _ => self.walk(node),
+        }
+        Some(())
+    }
+
+    fn define(&mut self, node: Node<'t>, kind: SymbolKind, spaces: &[Space]) -> Option<(SymbolId, ExprId)> {
+        let definition = definition(node, kind)?;
+        let name = Name::of(definition.name);
+        let (symbol, value) = self.b.define(definition);
+        for &space in spaces {
+            self.bind_item(node, name.to(space), value);
+        }
+        Some((symbol, value))
+    }
+
+    /// Opens a scope with the type parameters of `node`, each as its main bound or else unknown.
+    fn generics(&mut self, node: Node<'t>, with_bounds: bool) {
+        self.b.enter(ScopeKind::Block);
+        let parameters = node.inside(Field::TypeParameters).filter(|at| at.kind() == Kind::TypeParameter);
+        let predicates = node.find(Kind::WhereClause).filter(|_| with_bounds);
+        for parameter in parameters.chain(predicates.into_iter().flat_map(Node::children)) {
+            let Some(name) = parameter.first().filter(|at| at.kind() == Kind::TypeIdentifier) else { continue };
+            let bound = parameter.get(Field::Bounds).filter(|_| with_bounds).and_then(main_bound);
+            if (bound.is_some() || parameter.kind() == Kind::TypeParameter) && name.text() != "Self" {
+                let value = bound.map_or(UNKNOWN, |bound| self.path(bound, Space::Type));
+                self.b.bind_from(Name::of(name.text()).to(Space::Type), value, node.start().max(1));
+            }
+        }
+    }
+
+    fn function(&mut self, node: Node<'t>, symbol: SymbolId, is_in_trait: bool) {
+        let outer = self.b.enter_symbol(Some(symbol));
+        if let (Some(result), Some(name)) = (node.get(Field::ReturnType), node.get(Field::Name)) {
+            // The caller knows more about a type parameter than its bound, and we do not.
+            let inner = self.b.enter(ScopeKind::Block);
+            self.generics(node, false);
+            if is_in_trait {
+                self.b.bind(SELF_TYPE, UNKNOWN);
+            }
+            let value = self.declared(Some(result));
+            self.b.returns(symbol, value, node.has_keyword("async", name));
+            self.b.leave(inner);
+        }
+        self.generics(node, true);
+        self.b.enter(ScopeKind::Function);
+        self.parameters(node);
+        self.value(node.get(Field::Body));
+        self.b.leave(outer);
+    }
+
+    /// A constant, a static or an alias.
+    fn typed_item(&mut self, node: Node<'t>, symbol: SymbolId) {
+        let outer = self.b.enter_symbol(Some(symbol));
+        self.generics(node, false);
+        let value = self.declared(node.get(Field::Type));
+        self.b.entry(Owner::Symbol(symbol), Name::VALUE, value);
+        self.value(node.get(Field::Value));
+        self.b.leave(outer);
+    }
+
+    fn data_type(&mut self, node: Node<'t>) -> Option<()> {
+        let body = node.get(Field::Body);
+        let kind = if node.kind() == Kind::EnumItem { SymbolKind::Enum } else { SymbolKind::Struct };
+        let is_value = body.is_none_or(|body| body.kind() == Kind::OrderedFieldDeclarationList);
+        let spaces = [Space::Type, Space::Value];
+        let (symbol, value) = self.define(node, kind, &spaces[..1 + usize::from(is_value)])?;
+        let outer = self.b.enter_symbol(Some(symbol));
+        self.generics(node, true);
+        self.b.bind(SELF_TYPE, value);
+        self.fields(symbol, body, "");
+        for variant in node.inside(Field::Body).filter(|at| at.kind() == Kind::EnumVariant) {
+            let name = variant.get(Field::Name).map_or("", Node::text);
+            // A variant stands for its enum: both construct it, and both have its methods.
+            for space in spaces {
+                self.b.entry(Owner::Symbol(symbol), Name::of(name).to(space), value);
+            }
+            self.fields(symbol, variant.get(Field::Body), &format!("{name}."));
+        }
+        self.b.leave(outer);
+        Some(())
+    }
+
+    fn fields(&mut self, owner: SymbolId, list: Option<Node<'t>>, prefix: &str) {
+        let is_field = |at: &Node| at.kind() == Kind::FieldDeclaration || at.field() == Field::Type;
+        for (index, field) in list.into_iter().flat_map(Node::children).filter(is_field).enumerate() {
+            let (name, content) = match field.get(Field::Name) {
+                Some(name) if field.kind() == Kind::FieldDeclaration => (format!("{prefix}{}", name.text()), field.get(Field::Type)),
+                _ => (format!("{prefix}{index}"), Some(field)),
+            };
+            let value = self.declared(content);
+            self.b.entry(Owner::Symbol(owner), field_name(&name), value);
+        }
+    }
+
+    fn interface(&mut self, node: Node<'t>) -> Option<()> {
+        let (symbol, value) = self.define(node, SymbolKind::Interface, &[Space::Type])?;
+        let outer = self.b.enter_symbol(Some(symbol));
+        self.generics(node, true);
+        self.b.bind(SELF_TYPE, value);
+        for bound in node.inside(Field::Bounds).filter(|&bound| last_name(bound).is_some()) {
+            let base = self.path(bound, Space::Type);
+            self.b.extends(symbol, base, bound.start());
+        }
+        for item in node.inside(Field::Body).filter(|&item| is_function(item)) {
+            let Some(definition) = definition(item, SymbolKind::Method) else { continue };
+            let name = Name::of(definition.name);
+            let (method, value) = self.b.define(definition);
+            self.b.entry(Owner::Symbol(symbol), name, value);
+            self.b.entry(Owner::Crate, name.to(Space::Listed), UNKNOWN);
+            self.function(item, method, true);
+        }
+        self.b.leave(outer);
+        Some(())
+    }
+
+    fn implementation(&mut self, node: Node<'t>) -> Option<()> {
+        let target = node.get(Field::Type)?;
+        let label = last_name(target).map_or("impl", Node::text);
+        let original = self.aliases.get(label).copied().unwrap_or(label);
+        let outer = self.b.enter(ScopeKind::Block);
+        self.generics(node, true);
+        let class = self.path(target, Space::Type);
+        let interface = node.get(Field::Trait).map(|path| (self.path(path, Space::Type), path));
+        let header = Impl { class, label, owner: Owner::Impls(Name::of(original)), interface };
+        self.b.enter(ScopeKind::Block);
+        self.b.bind_from(SELF_TYPE, class, target.end());
+        if let Some((interface, path)) = interface {
+            self.impl_entry(header, Name::BASES, interface);
+            let block = self.b.enter_symbol(self.b.type_named(label));
+            self.b.refer(UseKind::Implements, interface, path.start());
+            self.b.leave(block);
+        }
+        for item in node.inside(Field::Body) {
+            self.impl_item(header, item);
+        }
+        self.b.leave(outer);
+        Some(())
+    }
+
+    fn impl_entry(&mut self, header: Impl, name: Name, item: ExprId) {
+        let value = self.b.add(Expr::Impl(header.class, item));
+        self.b.entry(header.owner, name, value);
+    }
+
+    fn impl_item(&mut self, header: Impl<'t>, item: Node<'t>) -> Option<()> {
+        let name = item.get(Field::Name)?;
+        if item.kind() == Kind::TypeItem && name.text() == "Target" {
+            let target = self.declared(item.get(Field::Type));
+            self.impl_entry(header, Name::DEREF, target);
+        }
+        let kind = match item.kind() {
+            Kind::ConstItem => SymbolKind::Constant,
+            _ => is_function(item).then_some(SymbolKind::Method)?,
+        };
+        let (symbol, value) = self.b.define(Definition {
+            receiver: Some(header.label),
+            variant: header.interface.map(|(_, path)| path.text()),
+            ..definition(item, kind)?
+        });
+        let space = if header.interface.is_some() { Space::Type } else { Space::Value };
+        self.impl_entry(header, Name::of(name.text()).to(space), value);
+        if let Some((interface, _)) = header.interface {
+            let declared = self.b.add(Expr::Path(interface, Name::of(name.text())));
+            let block = self.b.enter_symbol(Some(symbol));
+            self.b.refer(UseKind::Implements, declared, name.start());
+            self.b.leave(block);
+        }
+        match kind {
+            SymbolKind::Method => self.function(item, symbol, false),
+            _ => self.typed_item(item, symbol),
+        }
+        Some(())
+    }
+
+    fn module(&mut self, node: Node<'t>) -> Option<()> {
+        let name = node.get(Field::Name)?.text();
+        let parent = self.b.add(Expr::Module(self.module));
+        let Some(body) = node.get(Field::Body) else {
+            let (locator, path) = match path_attribute(node) {
+                Some(path) => (Locator::File, path),
+                None => (Locator::RustModule, name.trim_start_matches("r#")),
+            };
+            let path = self.b.intern(&format!("{}{path}", self.module_path));
+            let value = self.b.add(Expr::Locate(locator, path));
+            self.bind_item(node, Name::of(name).to(Space::Type), value);
+            self.b.entry(Owner::Child(locator, path), Name::PARENT, parent);
+            return Some(());
+        };
+        let (symbol, _) = self.define(node, SymbolKind::Module, &[])?;
+        let value = self.b.add(Expr::Module(Some(symbol)));
+        self.bind_item(node, Name::of(name).to(Space::Type), value);
+        self.b.entry(Owner::Symbol(symbol), Name::PARENT, parent);
+
+        let outer = self.b.enter_symbol(Some(symbol));
+        self.b.enter(ScopeKind::Module(Some(symbol)));
+        let (outer_module, length) = (self.module.replace(symbol), self.module_path.len());
+        self.module_path.extend([name, "/"]);
+        self.walk(body);
+        self.module_path.truncate(length);
+        self.module = outer_module;
+        self.b.leave(outer);
+        Some(())
+    }
+}
+
+fn definition(node: Node, kind: SymbolKind) -> Option<Definition> {
+    let body = node.get(Field::Body).or(node.get(Field::Value));
+    let body = body.filter(|body| body.kind() != Kind::OrderedFieldDeclarationList);
+    Some(Definition::new(node.get(Field::Name)?.text(), kind, node, body))
+}
+
+fn is_function(item: Node) -> bool {
+    matches!(item.kind(), Kind::FunctionItem | Kind::FunctionSignatureItem)
+}
+
+/// The file that `#[path = "…"]` names.
+fn path_attribute(item: Node<'_>) -> Option<&str> {
+    let above = item.preceding().take_while(|at| at.kind() == Kind::AttributeItem || at.is_comment());
+    let mut attributes = above.filter_map(|at| at.find(Kind::Attribute));
+    let attribute = attributes.find(|at| at.first().is_some_and(|name| name.text() == "path"))?;
+    Some(attribute.get(Field::Value)?.text().trim_matches('"'))
+}

@@ -1,0 +1,153 @@
+//! Rust: paths, types and `use`.
+
+use super::Rust;
+use crate::languages::builder::{FOREIGN, UNKNOWN};
+use crate::languages::ir::{Expr, ExprId, Locator, Name, Space, UseKind, Wrapper};
+use crate::languages::kinds::{Field, Kind};
+use crate::languages::syntax::Node;
+use crate::resolve::How;
+
+pub(super) const SELF_TYPE: Name = Name::of("Self").to(Space::Type);
+
+/// Bounds that say nothing about the methods of the project.
+const MARKER_TRAITS: [&str; 9] = ["Send", "Sync", "Sized", "Clone", "Copy", "Debug", "Default", "Unpin", "Eq"];
+
+pub(super) fn last_name(path: Node) -> Option<Node> {
+    match path.kind() {
+        Kind::Identifier | Kind::TypeIdentifier | Kind::PrimitiveType => Some(path),
+        Kind::ScopedIdentifier | Kind::ScopedTypeIdentifier => path.get(Field::Name),
+        Kind::GenericType | Kind::GenericTypeWithTurbofish | Kind::ReferenceType => last_name(path.get(Field::Type)?),
+        Kind::DynamicType => last_name(path.get(Field::Trait)?),
+        _ => None,
+    }
+}
+
+/// The first bound that can be a trait of the project.
+pub(super) fn main_bound(bounds: Node) -> Option<Node> {
+    bounds.children().find(|&bound| last_name(bound).is_some_and(|name| !MARKER_TRAITS.contains(&name.text())))
+}
+
+fn wrapper(name: &str) -> Option<Wrapper> {
+    Some(match name {
+        "Option" | "Result" => Wrapper::Optional,
+        "Box" | "Arc" | "Rc" | "Cow" => Wrapper::Pointer,
+        "Mutex" | "RwLock" | "RefCell" => Wrapper::Lock,
+        "MutexGuard" | "RwLockReadGuard" | "RwLockWriteGuard" => Wrapper::Guard,
+        "Vec" | "VecDeque" | "HashSet" | "BTreeSet" => Wrapper::Sequence,
+        _ => return None,
+    })
+}
+
+impl<'t> Rust<'_, 't> {
+    pub(super) fn path(&mut self, node: Node<'t>, space: Space) -> ExprId {
+        self.path_from(None, node, space).unwrap_or(UNKNOWN)
+    }
+
+    fn path_from(&mut self, base: Option<ExprId>, node: Node<'t>, space: Space) -> Option<ExprId> {
+        match node.kind() {
+            Kind::ScopedIdentifier | Kind::ScopedTypeIdentifier => {
+                let base = match node.get(Field::Path) {
+                    Some(path) => Some(self.path_from(base, path, Space::Type)?),
+                    None => base,
+                };
+                Some(self.segment(base, node.get(Field::Name)?, space))
+            }
+            Kind::GenericType | Kind::GenericTypeWithTurbofish | Kind::ReferenceType => self.path_from(base, node.get(Field::Type)?, space),
+            Kind::DynamicType => self.path_from(base, node.get(Field::Trait)?, space),
+            Kind::Identifier | Kind::TypeIdentifier | Kind::PrimitiveType | Kind::Crate | Kind::Super => Some(self.segment(base, node, space)),
+            _ => None,
+        }
+    }
+
+    pub(super) fn segment(&mut self, base: Option<ExprId>, node: Node, space: Space) -> ExprId {
+        match (base, node.text()) {
+            (Some(base), "self") => base,
+            (None, "self") if space == Space::Type => self.b.add(Expr::Module(self.module)),
+            (None, "crate") => self.b.locate(Locator::RustCrate, ""),
+            (None, "Self") => {
+                let class = self.b.lookup(SELF_TYPE, node.start());
+                self.b.via(How::Receiver, class)
+            }
+            (_, "super") => {
+                let base = base.unwrap_or_else(|| self.b.add(Expr::Module(self.module)));
+                self.b.add(Expr::Path(base, Name::PARENT))
+            }
+            (Some(base), name) => self.b.add(Expr::Path(base, Name::of(name).to(space))),
+            (None, name) => self.b.lookup(Name::of(name).to(space), node.start()),
+        }
+    }
+
+    pub(super) fn declared(&mut self, node: Option<Node<'t>>) -> ExprId {
+        node.and_then(|node| self.instance(node)).map_or(UNKNOWN, |value| self.b.declared(value))
+    }
+
+    fn instance(&mut self, node: Node<'t>) -> Option<ExprId> {
+        let expr = match node.kind() {
+            Kind::PrimitiveType => return Some(FOREIGN),
+            Kind::ReferenceType => return self.instance(node.get(Field::Type)?),
+            Kind::DynamicType | Kind::AbstractType => return self.instance(node.get(Field::Trait)?),
+            Kind::BoundedType => return self.instance(node.first()?),
+            Kind::ArrayType => Expr::Wrap(Wrapper::Sequence, self.declared(node.get(Field::Element))),
+            _ => {
+                let class = self.path_from(None, node, Space::Type)?;
+                let content = node.inside(Field::TypeArguments).find(|at| at.kind() != Kind::Lifetime);
+                if let (Some(wrapper), Some(_)) = (wrapper(last_name(node)?.text()), content) {
+                    let content = self.declared(content);
+                    return Some(self.b.generic(class, wrapper, content));
+                }
+                Expr::Instance(class)
+            }
+        };
+        Some(self.b.add(expr))
+    }
+
+    /// Binds the names of one tree of a `use`. `prefix` is its path so far, and the last name of that.
+    pub(super) fn import(&mut self, item: Node<'t>, tree: Node<'t>, prefix: Option<(ExprId, Node<'t>)>) -> Option<()> {
+        let base = prefix.map(|(base, _)| base);
+        match tree.kind() {
+            Kind::UseList => tree.children().for_each(|child| _ = self.import(item, child, prefix)),
+            Kind::ScopedUseList => {
+                let prefix = match tree.get(Field::Path) {
+                    Some(path) => Some((self.path_from(base, path, Space::Type)?, last_name(path).unwrap_or(path))),
+                    None => prefix,
+                };
+                self.import(item, tree.get(Field::List)?, prefix);
+            }
+            Kind::UseWildcard => {
+                let module = tree.first().map_or(base, |path| self.path_from(base, path, Space::Type))?;
+                self.b.refer(UseKind::Import, module, tree.start());
+                let module = self.visible(item, module);
+                self.b.bind_glob(module);
+            }
+            _ => {
+                let path = if tree.kind() == Kind::UseAsClause { tree.get(Field::Path)? } else { tree };
+                let last = last_name(path).unwrap_or(path);
+                let is_self = last.text() == "self";
+                let original = prefix.filter(|_| is_self).map_or(last, |(_, name)| name);
+                let local = tree.get(Field::Alias).unwrap_or(original).text();
+                if local != original.text() {
+                    self.aliases.insert(local, original.text());
+                }
+                let spaces = [Space::Type, Space::Value, Space::Macro];
+                let count = if is_self { 1 } else if local.starts_with(char::is_uppercase) { 2 } else { 3 };
+                for &space in &spaces[..count] {
+                    let value = self.path_from(base, path, space)?;
+                    self.b.refer(UseKind::Import, value, last.start());
+                    let value = self.b.via(How::Import, value);
+                    self.bind_item(item, Name::of(local).to(space), value);
+                }
+            }
+        }
+        Some(())
+    }
+
+    fn visible(&mut self, item: Node, value: ExprId) -> ExprId {
+        let is_public = item.first().is_some_and(|at| at.kind() == Kind::VisibilityModifier);
+        if is_public || !self.b.is_top_level() { value } else { self.b.add(Expr::Private(value)) }
+    }
+
+    pub(super) fn bind_item(&mut self, item: Node, name: Name, value: ExprId) {
+        let value = self.visible(item, value);
+        self.b.bind(name, value);
+    }
+}
