@@ -43,7 +43,15 @@ impl<'t> Definition<'t> {
     pub fn new(name: &'t str, kind: SymbolKind, whole: Node<'t>, body: Option<Node<'t>>) -> Self {
         let signature = whole.source(whole.start()..body.map_or(whole.end(), Node::start));
         let doc = prose::comments_above(whole);
-        Self { name, kind, whole, signature, doc, receiver: None, variant: None }
+        Self {
+            name,
+            kind,
+            whole,
+            signature,
+            doc,
+            receiver: None,
+            variant: None,
+        }
     }
 }
 
@@ -72,8 +80,14 @@ impl<'t> Builder<'t> {
         Self {
             facts: FileFacts::default(),
             scopes: Scopes::new(),
-            program: Program { exprs, ..Program::default() },
-            place: Place { scope: 0, symbol: None },
+            program: Program {
+                exprs,
+                ..Program::default()
+            },
+            place: Place {
+                scope: 0,
+                symbol: None,
+            },
             line_starts: std::iter::once(0).chain(breaks).collect(),
             strings: FxHashMap::default(),
             qualifiers: Vec::new(),
@@ -139,7 +153,11 @@ impl<'t> Builder<'t> {
     }
 
     pub fn returns(&mut self, function: SymbolId, value: ExprId, is_async: bool) {
-        let value = if is_async { self.add(Expr::Wrap(Wrapper::Future, value)) } else { value };
+        let value = if is_async {
+            self.add(Expr::Wrap(Wrapper::Future, value))
+        } else {
+            value
+        };
         self.entry(Owner::Symbol(function), Name::RETURNS, value);
     }
 
@@ -157,11 +175,6 @@ impl<'t> Builder<'t> {
 
     pub fn is_top_level(&self) -> bool {
         matches!(self.scope_kind(), ScopeKind::Module(_))
-    }
-
-    /// The innermost symbol around the current place.
-    pub fn symbol(&self) -> Option<SymbolId> {
-        self.place.symbol
     }
 
     pub fn enter(&mut self, kind: ScopeKind) -> Place {
@@ -233,14 +246,31 @@ impl<'t> Builder<'t> {
 
     /// Adds a symbol, and returns it with the expression for it.
     pub fn define(&mut self, definition: Definition<'t>) -> (SymbolId, ExprId) {
-        let Definition { name, kind, whole, signature, doc, receiver, variant } = definition;
+        let Definition {
+            name,
+            kind,
+            whole,
+            signature,
+            doc,
+            receiver,
+            variant,
+        } = definition;
         let id = self.facts.symbols.len() as SymbolId;
         let container = self.place.symbol;
-        let parent = receiver.and_then(|receiver| self.type_named(receiver)).or(container);
-        if !matches!(kind, SymbolKind::Method | SymbolKind::Module | SymbolKind::Macro) {
+        let parent = receiver
+            .and_then(|receiver| self.type_named(receiver))
+            .or(container);
+        if !matches!(
+            kind,
+            SymbolKind::Method | SymbolKind::Module | SymbolKind::Macro
+        ) {
             self.types.entry((container, name)).or_insert(id);
         }
-        self.qualifiers.push(Qualifier { container, receiver, variant });
+        self.qualifiers.push(Qualifier {
+            container,
+            receiver,
+            variant,
+        });
         self.facts.symbols.push(Symbol {
             name: prose::cut(name, MAX_NAME_BYTES).to_owned(),
             qualified: String::new(),
@@ -248,7 +278,9 @@ impl<'t> Builder<'t> {
             parent,
             bytes: whole.start()..whole.end(),
             start_line: self.position(whole.start()).0,
-            end_line: self.position(whole.end().saturating_sub(1).max(whole.start())).0,
+            end_line: self
+                .position(whole.end().saturating_sub(1).max(whole.start()))
+                .0,
             signature: prose::signature(signature),
             doc,
         });
@@ -275,7 +307,13 @@ impl<'t> Builder<'t> {
 
     pub fn refer(&mut self, kind: UseKind, target: ExprId, at: u32) {
         let (line, column) = self.position(at);
-        self.program.uses.push(Use { kind, from: self.place.symbol, target, line, column });
+        self.program.uses.push(Use {
+            kind,
+            from: self.place.symbol,
+            target,
+            line,
+            column,
+        });
     }
 
     /// Records a call whose callee ends in the identifier `name`, and returns its result.
@@ -309,7 +347,11 @@ impl<'t> Builder<'t> {
     fn qualify(&mut self) {
         let symbols = &mut self.facts.symbols;
         let plain = |symbol: &Symbol, qualifier: &Qualifier<'t>| {
-            (qualifier.container, qualifier.receiver, Name::of(&symbol.name))
+            (
+                qualifier.container,
+                qualifier.receiver,
+                Name::of(&symbol.name),
+            )
         };
         let mut namesakes = FxHashMap::<_, u32>::default();
         for (symbol, qualifier) in symbols.iter().zip(&self.qualifiers) {
@@ -317,9 +359,18 @@ impl<'t> Builder<'t> {
         }
         let mut taken = FxHashMap::<Name, u32>::default();
         for (id, qualifier) in self.qualifiers.iter().enumerate() {
-            let container = qualifier.container.map(|at| symbols[at as usize].qualified.as_str());
-            let parts = [container, qualifier.receiver, Some(symbols[id].name.as_str())];
-            let parts = parts.into_iter().flatten().map(|part| prose::cut(part, MAX_NAME_BYTES));
+            let container = qualifier
+                .container
+                .map(|at| symbols[at as usize].qualified.as_str());
+            let parts = [
+                container,
+                qualifier.receiver,
+                Some(symbols[id].name.as_str()),
+            ];
+            let parts = parts
+                .into_iter()
+                .flatten()
+                .map(|part| prose::cut(part, MAX_NAME_BYTES));
             let mut name = parts.collect::<Vec<_>>().join(".");
             if let Some(variant) = qualifier.variant
                 && namesakes[&plain(&symbols[id], qualifier)] > 1
@@ -333,7 +384,11 @@ impl<'t> Builder<'t> {
             // A quoted name in a script can itself end in a number.
             symbols[id].qualified = loop {
                 number += 1;
-                let candidate = if number == 1 { name.clone() } else { format!("{name}#{number}") };
+                let candidate = if number == 1 {
+                    name.clone()
+                } else {
+                    format!("{name}#{number}")
+                };
                 if taken.insert(Name::of(&candidate), 1).is_none() {
                     break candidate;
                 }

@@ -10,7 +10,12 @@ use super::syntax::Node;
 use super::{SymbolKind, prose};
 
 pub(super) fn extract<'t>(b: &mut Builder<'t>, root: Node<'t>) {
-    Go { b, packages: FxHashSet::default(), declaration: None }.walk(root);
+    Go {
+        b,
+        packages: FxHashSet::default(),
+        declaration: None,
+    }
+    .walk(root);
 }
 
 struct Go<'b, 't> {
@@ -41,13 +46,17 @@ impl<'t> Go<'_, 't> {
             Kind::Identifier | Kind::TypeIdentifier => self.name(node),
             Kind::InterpretedStringLiteral => FOREIGN,
             Kind::ParenthesizedExpression | Kind::UnaryExpression => self.value(node.first()),
-            Kind::SelectorExpression => self.select(node.get(Field::Operand)?, node.get(Field::Field)?),
+            Kind::SelectorExpression => {
+                self.select(node.get(Field::Operand)?, node.get(Field::Field)?)
+            }
             Kind::QualifiedType => self.select(node.get(Field::Package)?, node.get(Field::Name)?),
             Kind::CallExpression => self.call(node)?,
             Kind::CompositeLiteral => {
                 self.value(node.get(Field::Body));
                 let literal = node.get(Field::Type)?;
-                let Some((class, name)) = self.named_type(literal) else { return self.instance(literal) };
+                let Some((class, name)) = self.named_type(literal) else {
+                    return self.instance(literal);
+                };
                 self.b.call(class, name);
                 self.b.constructed(class)
             }
@@ -59,7 +68,9 @@ impl<'t> Go<'_, 't> {
                 let values: Vec<_> = node.children().map(|child| self.visit(child)).collect();
                 match node.kind() {
                     Kind::SliceExpression => *values.first()?,
-                    _ => self.b.add(Expr::Unwrap(Wrapper::Sequence, *values.first()?)),
+                    _ => self
+                        .b
+                        .add(Expr::Unwrap(Wrapper::Sequence, *values.first()?)),
                 }
             }
             _ => {
@@ -79,14 +90,19 @@ impl<'t> Go<'_, 't> {
             Kind::FunctionDeclaration | Kind::MethodDeclaration => self.function(node)?,
             Kind::FuncLiteral => self.signature_and_body(node, None),
             Kind::TypeDeclaration | Kind::VarDeclaration | Kind::ConstDeclaration => {
-                let is_single = node.first().is_some_and(|item| item.get(Field::Name).is_some() && item.end() == node.end());
+                let is_single = node.first().is_some_and(|item| {
+                    item.get(Field::Name).is_some() && item.end() == node.end()
+                });
                 self.declaration = is_single.then_some(node);
                 self.walk(node);
             }
             Kind::TypeSpec | Kind::TypeAlias => self.type_definition(node)?,
             Kind::VarSpec | Kind::ConstSpec => self.variables(node),
             Kind::ShortVarDeclaration => {
-                let values: Vec<_> = node.inside(Field::Right).map(|value| self.visit(value)).collect();
+                let values: Vec<_> = node
+                    .inside(Field::Right)
+                    .map(|value| self.visit(value))
+                    .collect();
                 self.bind_all(node, Field::Left, &values, node.end());
             }
             Kind::RangeClause | Kind::ReceiveStatement => {
@@ -121,7 +137,11 @@ impl<'t> Go<'_, 't> {
     /// A package has no single file, so the import edges lead to the symbols that are used.
     fn select(&mut self, operand: Node<'t>, member: Node) -> ExprId {
         let name = Name::of(member.text());
-        let base = if operand.is_leaf() { self.name(operand) } else { self.visit(operand) };
+        let base = if operand.is_leaf() {
+            self.name(operand)
+        } else {
+            self.visit(operand)
+        };
         if operand.is_leaf() && self.packages.contains(operand.text()) {
             let imported = self.b.add(Expr::Path(base, name));
             let outer = self.b.enter_file();
@@ -148,7 +168,11 @@ impl<'t> Go<'_, 't> {
 
     fn bind_all(&mut self, node: Node, field: Field, values: &[ExprId], from: u32) {
         for (at, name) in node.inside(field).enumerate() {
-            self.b.bind_from(Name::of(name.text()), values.get(at).copied().unwrap_or(UNKNOWN), from);
+            self.b.bind_from(
+                Name::of(name.text()),
+                values.get(at).copied().unwrap_or(UNKNOWN),
+                from,
+            );
         }
     }
 
@@ -161,10 +185,13 @@ impl<'t> Go<'_, 't> {
                 continue;
             }
             let switch = self.b.enter(ScopeKind::Block);
-            let only = child.get(Field::Type).filter(|_| child.all(Field::Type).count() == 1);
+            let only = child
+                .get(Field::Type)
+                .filter(|_| child.all(Field::Type).count() == 1);
             let value = self.declared(only);
             if let Some(alias) = alias {
-                self.b.bind_from(Name::of(alias.text()), value, child.start());
+                self.b
+                    .bind_from(Name::of(alias.text()), value, child.start());
             }
             self.walk(child);
             self.b.leave(switch);
@@ -197,13 +224,22 @@ impl<'t> Go<'_, 't> {
 
     fn variables(&mut self, node: Node<'t>) {
         let whole = self.whole(node);
-        let kind = if node.kind() == Kind::ConstSpec { SymbolKind::Constant } else { SymbolKind::Variable };
-        let declared = node.get(Field::Type).map(|declared| self.declared(Some(declared)));
+        let kind = if node.kind() == Kind::ConstSpec {
+            SymbolKind::Constant
+        } else {
+            SymbolKind::Variable
+        };
+        let declared = node
+            .get(Field::Type)
+            .map(|declared| self.declared(Some(declared)));
         let body = node.get(Field::Value);
         let mut values = node.inside(Field::Value);
         for name in node.all(Field::Name) {
             let is_symbol = self.b.is_top_level() && name.text() != "_";
-            let symbol = is_symbol.then(|| self.b.variable(Definition::new(name.text(), kind, whole, body)));
+            let symbol = is_symbol.then(|| {
+                self.b
+                    .variable(Definition::new(name.text(), kind, whole, body))
+            });
             let outer = self.b.enter_symbol(symbol);
             let assigned = self.value(values.next());
             self.b.leave(outer);
@@ -234,8 +270,13 @@ impl<'t> Go<'_, 't> {
         self.b.enter(ScopeKind::Block);
         self.type_parameters(node);
         match kind {
-            SymbolKind::Struct => content.children().flat_map(Node::children).for_each(|field| _ = self.field(symbol, field)),
-            SymbolKind::Interface => content.children().for_each(|item| _ = self.interface_item(symbol, item)),
+            SymbolKind::Struct => content
+                .children()
+                .flat_map(Node::children)
+                .for_each(|field| _ = self.field(symbol, field)),
+            SymbolKind::Interface => content
+                .children()
+                .for_each(|item| _ = self.interface_item(symbol, item)),
             _ if node.kind() == Kind::TypeAlias => {
                 let instance = self.declared(Some(content));
                 self.b.entry(Owner::Symbol(symbol), Name::VALUE, instance);
@@ -247,14 +288,18 @@ impl<'t> Go<'_, 't> {
     }
 
     fn field(&mut self, owner: SymbolId, field: Node<'t>) -> Option<()> {
-        let content = field.get(Field::Type).filter(|_| field.kind() == Kind::FieldDeclaration)?;
+        let content = field
+            .get(Field::Type)
+            .filter(|_| field.kind() == Kind::FieldDeclaration)?;
         let value = self.declared(Some(content));
         for name in field.all(Field::Name) {
-            self.b.entry(Owner::Symbol(owner), Name::of(name.text()), value);
+            self.b
+                .entry(Owner::Symbol(owner), Name::of(name.text()), value);
         }
         if field.get(Field::Name).is_none() {
             let (embedded, name) = self.named_type(content)?;
-            self.b.entry(Owner::Symbol(owner), Name::of(name.text()), value);
+            self.b
+                .entry(Owner::Symbol(owner), Name::of(name.text()), value);
             self.b.extends(owner, embedded, name.start());
         }
         Some(())
@@ -263,7 +308,9 @@ impl<'t> Go<'_, 't> {
     fn interface_item(&mut self, owner: SymbolId, item: Node<'t>) -> Option<()> {
         if item.kind() == Kind::MethodElem {
             let name = item.get(Field::Name)?.text();
-            let (symbol, value) = self.b.define(Definition::new(name, SymbolKind::Method, item, None));
+            let (symbol, value) =
+                self.b
+                    .define(Definition::new(name, SymbolKind::Method, item, None));
             self.b.entry(Owner::Symbol(owner), Name::of(name), value);
             self.signature_and_body(item, Some(symbol));
         } else if item.kind() == Kind::TypeElem && item.children().count() == 1 {
@@ -277,16 +324,23 @@ impl<'t> Go<'_, 't> {
         let name = node.get(Field::Name)?.text();
         let receiver = node.inside(Field::Receiver).next();
         let class = receiver.and_then(|receiver| self.named_type(receiver.get(Field::Type)?));
-        let kind = if class.is_some() { SymbolKind::Method } else { SymbolKind::Function };
+        let kind = if class.is_some() {
+            SymbolKind::Method
+        } else {
+            SymbolKind::Function
+        };
         let (symbol, value) = self.b.define(Definition {
             receiver: class.map(|(_, name)| name.text()),
             ..Definition::new(name, kind, node, node.get(Field::Body))
         });
-        let owner = class.map_or(Owner::Module, |(_, name)| Owner::Named(Name::of(name.text())));
+        let owner = class.map_or(Owner::Module, |(_, name)| {
+            Owner::Named(Name::of(name.text()))
+        });
         self.b.entry(owner, Name::of(name), value);
         let outer = self.b.enter_symbol(Some(symbol));
         self.b.enter(ScopeKind::Block);
-        if let (Some((class, _)), Some(name)) = (class, receiver.and_then(|at| at.get(Field::Name))) {
+        if let (Some((class, _)), Some(name)) = (class, receiver.and_then(|at| at.get(Field::Name)))
+        {
             let value = self.b.receiver(class);
             self.b.bind_from(Name::of(name.text()), value, name.end());
         }
@@ -296,7 +350,10 @@ impl<'t> Go<'_, 't> {
     }
 
     fn type_parameters(&mut self, node: Node) {
-        for name in node.inside(Field::TypeParameters).flat_map(|group| group.all(Field::Name)) {
+        for name in node
+            .inside(Field::TypeParameters)
+            .flat_map(|group| group.all(Field::Name))
+        {
             self.b.bind(Name::of(name.text()), UNKNOWN);
         }
     }
@@ -306,8 +363,12 @@ impl<'t> Go<'_, 't> {
         self.type_parameters(node);
         let body = node.get(Field::Body);
         let from = body.map_or(node.end(), Node::start);
-        let results = node.get(Field::Result).filter(|result| result.text().starts_with('('));
-        let groups = node.inside(Field::Parameters).chain(results.into_iter().flat_map(Node::children));
+        let results = node
+            .get(Field::Result)
+            .filter(|result| result.text().starts_with('('));
+        let groups = node
+            .inside(Field::Parameters)
+            .chain(results.into_iter().flat_map(Node::children));
         for group in groups {
             let mut value = self.declared(group.get(Field::Type));
             if group.kind() == Kind::VariadicParameterDeclaration {
@@ -317,7 +378,9 @@ impl<'t> Go<'_, 't> {
                 self.b.bind_from(Name::of(name.text()), value, from);
             }
         }
-        let first = results.map_or(node.get(Field::Result), |list| list.first()?.get(Field::Type));
+        let first = results.map_or(node.get(Field::Result), |list| {
+            list.first()?.get(Field::Type)
+        });
         if let (Some(symbol), Some(first)) = (symbol, first) {
             let result = self.declared(Some(first));
             self.b.returns(symbol, result, false);
@@ -329,20 +392,27 @@ impl<'t> Go<'_, 't> {
     /// The type behind pointers and type arguments, and its last name.
     fn named_type(&mut self, node: Node<'t>) -> Option<(ExprId, Node<'t>)> {
         match node.kind() {
-            Kind::PointerType | Kind::ParenthesizedType | Kind::GenericType => self.named_type(node.first()?),
-            Kind::TypeIdentifier | Kind::Identifier if node.text() != "any" => Some((self.name(node), node)),
+            Kind::PointerType | Kind::ParenthesizedType | Kind::GenericType => {
+                self.named_type(node.first()?)
+            }
+            Kind::TypeIdentifier | Kind::Identifier if node.text() != "any" => {
+                Some((self.name(node), node))
+            }
             Kind::QualifiedType => Some((self.visit(node), node.get(Field::Name)?)),
             _ => None,
         }
     }
 
     fn declared(&mut self, node: Option<Node<'t>>) -> ExprId {
-        node.and_then(|node| self.instance(node)).map_or(UNKNOWN, |value| self.b.declared(value))
+        node.and_then(|node| self.instance(node))
+            .map_or(UNKNOWN, |value| self.b.declared(value))
     }
 
     fn instance(&mut self, node: Node<'t>) -> Option<ExprId> {
         let expr = match node.kind() {
-            Kind::SliceType | Kind::ArrayType => Expr::Wrap(Wrapper::Sequence, self.declared(node.get(Field::Element))),
+            Kind::SliceType | Kind::ArrayType => {
+                Expr::Wrap(Wrapper::Sequence, self.declared(node.get(Field::Element)))
+            }
             Kind::MapType => Expr::Wrap(Wrapper::Sequence, self.declared(node.get(Field::Value))),
             _ => Expr::Instance(self.named_type(node)?.0),
         };
@@ -352,7 +422,16 @@ impl<'t> Go<'_, 't> {
 
 /// `yaml` for `gopkg.in/yaml.v3`, and `redis` for `example.com/go-redis/v9`.
 fn conventional_name(path: &str) -> &str {
-    let is_version = |part: &str| part.strip_prefix('v').is_some_and(|rest| rest.parse::<u32>().is_ok());
-    let last = path.rsplit('/').find(|part| !is_version(part)).unwrap_or(path);
-    last.split('.').next().unwrap_or(last).trim_start_matches("go-")
+    let is_version = |part: &str| {
+        part.strip_prefix('v')
+            .is_some_and(|rest| rest.parse::<u32>().is_ok())
+    };
+    let last = path
+        .rsplit('/')
+        .find(|part| !is_version(part))
+        .unwrap_or(path);
+    last.split('.')
+        .next()
+        .unwrap_or(last)
+        .trim_start_matches("go-")
 }

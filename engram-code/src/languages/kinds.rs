@@ -4,6 +4,7 @@
 macro_rules! grammar_names {
     ($name:ident: $($variant:ident)*) => {
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        #[allow(clippy::enum_variant_names, reason = "the grammars choose the names")]
         pub(super) enum $name {
             Other,
             $($variant,)*

@@ -23,13 +23,23 @@ pub(super) fn cargo(b: &mut Builder, text: &str) -> Option<()> {
         b.entry(Owner::Module, Name::MAIN, library);
         b.entry(Owner::Module, crate_name(name).to(Space::Type), library);
     }
-    let targets = manifest.get("target").and_then(Toml::as_table).into_iter().flat_map(Table::values);
+    let targets = manifest
+        .get("target")
+        .and_then(Toml::as_table)
+        .into_iter()
+        .flat_map(Table::values);
     for table in targets.filter_map(Toml::as_table).chain([&manifest]) {
         for key in ["dependencies", "dev-dependencies", "build-dependencies"] {
             dependencies(b, table.get(key), Space::Type);
         }
     }
-    dependencies(b, manifest.get("workspace").and_then(|table| table.get("dependencies")), Space::Value);
+    dependencies(
+        b,
+        manifest
+            .get("workspace")
+            .and_then(|table| table.get("dependencies")),
+        Space::Value,
+    );
     Some(())
 }
 
@@ -41,7 +51,9 @@ fn dependencies(b: &mut Builder, table: Option<&Toml>, space: Space) {
     for (name, source) in table.and_then(Toml::as_table).into_iter().flatten() {
         let value = match source.get("path").and_then(Toml::as_str) {
             Some(path) => b.locate(Locator::CargoPath, path),
-            None if source.get("workspace").is_some() => b.locate(Locator::CargoWorkspace, &name.replace('-', "_")),
+            None if source.get("workspace").is_some() => {
+                b.locate(Locator::CargoWorkspace, &name.replace('-', "_"))
+            }
             None => b.add(Expr::External),
         };
         b.entry(Owner::Module, crate_name(name).to(space), value);
@@ -51,7 +63,10 @@ fn dependencies(b: &mut Builder, table: Option<&Toml>, space: Space) {
 pub(super) fn go_module(b: &mut Builder, text: &str) -> Option<()> {
     let path = text.lines().find_map(|line| {
         let mut words = line.split_whitespace();
-        words.next().filter(|&word| word == "module").and(words.next())
+        words
+            .next()
+            .filter(|&word| word == "module")
+            .and(words.next())
     })?;
     b.entry(Owner::Manifests, Name::of(path.trim_matches('"')), UNKNOWN);
     Some(())
@@ -63,7 +78,15 @@ pub(super) fn package(b: &mut Builder, text: &str) -> Option<()> {
         b.entry(Owner::Manifests, Name::of(name), UNKNOWN);
     }
     let exports = manifest["exports"].get(".").unwrap_or(&manifest["exports"]);
-    let candidates = [&manifest["source"], exports, &exports["import"], &exports["default"], &manifest["module"], &manifest["main"], &manifest["types"]];
+    let candidates = [
+        &manifest["source"],
+        exports,
+        &exports["import"],
+        &exports["default"],
+        &manifest["module"],
+        &manifest["main"],
+        &manifest["types"],
+    ];
     for path in candidates.into_iter().filter_map(Json::as_str) {
         let path = b.text(path);
         b.entry(Owner::Module, Name::MAIN, path);
@@ -74,14 +97,22 @@ pub(super) fn package(b: &mut Builder, text: &str) -> Option<()> {
 pub(super) fn tsconfig(b: &mut Builder, text: &str) -> Option<()> {
     let config: Json = serde_json::from_slice(&strict_json(text)).ok()?;
     let options = &config["compilerOptions"];
-    for (name, value) in [(Name::BASES, &config["extends"]), (Name::BASE_URL, &options["baseUrl"])] {
+    for (name, value) in [
+        (Name::BASES, &config["extends"]),
+        (Name::BASE_URL, &options["baseUrl"]),
+    ] {
         if let Some(path) = value.as_str() {
             let path = b.text(path);
             b.entry(Owner::Module, name, path);
         }
     }
     for (pattern, targets) in options["paths"].as_object().into_iter().flatten() {
-        for target in targets.as_array().into_iter().flatten().filter_map(Json::as_str) {
+        for target in targets
+            .as_array()
+            .into_iter()
+            .flatten()
+            .filter_map(Json::as_str)
+        {
             let mapping = b.text(&format!("{pattern}\n{target}"));
             b.entry(Owner::Module, Name::PATHS, mapping);
         }
@@ -93,7 +124,9 @@ pub(super) fn tsconfig(b: &mut Builder, text: &str) -> Option<()> {
 fn strict_json(text: &str) -> Vec<u8> {
     let mut json = Vec::with_capacity(text.len());
     let mut rest = text.as_bytes();
-    let after = |bytes: &[u8], end: &[u8]| memchr::memmem::find(bytes, end).map_or(bytes.len(), |at| at + end.len());
+    let after = |bytes: &[u8], end: &[u8]| {
+        memchr::memmem::find(bytes, end).map_or(bytes.len(), |at| at + end.len())
+    };
     while let Some(&byte) = rest.first() {
         let length = match rest {
             [b'/', b'/', ..] => after(rest, b"\n"),

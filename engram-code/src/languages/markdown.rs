@@ -28,10 +28,21 @@ pub(super) fn extract(text: &str) -> FileFacts {
     let mut heading = None::<String>;
     for (event, bytes) in Parser::new(&text[body..]).into_offset_iter() {
         match (event, &mut heading) {
-            (Event::Start(Tag::Heading { .. }), _) if b.facts.title.is_none() => heading = Some(String::new()),
+            (Event::Start(Tag::Heading { .. }), _) if b.facts.title.is_none() => {
+                heading = Some(String::new())
+            }
             (Event::Text(part) | Event::Code(part), Some(heading)) => heading.push_str(&part),
-            (Event::End(TagEnd::Heading(_)), Some(_)) => b.facts.title = heading.take().and_then(|text| title(&text)),
-            (Event::Start(Tag::Link { dest_url, link_type, .. }), _) if link_type != LinkType::Email => {
+            (Event::End(TagEnd::Heading(_)), Some(_)) => {
+                b.facts.title = heading.take().and_then(|text| title(&text))
+            }
+            (
+                Event::Start(Tag::Link {
+                    dest_url,
+                    link_type,
+                    ..
+                }),
+                _,
+            ) if link_type != LinkType::Email => {
                 let path = dest_url.split(['#', '?']).next().unwrap_or_default();
                 if !path.is_empty() && !path.contains(':') && !path.starts_with("//") {
                     let target = b.locate(Locator::Link, &percent_decode(path));
@@ -98,7 +109,10 @@ fn front_matter(b: &mut Builder, yaml: &str) -> Option<()> {
 }
 
 fn property(b: &mut Builder, key: &str, value: &str, is_whole_list: bool) {
-    let items = value.split(|c| is_whole_list && c == ',').map(str::trim).filter(|item| !item.is_empty());
+    let items = value
+        .split(|c| is_whole_list && c == ',')
+        .map(str::trim)
+        .filter(|item| !item.is_empty());
     match key {
         "title" => b.facts.title = title(value),
         "tags" => b.facts.tags.extend(items.map(str::to_owned)),
@@ -114,5 +128,7 @@ fn property(b: &mut Builder, key: &str, value: &str, is_whole_list: bool) {
 }
 
 fn percent_decode(text: &str) -> String {
-    percent_encoding::percent_decode_str(text).decode_utf8_lossy().into_owned()
+    percent_encoding::percent_decode_str(text)
+        .decode_utf8_lossy()
+        .into_owned()
 }

@@ -33,9 +33,14 @@ pub const MAX_TEXT_BYTES: usize = 32 << 20;
 /// Extracts the facts of a file. They depend on `text` and on [`Language::of_path`] only, so a
 /// cache can key them by language and content hash. A path of no known language has no facts.
 pub fn extract(path: &str, text: &str) -> FileFacts {
-    let Some(language) = Language::of_path(path) else { return FileFacts::default() };
+    let Some(language) = Language::of_path(path) else {
+        return FileFacts::default();
+    };
     if text.len() > MAX_TEXT_BYTES {
-        return FileFacts { is_truncated: true, ..FileFacts::default() };
+        return FileFacts {
+            is_truncated: true,
+            ..FileFacts::default()
+        };
     }
     match language {
         Language::Rust => source(language, text, rust::extract),
@@ -58,7 +63,11 @@ fn source(
     walk: for<'t> fn(&mut Builder<'t>, Node<'t>),
 ) -> FileFacts {
     let Some(tree) = Tree::parse(language, text) else {
-        return FileFacts { has_syntax_errors: true, is_truncated: true, ..FileFacts::default() };
+        return FileFacts {
+            has_syntax_errors: true,
+            is_truncated: true,
+            ..FileFacts::default()
+        };
     };
     let mut builder = Builder::new(text);
     builder.facts.has_syntax_errors = tree.has_errors;

@@ -47,9 +47,17 @@ pub(super) fn comments<'t>(nodes: impl Iterator<Item = Node<'t>>) -> String {
     doc(nodes.flat_map(|node| {
         let is_block = node.text().starts_with("/*");
         let text = node.text().trim_start_matches('/');
-        let text = if is_block { text.trim_end_matches("*/") } else { text };
+        let text = if is_block {
+            text.trim_end_matches("*/")
+        } else {
+            text
+        };
         text.trim_end().split('\n').map(move |line| {
-            let line = if is_block { line.trim_start().trim_start_matches('*') } else { line };
+            let line = if is_block {
+                line.trim_start().trim_start_matches('*')
+            } else {
+                line
+            };
             line.strip_prefix('!').unwrap_or(line)
         })
     }))
@@ -81,5 +89,8 @@ pub(super) fn comments_above(node: Node) -> String {
 fn is_attached(comment: Node, below: Node) -> bool {
     let breaks = |from: Node, to: Node| from.source(from.end()..to.start()).matches('\n').count();
     breaks(comment, below) <= 1
-        && comment.preceding().next().is_none_or(|before| breaks(before, comment) > 0)
+        && comment
+            .preceding()
+            .next()
+            .is_none_or(|before| breaks(before, comment) > 0)
 }

@@ -54,7 +54,11 @@ pub(super) struct Scopes {
 impl Scopes {
     pub fn new() -> Self {
         Self {
-            scopes: vec![Scope { parent: 0, kind: ScopeKind::Module(None), has_globs: false }],
+            scopes: vec![Scope {
+                parent: 0,
+                kind: ScopeKind::Module(None),
+                has_globs: false,
+            }],
             bindings: FxHashMap::default(),
             variables: FxHashMap::default(),
             mentions: Vec::new(),
@@ -63,7 +67,11 @@ impl Scopes {
     }
 
     pub fn open(&mut self, parent: ScopeId, kind: ScopeKind) -> ScopeId {
-        self.scopes.push(Scope { parent, kind, has_globs: false });
+        self.scopes.push(Scope {
+            parent,
+            kind,
+            has_globs: false,
+        });
         self.scopes.len() as ScopeId - 1
     }
 
@@ -73,12 +81,16 @@ impl Scopes {
 
     /// `scope` and the scopes around it, innermost first.
     fn outwards(&self, scope: ScopeId) -> impl Iterator<Item = ScopeId> {
-        std::iter::successors(Some(scope), |&at| (at != 0).then(|| self.scopes[at as usize].parent))
+        std::iter::successors(Some(scope), |&at| {
+            (at != 0).then(|| self.scopes[at as usize].parent)
+        })
     }
 
     /// The innermost scope that is not a block.
     pub fn function(&self, scope: ScopeId) -> ScopeId {
-        self.outwards(scope).find(|&at| self.kind(at) != ScopeKind::Block).unwrap_or(0)
+        self.outwards(scope)
+            .find(|&at| self.kind(at) != ScopeKind::Block)
+            .unwrap_or(0)
     }
 
     pub fn bind(&mut self, scope: ScopeId, name: Name, value: ExprId, from: u32) {
@@ -138,9 +150,17 @@ impl Scopes {
             match (home, self.variable(0, name)) {
                 (Some(home), _) => self.bind(home, name, value, 0),
                 (None, Some(symbol)) => {
-                    entries.push(Entry { owner: Owner::Symbol(symbol), name: Name::VALUE, value });
+                    entries.push(Entry {
+                        owner: Owner::Symbol(symbol),
+                        name: Name::VALUE,
+                        value,
+                    });
                 }
-                (None, None) => entries.push(Entry { owner: Owner::Module, name, value }),
+                (None, None) => entries.push(Entry {
+                    owner: Owner::Module,
+                    name,
+                    value,
+                }),
             }
         }
     }
@@ -215,7 +235,9 @@ impl Linker<'_> {
 
     fn local(&mut self, scope: ScopeId, mention: Mention, depth: usize) -> Option<ExprId> {
         let bindings = self.scopes.bindings.get(&(scope, mention.name))?;
-        let visible = bindings.ordered.partition_point(|&(from, _)| from <= mention.at);
+        let visible = bindings
+            .ordered
+            .partition_point(|&(from, _)| from <= mention.at);
         if let Some(&(_, value)) = bindings.ordered[..visible].last() {
             return Some(self.link(value, depth));
         }
@@ -232,7 +254,11 @@ impl Linker<'_> {
             matches!(self.source[id as usize], Expr::Via(How::Import, _))
                 && self.linked[id as usize] == Some(ExprId::MAX)
         };
-        let values: Vec<_> = values.iter().copied().filter(|&id| !is_own_import(id)).collect();
+        let values: Vec<_> = values
+            .iter()
+            .copied()
+            .filter(|&id| !is_own_import(id))
+            .collect();
         let mut result = None;
         for value in values {
             let value = self.link(value, depth);

@@ -42,14 +42,28 @@ impl Grammar {
 
     fn new(language: tree_sitter::Language) -> Self {
         let kinds = (0..language.node_kind_count() as u16)
-            .map(|id| language.node_kind_for_id(id).filter(|_| language.node_kind_is_named(id)))
+            .map(|id| {
+                language
+                    .node_kind_for_id(id)
+                    .filter(|_| language.node_kind_is_named(id))
+            })
             // `self` cannot be the name of a variant, and is read like any other name.
-            .map(|name| name.map(|name| Kind::named(if name == "self" { "identifier" } else { name })))
+            .map(|name| {
+                name.map(|name| Kind::named(if name == "self" { "identifier" } else { name }))
+            })
             .collect();
         let fields = (0..=language.field_count() as u16)
-            .map(|id| language.field_name_for_id(id).map_or(Field::Other, Field::named))
+            .map(|id| {
+                language
+                    .field_name_for_id(id)
+                    .map_or(Field::Other, Field::named)
+            })
             .collect();
-        Self { language, kinds, fields }
+        Self {
+            language,
+            kinds,
+            fields,
+        }
     }
 
     fn parse(&self, text: &str) -> Option<tree_sitter::Tree> {
@@ -57,7 +71,11 @@ impl Grammar {
         let mut reports = FREE_REPORTS + text.len() / BYTES_PER_REPORT;
         let mut progress = |_: &ParseState| {
             reports = reports.saturating_sub(1);
-            if reports == 0 { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+            if reports == 0 {
+                ControlFlow::Break(())
+            } else {
+                ControlFlow::Continue(())
+            }
         };
         PARSER.with_borrow_mut(|parser| {
             // This also discards the state of a parse that was stopped.
@@ -100,7 +118,12 @@ impl<'t> Tree<'t> {
         let grammar = Grammar::of(language)?;
         let parsed = grammar.parse(text)?;
         let has_errors = parsed.root_node().has_error();
-        let mut tree = Self { text, items: Vec::new(), has_errors, is_truncated: false };
+        let mut tree = Self {
+            text,
+            items: Vec::new(),
+            has_errors,
+            is_truncated: false,
+        };
         tree.copy(grammar, parsed.walk());
         Some(tree)
     }
@@ -117,7 +140,13 @@ impl<'t> Tree<'t> {
                 let field = grammar.fields.get(field).copied().unwrap_or(Field::Other);
                 let index = self.items.len() as u32;
                 let bytes = node.start_byte() as u32..node.end_byte() as u32;
-                self.items.push(Item { kind, field, bytes, after: index + 1, previous });
+                self.items.push(Item {
+                    kind,
+                    field,
+                    bytes,
+                    after: index + 1,
+                    previous,
+                });
                 previous = index;
                 if open.len() == MAX_SYNTAX_DEPTH {
                     self.is_truncated |= node.child_count() > 0;
@@ -137,7 +166,10 @@ impl<'t> Tree<'t> {
     }
 
     pub fn root(&'t self) -> Option<Node<'t>> {
-        (!self.items.is_empty()).then_some(Node { tree: self, index: 0 })
+        (!self.items.is_empty()).then_some(Node {
+            tree: self,
+            index: 0,
+        })
     }
 }
 
@@ -175,12 +207,17 @@ impl<'t> Node<'t> {
 
     /// Any part of the file.
     pub fn source(self, bytes: Range<u32>) -> &'t str {
-        self.tree.text.get(bytes.start as usize..bytes.end as usize).unwrap_or_default()
+        self.tree
+            .text
+            .get(bytes.start as usize..bytes.end as usize)
+            .unwrap_or_default()
     }
 
     /// Whether `keyword` is among the words between the start of this node and `child`.
     pub fn has_keyword(self, keyword: &str, child: Self) -> bool {
-        self.source(self.start()..child.start()).split_whitespace().any(|word| word == keyword)
+        self.source(self.start()..child.start())
+            .split_whitespace()
+            .any(|word| word == keyword)
     }
 
     pub fn is_leaf(self) -> bool {
@@ -188,7 +225,10 @@ impl<'t> Node<'t> {
     }
 
     pub fn is_comment(self) -> bool {
-        matches!(self.kind(), Kind::Comment | Kind::LineComment | Kind::BlockComment)
+        matches!(
+            self.kind(),
+            Kind::Comment | Kind::LineComment | Kind::BlockComment
+        )
     }
 
     pub fn children_and_comments(self) -> impl Iterator<Item = Self> {
@@ -198,7 +238,8 @@ impl<'t> Node<'t> {
     }
 
     pub fn children(self) -> impl Iterator<Item = Self> {
-        self.children_and_comments().filter(|node| !node.is_comment())
+        self.children_and_comments()
+            .filter(|node| !node.is_comment())
     }
 
     pub fn first(self) -> Option<Self> {
@@ -225,8 +266,14 @@ impl<'t> Node<'t> {
     /// The next sibling that is not a comment.
     pub fn following(self) -> Option<Self> {
         let after = |node: &Self| {
-            let next = Self { tree: node.tree, index: node.item().after };
-            node.tree.items.get(next.index as usize).filter(|item| item.previous == node.index)?;
+            let next = Self {
+                tree: node.tree,
+                index: node.item().after,
+            };
+            node.tree
+                .items
+                .get(next.index as usize)
+                .filter(|item| item.previous == node.index)?;
             Some(next)
         };
         std::iter::successors(after(&self), after).find(|node| !node.is_comment())
@@ -236,7 +283,10 @@ impl<'t> Node<'t> {
     pub fn preceding(self) -> impl Iterator<Item = Self> {
         let before = |node: &Self| {
             let index = node.item().previous;
-            (index != 0).then_some(Self { tree: node.tree, index })
+            (index != 0).then_some(Self {
+                tree: node.tree,
+                index,
+            })
         };
         std::iter::successors(before(&self), before)
     }

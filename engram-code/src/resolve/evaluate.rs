@@ -91,7 +91,10 @@ impl<'p> Resolver<'p> {
         let slots = self.project.table.get(&key).map_or(&[][..], Vec::as_slice);
         (slots.len() <= MAX_CANDIDATES).then(|| {
             self.steps += slots.len();
-            let mut slots: Vec<_> = slots.iter().map(|(file, item)| Slot { file, item: *item }).collect();
+            let mut slots: Vec<_> = slots
+                .iter()
+                .map(|(file, item)| Slot { file, item: *item })
+                .collect();
             slots.sort_by_key(|slot| &slot.file.path);
             slots
         })
@@ -127,13 +130,21 @@ impl<'p> Resolver<'p> {
         if slots.len() > 1 && slots.iter().any(|slot| slot.file == self.origin) {
             slots.retain(|slot| slot.file == self.origin);
         }
-        slots.into_iter().fold(Reason::NotFound.into(), |found, slot| found.merge(self.slot(slot)))
+        slots
+            .into_iter()
+            .fold(Reason::NotFound.into(), |found, slot| {
+                found.merge(self.slot(slot))
+            })
     }
 
     pub fn slot(&mut self, slot: Slot<'p>) -> Found<'p> {
         match slot.item {
             Item::File => Found::module(slot.file),
-            Item::Symbol(id) => Value::Def(Def { file: slot.file, id }).into(),
+            Item::Symbol(id) => Value::Def(Def {
+                file: slot.file,
+                id,
+            })
+            .into(),
             Item::Expr(id) => self.evaluate(slot.file, id),
         }
     }
@@ -181,7 +192,9 @@ impl<'p> Resolver<'p> {
 
     fn compute(&mut self, file: &'p File, expr: Expr) -> Found<'p> {
         match expr {
-            Expr::Unknown | Expr::Text(_) | Expr::Unlinked(_) | Expr::Impl(..) => Reason::Dynamic.into(),
+            Expr::Unknown | Expr::Text(_) | Expr::Unlinked(_) | Expr::Impl(..) => {
+                Reason::Dynamic.into()
+            }
             Expr::Nothing => Value::Nothing.into(),
             Expr::Foreign => Value::Foreign.into(),
             Expr::External => Reason::External.into(),
@@ -203,7 +216,10 @@ impl<'p> Resolver<'p> {
                 self.instance(class)
             }
             Expr::Super(class) => match self.evaluate(file, class) {
-                found @ Found { value: Value::Def(class), .. } => found.with(Value::Super(class)),
+                found @ Found {
+                    value: Value::Def(class),
+                    ..
+                } => found.with(Value::Super(class)),
                 _ => Reason::Dynamic.into(),
             },
             Expr::Wrap(wrapper, content) => Value::Wrapped(wrapper, file, content).into(),
@@ -212,7 +228,10 @@ impl<'p> Resolver<'p> {
                 self.unwrap(wrapper, outer)
             }
             Expr::Generic(base, wrapped) => match self.evaluate(file, base) {
-                base @ Found { value: Value::Def(class), .. } if class.kind() != SymbolKind::Type => self.instance(base),
+                base @ Found {
+                    value: Value::Def(class),
+                    ..
+                } if class.kind() != SymbolKind::Type => self.instance(base),
                 _ => self.evaluate(file, wrapped),
             },
             Expr::Either(a, b) => self.evaluate(file, a).merge(self.evaluate(file, b)),
@@ -247,20 +266,28 @@ impl<'p> Resolver<'p> {
             Locator::Link => self.link(file, text),
             Locator::Mention => self.mention(file, text),
         };
-        let is_local = text.starts_with('.') || matches!(locator, Locator::File | Locator::RustModule);
-        found.unwrap_or(if is_local { Reason::NotFound } else { Reason::External }.into())
+        let is_local =
+            text.starts_with('.') || matches!(locator, Locator::File | Locator::RustModule);
+        found.unwrap_or(
+            if is_local {
+                Reason::NotFound
+            } else {
+                Reason::External
+            }
+            .into(),
+        )
     }
 
     /// The value of a variable, or the instance that a type alias stands for.
     pub fn content(&mut self, found: Found<'p>) -> Found<'p> {
         match found.value {
-            Value::Def(def) if def.is_variable() || def.kind() == SymbolKind::Type => self.nested(|resolver| {
-                match resolver.get(def.members(), Name::VALUE) {
+            Value::Def(def) if def.is_variable() || def.kind() == SymbolKind::Type => {
+                self.nested(|resolver| match resolver.get(def.members(), Name::VALUE) {
                     content if content.exists() => resolver.content(content).via(found.how),
                     _ if def.is_variable() => Reason::Dynamic.into(),
                     _ => found,
-                }
-            }),
+                })
+            }
             _ => found,
         }
     }
@@ -269,7 +296,9 @@ impl<'p> Resolver<'p> {
         let is_alias = matches!(class.value, Value::Def(def) if def.kind() == SymbolKind::Type);
         let class = self.content(class);
         match class.value {
-            Value::Def(def) if !def.is_function() || def.file.is_script() => class.with(Value::Instance(def)),
+            Value::Def(def) if !def.is_function() || def.file.is_script() => {
+                class.with(Value::Instance(def))
+            }
             Value::Missing(Reason::External) => Value::Foreign.into(),
             _ if is_alias => class,
             _ => Reason::Dynamic.into(),
@@ -285,13 +314,19 @@ impl<'p> Resolver<'p> {
             _ if file.is(Language::Rust) => self.library_result(file, callee),
             _ => Reason::Dynamic.into(),
         };
-        if result.exists() { result.via(function.how).via(How::InferredType) } else { Reason::Dynamic.into() }
+        if result.exists() {
+            result.via(function.how).via(How::InferredType)
+        } else {
+            Reason::Dynamic.into()
+        }
     }
 
     fn unwrap(&mut self, wanted: Wrapper, outer: Found<'p>) -> Found<'p> {
         let outer = self.content(outer);
         match outer.value {
-            Value::Wrapped(wrapper, file, content) if wrapper == wanted => self.evaluate(file, content).via(outer.how),
+            Value::Wrapped(wrapper, file, content) if wrapper == wanted => {
+                self.evaluate(file, content).via(outer.how)
+            }
             Value::Wrapped(Wrapper::Guard, ..) if wanted != Wrapper::Sequence => outer,
             // A script may await any value.
             Value::Instance(def) if wanted == Wrapper::Future && def.file.is_script() => outer,

@@ -68,7 +68,12 @@ impl Home {
             Some(Language::Go) => go::package(paths::directory(path), &facts.program.package),
             _ => file,
         };
-        Self { language, file, module, group: rust::group(path) }
+        Self {
+            language,
+            file,
+            module,
+            group: rust::group(path),
+        }
     }
 
     pub fn exports(self) -> Namespace {
@@ -87,8 +92,11 @@ pub(super) fn published(path: &str, facts: &FileFacts) -> Vec<(Key, Item)> {
     let mut items = Vec::with_capacity(program.entries.len() + facts.symbols.len() + 4);
     items.push((Namespace::FILES.key(Name::of(path)), Item::File));
     match home.language {
-        Some(Language::Python) => items.extend(python::module_keys(path).map(|key| (key, Item::File))),
-        Some(Language::Go) => items.extend(go::package_keys(home.module, &program.package).map(|key| (key, Item::File))),
+        Some(Language::Python) => {
+            items.extend(python::module_keys(path).map(|key| (key, Item::File)))
+        }
+        Some(Language::Go) => items
+            .extend(go::package_keys(home.module, &program.package).map(|key| (key, Item::File))),
         _ => {}
     }
     let mut symbols = Vec::with_capacity(facts.symbols.len());
@@ -157,5 +165,7 @@ pub(super) fn fingerprints(path: &str, facts: &FileFacts) -> Vec<(Key, u64)> {
         Item::Expr(id) => mix(hash, exprs[id as usize]),
     };
     let groups = items.chunk_by(|a, b| a.0 == b.0);
-    groups.map(|group| (group[0].0, group.iter().fold(module, fingerprint))).collect()
+    groups
+        .map(|group| (group[0].0, group.iter().fold(module, fingerprint)))
+        .collect()
 }

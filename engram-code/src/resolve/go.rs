@@ -11,12 +11,20 @@ const EXISTS: Name = Name::of("<package>");
 
 /// A directory has one package that can be imported, and perhaps a program and external tests.
 pub(super) fn package(directory: &str, name: &str) -> Namespace {
-    let role = if name == "main" || name.ends_with("_test") { name } else { "" };
+    let role = if name == "main" || name.ends_with("_test") {
+        name
+    } else {
+        ""
+    };
     Namespace::of("<go>").named(directory).named(role)
 }
 
 pub(super) fn package_keys(package: Namespace, name: &str) -> impl Iterator<Item = Key> {
-    [package.key(EXISTS), package.key(Name::of(name).to(Space::Listed))].into_iter()
+    [
+        package.key(EXISTS),
+        package.key(Name::of(name).to(Space::Listed)),
+    ]
+    .into_iter()
 }
 
 impl<'p> Resolver<'p> {
@@ -30,18 +38,24 @@ impl<'p> Resolver<'p> {
         // A package need not have the name of its directory.
         for import in self.slots(file.home.file.key(Name::IMPORTS)) {
             let found = self.slot(import);
-            if matches!(found.value, Value::GoPackage(at) if self.has(at.key(name.to(Space::Listed)))) {
+            if matches!(found.value, Value::GoPackage(at) if self.has(at.key(name.to(Space::Listed))))
+            {
                 return found;
             }
         }
         let found = self.globbed(file.home.file, None, name);
-        if found.exists() { found } else { Reason::External.into() }
+        if found.exists() {
+            found
+        } else {
+            Reason::External.into()
+        }
     }
 
     pub(super) fn go_package(&mut self, file: &'p File, import: &str) -> Option<Found<'p>> {
         let directory = self.go_directory(file, import)?;
         let package = package(&directory, "");
-        self.has(package.key(EXISTS)).then(|| Found::from(Value::GoPackage(package)).via(How::Import))
+        self.has(package.key(EXISTS))
+            .then(|| Found::from(Value::GoPackage(package)).via(How::Import))
     }
 
     /// The module with the longest matching path. Of copies of a module, the one around `file`.
@@ -49,7 +63,10 @@ impl<'p> Resolver<'p> {
         let manifests = Namespace::manifests(Language::GoModule);
         for prefix in std::iter::once(import).chain(paths::ancestors(import)) {
             let slots = self.slots(manifests.key(Name::of(prefix)));
-            let roots: Vec<_> = slots.iter().map(|slot| paths::directory(&slot.file.path)).collect();
+            let roots: Vec<_> = slots
+                .iter()
+                .map(|slot| paths::directory(&slot.file.path))
+                .collect();
             let root = match roots[..] {
                 [] => continue,
                 [only] => only,

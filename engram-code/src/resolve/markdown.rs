@@ -8,7 +8,11 @@ use crate::languages::ir::{Name, SymbolId};
 
 impl<'p> Resolver<'p> {
     fn linked_file(&mut self, document: &File, path: &str) -> Option<&'p File> {
-        let directory = if path.starts_with('/') { "" } else { paths::directory(&document.path) };
+        let directory = if path.starts_with('/') {
+            ""
+        } else {
+            paths::directory(&document.path)
+        };
         self.file_in(directory, path)
     }
 
@@ -28,15 +32,31 @@ impl<'p> Resolver<'p> {
             let name = symbol(name);
             // The key covers the symbols of this name in every file, however many there are.
             self.has(Namespace::SYMBOLS.key(Name::of(&name)));
-            let id = file.facts.symbols.iter().position(|symbol| symbol.qualified == name)?;
-            return Some(Found::from(Value::Def(Def { file, id: id as SymbolId })).via(How::Link));
+            let id = file
+                .facts
+                .symbols
+                .iter()
+                .position(|symbol| symbol.qualified == name)?;
+            return Some(
+                Found::from(Value::Def(Def {
+                    file,
+                    id: id as SymbolId,
+                }))
+                .via(How::Link),
+            );
         }
-        let [only] = self.slots(Namespace::SYMBOLS.key(Name::of(&symbol(text))))[..] else { return None };
+        let [only] = self.slots(Namespace::SYMBOLS.key(Name::of(&symbol(text))))[..] else {
+            return None;
+        };
         Some(self.slot(only).via(How::UniqueName))
     }
 
     fn mentioned_file(&mut self, document: &File, path: &str) -> Option<&'p File> {
-        let from_root = if path.starts_with("./") { None } else { self.file_in("", path) };
+        let from_root = if path.starts_with("./") {
+            None
+        } else {
+            self.file_in("", path)
+        };
         from_root.or_else(|| self.linked_file(document, path))
     }
 }

@@ -25,12 +25,20 @@ impl<'p> Resolver<'p> {
         }
         let base = self.content(base);
         let member = match base.value {
-            Value::Module(_) | Value::Directory(_) | Value::GoPackage(_) => self.exported(base.value, name),
-            Value::Def(def) | Value::Instance(def) if def.file.is(Language::Rust) => self.rust_member(def, name),
+            Value::Module(_) | Value::Directory(_) | Value::GoPackage(_) => {
+                self.exported(base.value, name)
+            }
+            Value::Def(def) | Value::Instance(def) if def.file.is(Language::Rust) => {
+                self.rust_member(def, name)
+            }
             Value::Def(def) | Value::Instance(def) => self.inherited(def, name, 0),
             Value::Super(def) => self.inherited(def, name, 1),
-            Value::Wrapped(wrapper @ (Wrapper::Pointer | Wrapper::Guard), file, content) => self.through_pointer(wrapper, file, content, name),
-            Value::Foreign | Value::Wrapped(..) | Value::Missing(Reason::External) => self.foreign_member(name),
+            Value::Wrapped(wrapper @ (Wrapper::Pointer | Wrapper::Guard), file, content) => {
+                self.through_pointer(wrapper, file, content, name)
+            }
+            Value::Foreign | Value::Wrapped(..) | Value::Missing(Reason::External) => {
+                self.foreign_member(name)
+            }
             Value::Missing(_) | Value::Nothing => Reason::UnknownReceiver.into(),
         };
         member.via(base.how)
@@ -39,16 +47,26 @@ impl<'p> Resolver<'p> {
     /// `base::name`, in `file`.
     pub fn path(&mut self, file: &'p File, base: Found<'p>, name: Name) -> Found<'p> {
         let member = match base.value {
-            Value::Module(module) if name == Name::PARENT => self.parent(module).map_or(Reason::NotFound.into(), |parent| Value::Module(parent).into()),
+            Value::Module(module) if name == Name::PARENT => self
+                .parent(module)
+                .map_or(Reason::NotFound.into(), |parent| {
+                    Value::Module(parent).into()
+                }),
             // `import a.b` names the module even if `a` binds `b` to something else.
             Value::Module(_) | Value::Directory(_) if file.is(Language::Python) => {
                 let submodule = self.submodule(base.value, name);
                 submodule.unwrap_or_else(|| self.exported(base.value, name))
             }
-            Value::Module(_) | Value::Directory(_) | Value::GoPackage(_) => self.exported(base.value, name),
-            Value::Def(def) if def.file.is(Language::Rust) && name.is_in(Space::Value) => return self.member(base, name),
+            Value::Module(_) | Value::Directory(_) | Value::GoPackage(_) => {
+                self.exported(base.value, name)
+            }
+            Value::Def(def) if def.file.is(Language::Rust) && name.is_in(Space::Value) => {
+                return self.member(base, name);
+            }
             Value::Def(_) if file.is(Language::Rust) => match self.content(base).value {
-                Value::Def(def) | Value::Instance(def) if name.is_in(Space::Type) => self.variant(def, name),
+                Value::Def(def) | Value::Instance(def) if name.is_in(Space::Type) => {
+                    self.variant(def, name)
+                }
                 _ => Reason::NotFound.into(),
             },
             Value::Missing(Reason::External) => self.foreign_member(name),
@@ -69,15 +87,24 @@ impl<'p> Resolver<'p> {
         let mut missing = Reason::NotFound;
         for &base in self.lineage(class).iter().skip(1) {
             let Value::Def(base) = base else {
-                let is_external = base == Value::Missing(Reason::External) && missing != Reason::UnknownReceiver;
-                missing = if is_external { Reason::External } else { Reason::UnknownReceiver };
+                let is_external =
+                    base == Value::Missing(Reason::External) && missing != Reason::UnknownReceiver;
+                missing = if is_external {
+                    Reason::External
+                } else {
+                    Reason::UnknownReceiver
+                };
                 continue;
             };
             let member = self.get(base.members(), name);
             if member.exists() && member.value != Value::Nothing {
                 // In Python, an earlier base that we cannot read may define the name, too.
                 let is_hidden = missing != Reason::NotFound && class.file.is(Language::Python);
-                return if is_hidden { Reason::Ambiguous.into() } else { member };
+                return if is_hidden {
+                    Reason::Ambiguous.into()
+                } else {
+                    member
+                };
             }
         }
         missing.into()
@@ -94,8 +121,13 @@ impl<'p> Resolver<'p> {
         let mut order = Vec::new();
         let mut pending = VecDeque::from([Value::Def(class)]);
         for _ in 0..MAX_LINEAGE {
-            let Some(next) = pending.pop_front() else { break };
-            if let Some(at) = order.iter().position(|&seen| seen == next && matches!(seen, Value::Def(_))) {
+            let Some(next) = pending.pop_front() else {
+                break;
+            };
+            if let Some(at) = order
+                .iter()
+                .position(|&seen| seen == next && matches!(seen, Value::Def(_)))
+            {
                 if by_depth || at == 0 {
                     continue;
                 }

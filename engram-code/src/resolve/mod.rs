@@ -55,10 +55,17 @@ impl Project {
     /// itself must be resolved again, and so must each file whose [`Resolved::keys`] has one of them.
     pub fn insert(&mut self, path: &str, facts: Arc<FileFacts>) -> Vec<Key> {
         let old = self.take(path);
-        let file = Arc::new(File { path: path.to_owned(), home: Home::new(path, &facts), facts });
+        let file = Arc::new(File {
+            path: path.to_owned(),
+            home: Home::new(path, &facts),
+            facts,
+        });
         let items = file::published(path, &file.facts);
         for &(key, item) in &items {
-            self.table.entry(key).or_insert_with(|| Vec::with_capacity(1)).push((file.clone(), item));
+            self.table
+                .entry(key)
+                .or_insert_with(|| Vec::with_capacity(1))
+                .push((file.clone(), item));
         }
         let changed = match old {
             Some(old) => changed_keys(path, Some(&old.facts), Some(&file.facts)),
@@ -94,7 +101,10 @@ impl Project {
 
     /// Resolves the references of one file. An unknown path has none.
     pub fn resolve(&self, path: &str) -> Resolved {
-        self.files.get(path).map(|file| references::resolve(self, file)).unwrap_or_default()
+        self.files
+            .get(path)
+            .map(|file| references::resolve(self, file))
+            .unwrap_or_default()
     }
 }
 
@@ -108,7 +118,10 @@ pub fn changed_keys(path: &str, old: Option<&FileFacts>, new: Option<&FileFacts>
             both.extend(file::fingerprints(path, new));
             both.sort();
             let groups = both.chunk_by(|a, b| a.0 == b.0);
-            groups.filter(|group| !matches!(group, [a, b] if a == b)).map(|group| group[0].0).collect()
+            groups
+                .filter(|group| !matches!(group, [a, b] if a == b))
+                .map(|group| group[0].0)
+                .collect()
         }
     }
 }

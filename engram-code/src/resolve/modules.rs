@@ -24,8 +24,14 @@ impl<'p> Resolver<'p> {
         if file.is_script() {
             // A name that is bound only as a type, or only as a value, is not a builtin.
             let spaces = [Space::Value, Space::Type];
-            let is_bound = spaces.iter().any(|&space| self.has(module.names().key(name.to(space))));
-            return if is_bound { own } else { Reason::External.into() };
+            let is_bound = spaces
+                .iter()
+                .any(|&space| self.has(module.names().key(name.to(space))));
+            return if is_bound {
+                own
+            } else {
+                Reason::External.into()
+            };
         }
         if file.is(Language::Rust)
             && name.is_in(Space::Type)
@@ -38,7 +44,11 @@ impl<'p> Resolver<'p> {
             found = self.crate_macro(file, name);
         }
         // An import that leads nowhere is not a builtin.
-        if found.exists() || self.has(module.names().key(name)) { found } else { Reason::External.into() }
+        if found.exists() || self.has(module.names().key(name)) {
+            found
+        } else {
+            Reason::External.into()
+        }
     }
 
     /// A name of a module, as other modules see it.
@@ -60,7 +70,12 @@ impl<'p> Resolver<'p> {
     }
 
     /// Searches the modules that the glob imports of `start` reach. `viewer` is its module.
-    pub fn globbed(&mut self, start: Namespace, viewer: Option<Module<'p>>, name: Name) -> Found<'p> {
+    pub fn globbed(
+        &mut self,
+        start: Namespace,
+        viewer: Option<Module<'p>>,
+        name: Name,
+    ) -> Found<'p> {
         let mut found = Found::from(Reason::NotFound);
         let mut is_open = false;
         let mut seen = vec![start];
@@ -68,7 +83,9 @@ impl<'p> Resolver<'p> {
         while let Some(glob) = pending.pop() {
             let source = self.slot(glob).value;
             is_open |= source == Value::Missing(Reason::External);
-            let Some(namespace) = namespace(source).filter(|at| !seen.contains(at)) else { continue };
+            let Some(namespace) = namespace(source).filter(|at| !seen.contains(at)) else {
+                continue;
+            };
             if seen.len() == MAX_GLOB_MODULES {
                 return Reason::Ambiguous.into();
             }
@@ -84,7 +101,11 @@ impl<'p> Resolver<'p> {
                 pending.extend(self.visible(namespace.key(Name::GLOBS), source, viewer));
             }
         }
-        if is_open && !found.exists() { Reason::External.into() } else { found.via(How::GlobImport) }
+        if is_open && !found.exists() {
+            Reason::External.into()
+        } else {
+            found.via(How::GlobImport)
+        }
     }
 
     /// Whether Python's `import *` takes a name.
@@ -97,7 +118,12 @@ impl<'p> Resolver<'p> {
     }
 
     /// The items of `source` under `key`, without those that Rust hides from `viewer`.
-    fn visible(&mut self, key: super::Key, source: Value<'p>, viewer: Option<Module<'p>>) -> Vec<Slot<'p>> {
+    fn visible(
+        &mut self,
+        key: super::Key,
+        source: Value<'p>,
+        viewer: Option<Module<'p>>,
+    ) -> Vec<Slot<'p>> {
         let mut slots = self.slots(key);
         let is_private = |slot: &Slot| matches!(slot.expr(), Some(Expr::Private(_)));
         if let (Value::Module(source), Some(viewer)) = (source, viewer)

@@ -10,7 +10,9 @@ pub(super) fn file_name(path: &str) -> &str {
 
 /// The directories that contain `path`, innermost first and ending with the root.
 pub(super) fn ancestors(path: &str) -> impl Iterator<Item = &str> {
-    std::iter::successors(Some(directory(path)), |at| (!at.is_empty()).then(|| directory(at)))
+    std::iter::successors(Some(directory(path)), |at| {
+        (!at.is_empty()).then(|| directory(at))
+    })
 }
 
 /// Resolves `.` and `..`. Returns `None` for a path that leaves the root.

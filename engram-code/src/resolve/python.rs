@@ -28,22 +28,35 @@ pub(super) fn module_keys(path: &str) -> impl Iterator<Item = Key> {
     let module = place(package.unwrap_or(stem)).key(MODULE);
     let by_name = package.map(|package| PACKAGES.key(Name::of(paths::file_name(package))));
     let directories = paths::ancestors(path).filter(|at| !at.is_empty());
-    directories.map(|at| place(at).key(DIRECTORY)).chain([module]).chain(by_name)
+    directories
+        .map(|at| place(at).key(DIRECTORY))
+        .chain([module])
+        .chain(by_name)
 }
 
 impl<'p> Resolver<'p> {
     /// A package comes before a module of the same name, and source before a stub.
     fn module_at(&mut self, place: Namespace) -> Option<&'p File> {
-        let files = self.slots(place.key(MODULE)).into_iter().map(|slot| slot.file);
-        files.min_by_key(|file| (package_of(&file.path).is_none(), file.path.ends_with(".pyi")))
+        let files = self
+            .slots(place.key(MODULE))
+            .into_iter()
+            .map(|slot| slot.file);
+        files.min_by_key(|file| {
+            (
+                package_of(&file.path).is_none(),
+                file.path.ends_with(".pyi"),
+            )
+        })
     }
 
     fn directory_at(&mut self, place: Namespace) -> Option<Found<'p>> {
-        self.has(place.key(DIRECTORY)).then(|| Found::from(Value::Directory(place)).via(How::Import))
+        self.has(place.key(DIRECTORY))
+            .then(|| Found::from(Value::Directory(place)).via(How::Import))
     }
 
     fn package_at(&mut self, directory: &str) -> Option<&'p File> {
-        self.module_at(place(directory)).filter(|file| package_of(&file.path).is_some())
+        self.module_at(place(directory))
+            .filter(|file| package_of(&file.path).is_some())
     }
 
     pub(super) fn submodule(&mut self, package: Value<'p>, name: Name) -> Option<Found<'p>> {
@@ -53,7 +66,9 @@ impl<'p> Resolver<'p> {
             _ => return None,
         }
         .child(name);
-        self.module_at(place).map(Found::module).or_else(|| self.directory_at(place))
+        self.module_at(place)
+            .map(Found::module)
+            .or_else(|| self.directory_at(place))
     }
 
     /// `text` is a top-level name, or only dots.
@@ -69,16 +84,22 @@ impl<'p> Resolver<'p> {
             .flat_map(|at| [place(at).named(text), place(at).named("src").named(text)])
             .collect();
         let mut modules = roots.iter().filter_map(|&at| self.module_at(at));
-        if let Some(module) = modules.find(|&module| module != file || package_of(&file.path).is_some()) {
+        if let Some(module) =
+            modules.find(|&module| module != file || package_of(&file.path).is_some())
+        {
             return Some(Found::module(module));
         }
-        self.only_package(text).or_else(|| roots.iter().find_map(|&at| self.directory_at(at)))
+        self.only_package(text)
+            .or_else(|| roots.iter().find_map(|&at| self.directory_at(at)))
     }
 
     /// The only top-level package of this name, such as another project of a monorepo.
     fn only_package(&mut self, name: &str) -> Option<Found<'p>> {
         let mut packages = self.slots(PACKAGES.key(Name::of(name)));
-        packages.retain(|slot| self.package_at(paths::directory(paths::directory(&slot.file.path))).is_none());
+        packages.retain(|slot| {
+            self.package_at(paths::directory(paths::directory(&slot.file.path)))
+                .is_none()
+        });
         let [only] = packages[..] else { return None };
         Some(Found::module(only.file).via(How::UniqueName))
     }

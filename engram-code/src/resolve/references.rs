@@ -7,7 +7,11 @@ use crate::languages::ir::{Use, UseKind};
 use crate::languages::{Language, SymbolKind};
 
 pub(super) fn resolve(project: &Project, file: &File) -> Resolved {
-    let mut pass = Pass { resolver: Resolver::new(project, file), file, resolved: Resolved::default() };
+    let mut pass = Pass {
+        resolver: Resolver::new(project, file),
+        file,
+        resolved: Resolved::default(),
+    };
     for used in &file.facts.program.uses {
         let found = pass.resolver.target(used.target);
         match used.kind {
@@ -17,7 +21,10 @@ pub(super) fn resolve(project: &Project, file: &File) -> Resolved {
             UseKind::Describes => pass.add(used, Relation::Describes, found),
         }
     }
-    Resolved { keys: pass.resolver.into_keys(), ..pass.resolved }
+    Resolved {
+        keys: pass.resolver.into_keys(),
+        ..pass.resolved
+    }
 }
 
 struct Pass<'p> {
@@ -28,7 +35,8 @@ struct Pass<'p> {
 
 impl<'p> Pass<'p> {
     fn source(&self, used: &Use) -> Option<String> {
-        used.from.map(|id| self.file.facts.symbols[id as usize].qualified.clone())
+        used.from
+            .map(|id| self.file.facts.symbols[id as usize].qualified.clone())
     }
 
     fn add(&mut self, used: &Use, relation: Relation, found: Found<'p>) {
@@ -37,14 +45,18 @@ impl<'p> Pass<'p> {
             Value::Module(module) => (module.file, module.inline),
             _ => return,
         };
-        let is_own = file == self.file && matches!(relation, Relation::Imports | Relation::Describes);
+        let is_own =
+            file == self.file && matches!(relation, Relation::Imports | Relation::Describes);
         if is_own || file.home.language.is_none_or(Language::is_manifest) {
             return;
         }
         let symbol = symbol.map(|id| file.facts.symbols[id as usize].qualified.clone());
         let reference = Reference {
             from: self.source(used),
-            to: Target { path: file.path.clone(), symbol },
+            to: Target {
+                path: file.path.clone(),
+                symbol,
+            },
             relation,
             how: found.how,
             confidence: found.how.confidence(),
@@ -63,8 +75,13 @@ impl<'p> Pass<'p> {
 
     fn implementation(&mut self, used: &Use, found: Found<'p>) {
         let content = self.resolver.content(found);
-        let found = if matches!(content.value, Value::Def(_)) { content } else { found };
-        if matches!(found.value, Value::Def(def) if def.file != self.file || Some(def.id) != used.from) {
+        let found = if matches!(content.value, Value::Def(_)) {
+            content
+        } else {
+            found
+        };
+        if matches!(found.value, Value::Def(def) if def.file != self.file || Some(def.id) != used.from)
+        {
             self.add(used, Relation::Implements, found);
         }
     }
@@ -89,7 +106,12 @@ impl<'p> Pass<'p> {
             Value::Missing(reason) => reason,
             _ => Reason::Dynamic,
         };
-        let call = Unresolved { from: self.source(used), name: name.to_owned(), reason, line: used.line };
+        let call = Unresolved {
+            from: self.source(used),
+            name: name.to_owned(),
+            reason,
+            line: used.line,
+        };
         self.resolved.unresolved.push(call);
     }
 }

@@ -51,7 +51,10 @@ impl<'p> Def<'p> {
     }
 
     pub fn is_function(self) -> bool {
-        matches!(self.kind(), SymbolKind::Function | SymbolKind::Method | SymbolKind::Macro)
+        matches!(
+            self.kind(),
+            SymbolKind::Function | SymbolKind::Method | SymbolKind::Macro
+        )
     }
 
     pub fn members(self) -> Namespace {
@@ -70,12 +73,17 @@ impl Module<'_> {
     /// The names that code in the module sees.
     pub fn names(self) -> Namespace {
         let home = self.file.home;
-        self.inline.map_or(home.module, |symbol| home.symbol(&self.file.facts, symbol))
+        self.inline
+            .map_or(home.module, |symbol| home.symbol(&self.file.facts, symbol))
     }
 
     /// The names that other modules see.
     pub fn exports(self) -> Namespace {
-        if self.file.is_script() { self.file.home.exports() } else { self.names() }
+        if self.file.is_script() {
+            self.file.home.exports()
+        } else {
+            self.names()
+        }
     }
 }
 
@@ -106,7 +114,10 @@ pub(super) struct Found<'p> {
 
 impl<'p> From<Value<'p>> for Found<'p> {
     fn from(value: Value<'p>) -> Self {
-        Self { value, how: How::Scope }
+        Self {
+            value,
+            how: How::Scope,
+        }
     }
 }
 
@@ -118,11 +129,17 @@ impl From<Reason> for Found<'_> {
 
 impl<'p> Found<'p> {
     pub fn module(file: &'p File) -> Self {
-        Self { value: Value::Module(Module { file, inline: None }), how: How::Import }
+        Self {
+            value: Value::Module(Module { file, inline: None }),
+            how: How::Import,
+        }
     }
 
     pub fn via(self, how: How) -> Self {
-        Self { how: self.how.max(how), ..self }
+        Self {
+            how: self.how.max(how),
+            ..self
+        }
     }
 
     pub fn with(self, value: Value<'p>) -> Self {
@@ -148,7 +165,9 @@ impl<'p> Found<'p> {
             // A definition beside an import of the same name is its fallback, or has another role.
             (Missing(Reason::External), Def(_) | Module(_)) => other,
             (Def(_) | Module(_), Missing(Reason::External)) => self,
-            (Def(_) | Module(_) | Missing(Reason::Ambiguous), Def(_) | Module(_)) => Reason::Ambiguous.into(),
+            (Def(_) | Module(_) | Missing(Reason::Ambiguous), Def(_) | Module(_)) => {
+                Reason::Ambiguous.into()
+            }
             _ => Reason::Dynamic.into(),
         }
     }

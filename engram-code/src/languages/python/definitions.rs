@@ -13,25 +13,44 @@ use crate::resolve::How;
 const EMPTY_BASES: [&str; 4] = ["object", "Generic", "Protocol", "ABC"];
 
 pub(super) fn docstring(body: Node) -> String {
-    let statement = body.first().filter(|node| node.kind() == Kind::ExpressionStatement);
-    let string = statement.and_then(Node::first).filter(|node| node.kind() == Kind::String);
+    let statement = body
+        .first()
+        .filter(|node| node.kind() == Kind::ExpressionStatement);
+    let string = statement
+        .and_then(Node::first)
+        .filter(|node| node.kind() == Kind::String);
     let content = string.and_then(|string| string.find(Kind::StringContent));
-    content.map(|content| prose::doc(content.text().lines())).unwrap_or_default()
+    content
+        .map(|content| prose::doc(content.text().lines()))
+        .unwrap_or_default()
 }
 
 fn decorators(whole: Node) -> impl Iterator<Item = Node> {
-    whole.children().filter(|node| node.kind() == Kind::Decorator).filter_map(Node::first)
+    whole
+        .children()
+        .filter(|node| node.kind() == Kind::Decorator)
+        .filter_map(Node::first)
 }
 
 fn has_decorator(whole: Node, names: &[&str]) -> bool {
-    decorators(whole).filter_map(last_name).any(|name| names.contains(&name.text()))
+    decorators(whole)
+        .filter_map(last_name)
+        .any(|name| names.contains(&name.text()))
 }
 
 impl<'t> Python<'_, 't> {
-    fn define(&mut self, node: Node<'t>, whole: Node<'t>, kind: SymbolKind) -> Option<(SymbolId, ExprId)> {
+    fn define(
+        &mut self,
+        node: Node<'t>,
+        whole: Node<'t>,
+        kind: SymbolKind,
+    ) -> Option<(SymbolId, ExprId)> {
         let body = node.get(Field::Body)?;
         // Comments before the first statement are outside the body.
-        let header = node.children().take_while(|child| child.field() != Field::Body).last()?;
+        let header = node
+            .children()
+            .take_while(|child| child.field() != Field::Body)
+            .last()?;
         Some(self.b.define(Definition {
             signature: node.source(node.start()..header.end()),
             doc: docstring(body),
@@ -55,7 +74,10 @@ impl<'t> Python<'_, 't> {
         let outer = self.b.enter_symbol(Some(class));
         self.apply_decorators(whole);
         for base in node.inside(Field::Superclasses) {
-            let base = base.get(Field::Value).filter(|_| base.kind() == Kind::Subscript).unwrap_or(base);
+            let base = base
+                .get(Field::Value)
+                .filter(|_| base.kind() == Kind::Subscript)
+                .unwrap_or(base);
             let value = self.visit(base);
             let is_empty = last_name(base).is_some_and(|name| EMPTY_BASES.contains(&name.text()));
             if base.kind() != Kind::KeywordArgument && !is_empty {
@@ -77,7 +99,11 @@ impl<'t> Python<'_, 't> {
             ScopeKind::Class(class) => Some(class),
             _ => None,
         };
-        let kind = if class.is_some() { SymbolKind::Method } else { SymbolKind::Function };
+        let kind = if class.is_some() {
+            SymbolKind::Method
+        } else {
+            SymbolKind::Function
+        };
         let (symbol, value) = self.define(node, whole, kind)?;
         if has_decorator(whole, &["property", "cached_property"]) {
             let result = self.b.add(Expr::Call(value));
@@ -94,7 +120,8 @@ impl<'t> Python<'_, 't> {
         }
         if let Some(annotation) = node.get(Field::ReturnType) {
             let result = self.annotation(annotation);
-            self.b.returns(symbol, result, node.has_keyword("async", name));
+            self.b
+                .returns(symbol, result, node.has_keyword("async", name));
         }
         self.body(parameters, body);
         self.b.leave(outer);
@@ -102,13 +129,20 @@ impl<'t> Python<'_, 't> {
         Some(())
     }
 
-    fn method(&mut self, class: SymbolId, name: Node, whole: Node, first: Option<&mut (&'t str, ExprId)>) {
+    fn method(
+        &mut self,
+        class: SymbolId,
+        name: Node,
+        whole: Node,
+        first: Option<&mut (&'t str, ExprId)>,
+    ) {
         let value = self.b.add(Expr::Def(class));
         if !matches!(name.text(), "__init__" | "__new__") {
             self.b.overrides(value, name);
         }
         self.method = None;
-        if let Some((receiver, bound)) = first.filter(|_| !has_decorator(whole, &["staticmethod"])) {
+        if let Some((receiver, bound)) = first.filter(|_| !has_decorator(whole, &["staticmethod"]))
+        {
             self.method = Some(Method { class, receiver });
             *bound = if has_decorator(whole, &["classmethod"]) || name.text() == "__new__" {
                 self.b.via(How::Receiver, value)
@@ -172,9 +206,10 @@ impl<'t> Python<'_, 't> {
                 _ => Expr::Instance(self.visit(node)),
             },
             Kind::String => Expr::Instance(self.quoted_name(node.find(Kind::StringContent)?)?),
-            Kind::UnionType | Kind::BinaryOperator => {
-                Expr::Either(self.annotation(node.first()?), self.annotation(node.children().last()?))
-            }
+            Kind::UnionType | Kind::BinaryOperator => Expr::Either(
+                self.annotation(node.first()?),
+                self.annotation(node.children().last()?),
+            ),
             Kind::GenericType => {
                 let arguments: Vec<_> = node.find(Kind::TypeParameter)?.children().collect();
                 return self.applied(node.first()?, &arguments);
@@ -190,7 +225,9 @@ impl<'t> Python<'_, 't> {
 
     fn quoted_name(&mut self, content: Node) -> Option<ExprId> {
         let text = content.text().trim_end_matches(" | None");
-        text.chars().all(|c| c.is_alphanumeric() || matches!(c, '_' | '.')).then_some(())?;
+        text.chars()
+            .all(|c| c.is_alphanumeric() || matches!(c, '_' | '.'))
+            .then_some(())?;
         let mut parts = text.split('.').map(Name::of);
         let first = self.b.lookup(parts.next()?, content.start());
         Some(parts.fold(first, |base, name| self.b.add(Expr::Member(base, name))))
@@ -201,11 +238,17 @@ impl<'t> Python<'_, 't> {
         match last_name(base)?.text() {
             "Optional" | "Annotated" | "Final" | "ClassVar" => self.instance(first),
             "Union" => {
-                let options: Vec<_> = arguments.iter().map(|&node| self.annotation(node)).collect();
-                options.into_iter().reduce(|a, b| self.b.add(Expr::Either(a, b)))
+                let options: Vec<_> = arguments
+                    .iter()
+                    .map(|&node| self.annotation(node))
+                    .collect();
+                options
+                    .into_iter()
+                    .reduce(|a, b| self.b.add(Expr::Either(a, b)))
             }
             "type" | "Type" => None,
-            "list" | "List" | "set" | "Set" | "frozenset" | "Sequence" | "Iterable" | "Iterator" => {
+            "list" | "List" | "set" | "Set" | "frozenset" | "Sequence" | "Iterable"
+            | "Iterator" => {
                 let (base, item) = (self.visit(base), self.annotation(first));
                 Some(self.b.generic(base, Wrapper::Sequence, item))
             }

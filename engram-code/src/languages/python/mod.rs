@@ -14,7 +14,12 @@ use crate::resolve::How;
 
 pub(super) fn extract<'t>(b: &mut Builder<'t>, root: Node<'t>) {
     b.facts.doc = definitions::docstring(root);
-    let mut python = Python { b, method: None, outer_names: FxHashSet::default(), all: All::Absent };
+    let mut python = Python {
+        b,
+        method: None,
+        outer_names: FxHashSet::default(),
+        all: All::Absent,
+    };
     python.walk(root);
     if let All::Literal(names) = python.all {
         b.entry(Owner::Module, Name::EXPORT_LIST, UNKNOWN);
@@ -76,7 +81,8 @@ impl<'t> Python<'_, 't> {
             Kind::Await => Expr::Unwrap(Wrapper::Future, self.value(node.first())),
             Kind::Subscript => {
                 let container = self.value(node.get(Field::Value));
-                node.all(Field::Subscript).for_each(|index| _ = self.visit(index));
+                node.all(Field::Subscript)
+                    .for_each(|index| _ = self.visit(index));
                 if node.find(Kind::Slice).is_some() {
                     return Some(container);
                 }
@@ -126,14 +132,17 @@ impl<'t> Python<'_, 't> {
             Kind::ImportFromStatement => self.import_from(node)?,
             Kind::GlobalStatement | Kind::NonlocalStatement => {
                 let scope = self.b.scope();
-                self.outer_names.extend(node.children().map(|name| (scope, Name::of(name.text()))));
+                self.outer_names
+                    .extend(node.children().map(|name| (scope, Name::of(name.text()))));
             }
             Kind::ForStatement | Kind::ForInClause => {
                 let items = self.value(node.get(Field::Right));
                 let item = self.b.add(Expr::Unwrap(Wrapper::Sequence, items));
                 self.assign(node.get(Field::Left)?, item);
                 let is_rest = |child: &Node| !matches!(child.field(), Field::Left | Field::Right);
-                node.children().filter(is_rest).for_each(|child| _ = self.visit(child));
+                node.children()
+                    .filter(is_rest)
+                    .for_each(|child| _ = self.visit(child));
             }
             Kind::WithItem => self.with_item(node.first()?)?,
             Kind::AsPattern => {
@@ -143,7 +152,8 @@ impl<'t> Python<'_, 't> {
             Kind::NamedExpression => {
                 let value = self.value(node.get(Field::Value));
                 let scope = self.b.scopes.function(self.b.scope());
-                self.b.bind_in(scope, Name::of(node.get(Field::Name)?.text()), value, 0);
+                self.b
+                    .bind_in(scope, Name::of(node.get(Field::Name)?.text()), value, 0);
             }
             Kind::AugmentedAssignment => {
                 if node.get(Field::Left)?.text() == "__all__" {
@@ -185,11 +195,16 @@ impl<'t> Python<'_, 't> {
     fn assignment(&mut self, node: Node<'t>) -> Option<ExprId> {
         let (left, right) = (node.get(Field::Left)?, node.get(Field::Right));
         let is_variable = self.b.is_top_level() && left.kind() == Kind::Identifier;
-        let symbol = is_variable.then(|| self.variable(node, left, right)).flatten();
+        let symbol = is_variable
+            .then(|| self.variable(node, left, right))
+            .flatten();
         let outer = self.b.enter_symbol(symbol);
         let mut value = self.value(right);
         self.b.leave(outer);
-        if let Some(annotation) = node.get(Field::Type).filter(|node| !is_qualifier(node.text())) {
+        if let Some(annotation) = node
+            .get(Field::Type)
+            .filter(|node| !is_qualifier(node.text()))
+        {
             let instance = self.annotation(annotation);
             value = self.b.declared(instance);
         }
@@ -202,7 +217,12 @@ impl<'t> Python<'_, 't> {
         Some(value)
     }
 
-    fn variable(&mut self, node: Node<'t>, name: Node<'t>, value: Option<Node<'t>>) -> Option<SymbolId> {
+    fn variable(
+        &mut self,
+        node: Node<'t>,
+        name: Node<'t>,
+        value: Option<Node<'t>>,
+    ) -> Option<SymbolId> {
         if name.text() == "__all__" {
             self.all = match (&self.all, value.and_then(literal_names)) {
                 (All::Absent, Some(names)) => All::Literal(names),
@@ -211,8 +231,15 @@ impl<'t> Python<'_, 't> {
             return None;
         }
         let is_constant = !name.text().chars().any(char::is_lowercase);
-        let kind = if is_constant { SymbolKind::Constant } else { SymbolKind::Variable };
-        Some(self.b.variable(Definition::new(name.text(), kind, node, value)))
+        let kind = if is_constant {
+            SymbolKind::Constant
+        } else {
+            SymbolKind::Variable
+        };
+        Some(
+            self.b
+                .variable(Definition::new(name.text(), kind, node, value)),
+        )
     }
 
     /// Binds a name. In a class body, it is visible after byte `end`.
@@ -234,13 +261,16 @@ impl<'t> Python<'_, 't> {
                 let object = target.get(Field::Object).map(Node::text);
                 match (self.method, target.get(Field::Attribute)) {
                     (Some(method), Some(name)) if object == Some(method.receiver) => {
-                        self.b.entry(Owner::Symbol(method.class), Name::of(name.text()), value);
+                        self.b
+                            .entry(Owner::Symbol(method.class), Name::of(name.text()), value);
                     }
                     _ => self.walk(target),
                 }
             }
             Kind::Subscript => self.walk(target),
-            _ => target.children().for_each(|part| self.assign(part, UNKNOWN)),
+            _ => target
+                .children()
+                .for_each(|part| self.assign(part, UNKNOWN)),
         }
     }
 
@@ -262,7 +292,10 @@ impl<'t> Python<'_, 't> {
         match node.kind() {
             Kind::DottedName if node.children().count() > 1 => {}
             Kind::Identifier => self.bind(node.text(), UNKNOWN, node.end()),
-            _ => node.children().skip(is_label.into()).for_each(|part| self.case_pattern(part)),
+            _ => node
+                .children()
+                .skip(is_label.into())
+                .for_each(|part| self.case_pattern(part)),
         }
     }
 
@@ -278,12 +311,19 @@ impl<'t> Python<'_, 't> {
     }
 
     fn import(&mut self, item: Node<'t>) -> Option<()> {
-        let path = if item.kind() == Kind::AliasedImport { item.get(Field::Name)? } else { item };
+        let path = if item.kind() == Kind::AliasedImport {
+            item.get(Field::Name)?
+        } else {
+            item
+        };
         let module = self.module(None, path)?;
         self.b.refer(UseKind::Import, module, path.start());
         let (name, value) = match item.get(Field::Alias) {
             Some(alias) => (alias, module),
-            None => (path.first()?, self.b.locate(Locator::Python, path.first()?.text())),
+            None => (
+                path.first()?,
+                self.b.locate(Locator::Python, path.first()?.text()),
+            ),
         };
         self.bind(name.text(), value, item.end());
         Some(())
@@ -309,7 +349,11 @@ impl<'t> Python<'_, 't> {
             let name = item.get(Field::Name).unwrap_or(item);
             let value = self.b.add(Expr::Member(module, Name::of(name.text())));
             self.b.refer(UseKind::Import, value, name.start());
-            self.bind(item.get(Field::Alias).unwrap_or(name).text(), value, node.end());
+            self.bind(
+                item.get(Field::Alias).unwrap_or(name).text(),
+                value,
+                node.end(),
+            );
         }
         Some(())
     }
@@ -325,10 +369,15 @@ fn last_name(node: Node) -> Option<Node> {
 
 /// Annotations that leave the type to the assigned value.
 fn is_qualifier(annotation: &str) -> bool {
-    matches!(annotation.rsplit('.').next(), Some("Final" | "ClassVar" | "TypeAlias"))
+    matches!(
+        annotation.rsplit('.').next(),
+        Some("Final" | "ClassVar" | "TypeAlias")
+    )
 }
 
 fn literal_names(list: Node) -> Option<Vec<Name>> {
     matches!(list.kind(), Kind::List | Kind::Tuple).then_some(())?;
-    list.children().map(|item| Some(Name::of(item.find(Kind::StringContent)?.text()))).collect()
+    list.children()
+        .map(|item| Some(Name::of(item.find(Kind::StringContent)?.text())))
+        .collect()
 }

@@ -26,7 +26,11 @@ impl<'t> Rust<'_, 't> {
                 self.function(node, symbol, false);
             }
             Kind::ConstItem | Kind::StaticItem => {
-                let kind = if node.kind() == Kind::ConstItem { SymbolKind::Constant } else { SymbolKind::Variable };
+                let kind = if node.kind() == Kind::ConstItem {
+                    SymbolKind::Constant
+                } else {
+                    SymbolKind::Variable
+                };
                 let (symbol, _) = self.define(node, kind, &[Space::Value])?;
                 self.typed_item(node, symbol);
             }
@@ -48,7 +52,10 @@ impl<'t> Rust<'_, 't> {
                 let name = node.get(Field::Name)?;
                 let signature = node.source(node.start()..name.end());
                 let definition = Definition::new(name.text(), SymbolKind::Macro, node, None);
-                let (_, value) = self.b.define(Definition { signature, ..definition });
+                let (_, value) = self.b.define(Definition {
+                    signature,
+                    ..definition
+                });
                 let name = Name::of(name.text()).to(Space::Macro);
                 self.b.bind(name, value);
                 if self.b.is_top_level() {
@@ -60,7 +67,12 @@ impl<'t> Rust<'_, 't> {
         Some(())
     }
 
-    fn define(&mut self, node: Node<'t>, kind: SymbolKind, spaces: &[Space]) -> Option<(SymbolId, ExprId)> {
+    fn define(
+        &mut self,
+        node: Node<'t>,
+        kind: SymbolKind,
+        spaces: &[Space],
+    ) -> Option<(SymbolId, ExprId)> {
         let definition = definition(node, kind)?;
         let name = Name::of(definition.name);
         let (symbol, value) = self.b.define(definition);
@@ -73,14 +85,29 @@ impl<'t> Rust<'_, 't> {
     /// Opens a scope with the type parameters of `node`, each as its main bound or else unknown.
     fn generics(&mut self, node: Node<'t>, with_bounds: bool) {
         self.b.enter(ScopeKind::Block);
-        let parameters = node.inside(Field::TypeParameters).filter(|at| at.kind() == Kind::TypeParameter);
+        let parameters = node
+            .inside(Field::TypeParameters)
+            .filter(|at| at.kind() == Kind::TypeParameter);
         let predicates = node.find(Kind::WhereClause).filter(|_| with_bounds);
         for parameter in parameters.chain(predicates.into_iter().flat_map(Node::children)) {
-            let Some(name) = parameter.first().filter(|at| at.kind() == Kind::TypeIdentifier) else { continue };
-            let bound = parameter.get(Field::Bounds).filter(|_| with_bounds).and_then(main_bound);
-            if (bound.is_some() || parameter.kind() == Kind::TypeParameter) && name.text() != "Self" {
+            let Some(name) = parameter
+                .first()
+                .filter(|at| at.kind() == Kind::TypeIdentifier)
+            else {
+                continue;
+            };
+            let bound = parameter
+                .get(Field::Bounds)
+                .filter(|_| with_bounds)
+                .and_then(main_bound);
+            if (bound.is_some() || parameter.kind() == Kind::TypeParameter) && name.text() != "Self"
+            {
                 let value = bound.map_or(UNKNOWN, |bound| self.path(bound, Space::Type));
-                self.b.bind_from(Name::of(name.text()).to(Space::Type), value, node.start().max(1));
+                self.b.bind_from(
+                    Name::of(name.text()).to(Space::Type),
+                    value,
+                    node.start().max(1),
+                );
             }
         }
     }
@@ -95,7 +122,8 @@ impl<'t> Rust<'_, 't> {
                 self.b.bind(SELF_TYPE, UNKNOWN);
             }
             let value = self.declared(Some(result));
-            self.b.returns(symbol, value, node.has_keyword("async", name));
+            self.b
+                .returns(symbol, value, node.has_keyword("async", name));
             self.b.leave(inner);
         }
         self.generics(node, true);
@@ -117,7 +145,11 @@ impl<'t> Rust<'_, 't> {
 
     fn data_type(&mut self, node: Node<'t>) -> Option<()> {
         let body = node.get(Field::Body);
-        let kind = if node.kind() == Kind::EnumItem { SymbolKind::Enum } else { SymbolKind::Struct };
+        let kind = if node.kind() == Kind::EnumItem {
+            SymbolKind::Enum
+        } else {
+            SymbolKind::Struct
+        };
         let is_value = body.is_none_or(|body| body.kind() == Kind::OrderedFieldDeclarationList);
         let spaces = [Space::Type, Space::Value];
         let (symbol, value) = self.define(node, kind, &spaces[..1 + usize::from(is_value)])?;
@@ -125,11 +157,15 @@ impl<'t> Rust<'_, 't> {
         self.generics(node, true);
         self.b.bind(SELF_TYPE, value);
         self.fields(symbol, body, "");
-        for variant in node.inside(Field::Body).filter(|at| at.kind() == Kind::EnumVariant) {
+        for variant in node
+            .inside(Field::Body)
+            .filter(|at| at.kind() == Kind::EnumVariant)
+        {
             let name = variant.get(Field::Name).map_or("", Node::text);
             // A variant stands for its enum: both construct it, and both have its methods.
             for space in spaces {
-                self.b.entry(Owner::Symbol(symbol), Name::of(name).to(space), value);
+                self.b
+                    .entry(Owner::Symbol(symbol), Name::of(name).to(space), value);
             }
             self.fields(symbol, variant.get(Field::Body), &format!("{name}."));
         }
@@ -139,9 +175,16 @@ impl<'t> Rust<'_, 't> {
 
     fn fields(&mut self, owner: SymbolId, list: Option<Node<'t>>, prefix: &str) {
         let is_field = |at: &Node| at.kind() == Kind::FieldDeclaration || at.field() == Field::Type;
-        for (index, field) in list.into_iter().flat_map(Node::children).filter(is_field).enumerate() {
+        for (index, field) in list
+            .into_iter()
+            .flat_map(Node::children)
+            .filter(is_field)
+            .enumerate()
+        {
             let (name, content) = match field.get(Field::Name) {
-                Some(name) if field.kind() == Kind::FieldDeclaration => (format!("{prefix}{}", name.text()), field.get(Field::Type)),
+                Some(name) if field.kind() == Kind::FieldDeclaration => {
+                    (format!("{prefix}{}", name.text()), field.get(Field::Type))
+                }
                 _ => (format!("{prefix}{index}"), Some(field)),
             };
             let value = self.declared(content);
@@ -154,12 +197,17 @@ impl<'t> Rust<'_, 't> {
         let outer = self.b.enter_symbol(Some(symbol));
         self.generics(node, true);
         self.b.bind(SELF_TYPE, value);
-        for bound in node.inside(Field::Bounds).filter(|&bound| last_name(bound).is_some()) {
+        for bound in node
+            .inside(Field::Bounds)
+            .filter(|&bound| last_name(bound).is_some())
+        {
             let base = self.path(bound, Space::Type);
             self.b.extends(symbol, base, bound.start());
         }
         for item in node.inside(Field::Body).filter(|&item| is_function(item)) {
-            let Some(definition) = definition(item, SymbolKind::Method) else { continue };
+            let Some(definition) = definition(item, SymbolKind::Method) else {
+                continue;
+            };
             let name = Name::of(definition.name);
             let (method, value) = self.b.define(definition);
             self.b.entry(Owner::Symbol(symbol), name, value);
@@ -177,8 +225,15 @@ impl<'t> Rust<'_, 't> {
         let outer = self.b.enter(ScopeKind::Block);
         self.generics(node, true);
         let class = self.path(target, Space::Type);
-        let interface = node.get(Field::Trait).map(|path| (self.path(path, Space::Type), path));
-        let header = Impl { class, label, owner: Owner::Impls(Name::of(original)), interface };
+        let interface = node
+            .get(Field::Trait)
+            .map(|path| (self.path(path, Space::Type), path));
+        let header = Impl {
+            class,
+            label,
+            owner: Owner::Impls(Name::of(original)),
+            interface,
+        };
         self.b.enter(ScopeKind::Block);
         self.b.bind_from(SELF_TYPE, class, target.end());
         if let Some((interface, path)) = interface {
@@ -214,7 +269,11 @@ impl<'t> Rust<'_, 't> {
             variant: header.interface.map(|(_, path)| path.text()),
             ..definition(item, kind)?
         });
-        let space = if header.interface.is_some() { Space::Type } else { Space::Value };
+        let space = if header.interface.is_some() {
+            Space::Type
+        } else {
+            Space::Value
+        };
         self.impl_entry(header, Name::of(name.text()).to(space), value);
         if let Some((interface, _)) = header.interface {
             let declared = self.b.add(Expr::Path(interface, Name::of(name.text())));
@@ -240,7 +299,8 @@ impl<'t> Rust<'_, 't> {
             let path = self.b.intern(&format!("{}{path}", self.module_path));
             let value = self.b.add(Expr::Locate(locator, path));
             self.bind_item(node, Name::of(name).to(Space::Type), value);
-            self.b.entry(Owner::Child(locator, path), Name::PARENT, parent);
+            self.b
+                .entry(Owner::Child(locator, path), Name::PARENT, parent);
             return Some(());
         };
         let (symbol, _) = self.define(node, SymbolKind::Module, &[])?;
@@ -263,16 +323,26 @@ impl<'t> Rust<'_, 't> {
 fn definition(node: Node, kind: SymbolKind) -> Option<Definition> {
     let body = node.get(Field::Body).or(node.get(Field::Value));
     let body = body.filter(|body| body.kind() != Kind::OrderedFieldDeclarationList);
-    Some(Definition::new(node.get(Field::Name)?.text(), kind, node, body))
+    Some(Definition::new(
+        node.get(Field::Name)?.text(),
+        kind,
+        node,
+        body,
+    ))
 }
 
 fn is_function(item: Node) -> bool {
-    matches!(item.kind(), Kind::FunctionItem | Kind::FunctionSignatureItem)
+    matches!(
+        item.kind(),
+        Kind::FunctionItem | Kind::FunctionSignatureItem
+    )
 }
 
 /// The file that `#[path = "…"]` names.
 fn path_attribute(item: Node<'_>) -> Option<&str> {
-    let above = item.preceding().take_while(|at| at.kind() == Kind::AttributeItem || at.is_comment());
+    let above = item
+        .preceding()
+        .take_while(|at| at.kind() == Kind::AttributeItem || at.is_comment());
     let mut attributes = above.filter_map(|at| at.find(Kind::Attribute));
     let attribute = attributes.find(|at| at.first().is_some_and(|name| name.text() == "path"))?;
     Some(attribute.get(Field::Value)?.text().trim_matches('"'))

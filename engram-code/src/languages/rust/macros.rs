@@ -13,7 +13,14 @@ use crate::languages::scopes::ScopeKind;
 use crate::languages::syntax::Node;
 
 /// Macros whose arguments do not run where they stand.
-const QUOTING: [&str; 6] = ["quote", "quote_spanned", "parse_quote", "stringify", "cfg", "macro_rules"];
+const QUOTING: [&str; 6] = [
+    "quote",
+    "quote_spanned",
+    "parse_quote",
+    "stringify",
+    "cfg",
+    "macro_rules",
+];
 
 /// A name or a group, with the punctuation and keywords on both sides.
 struct Token<'t> {
@@ -30,15 +37,21 @@ impl Token<'_> {
     }
 
     fn follows_keyword(&self, keywords: &[&str]) -> bool {
-        self.before.rsplit(|c: char| !c.is_alphabetic()).next().is_some_and(|word| keywords.contains(&word))
+        self.before
+            .rsplit(|c: char| !c.is_alphabetic())
+            .next()
+            .is_some_and(|word| keywords.contains(&word))
     }
 
     /// `let x`, `for x`, `|x|` or `x =>`.
     fn is_binding(&self) -> bool {
         let is_bar = |text: &str| text.contains('|') && !text.contains("||");
-        let is_declared = self.follows_keyword(&["let", "mut", "for"]) && !self.before.contains('&');
-        let is_parameter = is_bar(self.before) || is_bar(self.after) || self.after.starts_with("=>");
-        let is_continued = self.is_called() || self.after.starts_with('.') || self.after.starts_with("::");
+        let is_declared =
+            self.follows_keyword(&["let", "mut", "for"]) && !self.before.contains('&');
+        let is_parameter =
+            is_bar(self.before) || is_bar(self.after) || self.after.starts_with("=>");
+        let is_continued =
+            self.is_called() || self.after.starts_with('.') || self.after.starts_with("::");
         (is_declared || is_parameter) && !is_continued
     }
 }
@@ -52,7 +65,9 @@ fn tokens(group: Node) -> Vec<Token> {
         tokens.push(Token {
             node,
             before: group.source(previous_end..node.start()).trim(),
-            after: group.source(node.end()..next.map_or(group.end(), |next| next.start())).trim(),
+            after: group
+                .source(node.end()..next.map_or(group.end(), |next| next.start()))
+                .trim(),
             precedes_parenthesis: next.is_some_and(|next| next.text().starts_with('(')),
         });
         previous_end = node.end();
@@ -68,7 +83,9 @@ impl<'t> Rust<'_, 't> {
         // Outside a function, the tokens are items whose scopes we do not know.
         if !self.b.is_top_level() && !QUOTING.contains(&name.text()) {
             let outer = self.b.enter(ScopeKind::Block);
-            node.find(Kind::TokenTree).into_iter().for_each(|group| self.group(group));
+            node.find(Kind::TokenTree)
+                .into_iter()
+                .for_each(|group| self.group(group));
             self.b.leave(outer);
         }
         matches!(name.text(), "format" | "vec").then_some(FOREIGN)
@@ -85,7 +102,9 @@ impl<'t> Rust<'_, 't> {
                     }
                     if is_arguments { chain } else { UNKNOWN }
                 }
-                Kind::Identifier | Kind::Crate | Kind::Super | Kind::PrimitiveType => self.chain_link(chain, &token),
+                Kind::Identifier | Kind::Crate | Kind::Super | Kind::PrimitiveType => {
+                    self.chain_link(chain, &token)
+                }
                 _ => UNKNOWN,
             };
             is_arguments = token.is_called() && token.node.kind() != Kind::TokenTree;
@@ -95,17 +114,29 @@ impl<'t> Rust<'_, 't> {
     /// Continues `chain` with a name, or starts another chain.
     fn chain_link(&mut self, chain: ExprId, token: &Token<'t>) -> ExprId {
         let node = token.node;
-        let space = if token.after.starts_with("::") { Space::Type } else { Space::Value };
+        let space = if token.after.starts_with("::") {
+            Space::Type
+        } else {
+            Space::Value
+        };
         let value = if token.before.ends_with('.') && !token.before.ends_with("..") {
             let base = match token.before {
                 "." => chain,
                 "?." => self.b.add(Expr::Unwrap(Wrapper::Optional, chain)),
                 _ => UNKNOWN,
             };
-            let name = if token.is_called() { Name::of(node.text()) } else { field_name(node.text()) };
+            let name = if token.is_called() {
+                Name::of(node.text())
+            } else {
+                field_name(node.text())
+            };
             self.b.add(Expr::Member(base, name))
         } else if token.before.ends_with("::") {
-            self.segment(Some(if token.before == "::" { chain } else { UNKNOWN }), node, space)
+            self.segment(
+                Some(if token.before == "::" { chain } else { UNKNOWN }),
+                node,
+                space,
+            )
         } else if token.follows_keyword(&["fn"]) || token.is_binding() {
             self.b.bind_from(Name::of(node.text()), UNKNOWN, node.end());
             return UNKNOWN;

@@ -14,9 +14,19 @@ use super::scopes::ScopeKind;
 use super::syntax::Node;
 
 pub(super) fn extract<'t>(b: &mut Builder<'t>, root: Node<'t>) {
-    let header = root.children_and_comments().take_while(|node| node.is_comment() || node.kind() == Kind::InnerAttributeItem);
-    b.facts.doc = prose::comments(header.filter(|node| node.text().starts_with("//!") || node.text().starts_with("/*!")));
-    Rust { b, module: None, module_path: String::new(), aliases: FxHashMap::default() }.walk(root);
+    let header = root
+        .children_and_comments()
+        .take_while(|node| node.is_comment() || node.kind() == Kind::InnerAttributeItem);
+    b.facts.doc = prose::comments(
+        header.filter(|node| node.text().starts_with("//!") || node.text().starts_with("/*!")),
+    );
+    Rust {
+        b,
+        module: None,
+        module_path: String::new(),
+        aliases: FxHashMap::default(),
+    }
+    .walk(root);
 }
 
 struct Rust<'b, 't> {
@@ -46,7 +56,9 @@ impl<'t> Rust<'_, 't> {
 
     fn expression(&mut self, node: Node<'t>) -> Option<ExprId> {
         let expr = match node.kind() {
-            Kind::Identifier | Kind::ScopedIdentifier => return Some(self.path(node, Space::Value)),
+            Kind::Identifier | Kind::ScopedIdentifier => {
+                return Some(self.path(node, Space::Value));
+            }
             Kind::StringLiteral => return Some(FOREIGN),
             Kind::CallExpression => return self.call(node),
             Kind::MacroInvocation => return self.invocation(node),
@@ -116,7 +128,9 @@ impl<'t> Rust<'_, 't> {
                 for arm in node.inside(Field::Body) {
                     let pattern = arm.get(Field::Pattern);
                     let guard = pattern.and_then(|pattern| pattern.get(Field::Condition));
-                    let pattern = pattern.and_then(Node::first).filter(|at| at.field() != Field::Condition);
+                    let pattern = pattern
+                        .and_then(Node::first)
+                        .filter(|at| at.field() != Field::Condition);
                     self.branch(pattern, subject, [guard, arm.get(Field::Value)]);
                 }
             }
@@ -133,7 +147,12 @@ impl<'t> Rust<'_, 't> {
     }
 
     /// Visits `parts` in a scope where `pattern` matches `value`.
-    fn branch<const N: usize>(&mut self, pattern: Option<Node<'t>>, value: ExprId, parts: [Option<Node<'t>>; N]) {
+    fn branch<const N: usize>(
+        &mut self,
+        pattern: Option<Node<'t>>,
+        value: ExprId,
+        parts: [Option<Node<'t>>; N],
+    ) {
         let outer = self.b.enter(ScopeKind::Block);
         if let Some(pattern) = pattern {
             self.pattern(pattern, value, pattern.end());
@@ -146,8 +165,12 @@ impl<'t> Rust<'_, 't> {
 
     fn parameters(&mut self, function: Node<'t>) {
         for parameter in function.inside(Field::Parameters) {
-            let pattern = parameter.get(Field::Pattern).filter(|_| parameter.kind() == Kind::Parameter);
-            if parameter.kind() == Kind::SelfParameter || pattern.is_some_and(|at| at.text() == "self") {
+            let pattern = parameter
+                .get(Field::Pattern)
+                .filter(|_| parameter.kind() == Kind::Parameter);
+            if parameter.kind() == Kind::SelfParameter
+                || pattern.is_some_and(|at| at.text() == "self")
+            {
                 let class = self.b.lookup(paths::SELF_TYPE, parameter.start());
                 let receiver = self.b.receiver(class);
                 self.b.bind(Name::of("self"), receiver);
@@ -166,8 +189,14 @@ impl<'t> Rust<'_, 't> {
             function = function.get(Field::Function)?;
         }
         let (callee, name) = if function.kind() == Kind::FieldExpression {
-            let (base, name) = (self.value(function.get(Field::Value)), function.get(Field::Field)?);
-            (self.b.add(Expr::Member(base, Name::of(name.text()))), Some(name))
+            let (base, name) = (
+                self.value(function.get(Field::Value)),
+                function.get(Field::Field)?,
+            );
+            (
+                self.b.add(Expr::Member(base, Name::of(name.text()))),
+                Some(name),
+            )
         } else {
             (self.visit(function), paths::last_name(function))
         };
@@ -182,7 +211,10 @@ impl<'t> Rust<'_, 't> {
             self.walk(arguments);
             return Some(self.b.call(callee, name?));
         };
-        let contents: Vec<_> = arguments.children().map(|child| self.visit(child)).collect();
+        let contents: Vec<_> = arguments
+            .children()
+            .map(|child| self.visit(child))
+            .collect();
         let result = self.b.call(callee, name?);
         let wrapped = self.b.add(Expr::Wrap(wrapper, *contents.first()?));
         Some(self.b.add(Expr::Or(result, wrapped)))
@@ -206,21 +238,30 @@ impl<'t> Rust<'_, 't> {
                 // `_` and `..` have no node that would keep the count.
                 let is_counted = node.children().count() == 2 && !node.text().contains(',');
                 for part in node.children().skip(1) {
-                    let value = is_counted.then(|| self.payload(path, Space::Value, "0")).flatten();
+                    let value = is_counted
+                        .then(|| self.payload(path, Space::Value, "0"))
+                        .flatten();
                     self.pattern(part, value.unwrap_or(UNKNOWN), from);
                 }
             }
             Kind::StructPattern => {
-                for field in node.children().filter(|child| child.kind() == Kind::FieldPattern) {
+                for field in node
+                    .children()
+                    .filter(|child| child.kind() == Kind::FieldPattern)
+                {
                     let name = field.get(Field::Name)?.text();
-                    let value = self.payload(node.first()?, Space::Type, name).unwrap_or(UNKNOWN);
+                    let value = self
+                        .payload(node.first()?, Space::Type, name)
+                        .unwrap_or(UNKNOWN);
                     match field.get(Field::Pattern) {
                         Some(pattern) => _ = self.pattern(pattern, value, from),
                         None => self.b.bind_from(Name::of(name), value, from),
                     }
                 }
             }
-            _ => node.children().for_each(|part| _ = self.pattern(part, UNKNOWN, from)),
+            _ => node
+                .children()
+                .for_each(|part| _ = self.pattern(part, UNKNOWN, from)),
         }
         Some(())
     }
@@ -230,7 +271,10 @@ impl<'t> Rust<'_, 't> {
         let class = self.path(path, space);
         let instance = self.b.add(Expr::Instance(class));
         let variant = paths::last_name(path)?.text();
-        let of_variant = self.b.add(Expr::Member(instance, field_name(&format!("{variant}.{field}"))));
+        let of_variant = self.b.add(Expr::Member(
+            instance,
+            field_name(&format!("{variant}.{field}")),
+        ));
         let of_struct = self.b.add(Expr::Member(instance, field_name(field)));
         Some(self.b.add(Expr::Or(of_variant, of_struct)))
     }

@@ -10,13 +10,17 @@ use crate::resolve::How;
 pub(super) const SELF_TYPE: Name = Name::of("Self").to(Space::Type);
 
 /// Bounds that say nothing about the methods of the project.
-const MARKER_TRAITS: [&str; 9] = ["Send", "Sync", "Sized", "Clone", "Copy", "Debug", "Default", "Unpin", "Eq"];
+const MARKER_TRAITS: [&str; 9] = [
+    "Send", "Sync", "Sized", "Clone", "Copy", "Debug", "Default", "Unpin", "Eq",
+];
 
 pub(super) fn last_name(path: Node) -> Option<Node> {
     match path.kind() {
         Kind::Identifier | Kind::TypeIdentifier | Kind::PrimitiveType => Some(path),
         Kind::ScopedIdentifier | Kind::ScopedTypeIdentifier => path.get(Field::Name),
-        Kind::GenericType | Kind::GenericTypeWithTurbofish | Kind::ReferenceType => last_name(path.get(Field::Type)?),
+        Kind::GenericType | Kind::GenericTypeWithTurbofish | Kind::ReferenceType => {
+            last_name(path.get(Field::Type)?)
+        }
         Kind::DynamicType => last_name(path.get(Field::Trait)?),
         _ => None,
     }
@@ -24,7 +28,9 @@ pub(super) fn last_name(path: Node) -> Option<Node> {
 
 /// The first bound that can be a trait of the project.
 pub(super) fn main_bound(bounds: Node) -> Option<Node> {
-    bounds.children().find(|&bound| last_name(bound).is_some_and(|name| !MARKER_TRAITS.contains(&name.text())))
+    bounds
+        .children()
+        .find(|&bound| last_name(bound).is_some_and(|name| !MARKER_TRAITS.contains(&name.text())))
 }
 
 fn wrapper(name: &str) -> Option<Wrapper> {
@@ -52,9 +58,15 @@ impl<'t> Rust<'_, 't> {
                 };
                 Some(self.segment(base, node.get(Field::Name)?, space))
             }
-            Kind::GenericType | Kind::GenericTypeWithTurbofish | Kind::ReferenceType => self.path_from(base, node.get(Field::Type)?, space),
+            Kind::GenericType | Kind::GenericTypeWithTurbofish | Kind::ReferenceType => {
+                self.path_from(base, node.get(Field::Type)?, space)
+            }
             Kind::DynamicType => self.path_from(base, node.get(Field::Trait)?, space),
-            Kind::Identifier | Kind::TypeIdentifier | Kind::PrimitiveType | Kind::Crate | Kind::Super => Some(self.segment(base, node, space)),
+            Kind::Identifier
+            | Kind::TypeIdentifier
+            | Kind::PrimitiveType
+            | Kind::Crate
+            | Kind::Super => Some(self.segment(base, node, space)),
             _ => None,
         }
     }
@@ -78,19 +90,26 @@ impl<'t> Rust<'_, 't> {
     }
 
     pub(super) fn declared(&mut self, node: Option<Node<'t>>) -> ExprId {
-        node.and_then(|node| self.instance(node)).map_or(UNKNOWN, |value| self.b.declared(value))
+        node.and_then(|node| self.instance(node))
+            .map_or(UNKNOWN, |value| self.b.declared(value))
     }
 
     fn instance(&mut self, node: Node<'t>) -> Option<ExprId> {
         let expr = match node.kind() {
             Kind::PrimitiveType => return Some(FOREIGN),
             Kind::ReferenceType => return self.instance(node.get(Field::Type)?),
-            Kind::DynamicType | Kind::AbstractType => return self.instance(node.get(Field::Trait)?),
+            Kind::DynamicType | Kind::AbstractType => {
+                return self.instance(node.get(Field::Trait)?);
+            }
             Kind::BoundedType => return self.instance(node.first()?),
-            Kind::ArrayType => Expr::Wrap(Wrapper::Sequence, self.declared(node.get(Field::Element))),
+            Kind::ArrayType => {
+                Expr::Wrap(Wrapper::Sequence, self.declared(node.get(Field::Element)))
+            }
             _ => {
                 let class = self.path_from(None, node, Space::Type)?;
-                let content = node.inside(Field::TypeArguments).find(|at| at.kind() != Kind::Lifetime);
+                let content = node
+                    .inside(Field::TypeArguments)
+                    .find(|at| at.kind() != Kind::Lifetime);
                 if let (Some(wrapper), Some(_)) = (wrapper(last_name(node)?.text()), content) {
                     let content = self.declared(content);
                     return Some(self.b.generic(class, wrapper, content));
@@ -102,25 +121,41 @@ impl<'t> Rust<'_, 't> {
     }
 
     /// Binds the names of one tree of a `use`. `prefix` is its path so far, and the last name of that.
-    pub(super) fn import(&mut self, item: Node<'t>, tree: Node<'t>, prefix: Option<(ExprId, Node<'t>)>) -> Option<()> {
+    pub(super) fn import(
+        &mut self,
+        item: Node<'t>,
+        tree: Node<'t>,
+        prefix: Option<(ExprId, Node<'t>)>,
+    ) -> Option<()> {
         let base = prefix.map(|(base, _)| base);
         match tree.kind() {
-            Kind::UseList => tree.children().for_each(|child| _ = self.import(item, child, prefix)),
+            Kind::UseList => tree
+                .children()
+                .for_each(|child| _ = self.import(item, child, prefix)),
             Kind::ScopedUseList => {
                 let prefix = match tree.get(Field::Path) {
-                    Some(path) => Some((self.path_from(base, path, Space::Type)?, last_name(path).unwrap_or(path))),
+                    Some(path) => Some((
+                        self.path_from(base, path, Space::Type)?,
+                        last_name(path).unwrap_or(path),
+                    )),
                     None => prefix,
                 };
                 self.import(item, tree.get(Field::List)?, prefix);
             }
             Kind::UseWildcard => {
-                let module = tree.first().map_or(base, |path| self.path_from(base, path, Space::Type))?;
+                let module = tree
+                    .first()
+                    .map_or(base, |path| self.path_from(base, path, Space::Type))?;
                 self.b.refer(UseKind::Import, module, tree.start());
                 let module = self.visible(item, module);
                 self.b.bind_glob(module);
             }
             _ => {
-                let path = if tree.kind() == Kind::UseAsClause { tree.get(Field::Path)? } else { tree };
+                let path = if tree.kind() == Kind::UseAsClause {
+                    tree.get(Field::Path)?
+                } else {
+                    tree
+                };
                 let last = last_name(path).unwrap_or(path);
                 let is_self = last.text() == "self";
                 let original = prefix.filter(|_| is_self).map_or(last, |(_, name)| name);
@@ -129,7 +164,13 @@ impl<'t> Rust<'_, 't> {
                     self.aliases.insert(local, original.text());
                 }
                 let spaces = [Space::Type, Space::Value, Space::Macro];
-                let count = if is_self { 1 } else if local.starts_with(char::is_uppercase) { 2 } else { 3 };
+                let count = if is_self {
+                    1
+                } else if local.starts_with(char::is_uppercase) {
+                    2
+                } else {
+                    3
+                };
                 for &space in &spaces[..count] {
                     let value = self.path_from(base, path, space)?;
                     self.b.refer(UseKind::Import, value, last.start());
@@ -142,8 +183,14 @@ impl<'t> Rust<'_, 't> {
     }
 
     fn visible(&mut self, item: Node, value: ExprId) -> ExprId {
-        let is_public = item.first().is_some_and(|at| at.kind() == Kind::VisibilityModifier);
-        if is_public || !self.b.is_top_level() { value } else { self.b.add(Expr::Private(value)) }
+        let is_public = item
+            .first()
+            .is_some_and(|at| at.kind() == Kind::VisibilityModifier);
+        if is_public || !self.b.is_top_level() {
+            value
+        } else {
+            self.b.add(Expr::Private(value))
+        }
     }
 
     pub(super) fn bind_item(&mut self, item: Node, name: Name, value: ExprId) {

@@ -16,9 +16,18 @@ const THIS: Name = Name::of("this");
 const SUPER: Name = Name::of("super");
 
 pub(super) fn extract<'t>(b: &mut Builder<'t>, root: Node<'t>) {
-    let header = root.children_and_comments().take_while(|node| node.is_comment());
-    b.facts.doc = prose::comments(header.filter(|node| node.text().contains("@file") || node.text().contains("@module")));
-    Script { b, class: None, exports: Owner::Exports }.walk(root);
+    let header = root
+        .children_and_comments()
+        .take_while(|node| node.is_comment());
+    b.facts.doc = prose::comments(
+        header.filter(|node| node.text().contains("@file") || node.text().contains("@module")),
+    );
+    Script {
+        b,
+        class: None,
+        exports: Owner::Exports,
+    }
+    .walk(root);
 }
 
 struct Script<'b, 't> {
@@ -30,7 +39,10 @@ struct Script<'b, 't> {
 }
 
 fn is_function(node: Node) -> bool {
-    matches!(node.kind(), Kind::ArrowFunction | Kind::FunctionExpression | Kind::GeneratorFunction)
+    matches!(
+        node.kind(),
+        Kind::ArrowFunction | Kind::FunctionExpression | Kind::GeneratorFunction
+    )
 }
 
 fn unquoted(node: Node<'_>) -> &str {
@@ -67,16 +79,30 @@ impl<'t> Script<'_, 't> {
 
     fn expression(&mut self, node: Node<'t>) -> Option<ExprId> {
         let expr = match node.kind() {
-            Kind::Identifier | Kind::This | Kind::Super | Kind::ShorthandPropertyIdentifier => return Some(self.name(node)),
+            Kind::Identifier | Kind::This | Kind::Super | Kind::ShorthandPropertyIdentifier => {
+                return Some(self.name(node));
+            }
             Kind::Null | Kind::Undefined => return Some(NOTHING),
             Kind::CallExpression => return self.call(node),
             Kind::NewExpression => return self.construct(node),
             Kind::AssignmentExpression => return self.assignment(node),
-            Kind::Class => return self.class(node, node, node.get(Field::Name).map_or("class", Node::text)),
-            Kind::ParenthesizedExpression | Kind::NonNullExpression | Kind::SatisfiesExpression => return Some(self.value(node.first())),
+            Kind::Class => {
+                return self.class(
+                    node,
+                    node,
+                    node.get(Field::Name).map_or("class", Node::text),
+                );
+            }
+            Kind::ParenthesizedExpression | Kind::NonNullExpression | Kind::SatisfiesExpression => {
+                return Some(self.value(node.first()));
+            }
             Kind::AsExpression => {
                 let value = self.value(node.first());
-                return Some(node.children().nth(1).map_or(value, |cast| self.declared(cast)));
+                return Some(
+                    node.children()
+                        .nth(1)
+                        .map_or(value, |cast| self.declared(cast)),
+                );
             }
             Kind::String | Kind::TemplateString | Kind::Number | Kind::Regex | Kind::Array => {
                 self.walk(node);
@@ -95,7 +121,10 @@ impl<'t> Script<'_, 't> {
                 let values: Vec<_> = node.children().map(|child| self.visit(child)).collect();
                 Expr::Either(*values.get(1)?, *values.get(2)?)
             }
-            Kind::BinaryExpression if is_choice(node) => Expr::Either(self.value(node.get(Field::Left)), self.value(node.get(Field::Right))),
+            Kind::BinaryExpression if is_choice(node) => Expr::Either(
+                self.value(node.get(Field::Left)),
+                self.value(node.get(Field::Right)),
+            ),
             _ => {
                 self.statement(node, node);
                 return None;
@@ -115,7 +144,10 @@ impl<'t> Script<'_, 't> {
                     self.walk(node);
                 }
             }
-            Kind::ArrowFunction | Kind::FunctionExpression | Kind::GeneratorFunction | Kind::MethodDefinition => self.function(node, None, None),
+            Kind::ArrowFunction
+            | Kind::FunctionExpression
+            | Kind::GeneratorFunction
+            | Kind::MethodDefinition => self.function(node, None, None),
             Kind::StatementBlock | Kind::ForStatement | Kind::SwitchBody => {
                 let outer = self.b.enter(ScopeKind::Block);
                 self.walk(node);
@@ -143,7 +175,11 @@ impl<'t> Script<'_, 't> {
         let right = node.get(Field::Right);
         let mut item = self.value(right);
         let is_of = right.is_some_and(|right| node.has_keyword("of", right));
-        item = if is_of { self.b.add(Expr::Unwrap(Wrapper::Sequence, item)) } else { UNKNOWN };
+        item = if is_of {
+            self.b.add(Expr::Unwrap(Wrapper::Sequence, item))
+        } else {
+            UNKNOWN
+        };
         let outer = self.b.enter(ScopeKind::Block);
         if let Some(pattern) = node.get(Field::Left).or(node.get(Field::Parameter)) {
             self.pattern(pattern, item, Some(self.b.scope()));
@@ -176,12 +212,15 @@ impl<'t> Script<'_, 't> {
     fn assignment(&mut self, node: Node<'t>) -> Option<ExprId> {
         let (left, right) = (node.get(Field::Left)?, node.get(Field::Right)?);
         let value = self.visit(right);
-        let is_on_this = left.get(Field::Object).is_some_and(|object| object.kind() == Kind::This);
+        let is_on_this = left
+            .get(Field::Object)
+            .is_some_and(|object| object.kind() == Kind::This);
         match (self.class, left.get(Field::Property)) {
             (Some(class), Some(property)) if is_on_this => {
                 // `this.f = this.f.bind(this)` leaves `f` the method that it was.
                 if right.text().strip_prefix(left.text()) != Some(".bind(this)") {
-                    self.b.entry(Owner::Symbol(class), Name::of(property.text()), value);
+                    self.b
+                        .entry(Owner::Symbol(class), Name::of(property.text()), value);
                 }
             }
             _ => self.pattern(left, value, None),
@@ -194,23 +233,46 @@ impl<'t> Script<'_, 't> {
             Kind::VariableDeclaration => self.b.scopes.function(self.b.scope()),
             _ => self.b.scope(),
         };
-        let kind = if node.text().starts_with("const") { SymbolKind::Constant } else { SymbolKind::Variable };
+        let kind = if node.text().starts_with("const") {
+            SymbolKind::Constant
+        } else {
+            SymbolKind::Variable
+        };
         let is_single = node.children().nth(1).is_none();
         for declarator in node.children() {
-            self.variable(declarator, if is_single { whole } else { declarator }, kind, scope);
+            self.variable(
+                declarator,
+                if is_single { whole } else { declarator },
+                kind,
+                scope,
+            );
         }
     }
 
-    fn variable(&mut self, node: Node<'t>, whole: Node<'t>, kind: SymbolKind, scope: ScopeId) -> Option<()> {
+    fn variable(
+        &mut self,
+        node: Node<'t>,
+        whole: Node<'t>,
+        kind: SymbolKind,
+        scope: ScopeId,
+    ) -> Option<()> {
         let (pattern, initial) = (node.get(Field::Name)?, node.get(Field::Value));
         let is_name = pattern.kind() == Kind::Identifier;
-        if is_name && let Some(value) = initial.and_then(|initial| self.named_value(pattern.text(), initial, whole)) {
+        if is_name
+            && let Some(value) =
+                initial.and_then(|initial| self.named_value(pattern.text(), initial, whole))
+        {
             self.bind_value_and_type(scope, pattern.text(), value);
             return Some(());
         }
         let is_import = initial.is_some_and(|initial| initial.text().starts_with("require("));
-        let is_symbol = is_name && !is_import && (self.b.is_top_level() || whole.kind() == Kind::ExportStatement);
-        let symbol = is_symbol.then(|| self.b.variable(Definition::new(pattern.text(), kind, whole, initial)));
+        let is_symbol = is_name
+            && !is_import
+            && (self.b.is_top_level() || whole.kind() == Kind::ExportStatement);
+        let symbol = is_symbol.then(|| {
+            self.b
+                .variable(Definition::new(pattern.text(), kind, whole, initial))
+        });
         let outer = self.b.enter_symbol(symbol);
         let mut value = match (symbol, initial) {
             (Some(symbol), Some(object)) if object.kind() == Kind::Object => {
@@ -242,17 +304,26 @@ impl<'t> Script<'_, 't> {
             Kind::MemberExpression | Kind::SubscriptExpression => self.walk(node),
             Kind::AssignmentPattern | Kind::ObjectAssignmentPattern => {
                 self.value(node.get(Field::Right));
-                node.get(Field::Left).into_iter().for_each(|left| self.pattern(left, value, scope));
+                node.get(Field::Left)
+                    .into_iter()
+                    .for_each(|left| self.pattern(left, value, scope));
             }
             Kind::ObjectPattern => {
                 for part in node.children() {
-                    let key = part.get(Field::Key).or(part.get(Field::Left)).unwrap_or(part);
+                    let key = part
+                        .get(Field::Key)
+                        .or(part.get(Field::Left))
+                        .unwrap_or(part);
                     let member = self.b.add(Expr::Member(value, Name::of(unquoted(key))));
-                    let target = part.get(Field::Value).filter(|_| part.kind() == Kind::PairPattern);
+                    let target = part
+                        .get(Field::Value)
+                        .filter(|_| part.kind() == Kind::PairPattern);
                     self.pattern(target.unwrap_or(part), member, scope);
                 }
             }
-            _ => node.children().for_each(|part| self.pattern(part, UNKNOWN, scope)),
+            _ => node
+                .children()
+                .for_each(|part| self.pattern(part, UNKNOWN, scope)),
         }
     }
 }
@@ -260,5 +331,7 @@ impl<'t> Script<'_, 't> {
 /// `a || b` or `a ?? b`.
 fn is_choice(node: Node) -> bool {
     let operands = node.get(Field::Left).zip(node.get(Field::Right));
-    operands.is_some_and(|(left, right)| matches!(node.source(left.end()..right.start()).trim(), "||" | "??"))
+    operands.is_some_and(|(left, right)| {
+        matches!(node.source(left.end()..right.start()).trim(), "||" | "??")
+    })
 }

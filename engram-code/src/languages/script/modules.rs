@@ -19,7 +19,10 @@ impl<'t> Script<'_, 't> {
     /// `require("…")` or `import("…")`.
     pub(super) fn dynamic_import(&mut self, function: Node, call: Node) -> Option<ExprId> {
         (function.kind() == Kind::Import || function.text() == "require").then_some(())?;
-        let source = call.inside(Field::Arguments).next().filter(|at| at.kind() == Kind::String)?;
+        let source = call
+            .inside(Field::Arguments)
+            .next()
+            .filter(|at| at.kind() == Kind::String)?;
         let module = self.module(source);
         Some(self.b.add(match function.kind() {
             Kind::Import => Expr::Wrap(Wrapper::Future, module),
@@ -42,7 +45,11 @@ impl<'t> Script<'_, 't> {
                 Kind::NamedImports => {
                     for item in part.children() {
                         let name = item.get(Field::Name)?;
-                        self.import_name(module, unquoted(name), item.get(Field::Alias).unwrap_or(name));
+                        self.import_name(
+                            module,
+                            unquoted(name),
+                            item.get(Field::Alias).unwrap_or(name),
+                        );
                     }
                 }
                 _ => self.import_name(module, "default", part),
@@ -71,7 +78,8 @@ impl<'t> Script<'_, 't> {
                 Some(module) => self.b.add(Expr::Path(module, local)),
                 None => self.b.lookup(local, name.start()),
             };
-            self.b.entry(self.exports, Name::of(public).to(space), value);
+            self.b
+                .entry(self.exports, Name::of(public).to(space), value);
         }
     }
 
@@ -88,11 +96,19 @@ impl<'t> Script<'_, 't> {
         } else if let Some(clause) = node.find(Kind::ExportClause) {
             for item in clause.children() {
                 let name = item.get(Field::Name)?;
-                self.export_name(module, name, unquoted(item.get(Field::Alias).unwrap_or(name)));
+                self.export_name(
+                    module,
+                    name,
+                    unquoted(item.get(Field::Alias).unwrap_or(name)),
+                );
             }
         } else if let Some(module) = module {
             let alias = node.find(Kind::NamespaceExport).and_then(Node::first);
-            self.b.entry(self.exports, alias.map_or(Name::GLOBS, |alias| Name::of(unquoted(alias))), module);
+            self.b.entry(
+                self.exports,
+                alias.map_or(Name::GLOBS, |alias| Name::of(unquoted(alias))),
+                module,
+            );
         } else if node.has_keyword("=", node.first()?) {
             self.export_value(Name::MAIN, "default", node.first()?, node);
         }
@@ -105,7 +121,9 @@ impl<'t> Script<'_, 't> {
             let this = self.b.add(Expr::Module(None));
             return self.object(node, Owner::Exports, this);
         }
-        let value = self.named_value(label, node, whole).unwrap_or_else(|| self.visit(node));
+        let value = self
+            .named_value(label, node, whole)
+            .unwrap_or_else(|| self.visit(node));
         // Compilers start a module with `exports.name = void 0`.
         if !node.text().ends_with("void 0") {
             self.b.entry(self.exports, key, value);
@@ -115,18 +133,40 @@ impl<'t> Script<'_, 't> {
 
     /// An assignment to `module.exports`, to a member of that, or to a member of a prototype.
     pub(super) fn top_level_assignment(&mut self, statement: Node<'t>) -> Option<()> {
-        let node = statement.first().filter(|at| at.kind() == Kind::AssignmentExpression && self.b.is_top_level())?;
+        let node = statement
+            .first()
+            .filter(|at| at.kind() == Kind::AssignmentExpression && self.b.is_top_level())?;
         let (left, right) = (node.get(Field::Left)?, node.get(Field::Right)?);
-        let (object, name) = (left.get(Field::Object)?.text(), left.get(Field::Property)?.text());
+        let (object, name) = (
+            left.get(Field::Object)?.text(),
+            left.get(Field::Property)?.text(),
+        );
         match (object, object.strip_suffix(".prototype")) {
-            ("module", _) if name == "exports" => self.export_value(Name::MAIN, "default", right, statement),
-            ("exports" | "module.exports", _) => self.export_value(Name::of(name), name, right, statement),
+            ("module", _) if name == "exports" => {
+                self.export_value(Name::MAIN, "default", right, statement)
+            }
+            ("exports" | "module.exports", _) => {
+                self.export_value(Name::of(name), name, right, statement)
+            }
             (_, Some(class)) if is_function(right) && !class.contains('.') => {
                 let constructor = self.b.lookup(Name::of(class), left.start());
-                let this = if right.kind() == Kind::ArrowFunction { UNKNOWN } else { self.b.receiver(constructor) };
-                let definition = Definition::new(name, SymbolKind::Method, statement, right.get(Field::Body));
-                let method = self.named_function(Definition { receiver: Some(class), ..definition }, right, Some(this));
-                self.b.entry(Owner::Named(Name::of(class)), Name::of(name), method);
+                let this = if right.kind() == Kind::ArrowFunction {
+                    UNKNOWN
+                } else {
+                    self.b.receiver(constructor)
+                };
+                let definition =
+                    Definition::new(name, SymbolKind::Method, statement, right.get(Field::Body));
+                let method = self.named_function(
+                    Definition {
+                        receiver: Some(class),
+                        ..definition
+                    },
+                    right,
+                    Some(this),
+                );
+                self.b
+                    .entry(Owner::Named(Name::of(class)), Name::of(name), method);
             }
             _ => return None,
         }
@@ -136,11 +176,20 @@ impl<'t> Script<'_, 't> {
 
 fn declared_names(declaration: Node) -> Vec<Node> {
     match declaration.kind() {
-        Kind::AmbientDeclaration | Kind::LexicalDeclaration | Kind::VariableDeclaration | Kind::ObjectPattern => {
-            declaration.children().flat_map(declared_names).collect()
+        Kind::AmbientDeclaration
+        | Kind::LexicalDeclaration
+        | Kind::VariableDeclaration
+        | Kind::ObjectPattern => declaration.children().flat_map(declared_names).collect(),
+        Kind::Identifier | Kind::TypeIdentifier | Kind::ShorthandPropertyIdentifierPattern => {
+            vec![declaration]
         }
-        Kind::Identifier | Kind::TypeIdentifier | Kind::ShorthandPropertyIdentifierPattern => vec![declaration],
-        Kind::PairPattern => declaration.get(Field::Value).map(declared_names).unwrap_or_default(),
-        _ => declaration.get(Field::Name).map(declared_names).unwrap_or_default(),
+        Kind::PairPattern => declaration
+            .get(Field::Value)
+            .map(declared_names)
+            .unwrap_or_default(),
+        _ => declaration
+            .get(Field::Name)
+            .map(declared_names)
+            .unwrap_or_default(),
     }
 }

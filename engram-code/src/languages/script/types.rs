@@ -10,8 +10,13 @@ impl<'t> Script<'_, 't> {
     /// Binds each type parameter, to its constraint if `with_constraints`.
     pub(super) fn type_parameters(&mut self, node: Node<'t>, with_constraints: bool) {
         for parameter in node.inside(Field::TypeParameters) {
-            let constraint = parameter.inside(Field::Constraint).next().filter(|_| with_constraints);
-            let value = constraint.and_then(|bound| self.type_name(bound)).unwrap_or(UNKNOWN);
+            let constraint = parameter
+                .inside(Field::Constraint)
+                .next()
+                .filter(|_| with_constraints);
+            let value = constraint
+                .and_then(|bound| self.type_name(bound))
+                .unwrap_or(UNKNOWN);
             let name = parameter.get(Field::Name).map_or("", Node::text);
             self.b.bind(Name::of(name).to(Space::Type), value);
         }
@@ -19,7 +24,10 @@ impl<'t> Script<'_, 't> {
 
     pub(super) fn type_name(&mut self, node: Node<'t>) -> Option<ExprId> {
         match node.kind() {
-            Kind::TypeIdentifier => Some(self.b.lookup(Name::of(node.text()).to(Space::Type), node.start())),
+            Kind::TypeIdentifier => Some(
+                self.b
+                    .lookup(Name::of(node.text()).to(Space::Type), node.start()),
+            ),
             Kind::GenericType => self.type_name(node.get(Field::Name)?),
             Kind::NestedTypeIdentifier => {
                 let module = self.value(node.get(Field::Module));
@@ -37,13 +45,22 @@ impl<'t> Script<'_, 't> {
 
     fn instance(&mut self, node: Node<'t>) -> Option<ExprId> {
         let expr = match node.kind() {
-            Kind::TypeAnnotation | Kind::ParenthesizedType | Kind::ReadonlyType => return self.instance(node.first()?),
-            Kind::LiteralType if matches!(node.text(), "null" | "undefined") => return Some(NOTHING),
-            Kind::PredefinedType if matches!(node.text(), "any" | "unknown" | "object") => return None,
+            Kind::TypeAnnotation | Kind::ParenthesizedType | Kind::ReadonlyType => {
+                return self.instance(node.first()?);
+            }
+            Kind::LiteralType if matches!(node.text(), "null" | "undefined") => {
+                return Some(NOTHING);
+            }
+            Kind::PredefinedType if matches!(node.text(), "any" | "unknown" | "object") => {
+                return None;
+            }
             Kind::PredefinedType | Kind::LiteralType => return Some(FOREIGN),
             Kind::ThisType => return Some(self.b.lookup(THIS, node.start())),
             Kind::ArrayType => Expr::Wrap(Wrapper::Sequence, self.declared(node.first()?)),
-            Kind::UnionType => Expr::Either(self.instance(node.first()?)?, self.instance(node.children().nth(1)?)?),
+            Kind::UnionType => Expr::Either(
+                self.instance(node.first()?)?,
+                self.instance(node.children().nth(1)?)?,
+            ),
             Kind::GenericType => return self.applied(node),
             _ => Expr::Instance(self.type_name(node)?),
         };
@@ -51,11 +68,16 @@ impl<'t> Script<'_, 't> {
     }
 
     fn applied(&mut self, node: Node<'t>) -> Option<ExprId> {
-        let (base, content) = (self.type_name(node)?, node.inside(Field::TypeArguments).next()?);
+        let (base, content) = (
+            self.type_name(node)?,
+            node.inside(Field::TypeArguments).next()?,
+        );
         let wrapper = match node.get(Field::Name)?.text() {
             "Promise" => Wrapper::Future,
             "Array" | "ReadonlyArray" | "Set" | "Iterable" => Wrapper::Sequence,
-            "Readonly" | "Partial" | "Required" | "NonNullable" | "Pick" | "Omit" => return self.instance(content),
+            "Readonly" | "Partial" | "Required" | "NonNullable" | "Pick" | "Omit" => {
+                return self.instance(content);
+            }
             "Record" | "ReturnType" | "InstanceType" | "Awaited" => return None,
             _ => return Some(self.b.add(Expr::Instance(base))),
         };

@@ -10,16 +10,70 @@ const CLONE: Name = Name::of("clone");
 const DEFAULT: Name = Name::of("default");
 /// Methods that a derive or a blanket implementation of the standard library provides.
 const PROVIDED: [Name; 16] = Name::all([
-    "clone", "default", "eq", "ne", "cmp", "partial_cmp", "hash", "fmt", "into", "try_into", "to_string", "to_owned", "from", "try_from", "min", "max",
+    "clone",
+    "default",
+    "eq",
+    "ne",
+    "cmp",
+    "partial_cmp",
+    "hash",
+    "fmt",
+    "into",
+    "try_into",
+    "to_string",
+    "to_owned",
+    "from",
+    "try_from",
+    "min",
+    "max",
 ]);
 /// Methods that a pointer has itself.
 const OF_POINTER: [Name; 3] = Name::all(["clone", "as_ref", "as_mut"]);
-const UNWRAPS: [Name; 5] = Name::all(["unwrap", "expect", "unwrap_or", "unwrap_or_else", "unwrap_or_default"]);
-const KEEPS_OPTIONAL: [Name; 12] = Name::all([
-    "as_ref", "as_mut", "take", "ok", "ok_or", "ok_or_else", "map_err", "cloned", "copied", "filter", "context", "with_context",
+const UNWRAPS: [Name; 5] = Name::all([
+    "unwrap",
+    "expect",
+    "unwrap_or",
+    "unwrap_or_else",
+    "unwrap_or_default",
 ]);
-const KEEPS_SEQUENCE: [Name; 10] = Name::all(["iter", "iter_mut", "into_iter", "drain", "rev", "skip", "take", "filter", "cloned", "copied"]);
-const PICKS_ITEM: [Name; 10] = Name::all(["first", "last", "last_mut", "get", "get_mut", "pop", "pop_front", "pop_back", "next", "find"]);
+const KEEPS_OPTIONAL: [Name; 12] = Name::all([
+    "as_ref",
+    "as_mut",
+    "take",
+    "ok",
+    "ok_or",
+    "ok_or_else",
+    "map_err",
+    "cloned",
+    "copied",
+    "filter",
+    "context",
+    "with_context",
+]);
+const KEEPS_SEQUENCE: [Name; 10] = Name::all([
+    "iter",
+    "iter_mut",
+    "into_iter",
+    "drain",
+    "rev",
+    "skip",
+    "take",
+    "filter",
+    "cloned",
+    "copied",
+]);
+const PICKS_ITEM: [Name; 10] = Name::all([
+    "first",
+    "last",
+    "last_mut",
+    "get",
+    "get_mut",
+    "pop",
+    "pop_front",
+    "pop_back",
+    "next",
+    "find",
+]);
 const LOCKS: [Name; 5] = Name::all(["lock", "read", "write", "borrow", "borrow_mut"]);
 
 impl<'p> Resolver<'p> {
@@ -90,12 +144,29 @@ impl<'p> Resolver<'p> {
 
     /// A member of a type from outside the project. A trait of the crate may add it to that type.
     pub(in crate::resolve) fn foreign_member(&mut self, name: Name) -> Found<'p> {
-        let may_be_ours = self.origin.is(Language::Rust) && name.is_in(Space::Value) && self.has(self.origin.home.group.key(name.to(Space::Listed)));
-        if may_be_ours { Reason::UnknownReceiver } else { Reason::External }.into()
+        let may_be_ours = self.origin.is(Language::Rust)
+            && name.is_in(Space::Value)
+            && self.has(self.origin.home.group.key(name.to(Space::Listed)));
+        if may_be_ours {
+            Reason::UnknownReceiver
+        } else {
+            Reason::External
+        }
+        .into()
     }
 
-    pub(in crate::resolve) fn through_pointer(&mut self, wrapper: Wrapper, file: &'p File, content: ExprId, name: Name) -> Found<'p> {
-        let own: &[Name] = if wrapper == Wrapper::Guard { &UNWRAPS } else { &OF_POINTER };
+    pub(in crate::resolve) fn through_pointer(
+        &mut self,
+        wrapper: Wrapper,
+        file: &'p File,
+        content: ExprId,
+        name: Name,
+    ) -> Found<'p> {
+        let own: &[Name] = if wrapper == Wrapper::Guard {
+            &UNWRAPS
+        } else {
+            &OF_POINTER
+        };
         if own.contains(&name) {
             return Reason::External.into();
         }
@@ -104,8 +175,14 @@ impl<'p> Resolver<'p> {
     }
 
     /// The result of a call whose callee is not in the project.
-    pub(in crate::resolve) fn library_result(&mut self, file: &'p File, callee: ExprId) -> Found<'p> {
-        let (Expr::Member(base, name) | Expr::Path(base, name)) = file.expr(callee) else { return Reason::Dynamic.into() };
+    pub(in crate::resolve) fn library_result(
+        &mut self,
+        file: &'p File,
+        callee: ExprId,
+    ) -> Found<'p> {
+        let (Expr::Member(base, name) | Expr::Path(base, name)) = file.expr(callee) else {
+            return Reason::Dynamic.into();
+        };
         let base = self.evaluate(file, base);
         self.method_result(base, name)
     }
@@ -114,7 +191,9 @@ impl<'p> Resolver<'p> {
         let base = self.content(base);
         let (wrapper, file, content) = match base.value {
             Value::Wrapped(wrapper, file, content) => (wrapper, file, content),
-            Value::Def(class) | Value::Instance(class) if name == CLONE || name == DEFAULT => return base.with(Value::Instance(class)),
+            Value::Def(class) | Value::Instance(class) if name == CLONE || name == DEFAULT => {
+                return base.with(Value::Instance(class));
+            }
             _ => return Reason::Dynamic.into(),
         };
         let rewrapped = |wrapper| base.with(Value::Wrapped(wrapper, file, content));

@@ -15,9 +15,18 @@ const STANDARD_CRATES: [Name; 3] = Name::all(["std", "core", "alloc"]);
 /// The namespace of a package's `impl` blocks and macros. It follows from the path alone, so that
 /// the keys of a file do not depend on other files.
 pub(super) fn group(path: &str) -> Namespace {
-    let named = |names: &[&str]| paths::ancestors(path).filter(|at| names.contains(&paths::file_name(at))).collect::<Vec<_>>();
+    let named = |names: &[&str]| {
+        paths::ancestors(path)
+            .filter(|at| names.contains(&paths::file_name(at)))
+            .collect::<Vec<_>>()
+    };
     let (sources, others) = (named(&["src"]), named(&["tests", "examples", "benches"]));
-    Namespace::of("<crate>").named(sources.first().or(others.first()).map_or("", |at| paths::directory(at)))
+    Namespace::of("<crate>").named(
+        sources
+            .first()
+            .or(others.first())
+            .map_or("", |at| paths::directory(at)),
+    )
 }
 
 /// A file that a `mod` declaration may name.
@@ -34,12 +43,22 @@ impl ModuleFile {
 }
 
 fn parent_key(path: &str, is_beside_root: bool) -> Key {
-    Namespace::of(if is_beside_root { "<beside root>" } else { "<declared>" }).key(Name::of(path))
+    Namespace::of(if is_beside_root {
+        "<beside root>"
+    } else {
+        "<declared>"
+    })
+    .key(Name::of(path))
 }
 
 pub(super) fn module_files(parent: &str, locator: Locator, text: &str) -> Vec<ModuleFile> {
     let directory = paths::directory(parent);
-    let file = |directory: &str, relative: &str, is_beside_root| Some(ModuleFile { path: paths::join(directory, relative)?, is_beside_root });
+    let file = |directory: &str, relative: &str, is_beside_root| {
+        Some(ModuleFile {
+            path: paths::join(directory, relative)?,
+            is_beside_root,
+        })
+    };
     if locator == Locator::File {
         return file(directory, text, false).into_iter().collect();
     }
@@ -48,14 +67,26 @@ pub(super) fn module_files(parent: &str, locator: Locator, text: &str) -> Vec<Mo
         _ => vec![(parent.trim_end_matches(".rs"), false), (directory, true)],
     };
     let names = [format!("{text}.rs"), format!("{text}/mod.rs")];
-    let pairs = directories.into_iter().flat_map(|at| names.iter().map(move |name| (at, name)));
-    pairs.filter_map(|((directory, is_beside_root), name)| file(directory, name, is_beside_root)).collect()
+    let pairs = directories
+        .into_iter()
+        .flat_map(|at| names.iter().map(move |name| (at, name)));
+    pairs
+        .filter_map(|((directory, is_beside_root), name)| file(directory, name, is_beside_root))
+        .collect()
 }
 
 impl<'p> Resolver<'p> {
-    pub(super) fn rust_module(&mut self, file: &'p File, locator: Locator, text: &str) -> Option<Found<'p>> {
+    pub(super) fn rust_module(
+        &mut self,
+        file: &'p File,
+        locator: Locator,
+        text: &str,
+    ) -> Option<Found<'p>> {
         let candidates = module_files(&file.path, locator, text);
-        candidates.iter().find_map(|at| self.file(&at.path).filter(|&found| found != file)).map(Found::module)
+        candidates
+            .iter()
+            .find_map(|at| self.file(&at.path).filter(|&found| found != file))
+            .map(Found::module)
     }
 
     pub(super) fn parent(&mut self, module: Module<'p>) -> Option<Module<'p>> {
@@ -66,28 +97,35 @@ impl<'p> Resolver<'p> {
         };
         for key in keys {
             let mut slots = self.slots(key).into_iter();
-            if let Some(slot) = slots.find(|slot| module.inline.is_some() || slot.file != module.file)
+            if let Some(slot) =
+                slots.find(|slot| module.inline.is_some() || slot.file != module.file)
                 && let Value::Module(parent) = self.slot(slot).value
             {
                 return Some(parent);
             }
         }
-        self.conventional_parent(path).map(|file| Module { file, inline: None })
+        self.conventional_parent(path)
+            .map(|file| Module { file, inline: None })
     }
 
     /// For a file below `src` whose `mod` declaration is inside a macro.
     fn conventional_parent(&mut self, path: &str) -> Option<&'p File> {
         let directory = paths::directory(path.strip_suffix("/mod.rs").unwrap_or(path));
-        let is_root = matches!(paths::file_name(path), "lib.rs" | "main.rs") || paths::file_name(directory) == "bin";
+        let is_root = matches!(paths::file_name(path), "lib.rs" | "main.rs")
+            || paths::file_name(directory) == "bin";
         if is_root || !directory.split('/').any(|part| part == "src") {
             return None;
         }
-        ["/mod.rs", ".rs", "/lib.rs", "/main.rs"].iter().find_map(|end| self.file(&format!("{directory}{end}")))
+        ["/mod.rs", ".rs", "/lib.rs", "/main.rs"]
+            .iter()
+            .find_map(|end| self.file(&format!("{directory}{end}")))
     }
 
     /// `module` and the modules around it, up to the root of its crate.
     pub(super) fn enclosing_modules(&mut self, module: Module<'p>) -> Vec<Module<'p>> {
-        std::iter::successors(Some(module), |&at| self.parent(at)).take(MAX_MODULE_DEPTH).collect()
+        std::iter::successors(Some(module), |&at| self.parent(at))
+            .take(MAX_MODULE_DEPTH)
+            .collect()
     }
 
     pub(super) fn crate_root(&mut self, file: &'p File) -> Found<'p> {
@@ -97,15 +135,22 @@ impl<'p> Resolver<'p> {
 
     /// A crate that the package of `file` can name.
     pub(super) fn dependency(&mut self, file: &'p File, name: Name) -> Option<Found<'p>> {
-        if STANDARD_CRATES.iter().any(|standard| standard.to(Space::Type) == name) {
+        if STANDARD_CRATES
+            .iter()
+            .any(|standard| standard.to(Space::Type) == name)
+        {
             return Some(Reason::External.into());
         }
-        let manifest = paths::ancestors(&file.path).find_map(|at| self.file_in(at, "Cargo.toml"))?;
+        let manifest =
+            paths::ancestors(&file.path).find_map(|at| self.file_in(at, "Cargo.toml"))?;
         Some(self.get(manifest.home.module, name)).filter(|found| found.exists())
     }
 
     pub(super) fn cargo_path(&mut self, manifest: &'p File, directory: &str) -> Option<Found<'p>> {
-        let package = self.file_in(paths::directory(&manifest.path), &format!("{directory}/Cargo.toml"))?;
+        let package = self.file_in(
+            paths::directory(&manifest.path),
+            &format!("{directory}/Cargo.toml"),
+        )?;
         Some(self.get(package.home.module, Name::MAIN))
     }
 
