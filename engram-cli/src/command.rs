@@ -7,7 +7,7 @@ use crate::context::{ClientArgs, WithClient};
 use crate::failure::{Exit, Failure};
 use crate::output::Output;
 use crate::{
-    add, backup, cluster, edge, export, file, history, import, list, memory, reaches, recall,
+    add, backup, cluster, code, edge, export, file, history, import, list, memory, reaches, recall,
     replace_edges, search, space, spread, sync, update, walk,
 };
 
@@ -59,6 +59,8 @@ commands! {
     Search(search::SearchArgs) => search::search(args, client),
     /// Print the passages that answer a question, within a token budget
     Context(search::ContextArgs) => search::context(args, client),
+    /// Index source code, and ask about its symbols and calls
+    Code(code::CodeArgs) => code::run(args, client, seams),
     /// Create, list, describe, alter and drop spaces
     Space(space::SpaceArgs) => space::run(args, client, seams),
     /// Load memories and associations into a space
@@ -167,6 +169,7 @@ impl ClientCommand {
             Self::Sync(with) => with.args.database_use(),
             Self::File(with) => with.args.database_use(),
             Self::Add(_) => DatabaseUse::Create,
+            Self::Code(with) if with.args.creates_space() => DatabaseUse::Create,
             Self::Import(with) if with.args.dry_run => DatabaseUse::None,
             Self::Import(with) if with.args.create => DatabaseUse::Create,
             Self::Restore(with) if !with.args.dry_run => DatabaseUse::Create,

@@ -10,6 +10,7 @@ mod add;
 pub mod backup;
 pub mod bulk;
 pub mod cluster;
+mod code;
 mod command;
 mod compound;
 pub mod context;

@@ -79,5 +79,5 @@ pub fn shell_word(text: &str) -> Cow<'_, str> {
 
 /// The text of a file in UTF-8, UTF-16 or Windows-1252, with `\n` line ends; or why it has none.
 pub fn decode(bytes: &[u8]) -> Result<String, String> {
-    crate::add::encoding::decode(bytes).map_err(|error| error.to_string())
+    engram_code::encoding::decode(bytes).map_err(|error| error.to_string())
 }

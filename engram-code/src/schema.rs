@@ -76,8 +76,12 @@ pub mod property {
     /// Documents only: a list, from the front matter.
     pub const TAGS: &str = "tags";
 
+    /// The only derived property of a removed memory: its former `path`, `qualified` and `hash`.
+    pub const REMOVED: &str = "removed";
+
     /// Any other property is authored.
-    pub const DERIVED: [&str; 17] = [
+    pub const DERIVED: [&str; 18] = [
+        REMOVED,
         NAME,
         QUALIFIED,
         KIND,

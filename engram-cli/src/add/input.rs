@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 
 use clap::ValueEnum;
 use engram_client::types as v1;
+use engram_code::encoding::{Mixed, decode};
 
-use super::encoding::{Mixed, decode};
 use super::markdown::Markdown;
 use super::record;
 use crate::bulk::decode::{Reader, utf8};

@@ -3,7 +3,6 @@
 //! Removals come last and need proof, so a failed run or an unreadable file removes nothing.
 
 mod check;
-pub(crate) mod encoding;
 mod find;
 mod input;
 mod markdown;

@@ -6,8 +6,8 @@ use engram_client::types as v1;
 use engram_core::text::document::PROPERTY;
 use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
+use engram_code::encoding::unix_lines;
 
-use super::encoding::unix_lines;
 use crate::bulk::record::{check_exact, read};
 
 /// Unparsed, because parsing rounds a long number without a trace.

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use encoding_rs::Encoding;
 use encoding_rs_io::DecodeReaderBytesBuilder;
+use engram_code::encoding::{Mixed, NotText};
 
-use crate::add::encoding::{Mixed, NotText};
 use crate::bulk::decode::{Reader, decompressed, invalid, utf8};
 
 /// The beginning of a text, from which its format and dialect are detected.

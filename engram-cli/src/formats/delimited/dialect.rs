@@ -3,7 +3,8 @@
 use std::cmp::Reverse;
 use std::io;
 
-use crate::add::encoding::unix_lines;
+use engram_code::encoding::unix_lines;
+
 use crate::bulk::decode::invalid;
 use crate::bulk::records::Kind;
 use crate::formats::detect::Request;

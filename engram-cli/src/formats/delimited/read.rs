@@ -4,11 +4,11 @@ use std::collections::HashMap;
 use std::io;
 
 use serde_json::Value;
+use engram_code::encoding::{is_binary, unix_lines};
 
 use super::dialect::{Dialect, Shape, detect};
 use super::formula::unescape;
 use super::lines::{Line, Lines};
-use crate::add::encoding::{is_binary, unix_lines};
 use crate::bulk::decode::invalid;
 use crate::formats::detect::Request;
 use crate::formats::header::{Column, Role, folded};

@@ -10,7 +10,8 @@ const BLOCK_BYTES: u64 = 64 << 10;
 const FOREIGN_BYTES_FREE: usize = 8;
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum NotText {
+#[non_exhaustive]
+pub enum NotText {
     #[error("it is not a text file")]
     Binary,
     #[error("its encoding is not UTF-8, UTF-16 or Windows-1252; save it as UTF-8")]
@@ -18,7 +19,7 @@ pub(crate) enum NotText {
 }
 
 /// Decodes UTF-8 or UTF-16, with or without a byte order mark, or Windows-1252.
-pub(crate) fn decode(bytes: &[u8]) -> Result<String, NotText> {
+pub fn decode(bytes: &[u8]) -> Result<String, NotText> {
     if bytes.starts_with(b"\xff\xfe\0\0") || bytes.starts_with(b"\0\0\xfe\xff") {
         return Err(NotText::Encoding);
     }
@@ -41,7 +42,7 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<String, NotText> {
     Ok(unix_lines(text).replace('\0', ""))
 }
 
-pub(crate) fn unix_lines(text: &str) -> String {
+pub fn unix_lines(text: &str) -> String {
     text.replace("\r\n", "\n").replace('\r', "\n")
 }
 
@@ -67,7 +68,7 @@ fn unmarked(bytes: &[u8]) -> &'static Encoding {
     }
 }
 
-pub(crate) fn is_binary(text: &str) -> bool {
+pub fn is_binary(text: &str) -> bool {
     let is_unusual = |byte: &u8| *byte < b' ' && !b"\t\n\x0b\x0c\r\x1b".contains(byte);
     text.starts_with("%PDF-") || text.bytes().filter(is_unusual).count() > 1 + text.len() / 50
 }
@@ -85,7 +86,7 @@ fn push_mixed(text: &mut String, bytes: &[u8]) -> usize {
 }
 
 /// [`push_mixed`] for a stream.
-pub(crate) struct Mixed<R> {
+pub struct Mixed<R> {
     source: R,
     undecoded: Vec<u8>,
     decoded: Cursor<String>,

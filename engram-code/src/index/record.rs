@@ -1,0 +1,290 @@
+//! The memories and associations that a file should have, and digests to compare them by.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::hash::Hasher as _;
+
+use engram_client::types::value::Kind;
+use engram_client::types::{self as v1, Value, ValueList};
+use seahash::SeaHasher;
+use serde::{Deserialize, Serialize};
+
+use super::source::{SourceFile, Text};
+use crate::languages::{Language, Symbol};
+use crate::resolve::{Reference, Resolved};
+use crate::schema::{self, edge_property, label, property, relation};
+
+/// As many as one `ReplaceEdges` takes.
+const LINKS_MAX: usize = 4_096;
+/// A name, a signature or a title in a property.
+const TEXT_BYTES_MAX: usize = 1_024;
+/// A list in a property, with [`LIST_ITEM_BYTES`] for each member.
+const LIST_BYTES_MAX: usize = 48 << 10;
+const LIST_ITEM_BYTES: usize = 16;
+
+/// A file or a symbol.
+#[derive(Debug)]
+pub(super) struct Record {
+    pub id: String,
+    pub label: &'static str,
+    pub properties: Vec<(&'static str, Value)>,
+    /// `None` unless the file was parsed in this run.
+    pub content: Option<String>,
+    content_digest: u64,
+    pub links: Vec<Link>,
+}
+
+/// A derived association of a [`Record`].
+#[derive(Debug)]
+pub(super) struct Link {
+    pub to: String,
+    pub relation: &'static str,
+    pub weight: f64,
+    /// The line offset, and how it was resolved.
+    place: Option<(i64, &'static str)>,
+}
+
+/// The parts of a memory that are written separately. Sums, so that order does not matter.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Digests {
+    #[serde(with = "postcard::fixint::le")]
+    pub properties: u64,
+    #[serde(with = "postcard::fixint::le")]
+    pub content: u64,
+    #[serde(with = "postcard::fixint::le")]
+    pub links: u64,
+}
+
+/// The ids of a file's memories, in the order of its texts. A manifest has none.
+pub(super) fn ids(path: &str, file: &SourceFile) -> Vec<String> {
+    if Language::of_path(path).is_none_or(Language::is_manifest) {
+        return Vec::new();
+    }
+    let symbols = file.facts.symbols.iter().map(|symbol| schema::symbol_id(path, &symbol.qualified));
+    std::iter::once(schema::file_id(path)).chain(symbols).collect()
+}
+
+/// The record of the file, then one for each symbol.
+pub(super) fn records(path: &str, file: &SourceFile, resolved: &Resolved) -> Vec<Record> {
+    let (ids, symbols) = (ids(path, file), &file.facts.symbols);
+    let Some(language) = Language::of_path(path).filter(|_| !ids.is_empty()) else {
+        return Vec::new();
+    };
+    let positions: HashMap<&str, usize> = symbols.iter().map(|it| it.qualified.as_str()).zip(1..).collect();
+    let position = |from: &Option<String>| from.as_deref().and_then(|it| positions.get(it)).map_or(0, |at| *at);
+    let start_line = |at: usize| at.checked_sub(1).map_or(1, |at| symbols[at].start_line);
+
+    let mut records = Vec::from_iter(ids.into_iter().zip(&file.texts).map(|(id, text)| Record::new(id, path, language, text)));
+    records[0].describe_file(path, language, file);
+    for (at, reference) in best_references(&resolved.references, position) {
+        records[at].links.push(Link::of(reference, start_line(at)));
+    }
+    for (symbol, at) in symbols.iter().zip(1..) {
+        records[at].describe_symbol(symbol);
+        let (parent, relation) = match symbol.parent {
+            Some(parent) => (parent as usize + 1, relation::CONTAINS),
+            None => (0, relation::DEFINES),
+        };
+        let to = records[at].id.clone();
+        records[parent].links.push(Link { to, relation, weight: 1.0, place: None });
+    }
+    let mut calls: BTreeMap<(usize, &str), BTreeSet<&str>> = BTreeMap::new();
+    for call in &resolved.unresolved {
+        let key = if call.reason.may_be_internal() { property::UNRESOLVED } else { property::EXTERNAL };
+        calls.entry((position(&call.from), key)).or_default().insert(&call.name);
+    }
+    let mut is_partial = file.facts.has_syntax_errors || file.facts.is_truncated;
+    for ((at, key), names) in calls {
+        is_partial |= !records[at].set_list(key, names);
+    }
+    for record in &mut records {
+        is_partial |= record.links.len() > LINKS_MAX;
+        record.links.truncate(LINKS_MAX);
+    }
+    records[0].set_flag(property::PARTIAL, is_partial);
+    records
+}
+
+/// Of the references with one source, relation and target, the first of the most certain.
+fn best_references(references: &[Reference], position: impl Fn(&Option<String>) -> usize) -> Vec<(usize, &Reference)> {
+    let mut all = Vec::from_iter(references.iter().map(|it| (position(&it.from), it)));
+    all.sort_by_key(|&(at, it)| (at, it.relation, &it.to, it.how, it.line));
+    all.dedup_by(|(at, it), (kept_at, kept)| at == kept_at && it.relation == kept.relation && it.to == kept.to);
+    all
+}
+
+impl Record {
+    fn new(id: String, path: &str, language: Language, text: &Text) -> Self {
+        let mut record = Self {
+            id,
+            label: label::SYMBOL,
+            properties: Vec::with_capacity(12),
+            content: text.content.clone(),
+            content_digest: text.content_digest,
+            links: Vec::new(),
+        };
+        record.properties.push((property::PATH, text_value(path)));
+        record.set_text(property::LANGUAGE, language.name());
+        record.set_text(property::BODY_HASH, &text.body_hash);
+        record.set_flag(property::CLIPPED, text.is_clipped);
+        record
+    }
+
+    fn describe_file(&mut self, path: &str, language: Language, file: &SourceFile) {
+        let is_document = language == Language::Markdown;
+        self.label = if is_document { label::DOCUMENT } else { label::FILE };
+        self.set_text(property::KIND, if is_document { "document" } else { "file" });
+        self.set_text(property::NAME, path.rsplit('/').next().unwrap_or(path));
+        self.set_text(property::FILE_HASH, &file.hash);
+        self.set_lines(1, file.lines);
+        if let Some(title) = &file.facts.title {
+            self.set_text(property::TITLE, title);
+        }
+        self.set_list(property::TAGS, file.facts.tags.iter().map(String::as_str));
+    }
+
+    fn describe_symbol(&mut self, symbol: &Symbol) {
+        self.set_text(property::KIND, symbol.kind.name());
+        self.set_text(property::NAME, &symbol.name);
+        self.set_text(property::QUALIFIED, &symbol.qualified);
+        self.set_text(property::SIGNATURE, &symbol.signature);
+        self.set_text(property::SIGNATURE_HASH, &schema::hash_text(&symbol.signature));
+        self.set_lines(symbol.start_line, symbol.end_line);
+    }
+
+    fn set_lines(&mut self, start: u32, end: u32) {
+        self.properties.push((property::START_LINE, value(Kind::Integer(start.into()))));
+        self.properties.push((property::END_LINE, value(Kind::Integer(end.into()))));
+    }
+
+    fn set_text(&mut self, key: &'static str, text: &str) {
+        self.properties.push((key, text_value(clipped(text))));
+    }
+
+    fn set_flag(&mut self, key: &'static str, is_set: bool) {
+        self.properties.extend(is_set.then(|| (key, value(Kind::Boolean(true)))));
+    }
+
+    /// False if not all members fit.
+    fn set_list<'a>(&mut self, key: &'static str, members: impl IntoIterator<Item = &'a str>) -> bool {
+        let mut bytes = 0;
+        let fitting = members.into_iter().map(clipped).take_while(|member| {
+            bytes += member.len() + LIST_ITEM_BYTES;
+            bytes <= LIST_BYTES_MAX
+        });
+        let items: Vec<Value> = fitting.map(text_value).collect();
+        if !items.is_empty() {
+            self.properties.push((key, value(Kind::List(ValueList { items }))));
+        }
+        bytes <= LIST_BYTES_MAX
+    }
+
+    pub fn text(&self, key: &str) -> Option<&str> {
+        match &self.properties.iter().find(|(name, _)| *name == key)?.1.kind {
+            Some(Kind::Text(text)) => Some(text),
+            _ => None,
+        }
+    }
+
+    pub fn digests(&self) -> Digests {
+        let link = |it: &Link| link_digest(&it.to, it.relation, it.weight, it.place);
+        Digests {
+            properties: properties_digest(self.properties.iter().map(|(key, value)| (*key, value))),
+            content: self.content_digest,
+            links: self.links.iter().map(link).fold(0, u64::wrapping_add),
+        }
+    }
+}
+
+impl Link {
+    fn of(reference: &Reference, start_line: u32) -> Self {
+        let target = &reference.to;
+        Self {
+            to: match &target.symbol {
+                Some(qualified) => schema::symbol_id(&target.path, qualified),
+                None => schema::file_id(&target.path),
+            },
+            relation: reference.relation.name(),
+            // 0.95, not the 0.949999988 of an `f32`.
+            weight: thousandths(reference.confidence.into()) as f64 / 1_000.0,
+            place: Some((i64::from(reference.line) - i64::from(start_line), reference.how.name())),
+        }
+    }
+
+    pub fn properties(&self) -> HashMap<String, Value> {
+        let mut properties = HashMap::from([(edge_property::SOURCE.to_owned(), text_value(schema::SOURCE))]);
+        if let Some((offset, how)) = self.place {
+            properties.insert(edge_property::LINE_OFFSET.to_owned(), value(Kind::Integer(offset)));
+            properties.insert(edge_property::HOW.to_owned(), text_value(how));
+        }
+        properties
+    }
+}
+
+impl Digests {
+    /// Of a record that was refused: its memory may be missing, outdated, or not the indexer's.
+    pub const UNKNOWN: Self = Self { properties: 0, content: 0, links: 0 };
+
+    /// Takes in the derived properties and the content of a stored memory.
+    pub fn set_memory(&mut self, memory: &v1::Memory) {
+        let derived = memory.json_properties().into_iter().filter(|(key, _)| property::DERIVED.contains(&key.as_str()));
+        let derived = Vec::from_iter(derived.map(|(key, json)| (key, Value::from(json))));
+        self.properties = properties_digest(derived.iter().map(|(key, value)| (key.as_str(), value)));
+        self.content = seahash::hash(memory.content.as_bytes());
+    }
+
+    /// Takes in a stored derived association.
+    pub fn add_edge(&mut self, edge: &v1::Edge) {
+        let offset = edge.properties.get(edge_property::LINE_OFFSET).and_then(|it| it.to_json().as_i64());
+        let place = offset.zip(schema::edge_how(edge));
+        self.links = self.links.wrapping_add(link_digest(&edge.to, &edge.relation, edge.weight, place));
+    }
+}
+
+fn properties_digest<'a>(properties: impl Iterator<Item = (&'a str, &'a Value)>) -> u64 {
+    let digest = |(key, value): (&str, &Value)| {
+        let mut hasher = SeaHasher::new();
+        write_text(&mut hasher, key);
+        write_value(&mut hasher, value);
+        hasher.finish()
+    };
+    properties.map(digest).fold(0, u64::wrapping_add)
+}
+
+fn link_digest(to: &str, relation: &str, weight: f64, place: Option<(i64, &str)>) -> u64 {
+    let (mut hasher, (offset, how)) = (SeaHasher::new(), place.unwrap_or_default());
+    for text in [to, relation, how] {
+        write_text(&mut hasher, text);
+    }
+    hasher.write_i64(offset);
+    hasher.write_i64(thousandths(weight));
+    hasher.finish()
+}
+
+fn write_value(hasher: &mut SeaHasher, value: &Value) {
+    match &value.kind {
+        Some(Kind::Text(text)) => write_text(hasher, text),
+        Some(Kind::Integer(integer)) => hasher.write_i64(*integer),
+        Some(Kind::List(list)) => list.items.iter().for_each(|item| write_value(hasher, item)),
+        _ => write_text(hasher, &value.to_json().to_string()),
+    }
+}
+
+fn write_text(hasher: &mut SeaHasher, text: &str) {
+    hasher.write_u64(seahash::hash(text.as_bytes()));
+}
+
+fn thousandths(weight: f64) -> i64 {
+    (weight * 1_000.0).round() as i64
+}
+
+fn clipped(text: &str) -> &str {
+    &text[..text.floor_char_boundary(TEXT_BYTES_MAX)]
+}
+
+fn value(kind: Kind) -> Value {
+    Value { kind: Some(kind) }
+}
+
+pub(super) fn text_value(text: &str) -> Value {
+    value(Kind::Text(text.to_owned()))
+}

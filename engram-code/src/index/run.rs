@@ -1,0 +1,250 @@
+//! The steps of one run.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use futures::{StreamExt as _, TryStreamExt as _};
+use parking_lot::Mutex;
+
+use super::plan::{Outcome, Plan};
+use super::record::Digests;
+use super::scan::Scope;
+use super::state::StateWriter;
+use super::stored::{Exported, Stored, StoredFile};
+use super::target::Target;
+use super::tree::{Candidate, Changes};
+use super::write::{Writer, Written};
+use super::{IndexError, Indexer, Progress, Report, Skipped, Stage, in_parallel, jobs_of};
+use crate::git::Repository;
+use crate::schema::{self, IndexState};
+
+const BYTES_PER_PARSING_JOB: u64 = 256 << 10;
+/// What opening a file costs, as bytes of text.
+const BYTES_PER_FILE: u64 = 1 << 10;
+const RECORDS_PER_PLAN: u64 = 1_024;
+const PLANS_IN_FLIGHT: usize = 4;
+/// A batch waits for those before it, and for the embedder.
+const WRITE_DEADLINE: Duration = Duration::from_secs(120);
+/// Runs of one update. One is repeated if the git branch changes or the cache proves stale.
+const ATTEMPTS_MAX: usize = 3;
+
+/// What the run knows of the space before it writes.
+struct Baseline {
+    stored: Stored,
+    /// `stored` comes from the space, so it need not match the tree as it was before the run.
+    is_exported: bool,
+}
+
+impl Indexer {
+    pub(super) async fn update(&mut self, mut scope: Scope) -> Result<Report, IndexError> {
+        let (began, mut attempts, mut created) = (self.seams.clock.monotonic(), 0, false);
+        loop {
+            attempts += 1;
+            let target = self.current_target(&mut scope).await?;
+            created |= target.is_new;
+            match Box::pin(self.attempt(&target, scope)).await {
+                Ok(Some(report)) => {
+                    let millis = (self.seams.clock.monotonic() - began).as_millis() as u64;
+                    self.target = Some(Target { is_new: false, ..target.clone() });
+                    return Ok(Report { space: target.name, created, millis, ..report });
+                }
+                Ok(None) if attempts == ATTEMPTS_MAX => return Err(IndexError::Concurrent(target.name)),
+                Ok(None) => {}
+                Err(IndexError::BranchChanged) if attempts < ATTEMPTS_MAX => {}
+                Err(error) => return Err(error),
+            }
+            scope = Scope::All;
+        }
+    }
+
+    /// A new target widens the scope to the whole tree.
+    async fn current_target(&mut self, scope: &mut Scope) -> Result<Target, IndexError> {
+        let git_branch = self.git_branch().await?;
+        match self.target.take() {
+            Some(target) if target.git_branch == git_branch && matches!(scope, Scope::Files(_)) => Ok(target),
+            _ => {
+                *scope = Scope::All;
+                self.choose_target(git_branch).await
+            }
+        }
+    }
+
+    /// `None`: the space lacks a memory that it was known to have.
+    async fn attempt(&mut self, target: &Target, mut scope: Scope) -> Result<Option<Report>, IndexError> {
+        let (writer, baseline) = self.prepare(target).await?;
+        if baseline.is_exported {
+            scope = Scope::All;
+        }
+        let indexed_millis = self.seams.clock.wall_millis();
+        let changes = self.read_tree(&scope, &baseline, indexed_millis).await?;
+        if self.git_branch().await? != target.git_branch {
+            return Err(IndexError::BranchChanged);
+        }
+        let compared_all = baseline.is_exported;
+        let mut stored = self.write_changes(&writer, baseline, &changes).await?;
+        if writer.is_stale.load(Ordering::Relaxed) {
+            return Ok(None);
+        }
+        let Written { report, refused, unwritten, .. } = std::mem::take(&mut *writer.written.lock());
+        // A run that looks at a few files tries the refused ones only if they are among them.
+        stored.refused.retain(|path| !changes.parsed.contains(path) && self.tree.files.contains_key(path));
+        if !refused.is_empty() {
+            let paths = self.tree.files.keys().filter(|path| refused.contains(&schema::file_id(path)));
+            stored.refused.extend(paths.cloned());
+        }
+        for id in unwritten {
+            let file = stored.files.get_mut(schema::file_id_of(&id));
+            if let Some(digests) = file.and_then(|file| file.get_mut(&id)) {
+                *digests = Digests::UNKNOWN;
+            }
+        }
+        let state = self.describe(&stored, target, indexed_millis).await?;
+        let state = finish(&writer.state, state, &scope).await?;
+        self.is_unsaved |= stored.run != state.run || !changes.parsed.is_empty() || !changes.removed.is_empty() || changes.has_new_stamps;
+        stored.run.clone_from(&state.run);
+        self.stored = Some(stored);
+        let is_partial = |facts: &crate::languages::FileFacts| facts.has_syntax_errors || facts.is_truncated;
+        let skipped = |(path, reason): (&String, &String)| Skipped { path: path.clone(), reason: reason.clone() };
+        Ok(Some(Report {
+            compared_all,
+            state,
+            files_parsed: changes.parsed.len() as u64,
+            files_partial: self.tree.files.values().filter(|file| is_partial(&file.facts)).count() as u64,
+            skipped: self.tree.skipped.iter().map(skipped).collect(),
+            ..report
+        }))
+    }
+
+    /// Takes `self.stored`, which only a run that finishes puts back.
+    async fn prepare(&mut self, target: &Target) -> Result<(Writer, Baseline), IndexError> {
+        let space = self.client.space(&target.name);
+        let state = StateWriter::read(&space, &self.seams, target.git_branch.clone()).await?;
+        let before = &state.before;
+        let known = self.stored.take().filter(|it| before.complete && before.run == it.run);
+        let space = self.client.with_deadline(WRITE_DEADLINE).space(&target.name);
+        let is_exported = known.is_none();
+        let Exported { stored, has_other_memories, added } = match known {
+            Some(stored) => Exported { stored, has_other_memories: true, added: Vec::new() },
+            None => Stored::export(&space, before.unfinished_since_millis).await?,
+        };
+        let writer = Writer {
+            space,
+            state,
+            has_embedder: target.has_embedder,
+            is_empty: !has_other_memories && stored.files.is_empty(),
+            is_stale: AtomicBool::new(false),
+            written: Mutex::new(Written { added, ..Written::default() }),
+        };
+        Ok((writer, Baseline { stored, is_exported }))
+    }
+
+    async fn read_tree(&mut self, scope: &Scope, baseline: &Baseline, now_millis: u64) -> Result<Changes, IndexError> {
+        let (scanner, scanned) = (self.scanner.clone(), scope.clone());
+        let scan = self.seams.blocking(move || scanner.scan(&scanned)).await?;
+        let candidates = scan.files.iter().filter_map(|(path, stamp)| {
+            let known = self.tree.files.get(path);
+            let needs_text = match baseline.is_exported {
+                true => known.is_some_and(|file| !baseline.stored.has_texts(path, file)),
+                false => baseline.stored.refused.contains(path),
+            };
+            let is_unchanged = known.is_some_and(|file| file.stamp == Some(*stamp));
+            (needs_text || !is_unchanged).then(|| Candidate { path: path.clone(), stamp: *stamp, needs_text })
+        });
+        let jobs = jobs_of(candidates, BYTES_PER_PARSING_JOB, |it| it.stamp.bytes + BYTES_PER_FILE);
+        let total = jobs.iter().map(Vec::len).sum::<usize>() as u64;
+        let (tree, root) = (Arc::clone(&self.tree), self.options.root.clone());
+        let read = move |job: Vec<Candidate>| {
+            let readings = Vec::from_iter(job.iter().map(|candidate| tree.read(&root, candidate)));
+            job.into_iter().zip(readings)
+        };
+        let (mut results, mut readings) = (in_parallel(&self.seams, jobs, read), Vec::new());
+        while let Some(result) = results.next().await {
+            readings.extend(result);
+            (self.on_progress)(Progress { stage: Stage::Parsing, done: readings.len() as u64, total });
+        }
+        drop(results);
+        let (mut tree, scope) = (std::mem::take(&mut self.tree), scope.clone());
+        let apply = move || (Arc::make_mut(&mut tree).apply(&scope, scan, readings, now_millis), tree);
+        let changes;
+        (changes, self.tree) = self.seams.blocking(apply).await;
+        Ok(changes)
+    }
+
+    /// Returns what the space then holds.
+    async fn write_changes(&mut self, writer: &Writer, baseline: Baseline, changes: &Changes) -> Result<Stored, IndexError> {
+        let Baseline { stored, is_exported } = baseline;
+        let size = |path: &String| self.tree.files.get(path).map_or(0, |file| file.texts.len() as u64);
+        let jobs = |paths: Vec<String>| jobs_of(paths, RECORDS_PER_PLAN, size);
+        let (jobs, gone_files): (_, Vec<String>) = if is_exported {
+            let live: HashSet<String> = self.tree.files.keys().map(|path| schema::file_id(path)).collect();
+            let gone = stored.files.keys().filter(|id| !live.contains(*id));
+            (jobs(self.tree.files.keys().cloned().collect()), gone.cloned().collect())
+        } else {
+            // What was saved is not held up by the files that depend on it.
+            let both = [jobs(changes.parsed.iter().cloned().collect()), jobs(changes.affected.clone())];
+            (both.into_iter().flatten().collect(), changes.removed.iter().map(|path| schema::file_id(path)).collect())
+        };
+        let stored = Arc::new(stored);
+        let outcomes = self.write_plans(writer, &stored, jobs).await?;
+        let (mut stored, tree) = (Arc::unwrap_or_clone(stored), Arc::make_mut(&mut self.tree));
+        let gone_files = gone_files.iter().filter_map(|id| stored.files.remove(id));
+        let mut gone = Vec::from_iter(gone_files.flat_map(|file| file.into_keys()));
+        for outcome in outcomes {
+            gone.extend(outcome.gone);
+            for (path, keys, digests) in outcome.files {
+                tree.settle(&path, keys);
+                if !digests.is_empty() {
+                    stored.files.insert(schema::file_id(&path), digests);
+                }
+            }
+        }
+        if !writer.is_stale.load(Ordering::Relaxed) {
+            writer.remove(&gone, is_exported).await?;
+        }
+        Ok(stored)
+    }
+
+    /// Resolves on all cores while earlier plans are written.
+    async fn write_plans(&self, writer: &Writer, stored: &Arc<Stored>, jobs: Vec<Vec<String>>) -> Result<Vec<Outcome>, IndexError> {
+        let (total, mut done) = (jobs.iter().map(Vec::len).sum::<usize>() as u64, 0);
+        writer.written.lock().report.files_resolved = total;
+        let (tree, stored) = (Arc::clone(&self.tree), Arc::clone(stored));
+        let plans = in_parallel(&self.seams, jobs, move |paths| Plan::of(&tree, &stored, paths));
+        let mut written = plans.map(|plan| writer.write(plan)).buffer_unordered(PLANS_IN_FLIGHT).boxed();
+        let mut outcomes = Vec::new();
+        while let Some(outcome) = written.try_next().await? {
+            done += outcome.files.len() as u64;
+            (self.on_progress)(Progress { stage: Stage::Writing, done, total });
+            outcomes.push(outcome);
+        }
+        Ok(outcomes)
+    }
+
+    async fn describe(&self, stored: &Stored, target: &Target, indexed_millis: u64) -> Result<IndexState, IndexError> {
+        let (commit, dirty) = self.git(|it: &Repository| Ok((it.commit("HEAD")?, it.is_dirty()?))).await?;
+        let files = stored.files.iter().filter(|(id, file)| file.contains_key(*id)).count();
+        let records: usize = stored.files.values().map(StoredFile::len).sum();
+        Ok(IndexState {
+            commit,
+            git_branch: target.git_branch.clone(),
+            dirty,
+            indexed_millis,
+            files: files as u64,
+            symbols: (records - files) as u64,
+            skipped: self.tree.skipped.len() as u64,
+            ..IndexState::default()
+        })
+    }
+}
+
+/// Writes the new state, unless a watcher looked at a few files and nothing but the time differs.
+async fn finish(writer: &StateWriter, state: IndexState, scope: &Scope) -> Result<IndexState, IndexError> {
+    let before = &writer.before;
+    let same = IndexState { indexed_millis: before.indexed_millis, run: before.run.clone(), complete: true, ..state.clone() };
+    match matches!(scope, Scope::Files(_)) && !writer.has_begun() && same == *before {
+        true => Ok(same),
+        false => writer.finish(state).await,
+    }
+}

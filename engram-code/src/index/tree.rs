@@ -1,0 +1,131 @@
+//! The parsed files of a tree, and which of them a change affects.
+
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use super::scan::{Scan, Scope, Stamp};
+use super::source::{self, SourceFile};
+use crate::resolve::{Key, Project};
+use crate::schema::hash_text;
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Tree {
+    pub files: BTreeMap<String, SourceFile>,
+    pub project: Project,
+    /// Paths and reasons.
+    pub skipped: BTreeMap<String, String>,
+    /// Those that the last walk entered.
+    pub directories: Vec<PathBuf>,
+}
+
+/// A file that may have changed.
+pub(super) struct Candidate {
+    pub path: String,
+    pub stamp: Stamp,
+    /// Parse it even if its hash is known, because the space lacks one of its texts.
+    pub needs_text: bool,
+}
+
+/// What reading a [`Candidate`] showed.
+pub(super) enum Reading {
+    Unchanged,
+    Parsed(SourceFile),
+    Skipped(String),
+}
+
+/// The files whose records may differ after a change.
+#[derive(Debug, Default)]
+pub(super) struct Changes {
+    pub parsed: BTreeSet<String>,
+    pub removed: BTreeSet<String>,
+    /// Unchanged files with a reference that may resolve differently now.
+    pub affected: Vec<String>,
+    pub has_new_stamps: bool,
+}
+
+impl Tree {
+    pub fn of(files: BTreeMap<String, SourceFile>) -> Self {
+        let mut project = Project::new();
+        for (path, file) in &files {
+            project.insert(path, Arc::clone(&file.facts));
+        }
+        Self { files, project, ..Self::default() }
+    }
+
+    pub fn read(&self, root: &Path, candidate: &Candidate) -> Reading {
+        let Candidate { path, stamp, needs_text } = candidate;
+        let text = match source::read(root, path, *stamp) {
+            Ok(text) => text,
+            Err(reason) => return Reading::Skipped(reason),
+        };
+        let hash = hash_text(&text);
+        if !needs_text && self.files.get(path).is_some_and(|known| known.hash == hash) {
+            return Reading::Unchanged;
+        }
+        SourceFile::parse(path, &text, hash).map_or_else(Reading::Skipped, Reading::Parsed)
+    }
+
+    /// Takes in a scan that began at `now_millis`, and the readings of its candidates.
+    pub fn apply(&mut self, scope: &Scope, scan: Scan, readings: Vec<(Candidate, Reading)>, now_millis: u64) -> Changes {
+        let mut changes = Changes { removed: self.missing_from(scope, &scan), ..Changes::default() };
+        match scope {
+            Scope::All => (self.skipped, self.directories) = (BTreeMap::new(), scan.directories),
+            Scope::Files(paths) => self.skipped.retain(|path, _| !paths.contains(path)),
+        }
+        self.skipped.extend(scan.skipped);
+        let mut keys = HashSet::new();
+        for (Candidate { path, stamp, .. }, reading) in readings {
+            let stamp = stamp.is_settled(now_millis).then_some(stamp);
+            match reading {
+                Reading::Unchanged => {
+                    if let Some(file) = self.files.get_mut(&path) {
+                        changes.has_new_stamps |= std::mem::replace(&mut file.stamp, stamp) != stamp;
+                    }
+                }
+                Reading::Parsed(file) => {
+                    keys.extend(self.project.insert(&path, Arc::clone(&file.facts)));
+                    self.files.insert(path.clone(), SourceFile { stamp, ..file });
+                    changes.parsed.insert(path);
+                }
+                Reading::Skipped(reason) => {
+                    changes.removed.extend(self.files.contains_key(&path).then(|| path.clone()));
+                    self.skipped.insert(path, reason);
+                }
+            }
+        }
+        for path in &changes.removed {
+            self.files.remove(path);
+            keys.extend(self.project.remove(path));
+        }
+        changes.affected = self.dependents(&keys);
+        changes
+    }
+
+    fn missing_from(&self, scope: &Scope, scan: &Scan) -> BTreeSet<String> {
+        let found: HashSet<&String> = scan.files.iter().map(|(path, _)| path).collect();
+        let expected: Vec<&String> = match scope {
+            Scope::All => self.files.keys().collect(),
+            Scope::Files(paths) => paths.iter().filter(|path| self.files.contains_key(*path)).collect(),
+        };
+        expected.into_iter().filter(|path| !found.contains(path)).cloned().collect()
+    }
+
+    /// A file that was just parsed has no keys, and is never among them.
+    fn dependents(&self, keys: &HashSet<Key>) -> Vec<String> {
+        let depends = |file: &SourceFile| match keys.len() < file.keys.len() / 4 {
+            true => keys.iter().any(|key| file.keys.binary_search(key).is_ok()),
+            false => !keys.is_empty() && file.keys.iter().any(|key| keys.contains(key)),
+        };
+        let files = self.files.iter().filter(|(_, file)| depends(file));
+        files.map(|(path, _)| path.clone()).collect()
+    }
+
+    /// Notes what a file depends on, and frees its texts, once its records are written.
+    pub fn settle(&mut self, path: &str, keys: Vec<Key>) {
+        if let Some(file) = self.files.get_mut(path) {
+            file.keys = keys;
+            file.texts.iter_mut().for_each(|text| text.content = None);
+        }
+    }
+}

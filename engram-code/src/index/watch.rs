@@ -1,0 +1,230 @@
+//! Runs the indexer whenever the tree changes.
+//!
+//! Each directory that the walk enters is watched by itself, so ignored ones cost nothing.
+
+use std::collections::BTreeSet;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use notify::event::ModifyKind;
+use notify::{Event, EventKind, EventKindMask, RecommendedWatcher, RecursiveMode, Watcher as _};
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+
+use super::scan::Scope;
+use super::{IndexError, Indexer, Report};
+use crate::languages::Language;
+
+/// A run starts once no event has come for this long: an editor saves in several steps.
+const DEBOUNCE: Duration = Duration::from_millis(10);
+/// Git changes the files before it moves `HEAD`, so its events need a longer pause.
+const GIT_DEBOUNCE: Duration = Duration::from_millis(150);
+/// A stream of events delays a run at most this long.
+const DELAY_MAX: Duration = Duration::from_secs(2);
+/// A lock of git that is older than this is left over from a crash, or waits for an editor.
+const GIT_LOCK_SECONDS_MAX: u64 = 60;
+const RETRY_PAUSE: Duration = Duration::from_secs(2);
+/// With more changed paths than this, the whole tree is walked.
+const PATHS_MAX: usize = 4_096;
+
+/// What happened since the last run.
+#[derive(Debug, Default)]
+struct Pending {
+    files: BTreeSet<String>,
+    /// Paths that were created, removed or renamed, and may be directories.
+    entries: BTreeSet<PathBuf>,
+    git: bool,
+    /// Events were lost, or the rules for ignoring changed.
+    all: bool,
+}
+
+#[derive(Default)]
+struct Inbox {
+    pending: Mutex<Pending>,
+    arrived: Notify,
+}
+
+/// Keeps a space up to date with a tree.
+pub struct Watcher {
+    indexer: Indexer,
+    notifier: RecommendedWatcher,
+    inbox: Arc<Inbox>,
+    watched: BTreeSet<PathBuf>,
+    next: Next,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Next {
+    First,
+    /// Files may have changed in a directory before it was watched.
+    Walk,
+    /// The last run failed or was dropped.
+    Retry,
+    Events,
+}
+
+impl Watcher {
+    /// # Errors
+    /// When the system refuses another watcher.
+    pub fn new(indexer: Indexer) -> Result<Self, IndexError> {
+        let inbox = Arc::new(Inbox::default());
+        let (root, receiver) = (indexer.options.root.clone(), Arc::clone(&inbox));
+        let git_dir = indexer.repository.as_ref().map(|it| it.git_dir().to_owned());
+        let handler = move |event| {
+            if receiver.pending.lock().add(event, &root, git_dir.as_deref()) {
+                receiver.arrived.notify_one();
+            }
+        };
+        let config = notify::Config::default().with_follow_symlinks(false).with_event_kinds(EventKindMask::CORE);
+        let notifier = RecommendedWatcher::new(handler, config).map_err(|error| watch_error(&error))?;
+        Ok(Self { indexer, notifier, inbox, watched: BTreeSet::new(), next: Next::First })
+    }
+
+    /// The first call runs at once, and each later one waits for a change. A run may find nothing to
+    /// write. The future may be dropped.
+    ///
+    /// # Errors
+    /// As [`Indexer::run`]. The next call tries again after a pause.
+    pub async fn next(&mut self) -> Result<Report, IndexError> {
+        let scope = self.wait().await;
+        let is_first = std::mem::replace(&mut self.next, Next::Retry) == Next::First;
+        let mut report = self.indexer.update(scope).await?;
+        self.next = if self.watch_directories()? { Next::Walk } else { Next::Events };
+        if is_first {
+            report.warnings.extend(self.indexer.save().await);
+        }
+        Ok(report)
+    }
+
+    /// Saves the cache. Returns a warning if that fails.
+    pub async fn close(mut self) -> Option<String> {
+        self.indexer.save().await
+    }
+
+    async fn wait(&mut self) -> Scope {
+        match self.next {
+            Next::First | Next::Walk => self.wait_for_git().await,
+            Next::Retry => self.indexer.seams.clock.sleep(RETRY_PAUSE).await,
+            Next::Events => {}
+        }
+        loop {
+            if self.next == Next::Events {
+                self.inbox.arrived.notified().await;
+                // The notification is used up, so a caller that drops the future now needs a walk.
+                self.next = Next::Walk;
+                self.debounce().await;
+                self.next = Next::Events;
+            }
+            let pending = std::mem::take(&mut *self.inbox.pending.lock());
+            let has_directories = self.forget_directories(&pending.entries);
+            if self.next != Next::Events || pending.all || has_directories {
+                return Scope::All;
+            }
+            if pending.git || !pending.files.is_empty() {
+                return Scope::Files(pending.files);
+            }
+        }
+    }
+
+    async fn debounce(&self) {
+        let seams = &self.indexer.seams;
+        let end = seams.clock.monotonic() + DELAY_MAX;
+        let pause = || if self.inbox.pending.lock().git { GIT_DEBOUNCE } else { DEBOUNCE };
+        while seams.clock.monotonic() < end && seams.timeout(pause(), self.inbox.arrived.notified()).await.is_ok() {}
+        self.wait_for_git().await;
+    }
+
+    /// Half a checkout must not be written to the branch that is being left.
+    async fn wait_for_git(&self) {
+        let Some(repository) = &self.indexer.repository else { return };
+        let (clock, lock) = (&self.indexer.seams.clock, repository.git_dir().join("index.lock"));
+        let is_recent = |seconds: i64| (clock.wall_millis() / 1_000).abs_diff(seconds.unsigned_abs()) < GIT_LOCK_SECONDS_MAX;
+        let is_locked = || lock.metadata().is_ok_and(|it| is_recent(it.mtime()));
+        while is_locked() {
+            while is_locked() {
+                clock.sleep(DEBOUNCE).await;
+            }
+            clock.sleep(GIT_DEBOUNCE).await;
+        }
+    }
+
+    /// Stops watching the directories at and below `entries`, which may have been replaced. Returns
+    /// whether any of `entries` is or was a directory.
+    fn forget_directories(&mut self, entries: &BTreeSet<PathBuf>) -> bool {
+        let mut has_directories = false;
+        for entry in entries {
+            let below = self.watched.range(entry.clone()..).take_while(|it| it.starts_with(entry));
+            let below = Vec::from_iter(below.cloned());
+            has_directories |= !below.is_empty() || entry.is_dir();
+            below.iter().for_each(|directory| self.unwatch(directory));
+        }
+        has_directories
+    }
+
+    fn unwatch(&mut self, directory: &Path) {
+        self.watched.remove(directory);
+        // The watch of a deleted directory has ended by itself.
+        drop(self.notifier.unwatch(directory));
+    }
+
+    /// Watches the directories of the last walk. Returns whether any is new.
+    fn watch_directories(&mut self) -> Result<bool, IndexError> {
+        let mut wanted = BTreeSet::from_iter(std::mem::take(&mut Arc::make_mut(&mut self.indexer.tree).directories));
+        if wanted.is_empty() {
+            return Ok(false);
+        }
+        if let Some(repository) = &self.indexer.repository {
+            wanted.extend([repository.git_dir().to_owned(), repository.git_dir().join("logs")]);
+        }
+        for directory in &self.watched - &wanted {
+            self.unwatch(&directory);
+        }
+        let count = self.watched.len();
+        for directory in &wanted - &self.watched {
+            match self.notifier.watch(&directory, RecursiveMode::NonRecursive) {
+                Ok(()) => drop(self.watched.insert(directory)),
+                // The next walk reports it as unreadable, or does not find it.
+                Err(_) if directory.read_dir().is_err() => {}
+                Err(error) => return Err(watch_error(&error)),
+            }
+        }
+        Ok(self.watched.len() > count)
+    }
+}
+
+impl Pending {
+    /// Returns whether the event may matter.
+    fn add(&mut self, event: notify::Result<Event>, root: &Path, git_dir: Option<&Path>) -> bool {
+        let Some(event) = event.ok().filter(|event| !event.need_rescan()) else {
+            self.all = true;
+            return true;
+        };
+        let is_entry = !matches!(event.kind, EventKind::Access(_) | EventKind::Modify(ModifyKind::Data(_)));
+        let mut matters = false;
+        for path in event.paths {
+            if git_dir.is_some_and(|it| path.starts_with(it)) {
+                (self.git, matters) = (true, true);
+                continue;
+            }
+            let relative = path.strip_prefix(root).ok().and_then(Path::to_str);
+            let source = relative.filter(|it| Language::of_path(it).is_some());
+            let is_rules = path.ends_with(".gitignore") || path.ends_with(".ignore");
+            self.all |= is_rules || self.files.len() + self.entries.len() >= PATHS_MAX;
+            matters |= self.all || source.is_some() || is_entry;
+            if !self.all {
+                self.files.extend(source.map(str::to_owned));
+            }
+            // Even a walk needs these, to renew the watch of a directory that was replaced.
+            if is_entry && (!self.all || path.is_dir()) {
+                self.entries.insert(path);
+            }
+        }
+        matters
+    }
+}
+
+fn watch_error(error: &notify::Error) -> IndexError {
+    IndexError::Watch(error.to_string())
+}
