@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use engram_client::types as v1;
+use engram_code::encoding::unix_lines;
 use engram_core::text::document::PROPERTY;
 use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
-use engram_code::encoding::unix_lines;
 
 use crate::bulk::record::{check_exact, read};
 

@@ -4,7 +4,9 @@ use std::path::PathBuf;
 
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
-use engram_code::index::{CacheLocation, IndexError, IndexOptions, Indexer, Report, Skipped, Stage, Watcher};
+use engram_code::index::{
+    CacheLocation, IndexError, IndexOptions, Indexer, Report, Skipped, Stage, Watcher,
+};
 use engram_seams::{Seams, signals};
 use indicatif::ProgressBar;
 use serde_json::json;
@@ -63,7 +65,9 @@ impl IndexArgs {
     fn options(&self) -> IndexOptions {
         let mut options = IndexOptions::new(&self.path, &self.space);
         let embedder = self.embedder.as_deref().map(embedder_name);
-        options.embedder = embedder.or(self.no_embeddings.then_some("")).map(str::to_owned);
+        options.embedder = embedder
+            .or(self.no_embeddings.then_some(""))
+            .map(str::to_owned);
         options.branch.clone_from(&self.branch);
         options.default_branch.clone_from(&self.default_branch);
         options.git = !self.no_git;
@@ -77,12 +81,21 @@ impl IndexArgs {
     }
 }
 
-pub(super) async fn run(args: &IndexArgs, client_args: &ClientArgs, seams: &Seams) -> Result<Exit, Failure> {
+pub(super) async fn run(
+    args: &IndexArgs,
+    client_args: &ClientArgs,
+    seams: &Seams,
+) -> Result<Exit, Failure> {
     if args.space.contains(':') {
-        return Err(Failure::usage("a past state cannot be written", "--space SPACE or --space SPACE@BRANCH"));
+        return Err(Failure::usage(
+            "a past state cannot be written",
+            "--space SPACE or --space SPACE@BRANCH",
+        ));
     }
     let (client, output) = (client_args.connect()?, client_args.output);
-    let indexer = Indexer::open(&client, seams, args.options()).await.map_err(failure)?;
+    let indexer = Indexer::open(&client, seams, args.options())
+        .await
+        .map_err(failure)?;
     let bar = Progress::Shown.bar("parse", Some(0));
     let mut indexer = indexer.on_progress(show_progress(bar.clone()));
     if args.watch {
@@ -91,7 +104,10 @@ pub(super) async fn run(args: &IndexArgs, client_args: &ClientArgs, seams: &Seam
     let ended = indexer.run().await;
     bar.finish_and_clear();
     let report = ended.map_err(failure)?;
-    report.warnings.iter().for_each(|warning| output.warn(warning));
+    report
+        .warnings
+        .iter()
+        .for_each(|warning| output.warn(warning));
     output.print(&json!(report), || summary(&report).join("\n"))?;
     Ok(Exit::Ok)
 }
@@ -99,7 +115,11 @@ pub(super) async fn run(args: &IndexArgs, client_args: &ClientArgs, seams: &Seam
 fn show_progress(bar: ProgressBar) -> impl Fn(engram_code::index::Progress) {
     move |progress| {
         if !bar.is_finished() {
-            bar.set_prefix(if progress.stage == Stage::Parsing { "parse" } else { "write" });
+            bar.set_prefix(if progress.stage == Stage::Parsing {
+                "parse"
+            } else {
+                "write"
+            });
             bar.set_length(progress.total);
             bar.set_position(progress.done);
         }
@@ -133,16 +153,24 @@ async fn watch(mut watcher: Watcher, bar: &ProgressBar, output: Output) -> Resul
         }
     };
     bar.finish_and_clear();
-    watcher.close().await.inspect(|warning| output.warn(warning));
+    watcher
+        .close()
+        .await
+        .inspect(|warning| output.warn(warning));
     ended
 }
 
 /// Prints a run of a watch, unless it changed nothing. False once nothing reads the output.
 fn print_news(report: &Report, last: Option<&Report>, output: Output) -> Result<bool, Failure> {
     let is_new = |warning: &&String| last.is_none_or(|last| !last.warnings.contains(warning));
-    report.warnings.iter().filter(is_new).for_each(|warning| output.warn(warning));
+    report
+        .warnings
+        .iter()
+        .filter(is_new)
+        .for_each(|warning| output.warn(warning));
     let is_same = |last: &Report| {
-        (&last.space, &last.state.commit, &last.skipped) == (&report.space, &report.state.commit, &report.skipped)
+        (&last.space, &last.state.commit, &last.skipped)
+            == (&report.space, &report.state.commit, &report.skipped)
     };
     if !report.has_changes() && last.is_some_and(is_same) {
         return Ok(true);
@@ -150,7 +178,11 @@ fn print_news(report: &Report, last: Option<&Report>, output: Output) -> Result<
     let lines = match (output, last) {
         (Output::Json, _) => vec![json!(report).to_string()],
         (_, Some(last)) if last.space == report.space => {
-            let skipped = report.skipped.iter().filter(|it| last.skipped.binary_search_by(|old| old.path.cmp(&it.path)).is_err());
+            let skipped = report.skipped.iter().filter(|it| {
+                last.skipped
+                    .binary_search_by(|old| old.path.cmp(&it.path))
+                    .is_err()
+            });
             skipped.map(skip_line).chain([changes(report)]).collect()
         }
         _ => summary(report),
@@ -169,23 +201,36 @@ fn summary(report: &Report) -> Vec<String> {
     if let Some(more @ 1..) = report.skipped.len().checked_sub(SKIPS_SHOWN) {
         lines.push(format!("skipped {more} more; --output json lists all"));
     }
-    let (files, symbols) = (counted(state.files, "file", "files"), counted(state.symbols, "symbol", "symbols"));
+    let (files, symbols) = (
+        counted(state.files, "file", "files"),
+        counted(state.symbols, "symbol", "symbols"),
+    );
     let commit = state.commit.as_ref().map_or_else(String::new, |commit| {
-        let changes = if state.dirty { " with uncommitted changes" } else { "" };
+        let changes = if state.dirty {
+            " with uncommitted changes"
+        } else {
+            ""
+        };
         format!(", from commit {commit:.COMMIT_DIGITS_SHOWN$}{changes}")
     });
     lines.push(format!("{space}: {files}, {symbols}{commit}"));
     if report.files_partial > 0 {
         let files = counted(report.files_partial, "file is", "files are");
         let (space, filter) = (shell_word(space), "'property.partial = true'");
-        lines.push(format!("{files} indexed in part, as with syntax errors: engram list {space} --filter {filter}"));
+        lines.push(format!(
+            "{files} indexed in part, as with syntax errors: engram list {space} --filter {filter}"
+        ));
     }
     lines.push(changes(report));
     lines
 }
 
 fn skip_line(skipped: &Skipped) -> String {
-    format!("skipped {}: {}", escape(&skipped.path), escape(&skipped.reason))
+    format!(
+        "skipped {}: {}",
+        escape(&skipped.path),
+        escape(&skipped.reason)
+    )
 }
 
 fn changes(report: &Report) -> String {
@@ -196,10 +241,16 @@ fn changes(report: &Report) -> String {
         report.millis as f64 / 1e3
     );
     if report.moved > 0 {
-        line += &format!("; what you added to {} moved to the new id", thousands(report.moved));
+        line += &format!(
+            "; what you added to {} moved to the new id",
+            thousands(report.moved)
+        );
     }
     if report.kept > 0 {
-        line += &format!("; {} kept as code:removed for what you added", thousands(report.kept));
+        line += &format!(
+            "; {} kept as code:removed for what you added",
+            thousands(report.kept)
+        );
     }
     line
 }
@@ -208,10 +259,19 @@ fn failure(error: IndexError) -> Failure {
     let (exit, next) = match &error {
         IndexError::Client(cause) => return cause.clone().into(),
         IndexError::Root { .. } => (Exit::Usage, "name the directory of a source tree"),
-        IndexError::TooManyFiles(_) => (Exit::Usage, "name a subdirectory, or exclude files in .ignore"),
+        IndexError::TooManyFiles(_) => (
+            Exit::Usage,
+            "name a subdirectory, or exclude files in .ignore",
+        ),
         IndexError::Git(_) => (Exit::Usage, "repair git, or pass --no-git"),
-        IndexError::OtherEmbedder { .. } => (Exit::Refused, "the same command without --embedder and --no-embeddings"),
-        IndexError::Watch(_) => (Exit::Usage, "raise the system's limit (fs.inotify.max_user_watches), or exclude directories in .ignore"),
+        IndexError::OtherEmbedder { .. } => (
+            Exit::Refused,
+            "the same command without --embedder and --no-embeddings",
+        ),
+        IndexError::Watch(_) => (
+            Exit::Usage,
+            "raise the system's limit (fs.inotify.max_user_watches), or exclude directories in .ignore",
+        ),
         _ => (Exit::Unavailable, "the same command again"),
     };
     Failure::new(exit, error.to_string(), next)

@@ -31,7 +31,11 @@ impl CodeArgs {
     }
 }
 
-pub(crate) async fn run(args: &CodeArgs, client_args: &ClientArgs, seams: &Seams) -> Result<Exit, Failure> {
+pub(crate) async fn run(
+    args: &CodeArgs,
+    client_args: &ClientArgs,
+    seams: &Seams,
+) -> Result<Exit, Failure> {
     match &args.command {
         CodeCommand::Index(args) => index::run(args, client_args, seams).await,
     }

@@ -32,20 +32,30 @@ impl Cache {
             (CacheLocation::Default, Some(repository)) => repository.git_dir().join("engram"),
             (CacheLocation::Default, None) => user_cache_directory()?.join("engram/code"),
         };
-        let key = [options.root.as_os_str().as_bytes(), options.space.as_bytes()].join(&0);
-        Some(Self { directory, name: format!("{:016x}.cache", seahash::hash(&key)) })
+        let key = [
+            options.root.as_os_str().as_bytes(),
+            options.space.as_bytes(),
+        ]
+        .join(&0);
+        Some(Self {
+            directory,
+            name: format!("{:016x}.cache", seahash::hash(&key)),
+        })
     }
 
     /// `None` if the file is missing, damaged, or from another version.
     pub fn load(&self) -> Option<(Tree, Stored)> {
         let path = self.directory.join(&self.name);
-        fs::metadata(&path).ok().filter(|it| it.len() <= CACHE_BYTES_MAX)?;
+        fs::metadata(&path)
+            .ok()
+            .filter(|it| it.len() <= CACHE_BYTES_MAX)?;
         let bytes = fs::read(path).ok()?;
         let (expected, body) = bytes.split_first_chunk()?;
         if *expected != checksum(body) {
             return None;
         }
-        let (files, stored): (BTreeMap<String, SourceFile>, Stored) = postcard::from_bytes(body).ok()?;
+        let (files, stored): (BTreeMap<String, SourceFile>, Stored) =
+            postcard::from_bytes(body).ok()?;
         Some((Tree::of(files), stored))
     }
 
@@ -60,7 +70,10 @@ impl Cache {
     /// Not synced: the checksum catches what a crash leaves.
     fn write(&self, tree: &Tree, stored: &Stored) -> io::Result<()> {
         let body = postcard::to_stdvec(&(&tree.files, stored)).map_err(io::Error::other)?;
-        fs::DirBuilder::new().recursive(true).mode(0o700).create(&self.directory)?;
+        fs::DirBuilder::new()
+            .recursive(true)
+            .mode(0o700)
+            .create(&self.directory)?;
         let mut file = tempfile::NamedTempFile::new_in(&self.directory)?;
         file.write_all(&checksum(&body))?;
         file.write_all(&body)?;
@@ -71,11 +84,23 @@ impl Cache {
 
 /// Covers the versions too.
 fn checksum(body: &[u8]) -> [u8; blake3::OUT_LEN] {
-    let versions = format!("{} {FORMAT} {}\n", env!("CARGO_PKG_VERSION"), languages::VERSION);
-    blake3::Hasher::new().update(versions.as_bytes()).update(body).finalize().into()
+    let versions = format!(
+        "{} {FORMAT} {}\n",
+        env!("CARGO_PKG_VERSION"),
+        languages::VERSION
+    );
+    blake3::Hasher::new()
+        .update(versions.as_bytes())
+        .update(body)
+        .finalize()
+        .into()
 }
 
 fn user_cache_directory() -> Option<PathBuf> {
-    let absolute = |name| std::env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
+    let absolute = |name| {
+        std::env::var_os(name)
+            .map(PathBuf::from)
+            .filter(|path| path.is_absolute())
+    };
     absolute("XDG_CACHE_HOME").or_else(|| Some(absolute("HOME")?.join(".cache")))
 }

@@ -112,19 +112,33 @@ impl Indexer {
     ///
     /// # Errors
     /// When the root is not a directory, or git fails.
-    pub async fn open(client: &Client, seams: &Seams, options: IndexOptions) -> Result<Self, IndexError> {
+    pub async fn open(
+        client: &Client,
+        seams: &Seams,
+        options: IndexOptions,
+    ) -> Result<Self, IndexError> {
         let (client, own_seams) = (client.clone(), seams.clone());
-        seams.blocking(move || Self::open_blocking(client, own_seams, options)).await
+        seams
+            .blocking(move || Self::open_blocking(client, own_seams, options))
+            .await
     }
 
-    fn open_blocking(client: Client, seams: Seams, mut options: IndexOptions) -> Result<Self, IndexError> {
+    fn open_blocking(
+        client: Client,
+        seams: Seams,
+        mut options: IndexOptions,
+    ) -> Result<Self, IndexError> {
         options.root = readable_directory(&options.root)?;
         let repository = match options.git {
             true => Repository::open(&options.root)?,
             false => None,
         };
         let cache = Cache::locate(&options, repository.as_ref());
-        let (tree, stored) = cache.as_ref().filter(|_| !options.full).and_then(Cache::load).unzip();
+        let (tree, stored) = cache
+            .as_ref()
+            .filter(|_| !options.full)
+            .and_then(Cache::load)
+            .unzip();
         Ok(Self {
             scanner: Scanner::new(options.root.clone(), repository.is_some()),
             client,
@@ -172,7 +186,10 @@ impl Indexer {
 /// An unreadable root must not look like a tree whose files were all deleted.
 fn readable_directory(path: &Path) -> Result<PathBuf, IndexError> {
     let readable = std::fs::read_dir(path).and_then(|_| path.canonicalize());
-    readable.map_err(|cause| IndexError::Root { path: path.to_owned(), cause })
+    readable.map_err(|cause| IndexError::Root {
+        path: path.to_owned(),
+        cause,
+    })
 }
 
 /// Runs `work` on each job on all cores, and yields the results as they are ready.
@@ -186,11 +203,18 @@ fn in_parallel<J: Send + 'static, R: Send + 'static>(
         let (seams, work) = (seams.clone(), Arc::clone(&work));
         async move { seams.blocking(move || work(job)).await }
     };
-    stream::iter(jobs).map(start).buffer_unordered(cores).boxed()
+    stream::iter(jobs)
+        .map(start)
+        .buffer_unordered(cores)
+        .boxed()
 }
 
 /// Cuts `items` into runs whose weights add up to about `target`.
-fn jobs_of<T>(items: impl IntoIterator<Item = T>, target: u64, weight: impl Fn(&T) -> u64) -> Vec<Vec<T>> {
+fn jobs_of<T>(
+    items: impl IntoIterator<Item = T>,
+    target: u64,
+    weight: impl Fn(&T) -> u64,
+) -> Vec<Vec<T>> {
     let (mut jobs, mut job, mut sum) = (Vec::new(), Vec::new(), 0);
     for item in items {
         sum += weight(&item);

@@ -36,11 +36,16 @@ impl Plan {
     pub fn of(tree: &Tree, stored: &Stored, paths: Vec<String>) -> Self {
         let mut plan = Self::default();
         for path in paths {
-            let Some(file) = tree.files.get(&path) else { continue };
+            let Some(file) = tree.files.get(&path) else {
+                continue;
+            };
             let resolved = tree.project.resolve(&path);
             let before = stored.files.get(&schema::file_id(&path));
             let after = plan.compare(records(&path, file, &resolved), before);
-            let gone = before.into_iter().flat_map(StoredFile::keys).filter(|id| !after.contains_key(*id));
+            let gone = before
+                .into_iter()
+                .flat_map(StoredFile::keys)
+                .filter(|id| !after.contains_key(*id));
             plan.outcome.gone.extend(gone.cloned());
             plan.outcome.files.push((path, resolved.keys, after));
         }
@@ -52,7 +57,10 @@ impl Plan {
         for record in records {
             let digests = record.digests();
             after.insert(record.id.clone(), digests);
-            match before.and_then(|before| before.get(&record.id)).filter(|it| **it != Digests::UNKNOWN) {
+            match before
+                .and_then(|before| before.get(&record.id))
+                .filter(|it| **it != Digests::UNKNOWN)
+            {
                 None => self.new.push(record),
                 Some(stored) if *stored == digests => {}
                 Some(stored) => self.changed.push(Change {

@@ -59,8 +59,14 @@ pub(super) fn ids(path: &str, file: &SourceFile) -> Vec<String> {
     if Language::of_path(path).is_none_or(Language::is_manifest) {
         return Vec::new();
     }
-    let symbols = file.facts.symbols.iter().map(|symbol| schema::symbol_id(path, &symbol.qualified));
-    std::iter::once(schema::file_id(path)).chain(symbols).collect()
+    let symbols = file
+        .facts
+        .symbols
+        .iter()
+        .map(|symbol| schema::symbol_id(path, &symbol.qualified));
+    std::iter::once(schema::file_id(path))
+        .chain(symbols)
+        .collect()
 }
 
 /// The record of the file, then one for each symbol.
@@ -69,11 +75,23 @@ pub(super) fn records(path: &str, file: &SourceFile, resolved: &Resolved) -> Vec
     let Some(language) = Language::of_path(path).filter(|_| !ids.is_empty()) else {
         return Vec::new();
     };
-    let positions: HashMap<&str, usize> = symbols.iter().map(|it| it.qualified.as_str()).zip(1..).collect();
-    let position = |from: &Option<String>| from.as_deref().and_then(|it| positions.get(it)).map_or(0, |at| *at);
+    let positions: HashMap<&str, usize> = symbols
+        .iter()
+        .map(|it| it.qualified.as_str())
+        .zip(1..)
+        .collect();
+    let position = |from: &Option<String>| {
+        from.as_deref()
+            .and_then(|it| positions.get(it))
+            .map_or(0, |at| *at)
+    };
     let start_line = |at: usize| at.checked_sub(1).map_or(1, |at| symbols[at].start_line);
 
-    let mut records = Vec::from_iter(ids.into_iter().zip(&file.texts).map(|(id, text)| Record::new(id, path, language, text)));
+    let mut records = Vec::from_iter(
+        ids.into_iter()
+            .zip(&file.texts)
+            .map(|(id, text)| Record::new(id, path, language, text)),
+    );
     records[0].describe_file(path, language, file);
     for (at, reference) in best_references(&resolved.references, position) {
         records[at].links.push(Link::of(reference, start_line(at)));
@@ -85,12 +103,24 @@ pub(super) fn records(path: &str, file: &SourceFile, resolved: &Resolved) -> Vec
             None => (0, relation::DEFINES),
         };
         let to = records[at].id.clone();
-        records[parent].links.push(Link { to, relation, weight: 1.0, place: None });
+        records[parent].links.push(Link {
+            to,
+            relation,
+            weight: 1.0,
+            place: None,
+        });
     }
     let mut calls: BTreeMap<(usize, &str), BTreeSet<&str>> = BTreeMap::new();
     for call in &resolved.unresolved {
-        let key = if call.reason.may_be_internal() { property::UNRESOLVED } else { property::EXTERNAL };
-        calls.entry((position(&call.from), key)).or_default().insert(&call.name);
+        let key = if call.reason.may_be_internal() {
+            property::UNRESOLVED
+        } else {
+            property::EXTERNAL
+        };
+        calls
+            .entry((position(&call.from), key))
+            .or_default()
+            .insert(&call.name);
     }
     let mut is_partial = file.facts.has_syntax_errors || file.facts.is_truncated;
     for ((at, key), names) in calls {
@@ -105,10 +135,15 @@ pub(super) fn records(path: &str, file: &SourceFile, resolved: &Resolved) -> Vec
 }
 
 /// Of the references with one source, relation and target, the first of the most certain.
-fn best_references(references: &[Reference], position: impl Fn(&Option<String>) -> usize) -> Vec<(usize, &Reference)> {
+fn best_references(
+    references: &[Reference],
+    position: impl Fn(&Option<String>) -> usize,
+) -> Vec<(usize, &Reference)> {
     let mut all = Vec::from_iter(references.iter().map(|it| (position(&it.from), it)));
     all.sort_by_key(|&(at, it)| (at, it.relation, &it.to, it.how, it.line));
-    all.dedup_by(|(at, it), (kept_at, kept)| at == kept_at && it.relation == kept.relation && it.to == kept.to);
+    all.dedup_by(|(at, it), (kept_at, kept)| {
+        at == kept_at && it.relation == kept.relation && it.to == kept.to
+    });
     all
 }
 
@@ -131,8 +166,15 @@ impl Record {
 
     fn describe_file(&mut self, path: &str, language: Language, file: &SourceFile) {
         let is_document = language == Language::Markdown;
-        self.label = if is_document { label::DOCUMENT } else { label::FILE };
-        self.set_text(property::KIND, if is_document { "document" } else { "file" });
+        self.label = if is_document {
+            label::DOCUMENT
+        } else {
+            label::FILE
+        };
+        self.set_text(
+            property::KIND,
+            if is_document { "document" } else { "file" },
+        );
         self.set_text(property::NAME, path.rsplit('/').next().unwrap_or(path));
         self.set_text(property::FILE_HASH, &file.hash);
         self.set_lines(1, file.lines);
@@ -147,13 +189,18 @@ impl Record {
         self.set_text(property::NAME, &symbol.name);
         self.set_text(property::QUALIFIED, &symbol.qualified);
         self.set_text(property::SIGNATURE, &symbol.signature);
-        self.set_text(property::SIGNATURE_HASH, &schema::hash_text(&symbol.signature));
+        self.set_text(
+            property::SIGNATURE_HASH,
+            &schema::hash_text(&symbol.signature),
+        );
         self.set_lines(symbol.start_line, symbol.end_line);
     }
 
     fn set_lines(&mut self, start: u32, end: u32) {
-        self.properties.push((property::START_LINE, value(Kind::Integer(start.into()))));
-        self.properties.push((property::END_LINE, value(Kind::Integer(end.into()))));
+        self.properties
+            .push((property::START_LINE, value(Kind::Integer(start.into()))));
+        self.properties
+            .push((property::END_LINE, value(Kind::Integer(end.into()))));
     }
 
     fn set_text(&mut self, key: &'static str, text: &str) {
@@ -161,11 +208,16 @@ impl Record {
     }
 
     fn set_flag(&mut self, key: &'static str, is_set: bool) {
-        self.properties.extend(is_set.then(|| (key, value(Kind::Boolean(true)))));
+        self.properties
+            .extend(is_set.then(|| (key, value(Kind::Boolean(true)))));
     }
 
     /// False if not all members fit.
-    fn set_list<'a>(&mut self, key: &'static str, members: impl IntoIterator<Item = &'a str>) -> bool {
+    fn set_list<'a>(
+        &mut self,
+        key: &'static str,
+        members: impl IntoIterator<Item = &'a str>,
+    ) -> bool {
         let mut bytes = 0;
         let fitting = members.into_iter().map(clipped).take_while(|member| {
             bytes += member.len() + LIST_ITEM_BYTES;
@@ -173,13 +225,20 @@ impl Record {
         });
         let items: Vec<Value> = fitting.map(text_value).collect();
         if !items.is_empty() {
-            self.properties.push((key, value(Kind::List(ValueList { items }))));
+            self.properties
+                .push((key, value(Kind::List(ValueList { items }))));
         }
         bytes <= LIST_BYTES_MAX
     }
 
     pub fn text(&self, key: &str) -> Option<&str> {
-        match &self.properties.iter().find(|(name, _)| *name == key)?.1.kind {
+        match &self
+            .properties
+            .iter()
+            .find(|(name, _)| *name == key)?
+            .1
+            .kind
+        {
             Some(Kind::Text(text)) => Some(text),
             _ => None,
         }
@@ -206,14 +265,21 @@ impl Link {
             relation: reference.relation.name(),
             // 0.95, not the 0.949999988 of an `f32`.
             weight: thousandths(reference.confidence.into()) as f64 / 1_000.0,
-            place: Some((i64::from(reference.line) - i64::from(start_line), reference.how.name())),
+            place: Some((
+                i64::from(reference.line) - i64::from(start_line),
+                reference.how.name(),
+            )),
         }
     }
 
     pub fn properties(&self) -> HashMap<String, Value> {
-        let mut properties = HashMap::from([(edge_property::SOURCE.to_owned(), text_value(schema::SOURCE))]);
+        let mut properties =
+            HashMap::from([(edge_property::SOURCE.to_owned(), text_value(schema::SOURCE))]);
         if let Some((offset, how)) = self.place {
-            properties.insert(edge_property::LINE_OFFSET.to_owned(), value(Kind::Integer(offset)));
+            properties.insert(
+                edge_property::LINE_OFFSET.to_owned(),
+                value(Kind::Integer(offset)),
+            );
             properties.insert(edge_property::HOW.to_owned(), text_value(how));
         }
         properties
@@ -222,21 +288,34 @@ impl Link {
 
 impl Digests {
     /// Of a record that was refused: its memory may be missing, outdated, or not the indexer's.
-    pub const UNKNOWN: Self = Self { properties: 0, content: 0, links: 0 };
+    pub const UNKNOWN: Self = Self {
+        properties: 0,
+        content: 0,
+        links: 0,
+    };
 
     /// Takes in the derived properties and the content of a stored memory.
     pub fn set_memory(&mut self, memory: &v1::Memory) {
-        let derived = memory.json_properties().into_iter().filter(|(key, _)| property::DERIVED.contains(&key.as_str()));
+        let derived = memory
+            .json_properties()
+            .into_iter()
+            .filter(|(key, _)| property::DERIVED.contains(&key.as_str()));
         let derived = Vec::from_iter(derived.map(|(key, json)| (key, Value::from(json))));
-        self.properties = properties_digest(derived.iter().map(|(key, value)| (key.as_str(), value)));
+        self.properties =
+            properties_digest(derived.iter().map(|(key, value)| (key.as_str(), value)));
         self.content = seahash::hash(memory.content.as_bytes());
     }
 
     /// Takes in a stored derived association.
     pub fn add_edge(&mut self, edge: &v1::Edge) {
-        let offset = edge.properties.get(edge_property::LINE_OFFSET).and_then(|it| it.to_json().as_i64());
+        let offset = edge
+            .properties
+            .get(edge_property::LINE_OFFSET)
+            .and_then(|it| it.to_json().as_i64());
         let place = offset.zip(schema::edge_how(edge));
-        self.links = self.links.wrapping_add(link_digest(&edge.to, &edge.relation, edge.weight, place));
+        self.links =
+            self.links
+                .wrapping_add(link_digest(&edge.to, &edge.relation, edge.weight, place));
     }
 }
 

@@ -26,7 +26,9 @@ struct Leaving {
 
 impl Leaving {
     fn has_authored_data(&self) -> bool {
-        self.has_unread_edges || !self.edges.is_empty() || authored::fields(&self.memory, "").is_some()
+        self.has_unread_edges
+            || !self.edges.is_empty()
+            || authored::fields(&self.memory, "").is_some()
     }
 }
 
@@ -45,22 +47,51 @@ impl Writer {
         let mut renames = Renames::new(identities.iter().flatten(), &added);
         let mut reads = Vec::new();
         for (memory, identity) in memories.into_iter().zip(&identities) {
-            if check_kept || is_live(&memory) || identity.as_ref().is_some_and(|it| renames.successor(it).is_some()) {
+            if check_kept
+                || is_live(&memory)
+                || identity
+                    .as_ref()
+                    .is_some_and(|it| renames.successor(it).is_some())
+            {
                 reads.push(self.read_leaving(memory, identity.clone()).boxed());
             }
         }
         let leaving = concurrently(reads).await?;
-        let authored: HashSet<&str> = leaving.iter().filter(|it| it.has_authored_data()).map(|it| it.memory.id.as_str()).collect();
-        let moving = identities.iter().flatten().filter(|old| authored.contains(old.id.as_str()));
-        let successors = moving.filter_map(|old| Some((old.id.as_str(), renames.successor(old)?.id.as_str())));
+        let authored: HashSet<&str> = leaving
+            .iter()
+            .filter(|it| it.has_authored_data())
+            .map(|it| it.memory.id.as_str())
+            .collect();
+        let moving = identities
+            .iter()
+            .flatten()
+            .filter(|old| authored.contains(old.id.as_str()));
+        let successors =
+            moving.filter_map(|old| Some((old.id.as_str(), renames.successor(old)?.id.as_str())));
         let moved = self.move_authored(&leaving, successors.collect()).await?;
-        concurrently(leaving.iter().map(|it| self.dismiss(it, moved.contains(it.memory.id.as_str())).boxed()).collect()).await?;
+        concurrently(
+            leaving
+                .iter()
+                .map(|it| {
+                    self.dismiss(it, moved.contains(it.memory.id.as_str()))
+                        .boxed()
+                })
+                .collect(),
+        )
+        .await?;
         Ok(())
     }
 
     async fn kept(&self) -> Result<Vec<Memory>, IndexError> {
         let filter = format!("label = \"{}\"", label::REMOVED);
-        let (mut request, mut kept) = (v1::ListRequest { filter, limit: 1_000, ..Default::default() }, Vec::new());
+        let (mut request, mut kept) = (
+            v1::ListRequest {
+                filter,
+                limit: 1_000,
+                ..Default::default()
+            },
+            Vec::new(),
+        );
         loop {
             let page = self.space.list(request.clone()).await?;
             kept.extend(page.memories.into_iter().filter(|memory| !is_live(memory)));
@@ -71,27 +102,53 @@ impl Writer {
         }
     }
 
-    async fn read_leaving(&self, memory: Memory, identity: Option<Identity>) -> Result<Leaving, IndexError> {
-        let (edges, has_unread_edges) = authored::edges(&self.space, &memory.id, Direction::Both).await?;
-        Ok(Leaving { memory, identity, edges, has_unread_edges })
+    async fn read_leaving(
+        &self,
+        memory: Memory,
+        identity: Option<Identity>,
+    ) -> Result<Leaving, IndexError> {
+        let (edges, has_unread_edges) =
+            authored::edges(&self.space, &memory.id, Direction::Both).await?;
+        Ok(Leaving {
+            memory,
+            identity,
+            edges,
+            has_unread_edges,
+        })
     }
 
     /// Returns the old ids whose authored data has all arrived.
-    async fn move_authored<'a>(&self, leaving: &[Leaving], successors: HashMap<&'a str, &'a str>) -> Result<HashSet<&'a str>, IndexError> {
+    async fn move_authored<'a>(
+        &self,
+        leaving: &[Leaving],
+        successors: HashMap<&'a str, &'a str>,
+    ) -> Result<HashSet<&'a str>, IndexError> {
         let mut moved = HashSet::new();
         let mut edges = BTreeMap::new();
         for old in leaving {
-            let Some((id, successor)) = successors.get_key_value(old.memory.id.as_str()) else { continue };
+            let Some((id, successor)) = successors.get_key_value(old.memory.id.as_str()) else {
+                continue;
+            };
             self.state.begin().await?;
             let has_arrived = match authored::fields(&old.memory, successor) {
                 Some(update) => self.update_memory(update).await?,
                 None => true,
             };
             moved.extend((has_arrived && !old.has_unread_edges).then_some(*id));
-            edges.extend(old.edges.iter().map(|edge| ((&edge.from, &edge.to, &edge.relation), edge)));
+            edges.extend(
+                old.edges
+                    .iter()
+                    .map(|edge| ((&edge.from, &edge.to, &edge.relation), edge)),
+            );
         }
-        let renamed = |id: &String| successors.get(id.as_str()).map_or_else(|| id.clone(), |it| (*it).to_owned());
-        let copies = edges.into_values().flat_map(|edge| authored::copy(edge, &renamed(&edge.from), &renamed(&edge.to)));
+        let renamed = |id: &String| {
+            successors
+                .get(id.as_str())
+                .map_or_else(|| id.clone(), |it| (*it).to_owned())
+        };
+        let copies = edges
+            .into_values()
+            .flat_map(|edge| authored::copy(edge, &renamed(&edge.from), &renamed(&edge.to)));
         if let Some((from, reason)) = self.import_edges(Vec::from_iter(copies)).await?.first() {
             self.refuse(from, reason);
             moved.clear();
@@ -109,8 +166,16 @@ impl Writer {
             return self.keep(leaving).await;
         }
         // A person may have added a label since the memory was read.
-        let request = v1::ForgetRequest { id: id.clone(), expected_version: Some(leaving.memory.version), ..Default::default() };
-        let forgotten = match leaving.edges.iter().any(|edge| edge.to == *id && !schema::is_derived(edge)) {
+        let request = v1::ForgetRequest {
+            id: id.clone(),
+            expected_version: Some(leaving.memory.version),
+            ..Default::default()
+        };
+        let forgotten = match leaving
+            .edges
+            .iter()
+            .any(|edge| edge.to == *id && !schema::is_derived(edge))
+        {
             true => self.space.forget_and_detach(request).await.map(drop),
             false => self.space.forget_with(request).await.map(drop),
         };

@@ -30,7 +30,10 @@ impl Identity {
     pub fn of_memory(memory: &Memory) -> Option<Self> {
         let mut properties = memory.json_properties();
         match properties.remove(property::REMOVED) {
-            Some(kept) => Some(Self { id: memory.id.clone(), ..serde_json::from_value(kept).ok()? }),
+            Some(kept) => Some(Self {
+                id: memory.id.clone(),
+                ..serde_json::from_value(kept).ok()?
+            }),
             None => Self::of(&memory.id, |key| properties.get(key)?.as_str()),
         }
     }
@@ -40,7 +43,9 @@ impl Identity {
             id: id.to_owned(),
             path: text(property::PATH)?.to_owned(),
             qualified: text(property::QUALIFIED).unwrap_or_default().to_owned(),
-            hash: text(property::FILE_HASH).or_else(|| text(property::BODY_HASH))?.to_owned(),
+            hash: text(property::FILE_HASH)
+                .or_else(|| text(property::BODY_HASH))?
+                .to_owned(),
         })
     }
 }
@@ -67,13 +72,29 @@ impl<'a> Renames<'a> {
         let mut gone = HashSet::new();
         for old in removed {
             gone.insert(&old.id);
-            renames.removed_by_path.entry(&old.path).or_default().push(old);
+            renames
+                .removed_by_path
+                .entry(&old.path)
+                .or_default()
+                .push(old);
         }
         // An unfinished run may have added what this one removes, or adds again.
         for new in added.iter().filter(|new| gone.insert(&new.id)) {
-            renames.added_by_name.entry(&new.qualified).or_default().push(new);
-            renames.added_by_text.entry((&new.qualified, &new.hash)).or_default().push(new);
-            renames.added_by_path.entry(&new.path).or_default().insert(&new.qualified, new);
+            renames
+                .added_by_name
+                .entry(&new.qualified)
+                .or_default()
+                .push(new);
+            renames
+                .added_by_text
+                .entry((&new.qualified, &new.hash))
+                .or_default()
+                .push(new);
+            renames
+                .added_by_path
+                .entry(&new.path)
+                .or_default()
+                .insert(&new.qualified, new);
         }
         renames
     }
@@ -89,8 +110,14 @@ impl<'a> Renames<'a> {
     }
 
     fn with_same_text(&self, old: &'a Identity) -> Option<&'a Identity> {
-        let same = self.added_by_text.get(&(old.qualified.as_str(), old.hash.as_str()))?;
-        only_best(same.iter().filter(|_| same.len() <= CANDIDATES_MAX).map(|new| (shared_suffix(&old.path, &new.path), *new)))
+        let same = self
+            .added_by_text
+            .get(&(old.qualified.as_str(), old.hash.as_str()))?;
+        only_best(
+            same.iter()
+                .filter(|_| same.len() <= CANDIDATES_MAX)
+                .map(|new| (shared_suffix(&old.path, &new.path), *new)),
+        )
     }
 
     /// A new file with the same text, or else one that has at least half of the symbols of either,
@@ -105,14 +132,21 @@ impl<'a> Renames<'a> {
         let mut shared: HashMap<&str, (usize, usize)> = HashMap::new();
         for symbol in old.iter().filter(|it| !it.qualified.is_empty()) {
             let named = self.added_by_name.get(symbol.qualified.as_str());
-            for new in named.filter(|it| it.len() <= CANDIDATES_MAX).into_iter().flatten() {
+            for new in named
+                .filter(|it| it.len() <= CANDIDATES_MAX)
+                .into_iter()
+                .flatten()
+            {
                 let (names, texts) = shared.entry(&new.path).or_default();
                 *names += 1;
                 *texts += usize::from(new.hash == symbol.hash);
             }
         }
         only_best(shared.into_iter().filter_map(|(new_path, (names, texts))| {
-            let (new, suffix) = (self.added_by_path.get(new_path)?, shared_suffix(path, new_path));
+            let (new, suffix) = (
+                self.added_by_path.get(new_path)?,
+                shared_suffix(path, new_path),
+            );
             let is_similar = new.contains_key("") && 2 * names >= old.len().max(new.len()) - 1;
             (is_similar && texts + suffix > 0).then_some(((names, texts, suffix), new_path))
         }))
@@ -124,10 +158,16 @@ fn only_best<S: Ord, T>(candidates: impl Iterator<Item = (S, T)>) -> Option<T> {
     let mut candidates = Vec::from_iter(candidates);
     candidates.sort_by(|a, b| a.0.cmp(&b.0));
     let (score, best) = candidates.pop()?;
-    candidates.last().is_none_or(|(second, _)| *second < score).then_some(best)
+    candidates
+        .last()
+        .is_none_or(|(second, _)| *second < score)
+        .then_some(best)
 }
 
 /// How many last components two paths share.
 fn shared_suffix(a: &str, b: &str) -> usize {
-    a.rsplit('/').zip(b.rsplit('/')).take_while(|(a, b)| a == b).count()
+    a.rsplit('/')
+        .zip(b.rsplit('/'))
+        .take_while(|(a, b)| a == b)
+        .count()
 }

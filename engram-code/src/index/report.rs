@@ -76,7 +76,10 @@ pub enum Stage {
 #[non_exhaustive]
 pub enum IndexError {
     #[error("cannot read the directory {}: {cause}", path.display())]
-    Root { path: PathBuf, cause: std::io::Error },
+    Root {
+        path: PathBuf,
+        cause: std::io::Error,
+    },
     #[error("the tree has more than {0} source files")]
     TooManyFiles(usize),
     #[error(transparent)]
@@ -99,7 +102,11 @@ impl IndexError {
         match self {
             Self::Concurrent(_) | Self::BranchChanged => true,
             Self::Client(error) => {
-                error.retryable || matches!(error.kind, ErrorKind::Unavailable | ErrorKind::DeadlineExceeded)
+                error.retryable
+                    || matches!(
+                        error.kind,
+                        ErrorKind::Unavailable | ErrorKind::DeadlineExceeded
+                    )
             }
             _ => false,
         }

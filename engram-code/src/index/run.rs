@@ -47,10 +47,20 @@ impl Indexer {
             match Box::pin(self.attempt(&target, scope)).await {
                 Ok(Some(report)) => {
                     let millis = (self.seams.clock.monotonic() - began).as_millis() as u64;
-                    self.target = Some(Target { is_new: false, ..target.clone() });
-                    return Ok(Report { space: target.name, created, millis, ..report });
+                    self.target = Some(Target {
+                        is_new: false,
+                        ..target.clone()
+                    });
+                    return Ok(Report {
+                        space: target.name,
+                        created,
+                        millis,
+                        ..report
+                    });
                 }
-                Ok(None) if attempts == ATTEMPTS_MAX => return Err(IndexError::Concurrent(target.name)),
+                Ok(None) if attempts == ATTEMPTS_MAX => {
+                    return Err(IndexError::Concurrent(target.name));
+                }
                 Ok(None) => {}
                 Err(IndexError::BranchChanged) if attempts < ATTEMPTS_MAX => {}
                 Err(error) => return Err(error),
@@ -63,7 +73,9 @@ impl Indexer {
     async fn current_target(&mut self, scope: &mut Scope) -> Result<Target, IndexError> {
         let git_branch = self.git_branch().await?;
         match self.target.take() {
-            Some(target) if target.git_branch == git_branch && matches!(scope, Scope::Files(_)) => Ok(target),
+            Some(target) if target.git_branch == git_branch && matches!(scope, Scope::Files(_)) => {
+                Ok(target)
+            }
             _ => {
                 *scope = Scope::All;
                 self.choose_target(git_branch).await
@@ -72,7 +84,11 @@ impl Indexer {
     }
 
     /// `None`: the space lacks a memory that it was known to have.
-    async fn attempt(&mut self, target: &Target, mut scope: Scope) -> Result<Option<Report>, IndexError> {
+    async fn attempt(
+        &mut self,
+        target: &Target,
+        mut scope: Scope,
+    ) -> Result<Option<Report>, IndexError> {
         let (writer, baseline) = self.prepare(target).await?;
         if baseline.is_exported {
             scope = Scope::All;
@@ -87,11 +103,22 @@ impl Indexer {
         if writer.is_stale.load(Ordering::Relaxed) {
             return Ok(None);
         }
-        let Written { report, refused, unwritten, .. } = std::mem::take(&mut *writer.written.lock());
+        let Written {
+            report,
+            refused,
+            unwritten,
+            ..
+        } = std::mem::take(&mut *writer.written.lock());
         // A run that looks at a few files tries the refused ones only if they are among them.
-        stored.refused.retain(|path| !changes.parsed.contains(path) && self.tree.files.contains_key(path));
+        stored
+            .refused
+            .retain(|path| !changes.parsed.contains(path) && self.tree.files.contains_key(path));
         if !refused.is_empty() {
-            let paths = self.tree.files.keys().filter(|path| refused.contains(&schema::file_id(path)));
+            let paths = self
+                .tree
+                .files
+                .keys()
+                .filter(|path| refused.contains(&schema::file_id(path)));
             stored.refused.extend(paths.cloned());
         }
         for id in unwritten {
@@ -102,16 +129,28 @@ impl Indexer {
         }
         let state = self.describe(&stored, target, indexed_millis).await?;
         let state = finish(&writer.state, state, &scope).await?;
-        self.is_unsaved |= stored.run != state.run || !changes.parsed.is_empty() || !changes.removed.is_empty() || changes.has_new_stamps;
+        self.is_unsaved |= stored.run != state.run
+            || !changes.parsed.is_empty()
+            || !changes.removed.is_empty()
+            || changes.has_new_stamps;
         stored.run.clone_from(&state.run);
         self.stored = Some(stored);
-        let is_partial = |facts: &crate::languages::FileFacts| facts.has_syntax_errors || facts.is_truncated;
-        let skipped = |(path, reason): (&String, &String)| Skipped { path: path.clone(), reason: reason.clone() };
+        let is_partial =
+            |facts: &crate::languages::FileFacts| facts.has_syntax_errors || facts.is_truncated;
+        let skipped = |(path, reason): (&String, &String)| Skipped {
+            path: path.clone(),
+            reason: reason.clone(),
+        };
         Ok(Some(Report {
             compared_all,
             state,
             files_parsed: changes.parsed.len() as u64,
-            files_partial: self.tree.files.values().filter(|file| is_partial(&file.facts)).count() as u64,
+            files_partial: self
+                .tree
+                .files
+                .values()
+                .filter(|file| is_partial(&file.facts))
+                .count() as u64,
             skipped: self.tree.skipped.iter().map(skipped).collect(),
             ..report
         }))
@@ -122,11 +161,25 @@ impl Indexer {
         let space = self.client.space(&target.name);
         let state = StateWriter::read(&space, &self.seams, target.git_branch.clone()).await?;
         let before = &state.before;
-        let known = self.stored.take().filter(|it| before.complete && before.run == it.run);
-        let space = self.client.with_deadline(WRITE_DEADLINE).space(&target.name);
+        let known = self
+            .stored
+            .take()
+            .filter(|it| before.complete && before.run == it.run);
+        let space = self
+            .client
+            .with_deadline(WRITE_DEADLINE)
+            .space(&target.name);
         let is_exported = known.is_none();
-        let Exported { stored, has_other_memories, added } = match known {
-            Some(stored) => Exported { stored, has_other_memories: true, added: Vec::new() },
+        let Exported {
+            stored,
+            has_other_memories,
+            added,
+        } = match known {
+            Some(stored) => Exported {
+                stored,
+                has_other_memories: true,
+                added: Vec::new(),
+            },
             None => Stored::export(&space, before.unfinished_since_millis).await?,
         };
         let writer = Writer {
@@ -135,12 +188,26 @@ impl Indexer {
             has_embedder: target.has_embedder,
             is_empty: !has_other_memories && stored.files.is_empty(),
             is_stale: AtomicBool::new(false),
-            written: Mutex::new(Written { added, ..Written::default() }),
+            written: Mutex::new(Written {
+                added,
+                ..Written::default()
+            }),
         };
-        Ok((writer, Baseline { stored, is_exported }))
+        Ok((
+            writer,
+            Baseline {
+                stored,
+                is_exported,
+            },
+        ))
     }
 
-    async fn read_tree(&mut self, scope: &Scope, baseline: &Baseline, now_millis: u64) -> Result<Changes, IndexError> {
+    async fn read_tree(
+        &mut self,
+        scope: &Scope,
+        baseline: &Baseline,
+        now_millis: u64,
+    ) -> Result<Changes, IndexError> {
         let (scanner, scanned) = (self.scanner.clone(), scope.clone());
         let scan = self.seams.blocking(move || scanner.scan(&scanned)).await?;
         let candidates = scan.files.iter().filter_map(|(path, stamp)| {
@@ -150,9 +217,15 @@ impl Indexer {
                 false => baseline.stored.refused.contains(path),
             };
             let is_unchanged = known.is_some_and(|file| file.stamp == Some(*stamp));
-            (needs_text || !is_unchanged).then(|| Candidate { path: path.clone(), stamp: *stamp, needs_text })
+            (needs_text || !is_unchanged).then(|| Candidate {
+                path: path.clone(),
+                stamp: *stamp,
+                needs_text,
+            })
         });
-        let jobs = jobs_of(candidates, BYTES_PER_PARSING_JOB, |it| it.stamp.bytes + BYTES_PER_FILE);
+        let jobs = jobs_of(candidates, BYTES_PER_PARSING_JOB, |it| {
+            it.stamp.bytes + BYTES_PER_FILE
+        });
         let total = jobs.iter().map(Vec::len).sum::<usize>() as u64;
         let (tree, root) = (Arc::clone(&self.tree), self.options.root.clone());
         let read = move |job: Vec<Candidate>| {
@@ -162,29 +235,69 @@ impl Indexer {
         let (mut results, mut readings) = (in_parallel(&self.seams, jobs, read), Vec::new());
         while let Some(result) = results.next().await {
             readings.extend(result);
-            (self.on_progress)(Progress { stage: Stage::Parsing, done: readings.len() as u64, total });
+            (self.on_progress)(Progress {
+                stage: Stage::Parsing,
+                done: readings.len() as u64,
+                total,
+            });
         }
         drop(results);
         let (mut tree, scope) = (std::mem::take(&mut self.tree), scope.clone());
-        let apply = move || (Arc::make_mut(&mut tree).apply(&scope, scan, readings, now_millis), tree);
+        let apply = move || {
+            (
+                Arc::make_mut(&mut tree).apply(&scope, scan, readings, now_millis),
+                tree,
+            )
+        };
         let changes;
         (changes, self.tree) = self.seams.blocking(apply).await;
         Ok(changes)
     }
 
     /// Returns what the space then holds.
-    async fn write_changes(&mut self, writer: &Writer, baseline: Baseline, changes: &Changes) -> Result<Stored, IndexError> {
-        let Baseline { stored, is_exported } = baseline;
-        let size = |path: &String| self.tree.files.get(path).map_or(0, |file| file.texts.len() as u64);
+    async fn write_changes(
+        &mut self,
+        writer: &Writer,
+        baseline: Baseline,
+        changes: &Changes,
+    ) -> Result<Stored, IndexError> {
+        let Baseline {
+            stored,
+            is_exported,
+        } = baseline;
+        let size = |path: &String| {
+            self.tree
+                .files
+                .get(path)
+                .map_or(0, |file| file.texts.len() as u64)
+        };
         let jobs = |paths: Vec<String>| jobs_of(paths, RECORDS_PER_PLAN, size);
         let (jobs, gone_files): (_, Vec<String>) = if is_exported {
-            let live: HashSet<String> = self.tree.files.keys().map(|path| schema::file_id(path)).collect();
+            let live: HashSet<String> = self
+                .tree
+                .files
+                .keys()
+                .map(|path| schema::file_id(path))
+                .collect();
             let gone = stored.files.keys().filter(|id| !live.contains(*id));
-            (jobs(self.tree.files.keys().cloned().collect()), gone.cloned().collect())
+            (
+                jobs(self.tree.files.keys().cloned().collect()),
+                gone.cloned().collect(),
+            )
         } else {
             // What was saved is not held up by the files that depend on it.
-            let both = [jobs(changes.parsed.iter().cloned().collect()), jobs(changes.affected.clone())];
-            (both.into_iter().flatten().collect(), changes.removed.iter().map(|path| schema::file_id(path)).collect())
+            let both = [
+                jobs(changes.parsed.iter().cloned().collect()),
+                jobs(changes.affected.clone()),
+            ];
+            (
+                both.into_iter().flatten().collect(),
+                changes
+                    .removed
+                    .iter()
+                    .map(|path| schema::file_id(path))
+                    .collect(),
+            )
         };
         let stored = Arc::new(stored);
         let outcomes = self.write_plans(writer, &stored, jobs).await?;
@@ -207,24 +320,49 @@ impl Indexer {
     }
 
     /// Resolves on all cores while earlier plans are written.
-    async fn write_plans(&self, writer: &Writer, stored: &Arc<Stored>, jobs: Vec<Vec<String>>) -> Result<Vec<Outcome>, IndexError> {
+    async fn write_plans(
+        &self,
+        writer: &Writer,
+        stored: &Arc<Stored>,
+        jobs: Vec<Vec<String>>,
+    ) -> Result<Vec<Outcome>, IndexError> {
         let (total, mut done) = (jobs.iter().map(Vec::len).sum::<usize>() as u64, 0);
         writer.written.lock().report.files_resolved = total;
         let (tree, stored) = (Arc::clone(&self.tree), Arc::clone(stored));
-        let plans = in_parallel(&self.seams, jobs, move |paths| Plan::of(&tree, &stored, paths));
-        let mut written = plans.map(|plan| writer.write(plan)).buffer_unordered(PLANS_IN_FLIGHT).boxed();
+        let plans = in_parallel(&self.seams, jobs, move |paths| {
+            Plan::of(&tree, &stored, paths)
+        });
+        let mut written = plans
+            .map(|plan| writer.write(plan))
+            .buffer_unordered(PLANS_IN_FLIGHT)
+            .boxed();
         let mut outcomes = Vec::new();
         while let Some(outcome) = written.try_next().await? {
             done += outcome.files.len() as u64;
-            (self.on_progress)(Progress { stage: Stage::Writing, done, total });
+            (self.on_progress)(Progress {
+                stage: Stage::Writing,
+                done,
+                total,
+            });
             outcomes.push(outcome);
         }
         Ok(outcomes)
     }
 
-    async fn describe(&self, stored: &Stored, target: &Target, indexed_millis: u64) -> Result<IndexState, IndexError> {
-        let (commit, dirty) = self.git(|it: &Repository| Ok((it.commit("HEAD")?, it.is_dirty()?))).await?;
-        let files = stored.files.iter().filter(|(id, file)| file.contains_key(*id)).count();
+    async fn describe(
+        &self,
+        stored: &Stored,
+        target: &Target,
+        indexed_millis: u64,
+    ) -> Result<IndexState, IndexError> {
+        let (commit, dirty) = self
+            .git(|it: &Repository| Ok((it.commit("HEAD")?, it.is_dirty()?)))
+            .await?;
+        let files = stored
+            .files
+            .iter()
+            .filter(|(id, file)| file.contains_key(*id))
+            .count();
         let records: usize = stored.files.values().map(StoredFile::len).sum();
         Ok(IndexState {
             commit,
@@ -240,9 +378,18 @@ impl Indexer {
 }
 
 /// Writes the new state, unless a watcher looked at a few files and nothing but the time differs.
-async fn finish(writer: &StateWriter, state: IndexState, scope: &Scope) -> Result<IndexState, IndexError> {
+async fn finish(
+    writer: &StateWriter,
+    state: IndexState,
+    scope: &Scope,
+) -> Result<IndexState, IndexError> {
     let before = &writer.before;
-    let same = IndexState { indexed_millis: before.indexed_millis, run: before.run.clone(), complete: true, ..state.clone() };
+    let same = IndexState {
+        indexed_millis: before.indexed_millis,
+        run: before.run.clone(),
+        complete: true,
+        ..state.clone()
+    };
     match matches!(scope, Scope::Files(_)) && !writer.has_begun() && same == *before {
         true => Ok(same),
         false => writer.finish(state).await,

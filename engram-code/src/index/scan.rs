@@ -44,7 +44,9 @@ impl Stamp {
 
     /// Whether any change after `now_millis` gives another stamp.
     pub fn is_settled(&self, now_millis: u64) -> bool {
-        let latest = u64::try_from(self.changed.0 + 1).unwrap_or(0).saturating_mul(1_000);
+        let latest = u64::try_from(self.changed.0 + 1)
+            .unwrap_or(0)
+            .saturating_mul(1_000);
         latest.saturating_add(TIMESTAMP_STEP_MILLIS) <= now_millis
     }
 }
@@ -66,7 +68,10 @@ pub(super) struct Scanner {
 
 impl Scanner {
     pub fn new(root: PathBuf, in_repository: bool) -> Self {
-        Self { root, in_repository }
+        Self {
+            root,
+            in_repository,
+        }
     }
 
     pub fn scan(&self, scope: &Scope) -> Result<Scan, IndexError> {
@@ -80,7 +85,10 @@ impl Scanner {
     /// The user's global rules do not apply, so that a team's machines agree.
     fn builder(&self) -> WalkBuilder {
         let mut builder = WalkBuilder::new(&self.root);
-        builder.require_git(self.in_repository).parents(self.in_repository).git_global(false);
+        builder
+            .require_git(self.in_repository)
+            .parents(self.in_repository)
+            .git_global(false);
         builder
     }
 
@@ -104,7 +112,10 @@ impl Scanner {
     fn look_at(&self, paths: &BTreeSet<String>) -> Scan {
         let (mut scan, mut matchers) = (Scan::default(), self.builder().build_matchers());
         for path in paths {
-            if !matchers.iter_mut().any(|rules| rules.matched(path, false).is_ignore()) {
+            if !matchers
+                .iter_mut()
+                .any(|rules| rules.matched(path, false).is_ignore())
+            {
                 self.add(&mut scan, &self.root.join(path), false);
             }
         }
@@ -114,11 +125,16 @@ impl Scanner {
     fn add(&self, scan: &mut Scan, absolute: &Path, is_link: bool) {
         let relative = absolute.strip_prefix(&self.root).unwrap_or(absolute);
         let path = relative.to_string_lossy();
-        if Language::of_path(&path).is_none() && !(is_link && !absolute.is_file()) {
+        let may_hide_sources = is_link && !absolute.is_file();
+        if Language::of_path(&path).is_none() && !may_hide_sources {
             return;
         }
         let reason = match absolute.symlink_metadata() {
-            Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => return,
+            Err(error)
+                if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) =>
+            {
+                return;
+            }
             Err(error) => format!("it cannot be read: {error}"),
             Ok(metadata) if metadata.is_dir() => return,
             Ok(metadata) if metadata.is_symlink() => "it is a symbolic link".to_owned(),
@@ -134,8 +150,13 @@ impl Scanner {
             ignore::Error::WithDepth { err, .. } => self.unreadable(err),
             ignore::Error::WithPath { path, err } => {
                 let path = path.strip_prefix(&self.root).unwrap_or(path);
-                let cause = err.io_error().map_or_else(|| err.to_string(), |io| io.kind().to_string());
-                (path.to_string_lossy().into_owned(), format!("it cannot be read: {cause}"))
+                let cause = err
+                    .io_error()
+                    .map_or_else(|| err.to_string(), |io| io.kind().to_string());
+                (
+                    path.to_string_lossy().into_owned(),
+                    format!("it cannot be read: {cause}"),
+                )
             }
             other => (".".to_owned(), other.to_string()),
         }

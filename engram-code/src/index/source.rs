@@ -71,11 +71,17 @@ impl SourceFile {
         let is_code = language.is_some_and(|it| it != Language::Markdown && !it.is_manifest());
         let lines = text.lines().count().max(1);
         if is_code && text.len() >= MINIFIED_BYTES_MIN && text.len() / lines > MEAN_LINE_BYTES_MAX {
-            return Err(format!("it looks generated: its lines average over {MEAN_LINE_BYTES_MAX} bytes"));
+            return Err(format!(
+                "it looks generated: its lines average over {MEAN_LINE_BYTES_MAX} bytes"
+            ));
         }
         let facts = catch_unwind(|| extract(path, text));
         let facts = facts.map_err(|_| "the parser failed on it".to_owned())?;
-        let limit = if is_code { CODE_CONTENT_BYTES_MAX } else { DOCUMENT_CONTENT_BYTES_MAX };
+        let limit = if is_code {
+            CODE_CONTENT_BYTES_MAX
+        } else {
+            DOCUMENT_CONTENT_BYTES_MAX
+        };
         Ok(Self {
             stamp: None,
             hash,
@@ -90,7 +96,11 @@ impl SourceFile {
 /// No content names the path, so a renamed file finds its embeddings in the cache.
 fn texts(text: &str, symbols: &[Symbol], limit: usize) -> Vec<Text> {
     let ranges: Vec<Range<usize>> = std::iter::once(0..text.len())
-        .chain(symbols.iter().map(|it| it.bytes.start as usize..it.bytes.end as usize))
+        .chain(
+            symbols
+                .iter()
+                .map(|it| it.bytes.start as usize..it.bytes.end as usize),
+        )
         .collect();
     let owners = std::iter::once(None).chain(symbols.iter().map(Some));
     let text_of = |(body, symbol): (String, Option<&Symbol>)| {
@@ -103,9 +113,18 @@ fn texts(text: &str, symbols: &[Symbol], limit: usize) -> Vec<Text> {
         content.truncate(content.floor_char_boundary(limit));
         content.shrink_to_fit();
         let content_digest = seahash::hash(content.as_bytes());
-        Text { body_hash, content_digest, is_clipped, content: Some(content) }
+        Text {
+            body_hash,
+            content_digest,
+            is_clipped,
+            content: Some(content),
+        }
     };
-    own_texts(text, &ranges).into_iter().zip(owners).map(text_of).collect()
+    own_texts(text, &ranges)
+        .into_iter()
+        .zip(owners)
+        .map(text_of)
+        .collect()
 }
 
 /// Puts the qualified name of a member, and a doc comment that precedes the definition, before it.
@@ -134,7 +153,9 @@ fn own_texts(text: &str, ranges: &[Range<usize>]) -> Vec<String> {
     // `a, b = 1, 2` defines two symbols with one range.
     let mut twins = Vec::new();
     for next in order {
-        while let Some(ended) = open.pop_if(|last| *last != 0 && ranges[*last].end <= ranges[next].start) {
+        while let Some(ended) =
+            open.pop_if(|last| *last != 0 && ranges[*last].end <= ranges[next].start)
+        {
             give(ended, ranges[ended].end);
         }
         match open.last() {
@@ -163,11 +184,16 @@ mod shared {
 
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-    pub fn serialize<T: Serialize, S: Serializer>(value: &Arc<T>, serializer: S) -> Result<S::Ok, S::Error> {
+    pub fn serialize<T: Serialize, S: Serializer>(
+        value: &Arc<T>,
+        serializer: S,
+    ) -> Result<S::Ok, S::Error> {
         T::serialize(value, serializer)
     }
 
-    pub fn deserialize<'de, T: Deserialize<'de>, D: Deserializer<'de>>(deserializer: D) -> Result<Arc<T>, D::Error> {
+    pub fn deserialize<'de, T: Deserialize<'de>, D: Deserializer<'de>>(
+        deserializer: D,
+    ) -> Result<Arc<T>, D::Error> {
         T::deserialize(deserializer).map(Arc::new)
     }
 }
@@ -180,7 +206,10 @@ mod tests {
     fn each_part_of_a_file_belongs_to_the_innermost_definition() {
         let text = "top class A: one two end tail";
         let ranges = [0..29, 4..24, 13..16, 17..20, 17..20];
-        assert_eq!(own_texts(text, &ranges), ["top\ntail", "class A:\nend", "one", "two", "two"]);
+        assert_eq!(
+            own_texts(text, &ranges),
+            ["top\ntail", "class A:\nend", "one", "two", "two"]
+        );
         assert_eq!(own_texts("def", &[0..3, 0..3]), ["", "def"]);
     }
 }

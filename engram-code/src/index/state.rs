@@ -21,9 +21,16 @@ pub(super) struct StateWriter {
 }
 
 impl StateWriter {
-    pub async fn read(space: &SpaceClient, seams: &Seams, git_branch: Option<String>) -> Result<Self, IndexError> {
+    pub async fn read(
+        space: &SpaceClient,
+        seams: &Seams,
+        git_branch: Option<String>,
+    ) -> Result<Self, IndexError> {
         let memory = space.get(IndexState::ID).await?;
-        let mut before = memory.as_ref().map(IndexState::from_memory).unwrap_or_default();
+        let mut before = memory
+            .as_ref()
+            .map(IndexState::from_memory)
+            .unwrap_or_default();
         if !before.complete {
             let written = memory.as_ref().map(|memory| memory.updated_millis);
             before.unfinished_since_millis = before.unfinished_since_millis.or(written);
@@ -51,7 +58,11 @@ impl StateWriter {
     /// Writes `state` as complete, and returns what was written.
     pub async fn finish(&self, mut state: IndexState) -> Result<IndexState, IndexError> {
         let is_same_graph = self.before.complete && !self.has_begun();
-        state.run.clone_from(if is_same_graph { &self.before.run } else { &self.run });
+        state.run.clone_from(if is_same_graph {
+            &self.before.run
+        } else {
+            &self.run
+        });
         state.complete = true;
         let version = self.begun.get().copied().unwrap_or(self.version);
         let written = self.write(state.clone(), Some(version)).await;
@@ -71,8 +82,16 @@ impl StateWriter {
         }
     }
 
-    async fn write(&self, state: IndexState, expected_version: Option<u64>) -> Result<u64, IndexError> {
-        let request = RememberRequest { memory: Some(state.to_memory()), expected_version, ..Default::default() };
+    async fn write(
+        &self,
+        state: IndexState,
+        expected_version: Option<u64>,
+    ) -> Result<u64, IndexError> {
+        let request = RememberRequest {
+            memory: Some(state.to_memory()),
+            expected_version,
+            ..Default::default()
+        };
         match self.space.remember_with(request).await {
             Err(error) if error.kind == ErrorKind::Conflict && error.code == "VERSION_MISMATCH" => {
                 Err(IndexError::Concurrent(self.space.name().to_owned()))

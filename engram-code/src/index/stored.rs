@@ -40,12 +40,21 @@ impl Stored {
         let stored = self.files.get(&schema::file_id(path));
         let content = |id: &String| Some(stored?.get(id)?.content);
         let ids = record::ids(path, file);
-        ids.iter().zip(&file.texts).all(|(id, text)| content(id) == Some(text.content_digest))
+        ids.iter()
+            .zip(&file.texts)
+            .all(|(id, text)| content(id) == Some(text.content_digest))
     }
 
     /// Reads every memory and association of a space.
-    pub async fn export(space: &SpaceClient, unfinished_since: Option<i64>) -> Result<Exported, Error> {
-        let request = ExportRequest { memories: true, edges: true, ..ExportRequest::default() };
+    pub async fn export(
+        space: &SpaceClient,
+        unfinished_since: Option<i64>,
+    ) -> Result<Exported, Error> {
+        let request = ExportRequest {
+            memories: true,
+            edges: true,
+            ..ExportRequest::default()
+        };
         let mut batches = space.export_with_dangling_edges(request).await?;
         let mut exported = Exported::default();
         // Whether it is a live memory, and its digests. Associations may come before their source.
@@ -69,7 +78,12 @@ impl Stored {
         }
         for (id, (_, digests)) in all.into_iter().filter(|(_, (is_live, _))| *is_live) {
             let file = schema::file_id_of(&id).to_owned();
-            exported.stored.files.entry(file).or_default().insert(id, digests);
+            exported
+                .stored
+                .files
+                .entry(file)
+                .or_default()
+                .insert(id, digests);
         }
         Ok(exported)
     }
@@ -77,5 +91,8 @@ impl Stored {
 
 /// Whether a memory is a file or symbol that the indexer wrote and has not removed.
 pub(super) fn is_live(memory: &Memory) -> bool {
-    memory.labels.iter().any(|it| label::LIVE.contains(&it.as_str()))
+    memory
+        .labels
+        .iter()
+        .any(|it| label::LIVE.contains(&it.as_str()))
 }

@@ -39,7 +39,10 @@ impl Indexer {
         }
     }
 
-    pub(super) async fn choose_target(&self, git_branch: Option<String>) -> Result<Target, IndexError> {
+    pub(super) async fn choose_target(
+        &self,
+        git_branch: Option<String>,
+    ) -> Result<Target, IndexError> {
         let (root, named) = match self.options.space.split_once('@') {
             Some((root, branch)) => (root, Some(branch.to_owned())),
             None => (self.options.space.as_str(), None),
@@ -50,7 +53,12 @@ impl Indexer {
             Some(branch) => Some(branch),
             None => self.branch_for(&root, git_branch.as_deref()).await?,
         };
-        let mut target = Target { name: root.name().to_owned(), git_branch, has_embedder: !space.embedder.is_empty(), is_new };
+        let mut target = Target {
+            name: root.name().to_owned(),
+            git_branch,
+            has_embedder: !space.embedder.is_empty(),
+            is_new,
+        };
         if let Some(branch) = branch {
             target.name = format!("{}@{branch}", root.name());
             target.is_new = ensure_branch(&root, &self.client.space(&target.name), &branch).await?;
@@ -59,20 +67,33 @@ impl Indexer {
     }
 
     /// The name of the Engram branch. `None`: the space itself.
-    async fn branch_for(&self, root: &SpaceClient, git_branch: Option<&str>) -> Result<Option<String>, IndexError> {
+    async fn branch_for(
+        &self,
+        root: &SpaceClient,
+        git_branch: Option<&str>,
+    ) -> Result<Option<String>, IndexError> {
         let Some(git_branch) = git_branch else {
             // One branch for each detached worktree: a rebase or a bisection passes many commits.
-            let name = |it: &Repository| format!("detached-{:08x}", seahash::hash(it.git_dir().as_os_str().as_bytes()) as u32);
+            let name = |it: &Repository| {
+                format!(
+                    "detached-{:08x}",
+                    seahash::hash(it.git_dir().as_os_str().as_bytes()) as u32
+                )
+            };
             return Ok(self.repository.as_ref().map(name));
         };
         let mut default = self.options.default_branch.clone();
         if default.is_none() {
-            default = IndexState::read(root).await?.and_then(|state| state.git_branch);
+            default = IndexState::read(root)
+                .await?
+                .and_then(|state| state.git_branch);
         }
         if default.is_none() {
             default = self.git(Repository::default_branch).await?;
         }
-        Ok(default.filter(|default| default != git_branch).map(|_| schema::branch_name(git_branch)))
+        Ok(default
+            .filter(|default| default != git_branch)
+            .map(|_| schema::branch_name(git_branch)))
     }
 
     /// Returns the space, and whether it is new.
@@ -93,7 +114,10 @@ impl Indexer {
             described => described?.space.unwrap_or_default(),
         };
         if wanted.is_some_and(|wanted| wanted != space.embedder) {
-            return Err(IndexError::OtherEmbedder { space: space.name, actual: space.embedder });
+            return Err(IndexError::OtherEmbedder {
+                space: space.name,
+                actual: space.embedder,
+            });
         }
         if !space.keywords {
             self.client.space(name).index_keywords().await?;
@@ -103,7 +127,11 @@ impl Indexer {
 }
 
 /// Returns whether the branch is new.
-async fn ensure_branch(root: &SpaceClient, branch: &SpaceClient, name: &str) -> Result<bool, IndexError> {
+async fn ensure_branch(
+    root: &SpaceClient,
+    branch: &SpaceClient,
+    name: &str,
+) -> Result<bool, IndexError> {
     match IndexState::read(branch).await {
         Err(error) if error.kind == ErrorKind::NotFound => {}
         read => return Ok(read.map(|_| false)?),

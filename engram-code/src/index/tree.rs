@@ -50,11 +50,19 @@ impl Tree {
         for (path, file) in &files {
             project.insert(path, Arc::clone(&file.facts));
         }
-        Self { files, project, ..Self::default() }
+        Self {
+            files,
+            project,
+            ..Self::default()
+        }
     }
 
     pub fn read(&self, root: &Path, candidate: &Candidate) -> Reading {
-        let Candidate { path, stamp, needs_text } = candidate;
+        let Candidate {
+            path,
+            stamp,
+            needs_text,
+        } = candidate;
         let text = match source::read(root, path, *stamp) {
             Ok(text) => text,
             Err(reason) => return Reading::Skipped(reason),
@@ -67,8 +75,17 @@ impl Tree {
     }
 
     /// Takes in a scan that began at `now_millis`, and the readings of its candidates.
-    pub fn apply(&mut self, scope: &Scope, scan: Scan, readings: Vec<(Candidate, Reading)>, now_millis: u64) -> Changes {
-        let mut changes = Changes { removed: self.missing_from(scope, &scan), ..Changes::default() };
+    pub fn apply(
+        &mut self,
+        scope: &Scope,
+        scan: Scan,
+        readings: Vec<(Candidate, Reading)>,
+        now_millis: u64,
+    ) -> Changes {
+        let mut changes = Changes {
+            removed: self.missing_from(scope, &scan),
+            ..Changes::default()
+        };
         match scope {
             Scope::All => (self.skipped, self.directories) = (BTreeMap::new(), scan.directories),
             Scope::Files(paths) => self.skipped.retain(|path, _| !paths.contains(path)),
@@ -80,16 +97,20 @@ impl Tree {
             match reading {
                 Reading::Unchanged => {
                     if let Some(file) = self.files.get_mut(&path) {
-                        changes.has_new_stamps |= std::mem::replace(&mut file.stamp, stamp) != stamp;
+                        changes.has_new_stamps |=
+                            std::mem::replace(&mut file.stamp, stamp) != stamp;
                     }
                 }
                 Reading::Parsed(file) => {
                     keys.extend(self.project.insert(&path, Arc::clone(&file.facts)));
-                    self.files.insert(path.clone(), SourceFile { stamp, ..file });
+                    self.files
+                        .insert(path.clone(), SourceFile { stamp, ..file });
                     changes.parsed.insert(path);
                 }
                 Reading::Skipped(reason) => {
-                    changes.removed.extend(self.files.contains_key(&path).then(|| path.clone()));
+                    changes
+                        .removed
+                        .extend(self.files.contains_key(&path).then(|| path.clone()));
                     self.skipped.insert(path, reason);
                 }
             }
@@ -106,9 +127,16 @@ impl Tree {
         let found: HashSet<&String> = scan.files.iter().map(|(path, _)| path).collect();
         let expected: Vec<&String> = match scope {
             Scope::All => self.files.keys().collect(),
-            Scope::Files(paths) => paths.iter().filter(|path| self.files.contains_key(*path)).collect(),
+            Scope::Files(paths) => paths
+                .iter()
+                .filter(|path| self.files.contains_key(*path))
+                .collect(),
         };
-        expected.into_iter().filter(|path| !found.contains(path)).cloned().collect()
+        expected
+            .into_iter()
+            .filter(|path| !found.contains(path))
+            .cloned()
+            .collect()
     }
 
     /// A file that was just parsed has no keys, and is never among them.

@@ -71,15 +71,31 @@ impl Watcher {
     pub fn new(indexer: Indexer) -> Result<Self, IndexError> {
         let inbox = Arc::new(Inbox::default());
         let (root, receiver) = (indexer.options.root.clone(), Arc::clone(&inbox));
-        let git_dir = indexer.repository.as_ref().map(|it| it.git_dir().to_owned());
+        let git_dir = indexer
+            .repository
+            .as_ref()
+            .map(|it| it.git_dir().to_owned());
         let handler = move |event| {
-            if receiver.pending.lock().add(event, &root, git_dir.as_deref()) {
+            if receiver
+                .pending
+                .lock()
+                .add(event, &root, git_dir.as_deref())
+            {
                 receiver.arrived.notify_one();
             }
         };
-        let config = notify::Config::default().with_follow_symlinks(false).with_event_kinds(EventKindMask::CORE);
-        let notifier = RecommendedWatcher::new(handler, config).map_err(|error| watch_error(&error))?;
-        Ok(Self { indexer, notifier, inbox, watched: BTreeSet::new(), next: Next::First })
+        let config = notify::Config::default()
+            .with_follow_symlinks(false)
+            .with_event_kinds(EventKindMask::CORE);
+        let notifier =
+            RecommendedWatcher::new(handler, config).map_err(|error| watch_error(&error))?;
+        Ok(Self {
+            indexer,
+            notifier,
+            inbox,
+            watched: BTreeSet::new(),
+            next: Next::First,
+        })
     }
 
     /// The first call runs at once, and each later one waits for a change. A run may find nothing to
@@ -91,7 +107,11 @@ impl Watcher {
         let scope = self.wait().await;
         let is_first = std::mem::replace(&mut self.next, Next::Retry) == Next::First;
         let mut report = self.indexer.update(scope).await?;
-        self.next = if self.watch_directories()? { Next::Walk } else { Next::Events };
+        self.next = if self.watch_directories()? {
+            Next::Walk
+        } else {
+            Next::Events
+        };
         if is_first {
             report.warnings.extend(self.indexer.save().await);
         }
@@ -131,16 +151,34 @@ impl Watcher {
     async fn debounce(&self) {
         let seams = &self.indexer.seams;
         let end = seams.clock.monotonic() + DELAY_MAX;
-        let pause = || if self.inbox.pending.lock().git { GIT_DEBOUNCE } else { DEBOUNCE };
-        while seams.clock.monotonic() < end && seams.timeout(pause(), self.inbox.arrived.notified()).await.is_ok() {}
+        let pause = || {
+            if self.inbox.pending.lock().git {
+                GIT_DEBOUNCE
+            } else {
+                DEBOUNCE
+            }
+        };
+        while seams.clock.monotonic() < end
+            && seams
+                .timeout(pause(), self.inbox.arrived.notified())
+                .await
+                .is_ok()
+        {}
         self.wait_for_git().await;
     }
 
     /// Half a checkout must not be written to the branch that is being left.
     async fn wait_for_git(&self) {
-        let Some(repository) = &self.indexer.repository else { return };
-        let (clock, lock) = (&self.indexer.seams.clock, repository.git_dir().join("index.lock"));
-        let is_recent = |seconds: i64| (clock.wall_millis() / 1_000).abs_diff(seconds.unsigned_abs()) < GIT_LOCK_SECONDS_MAX;
+        let Some(repository) = &self.indexer.repository else {
+            return;
+        };
+        let (clock, lock) = (
+            &self.indexer.seams.clock,
+            repository.git_dir().join("index.lock"),
+        );
+        let is_recent = |seconds: i64| {
+            (clock.wall_millis() / 1_000).abs_diff(seconds.unsigned_abs()) < GIT_LOCK_SECONDS_MAX
+        };
         let is_locked = || lock.metadata().is_ok_and(|it| is_recent(it.mtime()));
         while is_locked() {
             while is_locked() {
@@ -155,7 +193,10 @@ impl Watcher {
     fn forget_directories(&mut self, entries: &BTreeSet<PathBuf>) -> bool {
         let mut has_directories = false;
         for entry in entries {
-            let below = self.watched.range(entry.clone()..).take_while(|it| it.starts_with(entry));
+            let below = self
+                .watched
+                .range(entry.clone()..)
+                .take_while(|it| it.starts_with(entry));
             let below = Vec::from_iter(below.cloned());
             has_directories |= !below.is_empty() || entry.is_dir();
             below.iter().for_each(|directory| self.unwatch(directory));
@@ -171,12 +212,17 @@ impl Watcher {
 
     /// Watches the directories of the last walk. Returns whether any is new.
     fn watch_directories(&mut self) -> Result<bool, IndexError> {
-        let mut wanted = BTreeSet::from_iter(std::mem::take(&mut Arc::make_mut(&mut self.indexer.tree).directories));
+        let mut wanted = BTreeSet::from_iter(std::mem::take(
+            &mut Arc::make_mut(&mut self.indexer.tree).directories,
+        ));
         if wanted.is_empty() {
             return Ok(false);
         }
         if let Some(repository) = &self.indexer.repository {
-            wanted.extend([repository.git_dir().to_owned(), repository.git_dir().join("logs")]);
+            wanted.extend([
+                repository.git_dir().to_owned(),
+                repository.git_dir().join("logs"),
+            ]);
         }
         for directory in &self.watched - &wanted {
             self.unwatch(&directory);
@@ -201,7 +247,10 @@ impl Pending {
             self.all = true;
             return true;
         };
-        let is_entry = !matches!(event.kind, EventKind::Access(_) | EventKind::Modify(ModifyKind::Data(_)));
+        let is_entry = !matches!(
+            event.kind,
+            EventKind::Access(_) | EventKind::Modify(ModifyKind::Data(_))
+        );
         let mut matters = false;
         for path in event.paths {
             if git_dir.is_some_and(|it| path.starts_with(it)) {

@@ -49,7 +49,11 @@ pub(super) struct Written {
 
 impl Writer {
     pub async fn write(&self, plan: Plan) -> Result<Outcome, IndexError> {
-        let Plan { new, mut changed, outcome } = plan;
+        let Plan {
+            new,
+            mut changed,
+            outcome,
+        } = plan;
         if new.is_empty() && changed.is_empty() {
             return Ok(outcome);
         }
@@ -58,22 +62,32 @@ impl Writer {
             let mut written = self.written.lock();
             written.report.updated += changed.len() as u64;
             if !self.is_empty {
-                written.added.extend(new.iter().filter_map(Identity::of_record));
+                written
+                    .added
+                    .extend(new.iter().filter_map(Identity::of_record));
             }
         }
         let new = self.without_taken_ids(new, &mut changed).await?;
-        let updates = changed.into_iter().map(|change| Box::pin(self.update(change)) as BoxFuture<_>);
+        let updates = changed
+            .into_iter()
+            .map(|change| Box::pin(self.update(change)) as BoxFuture<_>);
         futures::try_join!(self.create(new), concurrently(updates.collect()))?;
         Ok(outcome)
     }
 
     /// A removed symbol that returns gets its memory back, and so does a placeholder without
     /// content. A memory with other content is left alone.
-    async fn without_taken_ids(&self, new: Vec<Record>, changed: &mut Vec<Change>) -> Result<Vec<Record>, IndexError> {
+    async fn without_taken_ids(
+        &self,
+        new: Vec<Record>,
+        changed: &mut Vec<Change>,
+    ) -> Result<Vec<Record>, IndexError> {
         if self.is_empty {
             return Ok(new);
         }
-        let taken = self.get(&Vec::from_iter(new.iter().map(|record| record.id.clone()))).await?;
+        let taken = self
+            .get(&Vec::from_iter(new.iter().map(|record| record.id.clone())))
+            .await?;
         let taken: HashMap<&str, &Memory> = taken.iter().map(|it| (it.id.as_str(), it)).collect();
         let mut free = Vec::with_capacity(new.len());
         for record in new {
@@ -81,9 +95,17 @@ impl Writer {
                 None => free.push(record),
                 Some(memory) if memory.content.is_empty() || is_live(memory) => {
                     self.written.lock().report.added += 1;
-                    changed.push(Change { record, properties: true, content: true, links: true });
+                    changed.push(Change {
+                        record,
+                        properties: true,
+                        content: true,
+                        links: true,
+                    });
                 }
-                Some(_) => self.refuse(&record.id, "another memory has this id; forget it, or use another space"),
+                Some(_) => self.refuse(
+                    &record.id,
+                    "another memory has this id; forget it, or use another space",
+                ),
             }
         }
         Ok(free)
@@ -92,7 +114,10 @@ impl Writer {
     pub async fn get(&self, ids: &[String]) -> Result<Vec<Memory>, IndexError> {
         let mut memories = Vec::new();
         for ids in ids.chunks(IDS_PER_GET) {
-            let request = v1::GetRequest { ids: ids.to_vec(), ..Default::default() };
+            let request = v1::GetRequest {
+                ids: ids.to_vec(),
+                ..Default::default()
+            };
             memories.extend(self.space.get_with(request).await?.memories);
         }
         Ok(memories)
@@ -106,7 +131,12 @@ impl Writer {
                 self.is_stale.store(true, Ordering::Relaxed);
                 continue;
             };
-            edges.extend(record.links.into_iter().map(|link| edge_write(&record.id, link)));
+            edges.extend(
+                record
+                    .links
+                    .into_iter()
+                    .map(|link| edge_write(&record.id, link)),
+            );
             memories.push(Memory {
                 id: record.id,
                 content,
@@ -124,7 +154,11 @@ impl Writer {
     }
 
     async fn import_memories(&self, memories: Vec<Memory>) -> Result<(), IndexError> {
-        let size = if self.has_embedder { EMBEDDED_MEMORIES_PER_BATCH } else { MEMORIES_PER_BATCH };
+        let size = if self.has_embedder {
+            EMBEDDED_MEMORIES_PER_BATCH
+        } else {
+            MEMORIES_PER_BATCH
+        };
         let mut importer = self.space.importer();
         for batch in batches(memories, size) {
             let ids = Vec::from_iter(batch.iter().map(|memory| memory.id.clone()));
@@ -132,7 +166,8 @@ impl Writer {
             reports.extend(importer.finish().await?);
             for report in reports {
                 for reject in &report.rejected {
-                    ids.get(reject.position as usize).inspect(|id| self.refuse(id, &reject.reason));
+                    ids.get(reject.position as usize)
+                        .inspect(|id| self.refuse(id, &reject.reason));
                 }
                 let counts = &mut self.written.lock().report;
                 counts.added += report.memories;
@@ -143,19 +178,38 @@ impl Writer {
     }
 
     /// Returns the source and the reason of each association that was refused.
-    pub async fn import_edges(&self, edges: Vec<EdgeWrite>) -> Result<Vec<(String, String)>, IndexError> {
+    pub async fn import_edges(
+        &self,
+        edges: Vec<EdgeWrite>,
+    ) -> Result<Vec<(String, String)>, IndexError> {
         let mut refused = Vec::new();
         for edges in batches(edges, EDGES_PER_BATCH) {
             let sources = Vec::from_iter(edges.iter().map(|edge| edge.from.clone()));
-            let ack = self.space.import_edges(v1::ImportEdgesRequest { edges, ..Default::default() }).await?;
-            let source = |position: u32| sources.get(position as usize).cloned().unwrap_or_default();
-            refused.extend(ack.rejected.into_iter().map(|it| (source(it.position), it.reason)));
+            let ack = self
+                .space
+                .import_edges(v1::ImportEdgesRequest {
+                    edges,
+                    ..Default::default()
+                })
+                .await?;
+            let source =
+                |position: u32| sources.get(position as usize).cloned().unwrap_or_default();
+            refused.extend(
+                ack.rejected
+                    .into_iter()
+                    .map(|it| (source(it.position), it.reason)),
+            );
         }
         Ok(refused)
     }
 
     async fn update(&self, change: Change) -> Result<(), IndexError> {
-        let Change { record, properties, content, links } = change;
+        let Change {
+            record,
+            properties,
+            content,
+            links,
+        } = change;
         if content && record.content.is_none() {
             self.is_stale.store(true, Ordering::Relaxed);
             return Ok(());
@@ -175,11 +229,16 @@ impl Writer {
             self.written.lock().report.texts_written += u64::from(content.is_some());
             let request = UpdateRequest {
                 id: record.id.clone(),
-                unset_embedding: content.as_ref().is_some_and(String::is_empty) && self.has_embedder,
+                unset_embedding: content.as_ref().is_some_and(String::is_empty)
+                    && self.has_embedder,
                 content,
                 remove_labels: vec![label::REMOVED.to_owned()],
                 add_labels: vec![record.label.to_owned()],
-                unset_properties: property::DERIVED.into_iter().filter(is_absent).map(str::to_owned).collect(),
+                unset_properties: property::DERIVED
+                    .into_iter()
+                    .filter(is_absent)
+                    .map(str::to_owned)
+                    .collect(),
                 set_properties: owned(record.properties),
                 ..Default::default()
             };
@@ -193,7 +252,9 @@ impl Writer {
         let id = request.id.clone();
         match self.space.update(request).await {
             Ok(_) => return Ok(true),
-            Err(error) if error.code == "UNKNOWN_MEMORY" => self.is_stale.store(true, Ordering::Relaxed),
+            Err(error) if error.code == "UNKNOWN_MEMORY" => {
+                self.is_stale.store(true, Ordering::Relaxed)
+            }
             Err(error) if is_about_one_memory(&error) => self.refuse(&id, &error.message),
             Err(error) => return Err(error.into()),
         }
@@ -205,7 +266,9 @@ impl Writer {
     pub async fn relink(&self, id: &str, links: Vec<Link>) -> Result<(), IndexError> {
         let (edges, _) = authored::edges(&self.space, id, Direction::Out).await?;
         let shared = edges.iter().filter(|edge| schema::is_derived(edge));
-        let claims = shared.flat_map(|edge| authored::copy(edge, &edge.from, &edge.to)).collect();
+        let claims = shared
+            .flat_map(|edge| authored::copy(edge, &edge.from, &edge.to))
+            .collect();
         if let Some((_, reason)) = self.import_edges(claims).await?.first() {
             self.refuse(id, reason);
             return Ok(());
@@ -235,7 +298,10 @@ impl Writer {
         let mut written = self.written.lock();
         written.unwritten.push(id.to_owned());
         if written.refused.insert(schema::file_id_of(id).to_owned()) {
-            written.report.warnings.push(format!("{id} was not written: {reason}"));
+            written
+                .report
+                .warnings
+                .push(format!("{id} was not written: {reason}"));
         }
     }
 }
@@ -245,8 +311,13 @@ fn is_about_one_memory(error: &engram_client::Error) -> bool {
 }
 
 /// Runs calls, a bounded number at a time, and returns their results in any order.
-pub(super) async fn concurrently<T>(calls: Vec<BoxFuture<'_, Result<T, IndexError>>>) -> Result<Vec<T>, IndexError> {
-    stream::iter(calls).buffer_unordered(CALLS_IN_FLIGHT).try_collect().await
+pub(super) async fn concurrently<T>(
+    calls: Vec<BoxFuture<'_, Result<T, IndexError>>>,
+) -> Result<Vec<T>, IndexError> {
+    stream::iter(calls)
+        .buffer_unordered(CALLS_IN_FLIGHT)
+        .try_collect()
+        .await
 }
 
 fn batches<T>(items: Vec<T>, size: usize) -> Vec<Vec<T>> {
@@ -254,7 +325,10 @@ fn batches<T>(items: Vec<T>, size: usize) -> Vec<Vec<T>> {
 }
 
 fn owned(properties: Vec<(&str, v1::Value)>) -> HashMap<String, v1::Value> {
-    properties.into_iter().map(|(key, value)| (key.to_owned(), value)).collect()
+    properties
+        .into_iter()
+        .map(|(key, value)| (key.to_owned(), value))
+        .collect()
 }
 
 fn edge_write(from: &str, link: Link) -> EdgeWrite {

@@ -3,8 +3,8 @@
 use std::collections::HashMap;
 use std::io;
 
-use serde_json::Value;
 use engram_code::encoding::{is_binary, unix_lines};
+use serde_json::Value;
 
 use super::dialect::{Dialect, Shape, detect};
 use super::formula::unescape;
