@@ -256,8 +256,9 @@ fn changes(report: &Report) -> String {
 }
 
 fn failure(error: IndexError) -> Failure {
-    let (exit, next) = match &error {
-        IndexError::Client(cause) => return cause.clone().into(),
+    let message = error.to_string();
+    let (exit, next) = match error {
+        IndexError::Client(cause) => return cause.into(),
         IndexError::Root { .. } => (Exit::Usage, "name the directory of a source tree"),
         IndexError::TooManyFiles(_) => (
             Exit::Usage,
@@ -274,5 +275,5 @@ fn failure(error: IndexError) -> Failure {
         ),
         _ => (Exit::Unavailable, "the same command again"),
     };
-    Failure::new(exit, error.to_string(), next)
+    Failure::new(exit, message, next)
 }
