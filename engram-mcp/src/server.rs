@@ -1,5 +1,6 @@
 //! The server: what it is opened with, and what runs beside its transport.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use engram_client::Client;
@@ -29,6 +30,11 @@ pub struct Options {
     pub read_only: bool,
     /// The size at which an answer continues on another page.
     pub page_bytes: usize,
+    /// The space, or `SPACE@BRANCH`, of a code graph. With it, the server also offers the code tools,
+    /// which read that space and its branches.
+    pub code_space: Option<String>,
+    /// The working tree of that code graph.
+    pub code_path: PathBuf,
     /// Receives warnings for the operator. It must not write to standard output.
     pub warn: fn(&str),
 }
@@ -40,6 +46,8 @@ impl Default for Options {
             embedder: None,
             read_only: false,
             page_bytes: PAGE_BYTES_DEFAULT,
+            code_space: None,
+            code_path: PathBuf::from("."),
             warn: |_| {},
         }
     }

@@ -57,10 +57,13 @@ fn clipped(line: &str) -> &str {
 /// The lines of a passage. Each ends in a newline.
 fn lines_of(hit: &Hit) -> Vec<String> {
     let item = &hit.item;
+    // A member's text begins with its qualified name, which the heading has too.
+    let name_line = format!("{}\n", item.details.qualified);
+    let content = hit.content.strip_prefix(&name_line).unwrap_or(&hit.content);
     let heading = format!("[{}] {}", item.location(), item.details.qualified);
     let lines = [heading.trim_end()]
         .into_iter()
-        .chain(hit.content.trim_end().lines());
+        .chain(content.trim_end().lines());
     let mut lines = Vec::from_iter(lines.map(|line| format!("{}\n", clipped(line))));
     lines.extend(item.details.is_clipped.then(|| CUT.to_owned()));
     lines
@@ -162,7 +165,7 @@ impl CodeGraph {
         };
         let (mut share, mut seen) = (tokens / NEIGHBOUR_SHARE, HashSet::new());
         for (rank, hit) in found.hits.iter().enumerate() {
-            if seen.insert(&hit.content) && packer.add(hit) {
+            if !hit.content.is_empty() && seen.insert(&hit.content) && packer.add(hit) {
                 let lines = neighbours.get(rank).map_or(&[][..], Vec::as_slice);
                 packer.extend(packer.packed.len() - 1, lines, &mut share);
             }

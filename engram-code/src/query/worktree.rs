@@ -4,16 +4,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read as _;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use super::item::Details;
 use super::limits::DIFF_FILES_MAX;
 use super::{Change, Error, Item};
+use crate::encoding::decode;
 use crate::git::Repository;
-use crate::languages::{self, Language};
+use crate::languages::{self, Language, Symbol};
 use crate::schema;
 
-const FILE_BYTES: u64 = 4 << 20;
+/// The indexer skips larger files.
+const FILE_BYTES: u64 = 2 << 20;
 
 #[derive(Debug, Default)]
 pub(super) struct TreeChanges {
@@ -197,9 +200,22 @@ fn on_disk(root: &Path, path: &str) -> Option<Version> {
 }
 
 fn parse(path: &str, bytes: &[u8]) -> Option<Version> {
-    let text = str::from_utf8(bytes).ok()?.replace("\r\n", "\n");
-    let facts = languages::extract(path, &text);
-    let item = |symbol: &languages::Symbol| Item {
+    let text = decode(bytes).ok()?;
+    let facts = std::panic::catch_unwind(|| languages::extract(path, &text)).ok()?;
+    let mut ranges = Vec::from_iter(facts.symbols.iter().map(range_of));
+    ranges.sort_by_key(|range| range.start);
+    let is_document = Language::of_path(path) == Some(Language::Markdown);
+    let mut file = Item {
+        id: schema::file_id(path),
+        kind: if is_document { "document" } else { "file" }.to_owned(),
+        path: path.to_owned(),
+        start_line: 1,
+        end_line: text.lines().count().max(1) as u32,
+        ..Item::default()
+    };
+    // One byte longer, so that a symbol that fills the file lies inside it.
+    file.details.body_hash = own_hash(&text, 0..text.len() + 1, &ranges);
+    let item = |symbol: &Symbol| Item {
         id: schema::symbol_id(path, &symbol.qualified),
         kind: symbol.kind.name().to_owned(),
         path: path.to_owned(),
@@ -210,20 +226,30 @@ fn parse(path: &str, bytes: &[u8]) -> Option<Version> {
             name: symbol.name.clone(),
             qualified: symbol.qualified.clone(),
             signature_hash: schema::hash_text(&symbol.signature),
-            body_hash: schema::hash_text(
-                text.get(symbol.bytes.start as usize..symbol.bytes.end as usize)
-                    .unwrap_or_default(),
-            ),
+            body_hash: own_hash(&text, range_of(symbol), &ranges),
             ..Details::default()
         }),
     };
-    let definitions = facts
-        .symbols
-        .iter()
-        .map(item)
-        .map(|item| (item.id.clone(), item));
+    let items = facts.symbols.iter().map(item).chain([file]);
     Some(Version {
         hash: Some(schema::hash_text(&text)),
-        definitions: definitions.collect(),
+        definitions: items.map(|item| (item.id.clone(), item)).collect(),
     })
+}
+
+fn range_of(symbol: &Symbol) -> Range<usize> {
+    symbol.bytes.start as usize..symbol.bytes.end as usize
+}
+
+/// The hash of a range of the text without the definitions inside it. Those are sorted by start.
+fn own_hash(text: &str, range: Range<usize>, definitions: &[Range<usize>]) -> String {
+    let [first, last] = [range.start, range.end].map(|at| definitions.partition_point(|it| it.start < at));
+    let inner = definitions[first..last].iter().filter(|it| it.end <= range.end && **it != range);
+    let end = range.end.min(text.len());
+    let (mut own, mut position) = (String::new(), range.start);
+    for gap in inner.chain([&(end..end)]) {
+        own.push_str(text.get(position..gap.start).unwrap_or_default().trim());
+        position = position.max(gap.end);
+    }
+    schema::hash_text(&own)
 }

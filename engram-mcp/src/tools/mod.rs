@@ -3,6 +3,7 @@
 //! A tool is an async function from its arguments to its reply. Their types give its schemas, and
 //! the doc comments of their fields are what the model reads.
 
+mod code;
 mod reference;
 mod retrieve;
 mod store;
@@ -33,6 +34,7 @@ const SPACES_SHOWN: usize = 30;
 pub(crate) fn table(options: &Options) -> Vec<Tool> {
     let groups = [reference::tools(), retrieve::tools(), store::tools()];
     let mut tools = Vec::from_iter(groups.into_iter().flatten());
+    tools.extend(options.code_space.iter().flat_map(|_| code::tools()));
     tools.retain(|tool| !(options.read_only && tool.writes()));
     if options.space.is_some() {
         for tool in &mut tools {
@@ -205,6 +207,10 @@ mod tests {
         tools.map(|it| it.definition.name.into_owned()).collect()
     }
 
+    fn with_code() -> Options {
+        Options { code_space: Some("repo".into()), ..Options::default() }
+    }
+
     #[test]
     fn a_read_only_table_has_only_the_tools_that_read() {
         let options = Options {
@@ -217,14 +223,14 @@ mod tests {
 
     #[test]
     fn names_are_unique() {
-        let names = names(&Options::default());
+        let names = names(&with_code());
         let distinct: std::collections::HashSet<_> = names.iter().collect();
         assert_eq!(distinct.len(), names.len());
     }
 
     #[test]
     fn schemas_are_plain_objects_whose_arguments_are_described() {
-        for Tool { definition, .. } in table(&Options::default()) {
+        for Tool { definition, .. } in table(&with_code()) {
             let (name, output) = (definition.name, definition.output_schema.unwrap());
             for schema in [&definition.input_schema, &output] {
                 assert_eq!(schema["type"], "object", "{name}");

@@ -33,6 +33,12 @@ pub struct McpArgs {
     /// A space that this command creates gets builtin by default. The model loads in the background.
     #[arg(long, value_name = "NAME", conflicts_with = "read_only")]
     embedder: Option<String>,
+    /// Also offer the code tools, on a space of `engram code index`
+    #[arg(long, value_name = "SPACE", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    code: Option<String>,
+    /// The working tree of --code, for the impact of a diff [default: the current directory]
+    #[arg(long, value_name = "DIR", requires = "code")]
+    code_path: Option<PathBuf>,
     /// Size at which an answer continues on another page
     #[arg(long, value_name = "BYTES", default_value_t = PAGE_BYTES_DEFAULT,
           value_parser = clap::builder::RangedU64ValueParser::<usize>::new()
@@ -97,6 +103,10 @@ async fn serve(
     });
     options.read_only = args.read_only;
     options.page_bytes = args.page_bytes;
+    options.code_space.clone_from(&args.code);
+    if let Some(path) = &args.code_path {
+        options.code_path = expand_home(path);
+    }
     options.warn = warn;
     let server = Server::open(client.connect()?, options).await;
     let server = server.map_err(failure)?;
