@@ -1,6 +1,9 @@
 //! `engram code`: the commands of the code graph.
 
+mod answers;
+mod conflicts;
 mod index;
+mod questions;
 
 use clap::{Args, Subcommand};
 use engram_seams::Seams;
@@ -23,6 +26,8 @@ enum CodeCommand {
     /// branch other than the default one goes to SPACE@BRANCH. Labels, properties and associations
     /// that you add are kept.
     Index(index::IndexArgs),
+    #[command(flatten)]
+    Question(questions::Question),
 }
 
 impl CodeArgs {
@@ -38,5 +43,6 @@ pub(crate) async fn run(
 ) -> Result<Exit, Failure> {
     match &args.command {
         CodeCommand::Index(args) => index::run(args, client_args, seams).await,
+        CodeCommand::Question(question) => Box::pin(questions::run(question, client_args)).await,
     }
 }
