@@ -107,6 +107,13 @@ struct Branch {
     changes: Changes,
 }
 
+impl Branch {
+    async fn read(graph: CodeGraph, base: String) -> Result<Self, Error> {
+        let changes = Changes::read(&graph.client, &base, graph.space.name()).await?;
+        Ok(Self { graph, changes })
+    }
+}
+
 /// A comparison in progress. Call [`Self::next_tier`] until it returns `None`.
 #[derive(Debug)]
 pub struct Conflicts {
@@ -180,14 +187,9 @@ impl CodeGraph {
         let family = self.family().await?;
         let spaces = [family.space_of(a)?, family.space_of(b)?];
         let sides = Box::pin(self.sides(&family, &spaces, options)).await?;
-        let read = async |index: &Index| {
-            let changes = Changes::read(&self.client, &sides.base.space, &index.space).await?;
-            Ok::<_, Error>(Branch {
-                graph: Self::new(&self.client, &index.space),
-                changes,
-            })
-        };
-        let (a, b) = futures::try_join!(Box::pin(read(&sides.a)), Box::pin(read(&sides.b)))?;
+        let [a, b] = [&sides.a, &sides.b].map(|side| Self::new(&self.client, &side.space));
+        let [a, b] = [a, b].map(|graph| Box::pin(Branch::read(graph, sides.base.space.clone())));
+        let (a, b) = futures::try_join!(a, b)?;
         Ok(Conflicts {
             sides,
             a,
@@ -236,7 +238,7 @@ impl CodeGraph {
                 .await?
             {
                 match Self::new(&self.client, &revision).index().await {
-                    Ok(base) if base.commit.as_ref() == Some(&commit) => {
+                    Ok(base) if base.complete && base.commit.as_ref() == Some(&commit) => {
                         return Ok(Sides { base, ..sides });
                     }
                     Err(Error::Client(error)) if error.code != "CURSOR_EXPIRED" => {
