@@ -149,17 +149,35 @@ pub(super) async fn run(question: &Question, client_args: &ClientArgs) -> Result
     let output = client_args.output;
     match question {
         Question::Find(args) => {
-            let found = args.graph.open(client_args).await?.find(&args.question, args.limit).await?;
-            found.warning.iter().for_each(|warning| output.warn(warning));
+            let found = args
+                .graph
+                .open(client_args)
+                .await?
+                .find(&args.question, args.limit)
+                .await?;
+            found
+                .warning
+                .iter()
+                .for_each(|warning| output.warn(warning));
             print(output, &found, &found.index, answers::found)
         }
         Question::Context(args) => context(args, client_args).await,
         Question::Callers(args) => {
-            let callers = args.graph.open(client_args).await?.callers(&args.symbol, args.limit).await?;
+            let callers = args
+                .graph
+                .open(client_args)
+                .await?
+                .callers(&args.symbol, args.limit)
+                .await?;
             print(output, &callers, &callers.index, answers::callers)
         }
         Question::Callees(args) => {
-            let callees = args.graph.open(client_args).await?.callees(&args.symbol, args.limit).await?;
+            let callees = args
+                .graph
+                .open(client_args)
+                .await?
+                .callees(&args.symbol, args.limit)
+                .await?;
             print(output, &callees, &callees.index, answers::callees)
         }
         Question::Impact(args) => impact(args, client_args).await,
@@ -168,9 +186,16 @@ pub(super) async fn run(question: &Question, client_args: &ClientArgs) -> Result
     }
 }
 
-fn print<T: Serialize>(output: Output, answer: &T, index: &Index, lines: fn(&T) -> Vec<String>) -> Result<Exit, Failure> {
+fn print<T: Serialize>(
+    output: Output,
+    answer: &T,
+    index: &Index,
+    lines: fn(&T) -> Vec<String>,
+) -> Result<Exit, Failure> {
     answers::warn_if_incomplete(output, index);
-    output.print(&json!(answer), || format!("{}\n\n{}", lines(answer).join("\n"), provenance(index)))?;
+    output.print(&json!(answer), || {
+        format!("{}\n\n{}", lines(answer).join("\n"), provenance(index))
+    })?;
     Ok(Exit::Ok)
 }
 
@@ -178,7 +203,10 @@ async fn context(args: &ContextArgs, client_args: &ClientArgs) -> Result<Exit, F
     let (graph, output) = (args.graph.open(client_args).await?, client_args.output);
     let context = graph.context(&args.question, args.tokens).await?;
     answers::warn_if_incomplete(output, &context.index);
-    context.warning.iter().for_each(|warning| output.warn(warning));
+    context
+        .warning
+        .iter()
+        .for_each(|warning| output.warn(warning));
     if context.passages.is_empty() {
         output.warn("nothing was found that fits the budget");
     }
@@ -194,7 +222,8 @@ async fn context(args: &ContextArgs, client_args: &ClientArgs) -> Result<Exit, F
 
 async fn impact(args: &ImpactArgs, client_args: &ClientArgs) -> Result<Exit, Failure> {
     let mut options = ImpactOptions::default();
-    (options.depth, options.limit, options.min_confidence) = (args.depth, args.limit, args.min_confidence);
+    (options.depth, options.limit, options.min_confidence) =
+        (args.depth, args.limit, args.min_confidence);
     let graph = args.graph.open(client_args).await?;
     let impact = match (&args.diff, args.symbol.as_deref()) {
         (Some(against), _) => graph.impact_of_diff(&args.path, against, &options).await?,
@@ -208,10 +237,15 @@ async fn impact(args: &ImpactArgs, client_args: &ClientArgs) -> Result<Exit, Fai
 
 async fn cycles(args: &CyclesArgs, client_args: &ClientArgs) -> Result<Exit, Failure> {
     let mut options = CycleOptions::default();
-    (options.calls, options.limit, options.min_confidence) = (args.calls, args.limit, args.min_confidence);
+    (options.calls, options.limit, options.min_confidence) =
+        (args.calls, args.limit, args.min_confidence);
     let cycles = args.graph.open(client_args).await?.cycles(&options).await?;
     print(client_args.output, &cycles, &cycles.index, answers::cycles)?;
-    Ok(if cycles.total == 0 { Exit::Ok } else { Exit::Negative })
+    Ok(if cycles.total == 0 {
+        Exit::Ok
+    } else {
+        Exit::Negative
+    })
 }
 
 async fn compare(args: &ConflictsArgs, client_args: &ClientArgs) -> Result<Exit, Failure> {
@@ -222,8 +256,15 @@ async fn compare(args: &ConflictsArgs, client_args: &ClientArgs) -> Result<Exit,
     let client = client_args.connect()?;
     let space = args.graph.past.space(&client, &args.graph.space)?;
     let graph = CodeGraph::new(&client, space.name());
-    let comparison = graph.conflicts(&args.branch_a, &args.branch_b, &options).await?;
-    conflicts::print(comparison, [&args.branch_a, &args.branch_b], client_args.output).await
+    let comparison = graph
+        .conflicts(&args.branch_a, &args.branch_b, &options)
+        .await?;
+    conflicts::print(
+        comparison,
+        [&args.branch_a, &args.branch_b],
+        client_args.output,
+    )
+    .await
 }
 
 impl From<Error> for Failure {
@@ -233,17 +274,32 @@ impl From<Error> for Failure {
             Error::Client(cause) => return Self::from(*cause),
             Error::NotIndexed { space } => {
                 let space = shell_word(crate::history::without_point(&space));
-                (Exit::Refused, "NOT_INDEXED", format!("engram code index PATH --space {space}"))
+                (
+                    Exit::Refused,
+                    "NOT_INDEXED",
+                    format!("engram code index PATH --space {space}"),
+                )
             }
-            Error::UnknownBranch { .. } => {
-                (Exit::Refused, "UNKNOWN_BRANCH", "check the branch out, and run engram code index".to_owned())
-            }
-            Error::UnknownSymbol { .. } => (Exit::Negative, "UNKNOWN_SYMBOL", "engram code find SPACE WORDS".to_owned()),
-            Error::AmbiguousSymbol { .. } => {
-                (Exit::Usage, "AMBIGUOUS_SYMBOL", "the same command with an id or a qualified name".to_owned())
-            }
+            Error::UnknownBranch { .. } => (
+                Exit::Refused,
+                "UNKNOWN_BRANCH",
+                "check the branch out, and run engram code index".to_owned(),
+            ),
+            Error::UnknownSymbol { .. } => (
+                Exit::Negative,
+                "UNKNOWN_SYMBOL",
+                "engram code find SPACE WORDS".to_owned(),
+            ),
+            Error::AmbiguousSymbol { .. } => (
+                Exit::Usage,
+                "AMBIGUOUS_SYMBOL",
+                "the same command with an id or a qualified name".to_owned(),
+            ),
             _ => return Self::usage(message, "the same command with --help"),
         };
-        Self { code: code.to_owned(), ..Self::new(exit, message, next) }
+        Self {
+            code: code.to_owned(),
+            ..Self::new(exit, message, next)
+        }
     }
 }

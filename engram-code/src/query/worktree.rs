@@ -243,8 +243,11 @@ fn range_of(symbol: &Symbol) -> Range<usize> {
 
 /// The hash of a range of the text without the definitions inside it. Those are sorted by start.
 fn own_hash(text: &str, range: Range<usize>, definitions: &[Range<usize>]) -> String {
-    let [first, last] = [range.start, range.end].map(|at| definitions.partition_point(|it| it.start < at));
-    let inner = definitions[first..last].iter().filter(|it| it.end <= range.end && **it != range);
+    let [first, last] =
+        [range.start, range.end].map(|at| definitions.partition_point(|it| it.start < at));
+    let inner = definitions[first..last]
+        .iter()
+        .filter(|it| it.end <= range.end && **it != range);
     let end = range.end.min(text.len());
     let (mut own, mut position) = (String::new(), range.start);
     for gap in inner.chain([&(end..end)]) {

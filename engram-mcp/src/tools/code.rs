@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use engram_code::query::{
-    self, Callees, Callers, CodeGraph, ConflictOptions, CycleOptions, Cycles, Found, Impact, ImpactOptions, Sides, Tier,
+    self, Callees, Callers, CodeGraph, ConflictOptions, CycleOptions, Cycles, Found, Impact,
+    ImpactOptions, Sides, Tier,
 };
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -38,7 +39,9 @@ impl From<query::Error> for Error {
     fn from(error: query::Error) -> Self {
         match error {
             query::Error::Client(cause) => Self::Client(cause),
-            query::Error::NotIndexed { .. } => Self::Invalid(format!("{error}; the user can make one with engram code index")),
+            query::Error::NotIndexed { .. } => Self::Invalid(format!(
+                "{error}; the user can make one with engram code index"
+            )),
             other => Self::Invalid(other.to_string()),
         }
     }
@@ -46,10 +49,20 @@ impl From<query::Error> for Error {
 
 /// The served graph, or a branch or past state of it.
 async fn graph(context: &Context, branch: &str, as_of: &str) -> Result<CodeGraph, Error> {
-    let space = context.client.space(context.options.code_space.clone().unwrap_or_default());
-    let space = if as_of.is_empty() { space } else { space.as_of(as_of) };
+    let space = context
+        .client
+        .space(context.options.code_space.clone().unwrap_or_default());
+    let space = if as_of.is_empty() {
+        space
+    } else {
+        space.as_of(as_of)
+    };
     let graph = CodeGraph::new(&context.client, space.name());
-    Ok(if branch.is_empty() { graph } else { graph.branch(branch).await? })
+    Ok(if branch.is_empty() {
+        graph
+    } else {
+        graph.branch(branch).await?
+    })
 }
 
 /// Asks again with a lower limit until the answer fits into a page. The answer then says that it
@@ -120,7 +133,10 @@ struct Find {
 
 async fn find(context: Arc<Context>, given: Find) -> Result<Found, Error> {
     let graph = graph(&context, &given.branch, &given.as_of).await?;
-    fitting(&context, given.limit, |limit| graph.find(&given.query, limit)).await
+    fitting(&context, given.limit, |limit| {
+        graph.find(&given.query, limit)
+    })
+    .await
 }
 
 const CONTEXT: About = About {
@@ -152,7 +168,10 @@ struct Question {
 async fn pack_context(context: Arc<Context>, given: Question) -> Result<query::Context, Error> {
     let graph = graph(&context, &given.branch, &given.as_of).await?;
     let allowed = query::limits::TOKENS_MAX.min(context.options.page_bytes / BYTES_PER_TOKEN);
-    fitting(&context, given.tokens.min(allowed), |tokens| graph.context(&given.query, tokens)).await
+    fitting(&context, given.tokens.min(allowed), |tokens| {
+        graph.context(&given.query, tokens)
+    })
+    .await
 }
 
 const CALLERS: About = About {
@@ -191,12 +210,18 @@ struct Calls {
 
 async fn callers(context: Arc<Context>, given: Calls) -> Result<Callers, Error> {
     let graph = graph(&context, &given.branch, &given.as_of).await?;
-    fitting(&context, given.limit, |limit| graph.callers(&given.symbol, limit)).await
+    fitting(&context, given.limit, |limit| {
+        graph.callers(&given.symbol, limit)
+    })
+    .await
 }
 
 async fn callees(context: Arc<Context>, given: Calls) -> Result<Callees, Error> {
     let graph = graph(&context, &given.branch, &given.as_of).await?;
-    fitting(&context, given.limit, |limit| graph.callees(&given.symbol, limit)).await
+    fitting(&context, given.limit, |limit| {
+        graph.callees(&given.symbol, limit)
+    })
+    .await
 }
 
 const IMPACT: About = About {
@@ -245,7 +270,8 @@ async fn impact(context: Arc<Context>, given: Changing) -> Result<Impact, Error>
     let (graph, given, directory) = (&graph, &given, &context.options.code_path);
     let ask = |limit| async move {
         let mut options = ImpactOptions::default();
-        (options.depth, options.limit, options.min_confidence) = (given.depth, limit, given.min_confidence);
+        (options.depth, options.limit, options.min_confidence) =
+            (given.depth, limit, given.min_confidence);
         match given.diff.is_empty() {
             true => graph.impact(&given.symbol, &options).await,
             false => graph.impact_of_diff(directory, &given.diff, &options).await,
@@ -287,7 +313,8 @@ async fn cycles(context: Arc<Context>, given: Circular) -> Result<Cycles, Error>
     let graph = &graph(&context, &given.branch, &given.as_of).await?;
     let ask = |limit| async move {
         let mut options = CycleOptions::default();
-        (options.calls, options.limit, options.min_confidence) = (given.calls, limit, given.min_confidence);
+        (options.calls, options.limit, options.min_confidence) =
+            (given.calls, limit, given.min_confidence);
         graph.cycles(&options).await
     };
     fitting(&context, given.limit, ask).await
@@ -331,12 +358,17 @@ async fn conflicts(context: Arc<Context>, given: Branches) -> Result<Comparison,
     let ask = |limit| async move {
         let mut options = ConflictOptions::default();
         (options.limit, options.repository) = (limit, Some(directory.clone()));
-        let mut comparison = graph.conflicts(&given.branch_a, &given.branch_b, &options).await?;
+        let mut comparison = graph
+            .conflicts(&given.branch_a, &given.branch_b, &options)
+            .await?;
         let mut tiers = Vec::new();
         while let Some(tier) = comparison.next_tier().await? {
             tiers.push(tier);
         }
-        Ok(Comparison { sides: comparison.sides().clone(), tiers })
+        Ok(Comparison {
+            sides: comparison.sides().clone(),
+            tiers,
+        })
     };
     fitting(&context, given.limit, ask).await
 }

@@ -208,7 +208,10 @@ mod tests {
     }
 
     fn with_code() -> Options {
-        Options { code_space: Some("repo".into()), ..Options::default() }
+        Options {
+            code_space: Some("repo".into()),
+            ..Options::default()
+        }
     }
 
     #[test]

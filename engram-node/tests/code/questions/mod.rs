@@ -27,7 +27,12 @@ impl Repo {
         let scratch = tempfile::tempdir().expect("a directory");
         let runtime = Runtime::new().expect("a runtime");
         let database = runtime.block_on(Box::pin(engram_node::open(scratch.path().join("memory"))));
-        let repo = Self { tree: scratch.path().join("tree"), database: database.expect("a database"), runtime, scratch };
+        let repo = Self {
+            tree: scratch.path().join("tree"),
+            database: database.expect("a database"),
+            runtime,
+            scratch,
+        };
         fs::create_dir(&repo.tree).expect("created");
         repo.git("init -qb main");
         repo.commit(files);
@@ -56,7 +61,15 @@ impl Repo {
     }
 
     fn index(&self) {
-        self.json(&["code", "index", ".", "--space", "repo", "--embedder", "none"]);
+        self.json(&[
+            "code",
+            "index",
+            ".",
+            "--space",
+            "repo",
+            "--embedder",
+            "none",
+        ]);
     }
 
     fn commit(&self, files: &[(&str, &str)]) {
@@ -73,7 +86,9 @@ impl Repo {
         }
         command.args(words).current_dir(&self.tree);
         command.env("ENGRAM_LOCAL", self.scratch.path().join("memory"));
-        command.env("ENGRAM_OUTPUT", format).env("ENGRAM_DEADLINE", "120s");
+        command
+            .env("ENGRAM_OUTPUT", format)
+            .env("ENGRAM_DEADLINE", "120s");
         command.output().expect("it starts")
     }
 
@@ -102,13 +117,17 @@ impl Repo {
 }
 
 fn text(value: &Value) -> String {
-    value.as_str().map_or_else(|| value.to_string(), str::to_owned)
+    value
+        .as_str()
+        .map_or_else(|| value.to_string(), str::to_owned)
 }
 
 /// For each member of a list, its values at some JSON pointers.
 fn rows(list: &Value, pointers: &[&str]) -> Vec<String> {
     let row = |member: &Value| {
-        let fields = pointers.iter().filter_map(|pointer| member.pointer(pointer));
+        let fields = pointers
+            .iter()
+            .filter_map(|pointer| member.pointer(pointer));
         Vec::from_iter(fields.map(text)).join(" ")
     };
     list.as_array().expect("a list").iter().map(row).collect()
@@ -120,16 +139,37 @@ fn ids(list: &Value) -> Vec<String> {
 
 /// One program in each language: `main` calls `serve`, which calls `check` in another file.
 const LANGUAGES: [(&str, &str); 10] = [
-    ("py/auth.py", "def check(token):\n    \"\"\"Rejects expired credentials.\"\"\"\n    return len(token)\n"),
-    ("py/api.py", "from .auth import check\n\ndef serve():\n    check('t')\n\ndef main():\n    serve()\n"),
-    ("ts/auth.ts", "export function check(token: string) { return token; }\n"),
-    ("ts/api.ts", "import { check } from './auth';\n\nfunction serve() {\n  check('t');\n}\nfunction main() { serve(); }\n"),
+    (
+        "py/auth.py",
+        "def check(token):\n    \"\"\"Rejects expired credentials.\"\"\"\n    return len(token)\n",
+    ),
+    (
+        "py/api.py",
+        "from .auth import check\n\ndef serve():\n    check('t')\n\ndef main():\n    serve()\n",
+    ),
+    (
+        "ts/auth.ts",
+        "export function check(token: string) { return token; }\n",
+    ),
+    (
+        "ts/api.ts",
+        "import { check } from './auth';\n\nfunction serve() {\n  check('t');\n}\nfunction main() { serve(); }\n",
+    ),
     ("rs/Cargo.toml", "[package]\nname = \"shop\"\n"),
     ("rs/src/auth.rs", "pub fn check(token: &str) {}\n"),
-    ("rs/src/main.rs", "mod auth;\n\nfn serve() {\n    auth::check(\"t\");\n}\nfn main() { serve(); }\n"),
+    (
+        "rs/src/main.rs",
+        "mod auth;\n\nfn serve() {\n    auth::check(\"t\");\n}\nfn main() { serve(); }\n",
+    ),
     ("go/go.mod", "module example.com/shop\n"),
-    ("go/auth.go", "package main\n\nfunc check(token string) {}\n"),
-    ("go/api.go", "package main\n\nfunc serve() {\n\tcheck(\"t\")\n}\nfunc main() { serve() }\n"),
+    (
+        "go/auth.go",
+        "package main\n\nfunc check(token string) {}\n",
+    ),
+    (
+        "go/api.go",
+        "package main\n\nfunc serve() {\n\tcheck(\"t\")\n}\nfunc main() { serve() }\n",
+    ),
 ];
 
 /// For each of [`LANGUAGES`], the file of `check` and that of its callers.

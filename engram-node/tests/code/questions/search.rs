@@ -7,9 +7,17 @@ fn find_sees_only_code_and_puts_an_exact_name_first() {
     let repo = Repo::new(&LANGUAGES);
     repo.commit(&[("notes.md", "# Serve\n\nserve serve serve serve\n")]);
     repo.json(&["remember", "repo", "expired credentials", "--id", "note"]);
-    let found = repo.json(&["code", "find", "repo", "where are expired credentials rejected?"]);
+    let found = repo.json(&[
+        "code",
+        "find",
+        "repo",
+        "where are expired credentials rejected?",
+    ]);
     assert_eq!(ids(&found["hits"]), ["py/auth.py:check"]);
-    let hits = rows(&repo.json(&["code", "find", "repo", "serve"])["hits"], &["/kind", "/exact"]);
+    let hits = rows(
+        &repo.json(&["code", "find", "repo", "serve"])["hits"],
+        &["/kind", "/exact"],
+    );
     assert_eq!(hits[..4], ["function true"; 4]);
     assert_eq!(hits[4], "document false");
 }
@@ -18,7 +26,14 @@ fn find_sees_only_code_and_puts_an_exact_name_first() {
 fn context_cites_locations_and_neighbours_within_any_budget() {
     let repo = Repo::new(&LANGUAGES);
     let context = |tokens: u64| {
-        let answer = repo.json(&["code", "context", "repo", "py/api.py:serve", "--tokens", &tokens.to_string()]);
+        let answer = repo.json(&[
+            "code",
+            "context",
+            "repo",
+            "py/api.py:serve",
+            "--tokens",
+            &tokens.to_string(),
+        ]);
         assert!(answer["tokens"].as_u64() <= Some(tokens), "{answer}");
         text(&answer["text"])
     };
