@@ -15,6 +15,7 @@ use parking_lot::Mutex;
 
 use crate::edit::{Edit, EditAnswer};
 use crate::revision::{HistoryAnswer, HistoryCall};
+use crate::sync::{SyncAnswer, SyncCall};
 use crate::text::{TextAnswer, TextCall};
 
 /// A simulated client, from 0.
@@ -119,6 +120,12 @@ pub enum Op {
         strongest: bool,
         level: Level,
     },
+    /// Whether a path of any length follows out-edges from one memory to the other.
+    Reaches {
+        from: String,
+        to: String,
+        level: Level,
+    },
     CreateSpace {
         /// It must not exist yet.
         exclusive: bool,
@@ -126,6 +133,7 @@ pub enum Op {
     Edit(Edit),
     Text(TextCall),
     History(HistoryCall),
+    Sync(SyncCall),
     DropSpace,
     DescribeSpace,
     /// One partition of a space.
@@ -180,12 +188,14 @@ impl Op {
             Self::Spread { .. } => "spread",
             Self::Neighborhood { .. } => "neighborhood",
             Self::FindPath { .. } => "find-path",
+            Self::Reaches { .. } => "reaches",
             Self::BackUp { .. } => "back-up",
             Self::Restore { .. } => "restore",
             Self::Export => "export",
             Self::Edit(edit) => edit.call.kind(),
             Self::Text(call) => call.kind(),
             Self::History(call) => call.kind(),
+            Self::Sync(call) => call.kind(),
             Self::CreateSpace { .. } => "create-space",
             Self::DropSpace => "drop-space",
             Self::DescribeSpace => "describe-space",
@@ -202,6 +212,9 @@ impl Op {
         if let Self::Text(call) = self {
             return call.is_read();
         }
+        if let Self::Sync(call) = self {
+            return call.is_read();
+        }
         if let Self::History(call) = self {
             return call.is_read();
         }
@@ -214,6 +227,7 @@ impl Op {
                 | Self::Spread { .. }
                 | Self::Neighborhood { .. }
                 | Self::FindPath { .. }
+                | Self::Reaches { .. }
                 | Self::BackUp { .. }
                 | Self::Export
                 | Self::DescribeSpace
@@ -308,6 +322,10 @@ pub enum Answer {
         strength: f64,
         missing: Vec<String>,
     },
+    Reached {
+        reaches: bool,
+        missing: Vec<String>,
+    },
     BackedUp {
         sequence: u64,
         contents: Contents,
@@ -322,6 +340,7 @@ pub enum Answer {
     Edit(EditAnswer),
     Text(TextAnswer),
     History(HistoryAnswer),
+    Sync(SyncAnswer),
     Space {
         id: u64,
     },

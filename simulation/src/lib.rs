@@ -33,6 +33,7 @@ pub mod revision;
 pub mod run;
 pub mod shrink;
 pub mod swarm;
+pub mod sync;
 pub mod text;
 pub mod thread;
 mod wal;

@@ -353,7 +353,7 @@ impl Fault {
 }
 
 impl WorkloadKind {
-    pub const ALL: [Self; 13] = [
+    pub const ALL: [Self; 14] = [
         Self::Register,
         Self::Set,
         Self::Counter,
@@ -367,6 +367,7 @@ impl WorkloadKind {
         Self::Edits,
         Self::Text,
         Self::History,
+        Self::Sync,
     ];
 
     /// A stable name, for tables and the command line.
@@ -386,6 +387,7 @@ impl WorkloadKind {
             Self::Edits => "edits",
             Self::Text => "text",
             Self::History => "history",
+            Self::Sync => crate::sync::HUB,
         }
     }
 }
@@ -432,4 +434,6 @@ pub enum WorkloadKind {
     Text,
     /// A watch, tags, and branches that are merged while their coordinator crashes.
     History,
+    /// Two devices and their hub write, sync and resolve conflicts.
+    Sync,
 }

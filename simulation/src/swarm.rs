@@ -16,7 +16,7 @@ use crate::plan::{
     CutOff, DiskPlan, Fault, FaultEvent, Host, NetworkPlan, NodePlan, Plan, SpacePlan,
     WorkloadKind, WorkloadPlan,
 };
-use crate::workload::{EMBEDDED_DIMENSION, HISTORY_CLIENTS};
+use crate::workload::{EMBEDDED_DIMENSION, HISTORY_CLIENTS, SYNC_CLIENTS};
 
 /// What a run needs at least to count (see [`crate::run`]).
 pub const SAFETY_MIN: Duration = Duration::from_secs(60);
@@ -38,11 +38,12 @@ const LATER_WORKLOADS: [WorkloadKind; 2] = [WorkloadKind::Backup, WorkloadKind::
 /// Share of seeds that have each of them, and in which a node leaves.
 const LATER_SHARE: f64 = 0.3;
 /// Workloads that come beside the others.
-const EXTRA_WORKLOADS: [WorkloadKind; 4] = [
+const EXTRA_WORKLOADS: [WorkloadKind; 5] = [
     WorkloadKind::Load,
     WorkloadKind::Edits,
     WorkloadKind::Text,
     WorkloadKind::History,
+    WorkloadKind::Sync,
 ];
 /// Nodes that stay when one leaves.
 pub const STAYING_MIN: usize = 3;
@@ -84,6 +85,8 @@ const EDITS: f64 = 0.25;
 const TEXTS: f64 = 0.25;
 /// Share of the seeds that have the history workload beside their others.
 const HISTORIES: f64 = 0.25;
+/// Share of the seeds that have the sync workload beside their others.
+const SYNCS: f64 = 0.2;
 /// Share of the seeds with four nodes that stay as they are, in which a voter of the cluster map is replaced.
 const SUCCESSIONS: f64 = 0.5;
 /// Share of the seeds that end with a drained node.
@@ -191,6 +194,7 @@ pub fn plan(seed: u64) -> Plan {
     add_edits(&mut generator(b"edits", seed), &mut plan);
     add_text(&mut generator(b"text", seed), &mut plan);
     add_history(&mut generator(b"history", seed), &mut plan);
+    add_sync(&mut generator(b"sync", seed), &mut plan);
     plan
 }
 
@@ -251,6 +255,25 @@ fn add_history(rng: &mut StdRng, plan: &mut Plan) {
         replicas: REPLICAS as u32,
         partitions: 2,
         ..draw_space(rng, WorkloadKind::History, plan.nodes)
+    });
+}
+
+fn add_sync(rng: &mut StdRng, plan: &mut Plan) {
+    if !rng.random_bool(SYNCS) {
+        return;
+    }
+    let operations = rng.random_range(50..=60);
+    plan.workloads.push(WorkloadPlan {
+        kind: WorkloadKind::Sync,
+        clients: SYNC_CLIENTS,
+        operations,
+        every: plan.safety / operations,
+        local_percent: 0,
+    });
+    plan.spaces.push(SpacePlan {
+        replicas: REPLICAS as u32,
+        partitions: 2,
+        ..draw_space(rng, WorkloadKind::Sync, plan.nodes)
     });
 }
 
@@ -882,7 +905,7 @@ mod tests {
                 || plan.faults.len() > earlier.faults.len()
                 || plan.options != earlier.options
         };
-        let plans: Vec<Plan> = (0..64_000).map(plan).collect();
+        let plans: Vec<Plan> = (0..80_000).map(plan).collect();
         let (later, others): (Vec<_>, Vec<_>) = plans.iter().partition(|plan| is_later(plan));
         assert!(later.len() > 150 && others.len() > 20);
         assert!(others.iter().all(|one| **one == earlier_plan(one.seed)));

@@ -37,6 +37,7 @@ mod seen;
 mod session;
 mod spaces;
 mod spread;
+mod sync;
 mod text;
 mod undamaged;
 mod upgrades;
@@ -182,7 +183,7 @@ impl Ended<'_> {
 
 type Judge = fn(&Ended<'_>, &mut Findings<'_>);
 
-const JUDGES: [(&str, Judge); 16] = [
+const JUDGES: [(&str, Judge); 17] = [
     ("acknowledged writes are kept", acknowledged::judge),
     ("nothing is applied twice", exactly_once::judge),
     ("linearizable reads", linearizable::judge),
@@ -199,6 +200,7 @@ const JUDGES: [(&str, Judge); 16] = [
     ("text is indexed and embedded", text::judge),
     ("a watch has every change once", watch::judge),
     ("tags stay and merges are whole", revisions::judge),
+    ("devices converge and lose nothing", sync::judge),
 ];
 
 /// Judges the history of a run that is over.

@@ -95,6 +95,7 @@ pub fn level(op: &Op) -> Option<Level> {
         | Op::Recall { level, .. }
         | Op::Spread { level, .. }
         | Op::Neighborhood { level, .. }
+        | Op::Reaches { level, .. }
         | Op::FindPath { level, .. } => Some(*level),
         Op::Edit(edit) => edit.call.level(),
         _ => None,

@@ -21,7 +21,10 @@ use crate::history::{Answer, Direction, Level, Op, PathStep, Record};
 pub fn judge(ended: &Ended<'_>, findings: &mut Findings<'_>) {
     let is_walk = |record: &&Record| {
         let answer = record.answer();
-        matches!(answer, Some(Answer::Members { .. } | Answer::Path { .. }))
+        matches!(
+            answer,
+            Some(Answer::Members { .. } | Answer::Path { .. } | Answer::Reached { .. })
+        )
     };
     let walks: Vec<&Record> = ended.records.iter().filter(is_walk).collect();
     if walks.is_empty() {
@@ -49,6 +52,9 @@ pub fn judge(ended: &Ended<'_>, findings: &mut Findings<'_>) {
                 cut.or_else(|| graphs.judge_members(asked, members, missing))
             }
             (Op::FindPath { .. }, Some(answer)) => graphs.judge_path(&walk.op, answer),
+            (Op::Reaches { from, to, .. }, Some(Answer::Reached { reaches, missing })) => graphs
+                .judge_missing(missing)
+                .or_else(|| graphs.judge_reach(from, to, *reaches)),
             _ => None,
         };
         if let Some(wrong) = wrong {
@@ -81,9 +87,9 @@ impl<'a> Graphs<'a> {
         let (mut sure, mut possible) = (Graph::default(), Graph::default());
         // Only of a walk through what is now it is known what it must see.
         let is_of_now = match &walk.op {
-            Op::Neighborhood { level, .. } | Op::FindPath { level, .. } => {
-                *level == Level::Linearizable
-            }
+            Op::Neighborhood { level, .. }
+            | Op::FindPath { level, .. }
+            | Op::Reaches { level, .. } => *level == Level::Linearizable,
             _ => false,
         };
         for (id, story) in memories(records, &walk.space) {
@@ -149,6 +155,17 @@ impl<'a> Graphs<'a> {
             Some(_) => None,
         });
         self.judge_missing(missing).or(late).or(strange)
+    }
+
+    fn judge_reach(&self, from: &str, to: &str, reaches: bool) -> Option<String> {
+        let leads_there = |graph: &Graph<'_>| {
+            let reached = graph.reach(&[from.to_owned()], Direction::Out, u32::MAX);
+            reached.contains_key(to)
+        };
+        match reaches {
+            true => (!leads_there(&self.possible)).then(|| "there is no path".into()),
+            false => leads_there(&self.sure).then(|| "there is a path".into()),
+        }
     }
 
     fn judge_path(&self, op: &Op, answer: &Answer) -> Option<String> {
@@ -384,6 +401,21 @@ mod tests {
             truncated: false,
         };
         found(changes, op, answer)
+    }
+
+    #[test]
+    fn a_memory_reaches_what_its_edges_lead_to() {
+        let wrong = |to: &str, reaches| {
+            let op = Op::Reaches {
+                from: "a".into(),
+                to: to.into(),
+                level: Level::Linearizable,
+            };
+            let missing = Vec::new();
+            found(&[], op, Answer::Reached { reaches, missing })
+        };
+        assert_eq!([wrong("c", true), wrong("d", false)], [0, 0]);
+        assert_eq!([wrong("c", false), wrong("d", true)], [1, 1]);
     }
 
     #[test]

@@ -3,6 +3,7 @@
 mod copies;
 mod edits;
 mod history;
+mod sync;
 mod text;
 mod walks;
 

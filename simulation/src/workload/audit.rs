@@ -8,7 +8,7 @@ use engram_core::types::{MemoryId, SlotRange};
 use rand::RngExt as _;
 
 use super::recall::vector;
-use super::{Actor, Remember, spread};
+use super::{Actor, Remember, spread, sync};
 use crate::history::{Level, Op, Record};
 use crate::invariant::acknowledged::dropped_spaces;
 use crate::plan::{SpacePlan, WorkloadKind};
@@ -64,6 +64,10 @@ pub enum Question {
     /// The space of the history workload.
     FinishWatch {
         space: String,
+    },
+    /// The hub of the sync workload.
+    Settle {
+        hub: SpacePlan,
     },
 }
 
@@ -161,6 +165,10 @@ pub fn questions(records: &[Record], spaces: &[SpacePlan]) -> Vec<Question> {
         if space.name == WorkloadKind::History.name() {
             let space = space.name.clone();
             questions.push(Question::FinishWatch { space });
+            continue;
+        }
+        if space.name == WorkloadKind::Sync.name() {
+            questions.push(Question::Settle { hub: space.clone() });
             continue;
         }
         questions.extend((0..QUERIES).map(|_| Question::Recall {
@@ -264,6 +272,7 @@ async fn ask_once(actor: &mut Actor, question: &Question) -> bool {
         Question::List { space, owner } => actor.list_batch(space, *owner).await,
         Question::Survey { space } => actor.text(space, TextCall::Survey).await,
         Question::FinishWatch { space } => Box::pin(actor.finish_watch(space)).await,
+        Question::Settle { hub } => Box::pin(sync::settle(actor, hub)).await.is_some(),
         Question::Describe { space } => {
             // That it is gone is an answer too.
             actor.describe_space(space).await;

@@ -20,6 +20,7 @@ mod register;
 mod set;
 mod spaces;
 mod spread;
+mod sync;
 mod text;
 mod trappings;
 mod walk;
@@ -28,6 +29,7 @@ use actor::ONE;
 pub use actor::{Actor, Remember, Shared};
 pub use history::CLIENTS as HISTORY_CLIENTS;
 pub use prepare::{prepare, request_of};
+pub use sync::CLIENTS as SYNC_CLIENTS;
 pub use text::EMBEDDED_DIMENSION;
 pub use trappings::passes;
 
@@ -53,6 +55,7 @@ pub async fn run(mut actor: Actor, task: Task, stop: Arc<AtomicBool>) {
     let mut operator = backup::Operator::default();
     let mut batch = edits::Batch::default();
     let mut progress = history::Progress::default();
+    let mut device = sync::Progress::default();
     let began = actor.clock.now();
     for turn in 0..task.operations {
         actor.pause_until_about(began + actor.every * turn).await;
@@ -72,6 +75,7 @@ pub async fn run(mut actor: Actor, task: Task, stop: Arc<AtomicBool>) {
             WorkloadKind::Edits => edits::turn(&mut actor, &mut batch, &task).await,
             WorkloadKind::Text => text::turn(&mut actor, &task, turn).await,
             WorkloadKind::History => history::turn(&mut actor, &mut progress, &task, turn).await,
+            WorkloadKind::Sync => Box::pin(sync::turn(&mut actor, &mut device, &task, turn)).await,
             WorkloadKind::Load => load::turn(&mut actor, &task, turn).await,
         }
     }

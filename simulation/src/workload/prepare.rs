@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use engram_client::types as v1;
 
-use super::{Actor, ONE, Remember, backup, counter, edges, history, set, spread, text, walk};
+use super::{Actor, ONE, Remember, backup, counter, edges, history, set, spread, sync, text, walk};
 use crate::invariant::{confidence, metric_of};
 use crate::plan::{SpacePlan, WorkloadKind};
 
@@ -20,9 +20,13 @@ pub fn request_of(space: &SpacePlan) -> v1::CreateSpaceRequest {
     });
     let fades = space.dimension.is_multiple_of(2);
     // There, no replica's word alone is enough.
-    let by_majority = [WorkloadKind::Counter, WorkloadKind::History]
-        .map(WorkloadKind::name)
-        .contains(&space.name.as_str());
+    let by_majority = [
+        WorkloadKind::Counter,
+        WorkloadKind::History,
+        WorkloadKind::Sync,
+    ]
+    .map(WorkloadKind::name)
+    .contains(&space.name.as_str());
     let embeds =
         space.name == WorkloadKind::Text.name() && space.dimension == text::EMBEDDED_DIMENSION;
     v1::CreateSpaceRequest {
@@ -58,6 +62,7 @@ pub async fn prepare(mut actor: Actor, kind: WorkloadKind, share: (usize, usize)
         WorkloadKind::Backup => vec![backup::ANCHOR.into()],
         WorkloadKind::Walk => (0..walk::MEMORIES).map(walk::memory).collect(),
         WorkloadKind::History => (0..history::HUBS).map(history::hub).collect(),
+        WorkloadKind::Sync => (0..sync::ANCHORS).map(sync::anchor).collect(),
         WorkloadKind::Register
         | WorkloadKind::Recall
         | WorkloadKind::Spaces

@@ -11,6 +11,7 @@ use crate::invariant::confidence;
 pub const MEMORIES: u32 = 20;
 /// Hops of a path at most.
 const HOPS_MAX: u32 = 8;
+const REACHES_IN_A_ROW: u32 = 3;
 
 pub fn memory(number: u32) -> String {
     format!("place-{number}")
@@ -51,6 +52,16 @@ pub async fn turn(actor: &mut Actor, task: &Task) {
             actor
                 .neighborhood(space, vec![from], (direction, hops), level)
                 .await;
+        }
+        // The first call has the node build an index, from which it may answer the others.
+        70..=75 => {
+            for _ in 0..REACHES_IN_A_ROW {
+                let (to, level) = (
+                    memory(actor.rng.random_range(0..MEMORIES)),
+                    draw_level(actor),
+                );
+                actor.reaches(space, (from.clone(), to), level).await;
+            }
         }
         _ => {
             let hops = actor.rng.random_range(1..=HOPS_MAX);

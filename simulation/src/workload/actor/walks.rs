@@ -40,6 +40,21 @@ impl Actor {
         answer.await.is_some()
     }
 
+    pub async fn reaches(&self, space: &str, (from, to): (String, String), level: Level) -> bool {
+        let request = v1::ReachesRequest {
+            from: from.clone(),
+            to: to.clone(),
+            consistency: consistency(level),
+            ..Default::default()
+        };
+        let (op, by) = (Op::Reaches { from, to, level }, self.space(space));
+        let answer = self.ask(space, op, by.reaches(request), |message| {
+            let (reaches, missing) = (message.reaches, message.missing);
+            (Answer::Reached { reaches, missing }, message.token)
+        });
+        answer.await.is_some()
+    }
+
     /// The shortest path, or the strongest.
     pub async fn find_path(
         &self,
