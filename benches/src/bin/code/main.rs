@@ -97,6 +97,7 @@ impl Bench<'_> {
         let began = self.now();
         let mut indexer = Indexer::open(&self.client, self.seams, options).await?;
         let report = indexer.run().await?;
+        drop(indexer);
         let millis = self.millis_since(began);
         ensure!(report.warnings.is_empty(), "{:?}", report.warnings);
         Ok((report, millis))
