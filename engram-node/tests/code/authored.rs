@@ -8,19 +8,40 @@ use crate::tree::{APP, AUTH, Graph, SMALL, Tree, is_derived};
 
 async fn associate(tree: &Tree, from: &str, relation: &str, to: &str) {
     let properties = [("why".to_owned(), json!("seen").into())].into();
-    let edge = EdgeWrite { from: from.into(), to: to.into(), relation: relation.into(), properties, ..Default::default() };
-    tree.repo().put_edge(PutEdgeRequest { edge: Some(edge), ..Default::default() }).await.expect("stored");
+    let edge = EdgeWrite {
+        from: from.into(),
+        to: to.into(),
+        relation: relation.into(),
+        properties,
+        ..Default::default()
+    };
+    tree.repo()
+        .put_edge(PutEdgeRequest {
+            edge: Some(edge),
+            ..Default::default()
+        })
+        .await
+        .expect("stored");
 }
 
 /// Indexes the tree, and adds to `auth.py` and to `check` in it.
 async fn annotated() -> Tree {
     let tree = Tree::new(&SMALL).await;
     tree.index().await;
-    let note = Memory { id: "note".into(), content: "audit this".into(), ..Default::default() };
+    let note = Memory {
+        id: "note".into(),
+        content: "audit this".into(),
+        ..Default::default()
+    };
     tree.repo().remember(note).await.expect("stored");
     for id in ["auth.py", "auth.py:check"] {
         let set_properties = [("owner".to_owned(), json!(42).into())].into();
-        let update = UpdateRequest { id: id.into(), add_labels: vec!["risky".into()], set_properties, ..Default::default() };
+        let update = UpdateRequest {
+            id: id.into(),
+            add_labels: vec!["risky".into()],
+            set_properties,
+            ..Default::default()
+        };
         tree.repo().update(update).await.expect("updated");
     }
     associate(&tree, "note", "about", "auth.py:check").await;
@@ -31,13 +52,25 @@ async fn annotated() -> Tree {
 
 #[track_caller]
 fn assert_annotated(graph: &Graph, path: &str, labels: [&str; 2]) {
-    for (id, label) in [path.to_owned(), format!("{path}:check")].iter().zip(labels) {
+    for (id, label) in [path.to_owned(), format!("{path}:check")]
+        .iter()
+        .zip(labels)
+    {
         assert_eq!(graph[id]["labels"], json!([label, "risky"]));
         assert_eq!(graph[id]["properties"]["owner"], 42);
     }
-    let authored = graph.iter().filter(|(_, it)| it["properties"]["why"] == "seen" && it["evidence"] == 1.0);
-    let expected = [format!("{path}:Auth.login needs {path}:check"), format!("{path}:check see note"), format!("note about {path}:check")];
-    assert_eq!(Vec::from_iter(authored.map(|(key, _)| key.clone())), expected);
+    let authored = graph
+        .iter()
+        .filter(|(_, it)| it["properties"]["why"] == "seen" && it["evidence"] == 1.0);
+    let expected = [
+        format!("{path}:Auth.login needs {path}:check"),
+        format!("{path}:check see note"),
+        format!("note about {path}:check"),
+    ];
+    assert_eq!(
+        Vec::from_iter(authored.map(|(key, _)| key.clone())),
+        expected
+    );
 }
 
 const LIVE: [&str; 2] = ["code:file", "code:symbol"];
@@ -75,15 +108,25 @@ async fn it_outlives_a_deletion_and_returns_with_the_file() {
         assert_eq!((report.removed, report.kept, report.moved), (4, 3, 0));
         let graph = tree.graph("repo").await;
         assert_annotated(&graph, "auth.py", ["code:removed"; 2]);
-        assert!(!graph.iter().any(|(key, edge)| key.contains("auth.py") && is_derived(edge)));
+        assert!(
+            !graph
+                .iter()
+                .any(|(key, edge)| key.contains("auth.py") && is_derived(edge))
+        );
 
         tree.write(path, AUTH);
         tree.remove("other.py");
         tree.index().await;
         let graph = tree.graph("repo").await;
         assert_annotated(&graph, path, LIVE);
-        assert!(is_derived(&graph[&format!("{path}:Auth.login CALLS {path}:check")]));
-        assert!(!graph.values().any(|it| it["properties"]["removed"].is_object()));
+        assert!(is_derived(
+            &graph[&format!("{path}:Auth.login CALLS {path}:check")]
+        ));
+        assert!(
+            !graph
+                .values()
+                .any(|it| it["properties"]["removed"].is_object())
+        );
     }
 }
 
@@ -93,12 +136,21 @@ async fn an_association_that_coincides_with_a_derived_one_stays() {
     tree.index().await;
     associate(&tree, "app.py:main", "CALLS", "auth.py:check").await;
     associate(&tree, "app.py:main", "CALLS", "auth.py:Auth").await;
-    for text in [APP.replace("check", "Auth"), "def main():\n    pass\n".to_owned()] {
+    for text in [
+        APP.replace("check", "Auth"),
+        "def main():\n    pass\n".to_owned(),
+    ] {
         tree.write("app.py", text);
         tree.index().await;
         let graph = tree.graph("repo").await;
-        for edge in ["app.py:main CALLS auth.py:check", "app.py:main CALLS auth.py:Auth"] {
-            assert_eq!((&graph[edge]["properties"]["why"], &graph[edge]["evidence"]), (&json!("seen"), &json!(1.0)));
+        for edge in [
+            "app.py:main CALLS auth.py:check",
+            "app.py:main CALLS auth.py:Auth",
+        ] {
+            assert_eq!(
+                (&graph[edge]["properties"]["why"], &graph[edge]["evidence"]),
+                (&json!("seen"), &json!(1.0))
+            );
         }
     }
 }
@@ -107,13 +159,23 @@ async fn an_association_that_coincides_with_a_derived_one_stays() {
 async fn another_memory_with_the_id_of_a_file_is_left_alone() {
     let tree = Tree::new(&[]).await;
     tree.index().await;
-    let mine = Memory { id: "auth.py".into(), content: "mine".into(), ..Default::default() };
+    let mine = Memory {
+        id: "auth.py".into(),
+        content: "mine".into(),
+        ..Default::default()
+    };
     tree.repo().remember(mine).await.unwrap();
     tree.write("auth.py", AUTH);
     for _ in 0..2 {
         let warnings = tree.index_with(tree.options("repo")).await.warnings;
-        assert!(warnings[0].starts_with("auth.py was not written"), "{warnings:?}");
-        assert_eq!(tree.memory("repo", "auth.py").await.unwrap().content, "mine");
+        assert!(
+            warnings[0].starts_with("auth.py was not written"),
+            "{warnings:?}"
+        );
+        assert_eq!(
+            tree.memory("repo", "auth.py").await.unwrap().content,
+            "mine"
+        );
     }
     tree.repo().forget("auth.py").await.unwrap();
     tree.index().await;

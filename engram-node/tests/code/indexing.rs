@@ -20,29 +20,64 @@ use crate::tree::{APP, AUTH, SMALL, Tree, assert_same};
 #[tokio::test(flavor = "multi_thread")]
 async fn files_symbols_and_references_are_stored() {
     let notes = "---\ntags: [auth]\n---\n# Notes\n\nSee [the module](auth.py).\n";
-    let tree = Tree::new(&[SMALL[0], SMALL[1], ("notes.md", notes), ("go.mod", "module m\n")]).await;
+    let tree = Tree::new(&[
+        SMALL[0],
+        SMALL[1],
+        ("notes.md", notes),
+        ("go.mod", "module m\n"),
+    ])
+    .await;
     let report = tree.index().await;
-    assert_eq!((report.created, report.state.files, report.state.symbols), (true, 3, 4));
-    assert_eq!(IndexState::read(&tree.repo()).await.unwrap(), Some(report.state));
+    assert_eq!(
+        (report.created, report.state.files, report.state.symbols),
+        (true, 3, 4)
+    );
+    assert_eq!(
+        IndexState::read(&tree.repo()).await.unwrap(),
+        Some(report.state)
+    );
 
     let graph = tree.graph("repo").await;
     let call = json!({"source": "engram-code", "how": "import", "line_offset": 2});
     assert_eq!(graph["app.py:main CALLS auth.py:check"]["properties"], call);
-    for edge in ["auth.py DEFINES auth.py:Auth", "auth.py:Auth CONTAINS auth.py:Auth.login", "notes.md DESCRIBES auth.py"] {
+    for edge in [
+        "auth.py DEFINES auth.py:Auth",
+        "auth.py:Auth CONTAINS auth.py:Auth.login",
+        "notes.md DESCRIBES auth.py",
+    ] {
         assert_eq!(graph[edge]["weight"], 1.0);
     }
-    assert_eq!(graph["app.py:main"]["properties"]["unresolved"], json!(["close"]));
+    assert_eq!(
+        graph["app.py:main"]["properties"]["unresolved"],
+        json!(["close"])
+    );
     assert_eq!(graph["notes.md"]["properties"]["tags"], json!(["auth"]));
-    let has_body = |(_, value): &(&String, &Value)| value["content"].as_str().is_some_and(|it| it.contains("return check(token)"));
-    assert_eq!(Vec::from_iter(graph.iter().filter(has_body).map(|(id, _)| id)), ["auth.py:Auth.login"]);
+    let has_body = |(_, value): &(&String, &Value)| {
+        value["content"]
+            .as_str()
+            .is_some_and(|it| it.contains("return check(token)"))
+    };
+    assert_eq!(
+        Vec::from_iter(graph.iter().filter(has_body).map(|(id, _)| id)),
+        ["auth.py:Auth.login"]
+    );
 
     let again = tree.index().await;
-    assert_eq!((again.has_changes(), again.files_parsed, again.compared_all), (false, 0, false));
+    assert_eq!(
+        (again.has_changes(), again.files_parsed, again.compared_all),
+        (false, 0, false)
+    );
     let mut elsewhere = tree.options("repo");
     elsewhere.cache = CacheLocation::None;
     let elsewhere = tree.index_with(elsewhere).await;
-    assert_eq!((elsewhere.has_changes(), elsewhere.compared_all), (false, true));
-    assert!(!tree.index().await.compared_all, "a run without changes leaves other caches valid");
+    assert_eq!(
+        (elsewhere.has_changes(), elsewhere.compared_all),
+        (false, true)
+    );
+    assert!(
+        !tree.index().await.compared_all,
+        "a run without changes leaves other caches valid"
+    );
 }
 
 /// A small project of Python, TypeScript and Markdown whose few names collide often.
@@ -53,7 +88,10 @@ struct Model {
 
 impl Model {
     fn new(seed: u64, tree: &Tree) -> Self {
-        let mut model = Self { random: StdRng::seed_from_u64(seed), files: BTreeMap::new() };
+        let mut model = Self {
+            random: StdRng::seed_from_u64(seed),
+            files: BTreeMap::new(),
+        };
         model.change(tree, 150);
         model
     }
@@ -69,7 +107,9 @@ impl Model {
             ("py", 0) => format!("from m{m} import f{a}, C{b}"),
             ("py", 1) => format!("from pkg.m{m} import *"),
             ("py", 2) => format!("from m{m} import f{a} as f{b}"),
-            ("py", 3) => format!("class C{a}(C{b}):\n    def go{m}(self):\n        self.go{a}()\n        f{b}()"),
+            ("py", 3) => format!(
+                "class C{a}(C{b}):\n    def go{m}(self):\n        self.go{a}()\n        f{b}()"
+            ),
             ("py", 4) => format!("def f{a}():\n    C{b}().go{m}()"),
             ("py", 5) if a == 0 => "def broken(:".to_owned(),
             ("py", _) => format!("def f{a}(x{m}):\n    return f{b}()"),
@@ -84,7 +124,11 @@ impl Model {
     fn change(&mut self, tree: &Tree, changes: usize) {
         for _ in 0..changes {
             let extension = ["py", "py", "py", "ts", "ts", "md"][self.random.random_range(0..6)];
-            let (path, other, item) = (self.path(extension), self.path(extension), self.item(extension));
+            let (path, other, item) = (
+                self.path(extension),
+                self.path(extension),
+                self.item(extension),
+            );
             let existing = self.files.remove(&path);
             let (exists, mut items) = (existing.is_some(), existing.unwrap_or_default());
             let at = self.random.random_range(0..=items.len());
@@ -117,7 +161,10 @@ async fn after_random_changes_an_incremental_run_equals_a_first_one() {
     for round in 0..24 {
         model.change(&tree, 1 + round % 6);
         let expected = tree.fresh_graph().await;
-        calls += expected.keys().filter(|key| key.contains(" CALLS ")).count();
+        calls += expected
+            .keys()
+            .filter(|key| key.contains(" CALLS "))
+            .count();
         let cached = tree.index().await;
         assert_eq!(cached.compared_all, round == 0);
         dependents += cached.files_resolved - cached.files_parsed;
@@ -130,10 +177,17 @@ async fn after_random_changes_an_incremental_run_equals_a_first_one() {
         };
         tree.index_with(shared).await;
         for space in ["repo", "resident", "shared"] {
-            assert_same(&tree.graph(space).await, &expected, &format!("{space}, round {round}"));
+            assert_same(
+                &tree.graph(space).await,
+                &expected,
+                &format!("{space}, round {round}"),
+            );
         }
     }
-    assert!(calls > 200 && dependents > 10, "{calls} calls, {dependents} dependents");
+    assert!(
+        calls > 200 && dependents > 10,
+        "{calls} calls, {dependents} dependents"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -145,9 +199,18 @@ async fn an_interrupted_run_is_completed_whatever_changed_since() {
         let (mut indexer, repo) = (tree.indexer(tree.options("repo")).await, tree.repo());
         let mut run = Box::pin(indexer.run());
         // The run advances only here, one step between two looks at the state.
-        let mut step = async || std::future::poll_fn(|context| Poll::Ready(run.as_mut().poll(context))).await;
-        while IndexState::read(&repo).await.ok().flatten().is_none_or(|state| state.complete) {
-            assert!(step().await.is_pending(), "the run never marked the index as incomplete");
+        let mut step =
+            async || std::future::poll_fn(|context| Poll::Ready(run.as_mut().poll(context))).await;
+        while IndexState::read(&repo)
+            .await
+            .ok()
+            .flatten()
+            .is_none_or(|state| state.complete)
+        {
+            assert!(
+                step().await.is_pending(),
+                "the run never marked the index as incomplete"
+            );
         }
         for _ in 0..polls {
             if step().await.is_ready() {
@@ -189,17 +252,25 @@ async fn a_damaged_cache_or_space_is_repaired() {
 #[tokio::test(flavor = "multi_thread")]
 async fn only_changed_texts_are_embedded() {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let config = format!("[embedders.mock]\nurl = \"http://{}/v1\"\nmodel = \"mock\"\n", listener.local_addr().unwrap());
+    let config = format!(
+        "[embedders.mock]\nurl = \"http://{}/v1\"\nmodel = \"mock\"\n",
+        listener.local_addr().unwrap()
+    );
     let texts = Arc::new(AtomicUsize::new(0));
     let counter = Arc::clone(&texts);
     let answer = move |Json(request): Json<Value>| {
         let inputs = request["input"].as_array().cloned().unwrap_or_default();
         counter.fetch_add(inputs.len(), Ordering::SeqCst);
         let embedding = |(index, text): (usize, &Value)| json!({"index": index, "embedding": [1, text.to_string().len()]});
-        std::future::ready(Json(json!({"data": Value::from_iter(inputs.iter().enumerate().map(embedding))})))
+        std::future::ready(Json(
+            json!({"data": Value::from_iter(inputs.iter().enumerate().map(embedding))}),
+        ))
     };
     let tree = Tree::with_config(&SMALL, &config).await;
-    let server = axum::serve(listener, Router::new().route("/v1/embeddings", post(answer)));
+    let server = axum::serve(
+        listener,
+        Router::new().route("/v1/embeddings", post(answer)),
+    );
     tree.seams.spawn("provider", async { drop(server.await) });
     let embedded = async || {
         let mut options = tree.options("repo");
@@ -214,15 +285,31 @@ async fn only_changed_texts_are_embedded() {
     assert_eq!(embedded().await, (1, 1));
     tree.rename("auth.py", "lib/tokens.py");
     assert_eq!(embedded().await, (0, 4));
-    let request = engram_client::types::GetRequest { ids: vec!["app.py:main".into()], with_embedding: true, ..Default::default() };
-    assert_eq!(tree.repo().get_with(request).await.unwrap().memories[0].embedding.len(), 2);
+    let request = engram_client::types::GetRequest {
+        ids: vec!["app.py:main".into()],
+        with_embedding: true,
+        ..Default::default()
+    };
+    assert_eq!(
+        tree.repo().get_with(request).await.unwrap().memories[0]
+            .embedding
+            .len(),
+        2
+    );
 
-    let label = engram_client::types::UpdateRequest { id: "app.py:main".into(), add_labels: vec!["mine".into()], ..Default::default() };
+    let label = engram_client::types::UpdateRequest {
+        id: "app.py:main".into(),
+        add_labels: vec!["mine".into()],
+        ..Default::default()
+    };
     tree.repo().update(label).await.unwrap();
     tree.write("app.py", "");
     assert_eq!(embedded().await.0, 0);
     let refused = tree.indexer(tree.options("repo")).await.run().await;
-    assert!(matches!(refused, Err(IndexError::OtherEmbedder { .. })), "{refused:?}");
+    assert!(
+        matches!(refused, Err(IndexError::OtherEmbedder { .. })),
+        "{refused:?}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -246,29 +333,65 @@ async fn odd_files_never_stop_a_run() {
     ])
     .await;
     let utf16 = format!("\u{feff}{}", AUTH.replace('\n', "\r\n"));
-    tree.write("utf16.py", Vec::from_iter(utf16.encode_utf16().flat_map(u16::to_le_bytes)));
+    tree.write(
+        "utf16.py",
+        Vec::from_iter(utf16.encode_utf16().flat_map(u16::to_le_bytes)),
+    );
     tree.write("latin.py", b"def greet():\n    return 'caf\xe9'\n");
     symlink(".", tree.root.join("loop")).unwrap();
     symlink("self.py", tree.root.join("self.py")).unwrap();
-    fs::set_permissions(tree.root.join("locked.py"), fs::Permissions::from_mode(0o000)).unwrap();
+    fs::set_permissions(
+        tree.root.join("locked.py"),
+        fs::Permissions::from_mode(0o000),
+    )
+    .unwrap();
     let mut expected = vec!["binary.py", "huge.py", "loop", "minified.js", "self.py"];
     // Root reads any file, and some file systems refuse such a name.
-    expected.extend(fs::read(tree.root.join("locked.py")).is_err().then_some("locked.py"));
+    expected.extend(
+        fs::read(tree.root.join("locked.py"))
+            .is_err()
+            .then_some("locked.py"),
+    );
     let odd_name = tree.root.join(std::ffi::OsStr::from_bytes(b"\xff.py"));
     expected.extend(fs::write(odd_name, APP).is_ok().then_some("\u{fffd}.py"));
     expected.sort_unstable();
 
     let report = tree.index().await;
-    assert_eq!(Vec::from_iter(report.skipped.iter().map(|it| it.path.as_str())), expected);
+    assert_eq!(
+        Vec::from_iter(report.skipped.iter().map(|it| it.path.as_str())),
+        expected
+    );
     let graph = tree.graph("repo").await;
-    assert_eq!(graph["utf16.py:Auth.login"]["content"], graph["clean.py:Auth.login"]["content"]);
-    assert!(graph["latin.py:greet"]["content"].as_str().unwrap().contains("café"));
+    assert_eq!(
+        graph["utf16.py:Auth.login"]["content"],
+        graph["clean.py:Auth.login"]["content"]
+    );
+    assert!(
+        graph["latin.py:greet"]["content"]
+            .as_str()
+            .unwrap()
+            .contains("café")
+    );
     for id in ["broken.py", "many.py"] {
         assert_eq!(graph[id]["properties"]["partial"], true);
     }
-    assert!(["broken.py:good", "empty.py", "many.py:f4199"].iter().all(|id| graph.contains_key(*id)));
-    assert_eq!(graph.values().filter(|it| it["properties"]["path"] == long).count(), 2);
-    assert!(!graph.keys().any(|id| id.starts_with("build") || id.starts_with('.')));
+    assert!(
+        ["broken.py:good", "empty.py", "many.py:f4199"]
+            .iter()
+            .all(|id| graph.contains_key(*id))
+    );
+    assert_eq!(
+        graph
+            .values()
+            .filter(|it| it["properties"]["path"] == long)
+            .count(),
+        2
+    );
+    assert!(
+        !graph
+            .keys()
+            .any(|id| id.starts_with("build") || id.starts_with('.'))
+    );
 
     tree.write("many.py", many.replace("def f0(", "def g0("));
     tree.write("clean.py", "\0\x01\x02\x03\x04\x05\x06\x07\x01\x02");
@@ -280,14 +403,29 @@ async fn odd_files_never_stop_a_run() {
 async fn the_command_indexes_and_explains_its_errors() {
     let tree = Tree::new(&SMALL).await;
     let output = tree.engram(&["code", "index", ".", "--space", "repo", "--no-embeddings"]);
-    let report: Value = serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{output:?}"));
-    assert_eq!((&report["added"], &report["state"]["complete"]), (&json!(6), &json!(true)));
+    let report: Value =
+        serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{output:?}"));
+    assert_eq!(
+        (&report["added"], &report["state"]["complete"]),
+        (&json!(6), &json!(true))
+    );
     let output = tree.engram(&["code", "index", "--space", "repo", "--output", "table"]);
     let text = String::from_utf8(output.stdout).unwrap();
-    assert!(text.starts_with("repo: 2 files, 4 symbols\n0 files parsed"), "{text}");
-    assert_eq!(fs::read_dir(&tree.root).unwrap().count(), 2, "nothing is written into the tree");
+    assert!(
+        text.starts_with("repo: 2 files, 4 symbols\n0 files parsed"),
+        "{text}"
+    );
+    assert_eq!(
+        fs::read_dir(&tree.root).unwrap().count(),
+        2,
+        "nothing is written into the tree"
+    );
 
-    for (args, exit) in [(["missing", "--space", "repo"], 2), (["app.py", "--space", "repo"], 2), ([".", "--space", "repo:v1"], 2)] {
+    for (args, exit) in [
+        (["missing", "--space", "repo"], 2),
+        (["app.py", "--space", "repo"], 2),
+        ([".", "--space", "repo:v1"], 2),
+    ] {
         let output = tree.engram(&[&["code", "index"], &args[..]].concat());
         assert_eq!(output.status.code(), Some(exit), "{output:?}");
     }

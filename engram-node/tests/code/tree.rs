@@ -37,7 +37,12 @@ impl Tree {
         }
         fs::write(database.join("engram.toml"), config).expect("written");
         let local = engram_node::open(database).await.expect("it opens");
-        let tree = Self { root, local, seams: os::seams(RocksOptions::default()), scratch };
+        let tree = Self {
+            root,
+            local,
+            seams: os::seams(RocksOptions::default()),
+            scratch,
+        };
         files.iter().for_each(|(path, text)| tree.write(path, text));
         tree
     }
@@ -45,7 +50,9 @@ impl Tree {
     /// Also ends the requests of a run that was dropped.
     pub async fn restart(self) -> Self {
         self.local.close().await;
-        let local = engram_node::open(self.scratch.path().join("memory")).await.expect("it opens");
+        let local = engram_node::open(self.scratch.path().join("memory"))
+            .await
+            .expect("it opens");
         Self { local, ..self }
     }
 
@@ -87,7 +94,10 @@ impl Tree {
         for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("ENGRAM_")) {
             command.env_remove(name);
         }
-        command.args(args).current_dir(&self.root).env("ENGRAM_OUTPUT", "json");
+        command
+            .args(args)
+            .current_dir(&self.root)
+            .env("ENGRAM_OUTPUT", "json");
         command.env("ENGRAM_LOCAL", self.scratch.path().join("memory"));
         command.env("XDG_CACHE_HOME", self.scratch.path().join("user-cache"));
         command
@@ -102,7 +112,9 @@ impl Tree {
     }
 
     pub async fn indexer(&self, options: IndexOptions) -> Indexer {
-        Indexer::open(&self.local, &self.seams, options).await.expect("it opens")
+        Indexer::open(&self.local, &self.seams, options)
+            .await
+            .expect("it opens")
     }
 
     pub async fn index_with(&self, options: IndexOptions) -> Report {
@@ -126,20 +138,40 @@ impl Tree {
 
     /// All that a space holds but its state, including associations to missing memories.
     pub async fn graph(&self, space: &str) -> Graph {
-        let request = ExportRequest { memories: true, edges: true, ..Default::default() };
-        let mut batches = self.local.space(space).export_with_dangling_edges(request).await.expect("an export");
+        let request = ExportRequest {
+            memories: true,
+            edges: true,
+            ..Default::default()
+        };
+        let mut batches = self
+            .local
+            .space(space)
+            .export_with_dangling_edges(request)
+            .await
+            .expect("an export");
         let mut graph = Graph::new();
         while let Some(batch) = batches.next().await.expect("a batch") {
-            for memory in batch.memories.iter().filter(|it| it.labels != [label::INDEX]) {
+            for memory in batch
+                .memories
+                .iter()
+                .filter(|it| it.labels != [label::INDEX])
+            {
                 let mut labels = memory.labels.clone();
                 labels.sort();
                 let value = json!({"content": memory.content, "labels": labels, "properties": memory.json_properties()});
                 graph.insert(memory.id.clone(), value);
             }
             for edge in batch.edges {
-                let properties = Value::from_iter(edge.properties.iter().map(|(key, value)| (key.clone(), value.to_json())));
+                let properties = Value::from_iter(
+                    edge.properties
+                        .iter()
+                        .map(|(key, value)| (key.clone(), value.to_json())),
+                );
                 let value = json!({"weight": edge.weight, "evidence": edge.evidence, "properties": properties});
-                graph.insert(format!("{} {} {}", edge.from, edge.relation, edge.to), value);
+                graph.insert(
+                    format!("{} {} {}", edge.from, edge.relation, edge.to),
+                    value,
+                );
             }
         }
         graph
@@ -176,9 +208,15 @@ pub fn git(directory: &Path, args: &[&str]) -> String {
     for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("GIT_")) {
         command.env_remove(name);
     }
-    command.env("GIT_CONFIG_GLOBAL", "/dev/null").env("GIT_CONFIG_NOSYSTEM", "1");
+    command
+        .env("GIT_CONFIG_GLOBAL", "/dev/null")
+        .env("GIT_CONFIG_NOSYSTEM", "1");
     command.args(["-c", "user.name=test", "-c", "user.email=test@example.com"]);
-    let output = command.args(args).current_dir(directory).output().expect("git is installed");
+    let output = command
+        .args(args)
+        .current_dir(directory)
+        .output()
+        .expect("git is installed");
     assert!(output.status.success(), "{args:?}: {output:?}");
     String::from_utf8_lossy(&output.stdout).trim().to_owned()
 }

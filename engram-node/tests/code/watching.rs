@@ -23,7 +23,10 @@ async fn until(tree: &Tree, watcher: &mut Watcher, space: &str, id: &str, exists
             }
         }
     };
-    tree.seams.timeout(PATIENCE, Box::pin(watching)).await.unwrap_or_else(|_| panic!("no change of {id}"))
+    tree.seams
+        .timeout(PATIENCE, Box::pin(watching))
+        .await
+        .unwrap_or_else(|_| panic!("no change of {id}"))
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -31,7 +34,10 @@ async fn saves_directories_and_ignore_rules_are_followed() {
     let tree = Tree::new(&[SMALL[0], SMALL[1], (".gitignore", "gen_*\n")]).await;
     let watcher = &mut Watcher::new(tree.indexer(tree.options("repo")).await).unwrap();
     watcher.next().await.unwrap();
-    assert!(!watcher.next().await.unwrap().has_changes(), "the walk after the watches began");
+    assert!(
+        !watcher.next().await.unwrap().has_changes(),
+        "the walk after the watches began"
+    );
 
     tree.write("gen_a.py", APP);
     tree.write("auth.py.tmp", format!("{AUTH}\ndef extra():\n    pass\n"));
@@ -73,7 +79,14 @@ async fn a_change_of_git_branch_is_followed() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_command_prints_a_line_for_each_change_and_stops_on_a_signal() {
     let tree = Tree::new(&SMALL).await;
-    let mut command = tree.command(&["code", "index", "--space", "repo", "--no-embeddings", "--watch"]);
+    let mut command = tree.command(&[
+        "code",
+        "index",
+        "--space",
+        "repo",
+        "--no-embeddings",
+        "--watch",
+    ]);
     let mut child = command.stdout(Stdio::piped()).spawn().unwrap();
     let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
     let mut next = || serde_json::from_str::<Value>(&lines.next().unwrap().unwrap()).unwrap();

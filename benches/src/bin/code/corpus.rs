@@ -22,14 +22,24 @@ pub struct Corpus {
 impl Corpus {
     /// Copies whole packages, in the order of a hash of their names, until there are `count` files.
     pub fn copy(trees: &[PathBuf], count: usize, root: PathBuf) -> anyhow::Result<Self> {
-        let packages = if trees.is_empty() { default_packages() } else { trees.to_vec() };
-        let mut corpus = Self { root, files: Vec::new() };
+        let packages = if trees.is_empty() {
+            default_packages()
+        } else {
+            trees.to_vec()
+        };
+        let mut corpus = Self {
+            root,
+            files: Vec::new(),
+        };
         for (number, package) in packages.iter().enumerate() {
             let name = package.file_name().unwrap_or_default().to_string_lossy();
             corpus.copy_directory(package, &format!("{number}-{name}"), count)?;
         }
         let found = corpus.files.len();
-        ensure!(found == count, "found only {found} source files; name more with --tree, or ask for fewer");
+        ensure!(
+            found == count,
+            "found only {found} source files; name more with --tree, or ask for fewer"
+        );
         Ok(corpus)
     }
 
@@ -42,10 +52,13 @@ impl Corpus {
             }
             if metadata.is_dir() {
                 self.copy_directory(&path, &target, count)?;
-            } else if let Some(language) = Language::of_path(&name).filter(|_| metadata.is_file() && metadata.len() <= FILE_BYTES_MAX) {
+            } else if let Some(language) = Language::of_path(&name)
+                .filter(|_| metadata.is_file() && metadata.len() <= FILE_BYTES_MAX)
+            {
                 fs::create_dir_all(self.root.join(to))?;
                 fs::write(self.root.join(&target), fs::read(&path)?)?;
-                self.files.extend((!language.is_manifest()).then_some(target));
+                self.files
+                    .extend((!language.is_manifest()).then_some(target));
             }
         }
         Ok(())
@@ -60,29 +73,50 @@ impl Corpus {
         let (mut sample, mut next) = (Vec::new(), 0);
         let mut files = self.files.iter().enumerate();
         while sample.len() < count {
-            let found = files.by_ref().filter(|(at, _)| *at >= next).find_map(|(_, path)| self.editable(path));
+            let found = files
+                .by_ref()
+                .filter(|(at, _)| *at >= next)
+                .find_map(|(_, path)| self.editable(path));
             let Some(found) = found else { break };
             sample.push(found);
             next = sample.len() * self.files.len() / (count + 1);
         }
-        ensure!(sample.len() == count, "only {} of {count} files have a function to edit", sample.len());
+        ensure!(
+            sample.len() == count,
+            "only {} of {count} files have a function to edit",
+            sample.len()
+        );
         Ok(sample)
     }
 
     fn editable(&self, path: &str) -> Option<Editable> {
         let (language, text) = (Language::of_path(path)?, self.read(path)?);
-        let is_function = |it: &&Symbol| matches!(it.kind, SymbolKind::Function | SymbolKind::Method) && it.end_line > it.start_line + 1;
+        let is_function = |it: &&Symbol| {
+            matches!(it.kind, SymbolKind::Function | SymbolKind::Method)
+                && it.end_line > it.start_line + 1
+        };
         let facts = extract(path, &text);
         let functions = Vec::from_iter(facts.symbols.iter().filter(is_function));
-        let function = (*functions.get(functions.len() / 2).filter(|_| !facts.has_syntax_errors && text.is_ascii())?).clone();
-        Some(Editable { file: self.root.join(path), path: path.to_owned(), language, text, function })
+        let function = (*functions
+            .get(functions.len() / 2)
+            .filter(|_| !facts.has_syntax_errors && text.is_ascii())?)
+        .clone();
+        Some(Editable {
+            file: self.root.join(path),
+            path: path.to_owned(),
+            language,
+            text,
+            function,
+        })
     }
 
     /// Edits 5 % of the files: one function changes, what follows it moves, and a function is added.
     pub fn change_some(&self) -> anyhow::Result<usize> {
         let sample = self.sample(self.files.len().div_ceil(CHANGED_ONE_IN))?;
         for (number, file) in sample.iter().enumerate() {
-            file.save(&(file.with_edit("edited") + &file.new_function(&format!("added_{number}"))))?;
+            file.save(
+                &(file.with_edit("edited") + &file.new_function(&format!("added_{number}"))),
+            )?;
         }
         Ok(sample.len())
     }
@@ -104,7 +138,11 @@ impl Editable {
 
     /// The text with a comment before the last line of the function.
     pub fn with_edit(&self, comment: &str) -> String {
-        let marker = if self.language == Language::Python { "#" } else { "//" };
+        let marker = if self.language == Language::Python {
+            "#"
+        } else {
+            "//"
+        };
         let line = format!("{marker} {comment}\n");
         let mut lines = Vec::from_iter(self.text.split_inclusive('\n'));
         lines.insert(self.function.end_line as usize - 1, &line);
@@ -133,17 +171,40 @@ impl Editable {
 /// The standard libraries of Python, then the crates in cargo's registry.
 fn default_packages() -> Vec<PathBuf> {
     let library = |python| {
-        let output = Command::new(python).args(["-c", "import sysconfig; print(sysconfig.get_path('stdlib'))"]).output().ok()?;
-        Path::new(String::from_utf8(output.stdout).ok()?.trim()).canonicalize().ok()
+        let output = Command::new(python)
+            .args([
+                "-c",
+                "import sysconfig; print(sysconfig.get_path('stdlib'))",
+            ])
+            .output()
+            .ok()?;
+        Path::new(String::from_utf8(output.stdout).ok()?.trim())
+            .canonicalize()
+            .ok()
     };
-    let libraries = BTreeSet::from_iter(["python3", "/usr/bin/python3"].into_iter().filter_map(library));
+    let libraries = BTreeSet::from_iter(
+        ["python3", "/usr/bin/python3"]
+            .into_iter()
+            .filter_map(library),
+    );
     let home = std::env::home_dir().unwrap_or_default().join(".cargo");
     let cargo = std::env::var_os("CARGO_HOME").map_or(home, PathBuf::from);
-    let mut crates = Vec::from_iter(children(&cargo.join("registry/src")).iter().flat_map(|it| children(it)));
-    crates.sort_by_cached_key(|path| engram_code::schema::hash_text(&path.file_name().unwrap_or_default().to_string_lossy()));
+    let mut crates = Vec::from_iter(
+        children(&cargo.join("registry/src"))
+            .iter()
+            .flat_map(|it| children(it)),
+    );
+    crates.sort_by_cached_key(|path| {
+        engram_code::schema::hash_text(&path.file_name().unwrap_or_default().to_string_lossy())
+    });
     libraries.into_iter().chain(crates).collect()
 }
 
 fn children(directory: &Path) -> BTreeSet<PathBuf> {
-    fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.path()).collect()
+    fs::read_dir(directory)
+        .into_iter()
+        .flatten()
+        .flatten()
+        .map(|entry| entry.path())
+        .collect()
 }

@@ -54,15 +54,26 @@ impl Repository {
             if number % FILES_PER_PACKAGE == 0 {
                 fs::create_dir_all(&package)?;
             }
-            let mut callees = Vec::from_iter([self.callee(number), self.callee(number)].into_iter().flatten());
+            let mut callees = Vec::from_iter(
+                [self.callee(number), self.callee(number)]
+                    .into_iter()
+                    .flatten(),
+            );
             callees.dedup();
             let (mut imports, mut body) = (String::new(), String::new());
             for callee in callees {
-                writeln!(imports, "from p{}.m{callee} import f{callee}", callee / FILES_PER_PACKAGE)?;
+                writeln!(
+                    imports,
+                    "from p{}.m{callee} import f{callee}",
+                    callee / FILES_PER_PACKAGE
+                )?;
                 writeln!(body, "    value = f{callee}(value)")?;
                 calls += 1;
             }
-            fs::write(package.join(format!("m{number}.py")), format!("{imports}\ndef f{number}(value):\n{body}    return value\n"))?;
+            fs::write(
+                package.join(format!("m{number}.py")),
+                format!("{imports}\ndef f{number}(value):\n{body}    return value\n"),
+            )?;
         }
         Ok(calls)
     }
@@ -73,13 +84,26 @@ impl Repository {
 }
 
 pub async fn measure(bench: &mut Bench<'_>) -> anyhow::Result<()> {
-    let mut repository = Repository { files: bench.args.generated_files, random: StdRng::seed_from_u64(34) };
+    let mut repository = Repository {
+        files: bench.args.generated_files,
+        random: StdRng::seed_from_u64(34),
+    };
     let calls = repository.write(&bench.root())?;
     let (report, millis) = bench.index(bench.options("repo")).await?;
     // Each call has an import too.
-    ensure!(report.associations_written >= u64::from(repository.files) + 2 * calls, "calls are missing: {report:?}");
-    let size = format!("{} files, {} associations", report.state.files, report.associations_written);
-    bench.figures.push(Figure::new("First run of the generated repository in s", millis / 1e3, size));
+    ensure!(
+        report.associations_written >= u64::from(repository.files) + 2 * calls,
+        "calls are missing: {report:?}"
+    );
+    let size = format!(
+        "{} files, {} associations",
+        report.state.files, report.associations_written
+    );
+    bench.figures.push(Figure::new(
+        "First run of the generated repository in s",
+        millis / 1e3,
+        size,
+    ));
 
     let graph = CodeGraph::new(&bench.client, "repo");
     for (name, is_impact) in [("Callers", false), ("Impact", true)] {
@@ -89,8 +113,13 @@ pub async fn measure(bench: &mut Bench<'_>) -> anyhow::Result<()> {
             found += ask(&graph, &id, is_impact).await?;
             millis.push(bench.millis_since(began));
         }
-        let remark = format!("{:.1} results on average", found as f64 / millis.len() as f64);
-        bench.figures.push(p95(name, millis, &remark).at_most(1_000.0));
+        let remark = format!(
+            "{:.1} results on average",
+            found as f64 / millis.len() as f64
+        );
+        bench
+            .figures
+            .push(p95(name, millis, &remark).at_most(1_000.0));
     }
     reaches(bench, &mut repository).await?;
     simultaneous(bench, &graph, &mut repository).await
@@ -99,19 +128,35 @@ pub async fn measure(bench: &mut Bench<'_>) -> anyhow::Result<()> {
 /// Returns the number of results.
 async fn ask(graph: &CodeGraph, id: &str, is_impact: bool) -> anyhow::Result<usize> {
     Ok(match is_impact {
-        true => Box::pin(graph.impact(id, &ImpactOptions::default())).await?.dependents.len(),
-        false => Box::pin(graph.callers(id, CALLERS_LIMIT)).await?.callers.len(),
+        true => Box::pin(graph.impact(id, &ImpactOptions::default()))
+            .await?
+            .dependents
+            .len(),
+        false => Box::pin(graph.callers(id, CALLERS_LIMIT))
+            .await?
+            .callers
+            .len(),
     })
 }
 
 /// Every time counts from the common start.
-async fn simultaneous(bench: &mut Bench<'_>, graph: &CodeGraph, repository: &mut Repository) -> anyhow::Result<()> {
+async fn simultaneous(
+    bench: &mut Bench<'_>,
+    graph: &CodeGraph,
+    repository: &mut Repository,
+) -> anyhow::Result<()> {
     let ids = Vec::from_iter((0..bench.args.simultaneous).map(|_| repository.any()));
     let (timer, began) = (&*bench, bench.now());
-    let timed = async |(number, id): (usize, &String)| ask(graph, id, number % 2 == 1).await.map(|_| timer.millis_since(began));
+    let timed = async |(number, id): (usize, &String)| {
+        ask(graph, id, number % 2 == 1)
+            .await
+            .map(|_| timer.millis_since(began))
+    };
     let millis = try_join_all(ids.iter().enumerate().map(timed)).await?;
     let name = format!("{} simultaneous queries", ids.len());
-    bench.figures.push(p95(&name, millis, "half callers, half impact").at_most(2_000.0));
+    bench
+        .figures
+        .push(p95(&name, millis, "half callers, half impact").at_most(2_000.0));
     Ok(())
 }
 
@@ -125,22 +170,50 @@ async fn reaches(bench: &mut Bench<'_>, repository: &mut Repository) -> anyhow::
         ..Default::default()
     };
     let (last, began) = (repository.files - 1, bench.now());
-    let is_built = async || space.reaches(request(last, 0)).await.ok().filter(|it| it.indexed);
-    until(&*bench.seams.clock, INDEX_WAIT, "the reachability index was not built", is_built).await?;
+    let is_built = async || {
+        space
+            .reaches(request(last, 0))
+            .await
+            .ok()
+            .filter(|it| it.indexed)
+    };
+    until(
+        &*bench.seams.clock,
+        INDEX_WAIT,
+        "the reachability index was not built",
+        is_built,
+    )
+    .await?;
     let building = bench.millis_since(began);
 
     let (mut indexed, mut walked, mut reached) = (0.0, 0.0, 0);
     for _ in 0..bench.args.queries {
         let [a, b] = [(); 2].map(|()| repository.random.random_range(0..=last));
         let asked = request(a.max(b), a.min(b));
-        let ReachesRequest { from, to, relations, .. } = asked.clone();
+        let ReachesRequest {
+            from,
+            to,
+            relations,
+            ..
+        } = asked.clone();
         let began = bench.now();
         let answer = space.reaches(asked).await?;
         indexed += bench.millis_since(began);
         let began = bench.now();
-        let path = space.find_path(FindPathRequest { from, to, relations, hops_max: LAYERS, ..Default::default() }).await?;
+        let path = space
+            .find_path(FindPathRequest {
+                from,
+                to,
+                relations,
+                hops_max: LAYERS,
+                ..Default::default()
+            })
+            .await?;
         walked += bench.millis_since(began);
-        ensure!(answer.indexed && answer.reaches != path.steps.is_empty(), "{a} and {b}: {answer:?}, but {path:?}");
+        ensure!(
+            answer.indexed && answer.reaches != path.steps.is_empty(),
+            "{a} and {b}: {answer:?}, but {path:?}"
+        );
         reached += u32::from(answer.reaches);
     }
     let count = f64::from(bench.args.queries);
@@ -149,6 +222,8 @@ async fn reaches(bench: &mut Bench<'_>, repository: &mut Repository) -> anyhow::
         walked / count,
         indexed / count
     );
-    bench.figures.push(Figure::new("The walk against reaches", walked / indexed, basis).at_least(10.0));
+    bench
+        .figures
+        .push(Figure::new("The walk against reaches", walked / indexed, basis).at_least(10.0));
     Ok(())
 }

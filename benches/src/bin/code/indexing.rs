@@ -17,7 +17,11 @@ pub async fn measure(bench: &mut Bench<'_>, corpus: &Corpus) -> anyhow::Result<(
         return Ok(());
     }
     let (parsing, bytes) = parse_all(bench, corpus, &first);
-    let Report { state, associations_written, .. } = &first;
+    let Report {
+        state,
+        associations_written,
+        ..
+    } = &first;
     let size = format!(
         "{} files, {:.0} MB, {} symbols, {associations_written} associations, {} files skipped",
         state.files,
@@ -25,19 +29,37 @@ pub async fn measure(bench: &mut Bench<'_>, corpus: &Corpus) -> anyhow::Result<(
         state.symbols,
         state.skipped
     );
-    bench.figures.push(Figure::new("First run in s", full / 1e3, size));
-    bench.figures.push(Figure::time_ratio("First run against parsing alone", full, parsing).at_most(3.0));
+    bench
+        .figures
+        .push(Figure::new("First run in s", full / 1e3, size));
+    bench
+        .figures
+        .push(Figure::time_ratio("First run against parsing alone", full, parsing).at_most(3.0));
 
     let (_, unchanged) = bench.index(bench.options("repo")).await?;
-    bench.figures.push(Figure::time_ratio("Run without a change against the first", unchanged, full));
+    bench.figures.push(Figure::time_ratio(
+        "Run without a change against the first",
+        unchanged,
+        full,
+    ));
     let changed = corpus.change_some()?;
     let (report, millis) = bench.index(bench.options("repo")).await?;
-    ensure!(report.files_parsed == changed as u64 && !report.compared_all, "{changed} files changed: {report:?}");
+    ensure!(
+        report.files_parsed == changed as u64 && !report.compared_all,
+        "{changed} files changed: {report:?}"
+    );
     let basis = format!(
         "{millis:.0} ms / {full:.0} ms; {changed} files parsed, {} resolved; {} memories added, {} updated",
         report.files_resolved, report.added, report.updated
     );
-    bench.figures.push(Figure::new("Run with 5 % changed against the first", millis / full, basis).at_most(0.1));
+    bench.figures.push(
+        Figure::new(
+            "Run with 5 % changed against the first",
+            millis / full,
+            basis,
+        )
+        .at_most(0.1),
+    );
     Ok(())
 }
 
@@ -46,7 +68,10 @@ fn parse_all(bench: &Bench<'_>, corpus: &Corpus, first: &Report) -> (f64, usize)
     let (next, bytes, began) = (AtomicUsize::new(0), AtomicUsize::new(0), bench.now());
     let work = || {
         while let Some(path) = corpus.files.get(next.fetch_add(1, Ordering::Relaxed)) {
-            let is_indexed = first.skipped.binary_search_by(|it| it.path.cmp(path)).is_err();
+            let is_indexed = first
+                .skipped
+                .binary_search_by(|it| it.path.cmp(path))
+                .is_err();
             if let Some(text) = corpus.read(path).filter(|_| is_indexed) {
                 bytes.fetch_add(text.len(), Ordering::Relaxed);
                 parse_only(path, &text);

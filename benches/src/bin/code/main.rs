@@ -116,7 +116,11 @@ impl Bench<'_> {
 fn p95(name: &str, mut millis: Vec<f64>, remark: &str) -> Figure {
     millis.sort_by(f64::total_cmp);
     let value = millis[(millis.len() * 95).div_ceil(100) - 1];
-    let basis = format!("median {:.2} ms of {}; {remark}", report::median(&millis), millis.len());
+    let basis = format!(
+        "median {:.2} ms of {}; {remark}",
+        report::median(&millis),
+        millis.len()
+    );
     Figure::new(format!("{name}, p95 in ms"), value, basis)
 }
 
@@ -146,12 +150,30 @@ async fn measure(args: &Args, seams: &Seams) -> anyhow::Result<()> {
     Ok(())
 }
 
-async fn on_new_node(part: Part, args: &Args, seams: &Seams, figures: &mut Vec<Figure>) -> anyhow::Result<()> {
+async fn on_new_node(
+    part: Part,
+    args: &Args,
+    seams: &Seams,
+    figures: &mut Vec<Figure>,
+) -> anyhow::Result<()> {
     let scratch = tempfile::tempdir()?;
     let provider = embeddings::Provider::start(scratch.path(), seams).await?;
-    let nodes = Nodes::start("code", &args.binary, 1, &["--config", &provider.config], seams).await?;
+    let nodes = Nodes::start(
+        "code",
+        &args.binary,
+        1,
+        &["--config", &provider.config],
+        seams,
+    )
+    .await?;
     let client = nodes.client.with_deadline(Duration::from_secs(60));
-    let mut bench = Bench { args, seams, client, scratch: scratch.path(), figures };
+    let mut bench = Bench {
+        args,
+        seams,
+        client,
+        scratch: scratch.path(),
+        figures,
+    };
     let measured = match part {
         Part::Index | Part::Conflicts | Part::Watch => on_real_files(&mut bench).await,
         Part::Embeddings => embeddings::measure(&mut bench, &provider).await,

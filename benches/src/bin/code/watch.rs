@@ -33,16 +33,30 @@ pub async fn measure(bench: &mut Bench<'_>, corpus: &Corpus) -> anyhow::Result<(
         error = Box::pin(indexing) => return Err(error.into()),
     };
     watcher.close().await;
-    bench.figures.push(p95("From a save to a watcher", millis, "one function edited, one added").at_most(100.0));
+    bench.figures.push(
+        p95(
+            "From a save to a watcher",
+            millis,
+            "one function edited, one added",
+        )
+        .at_most(100.0),
+    );
     Ok(())
 }
 
 async fn save_all(bench: &Bench<'_>, corpus: &Corpus) -> anyhow::Result<Vec<f64>> {
-    let mut feed = bench.client.space("repo").watch(WatchRequest::default()).await?;
+    let mut feed = bench
+        .client
+        .space("repo")
+        .watch(WatchRequest::default())
+        .await?;
     let mut millis = Vec::new();
     for (number, file) in corpus.sample(bench.args.saves as usize)?.iter().enumerate() {
         let name = format!("saved_{number}");
-        let (id, text) = (symbol_id(&file.path, &name), file.with_edit(&name) + &file.new_function(&name));
+        let (id, text) = (
+            symbol_id(&file.path, &name),
+            file.with_edit(&name) + &file.new_function(&name),
+        );
         let began = bench.now();
         file.save(&text)?;
         let arrival = async {
@@ -55,7 +69,11 @@ async fn save_all(bench: &Bench<'_>, corpus: &Corpus) -> anyhow::Result<Vec<f64>
             }
             anyhow::Ok(())
         };
-        bench.seams.timeout(ARRIVAL_WAIT, arrival).await.with_context(|| format!("{id} did not arrive"))??;
+        bench
+            .seams
+            .timeout(ARRIVAL_WAIT, arrival)
+            .await
+            .with_context(|| format!("{id} did not arrive"))??;
         millis.push(bench.millis_since(began));
         bench.seams.clock.sleep(PAUSE).await;
     }
