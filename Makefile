@@ -217,6 +217,11 @@ bench-filter: bootstrap ## filtered recall beside pgvector and Qdrant Edge (ENGR
 	@$(CARGO) build $(SELECT) --bins --examples --profile $(PROFILE)
 	@scripts/bench-filter.sh $(TARGET_DIR)/$(PROFILE_DIR) $(ARGS)
 
+.PHONY: check-code-precision
+check-code-precision: bootstrap ## resolved calls against jedi, and against rust-analyzer (ARGS="--rust-analyzer PROGRAM")
+	@$(CARGO) build $(SELECT) --example resolved_calls --profile $(PROFILE)
+	@benches/code/precision.sh $(TARGET_DIR)/$(PROFILE_DIR)/examples/resolved_calls $(ARGS)
+
 .PHONY: bench-embed
 bench-embed: bootstrap ## the built-in embedding model beside Python's onnxruntime (ENGRAM_DATA=directory that holds retrieval/)
 	@$(CARGO) build $(SELECT) --example embed_texts --profile $(PROFILE)
