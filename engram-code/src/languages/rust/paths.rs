@@ -173,8 +173,8 @@ impl<'t> Rust<'_, 't> {
                 };
                 for &space in &spaces[..count] {
                     let value = self.path_from(base, path, space)?;
-                    self.b.refer(UseKind::Import, value, last.start());
                     let value = self.b.via(How::Import, value);
+                    self.b.refer(UseKind::Import, value, last.start());
                     self.bind_item(item, Name::of(local).to(space), value);
                 }
             }
