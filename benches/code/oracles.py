@@ -52,7 +52,7 @@ class Jedi:
         try:
             names = script.goto(call.line, column, follow_imports=True)
             names += script.infer(call.line, column)
-        except Exception as error:  # jedi has failures of its own
+        except Exception as error:  # noqa: BLE001 (jedi has failures of its own)
             print(f"  jedi failed: {call.path}:{call.line}: {error!r}")
             return []
         return [Place(name.module_path, name.line or 0, name.name) for name in names]

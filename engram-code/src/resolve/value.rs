@@ -165,9 +165,9 @@ impl<'p> Found<'p> {
             // A definition beside an import of the same name is its fallback, or has another role.
             (Missing(Reason::External), Def(_) | Module(_)) => other,
             (Def(_) | Module(_), Missing(Reason::External)) => self,
-            (Def(_) | Module(_), Def(_) | Module(_)) | (Missing(Reason::Ambiguous), _) | (_, Missing(Reason::Ambiguous)) => {
-                Reason::Ambiguous.into()
-            }
+            (Def(_) | Module(_), Def(_) | Module(_))
+            | (Missing(Reason::Ambiguous), _)
+            | (_, Missing(Reason::Ambiguous)) => Reason::Ambiguous.into(),
             _ => Reason::Dynamic.into(),
         }
     }

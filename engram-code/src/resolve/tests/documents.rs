@@ -28,8 +28,17 @@ relates_to:\r
     assert_eq!(facts.title.as_deref(), Some("The A class"));
     assert_eq!(facts.tags, ["auth", "a, b"]);
     assert_eq!(facts.relates_to.len(), 5);
-    let expected = ["src/a.py", "src/a.py:A.f", "src/b.py:only", "docs/my notes.md", "src/b.py"];
-    assert_eq!(edges(&project, "docs/a.md", Relation::Describes), expected.map(|to| format!("file -> {to}")));
+    let expected = [
+        "src/a.py",
+        "src/a.py:A.f",
+        "src/b.py:only",
+        "docs/my notes.md",
+        "src/b.py",
+    ];
+    assert_eq!(
+        edges(&project, "docs/a.md", Relation::Describes),
+        expected.map(|to| format!("file -> {to}"))
+    );
     assert!(project.resolve("docs/a.md").references[2].confidence < 1.0);
 }
 

@@ -6,7 +6,11 @@ const MODULE: (&str, &str) = ("go.mod", "module example.com/app\n");
 
 #[test]
 fn declarations_shadow_from_where_they_stand() {
-    check(&[("other.go", "package app\nfunc run() {}\n"), ("main.go", "package app
+    check(&[
+        ("other.go", "package app\nfunc run() {}\n"),
+        (
+            "main.go",
+            "package app
 func byParameter(run func()) {
     run() // => run dynamic
 }
@@ -21,7 +25,9 @@ func byDeclaration(x any) {
     run := run() // => run other.go:run
     run() // => run dynamic
 }
-")]);
+",
+        ),
+    ]);
 }
 
 #[test]
@@ -32,7 +38,9 @@ fn packages_tell_equal_names_apart() {
         ("b/b.go", "package b\nfunc Run() {}\n"),
         ("c/c.go", "package named\nfunc Run() {}\n"),
         ("d/d.go", "package d\nfunc Dotted() {}\n"),
-        ("main.go", r#"package main
+        (
+            "main.go",
+            r#"package main
 import (
     "fmt"
     "example.com/app/a"
@@ -49,15 +57,21 @@ func main() {
     a := pick()
     a.Run() // => Run unknown_receiver
 }
-"#),
+"#,
+        ),
     ]);
-    assert_eq!(edges(&project, "main.go", Relation::Imports), ["file -> a/a.go:Run", "file -> b/b.go:Run"]);
+    assert_eq!(
+        edges(&project, "main.go", Relation::Imports),
+        ["file -> a/a.go:Run", "file -> b/b.go:Run"]
+    );
 }
 
 #[test]
 fn methods_follow_types_and_embedding() {
     check(&[
-        ("types.go", "package app
+        (
+            "types.go",
+            "package app
 type Base struct{}
 type Reader interface { Read() }
 type Store struct {
@@ -66,8 +80,11 @@ type Store struct {
     peers []*Store
 }
 func Open() (*Store, error) { return &Store{}, nil } // => Store types.go:Store
-"),
-        ("methods.go", "package app
+",
+        ),
+        (
+            "methods.go",
+            "package app
 func (b *Base) Close() {}
 func (s *Store) Get() {
     s.Close() // => Close methods.go:Base.Close
@@ -80,13 +97,20 @@ func (s *Store) Get() {
     var base Base
     base.Close() // => Close methods.go:Base.Close
 }
-"),
+",
+        ),
     ]);
 }
 
 #[test]
 fn symbols_have_signatures_and_docs() {
-    let facts = extract("a.go", "package a\n\n// Store keeps.\ntype Store struct { n int }\n");
+    let facts = extract(
+        "a.go",
+        "package a\n\n// Store keeps.\ntype Store struct { n int }\n",
+    );
     let symbol = &facts.symbols[0];
-    assert_eq!((symbol.signature.as_str(), symbol.doc.as_str()), ("type Store struct", "Store keeps."));
+    assert_eq!(
+        (symbol.signature.as_str(), symbol.doc.as_str()),
+        ("type Store struct", "Store keeps.")
+    );
 }

@@ -5,13 +5,29 @@ use crate::resolve::Relation;
 #[test]
 fn code_around_a_syntax_error_is_resolved() {
     let sources = [
-        ("a.py", "def f(): pass\ndef g():\n    f()  # => f a.py:f\nx = = 1\n"),
-        ("a.rs", "fn f() {}\nfn broken() { let = ; }\nfn g() { f() } // => f a.rs:f\n"),
-        ("a.ts", "function f() {}\nlet x = = ;\nfunction g() { f() } // => f a.ts:f\n"),
-        ("a.go", "package a\nfunc f() {}\nfunc broken() { x := := 1 }\nfunc g() { f() } // => f a.go:f\n"),
+        (
+            "a.py",
+            "def f(): pass\ndef g():\n    f()  # => f a.py:f\nx = = 1\n",
+        ),
+        (
+            "a.rs",
+            "fn f() {}\nfn broken() { let = ; }\nfn g() { f() } // => f a.rs:f\n",
+        ),
+        (
+            "a.ts",
+            "function f() {}\nlet x = = ;\nfunction g() { f() } // => f a.ts:f\n",
+        ),
+        (
+            "a.go",
+            "package a\nfunc f() {}\nfunc broken() { x := := 1 }\nfunc g() { f() } // => f a.go:f\n",
+        ),
     ];
     let project = check(&sources);
-    assert!(sources.iter().all(|(path, _)| project.facts(path).unwrap().has_syntax_errors));
+    assert!(
+        sources
+            .iter()
+            .all(|(path, _)| project.facts(path).unwrap().has_syntax_errors)
+    );
 }
 
 #[test]
@@ -22,13 +38,25 @@ fn deep_nesting_is_cut_and_the_rest_is_kept() {
     for deep in [nested, chained] {
         for (path, text) in [
             ("a.py", format!("def g(): {deep}\ndef last(): g()")),
-            ("a.rs", format!("fn g() {{ {deep}; m!({deep}) }} fn last() {{ g() }}")),
-            ("a.ts", format!("function g() {{ {deep} }} function last() {{ g() }}")),
-            ("a.go", format!("package a\nfunc g() {{ {deep} }}\nfunc last() {{ g() }}\n")),
+            (
+                "a.rs",
+                format!("fn g() {{ {deep}; m!({deep}) }} fn last() {{ g() }}"),
+            ),
+            (
+                "a.ts",
+                format!("function g() {{ {deep} }} function last() {{ g() }}"),
+            ),
+            (
+                "a.go",
+                format!("package a\nfunc g() {{ {deep} }}\nfunc last() {{ g() }}\n"),
+            ),
         ] {
             let project = project(&[(path, &text)]);
             assert!(project.facts(path).unwrap().is_truncated, "{path}");
-            assert_eq!(edges(&project, path, Relation::Calls), [format!("last -> {path}:g")]);
+            assert_eq!(
+                edges(&project, path, Relation::Calls),
+                [format!("last -> {path}:g")]
+            );
         }
     }
 }
@@ -36,9 +64,24 @@ fn deep_nesting_is_cut_and_the_rest_is_kept() {
 #[test]
 fn deeply_nested_definitions_have_unique_names() {
     for (path, text) in [
-        ("a.py", (0..200).map(|depth| format!("{}def long_name():\n", " ".repeat(depth))).collect()),
-        ("a.rs", format!("{}{}", "fn long_name() {".repeat(2000), "}".repeat(2000))),
-        ("a.js", format!("{}{}", "class Name { long_name() {".repeat(2000), "}}".repeat(2000))),
+        (
+            "a.py",
+            (0..200)
+                .map(|depth| format!("{}def long_name():\n", " ".repeat(depth)))
+                .collect(),
+        ),
+        (
+            "a.rs",
+            format!("{}{}", "fn long_name() {".repeat(2000), "}".repeat(2000)),
+        ),
+        (
+            "a.js",
+            format!(
+                "{}{}",
+                "class Name { long_name() {".repeat(2000),
+                "}}".repeat(2000)
+            ),
+        ),
     ] {
         let mut names = qualified_names(path, &text);
         let count = names.len();
@@ -70,9 +113,23 @@ fn every_prefix_of_a_file_is_read() {
         for (end, _) in text.char_indices().step_by(3) {
             let project = project(&[(&path, &text[..end])]);
             let symbols = &project.facts(&path).unwrap().symbols;
-            assert!(symbols.iter().all(|symbol| symbol.bytes.end as usize <= end), "{path} to {end}");
-            assert!(project.resolve(&path).references.iter().all(|at| at.to.path == path));
+            assert!(
+                symbols
+                    .iter()
+                    .all(|symbol| symbol.bytes.end as usize <= end),
+                "{path} to {end}"
+            );
+            assert!(
+                project
+                    .resolve(&path)
+                    .references
+                    .iter()
+                    .all(|at| at.to.path == path)
+            );
         }
-        assert_eq!(postcard::from_bytes(&postcard::to_stdvec(&whole).unwrap()), Ok(whole));
+        assert_eq!(
+            postcard::from_bytes(&postcard::to_stdvec(&whole).unwrap()),
+            Ok(whole)
+        );
     }
 }

@@ -38,12 +38,22 @@ fn edges(project: &Project, path: &str, relation: Relation) -> Vec<String> {
     let references = project.resolve(path).references.into_iter();
     references
         .filter(|reference| reference.relation == relation)
-        .map(|at| format!("{} -> {}", at.from.as_deref().unwrap_or("file"), target(&at)))
+        .map(|at| {
+            format!(
+                "{} -> {}",
+                at.from.as_deref().unwrap_or("file"),
+                target(&at)
+            )
+        })
         .collect()
 }
 
 fn qualified_names(path: &str, text: &str) -> Vec<String> {
-    extract(path, text).symbols.into_iter().map(|symbol| symbol.qualified).collect()
+    extract(path, text)
+        .symbols
+        .into_iter()
+        .map(|symbol| symbol.qualified)
+        .collect()
 }
 
 /// Checks the expectations in the comments of all files.
@@ -55,16 +65,36 @@ fn check(files: Files) -> Project {
     for (path, text) in files {
         let resolved = project.resolve(path);
         for (line, number) in text.lines().zip(1..) {
-            let Some((_, expected)) = line.split_once("# => ").or(line.split_once("// => ")) else { continue };
-            for (name, expected) in expected.split(", ").map(|item| item.split_once(' ').unwrap()) {
+            let Some((_, expected)) = line.split_once("# => ").or(line.split_once("// => ")) else {
+                continue;
+            };
+            for (name, expected) in expected
+                .split(", ")
+                .map(|item| item.split_once(' ').unwrap())
+            {
                 let is_named = |at: &&Reference| {
-                    line[at.column as usize..].split(|c: char| !c.is_alphanumeric() && c != '_').next() == Some(name)
+                    line[at.column as usize..]
+                        .split(|c: char| !c.is_alphanumeric() && c != '_')
+                        .next()
+                        == Some(name)
                 };
-                let calls = resolved.references.iter().filter(|at| at.relation == Relation::Calls && at.line == number);
-                let open = resolved.unresolved.iter().filter(|at| at.line == number && at.name == name);
-                let found: Vec<_> = calls.filter(is_named).map(target).chain(open.map(|at| at.reason.name().to_owned())).collect();
+                let calls = resolved
+                    .references
+                    .iter()
+                    .filter(|at| at.relation == Relation::Calls && at.line == number);
+                let open = resolved
+                    .unresolved
+                    .iter()
+                    .filter(|at| at.line == number && at.name == name);
+                let found: Vec<_> = calls
+                    .filter(is_named)
+                    .map(target)
+                    .chain(open.map(|at| at.reason.name().to_owned()))
+                    .collect();
                 if found.join(" ") != expected {
-                    wrong.push(format!("{path}:{number}: {name} is {found:?}, not {expected}"));
+                    wrong.push(format!(
+                        "{path}:{number}: {name} is {found:?}, not {expected}"
+                    ));
                 }
                 checked += 1;
             }

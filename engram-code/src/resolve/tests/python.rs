@@ -3,12 +3,20 @@ use crate::languages::{SymbolKind, extract};
 use crate::resolve::{How, Relation};
 
 const A: (&str, &str) = ("pkg/a.py", "def run(): pass\ndef _hidden(): pass\n");
-const B: (&str, &str) = ("pkg/b.py", "__all__ = ['run']\ndef run(): pass\ndef unlisted(): pass\n");
-const PACKAGE: (&str, &str) = ("pkg/__init__.py", "from . import a\nfrom .b import run as start\n");
+const B: (&str, &str) = (
+    "pkg/b.py",
+    "__all__ = ['run']\ndef run(): pass\ndef unlisted(): pass\n",
+);
+const PACKAGE: (&str, &str) = (
+    "pkg/__init__.py",
+    "from . import a\nfrom .b import run as start\n",
+);
 
 #[test]
 fn locals_and_parameters_shadow() {
-    check(&[("m.py", "
+    check(&[(
+        "m.py",
+        "
 def run(): pass
 def by_parameter(run):
     run()  # => run dynamic
@@ -36,12 +44,19 @@ def by_case(x):
 class C:
     def run(self):
         run()  # => run m.py:run
-")]);
+",
+    )]);
 }
 
 #[test]
 fn imports_tell_equal_names_apart() {
-    let project = check(&[A, B, PACKAGE, ("main.py", "
+    let project = check(&[
+        A,
+        B,
+        PACKAGE,
+        (
+            "main.py",
+            "
 import pkg.a, pkg.b as other, json
 from pkg.a import run as go
 from pkg import start, a
@@ -53,16 +68,37 @@ start()  # => start pkg/b.py:run
 json.run()  # => run external
 a.absent()  # => absent not_found
 run()  # => run external
-"), ("pkg/sub/c.py", "from ..b import run\nrun()  # => run pkg/b.py:run\n")]);
-    assert_eq!(edges(&project, "pkg/sub/c.py", Relation::Imports), ["file -> pkg/b.py", "file -> pkg/b.py:run"]);
+",
+        ),
+        (
+            "pkg/sub/c.py",
+            "from ..b import run\nrun()  # => run pkg/b.py:run\n",
+        ),
+    ]);
+    assert_eq!(
+        edges(&project, "pkg/sub/c.py", Relation::Imports),
+        ["file -> pkg/b.py", "file -> pkg/b.py:run"]
+    );
 }
 
 #[test]
 fn glob_imports_take_public_names() {
-    check(&[A, B, PACKAGE,
-        ("one.py", "from pkg.a import *\nrun(); _hidden()  # => run pkg/a.py:run, _hidden external"),
-        ("two.py", "from pkg.b import *\nrun(); unlisted()  # => run pkg/b.py:run, unlisted external"),
-        ("both.py", "from one import *\nfrom two import *\nrun()  # => run ambiguous"),
+    check(&[
+        A,
+        B,
+        PACKAGE,
+        (
+            "one.py",
+            "from pkg.a import *\nrun(); _hidden()  # => run pkg/a.py:run, _hidden external",
+        ),
+        (
+            "two.py",
+            "from pkg.b import *\nrun(); unlisted()  # => run pkg/b.py:run, unlisted external",
+        ),
+        (
+            "both.py",
+            "from one import *\nfrom two import *\nrun()  # => run ambiguous",
+        ),
     ]);
 }
 
@@ -116,9 +152,21 @@ fn methods_follow_types_and_the_resolution_order() {
 fn each_call_says_how_it_was_resolved() {
     let text = "from pkg.a import run\nclass C:\n def f(self, c: 'C'):\n  run()\n  self.f()\n  c.f()\n  C().f()\n";
     let resolved = project(&[A, PACKAGE, ("m.py", text)]).resolve("m.py");
-    let calls = resolved.references.iter().filter(|at| at.relation == Relation::Calls);
+    let calls = resolved
+        .references
+        .iter()
+        .filter(|at| at.relation == Relation::Calls);
     let hows: Vec<_> = calls.map(|at| at.how).collect();
-    assert_eq!(hows, [How::Import, How::Receiver, How::DeclaredType, How::Scope, How::InferredType]);
+    assert_eq!(
+        hows,
+        [
+            How::Import,
+            How::Receiver,
+            How::DeclaredType,
+            How::Scope,
+            How::InferredType
+        ]
+    );
 }
 
 #[test]
@@ -126,8 +174,17 @@ fn symbols_have_ranges_signatures_and_docs() {
     let text = "\u{feff}'''About.'''\r\nclass A:\r\n    @wraps\r\n    def f(\r\n        self,\r\n    ) -> int:\r\n        '''Counts.'''\r\n";
     let facts = extract("m.py", text);
     let method = &facts.symbols[1];
-    assert_eq!((facts.doc.as_str(), facts.has_syntax_errors), ("About.", false));
-    assert_eq!((method.qualified.as_str(), method.kind, method.parent), ("A.f", SymbolKind::Method, Some(0)));
+    assert_eq!(
+        (facts.doc.as_str(), facts.has_syntax_errors),
+        ("About.", false)
+    );
+    assert_eq!(
+        (method.qualified.as_str(), method.kind, method.parent),
+        ("A.f", SymbolKind::Method, Some(0))
+    );
     assert_eq!((method.start_line, method.end_line), (3, 7));
-    assert_eq!((method.signature.as_str(), method.doc.as_str()), ("def f(self) -> int", "Counts."));
+    assert_eq!(
+        (method.signature.as_str(), method.doc.as_str()),
+        ("def f(self) -> int", "Counts.")
+    );
 }

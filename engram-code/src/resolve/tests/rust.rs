@@ -4,7 +4,9 @@ use crate::resolve::Relation;
 
 #[test]
 fn bindings_shadow_from_where_they_stand() {
-    check(&[("src/lib.rs", "
+    check(&[(
+        "src/lib.rs",
+        "
 fn run() {}
 fn by_parameter(run: fn()) {
     run(); // => run dynamic
@@ -25,27 +27,45 @@ fn by_item() {
     run(); // => run src/lib.rs:by_item.run
     fn run() {}
 }
-")]);
+",
+    )]);
 }
 
 #[test]
 fn modules_and_crates_tell_equal_names_apart() {
     check(&[
-        ("Cargo.toml", "[workspace.dependencies]\nmy-util = { path = 'util' }"),
+        (
+            "Cargo.toml",
+            "[workspace.dependencies]\nmy-util = { path = 'util' }",
+        ),
         ("util/Cargo.toml", "[package]\nname = 'my-util'"),
         ("util/src/lib.rs", "mod run; pub use run::run;"),
         ("util/src/run.rs", "pub fn run() {}"),
-        ("app/Cargo.toml", "[package]\nname = 'app'\n[dependencies]\nmy-util.workspace = true\nlog = '1'"),
-        ("app/src/a.rs", "pub mod deep; pub fn run() {} fn private() {}"),
+        (
+            "app/Cargo.toml",
+            "[package]\nname = 'app'\n[dependencies]\nmy-util.workspace = true\nlog = '1'",
+        ),
+        (
+            "app/src/a.rs",
+            "pub mod deep; pub fn run() {} fn private() {}",
+        ),
         ("app/src/b/mod.rs", "pub fn run() {}"),
-        ("app/src/elsewhere.rs", "pub fn run() { super::b::run() } // => run app/src/b/mod.rs:run"),
-        ("app/src/a/deep.rs", "
+        (
+            "app/src/elsewhere.rs",
+            "pub fn run() { super::b::run() } // => run app/src/b/mod.rs:run",
+        ),
+        (
+            "app/src/a/deep.rs",
+            "
 use super::*;
 fn f() {
     run(); private(); // => run app/src/a.rs:run, private app/src/a.rs:private
     crate::b::run(); // => run app/src/b/mod.rs:run
-}"),
-        ("app/src/lib.rs", r#"
+}",
+        ),
+        (
+            "app/src/lib.rs",
+            r#"
 pub mod a;
 mod b;
 #[path = "elsewhere.rs"]
@@ -63,20 +83,32 @@ fn f() {
         use b::*;
         run(); // => run app/src/b/mod.rs:run
     }
-}"#),
-        ("app/tests/it.rs", "fn f() { app::a::run() } // => run app/src/a.rs:run"),
+}"#,
+        ),
+        (
+            "app/tests/it.rs",
+            "fn f() { app::a::run() } // => run app/src/a.rs:run",
+        ),
     ]);
 }
 
 #[test]
 fn methods_follow_types_across_files() {
     let project = check(&[
-        ("src/other.rs", "pub struct Store; impl Store { pub fn get(&self) {} }"),
-        ("src/more.rs", "
+        (
+            "src/other.rs",
+            "pub struct Store; impl Store { pub fn get(&self) {} }",
+        ),
+        (
+            "src/more.rs",
+            "
 use crate::{Read, Store as S};
 impl S { pub fn get(&self) {} }
-impl Read for S { fn read(&self) {} }"),
-        ("src/lib.rs", "
+impl Read for S { fn read(&self) {} }",
+        ),
+        (
+            "src/lib.rs",
+            "
 mod more;
 mod other;
 pub trait Read { fn read(&self); fn twice(&self) {} }
@@ -98,22 +130,35 @@ impl Store {
         match op { Op::Put(store) => store.get() } // => get src/other.rs:Store.get
         Op::Put(unknown().get()); // => Put src/lib.rs:Op, get unknown_receiver
     }
-}"),
+}",
+        ),
     ]);
     let expected = ["file -> src/lib.rs:Read", "S.read -> src/lib.rs:Read.read"];
-    assert_eq!(edges(&project, "src/more.rs", Relation::Implements), expected);
+    assert_eq!(
+        edges(&project, "src/more.rs", Relation::Implements),
+        expected
+    );
 }
 
 #[test]
 fn methods_of_one_name_are_named_by_their_traits() {
     let text = "struct A; impl Debug for A { fn fmt() {} } impl Display for A { fn fmt() {} } fn f() {} fn f() {}";
-    assert_eq!(qualified_names("a.rs", text), ["A", "A.fmt@Debug", "A.fmt@Display", "f", "f#2"]);
+    assert_eq!(
+        qualified_names("a.rs", text),
+        ["A", "A.fmt@Debug", "A.fmt@Display", "f", "f#2"]
+    );
 }
 
 #[test]
 fn symbols_have_signatures_and_docs() {
-    let facts = extract("a.rs", "//! About.\n\n/// Adds.\n/// Twice.\n#[inline]\npub fn add(\n    a: u8,\n) -> u8 { a }");
+    let facts = extract(
+        "a.rs",
+        "//! About.\n\n/// Adds.\n/// Twice.\n#[inline]\npub fn add(\n    a: u8,\n) -> u8 { a }",
+    );
     let symbol = &facts.symbols[0];
     assert_eq!(facts.doc, "About.");
-    assert_eq!((symbol.signature.as_str(), symbol.doc.as_str()), ("pub fn add(a: u8) -> u8", "Adds.\nTwice."));
+    assert_eq!(
+        (symbol.signature.as_str(), symbol.doc.as_str()),
+        ("pub fn add(a: u8) -> u8", "Adds.\nTwice.")
+    );
 }

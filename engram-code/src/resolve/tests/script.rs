@@ -33,13 +33,30 @@ function byArrow() {
 #[test]
 fn imports_tell_equal_names_apart() {
     check(&[
-        ("tsconfig.json", "{ // comment\n\"compilerOptions\": { \"paths\": { \"@/*\": [\"./src/*\"], } } }"),
-        ("lib/package.json", r#"{ "name": "@my/lib", "main": "dist/index.js" }"#),
+        (
+            "tsconfig.json",
+            "{ // comment\n\"compilerOptions\": { \"paths\": { \"@/*\": [\"./src/*\"], } } }",
+        ),
+        (
+            "lib/package.json",
+            r#"{ "name": "@my/lib", "main": "dist/index.js" }"#,
+        ),
         ("lib/src/index.ts", "export const run = () => {};"),
-        ("src/a.ts", "export function run(): void;\nexport function run() {}\nfunction hidden() {}\nexport default class Thing {}"),
-        ("src/b.ts", "function run() {}\nexport { run };\nexport const api = { get() {} };"),
-        ("src/all/index.ts", "export * from '../a';\nexport { run as start } from '../b';"),
-        ("src/main.tsx", "
+        (
+            "src/a.ts",
+            "export function run(): void;\nexport function run() {}\nfunction hidden() {}\nexport default class Thing {}",
+        ),
+        (
+            "src/b.ts",
+            "function run() {}\nexport { run };\nexport const api = { get() {} };",
+        ),
+        (
+            "src/all/index.ts",
+            "export * from '../a';\nexport { run as start } from '../b';",
+        ),
+        (
+            "src/main.tsx",
+            "
 import Default, { run as go } from './a.js';
 import * as b from '@/b';
 import { run, start, hidden } from './all';
@@ -50,29 +67,41 @@ run(); start(); hidden(); // => run src/a.ts:run, start src/b.ts:run, hidden not
 shared(); foreign(); // => shared lib/src/index.ts:run, foreign external
 b.api.get(); // => get src/b.ts:api.get
 const view = <div><Default /></div>; // => Default src/a.ts:Thing
-"),
+",
+        ),
     ]);
 }
 
 #[test]
 fn commonjs_exports_are_followed() {
     check(&[
-        ("a.js", "function run() {}\nmodule.exports = { run, stop() {} };"),
+        (
+            "a.js",
+            "function run() {}\nmodule.exports = { run, stop() {} };",
+        ),
         ("b.js", "exports.run = function () {};"),
-        ("c.js", "function C() {}\nC.prototype.run = function () {};\nmodule.exports = C;"),
-        ("main.js", "
+        (
+            "c.js",
+            "function C() {}\nC.prototype.run = function () {};\nmodule.exports = C;",
+        ),
+        (
+            "main.js",
+            "
 const { run: go, stop } = require('./a');
 const b = require('./b'), C = require('./c');
 go(); stop(); // => go a.js:run, stop a.js:stop
 b.run(); // => run b.js:run
 new C().run(); // => C c.js:C, run c.js:C.run
-"),
+",
+        ),
     ]);
 }
 
 #[test]
 fn methods_follow_types_and_inheritance() {
-    let project = check(&[("m.ts", "
+    let project = check(&[(
+        "m.ts",
+        "
 interface Store { get(): void }
 class Base { constructor() {} save() {} }
 async function open(): Promise<Base> {}
@@ -93,14 +122,26 @@ class User extends Base implements Store {
         anything.save(); // => save unknown_receiver
     }
 }
-")]);
-    let expected = ["User -> m.ts:Base", "User -> m.ts:Store", "User.get -> m.ts:Store.get", "User.save -> m.ts:Base.save"];
+",
+    )]);
+    let expected = [
+        "User -> m.ts:Base",
+        "User -> m.ts:Store",
+        "User.get -> m.ts:Store.get",
+        "User.save -> m.ts:Base.save",
+    ];
     assert_eq!(edges(&project, "m.ts", Relation::Implements), expected);
 }
 
 #[test]
 fn symbols_have_signatures_and_docs() {
-    let facts = extract("a.ts", "/**\n * Adds.\n */\nexport const add = (a: number): number => a;");
+    let facts = extract(
+        "a.ts",
+        "/**\n * Adds.\n */\nexport const add = (a: number): number => a;",
+    );
     let symbol = &facts.symbols[0];
-    assert_eq!((symbol.signature.as_str(), symbol.doc.as_str()), ("export const add = (a: number): number", "Adds."));
+    assert_eq!(
+        (symbol.signature.as_str(), symbol.doc.as_str()),
+        ("export const add = (a: number): number", "Adds.")
+    );
 }
