@@ -101,7 +101,7 @@ fn loops_and_long_chains_end() {
         ("a.rs", "use a::*; use b::*; use c::*; use d::*; use e::*; use f::*; use g::*; use h::*; use i::*;
             use j::*; use k::*; use l::*; type T = T; struct S; fn own() {}
             impl Deref for S { type Target = S; }
-            fn f(t: T, s: S) { t.m(); s.n(); own() } // => m unknown_receiver, n dynamic, own a.rs:own"),
+            fn f(t: T, s: S) { t.m(); s.n(); own() } // => m not_found, n dynamic, own a.rs:own"),
     ]);
 }
 

@@ -8,7 +8,7 @@ fn blocks_parameters_and_hoisting_shadow() {
         let text = "
 function run() {}
 function byParameter({ run }) {
-    run(); // => run dynamic
+    run(); // => run unknown_receiver
 }
 function byBlock(xs) {
     { const run = xs[0]; run(); } // => run dynamic
