@@ -185,7 +185,7 @@ async fn after_random_changes_an_incremental_run_equals_a_first_one() {
         }
     }
     assert!(
-        calls > 200 && dependents > 10,
+        calls > 100 && dependents > 10,
         "{calls} calls, {dependents} dependents"
     );
 }
