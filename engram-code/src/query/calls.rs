@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use super::error::within;
 use super::limits::{CALLS_MAX, CANDIDATES_MAX, OVERRIDES_MAX};
-use super::reach::{DISPATCH_CONFIDENCE, constructed_type, rounded};
+use super::reach::{DISPATCH_CONFIDENCE, rounded};
 use super::{CodeGraph, Error, Index, Item, Unresolved};
 use crate::languages::SymbolKind;
 use crate::schema::{self, relation};
@@ -55,7 +55,7 @@ pub struct Call {
     pub how: String,
     /// From 0 to 1.
     pub confidence: f64,
-    /// The call names this instead: a method that the symbol overrides, or the type it constructs.
+    /// The call names this instead: a method that the symbol overrides.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub via: Option<String>,
 }
@@ -190,10 +190,6 @@ impl CodeGraph {
     /// What a call can name in order to run `callee`, each with the confidence that it does.
     async fn call_targets(&self, callee: &Item) -> Result<Vec<(String, f64)>, Error> {
         let mut targets = vec![(callee.id.clone(), 1.0)];
-        if let Some(class) = constructed_type(&callee.id) {
-            targets.push((class.to_owned(), 1.0));
-            return Ok(targets);
-        }
         if callee.kind != SymbolKind::Method.name() {
             return Ok(targets);
         }

@@ -34,7 +34,7 @@ pub struct Step {
     /// CALLS, IMPORTS, IMPLEMENTS, DESCRIBES, or MAY_CALL for an unresolved call of a removed name.
     pub relation: String,
     pub to: String,
-    /// The call names this instead: a method that `to` overrides, or the type that it constructs.
+    /// The call names this instead: a method that `to` overrides.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub via: Option<String>,
 }
@@ -78,14 +78,6 @@ pub(super) type Arrival = (Step, f64);
 /// Removes the noise of fixed-point weights, so that equal confidences compare as equal.
 pub(super) fn rounded(confidence: f64) -> f64 {
     (confidence * 1e6).round() / 1e6
-}
-
-/// The id of the class, if `id` is a constructor. Calls name the class.
-pub(super) fn constructed_type(id: &str) -> Option<&str> {
-    let (class, name) = id.rsplit_once('.')?;
-    ["__init__", "__new__", "constructor"]
-        .contains(&name)
-        .then_some(class)
 }
 
 fn is_member(id: &str) -> bool {
@@ -154,17 +146,12 @@ impl CodeGraph {
         Ok((arrivals, is_cut || is_indirect_cut))
     }
 
-    /// The calls that name an overridden method, or the class of a constructor.
+    /// The calls that name an overridden method.
     async fn indirect_callers(
         &self,
         frontier: &BTreeMap<String, f64>,
     ) -> Result<(Vec<Arrival>, bool), Error> {
-        let mut origins = self.overridden(frontier).await?;
-        for (id, confidence) in frontier {
-            origins.extend(
-                constructed_type(id).map(|class| (class.to_owned(), (id.clone(), *confidence))),
-            );
-        }
+        let origins = self.overridden(frontier).await?;
         let named = origins
             .iter()
             .map(|(id, (_, confidence))| (id.clone(), *confidence))
@@ -200,7 +187,7 @@ impl CodeGraph {
         };
         let methods = frontier
             .iter()
-            .filter(|(id, _)| is_member(id) && constructed_type(id).is_none());
+            .filter(|(id, _)| is_member(id));
         let mut level =
             BTreeMap::from_iter(methods.map(|(id, it)| (id.clone(), it * DISPATCH_CONFIDENCE)));
         let mut origins: HashMap<String, (String, f64)> = HashMap::new();

@@ -6,7 +6,7 @@ use engram_client::types::neighbors_request::Direction;
 
 use super::{Branch, Conflict, Side, USES};
 use crate::query::limits::{CALLS_MAX, OVERLAP_DEPTH_MAX, SEEDS_MAX};
-use crate::query::reach::{Route, Rules, constructed_type, rounded};
+use crate::query::reach::{Route, Rules, rounded};
 use crate::query::reads::together;
 use crate::query::{Change, ChangeKind, Error, Step};
 use crate::schema::relation;
@@ -77,16 +77,14 @@ async fn broken_by(breaker: &Branch, user: &Branch) -> Result<Found, Error> {
 
 async fn uses_of(broken: &Change, breaker: &Branch, user: &Branch) -> Result<Found, Error> {
     let id = broken.item.id.as_str();
-    let class = constructed_type(id);
-    let relations: &[&str] = match (class, broken.change) {
-        (Some(_), _) => &[relation::CALLS],
-        (None, ChangeKind::Removed) => &USES,
+    let relations: &[&str] = match broken.change {
+        ChangeKind::Removed => &USES,
         // An import survives a new signature.
-        (None, _) => &[relation::CALLS, relation::IMPLEMENTS],
+        _ => &[relation::CALLS, relation::IMPLEMENTS],
     };
     let found = user
         .graph
-        .edges(class.unwrap_or(id), Direction::In, relations, CALLS_MAX)
+        .edges(id, Direction::In, relations, CALLS_MAX)
         .await?;
     let unseen = found.edges.into_iter().filter(|edge| {
         user.changes
@@ -102,7 +100,7 @@ async fn uses_of(broken: &Change, breaker: &Branch, user: &Branch) -> Result<Fou
             from: edge.from.clone(),
             relation: edge.relation,
             to: id.to_owned(),
-            via: class.map(String::from),
+            via: None,
         };
         Conflict {
             symbol: broken.item.clone(),

@@ -81,7 +81,7 @@ fn no_callers_is_told_apart_from_unresolved_and_indirect_ones() {
     let constructor = repo.json(&["code", "callers", "repo", "Disk.__init__"]);
     assert_eq!(
         rows(&constructor["callers"], &["/id", "/via"]),
-        ["s.py:make s.py:Disk"]
+        ["s.py:make"]
     );
     let guess = repo.json(&["code", "callees", "repo", "guess"]);
     assert_eq!(
