@@ -3,5 +3,6 @@
 mod authored;
 mod branches;
 mod indexing;
+mod questions;
 mod tree;
 mod watching;
