@@ -51,7 +51,9 @@ pub(super) fn shortest_cycle(graph: &Adjacency, component: &[usize]) -> (Vec<usi
     let position = |vertex: &usize| component.binary_search(vertex).ok();
     let inner = |vertex: &usize| {
         // A member's own loop would not show why the members belong together.
-        let targets = graph[*vertex].iter().filter(|it| *it != vertex || component.len() == 1);
+        let targets = graph[*vertex]
+            .iter()
+            .filter(|it| *it != vertex || component.len() == 1);
         Vec::from_iter(targets.filter_map(position))
     };
     let inner = Vec::from_iter(component.iter().map(inner));
@@ -152,8 +154,12 @@ mod tests {
             assert_eq!(components, expected, "{graph:?}");
             for component in components {
                 let (cycle, is_shortest) = shortest_cycle(&graph, &component);
-                let pairs = component.iter().flat_map(|a| component.iter().map(move |b| (*a, *b)));
-                let rounds = pairs.filter(|(a, b)| a != b).map(|(a, b)| distance[a][b] + distance[b][a]);
+                let pairs = component
+                    .iter()
+                    .flat_map(|a| component.iter().map(move |b| (*a, *b)));
+                let rounds = pairs
+                    .filter(|(a, b)| a != b)
+                    .map(|(a, b)| distance[a][b] + distance[b][a]);
                 let least = rounds.min().or(Some(1));
                 assert_eq!((Some(cycle.len()), is_shortest), (least, true), "{graph:?}");
                 let next = cycle.iter().cycle().skip(1);

@@ -185,9 +185,7 @@ impl CodeGraph {
             limit: CALLS_MAX,
             min_confidence: 0.0,
         };
-        let methods = frontier
-            .iter()
-            .filter(|(id, _)| is_member(id));
+        let methods = frontier.iter().filter(|(id, _)| is_member(id));
         let mut level =
             BTreeMap::from_iter(methods.map(|(id, it)| (id.clone(), it * DISPATCH_CONFIDENCE)));
         let mut origins: HashMap<String, (String, f64)> = HashMap::new();
