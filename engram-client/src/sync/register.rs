@@ -49,7 +49,7 @@ impl DeviceSync {
     /// Registers the space as a device of a space of `hub`, and creates it with that space's settings
     /// if it is missing. What it already holds becomes pending. Nothing is transferred yet.
     ///
-    /// On a registered space it changes the name, the rules and the connection, and gives a retired
+    /// On a registered space it changes the name, the connection and, if any are given, the rules. It gives a retired
     /// device a new identity.
     ///
     /// # Errors
@@ -89,7 +89,10 @@ impl DeviceSync {
                 "engram sync unregister, or a new directory",
             ));
         }
-        (link.name, link.policy, link.connection) = (asked.name, policy, asked.connection);
+        (link.name, link.connection) = (asked.name, asked.connection);
+        if !asked.rules.is_empty() {
+            link.policy = policy;
+        }
         self.enrol(hub, &linked, &mut link).await?;
         linked
             .change(&self.space, |stored| stored.clone_from(&link))

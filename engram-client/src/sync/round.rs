@@ -218,6 +218,7 @@ impl<'a> Round<'a> {
             }
             if receive != Receive::default() {
                 (receive.lineage, receive.policy) = (link.lineage, link.policy.clone());
+                receive.has_filter = !link.filter.is_empty();
                 let command =
                     SyncCommand::Receive(self.linked.model.clone(), std::mem::take(&mut receive));
                 let SyncOutcome::Received(mut received) =

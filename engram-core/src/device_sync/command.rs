@@ -138,6 +138,7 @@ pub struct Pushed {
 pub struct Receive {
     pub lineage: u64,
     pub policy: Policy,
+    pub has_filter: bool,
     /// The device's own versions that the hub has stored.
     pub accepted: Vec<(MemoryHash, HashSlot, VersionVector)>,
     /// Those that the hub needs with their bodies.

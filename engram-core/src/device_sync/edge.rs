@@ -23,8 +23,8 @@ use crate::types::{
 const PARTS_MAX: usize = 32;
 /// Streams whose operations one removal names.
 const STREAMS_MAX: usize = 1_024;
-/// Observations in one part.
-const COUNT_MAX: u64 = 1 << 48;
+/// Observations in one operation. Their sums cannot overflow in any number of pushes that a hub will see.
+const COUNT_MAX: u64 = 1 << 32;
 
 /// The operations of one client in one partition of a device. A copy of the device's directory has
 /// the same streams for the operations that it shares, and other clients from then on.
@@ -156,6 +156,10 @@ impl EdgeOp {
         let fits = fits && own.chain([&self.id.tick]).all(|tick| *tick <= TICK_MAX);
         require(fits, "an operation's ticks are out of range")?;
         let added = self.addition.as_ref();
+        let count = added
+            .and_then(|it| it.evidence)
+            .map_or(0, |sums| sums.count);
+        require(count <= COUNT_MAX, "an operation has too many observations")?;
         let ends = added.map(|it| (it.from.as_ref(), &it.to));
         check_edge((&self.key, self.slot), ends)?;
         added.map_or(Ok(()), |it| {
@@ -194,7 +198,7 @@ fn check_contents<'a>(
     mut evidence: impl Iterator<Item = &'a EvidenceSums>,
     properties: &Values,
 ) -> Result<(), InvalidChange> {
-    let is_possible = evidence.all(|sums| sums.is_possible() && sums.count <= COUNT_MAX);
+    let is_possible = evidence.all(EvidenceSums::is_possible);
     require(
         is_possible,
         "the evidence of an association is out of range",

@@ -4,14 +4,17 @@ use serde::{Deserialize, Serialize};
 
 use super::{InvalidChange, Version, invalid, require};
 use crate::history::MemoryImage;
-use crate::limits::{HASH_SLOTS, MEMORY_ID_BYTES_MAX};
+use crate::limits::{HASH_SLOTS, MEMORY_ID_BYTES_MAX, TERMS_PER_MEMORY_MAX};
+use crate::partition::memory_bytes;
 use crate::text::{MemoryText, NAME_LABEL, VectorKey};
 use crate::types::{
-    HashSlot, Memory, MemoryHash, Metric, SpaceConfig, Unit, Values, check_parts_with_values,
+    HashSlot, Memory, MemoryHash, Metric, PropertyValue, SpaceConfig, Unit, Values,
+    check_parts_with_values, values_bytes,
 };
 
 /// What an item takes beside its texts and its embedding, in bytes.
 pub(super) const ITEM_BYTES: usize = 256;
+const TERM_BYTES: usize = 10;
 /// How far the squared length of a stored cosine embedding may be from 1.
 const NORM_TOLERANCE: f32 = 1e-2;
 
@@ -99,6 +102,29 @@ impl Image {
             (image.embedding, image.text) = (own.embedding.clone(), own.text.clone());
         }
         Some(image)
+    }
+
+    fn bytes(&self) -> usize {
+        let (memory, embedding) = (&self.memory, self.embedding.as_ref());
+        // A character of Chinese text makes up to two terms.
+        let wide = memory
+            .content
+            .bytes()
+            .filter(|byte| !byte.is_ascii())
+            .count();
+        let terms = (memory.content.len() + 6 * wide).min(TERMS_PER_MEMORY_MAX * TERM_BYTES);
+        let items = memory.properties.values().map(|value| match value {
+            PropertyValue::List(items) => items.len(),
+            _ => 0,
+        });
+        let fields = memory_bytes(memory) + values_bytes(&self.values) + items.sum::<usize>();
+        fields + terms + embedding.map_or(0, |it| it.len() * 4)
+    }
+
+    /// Whether its embedding, if it has one, is of the space's model.
+    pub(crate) fn fits(&self, config: &SpaceConfig) -> bool {
+        let model = &self.memory.embedding_model;
+        (self.embedding.iter()).all(|embedding| config.embedding(embedding.clone(), model).is_ok())
     }
 
     /// Derives the terms, for a space with a keyword index.
@@ -196,14 +222,9 @@ impl MemoryState {
         (self.image.as_ref()).is_some_and(|image| image.embedding.is_some())
     }
 
-    /// About the size of its encoding.
+    /// About its size in the receiver's log.
     #[must_use]
     pub fn bytes(&self) -> usize {
-        let image = |image: &Image| {
-            let embedding = image.embedding.as_ref().map_or(0, |it| it.len() * 4);
-            let memory = crate::partition::memory_bytes(&image.memory);
-            memory + crate::types::values_bytes(&image.values) + embedding
-        };
-        ITEM_BYTES + self.image.as_ref().map_or(0, image)
+        ITEM_BYTES + self.version.vector.bytes() + self.image.as_ref().map_or(0, Image::bytes)
     }
 }

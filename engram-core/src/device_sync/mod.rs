@@ -46,4 +46,4 @@ fn invalid(cause: impl std::fmt::Display) -> InvalidChange {
 }
 
 /// Greater times and counters are refused, so that counting on from one cannot overflow.
-const TICK_MAX: Tick = u64::MAX / 2;
+pub(crate) const TICK_MAX: Tick = u64::MAX / 2;

@@ -157,7 +157,7 @@ impl MemoryState {
 #[non_exhaustive]
 pub struct NewPurge {
     pub hash: MemoryHash,
-    /// If the memory or its history is there.
+    /// If the memory or its history is there, and it was not created again since.
     pub id: Option<MemoryId>,
     /// Neither side has created the memory again, so no association to it is to stay.
     pub detaches: bool,
@@ -180,6 +180,6 @@ pub enum SyncQuestion {
     Pending(Tick),
     /// `(Vec<Conflict>, bool)`, behind a memory.
     Conflicts(Option<MemoryHash>),
-    /// `Vec<NewPurge>`.
-    NewPurges(Vec<Purge>),
+    /// `Vec<NewPurge>`. With `true`, also those of memories that the partition has never heard of.
+    NewPurges(Vec<Purge>, bool),
 }

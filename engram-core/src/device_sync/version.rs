@@ -6,7 +6,6 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use super::{InvalidChange, TICK_MAX, require};
-use crate::limits::DEVICES_MAX;
 use crate::planted;
 
 /// Counters of a version's latest ancestors that it names.
@@ -60,6 +59,14 @@ impl VersionVector {
     #[must_use]
     pub fn covers(&self, other: &Self) -> bool {
         (other.0.iter()).all(|(device, counter)| self.get(*device) >= *counter)
+    }
+
+    pub fn devices(&self) -> impl ExactSizeIterator<Item = DeviceId> + '_ {
+        self.0.keys().copied()
+    }
+
+    pub(crate) fn bytes(&self) -> usize {
+        self.0.len() * 26
     }
 
     /// The devices for which it has changes that `base` lacks.
@@ -128,13 +135,22 @@ impl Version {
     }
 
     pub(super) fn check(&self) -> Result<(), InvalidChange> {
-        let counters = &self.vector.0;
-        let numbers = counters.values().chain([&self.millis, &self.purged_millis]);
-        let fits = counters.len() <= DEVICES_MAX + 1 && self.recent.len() <= RECENT_MAX;
-        require(
-            fits && numbers.into_iter().all(|number| *number <= TICK_MAX),
-            "a version is out of range",
-        )
+        self.check_below(TICK_MAX)
+    }
+
+    /// The bound for a push is far below that for a pull, and grows with time. So whatever follows from
+    /// an accepted version can be pulled and pushed.
+    ///
+    /// # Errors
+    /// When a counter or a time is beyond it.
+    pub fn check_pushed(&self, now_millis: u64) -> Result<(), InvalidChange> {
+        self.check_below(TICK_MAX / 2 + now_millis.min(TICK_MAX / 2))
+    }
+
+    fn check_below(&self, bound: u64) -> Result<(), InvalidChange> {
+        let mut numbers = (self.vector.0.values()).chain([&self.millis, &self.purged_millis]);
+        let fits = self.recent.len() <= RECENT_MAX && numbers.all(|number| *number <= bound);
+        require(fits, "a version is out of range")
     }
 }
 

@@ -50,6 +50,10 @@ pub fn edge(partition: PartitionId, key: &EdgeKey) -> Vec<u8> {
     edges(partition, EDGE, &[&edge_name(key)])
 }
 
+pub fn out_edges(partition: PartitionId, from: MemoryHash) -> KeyRange {
+    KeyRange::of_prefix(edges(partition, EDGE, &[&from.0]))
+}
+
 pub fn queued(partition: PartitionId, tick: Tick) -> Vec<u8> {
     edges(partition, QUEUE, &[&tick.to_be_bytes()])
 }

@@ -269,6 +269,7 @@ pub(super) fn expire(
     };
     vector.into_iter().for_each(|id| step.kill_vector(id));
     step.set_memory(hash, None);
+    step.recording.expired.insert(hash);
     let forget = Forget {
         id: id.clone(),
         expected: Expected::Anything,

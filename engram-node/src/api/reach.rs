@@ -41,8 +41,15 @@ struct Key {
 pub struct Indexes {
     /// The one that was used last is at the back.
     built: Mutex<VecDeque<(Key, Arc<ReachIndex>)>>,
-    /// Held during a build. The time from which the next may start.
-    building: Arc<tokio::sync::Mutex<Duration>>,
+    /// Held during a build.
+    builder: Arc<tokio::sync::Mutex<Builder>>,
+}
+
+#[derive(Default)]
+struct Builder {
+    rests_until: Duration,
+    /// The last states that were too large, or had passed before they were read.
+    given_up: VecDeque<Key>,
 }
 
 impl Key {
@@ -198,10 +205,10 @@ impl Services {
 
     fn build_in_background(&self, space: &SpaceRecord, key: &Key) {
         let seams = self.router().seams();
-        let turn = Arc::clone(&self.inner.reach_indexes.building)
+        let turn = Arc::clone(&self.inner.reach_indexes.builder)
             .try_lock_owned()
             .ok();
-        let Some(mut turn) = turn.filter(|from| seams.clock.monotonic() >= **from) else {
+        let Some(mut turn) = turn.filter(|it| seams.clock.monotonic() >= it.rests_until) else {
             return;
         };
         let (services, space, key) = (self.clone(), space.clone(), key.clone());
@@ -213,14 +220,17 @@ impl Services {
 
     /// Waits for a build that runs, and makes another if that was of something else.
     async fn built(&self, space: &SpaceRecord, key: &Key) -> Option<Arc<ReachIndex>> {
-        let mut turn = self.inner.reach_indexes.building.lock().await;
+        let mut turn = self.inner.reach_indexes.builder.lock().await;
         if self.inner.reach_indexes.get(key).is_none() {
             self.build(space, key, &mut turn).await;
         }
         self.inner.reach_indexes.get(key)
     }
 
-    async fn build(&self, space: &SpaceRecord, key: &Key, next_build: &mut Duration) {
+    async fn build(&self, space: &SpaceRecord, key: &Key, builder: &mut Builder) {
+        if builder.given_up.contains(key) {
+            return;
+        }
         let seams = self.router().seams();
         let began = seams.clock.monotonic();
         match self.graph_pages(space, key).await {
@@ -230,11 +240,14 @@ impl Services {
                     .reach_indexes
                     .insert(key.clone(), Arc::new(index));
             }
-            Ok(None) => {}
+            Ok(None) => {
+                builder.given_up.push_front(key.clone());
+                builder.given_up.truncate(INDEXES_MAX);
+            }
             Err(error) => tracing::debug!(%error, "the reachability index was not built"),
         }
         let now = seams.clock.monotonic();
-        *next_build = now + now.saturating_sub(began) * REST_FACTOR;
+        builder.rests_until = now + now.saturating_sub(began) * REST_FACTOR;
     }
 
     /// `None` if the space changes meanwhile, or is too large.

@@ -27,9 +27,9 @@ pub(super) fn answer(partition: &Partition, question: &[u8]) -> Result<Bytes, Re
         SyncQuestion::Conflicts(after) => {
             partition.sync_conflicts(after).map(|it| encode_record(&it))
         }
-        SyncQuestion::NewPurges(purges) => {
-            partition.new_purges(&purges).map(|it| encode_record(&it))
-        }
+        SyncQuestion::NewPurges(purges, takes_unknown) => partition
+            .new_purges(&purges, takes_unknown)
+            .map(|it| encode_record(&it)),
         _ => return Err(Refusal::Invalid("the question is not known".into())),
     };
     answer.map_err(|error| Refusal::Storage(error.to_string()))

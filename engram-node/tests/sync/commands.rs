@@ -49,7 +49,7 @@ pub fn a_filter_keeps_a_part(hub: &Db) {
          remember f one --id a --property work=true --edge r:b
          remember f two --id b --edge r:a",
     );
-    let laptop = device(hub, "f", "--name laptop --filter work=true");
+    let laptop = device(hub, "f", "--name laptop --filter property.work=true");
     laptop.run("sync pull f");
     assert_eq!(laptop.ids("f"), ["a"]);
     hub.run("update f b --property work=true");

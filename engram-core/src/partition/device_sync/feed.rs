@@ -2,8 +2,8 @@
 //! its last change, so a place in it never expires.
 
 use super::records::{
-    EdgeRecord, Queued, Role, Room, Settings, VersionRecord, decode, memory_image, missing, stored,
-    subjects_after, tick_of,
+    EdgeRecord, Queued, Room, VersionRecord, decode, memory_image, missing, stored, subjects_after,
+    tick_of,
 };
 use crate::device_sync::{
     Device, DeviceId, Fetch, Image, MemoryState, NewPurge, Page, Place, Purge, SharedEdge, Tick,
@@ -288,24 +288,24 @@ impl Partition {
     ///
     /// # Errors
     /// When storage cannot be read.
-    pub fn new_purges(&self, purges: &[Purge]) -> Result<Vec<NewPurge>, StorageError> {
+    pub fn new_purges(
+        &self,
+        purges: &[Purge],
+        takes_unknown: bool,
+    ) -> Result<Vec<NewPurge>, StorageError> {
         let (view, mut new) = (self.view(), Vec::new());
-        let settings: Settings =
-            stored(&*view.reader, &keys::settings(self.id))?.unwrap_or_default();
         for purge in purges {
             let record: Option<VersionRecord> =
                 stored(&*view.reader, &keys::memory(self.id, purge.hash))?;
             let applied = record.map(|record| record.version.purged_millis);
-            if applied.map_or(settings.role != Role::Hub, |applied| {
-                applied >= purge.millis
-            }) {
+            if applied.map_or(!takes_unknown, |applied| applied >= purge.millis) {
                 continue;
             }
             let held = read::memory(&*view.reader, self.id, purge.hash)?;
             let is_newer = held.is_some_and(|it| it.memory.created.millis() > purge.millis);
             new.push(NewPurge {
                 hash: purge.hash,
-                id: view.timeline().any_id(purge.hash)?,
+                id: view.timeline().any_id(purge.hash)?.filter(|_| !is_newer),
                 detaches: !purge.is_recreated && !is_newer,
             });
         }

@@ -62,6 +62,7 @@ impl Syncing<'_, '_> {
             Some(_) if record.version.vector == *vector => {
                 record.unsynced = None;
                 self.dequeue(&mut record)?;
+                self.restore_out_edges(hash, &mut record)?;
             }
             // It was changed again while the push was on its way.
             Some(unsynced)
@@ -91,6 +92,10 @@ impl Syncing<'_, '_> {
             };
             VersionRecord::new(state.slot, first)
         });
+        // Only its slot ties a tombstone to the partition that has the memory.
+        if state.image.is_none() && state.slot != record.slot {
+            return Ok(());
+        }
         let known = (record.unsynced.as_ref()).map_or(&record.version.vector, |it| &it.base);
         let crosses = record.is_outside != state.is_outside && state.version.vector.covers(known);
         if known.covers(&state.version.vector) && !(crosses && record.unsynced.is_none()) {
@@ -147,6 +152,7 @@ impl Syncing<'_, '_> {
             return Ok(());
         }
         self.close_conflict(hash, &mut record)?;
+        self.restore_out_edges(hash, &mut record)?;
         let is_purged = theirs.version.purged_millis > record.version.purged_millis;
         if is_purged {
             self.erase(hash);
@@ -305,7 +311,7 @@ impl Syncing<'_, '_> {
         policy: &Policy,
         after: Option<MemoryHash>,
     ) -> Result<(u64, Option<MemoryHash>), StorageError> {
-        let (open, mut room, mut last) = (self.settings.conflicts, Room::of_share(1), None);
+        let (mut open, mut room, mut last) = (self.settings.conflicts, Room::of_share(1), None);
         let (reader, range) = (
             self.step.reader,
             keys::conflicts_after(self.partition, after),
@@ -321,7 +327,14 @@ impl Syncing<'_, '_> {
                 continue;
             }
             let record = self.get(keys::memory(self.partition, state.hash))?;
-            let record = record.ok_or_else(|| missing("the version of a conflict"))?;
+            let mut record = record.ok_or_else(|| missing("the version of a conflict"))?;
+            if !(state.image.iter()).all(|image| image.fits(&self.step.state.config)) {
+                // The model has changed since. The next push brings the hub's version with its new embedding.
+                self.close_conflict(state.hash, &mut record)?;
+                self.requeue(state.hash, record)?;
+                open -= 1;
+                continue;
+            }
             let ours = self.image(state.hash)?;
             let theirs = Theirs {
                 hash: state.hash,
@@ -367,6 +380,24 @@ impl Syncing<'_, '_> {
         ops.iter().for_each(|op| view.apply(op, Tick::MAX));
         self.put(key, &record)?;
         self.write_edge(&view)
+    }
+
+    /// Brings back the out-edges that an expiry has removed here. If the hub has removed them too, it says so.
+    fn restore_out_edges(
+        &mut self,
+        hash: MemoryHash,
+        record: &mut VersionRecord,
+    ) -> Result<(), StorageError> {
+        if std::mem::take(&mut record.has_expired) {
+            for entry in read::range(
+                self.step.reader,
+                Family::Edges,
+                &keys::out_edges(self.partition, hash),
+            ) {
+                self.receive_edge(&decode::<EdgeRecord>(&entry?.1)?.shared, 0)?;
+            }
+        }
+        Ok(())
     }
 
     /// Removes the out-edges of a memory that has left the filter, but for those with pending operations.

@@ -55,6 +55,9 @@ pub struct VersionRecord {
     pub unsynced: Option<Unsynced>,
     /// On a device: the memory exists on the hub, outside the filter.
     pub is_outside: bool,
+    /// On a device: it has removed the memory and its out-edges at their expiry, which the hub may
+    /// have put off meanwhile.
+    pub has_expired: bool,
 }
 
 /// The last version of the hub that a device's changes are based on.
@@ -108,6 +111,7 @@ impl VersionRecord {
             push: 0,
             unsynced: None,
             is_outside: false,
+            has_expired: false,
         }
     }
 

@@ -201,26 +201,13 @@ impl<'s, 'a> Syncing<'s, 'a> {
         image: Option<MemoryImage>,
     ) -> Result<(), StorageError> {
         let before = self.step.memory(hash)?.map(|record| record.vector);
-        let Some(mut image) = image else {
+        let Some(image) = image else {
             if let Some(vector) = before {
                 vector.into_iter().for_each(|id| self.step.kill_vector(id));
                 self.step.set_memory(hash, None);
             }
             return Ok(());
         };
-        // The hub's side of a conflict can be older than a change of the space's model.
-        let (config, model) = (&self.step.state.config, &image.memory.embedding_model);
-        let fits = |embedding: &Vec<f32>| config.embedding(embedding.clone(), model).is_ok();
-        if image
-            .embedding
-            .take_if(|embedding| !fits(embedding))
-            .is_some()
-        {
-            image
-                .text
-                .iter_mut()
-                .for_each(|text| text.vector_key = None);
-        }
         let record = MemoryRecord {
             vector: replace_vector(self.step, hash, before.flatten(), image.embedding)?,
             memory: Memory {

@@ -1,9 +1,11 @@
 //! Records what an ordinary command changes: on the hub for the next pulls, on a device for the next push.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use super::records::{EdgeRecord, Queued, Role, Unsynced, VersionRecord, memory_image};
 use super::syncing::Syncing;
-use crate::command::PartitionCommand;
-use crate::device_sync::{Addition, DeviceId, Image, Seen, SharedEdge, Stream, Version};
+use crate::command::{Expected, Op, PartitionCommand};
+use crate::device_sync::{Addition, DeviceId, Image, Seen, SharedEdge, Stream, TICK_MAX, Version};
 use crate::history::{EdgeImage, MemoryImage, Subject};
 use crate::keys::device_sync as keys;
 use crate::partition::history::edge_image;
@@ -40,10 +42,15 @@ impl Step<'_> {
         if sync.settings.role == Role::None {
             return Ok(());
         }
+        let (purged, mut expired) = (named_purges(command), BTreeSet::new());
         for hash in &memories {
-            sync.track_memory(*hash)?;
+            if !purged.contains_key(hash) && sync.leaves_to_the_hub(*hash)? {
+                expired.insert(*hash);
+            } else {
+                sync.track_memory(*hash, purged.get(hash).copied())?;
+            }
         }
-        for key in edges {
+        for key in edges.into_iter().filter(|key| !expired.contains(&key.from)) {
             let change = sync.edge_change(&key, writers.get(&key).copied().unwrap_or(writer))?;
             sync.track_edge(&key, change)?;
         }
@@ -58,6 +65,21 @@ impl Step<'_> {
     }
 }
 
+/// The memories that a command purges whether they are there or not, and their slots. The others are
+/// chunks and names that were left in this side's history, and may be in use on another.
+fn named_purges(command: &PartitionCommand) -> BTreeMap<MemoryHash, HashSlot> {
+    let PartitionCommand::Write(write) = command else {
+        return BTreeMap::new();
+    };
+    let purges = write.ops.iter().filter_map(|(_, op)| match op {
+        Op::Forget(it) if it.purge && it.expected != Expected::Absent => {
+            Some((it.id.hash(), it.id.hash_slot()))
+        }
+        _ => None,
+    });
+    purges.collect()
+}
+
 pub fn has_same_body(one: Option<&MemoryImage>, other: Option<&MemoryImage>) -> bool {
     (one.zip(other)).is_some_and(|(one, other)| {
         one.memory.content == other.memory.content && one.embedding == other.embedding
@@ -65,7 +87,27 @@ pub fn has_same_body(one: Option<&MemoryImage>, other: Option<&MemoryImage>) -> 
 }
 
 impl Syncing<'_, '_> {
-    fn track_memory(&mut self, hash: MemoryHash) -> Result<(), StorageError> {
+    /// The expiry of a synced memory is no change of the device's. The hub has its own sweep.
+    fn leaves_to_the_hub(&mut self, hash: MemoryHash) -> Result<bool, StorageError> {
+        let has_expired =
+            self.settings.role != Role::Hub && self.step.recording.expired.contains(&hash);
+        if !has_expired || self.step.memory(hash)?.is_some() {
+            return Ok(false);
+        }
+        let record: Option<VersionRecord> = self.get(keys::memory(self.partition, hash))?;
+        let Some(mut record) = record.filter(|it| it.unsynced.is_none()) else {
+            return Ok(false);
+        };
+        record.has_expired = true;
+        self.put(keys::memory(self.partition, hash), &record)
+            .map(|()| true)
+    }
+
+    fn track_memory(
+        &mut self,
+        hash: MemoryHash,
+        purged: Option<HashSlot>,
+    ) -> Result<(), StorageError> {
         let after = self.image(hash)?;
         let before = match self.step.memories.get(&hash).is_some_and(|it| it.existed()) {
             true => memory_image(self.step.reader, self.partition, hash)?,
@@ -84,17 +126,24 @@ impl Syncing<'_, '_> {
             .map(|it| it.memory.id.hash_slot());
         let stored: Option<VersionRecord> = self.get(keys::memory(self.partition, hash))?;
         let is_hub = self.settings.role == Role::Hub;
-        let mut record = match (stored.filter(|it| !it.is_outside), slot) {
+        // A write over a memory outside the filter has not seen it. A purge need not.
+        let stored = stored.filter(|it| !it.is_outside || purged.is_some());
+        let mut record = match (stored, slot.or(purged)) {
             (Some(record), _) => record,
             (None, Some(slot)) if is_hub => VersionRecord::initial(slot, before.as_ref()),
             (None, Some(slot)) => unsent(slot),
             (None, None) => return Ok(()),
         };
+        record.is_outside = false;
         let has_new_body = !has_same_body(before.as_ref(), after.as_ref());
         if is_purge {
             let created = before.as_ref().map_or(0, |it| it.memory.created.millis());
             let known = record.version.millis.max(record.version.purged_millis + 1);
-            record.version.purged_millis = self.stamp.millis().max(known).max(created);
+            record.version.purged_millis = self
+                .stamp
+                .millis()
+                .max(known)
+                .max(created.min(TICK_MAX / 2));
         }
         if is_hub {
             let (tick, millis) = (self.tick(), self.stamp.millis());

@@ -32,6 +32,8 @@ pub struct Recording {
     pub(super) purged: BTreeSet<Subject>,
     /// Memories whose history and whose out-edges' history is to be erased.
     pub purged_memories: BTreeSet<MemoryHash>,
+    /// Memories that were removed because they had expired.
+    pub expired: BTreeSet<MemoryHash>,
     pub(super) conflicts: Vec<Entry>,
     /// Records of history that the command has deleted, which its reader still shows.
     pub(super) deleted: BTreeSet<Vec<u8>>,

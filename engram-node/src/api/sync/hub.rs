@@ -1,8 +1,10 @@
 //! The calls that devices make to the space that they sync with, and its list of devices.
 
+use std::collections::BTreeSet;
+
 use engram_core::device_sync::{
     CheckIn, Device, DeviceId, Fetch, HubRead, Model, Page, Place, Places, Pull, Push, Pushed,
-    SyncCommand, SyncOutcome, SyncQuestion, SyncRefusal,
+    PushedMemory, SyncCommand, SyncOutcome, SyncQuestion, SyncRefusal,
 };
 use engram_core::filter::Filter;
 use engram_core::limits::{DEVICE_NAME_BYTES_MAX, SYNC_PAGE_BYTES};
@@ -19,6 +21,9 @@ use crate::routing::Deadline;
 
 /// Pushes that one pull leaves out.
 const OWN_PUSHES_MAX: usize = 64;
+
+/// Devices in a version vector that are not looked up in the registry.
+const UNCHECKED_DEVICES_MAX: usize = 32;
 
 fn check_filter(filter: &str) -> Result<(), Failure> {
     match !filter.is_empty()
@@ -111,6 +116,7 @@ impl Services {
         let space = self
             .hub_of(&request.space, (push.device, &model), deadline)
             .await?;
+        self.check_versions(&space, &memories, deadline).await?;
         let counts = (memories.len() as u64, edges.len() as u64);
         let mut shares = Shares::new(&space, push);
         for memory in self
@@ -172,6 +178,30 @@ impl Services {
         let (reading, question) = (linearizable(space, deadline), SyncQuestion::Devices(only));
         self.ask_sync(&reading, space.partitions[0], &question)
             .await
+    }
+
+    /// A version stays for ever and reaches every device, so none may be too large for their pages.
+    async fn check_versions(
+        &self,
+        space: &SpaceRecord,
+        memories: &[PushedMemory],
+        deadline: Deadline,
+    ) -> Result<(), Failure> {
+        let now_millis = self.router().seams().clock.wall_millis();
+        let versions = memories.iter().map(|memory| &memory.state.version);
+        (versions.clone()).try_for_each(|version| version.check_pushed(now_millis))?;
+        if (versions.clone()).all(|version| version.vector.devices().len() <= UNCHECKED_DEVICES_MAX)
+        {
+            return Ok(());
+        }
+        let devices = self.devices(space, None, deadline).await?;
+        let known = BTreeSet::from_iter(devices.iter().map(|it| it.id).chain([DeviceId::HUB]));
+        let unknown =
+            versions.map(|it| it.vector.devices().filter(|id| !known.contains(id)).count());
+        match unknown.max() <= Some(UNCHECKED_DEVICES_MAX) {
+            true => Ok(()),
+            false => Err(invalid("a version names devices that are not registered")),
+        }
     }
 
     /// The space, if it takes the calls of this device.

@@ -220,8 +220,10 @@ impl Services {
         let (reading, mut questions) = (linearizable(space, deadline), Vec::new());
         for (place, command) in commands {
             let purges = Vec::from_iter(command.states().filter_map(MemoryState::purge));
+            // A device without a filter has no association to a memory that it never had.
+            let takes_unknown = !matches!(command, SyncCommand::Receive(_, it) if !it.has_filter);
             if !purges.is_empty() {
-                questions.push((*place, SyncQuestion::NewPurges(purges)));
+                questions.push((*place, SyncQuestion::NewPurges(purges, takes_unknown)));
             }
         }
         let asked = questions.iter();

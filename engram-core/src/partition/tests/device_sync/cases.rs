@@ -1,11 +1,13 @@
 //! What a user sees in each kind of encounter.
 
-use super::super::support::{associate, dissociate, forget, id, remember};
+use super::super::support::{associate, config, dissociate, forget, id, remember};
 use super::side::{Clock, Side, always};
 use crate::command::{Op, Update};
 use crate::device_sync::{SyncCommand, SyncOutcome, Verdict};
+use crate::filter::Filter;
 use crate::history::Choice;
 use crate::keys;
+use crate::limits::COMMAND_BYTES_MAX;
 use crate::types::Value;
 
 fn text(name: &str, content: &str) -> Vec<Op> {
@@ -18,6 +20,14 @@ fn label(name: &str, label: &str) -> Vec<Op> {
     let mut update = Update::new(id(name));
     update.add_labels.insert(label.into());
     vec![Op::Update(update)]
+}
+
+fn purge(name: &str, side: &Side) -> Vec<Op> {
+    let mut op = forget(name, side.partition.context());
+    if let Op::Forget(forget) = &mut op {
+        forget.purge = true;
+    }
+    vec![op]
 }
 
 /// A hub that had the memory `m` before it had devices, and two devices that have pulled it.
@@ -125,11 +135,7 @@ fn a_removal_takes_what_its_device_had_seen_and_a_pull_keeps_unpushed_evidence()
 fn a_purge_wins_over_an_edit_and_leaves_nothing() {
     let (hub, mut one, mut two) = three();
     two.write(text("m", "secret edit"));
-    let mut purge = forget("m", one.partition.context());
-    if let Op::Forget(forget) = &mut purge {
-        forget.purge = true;
-    }
-    one.write(vec![purge]);
+    one.write(purge("m", &one));
     assert!(!one.stores_anywhere("first"));
     one.sync(&hub);
     two.sync(&hub);
@@ -179,4 +185,56 @@ fn edges_from_before_the_registration_sync_when_their_source_becomes_a_memory() 
         assert!(hub.edge("m", to).is_some());
         assert_eq!(device.edge("m", to), hub.edge("m", to));
     }
+}
+
+#[test]
+fn an_expiry_that_the_hub_has_put_off_loses_nothing() {
+    let (hub, mut one, _) = three();
+    let expiry = |at| {
+        let mut update = Update::new(id("m"));
+        update.expires_at_millis = Some(Some(at));
+        vec![Op::Update(update)]
+    };
+    hub.write(expiry(2_000));
+    one.pull(&hub);
+    hub.write(expiry(9_000));
+    (0..500).for_each(|_| one.write(vec![Op::Expire(id("m"))]));
+    assert_eq!(
+        (one.memory("m"), observations(&one), one.unsynced()),
+        (None, None, [0; 3])
+    );
+    one.sync(&hub);
+    assert_eq!(one.content("m").as_deref(), Some("first"));
+    assert_eq!([&hub, &one].map(observations), [Some(1); 2]);
+}
+
+#[test]
+fn a_device_purges_a_memory_that_is_outside_its_filter() {
+    let (hub, mut one, _) = three();
+    one.filter = Some(Filter::parse("not label = \"out\"").expect("parses"));
+    hub.write(label("m", "out"));
+    one.pull(&hub);
+    hub.write(text("unheard", "of"));
+    assert_eq!(one.memory("m"), None);
+    for name in ["m", "unheard"] {
+        one.write(purge(name, &one));
+    }
+    one.sync(&hub);
+    assert_eq!([hub.memory("m"), hub.memory("unheard")], [None, None]);
+}
+
+#[test]
+fn a_page_of_chinese_notes_fits_the_log_with_its_terms() {
+    let mut device = Side::new(&Clock::new(1_000.into()));
+    device.register();
+    let letters = (0..2_000).filter_map(|number| char::from_u32(0x4e00 + number * 7));
+    let content = String::from_iter(letters);
+    device.write(Vec::from_iter(
+        (0..400).flat_map(|number| text(&number.to_string(), &content)),
+    ));
+    let mut page = device.partition.pending(0).expect("reads");
+    for memory in &mut page.memories {
+        memory.state.prepare(&config(), true).expect("is valid");
+    }
+    assert!(page.has_more && keys::encode(&page).len() < COMMAND_BYTES_MAX / 2);
 }
