@@ -1,11 +1,13 @@
 //! The local file with the parsed tree and the digests of its records. Losing it only costs time.
 
-use std::collections::BTreeMap;
 use std::fs;
 use std::io::{self, Write as _};
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::PathBuf;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
 use super::source::SourceFile;
 use super::stored::Stored;
@@ -15,7 +17,9 @@ use crate::git::Repository;
 use crate::languages;
 
 /// Changes with the layout of this file, and with the records that the same facts give.
-const FORMAT: u32 = 1;
+const FORMAT: u32 = 2;
+/// The files are encoded and decoded in this many parts at once.
+const PARTS_MAX: usize = 8;
 const CACHE_BYTES_MAX: u64 = 8 << 30;
 
 #[derive(Clone, Debug)]
@@ -50,13 +54,11 @@ impl Cache {
             .ok()
             .filter(|it| it.len() <= CACHE_BYTES_MAX)?;
         let bytes = fs::read(path).ok()?;
-        let (expected, body) = bytes.split_first_chunk()?;
-        if *expected != checksum(body) {
-            return None;
-        }
-        let (files, stored): (BTreeMap<String, SourceFile>, Stored) =
-            postcard::from_bytes(body).ok()?;
-        Some((Tree::of(files), stored))
+        let sections: Vec<&[u8]> = postcard::take_from_bytes(&bytes).ok().filter(|(_, rest): &(_, &[u8])| rest.is_empty())?.0;
+        let (stored, parts) = sections.split_first().filter(|(_, parts)| parts.len() <= PARTS_MAX)?;
+        let (stored, parts) = on_threads(|| unseal(stored), parts, |part| unseal(part));
+        let parts: Vec<Vec<(String, SourceFile)>> = parts.into_iter().collect::<Option<_>>()?;
+        Some((Tree::of(parts.into_iter().flatten().collect()), stored?))
     }
 
     /// The error is a warning for the user.
@@ -69,17 +71,52 @@ impl Cache {
 
     /// Not synced: the checksum catches what a crash leaves.
     fn write(&self, tree: &Tree, stored: &Stored) -> io::Result<()> {
-        let body = postcard::to_stdvec(&(&tree.files, stored)).map_err(io::Error::other)?;
+        let files = Vec::from_iter(&tree.files);
+        let parts = Vec::from_iter(files.chunks(files.len().div_ceil(PARTS_MAX).max(1)));
+        let (stored, parts) = on_threads(|| seal(stored), &parts, seal);
+        let sections: Vec<Vec<u8>> = std::iter::once(stored).chain(parts).collect::<io::Result<_>>()?;
         fs::DirBuilder::new()
             .recursive(true)
             .mode(0o700)
             .create(&self.directory)?;
         let mut file = tempfile::NamedTempFile::new_in(&self.directory)?;
-        file.write_all(&checksum(&body))?;
-        file.write_all(&body)?;
+        // Postcard's form of a list of byte strings, without copying them.
+        file.write_all(&encode(&sections.len(), Vec::new())?)?;
+        for section in &sections {
+            file.write_all(&encode(&section.len(), Vec::new())?)?;
+            file.write_all(section)?;
+        }
         file.persist(self.directory.join(&self.name))?;
         Ok(())
     }
+}
+
+/// Runs `first` here, and `each` on a thread for each part.
+fn on_threads<A, P: Sync, R: Send>(first: impl FnOnce() -> A, parts: &[P], each: impl Fn(&P) -> R + Sync) -> (A, Vec<R>) {
+    std::thread::scope(|scope| {
+        let each = &each;
+        let threads = Vec::from_iter(parts.iter().map(|part| scope.spawn(move || each(part))));
+        let first = first();
+        let results = threads.into_iter().map(|thread| thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)));
+        (first, results.collect())
+    })
+}
+
+fn encode(value: &impl Serialize, buffer: Vec<u8>) -> io::Result<Vec<u8>> {
+    postcard::to_extend(value, buffer).map_err(io::Error::other)
+}
+
+/// A section: a checksum, then the value.
+fn seal<T: Serialize>(value: &T) -> io::Result<Vec<u8>> {
+    let mut section = encode(value, vec![0; blake3::OUT_LEN])?;
+    let (head, body) = section.split_at_mut(blake3::OUT_LEN);
+    head.copy_from_slice(&checksum(body));
+    Ok(section)
+}
+
+fn unseal<T: DeserializeOwned>(section: &[u8]) -> Option<T> {
+    let (expected, body) = section.split_first_chunk()?;
+    (*expected == checksum(body)).then(|| postcard::from_bytes(body).ok())?
 }
 
 /// Covers the versions too.
