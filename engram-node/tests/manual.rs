@@ -252,6 +252,14 @@ fn the_text_session_runs() {
 }
 
 #[test]
+fn the_indexing_session_runs() {
+    let output = run_session("docs/code.md", 31_000..31_500);
+    for part in ["2 files, 2 symbols", "CALLS", "code:symbol, reviewed"] {
+        assert!(output.contains(part), "{part} is not in {output}");
+    }
+}
+
+#[test]
 fn the_history_session_runs() {
     let output = run_session("docs/history.md", 30_000..31_000);
     for part in [
