@@ -54,8 +54,13 @@ impl Cache {
             .ok()
             .filter(|it| it.len() <= CACHE_BYTES_MAX)?;
         let bytes = fs::read(path).ok()?;
-        let sections: Vec<&[u8]> = postcard::take_from_bytes(&bytes).ok().filter(|(_, rest): &(_, &[u8])| rest.is_empty())?.0;
-        let (stored, parts) = sections.split_first().filter(|(_, parts)| parts.len() <= PARTS_MAX)?;
+        let sections: Vec<&[u8]> = postcard::take_from_bytes(&bytes)
+            .ok()
+            .filter(|(_, rest): &(_, &[u8])| rest.is_empty())?
+            .0;
+        let (stored, parts) = sections
+            .split_first()
+            .filter(|(_, parts)| parts.len() <= PARTS_MAX)?;
         let (stored, parts) = on_threads(|| unseal(stored), parts, |part| unseal(part));
         let parts: Vec<Vec<(String, SourceFile)>> = parts.into_iter().collect::<Option<_>>()?;
         Some((Tree::of(parts.into_iter().flatten().collect()), stored?))
@@ -74,7 +79,9 @@ impl Cache {
         let files = Vec::from_iter(&tree.files);
         let parts = Vec::from_iter(files.chunks(files.len().div_ceil(PARTS_MAX).max(1)));
         let (stored, parts) = on_threads(|| seal(stored), &parts, seal);
-        let sections: Vec<Vec<u8>> = std::iter::once(stored).chain(parts).collect::<io::Result<_>>()?;
+        let sections: Vec<Vec<u8>> = std::iter::once(stored)
+            .chain(parts)
+            .collect::<io::Result<_>>()?;
         fs::DirBuilder::new()
             .recursive(true)
             .mode(0o700)
@@ -92,12 +99,20 @@ impl Cache {
 }
 
 /// Runs `first` here, and `each` on a thread for each part.
-fn on_threads<A, P: Sync, R: Send>(first: impl FnOnce() -> A, parts: &[P], each: impl Fn(&P) -> R + Sync) -> (A, Vec<R>) {
+fn on_threads<A, P: Sync, R: Send>(
+    first: impl FnOnce() -> A,
+    parts: &[P],
+    each: impl Fn(&P) -> R + Sync,
+) -> (A, Vec<R>) {
     std::thread::scope(|scope| {
         let each = &each;
         let threads = Vec::from_iter(parts.iter().map(|part| scope.spawn(move || each(part))));
         let first = first();
-        let results = threads.into_iter().map(|thread| thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)));
+        let results = threads.into_iter().map(|thread| {
+            thread
+                .join()
+                .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+        });
         (first, results.collect())
     })
 }
