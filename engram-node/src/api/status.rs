@@ -346,7 +346,6 @@ fn judge_history(failure: &HistoryFailure) -> Verdict {
 }
 
 fn judge_sync(failure: &SyncFailure) -> Verdict {
-    let unmet = |code, hint| refused(Code::FailedPrecondition, code, hint);
     match failure {
         SyncFailure::Refused(SyncRefusal::Retired) => refused(
             Code::PermissionDenied,
@@ -363,12 +362,18 @@ fn judge_sync(failure: &SyncFailure) -> Verdict {
             "TOO_MANY_DEVICES",
             "use another space",
         ),
-        SyncFailure::Refused(SyncRefusal::OtherRole) => unmet(
+        SyncFailure::Refused(SyncRefusal::OtherRole) => refused(
+            Code::FailedPrecondition,
             "SYNC_ROLE_CONFLICT",
             "register every device with the same space of the cluster",
         ),
-        SyncFailure::Refused(_) => unmet("NOT_REGISTERED", "engram sync register"),
-        SyncFailure::OtherModel { .. } => unmet(
+        SyncFailure::Refused(_) => refused(
+            Code::FailedPrecondition,
+            "NOT_REGISTERED",
+            "engram sync register",
+        ),
+        SyncFailure::OtherModel { .. } => refused(
+            Code::FailedPrecondition,
             "SYNC_MODEL_MISMATCH",
             "give both spaces the same model (engram space reembed), or sync into a new directory",
         ),

@@ -6,7 +6,17 @@ use super::source::{SourceFile, quoted_words};
 
 /// Elsewhere an upper-case word without an underscore is a table heading or a placeholder.
 const FILES_OF_CODES: [&str; 3] = ["/status.rs", "/error.rs", "/failure.rs"];
-const VARIABLE_PREFIXES: [&str; 6] = ["ENGRAM_", "AWS_", "CARGO_", "HF_", "XDG_", "OUT_DIR"];
+const VARIABLE_PREFIXES: [&str; 9] = [
+    "ENGRAM_",
+    "AWS_",
+    "CARGO_",
+    "HF_",
+    "XDG_",
+    "OUT_DIR",
+    "GIT_DIR",
+    "GIT_COMMON_DIR",
+    "GIT_WORK_TREE",
+];
 
 /// How the server reports a code. Empty for codes of the client and the command line.
 #[derive(Default)]
