@@ -15,4 +15,4 @@ POSTGRES_BIN=$(scripts/postgres-bin.sh)
 binaries=$1
 shift
 export POSTGRES_BIN PYTHONPATH=benches/filter
-exec "$binaries/sync" --binary "$binaries/engram" --python "$venv/bin/python" "$@"
+exec "$binaries/device_sync" --binary "$binaries/engram" --python "$venv/bin/python" "$@"
