@@ -1,4 +1,4 @@
-"""The baseline of `make bench-sync`: PostgreSQL with pgvector, driven by benches/src/bin/sync.
+"""The baseline of `make bench-sync`: PostgreSQL with pgvector, driven by benches/src/bin/device_sync.
 
 Each line of input is a JSON request, and gets one line in answer. `{"rows": [...]}` sets the rows.
 `{"index": bool}` upserts them into an empty table, selects them, and copies them to a second
