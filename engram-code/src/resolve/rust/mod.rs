@@ -11,6 +11,29 @@ use crate::languages::ir::{Locator, Name, Space};
 /// Declarations can form a loop through `#[path]`.
 const MAX_MODULE_DEPTH: usize = 64;
 const STANDARD_CRATES: [Name; 3] = Name::all(["std", "core", "alloc"]);
+/// A macro of such a name in another module does not hide the standard one.
+const STANDARD_MACROS: [Name; 20] = Name::all([
+    "assert",
+    "assert_eq",
+    "assert_ne",
+    "dbg",
+    "debug_assert",
+    "debug_assert_eq",
+    "debug_assert_ne",
+    "eprint",
+    "eprintln",
+    "format",
+    "matches",
+    "panic",
+    "print",
+    "println",
+    "todo",
+    "unimplemented",
+    "unreachable",
+    "vec",
+    "write",
+    "writeln",
+]);
 
 /// The namespace of a package's `impl` blocks and macros. It follows from the path alone, so that
 /// the keys of a file do not depend on other files.
@@ -163,6 +186,12 @@ impl<'p> Resolver<'p> {
 
     /// `macro_rules!` follows the order of the text and `#[macro_use]`, which we do not track.
     pub(super) fn crate_macro(&mut self, file: &'p File, name: Name) -> Found<'p> {
+        if STANDARD_MACROS
+            .iter()
+            .any(|standard| standard.to(Space::Macro) == name)
+        {
+            return Reason::External.into();
+        }
         self.get(file.home.group, name).via(How::UniqueName)
     }
 }

@@ -162,3 +162,19 @@ fn symbols_have_signatures_and_docs() {
         ("pub fn add(a: u8) -> u8", "Adds.\nTwice.")
     );
 }
+
+#[test]
+fn a_macro_of_another_module_does_not_hide_a_standard_one() {
+    check(&[
+        (
+            "src/lib.rs",
+            "
+mod other;
+fn run() {
+    assert_eq!(1, 1); // => assert_eq external
+}
+",
+        ),
+        ("src/other.rs", "macro_rules! assert_eq { () => {} }"),
+    ]);
+}
