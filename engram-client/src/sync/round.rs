@@ -7,7 +7,8 @@ use engram_core::device_sync::{
     SyncCommand, SyncOutcome, Tick, Ticks, Verdict,
 };
 use engram_core::types::EdgeKey;
-use futures::future::try_join;
+use futures::FutureExt as _;
+use futures::future::{OptionFuture, try_join, try_join3};
 
 use super::calls::Method;
 use super::link::{Link, Linked};
@@ -125,18 +126,22 @@ impl<'a> Round<'a> {
         Ok(())
     }
 
-    /// Each page is sent while the device applies the answer to the one before. Says whether that
-    /// has queued changes again.
+    /// Each page is sent while the device reads the next, and applies the answer to the one before. Says
+    /// whether that has queued changes again.
     async fn push_pending(&mut self, id: u64, ticks: &mut Ticks) -> Result<bool, Error> {
         let stored = &self.linked.stored;
         let (total, mut done) = (stored.pending_memories + stored.pending_edges, 0);
         let (mut answered, mut has_requeued) = (Answered::default(), false);
+        let (mut page, mut next) = self.pending(ticks).await?;
         loop {
-            let read = DeviceRead::Pending(ticks.clone());
-            let (page, next): (Pending, Ticks) = self.sync.space.read_device(&read).await?;
-            let (has_more, count) = (page.has_more, page.memories.len() + page.edges.len());
-            let both = try_join(self.send(id, page), self.apply(answered));
-            let ((sent, pushed), received) = both.await?;
+            let count = page.memories.len() + page.edges.len();
+            let reading = OptionFuture::from(page.has_more.then(|| self.pending(&next)));
+            let all = try_join3(
+                self.send(id, page),
+                self.apply(answered),
+                reading.map(Option::transpose),
+            );
+            let ((sent, pushed), received, ahead) = Box::pin(all).await?;
             (*ticks, answered, done) = (next, sent, done + count as u64);
             has_requeued |= self.note(&received) || !answered.receive.wanted.is_empty();
             self.report.pushed_edges += (count - pushed.verdicts.len()) as u64;
@@ -147,11 +152,17 @@ impl<'a> Round<'a> {
             }
             let total = total.max(done);
             (self.sync.on_progress)(SyncProgress::Pushing { done, total });
-            if !has_more {
+            let Some(ahead) = ahead else {
                 let received = self.apply(answered).await?;
                 return Ok(self.note(&received) || has_requeued);
-            }
+            };
+            (page, next) = ahead;
         }
+    }
+
+    async fn pending(&self, ticks: &Ticks) -> Result<(Pending, Ticks), Error> {
+        let read = DeviceRead::Pending(ticks.clone());
+        self.sync.space.read_device(&read).await
     }
 
     async fn send(&self, id: u64, page: Pending) -> Result<(Answered, Pushed), Error> {
