@@ -428,6 +428,7 @@ mod tests {
             partitions: partitions.collect(),
             local_fallback: Default::default(),
             history: None,
+            extensions: Default::default(),
             as_of: None,
             text: None,
         }

@@ -297,6 +297,7 @@ fn create_space(
             local_fallback: space.local_fallback,
             text: text.cloned(),
             history: retention_millis.map(|millis| Arc::new(SpaceHistory::new(millis))),
+            extensions: Default::default(),
             as_of: None,
         },
     );

@@ -15,6 +15,7 @@ use engram_core::types::{
 };
 use serde::{Deserialize, Serialize};
 
+use super::extensions::SpaceExtensions;
 use super::history::{BRANCH_SEPARATOR, MergeJob, Pinned, SpaceHistory};
 
 /// Most voters of the control group; all other nodes follow it as learners.
@@ -30,6 +31,8 @@ const MAP_FORMAT: u8 = 4;
 const FORMAT_WITH_TEXT: u8 = 5;
 /// [`FORMAT_WITH_TEXT`], then the histories of the spaces. Written only if a space has one.
 const FORMAT_WITH_HISTORY: u8 = 6;
+/// [`FORMAT_WITH_HISTORY`], then the extensions of the spaces. Written only if a space has some.
+const FORMAT_WITH_EXTENSIONS: u8 = 7;
 /// The format before, without the last fields, and what these are then.
 const FORMAT_BEFORE: u8 = 3;
 const NEW_FIELDS: [u8; 2] = [0, 1];
@@ -39,7 +42,7 @@ const NEW_FIELDS: [u8; 2] = [0, 1];
 pub enum MapError {
     #[error("the cluster map is empty")]
     Empty,
-    #[error("the cluster map has format {0}, but this version reads up to {FORMAT_WITH_HISTORY}")]
+    #[error("the cluster map has format {0}, but this version reads up to {FORMAT_WITH_EXTENSIONS}")]
     Format(u8),
     #[error("the cluster map is damaged: {0}")]
     Damaged(String),
@@ -141,6 +144,8 @@ pub struct SpaceRecord {
     /// Set if the space keeps its changes.
     #[serde(skip)]
     pub history: Option<Arc<SpaceHistory>>,
+    #[serde(skip)]
+    pub extensions: Arc<SpaceExtensions>,
     /// Never in the map: set in the copy of a call that reads the past.
     #[serde(skip)]
     pub as_of: Option<Arc<Point>>,
@@ -273,10 +278,18 @@ impl ClusterMap {
         let texts: Vec<(SpaceId, &TextSettings)> = (spaces.clone())
             .filter_map(|(id, space)| Some((*id, space.text.as_ref()?)))
             .collect();
-        let histories: Vec<(SpaceId, &SpaceHistory)> = spaces
+        let histories: Vec<(SpaceId, &SpaceHistory)> = (spaces.clone())
             .filter_map(|(id, space)| Some((*id, space.history.as_deref()?)))
             .collect();
+        let extensions: Vec<(SpaceId, &SpaceExtensions)> = spaces
+            .map(|(id, space)| (*id, &*space.extensions))
+            .filter(|(_, extensions)| **extensions != SpaceExtensions::default())
+            .collect();
         let encoded = match texts.is_empty() {
+            _ if !extensions.is_empty() => postcard::to_extend(
+                &(((self, texts), histories), extensions),
+                vec![FORMAT_WITH_EXTENSIONS],
+            ),
             _ if !histories.is_empty() => {
                 postcard::to_extend(&((self, texts), histories), vec![FORMAT_WITH_HISTORY])
             }
@@ -308,7 +321,19 @@ impl ClusterMap {
             }
             map
         };
+        let with_extensions = |(rest, extensions): (_, Vec<(SpaceId, SpaceExtensions)>)| {
+            let mut map = with_histories(rest);
+            for (id, extensions) in extensions {
+                if let Some(space) = map.spaces.get_mut(&id).or(map.dropping.get_mut(&id)) {
+                    space.extensions = Arc::new(extensions);
+                }
+            }
+            map
+        };
         match *format {
+            FORMAT_WITH_EXTENSIONS => postcard::from_bytes(rest)
+                .map(with_extensions)
+                .map_err(damaged),
             FORMAT_WITH_HISTORY => postcard::from_bytes(rest)
                 .map(with_histories)
                 .map_err(damaged),

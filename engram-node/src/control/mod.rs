@@ -6,6 +6,7 @@
 
 pub mod apply;
 pub mod command;
+pub mod extensions;
 pub mod history;
 pub mod join;
 pub mod machine;
@@ -20,6 +21,7 @@ pub use command::{
     ControlCommand, ControlOutcome, ControlRefusal, ControlReply, NewMove, NewSpace,
     NodeDescription,
 };
+pub use extensions::SpaceExtensions;
 pub use history::{HistoryChange, MergeJob, Pinned, SpaceHistory};
 pub use machine::ControlMachine;
 pub use map::{

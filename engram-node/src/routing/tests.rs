@@ -164,6 +164,7 @@ fn map() -> ClusterMap {
         partitions: vec![PLACE],
         local_fallback: Default::default(),
         history: None,
+        extensions: Default::default(),
         as_of: None,
         text: None,
     };
