@@ -7,6 +7,7 @@ const FILES: &[&str] = &[
     "engram/v1/edits.proto",
     "engram/v1/history.proto",
     "engram/v1/lookup.proto",
+    "engram/v1/splits.proto",
     "engram/v1/sync.proto",
     "engram/v1/text.proto",
     "engram/v1/value.proto",

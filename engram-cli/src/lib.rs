@@ -34,6 +34,7 @@ mod reembed;
 mod replace_edges;
 pub mod search;
 pub mod space;
+mod split;
 pub mod spread;
 pub mod sync;
 pub mod text;

@@ -34,13 +34,16 @@ pub enum SpaceCommand {
         /// Name of the space
         name: String,
     },
-    /// Change the replica count or the history of a space, or give it a keyword index
+    /// Change the replicas, the partitions or the history of a space, or give it a keyword index
     Alter {
         /// Name of the space
         name: String,
         /// Number of replicas of each partition
-        #[arg(long, required_unless_present_any = ["keywords", "history"])]
+        #[arg(long, required_unless_present_any = ["keywords", "history", "partitions"])]
         replicas: Option<u32>,
+        /// Split the space into this many partitions while it serves; Ctrl-C only ends the wait
+        #[arg(long, conflicts_with_all = ["replicas", "keywords", "history", "on_interrupt"])]
+        partitions: Option<u32>,
         /// Build a keyword index, which `add` and `search` need
         #[arg(long, conflicts_with_all = ["replicas", "dry_run", "on_interrupt"])]
         keywords: bool,
@@ -177,6 +180,20 @@ pub async fn run(
 ) -> Result<Exit, Failure> {
     let client = client_args.connect()?;
     match &args.command {
+        SpaceCommand::Alter {
+            name,
+            partitions: Some(partitions),
+            dry_run,
+            wait,
+            ..
+        } => {
+            let request = v1::SplitSpaceRequest {
+                name: name.clone(),
+                partitions: *partitions,
+                dry_run: *dry_run,
+            };
+            return super::split::alter(&client, request, wait, client_args, seams).await;
+        }
         SpaceCommand::Alter {
             name,
             history: Some(millis),

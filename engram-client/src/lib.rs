@@ -42,6 +42,7 @@ mod requests;
 mod retry;
 mod routing;
 mod session;
+mod splits;
 mod streams;
 mod sync;
 mod text;

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::device_sync::{SyncCommand, SyncOutcome};
 use crate::history::{Fork, HistoryCommand, HistoryOutcome};
+use crate::split::{SplitCommand, SplitOutcome};
 use crate::storage::TableRef;
 use crate::text::{MemoryText, VectorKey};
 use crate::types::{
@@ -56,6 +57,8 @@ pub enum PartitionCommand {
     History { stamp: Hlc, command: HistoryCommand },
     /// The proposing leader fills in the stamp.
     Sync { stamp: Hlc, command: SyncCommand },
+    /// A step of a split. It takes no sequence.
+    Split(SplitCommand),
     /// The last command: the partition and all its state go away.
     Drop,
 }
@@ -607,6 +610,7 @@ pub enum OpOutcome {
     ModelChanging,
     History(HistoryOutcome),
     Sync(SyncOutcome),
+    Split(SplitOutcome),
 }
 
 /// Why an operation changed nothing. Only what depends on state is decided at apply; the form of

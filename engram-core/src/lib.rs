@@ -25,6 +25,7 @@ pub mod partition;
 pub mod planted;
 pub mod reach;
 pub mod search;
+pub mod split;
 pub mod spread;
 pub mod storage;
 mod sync;

@@ -123,6 +123,10 @@ pub const SYNC_PAGE_ITEMS_MAX: usize = crate::planted::bound(1_024, 5);
 pub const SYNC_PAGE_BYTES: usize = 2 << 20;
 /// Warnings start this many milliseconds before a certificate expires: 30 days.
 pub const CERTIFICATE_WARNING_MILLIS: u64 = 30 * 24 * 60 * 60 * 1_000;
+/// Records that a split reads for one page, in bytes.
+pub const SPLIT_PAGE_BYTES: usize = crate::planted::bound(1 << 20, 512);
+/// Records that can change during one round of a split's copy. With more, the copy starts again.
+pub const SPLIT_CHANGED_KEYS_MAX: usize = 4_000_000;
 
 const _: () = assert!(HASH_SLOTS.is_power_of_two());
 const _: () = assert!(DIMENSION_MIN <= DIMENSION_MAX);

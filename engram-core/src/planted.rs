@@ -514,6 +514,21 @@ pub const REGISTRY: &[Bug] = &[
         "spaces: a name that was dropped and made again is described as the earlier space",
     ),
     bug(
+        "split-overlay-left-behind",
+        "edge changes that a replica of a split partition holds beside the log are not passed on",
+        "edges: an acknowledged change is lost",
+    ),
+    bug(
+        "split-parent-still-read",
+        "a split partition answers reads after its children have taken over",
+        "registers: a read misses an acknowledged write",
+    ),
+    bug(
+        "split-seal-ignored",
+        "a split partition takes writes after its last changes were copied",
+        "registers: an acknowledged write is lost",
+    ),
+    bug(
         "spread-bound-of-one-hop",
         "what is missing counts once in the bound, however far it could have travelled",
         "spread against the oracle: a partial answer lacks more than it says",

@@ -16,6 +16,16 @@ pub enum Subject {
     Edge(EdgeKey),
 }
 
+impl Subject {
+    /// The memory that decides its partition.
+    pub(crate) fn home(&self) -> MemoryHash {
+        match self {
+            Self::Memory(hash) => *hash,
+            Self::Edge(key) => key.from,
+        }
+    }
+}
+
 /// What made a change.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]

@@ -396,6 +396,21 @@ impl PartitionIndex {
         serving.published() - linked
     }
 
+    /// As [`Self::tail`], except after a split, which leaves all vectors unlinked: writers then get
+    /// half of the linking, until the other half has worked off what the split left.
+    #[must_use]
+    pub fn backlog(&self) -> u32 {
+        let serving = self.serving();
+        let (linked, generation) = (serving.linked(), &serving.generation);
+        let is_first = generation.number == Generation::initial().number;
+        let inherited = if is_first {
+            generation.base_len() as u32
+        } else {
+            0
+        };
+        (serving.published() - linked).saturating_sub(inherited.saturating_sub(linked / 2))
+    }
+
     #[must_use]
     pub fn status(&self) -> IndexStatus {
         let graphs = self.graphs.load();

@@ -17,12 +17,12 @@ use super::{KeyRange, edges};
 use crate::device_sync::{DeviceId, Stream, Tick};
 use crate::types::{EdgeKey, MemoryHash, PartitionId};
 
-const SETTINGS: u8 = 0x0b;
-const MEMORY: u8 = 0x0c;
-const EDGE: u8 = 0x0d;
-const QUEUE: u8 = 0x0e;
+pub(super) const SETTINGS: u8 = 0x0b;
+pub(super) const MEMORY: u8 = 0x0c;
+pub(super) const EDGE: u8 = 0x0d;
+pub(super) const QUEUE: u8 = 0x0e;
 const EDGE_OP: u8 = 0x0f;
-const WATERMARK: u8 = 0x10;
+pub(super) const WATERMARK: u8 = 0x10;
 const CONFLICT: u8 = 0x11;
 const DEVICE: u8 = 0x12;
 const LINK: u8 = 0x13;

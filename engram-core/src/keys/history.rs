@@ -17,15 +17,15 @@ use crate::history::{PinId, Subject};
 use crate::storage::{Family, prefix_end};
 use crate::types::{EdgeKey, MemoryHash, PartitionId, Relation, Sequence};
 
-const SETTINGS: u8 = 0x0d;
-const TOTALS: u8 = 0x0e;
+pub(super) const SETTINGS: u8 = 0x0d;
+pub(super) const TOTALS: u8 = 0x0e;
 
-const LOG: u8 = 0x05;
-const MEMORY_UNDO: u8 = 0x06;
-const EDGE_UNDO: u8 = 0x07;
-const REMOVAL: u8 = 0x08;
-const VECTOR: u8 = 0x09;
-const MERGED: u8 = 0x0a;
+pub(super) const LOG: u8 = 0x05;
+pub(super) const MEMORY_UNDO: u8 = 0x06;
+pub(super) const EDGE_UNDO: u8 = 0x07;
+pub(super) const REMOVAL: u8 = 0x08;
+pub(super) const VECTOR: u8 = 0x09;
+pub(super) const MERGED: u8 = 0x0a;
 
 /// Bytes of a partition id and a tag.
 const HEAD: usize = 9;

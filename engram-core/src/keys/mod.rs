@@ -19,6 +19,8 @@
 //! metadata  02 p 0c h                             staged vector of a change of model (since 0.2)
 //! metadata  02 p 0d                               settings of history (since 0.2)
 //! metadata  02 p 0e                               totals of history (since 0.2)
+//! metadata  02 p 0f                               stage of a split (since 0.2)
+//! metadata  02 p 10                               this replica's overlay is closed (since 0.2)
 //! memories  p h                                   memory record
 //! vectors   p v                                   embedding
 //! edges     p 00 h(from) h(to) relation           edge state
@@ -35,6 +37,7 @@
 
 pub(crate) mod device_sync;
 pub(crate) mod history;
+pub(crate) mod split;
 mod value;
 
 use crate::storage::prefix_end;

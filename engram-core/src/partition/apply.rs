@@ -77,7 +77,7 @@ struct Done {
 
 impl Partition {
     /// Applies one command, whose bytes in the log are `command_bytes`, and writes `batch` with it.
-    /// One that switches the model retires this object: open the partition again.
+    /// One that switches the model, or empties or opens the child of a split, retires this object: open the partition again.
     ///
     /// # Errors
     /// See [`ApplyError`]; nothing was applied.
@@ -155,6 +155,9 @@ impl Partition {
         if let [(PartitionCommand::Drop, _)] = run {
             return self.apply_drop(state.sequence.next(), batch, durability);
         }
+        if let Some(applied) = self.apply_split(run, &mut batch, durability)? {
+            return Ok(applied);
+        }
         if let [(PartitionCommand::Reembed(command), bytes)] = run {
             let view = self.storage.view();
             let step = Step::new(self.id, &*view, &state, &covered, &applier);
@@ -202,7 +205,9 @@ impl Partition {
             PartitionCommand::Create { .. } | PartitionCommand::CreateWithHistory { .. } => {
                 return Err(ApplyError::CreatedTwice { partition: self.id });
             }
-            PartitionCommand::Drop => unreachable!("it is the whole run"),
+            PartitionCommand::Drop | PartitionCommand::Split(_) => {
+                unreachable!("it is the whole run")
+            }
             PartitionCommand::Write(write) => {
                 (outcomes, table) = apply_write(&mut step, write, applier)?;
             }
@@ -250,7 +255,7 @@ impl Partition {
             purges: step.purges,
             reembed: step.reembed,
             history: step.history,
-            purged: step.recording.purged_memories,
+            purged: step.recording.purged_memories.into_keys().collect(),
             hides_inherited: step.hides_inherited,
             renews: step.renews,
             inserted: step.inserted,
@@ -308,6 +313,7 @@ impl Partition {
                 self.index.sealed(),
             );
         }
+        self.change_tracker.note(&batch, last.load.is_some());
         self.storage.write(batch, durability)?;
         applier.advance(last);
         published.frozen = None;

@@ -243,7 +243,7 @@ pub(super) fn apply_forget(
     }
     if forget.purge && (existed || !planted!("purge-needs-memory")) {
         step.purge();
-        step.recording.purged_memories.insert(hash);
+        (step.recording.purged_memories).insert(hash, forget.id.hash_slot());
     }
     if !planted!("forgetting-keeps-edges") {
         step.remove_out_edges(forget, evidence)?;

@@ -12,6 +12,7 @@ use crate::command::{Load, LoadId, OpOutcome, Rejection};
 use crate::keys::{self, KeyRange};
 use crate::load::LOAD_SEQUENCE;
 use crate::planted;
+use crate::split::SplitStage;
 use crate::storage::{Batch, Durability, Family, StorageError, TableRef};
 use crate::types::{Memory, PartitionId};
 
@@ -79,6 +80,7 @@ impl Published {
         let is_pinned = self.history.settings.pinned().is_some();
         if is_untouched
             && !is_pinned
+            && self.split.stage == SplitStage::Serving
             && !self.history.has_sync_role
             && self.state.sequence < LOAD_SEQUENCE
         {

@@ -222,7 +222,7 @@ impl Partition {
         if fresh.is_empty() {
             return Ok(());
         }
-        if self.published.read().dropped {
+        if self.published.read().dropped || self.is_overlay_closed()? {
             return Err(LocalError::Dropped { partition: self.id });
         }
         let mut batch = Batch::new();

@@ -15,7 +15,8 @@
 //! `requests` (applied request ids), `view` (one state as readers see it), `graph`
 //! (the edges as arrays), `attributes` (the index of labels and properties), `select` (the memories
 //! that pass a filter), `text_index` (postings), `reembed` and `switch` (a change of model), `history`
-//! (the change feed, past states and branches), `device_sync` (versions and queues for devices).
+//! (the change feed, past states and branches), `device_sync` (versions and queues for devices),
+//! `split` (copying into children).
 
 mod adjacency;
 mod apply;
@@ -48,6 +49,7 @@ mod search_edges;
 mod select;
 mod snapshot;
 mod snapshot_check;
+mod split;
 mod step;
 mod step_edges;
 mod stream;
@@ -89,6 +91,7 @@ pub use search::Scored;
 pub use search_edges::{Surroundings, VertexKind};
 pub use select::{Counted, Listed, Selection};
 pub use snapshot::{InstallError, PartitionSnapshot, SnapshotWriteError};
+pub use split::{SourceError as SplitSourceError, SplitPage, SplitSource};
 pub use stream::StreamError;
 pub use view::{
     Direction, EdgePage, Found, FoundEdge, FoundMemory, MemoryPage, Neighbors, NeighborsQuery,
@@ -111,6 +114,7 @@ use crate::index::{
 };
 use crate::keys;
 use crate::planted;
+use crate::split::SplitState;
 use crate::storage::{Batch, Durability, Family, Reader, Storage, StorageError};
 use crate::types::{
     ActorId, EdgeContext, MarkId, OverlayContext, PartitionId, Sequence, SlotRange, SpaceConfig,
@@ -135,6 +139,7 @@ pub struct Partition {
     past_states: PastStates,
     recent_changes: RecentChanges,
     lazy_text: LazyText,
+    change_tracker: split::ChangeTracker,
     /// What only the applier needs; held for the length of a command.
     applier: Mutex<Applier>,
     /// Held while overlay changes are written, so that dots become visible in their order.
@@ -185,6 +190,7 @@ struct Published {
     purges: PurgeRecord,
     /// The last command that took a vector out of the index.
     last_kill: Sequence,
+    split: SplitState,
     dropped: bool,
 }
 
@@ -462,6 +468,12 @@ impl Partition {
     #[must_use]
     pub fn index_tail(&self) -> u32 {
         self.index.tail()
+    }
+
+    /// The part of [`Self::index_tail`] that writers have to wait for.
+    #[must_use]
+    pub fn index_backlog(&self) -> u32 {
+        self.index.backlog()
     }
 
     /// The next structural job of the index, if one waits. Run and commit it, or drop it to have

@@ -25,6 +25,7 @@ use crate::index::{
 };
 use crate::kernel::Kernel;
 use crate::keys;
+use crate::split::{SplitStage, SplitState};
 use crate::storage::{Batch, Family, Order, Reader, Storage, StorageError};
 use crate::types::{
     EdgeContext, Hlc, MarkId, OverlayContext, PartitionId, Sequence, SlotRange, SpaceConfig,
@@ -317,6 +318,7 @@ struct Parts {
     loaded: Option<LoadRecord>,
     history: History,
     heritage: Option<Heritage>,
+    split: SplitState,
 }
 
 /// What makes a partition a branch or a past state.
@@ -354,6 +356,7 @@ impl Parts {
                 ..History::default()
             },
             heritage: None,
+            split: SplitState::default(),
             state,
         }
     }
@@ -423,6 +426,7 @@ impl Parts {
             frozen: None,
             reembed: Arc::clone(&self.reembed),
             purges,
+            split: self.split,
             dropped: false,
         };
         Arc::new(Partition {
@@ -431,6 +435,7 @@ impl Parts {
             store,
             index: Arc::new(self.index),
             lazy_text: LazyText::new(!inherited.is_empty()),
+            change_tracker: Default::default(),
             inherited,
             heirs: Default::default(),
             past_states,
@@ -475,6 +480,12 @@ impl Parts {
         let metadata = Family::Metadata;
         let state: StateRecord = read::record(reader, metadata, &keys::state(id), "the state")?
             .ok_or(OpenError::Missing { partition: id })?;
+        let split = super::split::stored_state(reader, id)?;
+        if split.stage == SplitStage::Filling {
+            // Its records do not fit together before the last page.
+            let empty = Self::empty(id, state, Settings::default(), options);
+            return Ok(Self { split, ..empty });
+        }
         let adopted: OverlayContext =
             read::record(reader, metadata, &keys::adopted(id), "the adopted dots")?
                 .unwrap_or_default();
@@ -520,6 +531,7 @@ impl Parts {
         Ok(Self {
             history,
             heritage: None,
+            split,
             overlay: load_overlay(reader, id, &adopted)?,
             attributes,
             text,

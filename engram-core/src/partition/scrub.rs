@@ -75,7 +75,7 @@ impl PartitionView {
         }
     }
 
-    fn recompute_digests(&self) -> Result<Digests, StorageError> {
+    pub(super) fn recompute_digests(&self) -> Result<Digests, StorageError> {
         let (memory, edge) = (self.memory_digest()?, self.edge_digest()?);
         Ok(Digests {
             sequence: self.sequence(),

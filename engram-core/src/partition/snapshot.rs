@@ -19,6 +19,7 @@ use super::{Partition, read};
 use crate::index::SnapshotError;
 use crate::keys::{self, KeyRange};
 use crate::planted;
+use crate::split::SplitStage;
 use crate::storage::{Batch, Durability, Family, Order, Storage, StorageError};
 use crate::types::{ClientId, PartitionId, Sequence};
 
@@ -95,6 +96,10 @@ fn ranges(id: PartitionId) -> Vec<(Family, KeyRange)> {
         (
             Family::Metadata,
             KeyRange::of_prefix(keys::history::totals(id)),
+        ),
+        (
+            Family::Metadata,
+            KeyRange::of_prefix(keys::split::state(id)),
         ),
         (Family::Memories, records.clone()),
         (Family::Vectors, records),
@@ -344,7 +349,8 @@ fn receive(
     if let Some(reason) = contradiction(&*storage.view(), id, vectors)? {
         return Err(chunks.damaged(reason).into());
     }
-    match table.incomplete() {
+    let is_filling = super::split::stored_state(storage, id)?.stage == SplitStage::Filling;
+    match table.incomplete().filter(|_| !is_filling) {
         None => Ok(index),
         Some(client) => Err(InstallError::Requests { client }),
     }

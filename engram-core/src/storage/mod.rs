@@ -22,8 +22,10 @@ pub use memory::{Damage, MemoryStorage};
 pub use rocks::{RocksOptions, RocksSettings, RocksStorage, Salvage, StoreLock};
 pub use tables::{Fill, TableName, TableReceiver, TableRef, TableSink, Tables};
 
-/// Column families. The names are part of the on-disk format.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+/// Column families. The names are part of the on-disk format, and the order is part of the log's.
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize,
+)]
 pub enum Family {
     /// Raft log entries, votes and purge marks of all groups.
     Log,

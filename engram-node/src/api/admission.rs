@@ -14,7 +14,7 @@ use super::history::{HistoryFailure, POINT_SEPARATOR};
 use super::input::Requester;
 use super::token::Freshness;
 use super::{REQUESTS_IN_FLIGHT_MAX, Services, WAIT_DEFAULT, WAIT_MAX, status};
-use crate::control::{ClusterMap, SpaceRecord};
+use crate::control::{ClusterMap, PartitionRecord, SpaceRecord};
 use crate::routing::{Deadline, ReadError};
 use crate::seams::Seams;
 
@@ -147,7 +147,10 @@ impl Services {
     ) -> Result<SpaceRecord, Failure> {
         if let Some(partition) = freshness.newest_partition()
             && !self
-                .wait_for_map(deadline, |map| map.next_partition > partition.0)
+                .wait_for_map(deadline, |map| {
+                    let is_seen = |(_, child): (_, PartitionRecord)| freshness.names(child.id);
+                    map.next_partition > partition.0 && !map.pending_children().any(is_seen)
+                })
                 .await
         {
             let cause = "the partition is not in this node's cluster map yet".into();

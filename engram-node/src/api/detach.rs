@@ -39,7 +39,7 @@ impl Services {
         positions: &mut Positions,
     ) -> Result<u64, Failure> {
         let places = detaching.space.partitions.iter();
-        let ends = join_all(places.map(|place| self.detach_in(detaching, *place))).await;
+        let ends = join_all(places.map(|place| self.detach_in(detaching, *place, 1))).await;
         let mut total = 0;
         for end in ends {
             let (removed, position) = end.map_err(|cause| Failure::Incomplete {
@@ -60,20 +60,30 @@ impl Services {
         &self,
         detaching: &Detaching<'_>,
         place: PartitionRecord,
+        mut step: u32,
     ) -> Result<(u64, Positions), Failure> {
         let op = Op::Detach(Detach {
             slot: HashSlot(place.slots.start),
             targets: detaching.targets.clone(),
             purge: detaching.purge,
         });
-        let (mut step, mut total) = (0, 0);
+        let mut total = 0;
         loop {
-            step += 1;
             let write = write_of(detaching.requester, vec![(step, op.clone())]);
-            let applied = self
-                .router()
-                .write(place, write, detaching.deadline)
-                .await?;
+            let applied = match self.router().write(place, write, detaching.deadline).await {
+                Ok(applied) => applied,
+                Err(error) => {
+                    let mut positions = Positions::default();
+                    for child in self.router().successors(place.id).ok_or(error)? {
+                        let (removed, position) =
+                            Box::pin(self.detach_in(detaching, child, step)).await?;
+                        total += removed;
+                        positions.join(&position);
+                    }
+                    return Ok((total, positions));
+                }
+            };
+            step += 1;
             let (removed, complete) = match only_outcome(place.id, applied.outcomes)? {
                 OpOutcome::Detached { removed, complete } => (removed, complete),
                 other => return Err(unfit(&other)),

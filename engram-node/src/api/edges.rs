@@ -1,7 +1,7 @@
 //! Changes of edges: through the log, or accepted by one replica, where the caller asks for that
 //! or no majority can be reached.
 
-use engram_core::command::{Applied, Op, OpOutcome, Write};
+use engram_core::command::{Op, OpOutcome, Write};
 use engram_core::planted;
 use engram_core::types::EdgeContext;
 use engram_proto::convert::DecodeError;
@@ -11,9 +11,9 @@ use super::Services;
 use super::failure::{Failure, InputError};
 use super::input;
 use super::token::Positions;
-use super::writes::{home_of, only_outcome, unfit, write_of};
+use super::writes::{Written, home_of, only_outcome, unfit, write_of};
 use crate::control::{LocalFallback, PartitionRecord};
-use crate::routing::{Deadline, WriteError};
+use crate::routing::{Deadline, LocalWriteError, WriteError};
 
 /// Share of a call's time that the attempt at a majority may take; the rest is for one replica.
 const MAJORITY_SHARE: (u32, u32) = (4, 5);
@@ -121,13 +121,11 @@ impl Services {
         let place = home_of(&space, &call.op);
         let write = write_of(requester, vec![(0, call.op)]);
         if local_only {
-            let position = self.router().write_local(place, &write, deadline).await?;
-            return Ok(accepted_locally(place, &position));
+            return Ok(self.accept_locally(place, &write, deadline).await?);
         }
         let needs_majority = space.local_fallback == LocalFallback::Refused;
         if needs_majority && !planted!("refused-fallback-taken") {
-            let applied = self.router().write(place, write, deadline).await?;
-            return accepted_by_majority(place, applied);
+            return accepted_by_majority(place, self.write_to(place, write, deadline).await?);
         }
         self.majority_else_local(place, write, deadline).await
     }
@@ -144,8 +142,8 @@ impl Services {
         let (part, whole) = MAJORITY_SHARE;
         let wait = deadline.left(self.router().seams()) * part / whole;
         let majority = self.router().deadline(wait);
-        let error = match self.router().write(place, write.clone(), majority).await {
-            Ok(applied) => return accepted_by_majority(place, applied),
+        let error = match self.write_to(place, write.clone(), majority).await {
+            Ok(written) => return accepted_by_majority(place, written),
             Err(error) => error,
         };
         if !matches!(
@@ -158,10 +156,10 @@ impl Services {
         if planted!("fallback-new-request") {
             write.counter += 1 << 32;
         }
-        match self.router().write_local(place, &write, deadline).await {
-            Ok(position) => {
+        match self.accept_locally(place, &write, deadline).await {
+            Ok(response) => {
                 metrics::counter!("engram_edges_fell_back_total").increment(1);
-                Ok(accepted_locally(place, &position))
+                Ok(response)
             }
             Err(local) => Err(Failure::NowhereAccepted {
                 majority: error,
@@ -169,14 +167,42 @@ impl Services {
             }),
         }
     }
+
+    /// In the partition, or in the one that a split has put in its place.
+    async fn accept_locally(
+        &self,
+        mut place: PartitionRecord,
+        write: &Write,
+        deadline: Deadline,
+    ) -> Result<v1::EdgeChangeResponse, LocalWriteError> {
+        let mut was_open = false;
+        loop {
+            let mut error = match self.router().write_local(place, write, deadline).await {
+                Ok(position) => return Ok(accepted_locally(place, &position)),
+                Err(error) => error,
+            };
+            if let LocalWriteError::NotAccepted { open, .. } = &mut error {
+                was_open |= *open;
+                *open = was_open;
+            }
+            let children = self.await_successors(place.id, deadline).await;
+            let owns = |child: &&PartitionRecord| {
+                write
+                    .ops
+                    .iter()
+                    .all(|(_, op)| child.slots.contains(op.home()))
+            };
+            place = *children.iter().flatten().find(owns).ok_or(error)?;
+        }
+    }
 }
 
 fn accepted_by_majority(
     place: PartitionRecord,
-    applied: Applied,
+    written: Written,
 ) -> Result<v1::EdgeChangeResponse, Failure> {
-    let token = Positions::written(place.id, applied.sequence).token();
-    match only_outcome(place.id, applied.outcomes)? {
+    let token = written.positions.token();
+    match only_outcome(place.id, written.outcomes)? {
         OpOutcome::EdgeChanged => Ok(v1::EdgeChangeResponse {
             durability: Durability::Majority.into(),
             token: Some(token),

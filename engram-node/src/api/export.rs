@@ -1,12 +1,15 @@
 //! Export: all memories and associations of a space, as a stream.
 
+use std::collections::VecDeque;
+
 use super::failure::Failure;
 use super::import::BATCH_WAIT;
 use super::reads::{Reading, unfit};
 use super::token::{Freshness, Positions};
 use super::{Answers, Services};
-use crate::control::SpaceRecord;
+use crate::control::{PartitionRecord, SpaceRecord};
 use crate::routing::Deadline;
+use bytes::Bytes;
 use engram_core::planted;
 use engram_proto::peer::read_query::Query;
 use engram_proto::peer::served::Answer;
@@ -16,6 +19,14 @@ use futures::{TryStreamExt as _, stream};
 
 /// Size of one page of an export.
 const EXPORT_PAGE_BYTES: u64 = planted::bound(1 << 20, 512) as u64;
+
+/// An export under way.
+struct Export {
+    space: SpaceRecord,
+    flags: ExportQuery,
+    /// The partitions that are not finished, each with its own cursor.
+    left: VecDeque<(PartitionRecord, Bytes)>,
+}
 
 impl Services {
     /// Partition by partition, in the order of keys. Each page is read from the newest state, so
@@ -30,14 +41,19 @@ impl Services {
             .space_for(&request.space, &Freshness::Linearizable, deadline)
             .await?;
         let flags = request_flags(&request, with_dangling_edges);
-        let first = Some((0, bytes::Bytes::new()));
-        let (services, space) = (self.clone(), std::sync::Arc::new(space));
-        let pages = stream::try_unfold(first, move |cursor| {
-            let (services, space) = (services.clone(), std::sync::Arc::clone(&space));
-            let flags = flags.clone();
+        let left = space.partitions.iter().map(|place| (*place, Bytes::new()));
+        let export = Export {
+            left: left.collect(),
+            space,
+            flags,
+        };
+        let services = self.clone();
+        let pages = stream::try_unfold(export, move |mut export| {
+            let services = services.clone();
             async move {
-                let page = services.export_page(&space, flags, cursor).await;
-                page.map_err(|failure| services.status(&failure))
+                let page = services.next_export_page(&mut export).await;
+                let page = page.map_err(|failure| services.status(&failure))?;
+                Ok(page.map(|page| (page, export)))
             }
         });
         let pages = pages.try_filter(|page| {
@@ -46,27 +62,52 @@ impl Services {
         Ok(Box::pin(pages))
     }
 
-    /// The page at a cursor (partition's position in the space, its own cursor), and the next.
+    async fn next_export_page(
+        &self,
+        export: &mut Export,
+    ) -> Result<Option<v1::ExportBatch>, Failure> {
+        while let Some((place, after)) = export.left.front().cloned() {
+            let query = ExportQuery {
+                after,
+                ..export.flags.clone()
+            };
+            match self.export_page(&export.space, place, query).await {
+                Ok((page, next)) => {
+                    export.left.pop_front();
+                    if !next.is_empty() {
+                        export.left.push_front((place, next));
+                    }
+                    return Ok(Some(page));
+                }
+                // A child has the keys of its parent, so it goes on behind the same one.
+                Err(failure) => {
+                    export.space = self.after_split(&export.space).ok_or(failure)?;
+                    let children = export.left.iter().flat_map(|(place, after)| {
+                        let children = export.space.partitions_within(place.slots);
+                        children.map(move |child| (child, after.clone()))
+                    });
+                    export.left = children.collect();
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    /// A page of one partition, and its cursor behind that page, which is empty at the end.
     async fn export_page(
         &self,
         space: &SpaceRecord,
-        flags: ExportQuery,
-        cursor: Option<(usize, bytes::Bytes)>,
-    ) -> Result<Option<(v1::ExportBatch, Option<(usize, bytes::Bytes)>)>, Failure> {
-        let Some((position, after)) = cursor else {
-            return Ok(None);
-        };
-        let Some(place) = space.partitions.get(position) else {
-            return Ok(None);
-        };
+        place: PartitionRecord,
+        query: ExportQuery,
+    ) -> Result<(v1::ExportBatch, Bytes), Failure> {
         let deadline = self.router().deadline(BATCH_WAIT);
         let reading = Reading {
             space,
             freshness: &Freshness::Linearizable,
             deadline,
         };
-        let query = ExportQuery { after, ..flags };
-        let (_, read) = self.ask(&reading, *place, Query::Export(query)).await?;
+        let has_dangling_edges = query.dangling_edges;
+        let (_, read) = self.ask(&reading, place, Query::Export(query)).await?;
         let Answer::Export(ExportAnswer {
             memories,
             mut edges,
@@ -75,7 +116,7 @@ impl Services {
         else {
             return Err(unfit("an export"));
         };
-        if !flags.dangling_edges {
+        if !has_dangling_edges {
             let targets = edges.iter().map(|edge| edge.to.clone());
             let there = self
                 .existing(&reading, targets, &mut Positions::default())
@@ -83,12 +124,7 @@ impl Services {
             edges.retain(|edge| there.contains(&edge.to));
         }
         edges.iter_mut().for_each(v1::Edge::show_decimals);
-        let next = if next.is_empty() {
-            (position + 1, next)
-        } else {
-            (position, next)
-        };
-        Ok(Some((v1::ExportBatch { memories, edges }, Some(next))))
+        Ok((v1::ExportBatch { memories, edges }, next))
     }
 }
 
@@ -97,7 +133,7 @@ fn request_flags(request: &v1::ExportRequest, dangling_edges: bool) -> ExportQue
         memories: request.memories || request.embeddings,
         embeddings: request.embeddings,
         edges: request.edges,
-        after: bytes::Bytes::new(),
+        after: Bytes::new(),
         bytes_max: EXPORT_PAGE_BYTES,
         now_millis: 0,
         dangling_edges,

@@ -171,21 +171,15 @@ impl Services {
             ops.push((index, op));
         }
         let requester = self.requester(None)?;
-        let writes = by_partition.into_values().map(async |(place, ops)| {
-            let written = self
-                .router()
-                .write(place, write_of(requester, ops), reading.deadline);
-            written.await.map(|applied| (place.id, applied))
-        });
+        let writes = (by_partition.into_values())
+            .map(|(place, ops)| self.write_to(place, write_of(requester, ops), reading.deadline));
         let mut failures = Vec::new();
         for written in join_all(writes).await {
-            let Ok((partition, applied)) = written.map_err(|failure| failures.push(failure)) else {
+            let Ok(written) = written.map_err(|failure| failures.push(failure)) else {
                 continue;
             };
-            progress
-                .positions
-                .join(&Positions::written(partition, applied.sequence));
-            for (_, outcome) in applied.outcomes {
+            progress.positions.join(&written.positions);
+            for (_, outcome) in written.outcomes {
                 match outcome {
                     OpOutcome::Forgotten { existed } => progress.forgotten += u64::from(existed),
                     _ => progress.missed = true,

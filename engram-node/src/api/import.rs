@@ -238,9 +238,9 @@ impl Services {
         let mut outcomes = Vec::with_capacity(ops.len());
         for part in cut(ops) {
             let write = write_of(requester, part);
-            let applied = self.router().write(place, write, deadline).await?;
-            positions.join(&Positions::written(place.id, applied.sequence));
-            outcomes.extend(applied.outcomes);
+            let written = self.write_to(place, write, deadline).await?;
+            positions.join(&written.positions);
+            outcomes.extend(written.outcomes);
         }
         Ok((positions, outcomes))
     }

@@ -46,6 +46,7 @@ mod replace_edges;
 pub(crate) mod replies;
 mod search;
 mod spaces;
+mod split;
 mod spread;
 pub(crate) mod status;
 mod survey;
@@ -249,7 +250,7 @@ impl Services {
     }
 
     /// Starts what runs beside the calls: the exchange, adoption and folding of edge changes, the
-    /// expiry sweep, the keyword backfill, changes of model, and the upkeep of history.
+    /// expiry sweep, the keyword backfill, changes of model, splits, and the upkeep of history.
     pub fn start(&self) {
         let Inner {
             overlay,
@@ -266,5 +267,7 @@ impl Services {
         self.router().seams().spawn("reembeds", reembeds);
         let upkeep = self.clone().keep_histories();
         self.router().seams().spawn("history", upkeep);
+        let splits = self.clone().keep_splits();
+        self.router().seams().spawn("splits", splits);
     }
 }

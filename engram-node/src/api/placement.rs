@@ -350,7 +350,7 @@ impl Services {
     }
 
     /// Executes a command of the control plane.
-    async fn control(
+    pub(super) async fn control(
         &self,
         command: ControlCommand,
         deadline: Deadline,

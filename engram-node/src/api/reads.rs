@@ -22,6 +22,24 @@ pub(super) struct Reading<'a> {
     pub deadline: Deadline,
 }
 
+impl Reading<'_> {
+    /// How fresh the answer of a partition has to be.
+    pub fn at(&self, place: PartitionRecord) -> ReadAt {
+        self.freshness.at(self.space.lineage(place))
+    }
+
+    /// The same by the partition's id.
+    pub fn at_id(&self, partition: PartitionId) -> ReadAt {
+        let mut places = self.space.partitions.iter();
+        match self.freshness {
+            Freshness::Session(_) => places
+                .find(|it| it.id == partition)
+                .map_or(ReadAt::Linearizable, |place| self.at(*place)),
+            freshness => freshness.at([]),
+        }
+    }
+}
+
 impl Services {
     /// Asks one partition.
     pub(super) async fn ask(
@@ -31,7 +49,7 @@ impl Services {
         query: Query,
     ) -> Result<(PartitionId, Read), Failure> {
         let query = read_query(reading.space, place.id, query);
-        let at = reading.freshness.at(place.id);
+        let at = reading.at(place);
         let read = self
             .router()
             .read(place, &query, &at, reading.deadline)
@@ -52,7 +70,7 @@ impl Services {
         query: &Query,
     ) -> Vec<(PartitionId, Result<Read, Failure>)> {
         let (router, places) = (self.router(), &reading.space.partitions);
-        let at = |partition| reading.freshness.at(partition);
+        let at = |partition| reading.at_id(partition);
         let ready = router.ready_here(places, at, reading.deadline).await;
         let asked = places.iter().map(async |place| {
             let query = query.clone();
@@ -68,7 +86,15 @@ impl Services {
             let read = self.ask(reading, *place, query).await;
             (place.id, read.map(|(_, read)| read))
         });
-        join_all(asked).await
+        let mut reads = join_all(asked).await;
+        let failure = reads.iter().find_map(|(_, read)| read.as_ref().err());
+        if let Some(failure) = failure.filter(|_| self.was_split(reading.space)).cloned() {
+            // No partition is missing, so the call is repeated and does not answer in part.
+            reads
+                .iter_mut()
+                .for_each(|(_, read)| *read = Err(failure.clone()));
+        }
+        reads
     }
 
     /// Which of these ids have a memory.

@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use engram_core::limits::{DIMENSION_MAX, PARTITIONS_MAX, REPLICAS_MAX};
 use engram_core::planted;
-use engram_core::types::{EmbeddingError, IndexParameters, Release, SpaceConfig, SpaceId};
+use engram_core::types::{
+    EmbeddingError, IndexParameters, PartitionId, Release, SpaceConfig, SpaceId,
+};
 use engram_proto::convert::{
     DecodeError, decay_from_api, decay_to_api, metric_from_api, quantization_from_api,
 };
@@ -249,10 +251,20 @@ impl Services {
                 .cloned()
                 .unwrap_or_default()
         };
+        // The parents of a split, and children that are still being filled, hold what was purged too.
+        let map = self.router().map();
+        let has_old_copy = |partition: &v1::Partition| {
+            let id = PartitionId(partition.id);
+            partition
+                .replicas
+                .iter()
+                .any(|replica| replica.purge_last > 0)
+                && (space.splits().pending.contains_key(&id) || map.awaits_edges(id))
+        };
         Ok(v1::DescribeSpaceResponse {
             purging: partitions
                 .iter()
-                .filter(|partition| is_purging(partition))
+                .filter(|partition| is_purging(partition) || has_old_copy(partition))
                 .map(|partition| partition.id)
                 .collect(),
             space: Some(api_space_of(&space)),

@@ -100,13 +100,22 @@ impl Freshness {
         }
     }
 
-    /// What it asks of one partition.
+    /// Whether the session has seen this partition.
     #[must_use]
-    pub fn at(&self, partition: PartitionId) -> ReadAt {
+    pub fn names(&self, partition: PartitionId) -> bool {
+        matches!(self, Self::Session(positions) if positions.0.contains_key(&partition))
+    }
+
+    /// What it asks of one partition, given with the ancestors whose sequence it continues.
+    #[must_use]
+    pub fn at(&self, lineage: impl IntoIterator<Item = PartitionId>) -> ReadAt {
         match self {
             Self::Linearizable => ReadAt::Linearizable,
             Self::Session(positions) => {
-                ReadAt::Session(positions.0.get(&partition).cloned().unwrap_or_default())
+                let mut position = EdgeContext::default();
+                let seen = lineage.into_iter().filter_map(|id| positions.0.get(&id));
+                seen.for_each(|seen| position.join(seen));
+                ReadAt::Session(position)
             }
             Self::Stale => ReadAt::Stale,
         }
@@ -142,7 +151,7 @@ mod tests {
         };
         let held = Freshness::Session(held);
         assert_eq!(held.newest_partition(), Some(PartitionId(4)));
-        assert_eq!(held.at(PartitionId(3)), {
+        assert_eq!(held.at([PartitionId(5), PartitionId(3)]), {
             let overlay = OverlayContext::from_parts([], [dot]);
             ReadAt::Session(EdgeContext {
                 sequence: Sequence(9),

@@ -25,6 +25,9 @@ use super::map::{
 mod history;
 mod moves;
 mod reembed;
+mod splits;
+
+pub use splits::check_split;
 
 /// Groups that small spaces share, per number of replicas. A group costs memory and ticks, and
 /// batches its own writes only: many small spaces do better in few groups.
@@ -51,6 +54,7 @@ pub fn apply(map: &mut ClusterMap, command: &ControlCommand) -> ControlReply {
             create_space(map, space, text.as_ref(), Some(*retention))
         }
         ControlCommand::ChangeHistory(space, change) => history::change(map, *space, change),
+        ControlCommand::Split(space, change) => splits::change(map, *space, change),
         ControlCommand::IndexKeywords { space } => index_keywords(map, *space),
         ControlCommand::StartReembed { space, target } => reembed::start(map, *space, target),
         ControlCommand::AdvanceReembed {
@@ -313,7 +317,8 @@ fn check_room(map: &ClusterMap, partitions: usize) -> Result<(), ControlRefusal>
             reason: format!("a cluster can have at most {SPACES_MAX} spaces"),
         });
     }
-    if map.partitions().count() + partitions > CLUSTER_PARTITIONS_MAX {
+    if map.partitions().chain(map.pending_children()).count() + partitions > CLUSTER_PARTITIONS_MAX
+    {
         let reason = format!("a cluster can have at most {CLUSTER_PARTITIONS_MAX} partitions");
         return Err(ControlRefusal::Limit { reason });
     }
@@ -338,14 +343,18 @@ fn check_space(map: &ClusterMap, space: &NewSpace) -> Result<(), ControlRefusal>
             "replicas is {replicas}; it must be between 1 and {REPLICAS_MAX}"
         )));
     }
+    check_placement(map, &space.placement, space.replicas)
+}
+
+fn check_placement(
+    map: &ClusterMap,
+    partitions: &[Vec<NodeId>],
+    replicas: u32,
+) -> Result<(), ControlRefusal> {
     let placement = |reason: String| Err(ControlRefusal::InvalidPlacement { reason });
-    for nodes in &space.placement {
-        if nodes.len() != space.replicas as usize {
-            return placement(format!(
-                "{} nodes for {} replicas",
-                nodes.len(),
-                space.replicas
-            ));
+    for nodes in partitions {
+        if nodes.len() != replicas as usize {
+            return placement(format!("{} nodes for {replicas} replicas", nodes.len()));
         }
         if nodes.iter().collect::<BTreeSet<_>>().len() != nodes.len() {
             return placement("a node cannot hold two replicas of one partition".into());
@@ -507,11 +516,7 @@ fn finish_drop(map: &mut ClusterMap, partition: PartitionId, frees_groups: bool)
     });
     finished.inspect(|space| history::release_fork(map, space));
     if frees_groups {
-        // An empty one would keep its nodes from leaving, and its replicas at the number that they had.
-        let spaces = map.spaces.values().chain(map.dropping.values());
-        let partitions = spaces.flat_map(|space| &space.partitions);
-        let used: BTreeSet<GroupId> = partitions.map(|it| it.group).collect();
-        map.groups.retain(|group, _| used.contains(group));
+        free_unused_groups(map);
         return ControlOutcome::Done;
     }
     for group in groups {
@@ -520,6 +525,16 @@ fn finish_drop(map: &mut ClusterMap, partition: PartitionId, frees_groups: bool)
         }
     }
     ControlOutcome::Done
+}
+
+/// An empty group would keep its nodes from leaving, and its replicas at the number that they had.
+fn free_unused_groups(map: &mut ClusterMap) {
+    let spaces = map.spaces.values().chain(map.dropping.values());
+    let partitions = spaces.flat_map(|space| &space.partitions).copied();
+    let splitting = map.pending_children().map(|(_, child)| child);
+    let all = partitions.chain(splitting).chain(map.draining());
+    let used: BTreeSet<GroupId> = all.map(|it| it.group).collect();
+    map.groups.retain(|group, _| used.contains(group));
 }
 
 #[cfg(test)]

@@ -13,6 +13,7 @@ use super::history::HistoryChange;
 use super::map::{
     ClusterId, LocalFallback, MoveCause, MoveId, NodeState, ReembedTarget, TextSettings,
 };
+use super::splits::SplitChange;
 
 /// A change of the cluster map.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,6 +31,7 @@ pub enum ControlCommand {
     /// A space that keeps its changes for so many milliseconds.
     CreateSpaceWithHistory(NewSpace, Option<TextSettings>, u64),
     ChangeHistory(SpaceId, HistoryChange),
+    Split(SpaceId, SplitChange),
     /// The space has a keyword index from now on.
     IndexKeywords {
         space: SpaceId,

@@ -42,7 +42,9 @@ const NEW_FIELDS: [u8; 2] = [0, 1];
 pub enum MapError {
     #[error("the cluster map is empty")]
     Empty,
-    #[error("the cluster map has format {0}, but this version reads up to {FORMAT_WITH_EXTENSIONS}")]
+    #[error(
+        "the cluster map has format {0}, but this version reads up to {FORMAT_WITH_EXTENSIONS}"
+    )]
     Format(u8),
     #[error("the cluster map is damaged: {0}")]
     Damaged(String),
@@ -391,10 +393,17 @@ impl ClusterMap {
     pub fn partition(&self, id: PartitionId) -> Option<(&SpaceRecord, PartitionRecord)> {
         // Every space has a partition, and both ids are given in order: its own is no greater.
         let mut spaces = self.spaces.range(..=SpaceId(id.0)).rev();
-        let begins_before = |space: &SpaceRecord| space.partitions[0].id <= id;
-        let (_, space) = spaces.find(|(_, space)| begins_before(space))?;
-        let found = space.partitions.iter().find(|it| it.id == id);
-        found.map(|partition| (space, *partition))
+        let begins_before = |space: &SpaceRecord| {
+            space.splits().replaced.is_empty() && space.partitions[0].id <= id
+        };
+        let created = spaces.find(|(_, space)| begins_before(space));
+        // A split gives a space later ids.
+        let split = self
+            .spaces
+            .values()
+            .filter(|it| !it.splits().replaced.is_empty());
+        let mut candidates = created.map(|(_, space)| space).into_iter().chain(split);
+        candidates.find_map(|space| Some((space, *space.partitions.iter().find(|it| it.id == id)?)))
     }
 
     /// The nodes that vote in the control group: the first 1, 3 or 5 that joined and stay, until one of
@@ -451,16 +460,17 @@ impl ClusterMap {
     /// # Panics
     /// When it does not: the map was changed by something else than its commands.
     pub fn validate(&self) {
-        let mut partitions = BTreeSet::new();
+        let (mut partitions, mut last) = (BTreeSet::new(), None);
         for space in self.spaces.values() {
             let mut next = 0;
             for partition in &space.partitions {
+                let is_split = !space.splits().replaced.is_empty();
                 assert!(
-                    partitions.last().is_none_or(|last| *last < partition.id),
+                    partitions.insert(partition.id)
+                        && (is_split || last.replace(partition.id) < Some(partition.id)),
                     "partition {} is out of order",
                     partition.id
                 );
-                partitions.insert(partition.id);
                 assert!(
                     partition.id.0 < self.next_partition,
                     "a partition id was never assigned"
@@ -478,6 +488,17 @@ impl ClusterMap {
             assert!(
                 next == SlotRange::ALL.end,
                 "the slots of a space are not covered"
+            );
+        }
+        for partition in self
+            .pending_children()
+            .map(|it| it.1)
+            .chain(self.draining())
+        {
+            assert!(
+                partitions.insert(partition.id) && self.groups.contains_key(&partition.group),
+                "partition {} of a split is there twice, or has no group",
+                partition.id
             );
         }
         for space in self.dropping.values() {

@@ -15,6 +15,7 @@ pub mod plane;
 #[cfg(test)]
 pub mod samples;
 pub mod service;
+pub mod splits;
 pub mod wire;
 
 pub use command::{
@@ -29,5 +30,6 @@ pub use map::{
     NodeState, PartitionRecord, Point, ReembedTarget, Reembedding, SpaceRecord, TextSettings,
 };
 pub use plane::{ControlError, ControlPlane};
+pub use splits::{SplitChange, Splits};
 
 pub use crate::placement::members; // The path of 0.1.

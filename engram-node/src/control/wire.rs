@@ -69,6 +69,10 @@ pub fn encode_command(command: &ControlCommand) -> Bytes {
                 change: encode_record(change),
             })
         }
+        ControlCommand::Split(space, change) => Command::Split(wire::Split {
+            space: space.0,
+            change: encode_record(change),
+        }),
         ControlCommand::IndexKeywords { space } => {
             Command::IndexKeywords(wire::IndexKeywords { space: space.0 })
         }
@@ -190,6 +194,11 @@ pub fn decode_command(bytes: &[u8]) -> Result<ControlCommand, WireError> {
                 let change =
                     decode_record(&change).map_err(|it| WireError::Malformed(it.to_string()))?;
                 ControlCommand::ChangeHistory(SpaceId(space), change)
+            }
+            Command::Split(wire::Split { space, change }) => {
+                let change =
+                    decode_record(&change).map_err(|it| WireError::Malformed(it.to_string()))?;
+                ControlCommand::Split(SpaceId(space), change)
             }
             Command::IndexKeywords(index) => ControlCommand::IndexKeywords {
                 space: SpaceId(index.space),

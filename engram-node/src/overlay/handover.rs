@@ -106,6 +106,7 @@ impl Handover {
 impl Overlays for Handover {
     async fn push(&self, group: GroupId, to: NodeId) -> Result<(), String> {
         let map = self.router.map();
+        self.pass_to_children(group).await?;
         // Ids are not used again: one below the next that no space has was dropped. A replica that
         // was behind in its group's log may still hold it, and nobody else needs it any more.
         let dropped = |id: PartitionId| id.0 < map.next_partition && map.partition(id).is_none();
@@ -116,6 +117,17 @@ impl Overlays for Handover {
             }
             let pushed = self.push_one(&partition, to).await;
             pushed.map_err(|reason| format!("partition {id}: {reason}"))?;
+        }
+        Ok(())
+    }
+
+    async fn pass_to_children(&self, group: GroupId) -> Result<(), String> {
+        let map = self.router.map();
+        for partition in self.partitions(group) {
+            if let Some((space, place)) = map.replaced(partition.id()) {
+                let children = Vec::from_iter(space.partitions_within(place.slots));
+                self.router.pass_overlay(&partition, &children).await?;
+            }
         }
         Ok(())
     }

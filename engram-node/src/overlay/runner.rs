@@ -141,7 +141,7 @@ impl Shared {
             (place.partition.id(), place)
         });
         places
-            .filter(|(_, place)| !place.partition.is_retired())
+            .filter(|(_, place)| !place.partition.is_retired() && place.partition.serves_reads())
             .collect()
     }
 

@@ -51,6 +51,15 @@ pub trait Overlays: Send + Sync {
 
     /// From now on this node accepts no local changes of the group's partitions.
     async fn retire(&self, group: GroupId);
+
+    /// Brings what this node holds for partitions that a split has replaced into their children's logs.
+    ///
+    /// # Errors
+    /// When a child did not confirm it: to be tried again.
+    async fn pass_to_children(&self, group: GroupId) -> Result<(), String> {
+        let _ = group;
+        Ok(())
+    }
 }
 
 /// The groups whose moves are carried out now; the others wait for theirs. The oldest go first, and

@@ -191,6 +191,7 @@ fn partition_steps(map: &ClusterMap, group: GroupId, running: &Running, steps: &
     let existing = running.partitions.get(&group).unwrap_or(&none);
     let wanted: BTreeSet<PartitionId> = map
         .partitions_of(group)
+        .chain(map.pending_children().filter(|(_, it)| it.group == group))
         .map(|(_, partition)| partition.id)
         .collect();
     for partition in wanted.difference(existing) {
@@ -209,6 +210,7 @@ fn partition_steps(map: &ClusterMap, group: GroupId, running: &Running, steps: &
     for partition in existing
         .difference(&wanted)
         .filter(|it| it.0 < map.next_partition && !dropping.contains(it))
+        .filter(|it| !map.draining().any(|place| place.id == **it))
     {
         steps.push(Step::Drop {
             group,
@@ -381,6 +383,10 @@ impl Reconciler {
 
     /// Whether it is gone; if not, a later round tries again.
     async fn remove(&self, group: GroupId) -> bool {
+        if let Err(reason) = self.overlays.pass_to_children(group).await {
+            tracing::info!(group = group.0, reason, "group not removed yet");
+            return false;
+        }
         match self.consensus.remove_group(group).await {
             Ok(()) => tracing::info!(group = group.0, "group removed"),
             Err(error) => {
@@ -419,6 +425,13 @@ impl Reconciler {
 
     async fn create(&self, group: GroupId, partition: PartitionId) {
         let map = self.plane.map();
+        if let Some((space, child)) = map.pending_children().find(|(_, it)| it.id == partition) {
+            // Its history comes with the records of its parent.
+            let (mut config, slots) = (space.config.clone(), child.slots);
+            space.root_name().clone_into(&mut config.name);
+            let command = PartitionCommand::Create { config, slots };
+            return self.propose(group, partition, &command, "created").await;
+        }
         let Some((space, record)) = map.partition(partition) else {
             return;
         };

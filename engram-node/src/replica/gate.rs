@@ -59,7 +59,7 @@ impl LinkGate {
         partition: &Partition,
         wait: Duration,
     ) -> Result<(), LinkingLags> {
-        if partition.index_tail() <= self.tail_max {
+        if partition.index_backlog() <= self.tail_max {
             return Ok(());
         }
         metrics::counter!("engram_index_writers_held_total").increment(1);
@@ -69,7 +69,7 @@ impl LinkGate {
             let mut linked = pin!(self.linked.notified());
             // From here on no opening is missed.
             linked.as_mut().enable();
-            let tail = partition.index_tail();
+            let tail = partition.index_backlog();
             if tail <= self.tail_max {
                 break Ok(());
             }

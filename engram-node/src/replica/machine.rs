@@ -179,6 +179,19 @@ impl DataMachine {
         entry: &[u8],
         mut batch: Batch,
     ) -> Result<Applied, MachineError> {
+        // After a split a family is dropped in any order, and a branch cannot open without its parent.
+        let later = Vec::from_iter(
+            self.partitions
+                .lock()
+                .alive
+                .range(partition.id()..)
+                .copied(),
+        );
+        for branch in later.into_iter().filter_map(|id| self.shared.get(id)) {
+            if branch.fork().is_some_and(|it| it.parent == partition.id()) {
+                self.drop_partition(&branch, entry, Batch::new())?;
+            }
+        }
         let mut partitions = self.partitions.lock();
         let mut changed = partitions.clone();
         changed.alive.remove(&partition.id());
@@ -309,10 +322,10 @@ impl DataMachine {
             (PartitionCommand::Drop, None) if !dropped => self.drop_unborn(id, batch),
             (command, None) => self.skip(&command, batch),
             (PartitionCommand::Drop, Some(open)) => self.drop_partition(&open, entry, batch),
-            (command @ PartitionCommand::Reembed(_), Some(open)) => {
+            (command @ (PartitionCommand::Reembed(_) | PartitionCommand::Split(_)), Some(open)) => {
                 let applied = open.apply(&command, entry, batch).map_err(apply_error)?;
                 if open.is_retired() {
-                    // It has switched to another model, so its links are of no use.
+                    // It has other vectors now, so its links are of no use.
                     self.shared.remove_index_file(id);
                     self.reopen(id)?;
                 }

@@ -64,7 +64,8 @@ impl Router {
                 ReadAt::Session(wanted) => super::here::covers(&position, &wanted),
                 ReadAt::Stale => true,
             };
-            (is_ready && !replica.is_retired()).then_some((place.id, position))
+            (is_ready && !replica.is_retired() && replica.serves_reads())
+                .then_some((place.id, position))
         });
         ready.collect()
     }

@@ -8,6 +8,7 @@ use engram_core::command::{Applied, EdgeChange, Op, OpOutcome, PartitionCommand,
 use engram_core::limits::COMMAND_BYTES_MAX;
 use engram_core::partition::{LocalChange, LocalError, Partition};
 use engram_core::planted;
+use engram_core::split::{SplitOutcome, SplitStage};
 use engram_core::storage::StorageError;
 use engram_core::types::{
     ActorId, EdgeContext, EdgeKey, GroupId, Hlc, NodeId, PartitionId, Release, Sequence, Unit,
@@ -25,6 +26,7 @@ use super::backups::Backups;
 use super::ports::{Groups, Locals};
 use super::reads::ReadAt;
 use super::refusal::Refusal;
+use super::splits::SPLITTING;
 use super::stamps::{Reading, Stamps};
 use super::{HISTORY_EXPIRED, MODEL_CHANGING};
 use crate::config::BackupCuts;
@@ -133,12 +135,7 @@ impl Here {
 
     /// The partition's replica and group here.
     fn replica(&self, partition: PartitionId) -> Result<(GroupId, Arc<Partition>), Refusal> {
-        let group = self
-            .inner
-            .map
-            .borrow()
-            .partition(partition)
-            .map(|(_, record)| record.group);
+        let group = self.inner.map.borrow().group_of(partition);
         let group = group.ok_or(Refusal::NoReplica)?;
         let replica = self.inner.locals.partition(partition);
         let replica = replica.ok_or_else(|| match self.inner.groups.why_stopped(group) {
@@ -234,6 +231,7 @@ impl Here {
     ) -> Result<Applied, Refusal> {
         let (group, replica) = self.replica(partition)?;
         self.check_leads(group)?;
+        self.check_split(&replica, &command)?;
         let clock = &self.inner.seams.clock;
         let until = clock.monotonic() + wait;
         let mut removals = None;
@@ -276,7 +274,7 @@ impl Here {
                 let adopt = PartitionCommand::Adopt { deltas };
                 let entry = encode_group_command(release, partition, &adopt);
                 let left = until.saturating_sub(clock.monotonic());
-                self.inner.groups.propose(group, entry, left).await?;
+                applied_of(&self.inner.groups.propose(group, entry, left).await?)?;
             }
         }
         let entry = encode_group_command(release, partition, &command);
@@ -299,6 +297,22 @@ impl Here {
         let reply = self.inner.groups.propose(group, entry, wait).await?;
         drop(removals);
         applied_of(&reply)
+    }
+
+    /// Keeps out of the log what a split would refuse there, and folding while a removal may still be
+    /// on its way from a replica of the parent.
+    fn check_split(&self, replica: &Partition, command: &PartitionCommand) -> Result<(), Refusal> {
+        let must_wait = match command {
+            PartitionCommand::Split(_) => false,
+            _ if planted!("split-seal-ignored") => !replica.serves_reads(),
+            _ if replica.split_state().stage != SplitStage::Serving => true,
+            PartitionCommand::Fold { .. } => self.inner.map.borrow().awaits_edges(replica.id()),
+            _ => false,
+        };
+        match must_wait {
+            true => Err(Refusal::Stopped(SPLITTING.into())),
+            false => Ok(()),
+        }
     }
 
     /// A write with embeddings waits while linking lags.
@@ -348,6 +362,9 @@ impl Here {
                 return Err(Refusal::Behind);
             }
             ReadAt::Session(_) | ReadAt::Stale => {}
+        }
+        if !replica.serves_reads() {
+            return Err(Refusal::Stopped(SPLITTING.into()));
         }
         if (query.model.as_ref()).is_some_and(|model| !replica.has_model(model)) {
             return Err(Refusal::Invalid(MODEL_CHANGING.into()));
@@ -535,6 +552,9 @@ fn applied_of(reply: &[u8]) -> Result<Applied, Refusal> {
         .map_err(|error| Refusal::Unknown(format!("invalid response: {error}")))?;
     match applied.outcomes.first() {
         Some((_, OpOutcome::ModelChanging)) => Err(Refusal::Invalid(MODEL_CHANGING.into())),
+        Some((_, OpOutcome::Split(SplitOutcome::NotServing))) => {
+            Err(Refusal::Stopped(SPLITTING.into()))
+        }
         _ => Ok(applied),
     }
 }

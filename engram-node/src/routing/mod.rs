@@ -25,6 +25,7 @@ mod reads;
 mod refusal;
 mod selections;
 mod server;
+mod splits;
 mod stamps;
 mod sync;
 #[cfg(test)]
@@ -162,7 +163,7 @@ impl Router {
     /// answered; empty when the partition is gone.
     fn replicas(&self, partition: PartitionId, group: GroupId) -> Vec<NodeId> {
         let map = self.map();
-        if map.partition(partition).is_none() {
+        if map.group_of(partition).is_none() {
             return Vec::new();
         }
         let mut nodes = map.replicas(group).to_vec();

@@ -15,6 +15,7 @@ use std::time::Duration;
 use engram_core::command::PartitionCommand;
 use engram_core::partition::Partition;
 use engram_core::types::{GroupId, PartitionId, Sequence};
+use engram_proto::convert::encode_group_command;
 use tokio_util::sync::CancellationToken;
 
 use crate::consensus::{Compaction, Consensus, LogMoment};
@@ -37,6 +38,9 @@ pub struct Purging {
     consensus: Consensus,
     replicas: Arc<Replicas>,
     compacting: BTreeMap<PartitionId, Compacting>,
+    /// The logs that still have entries of a partition that a split has replaced, with what they
+    /// held when it was dropped; `None` once they are compacted.
+    former: BTreeMap<PartitionId, Option<LogMoment>>,
 }
 
 /// A log that is being compacted.
@@ -60,6 +64,7 @@ impl Purging {
             consensus,
             replicas,
             compacting: BTreeMap::new(),
+            former: BTreeMap::new(),
         }
     }
 
@@ -69,6 +74,7 @@ impl Purging {
             let round = async {
                 self.seams.until_next_look(PERIOD).await;
                 self.round().await;
+                self.compact_former_logs().await;
             };
             tokio::select! {
                 biased;
@@ -105,6 +111,30 @@ impl Purging {
             }
         }
         metrics::gauge!("engram_purges_waiting").set(f64::from(waiting));
+    }
+
+    /// A split leaves the entries of its parent in a group that other spaces share. No later purge
+    /// would reach them there.
+    async fn compact_former_logs(&mut self) {
+        let map = self.router.map();
+        for (_, place) in map.all_replaced() {
+            let (id, group) = (place.id, place.group);
+            let moment = match self.former.get(&id) {
+                Some(moment) => *moment,
+                None if self.replicas.partition(id).is_some() => None,
+                None => self.consensus.log_moment(group),
+            };
+            let Some(moment) = moment else { continue };
+            let compaction = self.consensus.compact(group, moment).await;
+            let is_draining = || map.draining().any(|it| it.id == id);
+            if matches!(compaction, Some(Compaction::WantsEntry)) && !is_draining() {
+                // It changes nothing any more, and only the leader's counts.
+                let entry = encode_group_command(map.release, id, &PartitionCommand::Drop);
+                drop(self.consensus.propose(group, entry, RENEW_WAIT).await);
+            }
+            let is_done = matches!(compaction, Some(Compaction::Done));
+            self.former.insert(id, (!is_done).then_some(moment));
+        }
     }
 
     /// Asks the log for a generation, through whoever leads the group. With nothing to purge it

@@ -8,6 +8,7 @@ use engram_proto::peer::{ReadLevel, ReadQuery, ReadRequest, Served, read_respons
 
 use super::pursuit::Pursuit;
 use super::refusal::Refusal;
+use super::splits::SPLIT;
 use super::{Deadline, Pauses, Router};
 use crate::control::PartitionRecord;
 
@@ -80,9 +81,7 @@ impl Router {
         loop {
             let replicas = self.replicas(place.id, place.group);
             if replicas.is_empty() {
-                return Err(ReadError::Gone {
-                    partition: place.id,
-                });
+                return Err(self.gone(place.id));
             }
             if deadline.has_passed(self.seams()) {
                 let leader = self.believed_leader(place.group);
@@ -135,9 +134,7 @@ impl Router {
             let (mut cause, mut behind) = ("no node with a replica is known".to_owned(), false);
             let targets = self.nearest_first(place);
             if targets.is_empty() {
-                return Err(ReadError::Gone {
-                    partition: place.id,
-                });
+                return Err(self.gone(place.id));
             }
             for target in targets {
                 let wait = self.attempt_wait(deadline);
@@ -165,6 +162,17 @@ impl Router {
                     },
                 });
             }
+        }
+    }
+
+    fn gone(&self, partition: PartitionId) -> ReadError {
+        match self.successors(partition) {
+            None => ReadError::Gone { partition },
+            Some(_) => ReadError::Unavailable {
+                partition,
+                cause: SPLIT.into(),
+                leader: None,
+            },
         }
     }
 

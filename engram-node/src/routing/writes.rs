@@ -12,6 +12,7 @@ use engram_proto::peer::{
 use super::ports::LinkError;
 use super::pursuit::Pursuit;
 use super::refusal::Refusal;
+use super::splits::SPLIT;
 use super::{Deadline, Pauses, Router};
 use crate::control::PartitionRecord;
 
@@ -96,6 +97,16 @@ impl Router {
         mut command: PartitionCommand,
         deadline: Deadline,
     ) -> Result<Applied, WriteError> {
+        self.pursue(place, &mut command, deadline).await
+    }
+
+    /// As [`Self::command`]. The command stays with the caller, marked if it may have been applied.
+    pub(crate) async fn pursue(
+        &self,
+        place: PartitionRecord,
+        command: &mut PartitionCommand,
+        deadline: Deadline,
+    ) -> Result<Applied, WriteError> {
         let started = self.seams().clock.monotonic();
         let (mut pursuit, mut pauses) = (Pursuit::default(), Pauses::default());
         let mut open = false;
@@ -113,7 +124,7 @@ impl Router {
             let Some(target) = target else { continue };
             let mut pause = true;
             match self
-                .attempt(target, place.id, &command, self.attempt_wait(deadline))
+                .attempt(target, place.id, command, self.attempt_wait(deadline))
                 .await
             {
                 Attempt::Applied(applied) => {
@@ -151,7 +162,7 @@ impl Router {
                     self.note_leader(place.group, None);
                 }
             }
-            if let PartitionCommand::Write(write) = &mut command {
+            if let PartitionCommand::Write(write) = command {
                 // The first attempt may have left its mark: contributions say so.
                 write.retried |= open;
             }
@@ -182,6 +193,11 @@ impl Router {
             };
         }
         match last {
+            _ if gone && self.successors(partition).is_some() => WriteError::NotApplied {
+                partition,
+                cause: SPLIT.into(),
+                leader: None,
+            },
             _ if gone => WriteError::Gone { partition },
             Refusal::Overloaded(_) => WriteError::Overloaded { partition, cause },
             _ => WriteError::NotApplied {

@@ -73,6 +73,8 @@ const METHODS: &[(&str, Role)] = &[
     ("/engram.v1.Spaces/DescribeSpace", Role::Read),
     ("/engram.v1.Spaces/DropSpace", Role::Admin),
     ("/engram.v1.Spaces/AlterSpace", Role::Admin),
+    ("/engram.v1.Splits/SplitSpace", Role::Admin),
+    ("/engram.v1.Splits/GetSplit", Role::Read),
     ("/engram.v1.Cluster/Status", Role::Read),
     ("/engram.v1.Cluster/ListNodes", Role::Read),
     ("/engram.v1.Cluster/ListPartitions", Role::Read),

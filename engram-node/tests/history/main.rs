@@ -12,6 +12,7 @@ mod purges;
 mod refusals;
 #[path = "../rig/mod.rs"]
 mod rig;
+mod splits;
 
 use self::db::{Db, column};
 

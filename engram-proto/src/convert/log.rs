@@ -201,6 +201,7 @@ impl From<&PartitionCommand> for wire::PartitionCommand {
                 stamp: stamp.0,
                 command: encode_record(command),
             }),
+            PartitionCommand::Split(command) => Command::Split(encode_record(command)),
             PartitionCommand::Write(write) => Command::Write(write.into()),
             PartitionCommand::Adopt { deltas } => Command::Adopt(wire::Adopt {
                 deltas: deltas.iter().map(Into::into).collect(),
@@ -254,6 +255,7 @@ impl TryFrom<wire::PartitionCommand> for PartitionCommand {
                 stamp: Hlc(sync.stamp),
                 command: decode_record(&sync.command)?,
             },
+            Command::Split(command) => Self::Split(decode_record(&command)?),
             Command::Write(write) => Self::Write(write.try_into()?),
             Command::Adopt(adopt) => Self::Adopt {
                 deltas: all(adopt.deltas)?,
@@ -950,6 +952,7 @@ impl From<&OpOutcome> for wire::outcome::Outcome {
             OpOutcome::OverLimit => Self::OverLimit(wire::Nothing {}),
             OpOutcome::History(outcome) => Self::History(encode_record(outcome)),
             OpOutcome::Sync(outcome) => Self::Sync(encode_record(outcome)),
+            OpOutcome::Split(outcome) => Self::Split(encode_record(outcome)),
             OpOutcome::ModelChanging => Self::ModelChanging(wire::Nothing {}),
             OpOutcome::EdgesReplaced { removed, skipped } => {
                 Self::EdgesReplaced(wire::EdgesReplaced {
@@ -989,6 +992,7 @@ impl TryFrom<wire::outcome::Outcome> for OpOutcome {
             Outcome::OverLimit(wire::Nothing {}) => Self::OverLimit,
             Outcome::History(outcome) => Self::History(decode_record(&outcome)?),
             Outcome::Sync(outcome) => Self::Sync(decode_record(&outcome)?),
+            Outcome::Split(outcome) => Self::Split(decode_record(&outcome)?),
             Outcome::ModelChanging(wire::Nothing {}) => Self::ModelChanging,
             Outcome::EdgesReplaced(wire::EdgesReplaced { removed, skipped }) => {
                 Self::EdgesReplaced { removed, skipped }

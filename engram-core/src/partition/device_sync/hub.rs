@@ -81,7 +81,7 @@ impl Syncing<'_, '_> {
             image => image.flatten(),
         };
         if state.version.purged_millis > record.version.purged_millis {
-            self.erase(hash);
+            self.erase(hash, state.slot);
             if image.is_none() {
                 self.remove_out_edges(hash)?;
             }

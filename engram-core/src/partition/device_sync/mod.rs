@@ -13,7 +13,9 @@ mod hub;
 mod queue;
 mod receive;
 mod records;
+mod split;
 mod syncing;
 mod tracking;
 
 pub(super) use records::has_role;
+pub(super) use split::{home_of_queued, recompute_digest, slot_in_sync};

@@ -16,7 +16,7 @@ use crate::partition::record::MemoryRecord;
 use crate::partition::step::{Step, replace};
 use crate::partition::{digest, read};
 use crate::storage::{Family, StorageError};
-use crate::types::{ClientId, EdgeKey, Hlc, Memory, MemoryHash, PartitionId};
+use crate::types::{ClientId, EdgeKey, HashSlot, Hlc, Memory, MemoryHash, PartitionId};
 
 /// A record that the command has looked at.
 struct Held {
@@ -277,8 +277,11 @@ impl<'s, 'a> Syncing<'s, 'a> {
     }
 
     /// Erases a memory's history and its vectors, as a purge does.
-    pub fn erase(&mut self, hash: MemoryHash) {
-        if self.step.recording.purged_memories.insert(hash) {
+    pub fn erase(&mut self, hash: MemoryHash, slot: HashSlot) {
+        if (self.step.recording.purged_memories)
+            .insert(hash, slot)
+            .is_none()
+        {
             self.step.purge();
         }
     }

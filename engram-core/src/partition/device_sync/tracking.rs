@@ -37,7 +37,7 @@ impl Step<'_> {
         let writers = self.describe(command, !edges.is_empty());
         let (stamp, writer) = (self.recording.stamp, self.recording.writer);
         let mut memories = self.changed_memories();
-        memories.extend(&self.recording.purged_memories);
+        memories.extend(self.recording.purged_memories.keys());
         let mut sync = Syncing::open(self, stamp)?;
         if sync.settings.role == Role::None {
             return Ok(());
@@ -113,7 +113,7 @@ impl Syncing<'_, '_> {
             true => memory_image(self.step.reader, self.partition, hash)?,
             false => None,
         };
-        let is_purge = self.step.recording.purged_memories.contains(&hash);
+        let is_purge = self.step.recording.purged_memories.contains_key(&hash);
         let version = |image: &Option<MemoryImage>| image.as_ref().map(|it| it.memory.version);
         // The keyword backfill keeps the version.
         if version(&before) == version(&after) && !is_purge {

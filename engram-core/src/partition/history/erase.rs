@@ -44,7 +44,7 @@ impl Step<'_> {
                 }
             }
             self.delete_history(&key, &value);
-            count += record.entries.len();
+            count += record.changes();
             last = Some((sequence, record.millis));
         }
         self.history.totals.changes = self.history.totals.changes.saturating_sub(count as u64);
@@ -114,7 +114,7 @@ impl Step<'_> {
         }
         let (reader, partition) = (self.reader, self.partition);
         let mut ranges = Vec::new();
-        for hash in &self.recording.purged_memories {
+        for hash in self.recording.purged_memories.keys() {
             let tables = [Table::Memories, Table::Edges];
             ranges.extend(tables.map(|table| (table, table.undos_at(partition, *hash))));
         }

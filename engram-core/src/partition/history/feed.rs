@@ -310,6 +310,7 @@ impl Timeline {
                     after: self.edge(key, sequence)?,
                 }
             }
+            Entry::Elsewhere => unreachable!("the change log passes over such entries"),
             &Entry::Conflict {
                 hash,
                 ours,

@@ -16,7 +16,7 @@ use crate::partition::record::MemoryRecord;
 use crate::partition::step::{Step, replace};
 use crate::partition::{digest, read};
 use crate::storage::{Family, StorageError};
-use crate::types::{ClientId, EdgeKey, Hlc, MemoryHash, MemoryId, Sequence};
+use crate::types::{ClientId, EdgeKey, HashSlot, Hlc, MemoryHash, MemoryId, Sequence};
 
 /// What a command tells history beside the records that it changes.
 #[derive(Default)]
@@ -31,7 +31,7 @@ pub struct Recording {
     /// Subjects whose history is erased: what they were before the command is not kept.
     pub(super) purged: BTreeSet<Subject>,
     /// Memories whose history and whose out-edges' history is to be erased.
-    pub purged_memories: BTreeSet<MemoryHash>,
+    pub purged_memories: BTreeMap<MemoryHash, HashSlot>,
     /// Memories that were removed because they had expired.
     pub expired: BTreeSet<MemoryHash>,
     pub(super) conflicts: Vec<Entry>,
@@ -205,8 +205,9 @@ impl Step<'_> {
         let mut undo = MemoryUndo {
             before: None,
             vector: None,
+            purged_slot: self.recording.purged_memories.get(&hash).copied(),
         };
-        if !self.recording.purged_memories.contains(&hash) {
+        if undo.purged_slot.is_none() {
             let Some(before) = self.recording.stored.remove(&hash) else {
                 return Ok(true);
             };
@@ -243,7 +244,7 @@ impl Step<'_> {
             origin: self.recording.origin,
         };
         let (partition, sequence) = (self.partition, self.sequence());
-        let is_purged = self.recording.purged_memories.contains(&key.from)
+        let is_purged = self.recording.purged_memories.contains_key(&key.from)
             || self.recording.purged.contains(&Subject::Edge(key.clone()));
         if !is_purged {
             self.load_edge(key)?;

@@ -10,7 +10,7 @@ use crate::index::VectorId;
 use crate::keys;
 use crate::partition::{digest, read};
 use crate::storage::{Batch, Family, Reader, StorageError};
-use crate::types::{ClientId, MemoryHash, MemoryId, PartitionId, Sequence};
+use crate::types::{ClientId, HashSlot, MemoryHash, MemoryId, PartitionId, Sequence};
 
 /// Entries in one record of the change log.
 pub const ENTRIES_PER_RECORD: usize = crate::planted::bound(256, 3);
@@ -74,6 +74,27 @@ pub enum Entry {
         theirs: Option<ClientId>,
         is_resolved: bool,
     },
+    /// Stands for an entry that a split gave to another partition, so that positions stay valid.
+    Elsewhere,
+}
+
+impl Entry {
+    /// The memory that decides its partition.
+    pub fn home(&self) -> Option<MemoryHash> {
+        match self {
+            Self::Changed(subject, _) => Some(subject.home()),
+            Self::Conflict { hash, .. } => Some(*hash),
+            Self::Elsewhere => None,
+        }
+    }
+}
+
+impl LogRecord {
+    /// The entries that belong to this partition.
+    pub fn changes(&self) -> usize {
+        let entries = self.entries.iter();
+        entries.filter(|it| **it != Entry::Elsewhere).count()
+    }
 }
 
 /// What a command replaced. The creation of a memory has none: its version dates it.
@@ -83,6 +104,8 @@ pub struct MemoryUndo {
     pub before: Option<Vec<u8>>,
     /// Its vector, if the command replaced that too. History holds a copy.
     pub vector: Option<VectorId>,
+    /// After a purge, nothing else tells a split where the memory's changes belong.
+    pub purged_slot: Option<HashSlot>,
 }
 
 impl MemoryUndo {
@@ -93,7 +116,7 @@ impl MemoryUndo {
         [
             &head,
             before.unwrap_or_default(),
-            &keys::encode(&self.vector)[1..],
+            &keys::encode(&(self.vector, self.purged_slot))[1..],
         ]
         .concat()
     }

@@ -46,7 +46,7 @@ impl Logged {
     pub fn subject(&self) -> Option<&Subject> {
         match &self.entry {
             Entry::Changed(subject, _) => Some(subject),
-            Entry::Conflict { .. } => None,
+            Entry::Conflict { .. } | Entry::Elsewhere => None,
         }
     }
 }
@@ -262,7 +262,10 @@ fn entries(key: &[u8], value: &[u8]) -> Result<impl Iterator<Item = Logged> + us
         origin,
         entries,
     } = decode(value)?;
-    Ok((first..).zip(entries).map(move |(index, entry)| Logged {
+    let own = (first..)
+        .zip(entries)
+        .filter(|(_, it)| *it != Entry::Elsewhere);
+    Ok(own.map(move |(index, entry)| Logged {
         sequence,
         index,
         millis,

@@ -144,7 +144,7 @@ impl Services {
     }
 
     /// The space as the control plane has it now, which this node's map may not have shown yet.
-    async fn confirmed_space(
+    pub(super) async fn confirmed_space(
         &self,
         space: &SpaceRecord,
         deadline: Deadline,

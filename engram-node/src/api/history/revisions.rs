@@ -155,13 +155,15 @@ impl Services {
         let cursor = if text.starts_with(CURSOR_PREFIX) {
             let cursor =
                 Cursor::parse(text).ok_or_else(|| invalid(text, "is not a whole cursor"))?;
-            if !cursor
-                .positions
-                .keys()
-                .eq(space.partitions.iter().map(|it| &it.id))
-            {
+            let Some(cursor) = space.translate(&cursor) else {
+                if !space.splits().pending.is_empty()
+                    || cursor.positions.len() > space.partitions.len()
+                {
+                    // This node may not know of a split yet. If it learns of one, the call is repeated.
+                    self.confirmed_space(space, deadline).await?;
+                }
                 return Err(invalid(text, "is a cursor of another space or branch"));
-            }
+            };
             cursor
         } else if text.starts_with(|first: char| first.is_ascii_alphabetic()) {
             return self.tagged(space, text, deadline).await;

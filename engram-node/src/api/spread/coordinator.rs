@@ -222,16 +222,29 @@ impl Services {
     }
 
     /// Runs a query to its end: hops in order as long as it takes, then the result, or why there is none.
-    async fn conduct(&self, asked: Asked, mut listening: Listening, sender: Sender) {
+    async fn conduct(&self, mut asked: Asked, mut listening: Listening, sender: Sender) {
         let mut events = Events {
             sender,
             told: 0,
             complete: Vec::new(),
         };
-        match self.result_of(&asked, &mut listening, &mut events).await {
-            Ok(result) => events.send(Event::Result(result)).await,
-            Err(failure) => self.fail(&events, &failure).await,
-        }
+        let failure = loop {
+            let failure = match self.result_of(&asked, &mut listening, &mut events).await {
+                Ok(result) => return events.send(Event::Result(result)).await,
+                Err(failure) => failure,
+            };
+            // It starts again on the new partitions, under an id that no late message has.
+            let Some(space) = self.after_split(&asked.space) else {
+                break failure;
+            };
+            (asked.space, asked.id) = (space, QueryId(self.router().seams().random_id()));
+            match self.inner.spreads.listen(asked.id) {
+                Ok(again) => listening = again,
+                Err(_) => break failure,
+            }
+            events.begin_attempt();
+        };
+        self.fail(&events, &failure).await;
     }
 
     async fn result_of(
@@ -493,7 +506,7 @@ impl Services {
     /// partition is left.
     async fn route(&self, reading: &Reading<'_>, allows_loss: bool) -> Result<Route, Failure> {
         let (router, places) = (self.router(), &reading.space.partitions);
-        let at = |partition| reading.freshness.at(partition);
+        let at = |partition| reading.at_id(partition);
         let ready = router.ready_here(places, at, reading.deadline).await;
         let as_of = reading.space.as_of.as_deref();
         let ready_at = |partition| {
@@ -537,7 +550,7 @@ impl Services {
             }
         }
         if let Some(failure) = failed
-            && (!allows_loss || plans.is_empty())
+            && (!allows_loss || plans.is_empty() || self.was_split(reading.space))
         {
             return Err(failure);
         }

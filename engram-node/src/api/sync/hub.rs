@@ -234,6 +234,7 @@ impl Services {
             OWN_PUSHES_MAX,
         )?;
         let partitions = &reading.space.partitions;
+        places = reading.space.inherit(&places);
         let asked = partitions.iter().map(async |partition| {
             let place = places.get(&partition.id).cloned().unwrap_or_default();
             let question = SyncQuestion::Pull(pull.clone(), place, partitions.len());

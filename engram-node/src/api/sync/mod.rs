@@ -121,7 +121,7 @@ impl Services {
         self.space(name, deadline).await
     }
 
-    async fn ask_sync<T: DeserializeOwned>(
+    pub(super) async fn ask_sync<T: DeserializeOwned>(
         &self,
         reading: &Reading<'_>,
         place: PartitionRecord,

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use engram_core::limits::{BRANCH_DEPTH_MAX, PINS_PER_SPACE_MAX};
 use engram_core::types::{PartitionId, SpaceConfig, SpaceId};
 
+use super::splits::check_not_splitting;
 use super::{check_room, take};
 use crate::control::command::{ControlOutcome, ControlRefusal};
 use crate::control::history::{
@@ -51,6 +52,9 @@ pub(super) fn check_drop(map: &ClusterMap, space: &SpaceRecord) -> Result<(), Co
     let Some(history) = &space.history else {
         return Ok(());
     };
+    if history.parent.is_some() {
+        check_not_splitting(space, "be dropped")?;
+    }
     if let Some(branch) = history.branches.values().next() {
         return not_possible(format!(
             "space {name:?} has branches, such as {branch:?}; drop them first"
@@ -133,6 +137,7 @@ pub(super) fn change(map: &mut ClusterMap, id: SpaceId, change: &HistoryChange) 
 
 /// The history of a space that is not changing its model, which would start it again.
 fn idle_history(map: &mut ClusterMap, id: SpaceId) -> Result<&mut SpaceHistory, ControlRefusal> {
+    check_not_splitting(space_of(map, id)?, "get a tag, a branch or a merge")?;
     if space_of(map, id)?.reembedding().is_some() {
         return not_possible("the space is changing its model; wait for that to finish".into());
     }
@@ -198,7 +203,10 @@ fn create_branch(
         id: PartitionId(take(&mut map.next_partition)),
         ..*place
     };
+    let mut extensions = Arc::clone(&parent.extensions);
+    Arc::make_mut(&mut extensions).splits = Default::default();
     let branch = SpaceRecord {
+        extensions,
         partitions: parent.partitions.iter().map(beside).collect(),
         config: SpaceConfig {
             space,
@@ -216,7 +224,10 @@ fn create_branch(
 }
 
 fn start_merge(map: &mut ClusterMap, id: SpaceId, job: &MergeJob) -> Result<(), ControlRefusal> {
-    space_of(map, job.source)?;
+    if space_of(map, job.source)?.partitions.len() != job.parts.len() {
+        let reason = "the space has been split since the merge was planned; repeat the call".into();
+        return Err(ControlRefusal::Conflict { reason });
+    }
     let (index, history) = (map.index, idle_history(map, id)?);
     match &history.merge {
         Some(running) if running.nonce == job.nonce => {}

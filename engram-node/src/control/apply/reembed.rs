@@ -23,6 +23,7 @@ fn conflict(reason: String) -> Outcome {
 pub(super) fn start(map: &mut ClusterMap, id: SpaceId, target: &ReembedTarget) -> Outcome {
     let round = map.index;
     let space = space_of(map, id)?;
+    super::splits::check_not_splitting(space, "change its model")?;
     let invalid = |reason: String| ControlRefusal::InvalidConfig { reason };
     if target.dimension == 0 || target.model.is_empty() {
         return Err(invalid(

@@ -11,6 +11,7 @@ use engram_proto::v1::history_server::HistoryServer;
 use engram_proto::v1::lookup_server::LookupServer;
 use engram_proto::v1::memories_server::MemoriesServer;
 use engram_proto::v1::spaces_server::SpacesServer;
+use engram_proto::v1::splits_server::SplitsServer;
 use engram_proto::v1::sync_server::SyncServer;
 use engram_proto::v1::text_server::TextServer;
 use tonic::service::Routes;
@@ -39,5 +40,6 @@ pub fn client_services(routes: Routes, services: &Services) -> Routes {
         .add_service(history)
         .add_service(sync)
         .add_service(SpacesServer::new(services.clone()))
+        .add_service(SplitsServer::new(services.clone()))
         .add_service(cluster)
 }

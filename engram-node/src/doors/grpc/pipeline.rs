@@ -206,8 +206,11 @@ impl Services {
             .admit_for(wait)
             .map_err(|failure| self.status(&failure))?;
         macro_rules! answer {
-            ($method:ident, $request:expr, $answer:ident) => {{
-                let result = Box::pin(self.$method($request, admitted.deadline)).await;
+            ($method:ident, $request:expr, $answer:ident) => {
+                answer!($method, Box::pin(self.$method($request, admitted.deadline)) => $answer)
+            };
+            ($method:ident, $call:expr => $answer:ident) => {{
+                let result = $call.await;
                 let result = result.and_then(|reply| {
                     replies::check(reply.encoded_len() + FRAMING_BYTES_MAX, false).map(|()| reply)
                 });
@@ -221,7 +224,10 @@ impl Services {
             Asked::Associate(request) => answer!(associate, request, Changed),
             Asked::Strengthen(request) => answer!(strengthen, request, Changed),
             Asked::Dissociate(request) => answer!(dissociate, request, Changed),
-            Asked::Get(request) => answer!(get, request, Got),
+            Asked::Get(request) => {
+                let get = || Box::pin(self.get(request.clone(), admitted.deadline));
+                answer!(get, self.across_splits(get) => Got)
+            }
         })
     }
 }

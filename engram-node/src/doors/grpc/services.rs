@@ -43,10 +43,27 @@ macro_rules! serve {
     }};
 }
 
-/// As [`serve!`], for a read whose reply can be large.
+/// As [`serve!`], for a call that the node can repeat if a split gets in its way.
+macro_rules! serve_repeatable {
+    ($services:ident, $request:ident, $method:ident) => {
+        serve_repeatable!($services, $request, $method, Ok)
+    };
+    ($services:ident, $request:ident, $method:ident, $check:path) => {{
+        let admitted = $services
+            .admit(&$request)
+            .map_err(|failure| $services.status(&failure))?;
+        let request = $request.into_inner();
+        let call = || Box::pin($services.$method(request.clone(), admitted.deadline));
+        let result = $services.across_splits(call).await;
+        $services.answer(stringify!($method), &admitted, result.and_then($check))
+    }};
+}
+
+/// As [`serve_repeatable!`], for a read whose reply can be large.
 macro_rules! serve_large {
     ($services:ident, $request:ident, $method:ident) => {
-        serve!($services, $request, $method, replies::bounded).map(replies::with_size_hint)
+        serve_repeatable!($services, $request, $method, replies::bounded)
+            .map(replies::with_size_hint)
     };
 }
 
@@ -145,7 +162,7 @@ impl Memories for Services {
         if request.get_ref().reinforcement.is_some() {
             require_role(&request, Role::Write)?;
         }
-        let response = serve!(self, request, spread)?;
+        let response = serve_repeatable!(self, request, spread)?;
         Ok(response.map(|events| self.bounded_spread(events)))
     }
 
@@ -225,6 +242,23 @@ impl Spaces for Services {
 }
 
 #[tonic::async_trait]
+impl v1::splits_server::Splits for Services {
+    async fn split_space(
+        &self,
+        request: Request<v1::SplitSpaceRequest>,
+    ) -> Result<Response<v1::SplitProgress>, Status> {
+        serve_repeatable!(self, request, split_space)
+    }
+
+    async fn get_split(
+        &self,
+        request: Request<v1::GetSplitRequest>,
+    ) -> Result<Response<v1::SplitProgress>, Status> {
+        serve!(self, request, get_split)
+    }
+}
+
+#[tonic::async_trait]
 impl Cluster for Services {
     async fn status(
         &self,
@@ -258,7 +292,7 @@ impl Cluster for Services {
         &self,
         request: Request<VerifyRequest>,
     ) -> Result<Response<VerifyResponse>, Status> {
-        serve!(self, request, verify)
+        serve_repeatable!(self, request, verify)
     }
 
     async fn set_node_state(
@@ -331,21 +365,21 @@ impl v1::lookup_server::Lookup for Services {
         &self,
         request: Request<v1::CountRequest>,
     ) -> Result<Response<v1::CountResponse>, Status> {
-        serve!(self, request, count)
+        serve_repeatable!(self, request, count)
     }
 
     async fn reaches(
         &self,
         request: Request<v1::ReachesRequest>,
     ) -> Result<Response<v1::ReachesResponse>, Status> {
-        serve!(self, request, reaches)
+        serve_repeatable!(self, request, reaches)
     }
 
     async fn missing(
         &self,
         request: Request<v1::MissingRequest>,
     ) -> Result<Response<v1::MissingResponse>, Status> {
-        serve!(self, request, missing)
+        serve_repeatable!(self, request, missing)
     }
 }
 
@@ -441,28 +475,28 @@ impl v1::history_server::History for Services {
         &self,
         request: Request<v1::WatchRequest>,
     ) -> Result<Response<Self::WatchStream>, Status> {
-        serve!(self, request, watch)
+        serve_repeatable!(self, request, watch)
     }
 
     async fn get_cursor(
         &self,
         request: Request<v1::GetCursorRequest>,
     ) -> Result<Response<v1::GetCursorResponse>, Status> {
-        serve!(self, request, get_cursor)
+        serve_repeatable!(self, request, get_cursor)
     }
 
     async fn list_versions(
         &self,
         request: Request<v1::ListVersionsRequest>,
     ) -> Result<Response<v1::ListVersionsResponse>, Status> {
-        serve!(self, request, list_versions)
+        serve_repeatable!(self, request, list_versions)
     }
 
     async fn describe_history(
         &self,
         request: Request<v1::DescribeHistoryRequest>,
     ) -> Result<Response<v1::DescribeHistoryResponse>, Status> {
-        serve!(self, request, describe_history)
+        serve_repeatable!(self, request, describe_history)
     }
 
     async fn set_retention(
@@ -497,7 +531,7 @@ impl v1::history_server::History for Services {
         &self,
         request: Request<v1::DiffRequest>,
     ) -> Result<Response<Self::DiffStream>, Status> {
-        serve!(self, request, diff)
+        serve_repeatable!(self, request, diff)
     }
 
     async fn merge(
@@ -521,35 +555,35 @@ impl v1::sync_server::Sync for Services {
         &self,
         request: Request<v1::ListDevicesRequest>,
     ) -> Result<Response<v1::ListDevicesResponse>, Status> {
-        serve!(self, request, list_devices)
+        serve_repeatable!(self, request, list_devices)
     }
 
     async fn retire_device(
         &self,
         request: Request<v1::RetireDeviceRequest>,
     ) -> Result<Response<v1::RetireDeviceResponse>, Status> {
-        serve!(self, request, retire_device)
+        serve_repeatable!(self, request, retire_device)
     }
 
     async fn check_in(
         &self,
         request: Request<v1::SyncRequest>,
     ) -> Result<Response<v1::SyncResponse>, Status> {
-        serve!(self, request, check_in)
+        serve_repeatable!(self, request, check_in)
     }
 
     async fn push(
         &self,
         request: Request<v1::SyncRequest>,
     ) -> Result<Response<v1::SyncResponse>, Status> {
-        serve!(self, request, push)
+        serve_repeatable!(self, request, push)
     }
 
     async fn pull(
         &self,
         request: Request<v1::SyncRequest>,
     ) -> Result<Response<v1::SyncResponse>, Status> {
-        serve!(self, request, pull)
+        serve_repeatable!(self, request, pull)
     }
 
     async fn read_device(

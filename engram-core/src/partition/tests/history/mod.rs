@@ -4,3 +4,4 @@ mod family;
 mod merges;
 mod model;
 mod purges;
+mod splits;

@@ -16,7 +16,7 @@ use crate::partition::{DiffPlace, Direction, Partition, RecallQuery};
 use crate::spread::Adjacency as _;
 use crate::types::{EdgeKey, Memory, PartitionId, Sequence, Value};
 
-const NAMES: [&str; 7] = ["a", "b", "c", "d", "e", "f", "g"];
+pub(super) const NAMES: [&str; 7] = ["a", "b", "c", "d", "e", "f", "g"];
 /// The first branch, which is merged with the root.
 const MERGED: PartitionId = PartitionId(P.0 + 1);
 
@@ -226,9 +226,9 @@ impl Seen {
     }
 }
 
-struct Run {
+pub(super) struct Run {
     random: StdRng,
-    family: Family,
+    pub family: Family,
     /// The state of each partition from each of these commands on, and the time of the command.
     copies: BTreeMap<PartitionId, BTreeMap<Sequence, (State, u64)>>,
     /// What the root and its first branch have both seen.
@@ -238,7 +238,7 @@ struct Run {
 }
 
 impl Run {
-    fn new(seed: u64) -> Self {
+    pub fn new(seed: u64) -> Self {
         Self {
             random: StdRng::seed_from_u64(seed),
             family: Family::new(),
@@ -329,7 +329,15 @@ impl Run {
         })
     }
 
-    fn step(&mut self) {
+    /// Some operations that fit the partition, which the model takes as applied.
+    pub fn ops(&mut self, partition: PartitionId) -> Vec<Op> {
+        let (mut state, mut used) = (self.now(partition), BTreeSet::new());
+        let ops = Vec::from_iter((0..3).filter_map(|_| self.op(partition, &mut state, &mut used)));
+        self.note(partition, state);
+        ops
+    }
+
+    pub fn step(&mut self) {
         let partition = self
             .any(Vec::from_iter(self.copies.keys().copied()))
             .expect("a partition");
