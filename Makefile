@@ -11,10 +11,10 @@ TARGET_DIR := $(or $(CARGO_TARGET_DIR),target)
 # Flags come from .cargo/config.toml. Others in the environment would rebuild all of it, RocksDB too.
 unexport RUSTFLAGS CARGO_ENCODED_RUSTFLAGS
 
-# `--bins --examples` instead of nothing: with it cargo chooses the features that it also chooses
+# An example is always built: with it cargo chooses the features that it also chooses
 # for tests. A plain build leaves out those of dev-dependencies, and each switch would recompile.
 SELECT := --workspace --locked
-TESTS := --lib --bins --tests --examples
+TESTS := --tests --examples
 
 # Profile of the binary that goes into an image: dev is what demo and test build.
 PROFILE ?= release
@@ -28,6 +28,10 @@ bootstrap: ## install what the build needs and this machine lacks (Debian, Ubunt
 	@scripts/bootstrap.sh
 
 build: bootstrap ## the binary, as demo and test use it
+	@$(CARGO) build $(SELECT) --bin engram --example folded_edges
+
+.PHONY: build-all
+build-all: bootstrap
 	@$(CARGO) build $(SELECT) --bins --examples
 
 demo: build ## a cluster of three processes on this machine, real data, a guided tour (ARGS=--keep)
@@ -96,14 +100,14 @@ test-model: bootstrap ## writer, workers and a reader of an index in orders that
 	@$(LONG) -p engram-core --no-default-features --features model -- index::tests::model
 
 test-split: RUNS ?= 20
-test-split: build ## split a cluster of real processes again and again, changing associations on both sides (RUNS=20)
+test-split: build-all ## split a cluster of real processes again and again, changing associations on both sides (RUNS=20)
 	@$(TARGET_DIR)/debug/split --runs $(RUNS) $(ARGS)
 
 .PHONY: jepsen jepsen-long jepsen-planted
 JEPSEN_OUTPUT ?= $(TARGET_DIR)/jepsen/$(shell date +%Y%m%d-%H%M%S)
 JEPSEN_SELECTION := kill-all,pause,partition-one,partition-bridge,torn-writes,fsync-failure,join,kill+partition-halves+clock
 
-jepsen: build ## real clusters under eight kinds of faults, with checkers: jepsen/README.md
+jepsen: build-all ## real clusters under eight kinds of faults, with checkers: jepsen/README.md
 	@$(TARGET_DIR)/debug/engram-jepsen run --nemesis $(JEPSEN_SELECTION) --vary --time 25 --output $(JEPSEN_OUTPUT) $(ARGS)
 
 jepsen-long: JEPSEN_JOBS ?= 3
@@ -113,7 +117,7 @@ jepsen-long: bootstrap ## all workloads under each nemesis for 60 s, on 3 and 5 
 	  --time 60 --jobs $(JEPSEN_JOBS) --output $(JEPSEN_OUTPUT) $(ARGS)
 
 # Its own target directory keeps the binary with planted bugs apart; compiled dependencies are shared.
-jepsen-planted: build ## bugs planted in real nodes, each of which a checker must catch
+jepsen-planted: build-all ## bugs planted in real nodes, each of which a checker must catch
 	@CARGO_BUILD_BUILD_DIR=$(abspath $(TARGET_DIR)) $(CARGO) build $(SELECT) --target-dir $(TARGET_DIR)/planted \
 	  --features engram-simulation/planted --bin engram --example folded_edges
 	@jepsen/planted.sh $(TARGET_DIR)/debug/engram-jepsen $(TARGET_DIR)/planted/debug/engram $(JEPSEN_OUTPUT)
