@@ -7,7 +7,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::storage::Family;
-use crate::types::{ClientId, PartitionId, Sequence, SlotRange};
+use crate::types::{ClientId, PartitionId, Sequence, SlotRange, SpaceConfig};
 
 /// What a partition does while a split concerns it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,6 +37,11 @@ pub struct SplitState {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum SplitCommand {
+    /// The first command of a child.
+    Create {
+        config: SpaceConfig,
+        slots: SlotRange,
+    },
     /// Starts this attempt at a parent, or by default the next one. A sealed parent serves again.
     Begin {
         attempt: Option<u64>,
@@ -134,6 +139,7 @@ impl SplitState {
 impl SplitCommand {
     fn attempt(&self) -> Option<u64> {
         match self {
+            Self::Create { .. } => None,
             Self::Begin { attempt } => *attempt,
             Self::Seal { attempt }
             | Self::Retire { attempt }

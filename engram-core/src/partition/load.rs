@@ -78,7 +78,10 @@ impl Published {
         let no_client = self.clients == 0 && self.state.dropped_client.is_none();
         let is_untouched = no_client && self.log.overlay.is_empty() && !self.reembed.exists();
         let is_pinned = self.history.settings.pinned().is_some();
+        // A merge stores records without a client.
+        let is_empty = self.state.memories == 0 && self.state.edges == 0;
         if is_untouched
+            && is_empty
             && !is_pinned
             && self.split.stage == SplitStage::Serving
             && !self.history.has_sync_role

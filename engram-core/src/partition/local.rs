@@ -9,6 +9,7 @@ use crate::command::{EdgeChange, OverlayDelta};
 use crate::keys;
 use crate::limits;
 use crate::planted;
+use crate::split::SplitStage;
 use crate::storage::{Batch, Durability, Family, StorageError};
 use crate::types::{
     ActorId, EdgeContext, EdgeKey, Hlc, MemoryHash, MemoryId, OverlayContext, OverlayDot,
@@ -222,7 +223,8 @@ impl Partition {
         if fresh.is_empty() {
             return Ok(());
         }
-        if self.published.read().dropped || self.is_overlay_closed()? {
+        let is_filling = self.split_state().stage == SplitStage::Filling;
+        if self.published.read().dropped || is_filling || self.is_overlay_closed()? {
             return Err(LocalError::Dropped { partition: self.id });
         }
         let mut batch = Batch::new();

@@ -18,7 +18,6 @@ use super::reembed::ReembedRecord;
 use super::requests::{RequestBounds, RequestTable};
 use super::text_index::{IndexedText, TextIndex};
 use super::{Applier, Newest, Partition, Published, digest, read};
-use crate::command::OverlayDelta;
 use crate::history::{Fork, HistoryError};
 use crate::index::{
     Generation, IndexShape, PartitionIndex, RebuildError, SourceError, StoredVector, VectorId,
@@ -138,6 +137,24 @@ impl Partition {
         let state = first_state(config, slots);
         let settings = Settings::starting(state.sequence, stamp.millis());
         let parts = Parts::empty(id, state, settings, PartitionOptions::default());
+        parts.written(id, batch).assemble(storage, id)
+    }
+
+    /// As [`Self::create`], for the child of a split. It serves nothing before it is complete.
+    pub fn create_child(
+        storage: Arc<dyn Storage>,
+        id: PartitionId,
+        (config, slots): (SpaceConfig, SlotRange),
+        batch: &mut Batch,
+    ) -> Arc<Self> {
+        let state = first_state(config, slots);
+        let mut parts = Parts::empty(id, state, Settings::default(), PartitionOptions::default());
+        parts.split.stage = SplitStage::Filling;
+        batch.put(
+            Family::Metadata,
+            keys::split::state(id),
+            keys::encode(&parts.split),
+        );
         parts.written(id, batch).assemble(storage, id)
     }
 
@@ -484,7 +501,12 @@ impl Parts {
         if split.stage == SplitStage::Filling {
             // Its records do not fit together before the last page.
             let empty = Self::empty(id, state, Settings::default(), options);
-            return Ok(Self { split, ..empty });
+            let overlay = load_overlay(reader, id, &empty.adopted)?;
+            return Ok(Self {
+                split,
+                overlay,
+                ..empty
+            });
         }
         let adopted: OverlayContext =
             read::record(reader, metadata, &keys::adopted(id), "the adopted dots")?
@@ -657,9 +679,7 @@ fn load_overlay(
     adopted: &OverlayContext,
 ) -> Result<Overlay, StorageError> {
     let mut overlay = Overlay::new(adopted.clone());
-    for entry in read::range(reader, Family::Edges, &keys::overlays(id)) {
-        let delta: OverlayDelta =
-            keys::decode(&entry?.1).map_err(|error| error.at("an overlay delta"))?;
+    for delta in Partition::stored_overlay(reader, id)? {
         if !adopted.covers(delta.dot) {
             overlay.insert(delta);
         }

@@ -60,6 +60,10 @@ impl Partition {
     /// When a record is missing or cannot be read.
     pub fn recompute_digests(&self) -> Result<(Digests, PartitionView), ReadError> {
         let view = self.view();
+        if self.split_state().stage == crate::split::SplitStage::Filling {
+            // No digest covers its records yet.
+            return Ok((view.digests(), view));
+        }
         Ok((view.recompute_digests()?, view))
     }
 }

@@ -73,7 +73,7 @@ pub enum InstallError {
 }
 
 /// What a snapshot holds, by family. The overlay and the mark of an installation lie outside.
-fn ranges(id: PartitionId) -> Vec<(Family, KeyRange)> {
+pub(super) fn ranges(id: PartitionId) -> Vec<(Family, KeyRange)> {
     let metadata = keys::partition_metadata(id);
     let records = keys::partition_records(id);
     vec![

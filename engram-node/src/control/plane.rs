@@ -367,6 +367,7 @@ fn is_repeatable(command: &ControlCommand) -> bool {
         | ControlCommand::CancelReembed { .. }
         | ControlCommand::CreateSpaceWithHistory(..)
         | ControlCommand::ChangeHistory(..)
+        | ControlCommand::Split(..)
         | ControlCommand::FinishDrop { .. }
         | ControlCommand::AllocateMark
         | ControlCommand::SetNodeState { .. }

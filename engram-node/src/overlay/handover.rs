@@ -123,11 +123,10 @@ impl Overlays for Handover {
 
     async fn pass_to_children(&self, group: GroupId) -> Result<(), String> {
         let map = self.router.map();
-        for partition in self.partitions(group) {
-            if let Some((space, place)) = map.replaced(partition.id()) {
-                let children = Vec::from_iter(space.partitions_within(place.slots));
-                self.router.pass_overlay(&partition, &children).await?;
-            }
+        let replaced = map.all_replaced().filter(|(_, place)| place.group == group);
+        for parent in Vec::from_iter(replaced.map(|(_, place)| place.id)) {
+            let children = self.router.successors(parent).unwrap_or_default();
+            self.router.pass_overlay(parent, &children).await?;
         }
         Ok(())
     }

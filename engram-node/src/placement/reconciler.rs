@@ -12,6 +12,7 @@ use std::time::Duration;
 use engram_core::command::PartitionCommand;
 use engram_core::history::Fork;
 use engram_core::planted;
+use engram_core::split::SplitCommand;
 use engram_core::types::{GroupId, HashSlot, Hlc, NodeId, PartitionId};
 use engram_proto::convert::encode_group_command;
 use tokio_util::sync::CancellationToken;
@@ -429,7 +430,7 @@ impl Reconciler {
             // Its history comes with the records of its parent.
             let (mut config, slots) = (space.config.clone(), child.slots);
             space.root_name().clone_into(&mut config.name);
-            let command = PartitionCommand::Create { config, slots };
+            let command = PartitionCommand::Split(SplitCommand::Create { config, slots });
             return self.propose(group, partition, &command, "created").await;
         }
         let Some((space, record)) = map.partition(partition) else {

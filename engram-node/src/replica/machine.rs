@@ -15,6 +15,7 @@ use engram_core::partition::{
     PartitionSnapshot, SnapshotWriteError,
 };
 use engram_core::planted;
+use engram_core::split::SplitCommand;
 use engram_core::storage::{Batch, Durability, StorageError};
 use engram_core::types::{GroupId, PartitionId, Sequence};
 use engram_proto::convert::{DecodeError, decode_group_command, encode_applied};
@@ -98,6 +99,9 @@ impl DataMachine {
         Ok(match command {
             PartitionCommand::Create { config, slots } => {
                 Some(Partition::create(storage, id, config, slots, batch))
+            }
+            PartitionCommand::Split(SplitCommand::Create { config, slots }) => {
+                Some(Partition::create_child(storage, id, (config, slots), batch))
             }
             PartitionCommand::CreateWithHistory {
                 config,
@@ -306,7 +310,9 @@ impl DataMachine {
         let open = self.shared.get(id);
         let creates = matches!(
             command,
-            PartitionCommand::Create { .. } | PartitionCommand::CreateWithHistory { .. }
+            PartitionCommand::Create { .. }
+                | PartitionCommand::CreateWithHistory { .. }
+                | PartitionCommand::Split(SplitCommand::Create { .. })
         );
         match (command, open) {
             (command, None) if creates && !alive && !dropped => self.create(id, command, batch),

@@ -23,6 +23,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use engram_core::command::OverlayDelta;
 use engram_core::keys;
 use engram_core::partition::{OpenError, Parents, Partition, PartitionOptions};
 use engram_core::storage::{Batch, Durability, Family, Storage, StorageError};
@@ -141,6 +142,14 @@ impl Replicas {
     pub fn are_all_open(&self, group: GroupId) -> Result<bool, StorageError> {
         let listed = GroupPartitions::load(group, self.shared.storage.as_ref())?;
         Ok(listed.alive.iter().all(|id| self.partition(*id).is_some()))
+    }
+
+    /// Blocks. The edge changes that are stored beside the log of a partition, open or not.
+    ///
+    /// # Errors
+    /// When storage cannot be read.
+    pub fn stored_overlay(&self, id: PartitionId) -> Result<Vec<OverlayDelta>, StorageError> {
+        Partition::stored_overlay(&*self.shared.storage.view(), id)
     }
 
     /// Has a worker look for jobs now.

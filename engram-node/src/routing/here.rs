@@ -205,7 +205,7 @@ impl Here {
         Ok(given.stamp)
     }
 
-    async fn on_disk<T: Send + 'static>(
+    pub(super) async fn on_disk<T: Send + 'static>(
         &self,
         work: impl FnOnce(&dyn Locals) -> Result<T, StorageError> + Send + 'static,
     ) -> Result<T, Refusal> {
@@ -363,7 +363,11 @@ impl Here {
             }
             ReadAt::Session(_) | ReadAt::Stale => {}
         }
-        if !replica.serves_reads() {
+        // A survey still has to see the replicas of a retired parent.
+        let is_survey = *at == ReadAt::Stale && matches!(query.query, Some(Query::Status(_)));
+        if !(replica.serves_reads()
+            || is_survey && replica.split_state().stage == SplitStage::Retired)
+        {
             return Err(Refusal::Stopped(SPLITTING.into()));
         }
         if (query.model.as_ref()).is_some_and(|model| !replica.has_model(model)) {

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use engram_core::command::OverlayDelta;
 use engram_core::partition::Partition;
 use engram_core::storage::StorageError;
 use engram_core::types::{GroupId, Hlc, NodeId, PartitionId, Sequence};
@@ -135,6 +136,14 @@ pub trait Locals: Send + Sync {
     /// # Errors
     /// When storage cannot be written.
     fn keep_stamp(&self, bound: Hlc) -> Result<(), StorageError>;
+    /// Blocks. The edge changes that are stored beside the log of a partition, open or not.
+    ///
+    /// # Errors
+    /// When storage cannot be read.
+    fn stored_overlay(&self, partition: PartitionId) -> Result<Vec<OverlayDelta>, StorageError> {
+        let open = self.partition(partition);
+        Ok(open.map_or(Vec::new(), |open| open.adoptable(usize::MAX, usize::MAX)))
+    }
     /// Has a worker look for jobs now.
     fn wake_jobs(&self) {}
     /// Notified whenever the partition has applied a command, while it is held.
@@ -172,6 +181,10 @@ impl Locals for Replicas {
 
     fn keep_stamp(&self, bound: Hlc) -> Result<(), StorageError> {
         Self::keep_stamp(self, bound)
+    }
+
+    fn stored_overlay(&self, partition: PartitionId) -> Result<Vec<OverlayDelta>, StorageError> {
+        Self::stored_overlay(self, partition)
     }
 
     fn wake_jobs(&self) {

@@ -127,8 +127,9 @@ impl Purging {
             let Some(moment) = moment else { continue };
             let compaction = self.consensus.compact(group, moment).await;
             let is_draining = || map.draining().any(|it| it.id == id);
-            if matches!(compaction, Some(Compaction::WantsEntry)) && !is_draining() {
-                // It changes nothing any more, and only the leader's counts.
+            let leads = self.router.here().leads(group);
+            if matches!(compaction, Some(Compaction::WantsEntry)) && leads && !is_draining() {
+                // It changes nothing any more.
                 let entry = encode_group_command(map.release, id, &PartitionCommand::Drop);
                 drop(self.consensus.propose(group, entry, RENEW_WAIT).await);
             }

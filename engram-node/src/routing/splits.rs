@@ -1,12 +1,11 @@
 //! What routing does about a partition that a split replaces (ADR 0029).
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use engram_core::command::PartitionCommand;
-use engram_core::partition::Partition;
+use engram_core::partition::delta_bytes;
 use engram_core::planted;
-use engram_core::types::{OverlayContext, PartitionId};
+use engram_core::types::PartitionId;
 use futures::future::try_join_all;
 
 use super::Router;
@@ -37,19 +36,24 @@ impl Router {
     /// When a child did not confirm it: to be tried again.
     pub async fn pass_overlay(
         &self,
-        parent: &Arc<Partition>,
+        parent: PartitionId,
         children: &[PartitionRecord],
     ) -> Result<(), String> {
-        let closing = Arc::clone(parent);
-        let closed = self.seams().blocking(move || closing.close_overlay()).await;
-        closed.map_err(|error| error.to_string())?;
-        let mut passed = OverlayContext::default();
-        loop {
-            let deltas = parent.overlay_missing_from(&passed, ADOPTION_BYTES_MAX);
-            if deltas.is_empty() || planted!("split-overlay-left-behind") {
-                return Ok(());
-            }
-            deltas.iter().for_each(|delta| passed.insert(delta.dot));
+        let held = self.here().on_disk(move |locals| {
+            locals
+                .partition(parent)
+                .map(|open| open.close_overlay())
+                .transpose()?;
+            locals.stored_overlay(parent)
+        });
+        let mut held = held.await.map_err(|error| error.to_string())?;
+        while !held.is_empty() && !planted!("split-overlay-left-behind") {
+            let mut bytes = 0;
+            let fitting = held.iter().take_while(|delta| {
+                bytes += delta_bytes(delta);
+                bytes <= ADOPTION_BYTES_MAX
+            });
+            let deltas = held.drain(..fitting.count().max(1)).collect();
             let (adopt, deadline) = (
                 PartitionCommand::Adopt { deltas },
                 self.deadline(ADOPTION_WAIT),
@@ -61,5 +65,6 @@ impl Router {
                 .await
                 .map_err(|error| error.to_string())?;
         }
+        Ok(())
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 use engram_client::types::node::Liveness::{Alive, Dead};
-use engram_client::{ClientBuilder, types as v1};
+use engram_client::{Client, types as v1};
 use engram_node::harness::ledger::Writers;
 use serde_json::Value;
 
@@ -20,10 +20,18 @@ fn import_graph(db: &Db, space: &str) {
     let (mut memories, mut edges) = (String::new(), String::new());
     for node in 0..NODES {
         let vector = Vec::from_iter((0..DIMENSION).map(|at| (node * (at + 3) % 17 + 1) as f32));
-        writeln!(memories, r#"{{"id":"n{node}","content":"node {node}","embedding":{vector:?}}}"#).expect("fits");
+        writeln!(
+            memories,
+            r#"{{"id":"n{node}","content":"node {node}","embedding":{vector:?}}}"#
+        )
+        .expect("fits");
         for step in [1, 7, 31] {
             let (to, weight) = ((node * step + 1) % NODES, (step % 9 + 1) as f64 / 10.0);
-            writeln!(edges, r#"{{"from":"n{node}","to":"n{to}","relation":"r{step}","weight":{weight}}}"#).expect("fits");
+            writeln!(
+                edges,
+                r#"{{"from":"n{node}","to":"n{to}","relation":"r{step}","weight":{weight}}}"#
+            )
+            .expect("fits");
         }
     }
     db.write("memories.jsonl", memories);
@@ -34,7 +42,10 @@ fn import_graph(db: &Db, space: &str) {
 fn spread(db: &Db, revision: &str) -> Value {
     let line = format!("spread {revision} --seed n1 --seed n200 --hops 4 --limit 300");
     let activated = db.json(&line)["activated"].take();
-    assert!(activated.as_array().is_some_and(|it| it.len() > 50), "{activated}");
+    assert!(
+        activated.as_array().is_some_and(|it| it.len() > 50),
+        "{activated}"
+    );
     activated
 }
 
@@ -46,7 +57,8 @@ async fn partitions(rig: &Rig) -> Vec<v1::Partition> {
 async fn await_split(rig: &Rig, partitions: u32, is_drained: bool) {
     rig.wait("the split did not end", async || {
         let progress = rig.client.split_progress(GROWING).await.ok()?;
-        (progress.partitions == partitions && (!is_drained || progress.draining_nodes.is_empty())).then_some(())
+        (progress.partitions == partitions && (!is_drained || progress.draining_nodes.is_empty()))
+            .then_some(())
     })
     .await;
 }
@@ -55,7 +67,9 @@ async fn await_split(rig: &Rig, partitions: u32, is_drained: bool) {
 async fn one_partition_becomes_eight_under_load_while_nodes_are_killed() {
     let mut rig = rig(3, 3, &[]).await;
     let db = Db::of(&rig);
-    db.run(&format!("space create {GROWING} --dimension {DIMENSION} --partitions 1 --replicas 3"));
+    db.run(&format!(
+        "space create {GROWING} --dimension {DIMENSION} --partitions 1 --replicas 3"
+    ));
     import_graph(&db, GROWING);
     let before = spread(&db, GROWING);
     let (parent, client) = (partitions(&rig).await, rig.client.with_deadline(LIMIT));
@@ -78,10 +92,16 @@ async fn one_partition_becomes_eight_under_load_while_nodes_are_killed() {
     await_split(&rig, 8, true).await;
     rig.kill((first + 1) % 3);
     flows(&rig).await;
-    rig.cluster.restart((first + 1) % 3).await.expect("it starts");
+    rig.cluster
+        .restart((first + 1) % 3)
+        .await
+        .expect("it starts");
 
     let ledger = writers.stop().await;
-    let audit = ledger.check(&client.space(GROWING)).await.expect("an answer");
+    let audit = ledger
+        .check(&client.space(GROWING))
+        .await
+        .expect("an answer");
     assert!(audit.holds(), "{audit:#?}");
     nothing_failed(&ledger, &audit);
     assert_eq!(spread(&Db::of(&rig), GROWING), before);
@@ -106,7 +126,9 @@ async fn a_local_change_on_a_node_that_was_down_reaches_the_children() {
     })
     .await;
     [1, 2].into_iter().for_each(|index| rig.kill(index));
-    db.run(&format!("associate {GROWING} a b --relation r --durability local"));
+    db.run(&format!(
+        "associate {GROWING} a b --relation r --durability local"
+    ));
     rig.kill(0);
     for index in [1, 2] {
         rig.cluster.restart(index).await.expect("it starts");
@@ -132,10 +154,17 @@ async fn a_local_change_on_a_node_that_was_down_reaches_the_children() {
 async fn cursors_tags_branches_sessions_and_devices_stay_valid() {
     let rig = rig(1, 1, &[]).await;
     let (db, device) = (Db::of(&rig), Db::local());
-    db.run(&format!("space create s --dimension {DIMENSION} --partitions 2"));
+    db.run(&format!(
+        "space create s --dimension {DIMENSION} --partitions 2"
+    ));
     import_graph(&db, "s");
-    device.run(&format!("sync register s --endpoint {}\nsync all s", db.target.1));
-    let session = ClientBuilder::new(rig.cluster.endpoints()).session(true).build();
+    device.run(&format!(
+        "sync register s --endpoint {}\nsync all s",
+        db.target.1
+    ));
+    let session = Client::builder(rig.cluster.endpoints())
+        .session(true)
+        .build();
     let session = session.expect("connects").space("s");
     session.get("n1").await.expect("reads");
     db.run(
@@ -154,7 +183,11 @@ async fn cursors_tags_branches_sessions_and_devices_stay_valid() {
     let (before, difference) = (seen(), db.text("diff s:v1 s@idea", 0));
     let changes = |count| {
         let changes = watched(&db, &format!("s --from {cursor}"), count);
-        let mut lines = Vec::from_iter(changes.iter().map(|it| format!("{} {}", it["kind"], it["id"])));
+        let mut lines = Vec::from_iter(
+            changes
+                .iter()
+                .map(|it| format!("{} {}", it["kind"], it["id"])),
+        );
         lines.sort();
         lines
     };
@@ -165,7 +198,10 @@ async fn cursors_tags_branches_sessions_and_devices_stay_valid() {
     for partitions in [3, 7] {
         db.run(&format!("space alter s --partitions {partitions}"));
         let described = db.json("space describe s@idea");
-        assert_eq!(described["partitions"].as_array().map(Vec::len), Some(partitions));
+        assert_eq!(
+            described["partitions"].as_array().map(Vec::len),
+            Some(partitions)
+        );
         assert_eq!(seen(), before);
     }
     let sorted = |text: &str| BTreeSet::from_iter(text.lines().map(str::to_owned));
@@ -176,7 +212,15 @@ async fn cursors_tags_branches_sessions_and_devices_stay_valid() {
         consistency: v1::Consistency::Session.into(),
         ..Default::default()
     };
-    assert_eq!(session.get_with(request).await.expect("reads").memories.len(), 30);
+    assert_eq!(
+        session
+            .get_with(request)
+            .await
+            .expect("reads")
+            .memories
+            .len(),
+        30
+    );
 
     db.run("merge s@idea --into s");
     device.run("sync all s");
@@ -186,10 +230,19 @@ async fn cursors_tags_branches_sessions_and_devices_stay_valid() {
     assert_eq!(db.json("verify s --deep")["equal"], true);
     assert_eq!(db.json("verify s@idea --deep")["equal"], true);
 
-    for (line, cause) in [("s --partitions 2", "not merged"), ("s@idea --partitions 9", "a branch")] {
+    for (line, cause) in [
+        ("s --partitions 2", "not merged"),
+        ("s@idea --partitions 9", "a branch"),
+    ] {
         let refusal = db.output(&format!("space alter {line}"));
-        assert!(String::from_utf8_lossy(&refusal.stderr).contains(cause), "{refusal:?}");
+        assert!(
+            String::from_utf8_lossy(&refusal.stderr).contains(cause),
+            "{refusal:?}"
+        );
     }
     let refusal = device.output("space alter s --partitions 2");
-    assert!(String::from_utf8_lossy(&refusal.stderr).contains("device"), "{refusal:?}");
+    assert!(
+        String::from_utf8_lossy(&refusal.stderr).contains("device"),
+        "{refusal:?}"
+    );
 }

@@ -155,7 +155,7 @@ impl Syncing<'_, '_> {
         self.restore_out_edges(hash, &mut record)?;
         let is_purged = theirs.version.purged_millis > record.version.purged_millis;
         if is_purged {
-            self.erase(hash, theirs.slot);
+            self.erase(hash, record.slot);
         }
         let Some(mut unsynced) = record.unsynced.take() else {
             return self.adopt(record, (ours, theirs), received);

@@ -17,7 +17,7 @@ pub use source::{SourceError, SplitPage, SplitSource};
 
 use super::apply::Logged;
 use super::{Partition, read};
-use crate::command::{Applied, OpOutcome, PartitionCommand};
+use crate::command::{Applied, OpOutcome, OverlayDelta, PartitionCommand};
 use crate::keys;
 use crate::planted;
 use crate::split::{SplitCommand, SplitOrigin, SplitOutcome, SplitStage, SplitState};
@@ -75,6 +75,20 @@ impl Partition {
         self.store.write(batch, Durability::Sync)
     }
 
+    /// The edge changes that a store holds beside the log of a partition, whether that is open or not.
+    ///
+    /// # Errors
+    /// When storage cannot be read.
+    pub fn stored_overlay(
+        store: &dyn Reader,
+        id: PartitionId,
+    ) -> Result<Vec<OverlayDelta>, StorageError> {
+        let records = read::range(store, Family::Edges, &keys::overlays(id));
+        let decode =
+            |value: &[u8]| keys::decode(value).map_err(|error| error.at("an overlay delta"));
+        records.map(|record| decode(&record?.1)).collect()
+    }
+
     pub(super) fn is_overlay_closed(&self) -> Result<bool, StorageError> {
         let key = keys::split::overlay_closed(self.id);
         Ok(self.store.get(Family::Metadata, &key)?.is_some())
@@ -122,12 +136,16 @@ impl Partition {
         durability: Durability,
     ) -> Result<(), StorageError> {
         match command {
-            SplitCommand::Begin { .. }
+            SplitCommand::Create { .. }
+            | SplitCommand::Begin { .. }
             | SplitCommand::Seal { .. }
             | SplitCommand::Retire { .. } => {}
             SplitCommand::Reset { .. } => {
                 let (store, config) = (std::sync::Arc::clone(&self.store), self.config());
-                Self::drop_state(self.id, &mut batch);
+                // The overlay stays: a replica that is behind may have taken changes for the finished child.
+                for (family, range) in super::snapshot::ranges(self.id) {
+                    batch.delete_range(family, range.start, range.end);
+                }
                 Self::create(store, self.id, config, self.slots(), &mut batch);
             }
             SplitCommand::Fill { records, .. } => {

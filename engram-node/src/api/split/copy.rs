@@ -14,7 +14,7 @@ use engram_core::types::{PartitionId, SpaceId};
 use futures::future::try_join_all;
 
 use crate::api::failure::Failure;
-use crate::api::{Services, WAIT_DEFAULT, WAIT_MAX};
+use crate::api::{Services, WAIT_DEFAULT};
 use crate::control::{ClusterMap, ControlCommand, PartitionRecord, SpaceRecord, SplitChange};
 use crate::routing::{Refusal, WriteError};
 
@@ -23,6 +23,8 @@ const SEAL_KEYS_MAX: usize = 2_000;
 const ROUNDS_MAX: u32 = 8;
 /// How long a command may take. A sealed parent serves again after that.
 const COMMAND_WAIT: Duration = Duration::from_secs(4);
+/// Children read all their records when they open. They get the time that this rate takes for all of them.
+const OPEN_BYTES_PER_SECOND: u64 = 2 << 20;
 
 /// Why an attempt has ended early. The next one starts by itself.
 #[derive(Debug, thiserror::Error)]
@@ -109,7 +111,10 @@ impl Copying {
         let router = self.services.router();
         for member in &self.members {
             // The other replicas follow after the switch. A failure here is made up for then.
-            if let Err(reason) = router.pass_overlay(&member.parent, &member.children).await {
+            if let Err(reason) = router
+                .pass_overlay(member.parent.id(), &member.children)
+                .await
+            {
                 tracing::debug!(reason, "edge changes are not passed on yet");
                 break;
             }
@@ -216,8 +221,9 @@ impl Copying {
                     },
                 )
             });
-            // It reads all records of the child.
-            self.tell_children(opens.collect(), WAIT_MAX).await?;
+            let reading = Duration::from_secs(member.parent.status().bytes / OPEN_BYTES_PER_SECOND);
+            self.tell_children(opens.collect(), COMMAND_WAIT + reading)
+                .await?;
         }
         Ok(())
     }

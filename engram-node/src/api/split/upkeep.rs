@@ -108,11 +108,13 @@ impl Services {
             .replaced_with(root, parent)
             .filter(|_| node == router.local());
         for place in Vec::from_iter(held) {
-            // One that is not open may have changes on disk. It is open after it has caught up.
-            let replica = router.here().partition(place.id);
-            let replica = replica.ok_or("a replica is not open here")?;
+            // Only an open replica can close its overlay. It is open after it has caught up.
+            router
+                .here()
+                .partition(place.id)
+                .ok_or("a replica is not open here")?;
             let children = router.successors(place.id).unwrap_or_default();
-            router.pass_overlay(&replica, &children).await?;
+            router.pass_overlay(place.id, &children).await?;
         }
         let drained = ControlCommand::Split(space, SplitChange::Drained(parent, node));
         let reported = self.control(drained, router.deadline(WAIT_DEFAULT)).await;

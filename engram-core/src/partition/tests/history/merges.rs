@@ -223,3 +223,17 @@ fn the_versions_of_a_memory_go_on_in_the_parent() {
     }
     assert_eq!(versions, [(5, true), (4, false), (2, true)]);
 }
+
+#[test]
+fn what_only_a_merge_has_stored_survives_a_restart() {
+    let mut family = Family::new();
+    let branch = family.fork(P, None);
+    family.write(branch, vec![Op::Remember(remember("a", None))]);
+    family.merge(branch, P, Policy::default());
+    let pin = family.get(branch).fork().expect("a branch").pin;
+    family.command(P, HistoryCommand::Unpin { pin });
+    family.partitions.remove(&branch);
+    family.reopen();
+    let stored = family.get(P).view().export_memories(None, 9, usize::MAX);
+    assert_eq!(stored.expect("reads").memories.len(), 1);
+}

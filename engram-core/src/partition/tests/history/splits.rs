@@ -39,7 +39,7 @@ impl Children {
             family.storage = Arc::new(MemoryStorage::new());
             for id in parents.partitions.keys() {
                 let (storage, mut batch) = (Arc::clone(&family.storage), Batch::new());
-                let child = Partition::create(storage, *id, config(), *slots, &mut batch);
+                let child = Partition::create_child(storage, *id, (config(), *slots), &mut batch);
                 (family.storage.write(batch, Durability::Sync)).expect("writes");
                 family.partitions.insert(*id, child);
             }
@@ -85,7 +85,12 @@ impl Children {
                 let ops = run.ops(*id);
                 run.family.write(*id, ops);
             }
-            (run.family).command(P, HistoryCommand::Trim { retention_millis: 30 });
+            (run.family).command(
+                P,
+                HistoryCommand::Trim {
+                    retention_millis: 30,
+                },
+            );
             run.family.run_jobs();
             self.send_round(&mut source, &ids);
             self.families[0].move_away();
@@ -110,11 +115,19 @@ impl Children {
             let children = Vec::from_iter(self.families.iter().map(|it| Arc::clone(it.get(*id))));
             let whole = [Arc::clone(parent)];
             let floor = parent.history_status().floor;
-            for at in (floor.0..=parent.sequence().0).rev().step_by(5).map(Sequence) {
+            for at in (floor.0..=parent.sequence().0)
+                .rev()
+                .step_by(5)
+                .map(Sequence)
+            {
                 let then = |all: &[Arc<Partition>]| {
                     Vec::from_iter(all.iter().map(|it| it.as_of(at, 0).expect("is kept")))
                 };
-                assert_eq!(contents(&then(&children)), contents(&then(&whole)), "as of {at}");
+                assert_eq!(
+                    contents(&then(&children)),
+                    contents(&then(&whole)),
+                    "as of {at}"
+                );
                 assert_eq!(changes(&children, at), changes(&whole, at), "after {at}");
             }
             assert_eq!(contents(&children), contents(&whole));
@@ -125,7 +138,9 @@ impl Children {
     }
 
     fn apply(&self, id: PartitionId, command: &PartitionCommand) {
-        self.families.iter().for_each(|it| drop(it.apply(id, command)));
+        self.families
+            .iter()
+            .for_each(|it| drop(it.apply(id, command)));
     }
 }
 
@@ -196,7 +211,11 @@ fn children_answer_as_their_parent() {
             run.family.apply(P, &merge);
             children.apply(P, &merge);
             let roots = Vec::from_iter(children.families.iter().map(|it| Arc::clone(it.get(P))));
-            assert_eq!(contents(&roots), contents(&[Arc::clone(run.family.get(P))]), "seed {seed}");
+            assert_eq!(
+                contents(&roots),
+                contents(&[Arc::clone(run.family.get(P))]),
+                "seed {seed}"
+            );
         }
     }
 }
@@ -221,7 +240,10 @@ fn a_purge_and_a_repeated_request_reach_one_child_and_a_sealed_parent_takes_noth
     children.assert_answer_as(&run.family);
 
     let parent = run.family.get(P);
-    let (before, late) = (parent.summary(), write(1_000, vec![associate("a", "b", 1.0)]));
+    let (before, late) = (
+        parent.summary(),
+        write(1_000, vec![associate("a", "b", 1.0)]),
+    );
     let refused = parent.apply(&late, &bytes_of(&late), Batch::new());
     let outcomes = refused.expect("answers").outcomes;
     assert_eq!(outcomes, [(0, OpOutcome::Split(SplitOutcome::NotServing))]);
