@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
-use engram_client::types::node::Liveness::{Alive, Dead};
+use engram_client::types::node::Liveness::Alive;
 use engram_client::{Client, types as v1};
 use engram_node::harness::ledger::Writers;
 use serde_json::Value;
@@ -135,10 +135,10 @@ async fn a_local_change_on_a_node_that_was_down_reaches_the_children() {
     }
     // The new partitions cannot have a replica on a dead node.
     rig.cluster.add().await.expect("it joins");
-    rig.wait("the node was not known to be dead", async || {
+    rig.wait("the node was not missed", async || {
         let nodes = rig.client.nodes().await.ok()?;
-        let states = Vec::from_iter(nodes.iter().map(v1::Node::liveness));
-        (states == [Dead, Alive, Alive, Alive]).then_some(())
+        let states = Vec::from_iter(nodes.iter().map(|it| it.liveness() == Alive));
+        (states == [false, true, true, true]).then_some(())
     })
     .await;
     let db = Db::of(&rig);
@@ -159,10 +159,11 @@ async fn cursors_tags_branches_sessions_and_devices_stay_valid() {
     ));
     import_graph(&db, "s");
     device.run(&format!(
-        "sync register s --endpoint {}\nsync all s",
+        "sync register s --name laptop --endpoint {}\nsync all s",
         db.target.1
     ));
-    let session = Client::builder(rig.cluster.endpoints())
+    let session = Client::builder()
+        .endpoints(rig.cluster.endpoints())
         .session(true)
         .build();
     let session = session.expect("connects").space("s");

@@ -20,6 +20,7 @@ struct Children {
     families: Vec<Family>,
     pages: BTreeMap<(usize, PartitionId), u64>,
     attempt: u64,
+    split_at: BTreeMap<PartitionId, Sequence>,
 }
 
 fn tell(family: &mut Family, id: PartitionId, command: SplitCommand) {
@@ -50,6 +51,7 @@ impl Children {
             slots,
             pages: BTreeMap::new(),
             attempt: 0,
+            split_at: BTreeMap::new(),
         }
     }
 
@@ -101,6 +103,7 @@ impl Children {
         }
         self.send_round(&mut source, &ids);
         for (id, parent) in &run.family.partitions {
+            self.split_at.insert(*id, parent.sequence());
             let open = SplitCommand::Open {
                 attempt,
                 origin: parent.split_origin(),
@@ -128,7 +131,13 @@ impl Children {
                     contents(&then(&whole)),
                     "as of {at}"
                 );
-                assert_eq!(changes(&children, at), changes(&whole, at), "after {at}");
+                // Later commands number their changes in each child.
+                for skip in 0..=u32::from(at < self.split_at[id]) {
+                    let after = Position { sequence: at, skip };
+                    let (found, wanted) = (changes(&children, after), changes(&whole, after));
+                    let odd = found.iter().zip(&wanted).find(|(one, two)| one != two);
+                    assert_eq!((odd, found.len()), (None, wanted.len()), "after {after:?}");
+                }
             }
             assert_eq!(contents(&children), contents(&whole));
             let memories = children.iter().map(|it| it.status().memories);
@@ -161,17 +170,17 @@ fn contents(partitions: &[Arc<Partition>]) -> Vec<String> {
     lines
 }
 
-/// The changes after a command, and those after the first change of the next one.
-fn changes(partitions: &[Arc<Partition>], sequence: Sequence) -> Vec<String> {
-    let mut lines = Vec::new();
-    for (partition, skip) in partitions.iter().flat_map(|it| [(it, 0), (it, 1)]) {
-        let mut query = ChangeQuery::default();
-        (query.after, query.with_embedding) = (Position { sequence, skip }, true);
-        if skip == 0 || sequence < partition.sequence() {
-            let page = partition.changes(&query).expect("is kept");
-            lines.extend(page.changes.iter().map(|it| format!("{skip} {it:?}")));
-        }
-    }
+fn changes(partitions: &[Arc<Partition>], after: Position) -> Vec<String> {
+    let mut query = ChangeQuery::default();
+    (query.after, query.with_embedding) = (after, true);
+    let pages = partitions
+        .iter()
+        .map(|it| it.changes(&query).expect("is kept"));
+    let mut lines = Vec::from_iter(
+        pages
+            .flat_map(|page| page.changes)
+            .map(|it| format!("{it:?}")),
+    );
     lines.sort();
     lines
 }
