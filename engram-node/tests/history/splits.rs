@@ -192,8 +192,8 @@ async fn cursors_tags_branches_sessions_and_devices_stay_valid() {
         lines.sort();
         lines
     };
-    // The new version, the forgotten memory and its three associations.
-    let replayed = changes(5);
+    // The new version, the forgotten memory and the two associations that it had left.
+    let replayed = changes(4);
 
     // Unequal parts first, then parts of parts.
     for partitions in [3, 7] {
