@@ -195,7 +195,7 @@ bench-history: bootstrap ## watch beside etcd's, forks, reads of branches and ta
 .PHONY: bench-code
 bench-code: bootstrap ## the code graph: indexing, watching, conflicts, embeddings, queries (ARGS="index watch --files 2000")
 	@$(CARGO) build $(SELECT) --bins --examples --profile $(PROFILE)
-	@$(TARGET_DIR)/$(PROFILE_DIR)/code --binary $(TARGET_DIR)/$(PROFILE_DIR)/engram $(ARGS)
+	@$(TARGET_DIR)/$(PROFILE_DIR)/code_graph --binary $(TARGET_DIR)/$(PROFILE_DIR)/engram $(ARGS)
 
 .PHONY: bench-sync
 bench-sync: bootstrap ## device sync beside PostgreSQL with pgvector (ARGS="transfer --sizes 1000")

@@ -95,10 +95,24 @@ impl Bench<'_> {
     /// A run as the command makes it, from reading the cache to saving it, and its milliseconds.
     async fn index(&self, options: IndexOptions) -> anyhow::Result<(Report, f64)> {
         let began = self.now();
-        let mut indexer = Indexer::open(&self.client, self.seams, options).await?;
+        let indexer = Indexer::open(&self.client, self.seams, options).await?;
+        let (opened, clock) = (self.now() - began, self.seams.clock.clone());
+        let mut indexer = indexer.on_progress(move |progress| {
+            if progress.done == progress.total {
+                eprintln!(
+                    "{:?} ended after {:.2?}",
+                    progress.stage,
+                    clock.monotonic() - began
+                );
+            }
+        });
         let report = indexer.run().await?;
         drop(indexer);
         let millis = self.millis_since(began);
+        eprintln!(
+            "{}: {millis:.0} ms, of which {opened:.2?} to read the cache",
+            report.space
+        );
         ensure!(report.warnings.is_empty(), "{:?}", report.warnings);
         Ok((report, millis))
     }
