@@ -7,6 +7,7 @@ use super::ir::{Expr, ExprId, Locator, Name, Owner, SymbolId, UseKind, Wrapper};
 use super::kinds::{Field, Kind};
 use super::scopes::ScopeKind;
 use super::syntax::Node;
+use super::walker::Walker;
 use super::{SymbolKind, prose};
 
 pub(super) fn extract<'t>(b: &mut Builder<'t>, root: Node<'t>) {
@@ -26,21 +27,7 @@ struct Go<'b, 't> {
     declaration: Option<Node<'t>>,
 }
 
-impl<'t> Go<'_, 't> {
-    fn walk(&mut self, node: Node<'t>) {
-        for child in node.children().filter(|child| !child.is_leaf()) {
-            self.visit(child);
-        }
-    }
-
-    fn value(&mut self, node: Option<Node<'t>>) -> ExprId {
-        node.map_or(UNKNOWN, |node| self.visit(node))
-    }
-
-    fn visit(&mut self, node: Node<'t>) -> ExprId {
-        self.expression(node).unwrap_or(UNKNOWN)
-    }
-
+impl<'t> Walker<'t> for Go<'_, 't> {
     fn expression(&mut self, node: Node<'t>) -> Option<ExprId> {
         Some(match node.kind() {
             Kind::Identifier | Kind::TypeIdentifier => self.name(node),
@@ -79,7 +66,9 @@ impl<'t> Go<'_, 't> {
             }
         })
     }
+}
 
+impl<'t> Go<'_, 't> {
     fn statement(&mut self, node: Node<'t>) -> Option<()> {
         match node.kind() {
             Kind::PackageClause => {

@@ -17,6 +17,7 @@ mod rust;
 mod scopes;
 mod script;
 mod syntax;
+mod walker;
 
 use builder::Builder;
 pub use facts::{FileFacts, Symbol, SymbolKind};

@@ -6,6 +6,7 @@ use crate::languages::ir::{Expr, ExprId, Name, SymbolId, Wrapper};
 use crate::languages::kinds::{Field, Kind};
 use crate::languages::scopes::ScopeKind;
 use crate::languages::syntax::Node;
+use crate::languages::walker::Walker as _;
 use crate::languages::{SymbolKind, prose};
 use crate::resolve::How;
 

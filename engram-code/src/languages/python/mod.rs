@@ -10,6 +10,7 @@ use super::ir::{Expr, ExprId, Locator, Name, Owner, Space, SymbolId, UseKind, Wr
 use super::kinds::{Field, Kind};
 use super::scopes::{ScopeId, ScopeKind};
 use super::syntax::Node;
+use super::walker::Walker;
 use crate::resolve::How;
 
 pub(super) fn extract<'t>(b: &mut Builder<'t>, root: Node<'t>) {
@@ -52,21 +53,7 @@ struct Python<'b, 't> {
     all: All,
 }
 
-impl<'t> Python<'_, 't> {
-    fn walk(&mut self, node: Node<'t>) {
-        for child in node.children().filter(|child| !child.is_leaf()) {
-            self.visit(child);
-        }
-    }
-
-    fn value(&mut self, node: Option<Node<'t>>) -> ExprId {
-        node.map_or(UNKNOWN, |node| self.visit(node))
-    }
-
-    fn visit(&mut self, node: Node<'t>) -> ExprId {
-        self.expression(node).unwrap_or(UNKNOWN)
-    }
-
+impl<'t> Walker<'t> for Python<'_, 't> {
     fn expression(&mut self, node: Node<'t>) -> Option<ExprId> {
         let expr = match node.kind() {
             Kind::Identifier => return Some(self.name(node)),
@@ -118,7 +105,9 @@ impl<'t> Python<'_, 't> {
         };
         Some(self.b.add(expr))
     }
+}
 
+impl<'t> Python<'_, 't> {
     fn statement(&mut self, node: Node<'t>) -> Option<()> {
         match node.kind() {
             Kind::FunctionDefinition => self.function(node, node)?,

@@ -8,6 +8,7 @@ use crate::languages::ir::{Expr, ExprId, Locator, Name, Owner, Space, SymbolId, 
 use crate::languages::kinds::{Field, Kind};
 use crate::languages::scopes::ScopeKind;
 use crate::languages::syntax::Node;
+use crate::languages::walker::Walker as _;
 
 /// The header of an `impl` block.
 #[derive(Clone, Copy)]

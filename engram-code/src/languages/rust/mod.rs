@@ -12,6 +12,7 @@ use super::kinds::{Field, Kind};
 use super::prose;
 use super::scopes::ScopeKind;
 use super::syntax::Node;
+use super::walker::Walker;
 
 pub(super) fn extract<'t>(b: &mut Builder<'t>, root: Node<'t>) {
     let header = root
@@ -39,21 +40,7 @@ struct Rust<'b, 't> {
     aliases: FxHashMap<&'t str, &'t str>,
 }
 
-impl<'t> Rust<'_, 't> {
-    fn walk(&mut self, node: Node<'t>) {
-        for child in node.children().filter(|child| !child.is_leaf()) {
-            self.visit(child);
-        }
-    }
-
-    fn value(&mut self, node: Option<Node<'t>>) -> ExprId {
-        node.map_or(UNKNOWN, |node| self.visit(node))
-    }
-
-    fn visit(&mut self, node: Node<'t>) -> ExprId {
-        self.expression(node).unwrap_or(UNKNOWN)
-    }
-
+impl<'t> Walker<'t> for Rust<'_, 't> {
     fn expression(&mut self, node: Node<'t>) -> Option<ExprId> {
         let expr = match node.kind() {
             Kind::Identifier | Kind::ScopedIdentifier => {
@@ -95,7 +82,9 @@ impl<'t> Rust<'_, 't> {
         };
         Some(self.b.add(expr))
     }
+}
 
+impl<'t> Rust<'_, 't> {
     fn statement(&mut self, node: Node<'t>) -> Option<()> {
         match node.kind() {
             Kind::LetDeclaration | Kind::LetCondition => {

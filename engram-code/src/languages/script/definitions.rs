@@ -7,6 +7,7 @@ use crate::languages::ir::{Expr, ExprId, Name, Owner, Space, SymbolId};
 use crate::languages::kinds::{Field, Kind};
 use crate::languages::scopes::{ScopeId, ScopeKind};
 use crate::languages::syntax::Node;
+use crate::languages::walker::Walker as _;
 use crate::resolve::How;
 
 /// A signature that the next declaration of the same name continues.

@@ -11,6 +11,7 @@ use super::kinds::{Field, Kind};
 use super::prose;
 use super::scopes::{ScopeId, ScopeKind};
 use super::syntax::Node;
+use super::walker::Walker;
 
 const THIS: Name = Name::of("this");
 const SUPER: Name = Name::of("super");
@@ -58,25 +59,7 @@ fn last_name(node: Node) -> Option<Node> {
     }
 }
 
-impl<'t> Script<'_, 't> {
-    fn walk(&mut self, node: Node<'t>) {
-        for child in node.children().filter(|child| !child.is_leaf()) {
-            self.visit(child);
-        }
-    }
-
-    fn value(&mut self, node: Option<Node<'t>>) -> ExprId {
-        node.map_or(UNKNOWN, |node| self.visit(node))
-    }
-
-    fn visit(&mut self, node: Node<'t>) -> ExprId {
-        self.expression(node).unwrap_or(UNKNOWN)
-    }
-
-    fn name(&mut self, node: Node) -> ExprId {
-        self.b.lookup(Name::of(node.text()), node.start())
-    }
-
+impl<'t> Walker<'t> for Script<'_, 't> {
     fn expression(&mut self, node: Node<'t>) -> Option<ExprId> {
         let expr = match node.kind() {
             Kind::Identifier | Kind::This | Kind::Super | Kind::ShorthandPropertyIdentifier => {
@@ -131,6 +114,12 @@ impl<'t> Script<'_, 't> {
             }
         };
         Some(self.b.add(expr))
+    }
+}
+
+impl<'t> Script<'_, 't> {
+    fn name(&mut self, node: Node) -> ExprId {
+        self.b.lookup(Name::of(node.text()), node.start())
     }
 
     /// `whole` is `node`, or the `export` around it.

@@ -6,6 +6,7 @@ use crate::languages::builder::{Definition, UNKNOWN};
 use crate::languages::ir::{Expr, ExprId, Locator, Name, Owner, Space, UseKind, Wrapper};
 use crate::languages::kinds::{Field, Kind};
 use crate::languages::syntax::Node;
+use crate::languages::walker::Walker as _;
 
 const SPACES: [Space; 2] = [Space::Value, Space::Type];
 

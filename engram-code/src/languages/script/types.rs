@@ -5,6 +5,7 @@ use crate::languages::builder::{FOREIGN, NOTHING, UNKNOWN};
 use crate::languages::ir::{Expr, ExprId, Name, Space, Wrapper};
 use crate::languages::kinds::{Field, Kind};
 use crate::languages::syntax::Node;
+use crate::languages::walker::Walker as _;
 
 impl<'t> Script<'_, 't> {
     /// Binds each type parameter, to its constraint if `with_constraints`.
