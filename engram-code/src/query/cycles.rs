@@ -118,6 +118,22 @@ impl References {
     }
 }
 
+/// Whether a file or symbol lies in a Rust module that is, by its path, a part of that of `outer`.
+/// A module uses its parts, so `use super::X` would otherwise make a cycle of nearly every one.
+fn is_inside_module(inner: &str, outer: &str) -> bool {
+    let [inner, outer] = [inner, outer].map(schema::file_id_of);
+    let Some(stem) = outer.strip_suffix(".rs").filter(|_| inner.ends_with(".rs")) else {
+        return false;
+    };
+    let (directory, name) = stem.split_at(stem.rfind('/').map_or(0, |at| at + 1));
+    match name {
+        "mod" | "lib" | "main" => inner.starts_with(directory),
+        _ => inner
+            .strip_prefix(stem)
+            .is_some_and(|rest| rest.starts_with('/')),
+    }
+}
+
 /// The references with vertices in the order of their ids, so that the answer does not depend on
 /// the order of the export.
 struct Sorted {
@@ -230,7 +246,9 @@ impl CodeGraph {
         let mut references = References::default();
         while let Some(batch) = export.next().await? {
             let is_wanted = |edge: &&Edge| {
-                edge.relation == relation && rounded(edge.weight) >= options.min_confidence
+                edge.relation == relation
+                    && rounded(edge.weight) >= options.min_confidence
+                    && (options.calls || !is_inside_module(&edge.from, &edge.to))
             };
             for edge in batch.edges.iter().filter(is_wanted) {
                 references.add(edge, !options.calls);

@@ -44,3 +44,30 @@ fn each_group_is_shown_with_its_shortest_cycle() {
             .contains("cut after 1 of 2")
     );
 }
+
+#[test]
+fn a_rust_module_and_its_parts_are_no_cycle_but_two_siblings_are() {
+    let repo = Repo::new(&[
+        ("Cargo.toml", "[package]\nname = \"shop\"\n"),
+        (
+            "src/lib.rs",
+            "mod a;\nmod ab;\npub use a::A;\npub struct Root;\n",
+        ),
+        (
+            "src/a.rs",
+            "mod part;\nuse crate::Root;\nuse part::Part;\npub struct A;\n",
+        ),
+        ("src/a/part.rs", "use super::A;\npub struct Part;\n"),
+        ("src/ab.rs", "use crate::a::A;\npub struct B;\n"),
+    ]);
+    assert_eq!(repo.json(&["code", "cycles", "repo"])["total"], 0);
+    repo.commit(&[(
+        "src/a/part.rs",
+        "use super::A;\nuse crate::ab::B;\npub struct Part;\n",
+    )]);
+    let found = repo.values(&["code", "cycles", "repo"], 1).remove(0);
+    assert_eq!(
+        rows(&found["cycles"], &["/members"]),
+        [r#"["src/a.rs","src/a/part.rs","src/ab.rs"]"#]
+    );
+}
