@@ -36,6 +36,10 @@ pub struct Hit {
     pub content: String,
 }
 
+fn is_of_embedder(code: &str) -> bool {
+    code.contains("EMBEDDER") || matches!(code, "WRONG_MODEL" | "TEXT_REFUSED")
+}
+
 impl CodeGraph {
     /// The files, symbols and documents that best answer a question, by keywords and, if the space
     /// has an embedder, by meaning.
@@ -104,7 +108,7 @@ impl CodeGraph {
     ) -> Result<(Vec<(Memory, f64)>, Option<String>), Error> {
         // The graph mode would favour whatever is called from everywhere.
         match self.search(question, SearchMode::Fused, limit).await {
-            Err(Error::Client(error)) if error.code.contains("EMBEDDER") => {
+            Err(Error::Client(error)) if is_of_embedder(&error.code) => {
                 let hits = self.search(question, SearchMode::Keyword, limit).await?;
                 Ok((hits, Some(format!("{KEYWORDS_ONLY}: {}", error.message))))
             }

@@ -8,7 +8,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::Poll;
 
-use axum::{Json, Router, routing::post};
 use engram_code::index::{CacheLocation, IndexError};
 use engram_code::schema::IndexState;
 use rand::rngs::StdRng;
@@ -251,27 +250,13 @@ async fn a_damaged_cache_or_space_is_repaired() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn only_changed_texts_are_embedded() {
-    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let config = format!(
-        "[embedders.mock]\nurl = \"http://{}/v1\"\nmodel = \"mock\"\n",
-        listener.local_addr().unwrap()
-    );
     let texts = Arc::new(AtomicUsize::new(0));
     let counter = Arc::clone(&texts);
-    let answer = move |Json(request): Json<Value>| {
-        let inputs = request["input"].as_array().cloned().unwrap_or_default();
-        counter.fetch_add(inputs.len(), Ordering::SeqCst);
-        let embedding = |(index, text): (usize, &Value)| json!({"index": index, "embedding": [1, text.to_string().len()]});
-        std::future::ready(Json(
-            json!({"data": Value::from_iter(inputs.iter().enumerate().map(embedding))}),
-        ))
-    };
-    let tree = Tree::with_config(&SMALL, &config).await;
-    let server = axum::serve(
-        listener,
-        Router::new().route("/v1/embeddings", post(answer)),
-    );
-    tree.seams.spawn("provider", async { drop(server.await) });
+    let tree = Tree::with_embedder(&SMALL, move |text| {
+        counter.fetch_add(1, Ordering::SeqCst);
+        Ok([1, text.len()])
+    })
+    .await;
     let embedded = async || {
         let mut options = tree.options("repo");
         options.embedder = Some("mock".to_owned());

@@ -5,6 +5,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
+use axum::http::StatusCode;
+use axum::{Json, Router, routing::post};
 use engram_client::SpaceClient;
 use engram_client::types::{ExportRequest, Memory};
 use engram_code::index::{CacheLocation, IndexOptions, Indexer, Report};
@@ -29,7 +31,35 @@ impl Tree {
         Self::with_config(files, "").await
     }
 
-    pub async fn with_config(files: &[(&str, &str)], config: &str) -> Self {
+    /// With the embedder `mock`, whose provider answers each text by `embed`.
+    pub async fn with_embedder(
+        files: &[(&str, &str)],
+        embed: impl Fn(&str) -> Result<[usize; 2], StatusCode> + Clone + Send + Sync + 'static,
+    ) -> Self {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0")
+            .await
+            .expect("a port");
+        let address = listener.local_addr().expect("an address");
+        let config = format!("[embedders.mock]\nurl = \"http://{address}/v1\"\nmodel = \"mock\"\n");
+        let answer = move |Json(request): Json<Value>| {
+            let embedding = |(index, text): (usize, &Value)| {
+                let vector = embed(text.as_str().expect("a text"));
+                vector.map(|vector| json!({"index": index, "embedding": vector}))
+            };
+            let texts = request["input"].as_array().expect("a list").iter();
+            let data: Result<Vec<Value>, StatusCode> = texts.enumerate().map(embedding).collect();
+            std::future::ready(data.map(|data| Json(json!({"data": data}))))
+        };
+        let tree = Self::with_config(files, &config).await;
+        let server = axum::serve(
+            listener,
+            Router::new().route("/v1/embeddings", post(answer)),
+        );
+        tree.seams.spawn("provider", async { drop(server.await) });
+        tree
+    }
+
+    async fn with_config(files: &[(&str, &str)], config: &str) -> Self {
         let scratch = tempfile::tempdir().expect("a directory");
         let (root, database) = (scratch.path().join("tree"), scratch.path().join("memory"));
         for directory in [&root, &database] {
