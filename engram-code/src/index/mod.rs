@@ -34,7 +34,9 @@ use futures::{Stream, StreamExt as _, stream};
 
 use self::cache::Cache;
 pub use self::report::{IndexError, Progress, Report, Skipped, Stage};
+pub(crate) use self::scan::ignore_rules;
 use self::scan::{Scanner, Scope};
+pub(crate) use self::source::{FILE_BYTES_MAX, SourceFile};
 use self::stored::Stored;
 use self::target::Target;
 use self::tree::Tree;

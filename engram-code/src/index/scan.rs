@@ -25,7 +25,7 @@ pub(super) enum Scope {
 
 /// Changes when a file does. An equal stamp saves reading the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Stamp {
+pub(crate) struct Stamp {
     pub bytes: u64,
     inode: u64,
     modified: (i64, i64),
@@ -82,19 +82,9 @@ impl Scanner {
         }
     }
 
-    /// The user's global rules do not apply, so that a team's machines agree.
-    fn builder(&self) -> WalkBuilder {
-        let mut builder = WalkBuilder::new(&self.root);
-        builder
-            .require_git(self.in_repository)
-            .parents(self.in_repository)
-            .git_global(false);
-        builder
-    }
-
     fn walk(&self) -> Result<Scan, IndexError> {
         let mut scan = Scan::default();
-        for entry in self.builder().build() {
+        for entry in builder(&self.root, self.in_repository).build() {
             match entry {
                 Ok(entry) if entry.file_type().is_some_and(|kind| kind.is_dir()) => {
                     scan.directories.push(entry.into_path());
@@ -110,14 +100,12 @@ impl Scanner {
     }
 
     fn look_at(&self, paths: &BTreeSet<String>) -> Scan {
-        let (mut scan, mut matchers) = (Scan::default(), self.builder().build_matchers());
-        for path in paths {
-            if !matchers
-                .iter_mut()
-                .any(|rules| rules.matched(path, false).is_ignore())
-            {
-                self.add(&mut scan, &self.root.join(path), false);
-            }
+        let (mut scan, mut is_ignored) = (
+            Scan::default(),
+            ignore_rules(&self.root, self.in_repository),
+        );
+        for path in paths.iter().filter(|path| !is_ignored(path)) {
+            self.add(&mut scan, &self.root.join(path), false);
         }
         scan
     }
@@ -160,5 +148,25 @@ impl Scanner {
             }
             other => (".".to_owned(), other.to_string()),
         }
+    }
+}
+
+/// The user's global rules do not apply, so that a team's machines agree.
+fn builder(root: &Path, in_repository: bool) -> WalkBuilder {
+    let mut builder = WalkBuilder::new(root);
+    builder
+        .require_git(in_repository)
+        .parents(in_repository)
+        .git_global(false);
+    builder
+}
+
+/// Tells whether a walk leaves out the file at a relative path. The file need not exist.
+pub(crate) fn ignore_rules(root: &Path, in_repository: bool) -> impl FnMut(&str) -> bool + use<> {
+    let mut matchers = builder(root, in_repository).build_matchers();
+    move |path: &str| {
+        matchers
+            .iter_mut()
+            .any(|rules| rules.matched(path, false).is_ignore())
     }
 }

@@ -14,7 +14,7 @@ use crate::languages::{FileFacts, Language, Symbol, extract};
 use crate::resolve::Key;
 use crate::schema::hash_text;
 
-const FILE_BYTES_MAX: u64 = 2 << 20;
+pub(crate) const FILE_BYTES_MAX: u64 = 2 << 20;
 /// Code of at least [`MINIFIED_BYTES_MIN`] whose mean line is longer than this is minified or data.
 const MEAN_LINE_BYTES_MAX: usize = 500;
 const MINIFIED_BYTES_MIN: usize = 16 << 10;
@@ -24,7 +24,7 @@ const DOCUMENT_CONTENT_BYTES_MAX: usize = 32 << 10;
 
 /// A file that was parsed.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct SourceFile {
+pub(crate) struct SourceFile {
     /// `None`: read the file again, however it looks.
     pub stamp: Option<Stamp>,
     pub hash: String,
@@ -39,7 +39,7 @@ pub(super) struct SourceFile {
 
 /// The text of one memory.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct Text {
+pub(crate) struct Text {
     pub body_hash: String,
     pub content_digest: u64,
     pub is_clipped: bool,

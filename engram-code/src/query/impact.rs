@@ -104,7 +104,7 @@ pub struct WorktreeDiff {
     pub stale: bool,
     /// Changed files of which the index has another version.
     pub stale_files: Vec<String>,
-    /// Changed files that could not be parsed. All their indexed symbols count as changed.
+    /// Changed files of which a version cannot be indexed. All their indexed symbols count as changed.
     pub unreadable_files: Vec<String>,
 }
 

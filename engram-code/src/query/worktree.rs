@@ -4,7 +4,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read as _;
-use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use super::item::Details;
@@ -12,11 +11,9 @@ use super::limits::DIFF_FILES_MAX;
 use super::{Change, Error, Item};
 use crate::encoding::decode;
 use crate::git::Repository;
-use crate::languages::{self, Language, Symbol};
+use crate::index::{FILE_BYTES_MAX, SourceFile, ignore_rules};
+use crate::languages::{Language, Symbol};
 use crate::schema;
-
-/// The indexer skips larger files.
-const FILE_BYTES: u64 = 2 << 20;
 
 #[derive(Debug, Default)]
 pub(super) struct TreeChanges {
@@ -24,7 +21,7 @@ pub(super) struct TreeChanges {
     pub head: String,
     pub branch: Option<String>,
     pub changes: Vec<Change>,
-    /// The path of each changed file, and the hash of its text unless it was deleted.
+    /// The path of each changed file, and the hash of its text unless it was deleted or cannot be indexed.
     pub hashes: Vec<(String, Option<String>)>,
     pub unreadable: Vec<String>,
 }
@@ -71,13 +68,16 @@ pub(super) fn changes(
         branch: repository.branch()?,
         ..TreeChanges::default()
     };
-    for (path, is_new) in changed_paths(&repository, &tree.merge_base)? {
+    for (path, is_new) in changed_paths(&root, &repository, &tree.merge_base)? {
         let old = match is_new {
             true => Some(Version::default()),
             false => committed(&repository, &tree.merge_base, &path),
         };
-        match old.zip(on_disk(&root, &path)) {
-            Some((old, new)) => tree.compare(path, old, new),
+        let new = on_disk(&root, &path);
+        let hash = new.as_ref().and_then(|it| it.hash.clone());
+        tree.hashes.push((path.clone(), hash));
+        match old.zip(new) {
+            Some((old, new)) => tree.compare(old, new),
             None => tree.unreadable.push(path),
         }
     }
@@ -85,7 +85,7 @@ pub(super) fn changes(
 }
 
 impl TreeChanges {
-    fn compare(&mut self, path: String, mut old: Version, mut new: Version) {
+    fn compare(&mut self, mut old: Version, mut new: Version) {
         let ids = BTreeSet::from_iter(
             old.definitions
                 .keys()
@@ -95,7 +95,6 @@ impl TreeChanges {
         let change =
             |id: String| Change::between(old.definitions.remove(&id), new.definitions.remove(&id));
         self.changes.extend(ids.into_iter().filter_map(change));
-        self.hashes.push((path, new.hash));
     }
 }
 
@@ -129,18 +128,18 @@ fn indexed_root(directory: &Path, indexed: &[String]) -> Result<PathBuf, Error> 
 }
 
 /// The source files that differ from a commit, each with whether the commit lacks it.
-fn changed_paths(repository: &Repository, base: &str) -> Result<BTreeMap<String, bool>, Error> {
+fn changed_paths(
+    root: &Path,
+    repository: &Repository,
+    base: &str,
+) -> Result<BTreeMap<String, bool>, Error> {
     let names = |args: &[&str]| {
         let output = repository.output(args)?;
         let names = output
             .split(|byte| *byte == 0)
             .filter_map(|name| str::from_utf8(name).ok());
         let is_source = |path: &&str| Language::of_path(path).is_some_and(|it| !it.is_manifest());
-        // The indexer leaves hidden files out.
-        let is_visible = |path: &&str| !path.split('/').any(|part| part.starts_with('.'));
-        Ok::<_, Error>(Vec::from_iter(
-            names.filter(is_source).filter(is_visible).map(String::from),
-        ))
+        Ok::<_, Error>(Vec::from_iter(names.filter(is_source).map(String::from)))
     };
     let differing = |filter| {
         names(&[
@@ -163,7 +162,9 @@ fn changed_paths(repository: &Repository, base: &str) -> Result<BTreeMap<String,
     let old = differing("--diff-filter=a")?
         .into_iter()
         .map(|path| (path, false));
-    let paths = BTreeMap::from_iter(new.chain(old));
+    // Git also reports hidden files, those of `.ignore`, and ignored ones that it tracks.
+    let mut is_ignored = ignore_rules(root, true);
+    let paths = BTreeMap::from_iter(new.chain(old).filter(|(path, _)| !is_ignored(path)));
     match paths.len() {
         0..=DIFF_FILES_MAX => Ok(paths),
         count => Err(Error::Invalid(format!(
@@ -176,7 +177,8 @@ fn committed(repository: &Repository, commit: &str, path: &str) -> Option<Versio
     let object = format!("{commit}:./{path}");
     let size = repository.output(&["cat-file", "-s", &object]).ok()?;
     let size: u64 = str::from_utf8(size.trim_ascii()).ok()?.parse().ok()?;
-    let bytes = (size <= FILE_BYTES).then(|| repository.output(&["cat-file", "blob", &object]))?;
+    let bytes =
+        (size <= FILE_BYTES_MAX).then(|| repository.output(&["cat-file", "blob", &object]))?;
     parse(path, &bytes.ok()?)
 }
 
@@ -188,34 +190,33 @@ fn on_disk(root: &Path, path: &str) -> Option<Version> {
         }
         metadata => metadata
             .ok()
-            .filter(|it| it.is_file() && it.len() <= FILE_BYTES)?,
+            .filter(|it| it.is_file() && it.len() <= FILE_BYTES_MAX)?,
     };
     let mut bytes = Vec::with_capacity(metadata.len() as usize);
     std::fs::File::open(file)
         .ok()?
-        .take(FILE_BYTES)
+        .take(FILE_BYTES_MAX)
         .read_to_end(&mut bytes)
         .ok()?;
     parse(path, &bytes)
 }
 
+/// `None` if the indexer skips the file.
 fn parse(path: &str, bytes: &[u8]) -> Option<Version> {
     let text = decode(bytes).ok()?;
-    let facts = std::panic::catch_unwind(|| languages::extract(path, &text)).ok()?;
-    let mut ranges = Vec::from_iter(facts.symbols.iter().map(range_of));
-    ranges.sort_by_key(|range| range.start);
+    let parsed = SourceFile::parse(path, &text, schema::hash_text(&text)).ok()?;
+    let mut body_hashes = parsed.texts.into_iter().map(|text| text.body_hash);
     let is_document = Language::of_path(path) == Some(Language::Markdown);
     let mut file = Item {
         id: schema::file_id(path),
         kind: if is_document { "document" } else { "file" }.to_owned(),
         path: path.to_owned(),
         start_line: 1,
-        end_line: text.lines().count().max(1) as u32,
+        end_line: parsed.lines,
         ..Item::default()
     };
-    // One byte longer, so that a symbol that fills the file lies inside it.
-    file.details.body_hash = own_hash(&text, 0..text.len() + 1, &ranges);
-    let item = |symbol: &Symbol| Item {
+    file.details.body_hash = body_hashes.next()?;
+    let item = |(symbol, body_hash): (&Symbol, String)| Item {
         id: schema::symbol_id(path, &symbol.qualified),
         kind: symbol.kind.name().to_owned(),
         path: path.to_owned(),
@@ -226,33 +227,14 @@ fn parse(path: &str, bytes: &[u8]) -> Option<Version> {
             name: symbol.name.clone(),
             qualified: symbol.qualified.clone(),
             signature_hash: schema::hash_text(&symbol.signature),
-            body_hash: own_hash(&text, range_of(symbol), &ranges),
+            body_hash,
             ..Details::default()
         }),
     };
-    let items = facts.symbols.iter().map(item).chain([file]);
+    let symbols = parsed.facts.symbols.iter().zip(body_hashes);
+    let items = symbols.map(item).chain([file]);
     Some(Version {
-        hash: Some(schema::hash_text(&text)),
+        hash: Some(parsed.hash),
         definitions: items.map(|item| (item.id.clone(), item)).collect(),
     })
-}
-
-fn range_of(symbol: &Symbol) -> Range<usize> {
-    symbol.bytes.start as usize..symbol.bytes.end as usize
-}
-
-/// The hash of a range of the text without the definitions inside it. Those are sorted by start.
-fn own_hash(text: &str, range: Range<usize>, definitions: &[Range<usize>]) -> String {
-    let [first, last] =
-        [range.start, range.end].map(|at| definitions.partition_point(|it| it.start < at));
-    let inner = definitions[first..last]
-        .iter()
-        .filter(|it| it.end <= range.end && **it != range);
-    let end = range.end.min(text.len());
-    let (mut own, mut position) = (String::new(), range.start);
-    for gap in inner.chain([&(end..end)]) {
-        own.push_str(text.get(position..gap.start).unwrap_or_default().trim());
-        position = position.max(gap.end);
-    }
-    schema::hash_text(&own)
 }

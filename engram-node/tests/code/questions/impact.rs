@@ -126,6 +126,25 @@ fn a_diff_has_the_changed_and_removed_symbols_and_says_when_the_index_is_stale()
 }
 
 #[test]
+fn files_that_the_indexer_leaves_out_do_not_make_a_diff_stale() {
+    let repo = Repo::new(&CHAIN);
+    let generated = format!("table = [{}]\n", "1, ".repeat(10_000));
+    repo.write(&[
+        (".ignore", "vendor/\n"),
+        ("vendor/lib.py", "def copied():\n    pass\n"),
+        (".hidden/tool.py", "def tool():\n    pass\n"),
+        ("src/core.py", &generated),
+    ]);
+    let diff = || repo.json(&["code", "impact", "repo", "--diff", "main"])["diff"].take();
+    assert_eq!(rows(&diff()["stale_files"], &[""]), ["src/core.py"]);
+    repo.index();
+    let diff = diff();
+    assert_eq!(diff["stale"], false, "{diff}");
+    assert_eq!(rows(&diff["unreadable_files"], &[""]), ["src/core.py"]);
+    assert_eq!(ids(&diff["changes"]), [""; 0]);
+}
+
+#[test]
 fn more_simultaneous_questions_than_a_node_coordinates_all_get_their_answer() {
     let repo = Repo::new(&CHAIN);
     let graph = CodeGraph::new(
