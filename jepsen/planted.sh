@@ -25,6 +25,7 @@ catch read-without-barrier register partition-one
 catch expected-version-too-lax register none
 catch session-token-ignored session partition-one
 catch local-edge-not-synced edges lost-writes
+catch split-seal-ignored set split 15
 catch recall-without-filter recall none
 catch watch-page-skips-a-command watch kill 10
 catch merge-forgets-its-marks merge kill 10

@@ -15,6 +15,7 @@ mod partition;
 mod pause;
 mod power_cut;
 mod restart;
+mod split;
 mod upgrade;
 
 use std::cell::{Cell, RefCell};
@@ -54,6 +55,7 @@ pub const ALL: &[Nemesis] = &[
     clock::CLOCK,
     join::JOIN,
     moves::MOVE,
+    split::SPLIT,
     drain::DRAIN,
     backup::BACKUP,
 ];
@@ -63,6 +65,7 @@ pub const COMBINATIONS: &[&str] = &[
     "kill+partition-halves+clock",
     "lost-writes+partition-one",
     "move+kill+loss",
+    "split+kill",
 ];
 
 /// Typical length of a fault. It is longer than an election, and shorter in short runs.

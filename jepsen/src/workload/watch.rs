@@ -106,7 +106,7 @@ impl Workload for Watch {
             }
         }
         for (watcher, changes) in &watchers {
-            for (partition, seen) in feed(changes) {
+            for (partition, seen) in feed(&inherited(changes, &replay.changes)) {
                 let all = whole.get(&partition).map_or(&[][..], Vec::as_slice);
                 if let Some(at) = (0..seen.len()).find(|at| all.get(*at) != Some(&seen[*at])) {
                     let (seen, expected) = (seen[at], all.get(at));
@@ -189,6 +189,17 @@ async fn follow(context: &Context<'_>, mut client: Client<'_>) {
     }
 }
 
+/// Gives each change from a partition that has been split since to the one that replays it.
+fn inherited(changes: &[Change], replayed: &[Change]) -> Vec<Change> {
+    let partitions = BTreeSet::from_iter(replayed.iter().map(|it| it.0));
+    let homes = BTreeMap::from_iter(replayed.iter().map(|it| (it.2, it.0)));
+    let inherit = |&(partition, sequence, element): &Change| match homes.get(&element) {
+        Some(home) if !partitions.contains(&partition) => (*home, sequence, element),
+        _ => (partition, sequence, element),
+    };
+    changes.iter().map(inherit).collect()
+}
+
 fn feed(changes: &[Change]) -> Feed {
     let mut feed = Feed::new();
     for (partition, sequence, element) in changes {
@@ -268,6 +279,20 @@ mod tests {
         for watched in [&[1, 3][..], &[1, 1, 2], &[2, 1], &[1, 2, 3, 4]] {
             let found = findings(watched, &[1, 2, 3], &[1, 2, 3]);
             assert!(found.contains("where the replay has"), "{watched:?}");
+        }
+    }
+
+    #[test]
+    fn a_watcher_goes_on_in_the_children_of_a_split() {
+        let findings = |watched: Value| {
+            let changes = [(8, 1, 1), (9, 2, 2), (8, 3, 3)];
+            let replay = json!({"changes": changes, "present": [1, 2, 3]});
+            let script = Script::new("watch").ok("watch", Value::Null, watched);
+            script.ok("replay", Value::Null, replay).findings()
+        };
+        assert_eq!(findings(json!([(7, 1, 1), (7, 2, 2), (8, 3, 3)])), "");
+        for wrong in [json!([(7, 2, 2), (8, 3, 3)]), json!([(7, 1, 1), (8, 1, 1)])] {
+            assert!(findings(wrong).contains("where the replay has"));
         }
     }
 
