@@ -32,6 +32,7 @@ pub mod replicas;
 pub mod revision;
 pub mod run;
 pub mod shrink;
+pub mod split;
 pub mod swarm;
 pub mod sync;
 pub mod text;

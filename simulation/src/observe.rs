@@ -89,6 +89,8 @@ pub struct PartitionObservation {
     pub partition: PartitionId,
     pub group: GroupId,
     pub sequence: Sequence,
+    /// Of its latest split. A child begins anew with each.
+    pub attempt: u64,
     /// Digests of memories, edges, requests and log at `sequence`, rendered.
     pub digests: String,
     /// (generation, job number, digest), when the topology is at rest at a job.
@@ -117,6 +119,19 @@ pub struct StoredObservation {
     pub records: (u128, u128),
     /// Embeddings in the links of the index: those that a search can get to, and all.
     pub reached: (usize, usize),
+}
+
+/// How far a space is with its splits.
+#[derive(Clone, Debug)]
+pub struct SplitObservation {
+    pub name: String,
+    pub partitions: usize,
+    /// The most partitions that a map has promised it.
+    pub agreed: usize,
+    /// Replaced partitions, each with a node that the map still waits for.
+    pub draining: Vec<(PartitionId, NodeId)>,
+    /// Replaced partitions, each with a node that still has it open.
+    pub parents: Vec<(PartitionId, NodeId)>,
 }
 
 /// All that is on a node's disk.

@@ -5,6 +5,8 @@
 
 use std::time::Duration;
 
+use crate::split::Split;
+
 /// Number of a simulated node, from 0. The `NodeId` is the cluster's own affair.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Host(pub usize);
@@ -193,6 +195,8 @@ pub enum Fault {
     Drain { host: Host, length: Duration },
     /// An operator has replicas and primaries spread evenly.
     Rebalance,
+    /// An operator has a space split into more partitions.
+    Split(Split),
     /// An operator has a node leave the cluster for good, as soon as enough others are there, and
     /// stops its process when it has left.
     Decommission { host: Host },
@@ -265,6 +269,7 @@ impl Fault {
             Self::Transfer { .. } => "transfer",
             Self::Move { .. } => "move",
             Self::CancelMoves => "cancel-moves",
+            Self::Split(_) => "split",
             Self::Drain { .. } => "drain",
             Self::Rebalance => "rebalance",
             Self::Decommission { .. } => "decommission",
@@ -307,6 +312,7 @@ impl Fault {
             | Self::Join
             | Self::Transfer { .. }
             | Self::Move { .. }
+            | Self::Split(_)
             | Self::CancelMoves
             | Self::RepeatSteps
             | Self::Rebalance => Vec::new(),
@@ -344,6 +350,7 @@ impl Fault {
             | Self::Join
             | Self::CancelMoves
             | Self::Rebalance
+            | Self::Split(_)
             | Self::Decommission { .. }
             | Self::FinishUpgrade { .. }
             | Self::RepeatSteps

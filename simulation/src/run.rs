@@ -21,7 +21,7 @@ use parking_lot::Mutex;
 use crate::history::{Outcome, Record, Stamp};
 use crate::invariant::{
     self, Ended, Findings, Logs, Moment, Violation, Watcher, given_up, leftovers, liveness,
-    log_watchers, quick_watchers,
+    log_watchers, quick_watchers, splits,
 };
 use crate::observe::LogObservation;
 use crate::plan::{Host, Plan, WorkloadKind};
@@ -272,14 +272,17 @@ impl Run {
     }
 
     fn judge(&mut self) {
-        let records = self.shared.history.records();
+        let (mut records, lineage) = (self.shared.history.records(), self.world.lineage());
+        for record in &mut records {
+            lineage.restate(record);
+        }
         let audit = records.iter().find(|record| is_audit(record));
         let births = self.shared.births.lock();
         let ended = Ended {
             records: &records,
             audit: audit.map_or(Stamp(u64::MAX), |record| record.invoked),
             has_lost: self.world.has_lost(),
-            repaired: self.repaired.clone(),
+            repaired: (self.repaired.iter().flat_map(|it| lineage.heirs(*it))).collect(),
             births: &births,
         };
         self.violations.extend(invariant::judge(&ended));
@@ -502,6 +505,7 @@ impl Run {
             complaints.extend(self.world.altered_spaces());
             complaints.extend(self.world.reembeddings());
             complaints.extend(self.world.merges());
+            complaints.extend(splits::complaints(&self.world.observe_splits()));
             if self.world.client_tasks() > 0 {
                 complaints.push("clients still wait for answers".into());
             }

@@ -16,6 +16,7 @@ use crate::plan::{
     CutOff, DiskPlan, Fault, FaultEvent, Host, NetworkPlan, NodePlan, Plan, SpacePlan,
     WorkloadKind, WorkloadPlan,
 };
+use crate::split::add_splits;
 use crate::workload::{EMBEDDED_DIMENSION, HISTORY_CLIENTS, SYNC_CLIENTS};
 
 /// What a run needs at least to count (see [`crate::run`]).
@@ -195,6 +196,7 @@ pub fn plan(seed: u64) -> Plan {
     add_text(&mut generator(b"text", seed), &mut plan);
     add_history(&mut generator(b"history", seed), &mut plan);
     add_sync(&mut generator(b"sync", seed), &mut plan);
+    add_splits(&mut generator(b"splits", seed), &mut plan);
     plan
 }
 
@@ -963,8 +965,8 @@ mod tests {
         };
         let all: BTreeSet<_> = (0..200).flat_map(kinds).collect();
         // A power cut is a crash of every node, and named so; departures, losses, cut repairs, slow receivers,
-        // minority leaders and the three of an upgrade are drawn apart.
-        assert_eq!(all.len(), KINDS.len() + 7);
+        // minority leaders, splits and the three of an upgrade are drawn apart.
+        assert_eq!(all.len(), KINDS.len() + 8);
         let few = (0..200).filter(|seed| kinds(*seed).len() <= 6).count();
         let many = (0..200).filter(|seed| kinds(*seed).len() >= 10).count();
         assert!(few > 10 && many > 10);

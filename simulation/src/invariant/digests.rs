@@ -12,11 +12,14 @@ use engram_core::types::{NodeId, PartitionId, Sequence};
 
 use super::{Findings, Moment, Watcher};
 
+/// A partition in one attempt of a split.
+type Life = (PartitionId, u64);
+
 /// Remembers every digest.
 #[derive(Default)]
 pub struct Digests {
-    states: BTreeMap<(PartitionId, Sequence), (String, NodeId)>,
-    topologies: BTreeMap<(PartitionId, u64, u64), (String, NodeId)>,
+    states: BTreeMap<(Life, Sequence), (String, NodeId)>,
+    topologies: BTreeMap<(Life, u64, u64), (String, NodeId)>,
 }
 
 impl Watcher for Digests {
@@ -27,7 +30,8 @@ impl Watcher for Digests {
     fn watch(&mut self, moment: &Moment<'_>, findings: &mut Findings<'_>) {
         for node in moment.nodes {
             for replica in &node.partitions {
-                let key = (replica.partition, replica.sequence);
+                let life = (replica.partition, replica.attempt);
+                let key = (life, replica.sequence);
                 let here = || (replica.digests.clone(), node.node);
                 let (first, on) = self.states.entry(key).or_insert_with(here);
                 if *first != replica.digests {
@@ -39,7 +43,7 @@ impl Watcher for Digests {
                 let Some((generation, job, digest)) = &replica.topology else {
                     continue;
                 };
-                let key = (replica.partition, *generation, *job);
+                let key = (life, *generation, *job);
                 let here = || (digest.clone(), node.node);
                 let (first, on) = self.topologies.entry(key).or_insert_with(here);
                 if first != digest {

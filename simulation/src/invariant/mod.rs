@@ -36,6 +36,7 @@ mod revisions;
 mod seen;
 mod session;
 mod spaces;
+pub mod splits;
 mod spread;
 mod sync;
 mod text;
@@ -274,6 +275,7 @@ mod trial {
             partition: PartitionId(1),
             group: GROUP,
             sequence: Sequence(sequence),
+            attempt: 0,
             digests: digests.into(),
             topology: None,
             beside: 0,

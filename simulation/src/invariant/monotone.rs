@@ -24,7 +24,8 @@ enum Thing {
     Term(GroupId),
     Committed(GroupId),
     Applied(GroupId),
-    Sequence(PartitionId),
+    /// In one attempt of a split.
+    Sequence(PartitionId, u64),
     Map,
 }
 
@@ -68,7 +69,7 @@ impl Watcher for Monotone {
             let runs = |group| node.groups.iter().any(|here| here.group == group);
             let partitions = node.partitions.iter().filter(|it| runs(it.group));
             let partitions = partitions.map(|replica| {
-                let thing = Thing::Sequence(replica.partition);
+                let thing = Thing::Sequence(replica.partition, replica.attempt);
                 (replica.group, thing, replica.sequence.0)
             });
             let map = node.map.iter();
@@ -121,7 +122,7 @@ fn has_left(node: &NodeObservation, thing: Thing) -> bool {
             }
             group
         }
-        Thing::Sequence(partition) => {
+        Thing::Sequence(partition, _) => {
             if node
                 .partitions
                 .iter()

@@ -11,9 +11,9 @@ use engram_core::types::{EdgeContext, NodeId, PartitionId};
 
 use super::{Findings, Moment, Watcher};
 
-/// The process, and how often it has deleted what there was of the partition's group: it may have begun
-/// anew between two looks.
-type Began = (u64, u64);
+/// The process, how often it has deleted what there was of the partition's group, and the attempt of a
+/// split: it may have begun anew between two looks.
+type Began = (u64, u64, u64);
 
 /// Remembers what each replica had seen last.
 #[derive(Default)]
@@ -30,7 +30,7 @@ impl Watcher for Seen {
         for node in moment.nodes {
             // A replica that went and came again begins anew.
             let here = |id: &PartitionId| node.partitions.iter().any(|one| one.partition == *id);
-            self.last.retain(|(of, (incarnation, _), partition), _| {
+            self.last.retain(|(of, (incarnation, ..), partition), _| {
                 *of != node.node || (*incarnation == node.incarnation && here(partition))
             });
             for replica in &node.partitions {
@@ -38,7 +38,7 @@ impl Watcher for Seen {
                 let Some(group) = node.groups.iter().find(|one| one.group == replica.group) else {
                     continue;
                 };
-                let began = (node.incarnation, group.deletions);
+                let began = (node.incarnation, group.deletions, replica.attempt);
                 let key = (node.node, began, replica.partition);
                 let before = self.last.insert(key, replica.seen.clone());
                 if let Some(before) = before

@@ -18,6 +18,7 @@ use super::disk::{Begins, Platter, Trap};
 use super::network::{self, End};
 use super::node::{Node, place};
 use crate::plan::{CutOff, Fault, Host};
+use crate::split::{Ambush, Split};
 
 /// The client of an operator: no workload's.
 pub(super) const OPERATOR: usize = 60_001;
@@ -46,6 +47,10 @@ pub enum Action {
     EndWeather,
     EndSlowDisk(Host),
     EndDrain(Host),
+    /// Looks whether the map has a split, and asks for it again from this time on.
+    Split(Split, Duration),
+    /// Looks whether the split of a space has reached a stage.
+    AmbushSplit(String, Ambush),
     /// Looks after a node that leaves.
     SeeOff(Host),
     /// Destroys the machine of a node, or until then that of one which a replica moves to.
@@ -103,6 +108,8 @@ impl World {
                 Action::EndDrain(host) => {
                     self.set_node_state(host, NodeState::Active);
                 }
+                Action::Split(split, ask_at) => self.ask_to_split(split, ask_at),
+                Action::AmbushSplit(space, ambush) => self.ambush_split(space, ambush),
                 Action::SeeOff(host) => self.see_off(host),
                 Action::Lose {
                     host,
@@ -323,6 +330,11 @@ impl World {
                 self.transfer(group)
             }
             Fault::Move { choice, cut } => self.move_replica(choice, cut),
+            Fault::Split(split) => {
+                self.ask_to_split(split, now);
+                // Counted when the map has it.
+                false
+            }
             Fault::CancelMoves => self.cancel_moves(),
             Fault::Drain { host, length } => {
                 self.schedule(now + length, Action::EndDrain(host));

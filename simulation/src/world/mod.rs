@@ -25,6 +25,7 @@ mod node;
 mod observe;
 mod process;
 mod seams;
+mod splits;
 mod trace;
 mod upgrades;
 
@@ -83,6 +84,8 @@ pub struct World {
     trapped: BTreeMap<Host, (Duration, &'static str)>,
     /// Nodes that leave or have left the cluster.
     departures: BTreeMap<Host, Departure>,
+    /// The partitions that the map has promised each space that was split.
+    splits: BTreeMap<String, usize>,
     faults_injected: u64,
     faults_by_kind: BTreeMap<&'static str, u64>,
     panics: Vec<String>,
@@ -132,6 +135,7 @@ impl World {
             restarting: BTreeMap::new(),
             trapped: BTreeMap::new(),
             departures: BTreeMap::new(),
+            splits: BTreeMap::new(),
             faults_injected: 0,
             faults_by_kind: BTreeMap::new(),
             panics: Vec::new(),

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use engram_core::partition::Partition;
+use engram_core::split::SplitStage;
 use engram_core::types::{GroupId, Hlc};
 use engram_node::control::ClusterMap;
 use engram_node::server::Server;
@@ -62,7 +63,7 @@ impl World {
             let space = map.space(&asked.name)?;
             let held = (space.partitions.len() as u32, space.replicas);
             let wanted = (asked.partitions, asked.replicas);
-            (held != wanted).then(|| {
+            (!self.is_asked_for(asked, held.0) || held.1 != wanted.1).then(|| {
                 let name = &asked.name;
                 format!("{name} has {held:?} partitions and replicas, not {wanted:?}")
             })
@@ -174,6 +175,8 @@ fn observe_node(node: &Node, server: &Server, with_records: bool) -> NodeObserva
             .replicas()
             .partitions()
             .into_iter()
+            // A child has no state of its own before its last page.
+            .filter(|(_, partition)| partition.split_state().stage != SplitStage::Filling)
             .map(|(group, partition)| {
                 let purged = server.replicas().cleared().of(partition.id());
                 PartitionObservation {
@@ -236,6 +239,7 @@ fn observe_partition(
         partition: partition.id(),
         group,
         sequence: status.sequence,
+        attempt: partition.split_state().attempt,
         digests: format!(
             "log {log:016x} memories {} {:032x} edges {} {:032x} requests {:032x}",
             status.memories,
