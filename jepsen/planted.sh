@@ -6,12 +6,12 @@ harness=$1 binary=$2 output=$3
 mkdir -p "$output"
 missed=0
 
-# catch BUG WORKLOAD NEMESIS [SECONDS]
+# catch BUG WORKLOAD NEMESIS [SECONDS [CHECKER]]
 catch() {
-  local bug=$1 workload=$2 nemesis=$3 seconds=${4:-25} printed
+  local bug=$1 workload=$2 nemesis=$3 seconds=${4:-25} checker=${5:-$2} printed
   printed="$("$harness" run --binary "$binary" --plant "$bug" --workload "$workload" --nemesis "$nemesis" \
     --time "$seconds" --output "$output/$bug")" || true
-  if grep -E "^$workload +failed" <<<"$printed" | sed "s/^/caught $bug: /"; then return; fi
+  if grep -E "^$checker +failed" <<<"$printed" | sed "s/^/caught $bug: /"; then return; fi
   printf 'MISSED %s:\n%s\n' "$bug" "$printed"
   missed=$((missed + 1))
 }
@@ -29,5 +29,6 @@ catch split-seal-ignored set split 15
 catch recall-without-filter recall none
 catch watch-page-skips-a-command watch kill 10
 catch merge-forgets-its-marks merge kill 10
+catch scrub-result-ignored set corrupt 10 replicas
 
 ((missed == 0))

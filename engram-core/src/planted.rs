@@ -299,6 +299,11 @@ pub const REGISTRY: &[Bug] = &[
         "liveness: a node that is gone votes",
     ),
     bug(
+        "majority-rebuilt-from-minority",
+        "verification rebuilds the healthy replicas that see a damaged one",
+        "no damage without a fault: a replica that was never corrupted begins anew",
+    ),
+    bug(
         "map-goes-back",
         "a replica of the control group that is brought back shows each older map on its way",
         "progress is monotone: the map of a running node",
@@ -457,6 +462,11 @@ pub const REGISTRY: &[Bug] = &[
         "run-reads-the-store",
         "a write that is applied in a run does not see those before it in the run",
         "equal digests: replicas cut their logs into other runs",
+    ),
+    bug(
+        "scrub-result-ignored",
+        "a background scrub takes a mismatch for a clean result",
+        "liveness: a corrupted replica is never repaired",
     ),
     bug(
         "session-forgets-own-writes",

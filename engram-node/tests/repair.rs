@@ -1,6 +1,8 @@
 //! Real processes on torn and damaged stores, and `engram repair`.
 
 mod rig;
+#[path = "repair/verification.rs"]
+mod verification;
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -16,6 +16,10 @@ pub struct NodeObservation {
     pub incarnation: u64,
     /// Whether a fault has ever made records of its disk read wrong.
     pub disk_was_damaged: bool,
+    /// Whether its store has ever held a record that no log wrote.
+    pub was_corrupted: bool,
+    /// Groups of which it holds such a record now.
+    pub corrupt: Vec<GroupId>,
     /// Whether it runs an older release than before.
     pub went_back: bool,
     /// The bound of stamps on its disk, in milliseconds since 1970, when it can be read.

@@ -173,6 +173,9 @@ pub enum Fault {
         down: Duration,
         length: Duration,
     },
+    /// One replica's store gains a record that its log never wrote. No checksum fails and no read
+    /// shows it, so only a scrub finds it. Nodes verify in the background if a plan has this fault.
+    CorruptReplica { choice: u32 },
     /// The wall clock jumps by this many milliseconds.
     ClockJump { host: Host, millis: i64 },
     /// A new node joins.
@@ -263,6 +266,7 @@ impl Fault {
             Self::FullDisk { .. } => "full-disk",
             Self::FailedSync { .. } => "failed-sync",
             Self::CorruptRecord { .. } => "corrupt-record",
+            Self::CorruptReplica { .. } => "corrupt-replica",
             Self::CutRepair { .. } => "cut-repair",
             Self::ClockJump { .. } => "clock-jump",
             Self::Join => "join",
@@ -309,6 +313,7 @@ impl Fault {
             Self::Clog { between, .. } => vec![between.0, between.1],
             Self::Weather { .. }
             | Self::MinorityLeader { .. }
+            | Self::CorruptReplica { .. }
             | Self::Join
             | Self::Transfer { .. }
             | Self::Move { .. }
@@ -347,6 +352,7 @@ impl Fault {
             Self::GoBack { down, length, .. } => (*down).max(*length),
             Self::Move { cut, .. } => cut.map_or(Duration::ZERO, |cut| cut.length),
             Self::ClockJump { .. }
+            | Self::CorruptReplica { .. }
             | Self::Join
             | Self::CancelMoves
             | Self::Rebalance

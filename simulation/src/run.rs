@@ -372,7 +372,9 @@ impl Run {
             true => self.world.observe_records(),
             false => self.world.observe(),
         };
-        let replicas = nodes.iter().flat_map(|node| {
+        // A rebuild after silent corruption hands its local changes over, and so excuses no loss.
+        let damaged = nodes.iter().filter(|node| node.disk_was_damaged);
+        let replicas = damaged.flat_map(|node| {
             let began_anew = |group| {
                 node.groups
                     .iter()
@@ -497,7 +499,9 @@ impl Run {
                 continue;
             }
             next = self.world.now() + LIVENESS_EVERY;
-            complaints = liveness::complaints(&self.world.observe(), self.world.members());
+            let nodes = self.world.observe();
+            complaints = liveness::complaints(&nodes, self.world.members());
+            complaints.extend(invariant::repaired::complaints(&nodes));
             complaints.extend(self.world.departures());
             if !self.world.is_upgraded() {
                 complaints.push("the upgrade is not finished".to_owned());

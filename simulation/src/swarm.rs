@@ -88,6 +88,8 @@ const TEXTS: f64 = 0.25;
 const HISTORIES: f64 = 0.25;
 /// Share of the seeds that have the sync workload beside their others.
 const SYNCS: f64 = 0.2;
+/// Share of the seeds without a lost machine in which replicas are silently corrupted.
+const CORRUPTIONS: f64 = 0.15;
 /// Share of the seeds with four nodes that stay as they are, in which a voter of the cluster map is replaced.
 const SUCCESSIONS: f64 = 0.5;
 /// Share of the seeds that end with a drained node.
@@ -197,7 +199,22 @@ pub fn plan(seed: u64) -> Plan {
     add_history(&mut generator(b"history", seed), &mut plan);
     add_sync(&mut generator(b"sync", seed), &mut plan);
     add_splits(&mut generator(b"splits", seed), &mut plan);
+    add_corruption(&mut generator(b"corruption", seed), &mut plan);
     plan
+}
+
+/// A replica is corrupted in each half of the run. No disk loses data then, since a rebuild leaves
+/// the group with a bare majority.
+fn add_corruption(rng: &mut StdRng, plan: &mut Plan) {
+    let loses = |event: &FaultEvent| matches!(event.fault, Fault::Lose { .. });
+    if !rng.random_bool(CORRUPTIONS) || plan.faults.iter().any(loses) {
+        return;
+    }
+    spare_disks(plan);
+    for begins in [5_000..=20_000, 30_000..=50_000] {
+        let choice = rng.random_range(0..1_024);
+        insert(plan, millis(rng, begins), Fault::CorruptReplica { choice });
+    }
 }
 
 fn add_edits(rng: &mut StdRng, plan: &mut Plan) {
@@ -573,6 +590,12 @@ fn add_loss(rng: &mut StdRng, plan: &mut Plan) {
 }
 
 fn prepare_for_loss(plan: &mut Plan) {
+    spare_disks(plan);
+    plan.options.replace_after = REPLACE_LOST_AFTER;
+}
+
+/// Turns the faults that damage records into crashes.
+fn spare_disks(plan: &mut Plan) {
     for event in &mut plan.faults {
         if let Fault::CorruptRecord { host, down } | Fault::CutRepair { host, down, .. } =
             event.fault
@@ -580,7 +603,6 @@ fn prepare_for_loss(plan: &mut Plan) {
             event.fault = Fault::Crash { host, down };
         }
     }
-    plan.options.replace_after = REPLACE_LOST_AFTER;
 }
 
 /// Of four nodes the founder is lost, and the one without a vote on the map gets its vote. In the end, when they
@@ -965,8 +987,8 @@ mod tests {
         };
         let all: BTreeSet<_> = (0..200).flat_map(kinds).collect();
         // A power cut is a crash of every node, and named so; departures, losses, cut repairs, slow receivers,
-        // minority leaders, splits and the three of an upgrade are drawn apart.
-        assert_eq!(all.len(), KINDS.len() + 8);
+        // minority leaders, splits, corrupt replicas and the three of an upgrade are drawn apart.
+        assert_eq!(all.len(), KINDS.len() + 9);
         let few = (0..200).filter(|seed| kinds(*seed).len() <= 6).count();
         let many = (0..200).filter(|seed| kinds(*seed).len() >= 10).count();
         assert!(few > 10 && many > 10);

@@ -41,6 +41,9 @@ struct Args {
     /// Seconds of the measurement
     #[arg(long, default_value_t = 60)]
     window: u64,
+    /// Options of `engram start`, after `--`
+    #[arg(last = true)]
+    options: Vec<String>,
 }
 
 #[derive(Debug, Serialize)]
@@ -66,7 +69,8 @@ fn main() -> anyhow::Result<()> {
 }
 
 async fn measure(args: &Args, seams: &Seams) -> anyhow::Result<()> {
-    let mut nodes = Nodes::start("idle", &args.binary, 3, &[], seams).await?;
+    let options: Vec<&str> = args.options.iter().map(String::as_str).collect();
+    let mut nodes = Nodes::start("idle", &args.binary, 3, &options, seams).await?;
     let (cluster, client) = (&mut nodes.cluster, nodes.client.clone());
 
     let began = seams.clock.monotonic();

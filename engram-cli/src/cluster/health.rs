@@ -131,6 +131,9 @@ fn reasons(
             format!("partition {id} of {space} is {behind} changes behind on node {node}")
         }));
     }
+    let events = status.verification_events.iter();
+    let open = events.filter(|event| super::verification::is_open(event));
+    reasons.extend(open.map(super::verification::line));
     if moves > 0 {
         reasons.push(format!("{moves} moves are in progress"));
     }

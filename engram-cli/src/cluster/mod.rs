@@ -8,6 +8,7 @@ pub mod operate;
 pub mod show;
 pub mod undo;
 mod upgrade;
+mod verification;
 pub mod verify;
 pub mod watch;
 

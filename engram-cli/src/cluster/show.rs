@@ -3,6 +3,7 @@
 use engram_client::{Client, types as v1};
 use serde_json::{Value, json};
 
+use super::verification;
 use crate::bulk::progress::thousands;
 use crate::context::ClientArgs;
 use crate::failure::{Exit, Failure};
@@ -98,7 +99,9 @@ fn conflict_table(found: &v1::ListConflictsResponse) -> String {
 
 pub async fn status(client: &Client, args: &ClientArgs) -> Result<Exit, Failure> {
     let status = client.status().await?;
+    let events = status.verification_events.iter().map(verification::json);
     let value = json!({
+        "verification_events": events.collect::<Vec<_>>(),
         "cluster_id": status.cluster_id,
         "node": status.node,
         "version": status.version,
@@ -144,6 +147,8 @@ pub fn status_text(status: &v1::StatusResponse) -> String {
             status.partitions
         ),
     });
+    let events = status.verification_events.iter().map(verification::line);
+    lines.extend(events.map(|event| format!("verification    {event}")));
     if waiting > 0 {
         lines.push("\ntry: engram cluster partitions".to_owned());
     } else if status.nodes_alive < status.nodes {

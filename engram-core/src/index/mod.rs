@@ -14,6 +14,7 @@
 //! `rebuild`.
 
 mod beam;
+mod check;
 mod chunked;
 mod codes;
 mod crew;

@@ -352,6 +352,14 @@ impl PartitionIndex {
         }
     }
 
+    /// Whether the links in memory have the digests that their jobs computed, and how many bytes
+    /// they take. Commits wait while their generation is read.
+    pub(crate) fn check_links(&self) -> (bool, u64) {
+        let graphs = self.graphs.load_full();
+        let checked = graphs.iter().map(|graph| super::check::links(graph));
+        checked.fold((true, 0), |all, one| (all.0 && one.0, all.1 + one.1))
+    }
+
     /// Where the newest generation is, and the jobs that wait in all of them.
     #[must_use]
     pub fn progress(&self) -> (IndexPosition, u64) {

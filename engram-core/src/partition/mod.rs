@@ -86,7 +86,7 @@ pub use recall::{RecallHit, RecallQuery, Recalled};
 pub use record::ConflictRecord;
 pub use reembed::Unstaged;
 pub use requests::RequestBounds;
-pub use scrub::{Digests, MarkDigests};
+pub use scrub::{Digests, MarkDigests, Scrub, Scrubbed};
 pub use search::Scored;
 pub use search_edges::{Surroundings, VertexKind};
 pub use select::{Counted, Listed, Selection};

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::record::MemoryRecord;
 use super::step::Step;
-use super::view::{PartitionView, ReadError};
+use super::view::ReadError;
 use super::{Partition, digest, read};
 use crate::command::{Op, Reembed, ReembedPhase, Remember, StagedVector, Update};
 use crate::kernel;
@@ -277,19 +277,6 @@ impl Step<'_> {
 impl StagedRecord {
     pub(super) fn decode(bytes: &[u8]) -> Result<Self, StorageError> {
         keys::decode(bytes).map_err(|error| error.at("a staged vector"))
-    }
-}
-
-impl PartitionView {
-    /// The share of a change of model in the memory digest, added up from its records.
-    pub(super) fn reembed_digest(&self) -> Result<u128, StorageError> {
-        let mut sum = ReembedRecord::read(&*self.reader, self.partition)?.digest(self.partition);
-        let range = keys::all_staged(self.partition);
-        for entry in read::range(&*self.reader, Family::Metadata, &range) {
-            let (key, value) = entry?;
-            sum = sum.wrapping_add(digest::of_record(&key, &value, &[]));
-        }
-        Ok(sum)
     }
 }
 

@@ -1,14 +1,20 @@
 //! Verification: digests noted at marks, and digests added up again from the disk.
 
+use std::sync::Arc;
+
 use super::history::Settings;
 use super::record::{MarkRecord, MemoryRecord};
+use super::reembed::ReembedRecord;
 use super::view::{PartitionView, ReadError};
 use super::{Partition, digest, read};
 use crate::edges;
-use crate::index::{IndexPosition, TopologyDigest};
-use crate::keys;
+use crate::index::{IndexPosition, PartitionIndex, TopologyDigest};
+use crate::keys::{self, KeyRange};
 use crate::storage::{Family, StorageError};
 use crate::types::{MarkId, Sequence};
+
+/// What a scrub counts for a record at least: small ones cost by their number.
+const RECORD_BYTES_MIN: u64 = 512;
 
 /// Digests of a partition's state at one sequence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,11 +66,42 @@ impl Partition {
     /// When a record is missing or cannot be read.
     pub fn recompute_digests(&self) -> Result<(Digests, PartitionView), ReadError> {
         let view = self.view();
-        if self.split_state().stage == crate::split::SplitStage::Filling {
-            // No digest covers its records yet.
+        if self.is_filling() {
             return Ok((view.digests(), view));
         }
         Ok((view.recompute_digests()?, view))
+    }
+
+    /// No digest covers the records of a split's child until it is opened.
+    fn is_filling(&self) -> bool {
+        self.split_state().stage == crate::split::SplitStage::Filling
+    }
+
+    /// The digests at the last applied command, in the form of a mark's.
+    #[must_use]
+    pub fn newest_digests(&self) -> MarkDigests {
+        // Commands change the index under this lock.
+        let published = self.published.read();
+        let (state, position) = (Arc::clone(&published.state), self.index.sealed());
+        drop(published);
+        MarkDigests {
+            sequence: state.sequence,
+            log_hash: state.log_hash,
+            memory: state.memory_digest,
+            edge: state.edge_digest,
+            position,
+            topology: self.index.digest_at(position),
+        }
+    }
+
+    /// Begins a scrub of the state as it is now. It holds a view of the store until it is dropped.
+    #[must_use]
+    pub fn scrub(&self) -> Scrub {
+        Scrub {
+            records: RecordSum::new(self.view()),
+            is_filling: self.is_filling(),
+            index: Arc::clone(&self.index),
+        }
     }
 }
 
@@ -80,61 +117,175 @@ impl PartitionView {
     }
 
     pub(super) fn recompute_digests(&self) -> Result<Digests, StorageError> {
-        let (memory, edge) = (self.memory_digest()?, self.edge_digest()?);
-        Ok(Digests {
-            sequence: self.sequence(),
-            memory,
-            edge,
-        })
+        let mut sum = RecordSum::new(self.clone());
+        loop {
+            if let Some(digests) = sum.advance(u64::MAX)? {
+                return Ok(digests);
+            }
+        }
+    }
+}
+
+/// What a step of a [`Scrub`] has found.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Scrubbed {
+    /// More steps follow.
+    Partly,
+    Clean,
+    Damaged(String),
+}
+
+/// A check of one view's records, and then of the index links, against their digests. It runs in
+/// steps, so that the caller sets the pace.
+pub struct Scrub {
+    records: RecordSum,
+    is_filling: bool,
+    index: Arc<PartitionIndex>,
+}
+
+impl Scrub {
+    /// Reads about `bytes_max` bytes. The last step reads all links.
+    ///
+    /// # Errors
+    /// When storage fails for another reason than corruption, which is a finding.
+    pub fn step(&mut self, bytes_max: u64) -> Result<Scrubbed, StorageError> {
+        if self.is_filling {
+            return Ok(Scrubbed::Clean);
+        }
+        let found = match self.records.advance(bytes_max) {
+            Ok(Some(found)) => found,
+            Ok(None) => return Ok(Scrubbed::Partly),
+            Err(error @ StorageError::Corrupt { .. }) => {
+                return Ok(Scrubbed::Damaged(format!(
+                    "records cannot be read: {error}"
+                )));
+            }
+            Err(error) => return Err(error),
+        };
+        let held = self.records.view.digests();
+        let what = match (held.memory == found.memory, held.edge == found.edge) {
+            (false, false) => "memories and edges on disk",
+            (false, true) => "memories on disk",
+            (true, false) => "edges on disk",
+            (true, true) => {
+                let (links_match, bytes) = self.index.check_links();
+                self.records.bytes += bytes;
+                if links_match {
+                    return Ok(Scrubbed::Clean);
+                }
+                "links of the index"
+            }
+        };
+        Ok(Scrubbed::Damaged(format!(
+            "the {what} do not match the digest computed from the log"
+        )))
     }
 
-    fn memory_digest(&self) -> Result<u128, StorageError> {
-        let range = keys::partition_records(self.partition);
-        let mut sum = self.reembed_digest()?;
-        sum = sum.wrapping_add(Settings::read(&*self.reader, self.partition)?.digest());
-        let ranges = [keys::history::all, keys::device_sync::all].map(|all| all(self.partition));
-        let records = |range| read::range(&*self.reader, Family::Edges, range);
-        for entry in ranges.iter().flat_map(records) {
-            let (key, value) = entry?;
-            sum = sum.wrapping_add(digest::of_record(&key, &value, &[]));
+    /// Bytes read so far. A small record counts as 512, since it takes as long.
+    #[must_use]
+    pub fn bytes(&self) -> u64 {
+        self.records.bytes
+    }
+}
+
+/// How the records of a key range enter the digests.
+#[derive(Clone, Copy)]
+enum Share {
+    MemoryBytes,
+    Memory,
+    Edge,
+    EdgeBytes,
+    EdgeProperties,
+}
+
+/// The digests of a view, added up from its records.
+struct RecordSum {
+    view: PartitionView,
+    /// The ranges that remain; the last one is being read.
+    ranges: Vec<(Family, KeyRange, Share)>,
+    memory: u128,
+    edge: u128,
+    bytes: u64,
+}
+
+impl RecordSum {
+    fn new(view: PartitionView) -> Self {
+        let id = view.partition;
+        let (edges, bytes) = (Family::Edges, Share::MemoryBytes);
+        let ranges = vec![
+            (edges, keys::all_edge_properties(id), Share::EdgeProperties),
+            (edges, keys::all_source_removals(id), Share::EdgeBytes),
+            (edges, keys::all_edges(id), Share::Edge),
+            (Family::Memories, keys::partition_records(id), Share::Memory),
+            (edges, keys::device_sync::all(id), bytes),
+            (edges, keys::history::all(id), bytes),
+            (Family::Metadata, keys::all_staged(id), bytes),
+        ];
+        Self {
+            view,
+            ranges,
+            memory: 0,
+            edge: 0,
+            bytes: 0,
         }
-        for entry in read::range(&*self.reader, Family::Memories, &range) {
-            let (key, value) = entry?;
-            let record = MemoryRecord::decode(&value)?;
-            if self.history.inherits(record.memory.version) {
-                continue;
-            }
-            let mut embedding = Vec::new();
-            if let Some(id) = record.vector {
-                let vector = read::vector(&*self.reader, self.partition, id)?;
-                embedding = vector.map(|record| record.components).unwrap_or_default();
-            }
-            sum = sum.wrapping_add(digest::of_record(&key, &value, &embedding));
-        }
-        Ok(sum)
     }
 
-    fn edge_digest(&self) -> Result<u128, StorageError> {
-        let mut sum = 0_u128;
-        let edges = keys::all_edges(self.partition);
-        for entry in read::range(&*self.reader, Family::Edges, &edges) {
-            let (key, value) = entry?;
-            let key = keys::parse_edge(&key).ok_or_else(|| read::bad_key("an edge"))?;
-            let record = read::decode_edge(&value)?;
-            sum = sum.wrapping_add(edges::digest(&key, &record.state));
+    /// Adds about `bytes_max` bytes of records, and returns the digests when none is left.
+    fn advance(&mut self, bytes_max: u64) -> Result<Option<Digests>, StorageError> {
+        let (reader, id) = (Arc::clone(&self.view.reader), self.view.partition);
+        let until = self.bytes.saturating_add(bytes_max);
+        while let Some((family, range, share)) = self.ranges.pop() {
+            for entry in read::range(&*reader, family, &range) {
+                let (key, value) = entry?;
+                self.add(share, &key, &value)?;
+                if self.bytes >= until {
+                    self.ranges.push((family, range.clone().after(&key), share));
+                    return Ok(None);
+                }
+            }
         }
-        let removals = keys::all_source_removals(self.partition);
-        for entry in read::range(&*self.reader, Family::Edges, &removals) {
-            let (key, value) = entry?;
-            sum = sum.wrapping_add(digest::of_record(&key, &value, &[]));
+        let reembed = ReembedRecord::read(&*reader, id)?.digest(id);
+        let settings = Settings::read(&*reader, id)?.digest();
+        Ok(Some(Digests {
+            sequence: self.view.sequence(),
+            memory: self.memory.wrapping_add(reembed).wrapping_add(settings),
+            edge: self.edge,
+        }))
+    }
+
+    fn add(&mut self, share: Share, key: &[u8], value: &[u8]) -> Result<(), StorageError> {
+        self.bytes += ((key.len() + value.len()) as u64).max(RECORD_BYTES_MIN);
+        let (memory, edge) = match share {
+            Share::MemoryBytes => (digest::of_record(key, value, &[]), 0),
+            Share::Memory => (self.memory_share(key, value)?, 0),
+            Share::Edge => {
+                let key = keys::parse_edge(key).ok_or_else(|| read::bad_key("an edge"))?;
+                (0, edges::digest(&key, &read::decode_edge(value)?.state))
+            }
+            Share::EdgeBytes => (0, digest::of_record(key, value, &[])),
+            Share::EdgeProperties => {
+                let record =
+                    keys::decode(value).map_err(|error| error.at("the properties of an edge"))?;
+                (0, super::edge_properties::digest_of(key, &record))
+            }
+        };
+        self.memory = self.memory.wrapping_add(memory);
+        self.edge = self.edge.wrapping_add(edge);
+        Ok(())
+    }
+
+    fn memory_share(&mut self, key: &[u8], value: &[u8]) -> Result<u128, StorageError> {
+        let record = MemoryRecord::decode(value)?;
+        if self.view.history.inherits(record.memory.version) {
+            return Ok(0);
         }
-        let properties = keys::all_edge_properties(self.partition);
-        for entry in read::range(&*self.reader, Family::Edges, &properties) {
-            let (key, value) = entry?;
-            let record =
-                keys::decode(&value).map_err(|error| error.at("the properties of an edge"))?;
-            sum = sum.wrapping_add(super::edge_properties::digest_of(&key, &record));
+        let mut embedding = Vec::new();
+        if let Some(id) = record.vector {
+            let vector = read::vector(&*self.view.reader, self.view.partition, id)?;
+            embedding = vector.map(|record| record.components).unwrap_or_default();
+            self.bytes += (size_of_val(&embedding[..]) as u64).max(RECORD_BYTES_MIN);
         }
-        Ok(sum)
+        Ok(digest::of_record(key, value, &embedding))
     }
 }

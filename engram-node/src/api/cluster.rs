@@ -24,6 +24,7 @@ impl Services {
             .iter()
             .filter(|partition| partition.primary == 0)
             .count();
+        let replicas = partitions.into_iter().flat_map(|it| it.replicas);
         Ok(v1::StatusResponse {
             cluster_id: map
                 .cluster
@@ -41,6 +42,7 @@ impl Services {
             partitions: places.len() as u32,
             partitions_without_primary: headless as u32,
             control_index: map.index,
+            verification_events: replicas.filter_map(|it| it.verification).collect(),
         })
     }
 

@@ -56,6 +56,7 @@ mod text_writes;
 mod token;
 mod update;
 mod vectors;
+pub(crate) mod verification;
 mod verify;
 mod walk;
 mod writes;

@@ -171,6 +171,7 @@ fn add(partition: &mut v1::Partition, node: NodeId, answer: Survey) {
         purge_last: status.purge_last,
         purge_done: status.purge_done,
         stopped: status.stopped,
+        verification: status.verification,
         ..blank
     });
 }

@@ -68,10 +68,14 @@ impl Services {
         let nodes = map.replicas(place.group).iter();
         let notes = nodes.map(|node| async {
             let sequence = applied.sequence.0;
+            let query = MarkQuery {
+                mark: mark.0,
+                deep,
+                ..MarkQuery::default()
+            };
             (
                 *node,
-                self.note_of(*node, place, (mark, deep), sequence, asking)
-                    .await,
+                self.note_of(*node, place, query, sequence, asking).await,
             )
         });
         let mut notes = join_all(notes).await;
@@ -83,19 +87,15 @@ impl Services {
     }
 
     /// Waits until the replica has applied the mark and linked what was sealed before it.
-    async fn note_of(
+    pub(super) async fn note_of(
         &self,
         node: NodeId,
         place: PartitionRecord,
-        (mark, deep): (MarkId, bool),
+        query: MarkQuery,
         sequence: u64,
         deadline: Deadline,
     ) -> Result<MarkDigests, String> {
-        let query = ReadQuery {
-            as_of: None,
-            model: None,
-            query: Some(Query::Mark(MarkQuery { mark: mark.0, deep })),
-        };
+        let (deep, query) = (query.deep, read_query(query));
         let seams = self.router().seams();
         let mut pauses = Pauses::default();
         loop {
@@ -129,10 +129,18 @@ impl Services {
     }
 }
 
+pub(super) fn read_query(query: MarkQuery) -> ReadQuery {
+    ReadQuery {
+        query: Some(Query::Mark(query)),
+        ..ReadQuery::default()
+    }
+}
+
 /// Everything but what one replica found on its own disk has to be equal.
-fn alike(one: &MarkDigests, other: &MarkDigests) -> bool {
+pub(super) fn alike(one: &MarkDigests, other: &MarkDigests) -> bool {
     let blank = |digests: &MarkDigests| MarkDigests {
         damage: String::new(),
+        is_scrubbed: false,
         ..digests.clone()
     };
     blank(one) == blank(other)

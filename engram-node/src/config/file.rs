@@ -40,6 +40,7 @@ pub(super) struct FileConfig {
     pub embedders: BTreeMap<String, EmbedderConfig>,
     pub limits: LimitArgs,
     pub connections: super::ConnectionArgs,
+    pub verification: super::VerificationArgs,
 }
 
 pub(super) fn read<T: DeserializeOwned>(path: &Path) -> Result<T, ConfigError> {

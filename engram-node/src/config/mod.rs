@@ -7,6 +7,7 @@
 mod connections;
 mod embedding;
 mod file;
+mod verification;
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -21,6 +22,7 @@ pub use connections::{ConnectionArgs, ConnectionLimits};
 pub use embedding::{
     BUILTIN_EMBEDDER, EmbedderConfig, EmbeddingArgs, EmbeddingConfig, LOCAL_CONFIG_FILE, Pooling,
 };
+pub use verification::{VerificationArgs, VerificationConfig};
 
 /// Embeddings that may wait for their links in one partition, when no option says otherwise: a
 /// search that scans so many of 384 dimensions takes about a millisecond.
@@ -133,6 +135,8 @@ pub struct StartArgs {
     #[command(flatten)]
     pub connections: ConnectionArgs,
     #[command(flatten)]
+    pub verification: VerificationArgs,
+    #[command(flatten)]
     pub embedding: EmbeddingArgs,
 }
 
@@ -200,6 +204,7 @@ pub struct Config {
     pub memory: MemoryOptions,
     pub limits: Limits,
     pub connections: ConnectionLimits,
+    pub verification: VerificationConfig,
     pub embedding: EmbeddingConfig,
     pub raft: RaftOptions,
     /// How long one offer of a spread's message to another node may take before it is offered
@@ -370,6 +375,7 @@ impl StartArgs {
             },
             limits: self.limits.over(&file.limits),
             connections: self.connections.over(&file.connections)?,
+            verification: self.verification.over(&file.verification)?,
             embedding: self
                 .embedding
                 .over(embedding, &self.config.unwrap_or_default())?,

@@ -69,6 +69,12 @@ impl Consensus {
             .collect()
     }
 
+    /// Whether the group's replica here rests.
+    pub(crate) fn rests(&self, group: GroupId) -> bool {
+        let running = self.inner().group(group);
+        running.is_some_and(|it| it.rest.is_asleep())
+    }
+
     /// The entries `first..end` of a group that the store has. Blocks while it reads.
     ///
     /// # Errors

@@ -56,11 +56,7 @@ impl Consensus {
         let reached = match left {
             Ok(reached) => reached,
             Err(error) => {
-                // Among the remains until it runs again, so that nobody forgets it.
-                self.inner.absent.lock().remains.insert(group);
-                self.inner.groups.write().remove(&group);
-                self.inner.settle_log(group).await?;
-                self.start_group(spec).await?;
+                self.reopen_group(spec).await?;
                 return Err(error);
             }
         };
@@ -71,6 +67,16 @@ impl Consensus {
         self.inner.clear_group(group, reached, reason).await?;
         self.inner.damages.forget(group);
         Ok(())
+    }
+
+    /// Starts a stopped replica again, with all that it has on disk.
+    pub(super) async fn reopen_group(&self, spec: &GroupSpec) -> Result<(), StartError> {
+        let group = spec.group;
+        // Among the remains until it runs again, so that nobody forgets it.
+        self.inner.absent.lock().remains.insert(group);
+        self.inner.groups.write().remove(&group);
+        self.inner.settle_log(group).await?;
+        self.start_group(spec).await
     }
 }
 

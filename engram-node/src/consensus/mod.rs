@@ -24,6 +24,7 @@ mod node;
 mod notices;
 mod proposals;
 mod reads;
+mod rebuild;
 mod receive;
 mod recovery;
 mod rest;

@@ -46,6 +46,7 @@ pub(super) struct Inner {
     pub seams: Seams,
     pub snapshots: SnapshotStore,
     pub damages: Damages,
+    pub(super) rebuild: Mutex<Option<super::rebuild::RebuildRequest>>,
     pub(super) fences: Fences,
     /// Snapshots of which a part was received.
     pub parts: Arc<Parts>,
@@ -110,6 +111,7 @@ impl Consensus {
             raft_config,
             snapshots,
             damages: Damages::default(),
+            rebuild: Mutex::default(),
             fences,
             parts: Arc::default(),
             writer: LogWriter::start(&seams, Arc::clone(&storage), marks),

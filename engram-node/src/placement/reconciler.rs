@@ -261,6 +261,7 @@ impl Reconciler {
                 self.take(step, &mut memory).await;
                 busy_at = self.seams.clock.monotonic();
             }
+            self.rebuild().await;
             let quiet = self.seams.clock.monotonic().saturating_sub(busy_at);
             let pause = if quiet < LATELY { PERIOD } else { QUIET_PERIOD };
             tokio::select! {
@@ -366,6 +367,19 @@ impl Reconciler {
         }
     }
 
+    /// Rebuilds the replica that verification has asked for, if any.
+    async fn rebuild(&self) {
+        let Some(request) = self.consensus.take_rebuild_request() else {
+            return;
+        };
+        let (map, group) = (self.plane.map(), request.group);
+        let record = map.groups.get(&group);
+        if let Some(record) = record.filter(|it| stays(it, self.plane.local())) {
+            let (spec, hand_over) = (spec(&map, record, false), self.hand_over(group));
+            Box::pin(self.consensus.rebuild_group(&spec, request, hand_over)).await;
+        }
+    }
+
     /// Whether the replica is gone; if not, a later round tries again.
     async fn leave(&self, spec: &GroupSpec) -> bool {
         let hand_over = self.hand_over(spec.group);
@@ -407,8 +421,8 @@ impl Reconciler {
         if !self.seams.blocking(all_open).await {
             return false;
         }
-        let map = self.plane.map();
-        for node in map.replicas(group) {
+        let (map, local) = (self.plane.map(), self.plane.local());
+        for node in map.replicas(group).iter().filter(|node| **node != local) {
             match self.overlays.push(group, *node).await {
                 Ok(()) => return true,
                 Err(reason) => {

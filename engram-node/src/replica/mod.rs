@@ -11,6 +11,7 @@
 mod advances;
 mod cleared;
 mod crew;
+mod findings;
 mod gate;
 mod group;
 mod jobs;
@@ -33,6 +34,8 @@ use tokio::sync::Notify;
 
 pub use self::cleared::Cleared;
 pub use self::crew::Hands;
+pub use self::findings::Findings;
+pub(crate) use self::findings::ScrubResult;
 pub use self::gate::{LinkGate, LinkingLags};
 pub(crate) use self::group::GroupPartitions;
 pub use self::machine::DataMachine;
@@ -70,6 +73,7 @@ struct Shared {
     gate: LinkGate,
     has_linked: AtomicBool,
     cleared: Cleared,
+    findings: Findings,
     advances: advances::Advances,
     staging: Staging,
     /// The last bound of stamps that this process has written.
@@ -98,6 +102,7 @@ impl Replicas {
             gate: LinkGate::new(index_tail_max),
             has_linked: AtomicBool::new(false),
             cleared: Cleared::default(),
+            findings: Findings::default(),
             advances: Default::default(),
             staging,
             kept_stamp: Mutex::default(),
@@ -179,6 +184,12 @@ impl Replicas {
     #[must_use]
     pub fn cleared(&self) -> &Cleared {
         &self.shared.cleared
+    }
+
+    /// What verification has found here.
+    #[must_use]
+    pub fn findings(&self) -> &Findings {
+        &self.shared.findings
     }
 
     /// Blocks. The bound of stamps that this node kept last.

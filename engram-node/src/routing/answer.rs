@@ -11,7 +11,7 @@ use engram_core::partition::{
 };
 use engram_core::planted;
 use engram_core::storage::StorageError;
-use engram_core::types::{EdgeKey, MarkId, MemoryHash, MemoryId, PartitionId, Relation};
+use engram_core::types::{EdgeKey, MemoryHash, MemoryId, PartitionId, Relation};
 use engram_proto::convert::{
     ask_from_peer, decay_from_api, expanded_to_peer, memory_to_api, values_to_api,
 };
@@ -38,7 +38,7 @@ pub fn execute(partition: &Partition, query: &peer::ReadQuery) -> Result<peer::S
         Query::Neighbors(query) => Answer::Neighbors(neighbors(&partition.view(), query)?),
         Query::Recall(query) => Answer::Recall(recall(query, |asked| partition.recall(asked))?),
         Query::Status(peer::StatusQuery {}) => Answer::Status(status(partition)),
-        Query::Mark(query) => Answer::Mark(mark(partition, *query)?),
+        Query::Mark(query) => Answer::Mark(super::digests::answer(partition, *query)?),
         Query::Export(query) => Answer::Export(export(&partition.view(), query)?),
         Query::Conflicts(query) => Answer::Conflicts(conflicts(&partition.view(), *query)?),
         Query::Compare(query) => Answer::Compare(compare(&partition.view(), query)?),
@@ -290,6 +290,7 @@ fn status(partition: &Partition) -> peer::StatusAnswer {
         epoch: 0,
         stopped: String::new(),
         catching_up: Vec::new(),
+        verification: None,
     }
 }
 
@@ -362,54 +363,6 @@ fn api_conflict(
             retried: false,
         }),
     }
-}
-
-fn mark(partition: &Partition, query: peer::MarkQuery) -> Result<peer::MarkAnswer, Refusal> {
-    let Some(marked) = partition.marked(MarkId(query.mark)).map_err(refuse)? else {
-        return Ok(peer::MarkAnswer { digests: None });
-    };
-    let Some(topology) = marked.topology else {
-        return Ok(peer::MarkAnswer { digests: None });
-    };
-    let damage = if query.deep {
-        damage(partition)?
-    } else {
-        String::new()
-    };
-    Ok(peer::MarkAnswer {
-        digests: Some(peer::MarkDigests {
-            sequence: marked.sequence.0,
-            log_hash: marked.log_hash.to_vec().into(),
-            memory_digest: marked.memory.to_le_bytes().to_vec().into(),
-            edge_digest: marked.edge.to_le_bytes().to_vec().into(),
-            generation: marked.position.generation,
-            index_jobs: marked.position.jobs,
-            topology_digest: topology.0.to_vec().into(),
-            damage,
-        }),
-    })
-}
-
-/// What the records on disk do not bear out; empty when they do.
-fn damage(partition: &Partition) -> Result<String, Refusal> {
-    let (recomputed, view) = match partition.recompute_digests() {
-        Ok(done) => done,
-        Err(error) => return Ok(format!("records cannot be read: {error}")),
-    };
-    let held = view.digests();
-    let differs = |what: &str, equal: bool| (!equal).then(|| what.to_owned());
-    let parts = [
-        differs("memories", held.memory == recomputed.memory),
-        differs("edges", held.edge == recomputed.edge),
-    ];
-    let parts: Vec<String> = parts.into_iter().flatten().collect();
-    if parts.is_empty() {
-        return Ok(String::new());
-    }
-    let what = parts.join(" and ");
-    Ok(format!(
-        "the {what} on disk do not match the digest computed from the log"
-    ))
 }
 
 /// Where the next page of an export begins: a tag byte, then the last key.

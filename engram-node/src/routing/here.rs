@@ -23,6 +23,7 @@ use tokio::sync::watch;
 use super::accepted::Accepted;
 use super::answer;
 use super::backups::Backups;
+use super::digests;
 use super::ports::{Groups, Locals};
 use super::reads::ReadAt;
 use super::refusal::Refusal;
@@ -390,6 +391,7 @@ impl Here {
             let opened = backups.open(&reader, query)?;
             return Ok(answer::served(&reader, Answer::BackUpOpen(opened)));
         }
+        let for_digests = digests::query_of(query.query.as_ref());
         let inline = answer::execute_within(&replica, &query, self.inline_steps(partition));
         let execute = move || match &query.query {
             Some(Query::BackUpPage(page)) => {
@@ -406,7 +408,13 @@ impl Here {
             // Its records may have been replaced while they were read.
             return Err(Refusal::NoReplica);
         }
+        let findings = self.inner.locals.findings();
+        if let Some((query, findings)) = for_digests.zip(findings) {
+            let now = self.inner.seams.clock.monotonic();
+            digests::add_scrub(&mut served, query, (findings, &replica), now);
+        }
         if let Some(Answer::Status(status)) = &mut served.answer {
+            status.verification = findings.and_then(|it| it.event(partition));
             let leadership = self.inner.groups.leadership(group);
             status.leader = leadership.leader.map_or(0, |node| node.0);
             status.epoch = leadership.epoch;

@@ -13,6 +13,7 @@ mod answer;
 mod backups;
 mod deadline;
 mod dialer;
+mod digests;
 #[cfg(test)]
 pub(crate) mod fakes;
 mod follower;

@@ -17,7 +17,7 @@ use engram_proto::peer::{
 use tokio::sync::Notify;
 
 use crate::consensus::{BarrierError, Consensus, Leadership, ProposeError};
-use crate::replica::{LinkGate, Replicas};
+use crate::replica::{Findings, LinkGate, Replicas};
 use crate::staging::Staging;
 use crate::transport::{PeerChannel, Peers};
 
@@ -155,6 +155,10 @@ pub trait Locals: Send + Sync {
     fn gate(&self) -> Option<&LinkGate> {
         None
     }
+    /// What verification has found here.
+    fn findings(&self) -> Option<&Findings> {
+        None
+    }
     /// Where the tables of bulk loads are.
     fn staging(&self) -> Option<&Staging> {
         None
@@ -197,6 +201,10 @@ impl Locals for Replicas {
 
     fn gate(&self) -> Option<&LinkGate> {
         Some(Self::gate(self))
+    }
+
+    fn findings(&self) -> Option<&Findings> {
+        Some(Self::findings(self))
     }
 
     fn staging(&self) -> Option<&Staging> {

@@ -511,6 +511,8 @@ impl Parts {
         let replicas = Arc::clone(&core.replicas);
         let purging = Purging::new(services.router().clone(), consensus(), replicas);
         seams.spawn("purging", purging.run(stop()));
+        let replicas = Arc::clone(&core.replicas);
+        api::verification::start(services, consensus(), replicas, &self.config);
         let logs = consensus();
         let tables = staging::keep(
             core.replicas.staging().clone(),

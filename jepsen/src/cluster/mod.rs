@@ -175,6 +175,10 @@ impl Cluster {
             (None, Network::Namespaces(_)) => _ = command.arg("--insecure"),
             (None, Network::Proxies(_)) => {}
         }
+        let corrupt = crate::nemesis::CORRUPT.name;
+        if self.settings.nemeses.iter().any(|name| name == corrupt) {
+            command.args(["--verify-interval-seconds", "1"]);
+        }
         if let Some(bug) = &self.settings.planted {
             command.env("ENGRAM_PLANTED_BUG", bug);
         }

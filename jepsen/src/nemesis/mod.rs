@@ -3,6 +3,7 @@
 mod backup;
 mod bit_flip;
 mod clock;
+mod corrupt;
 mod delay;
 mod disk_full;
 mod drain;
@@ -33,6 +34,7 @@ use crate::cluster::Cluster;
 use crate::events::{Actor, Event, Kind};
 
 pub use self::bit_flip::BIT_FLIP;
+pub use self::corrupt::CORRUPT;
 
 pub const ALL: &[Nemesis] = &[
     kill::KILL,
@@ -52,6 +54,7 @@ pub const ALL: &[Nemesis] = &[
     power_cut::TORN_WRITES,
     fsync_failure::FSYNC_FAILURE,
     BIT_FLIP,
+    CORRUPT,
     clock::CLOCK,
     join::JOIN,
     moves::MOVE,

@@ -31,6 +31,7 @@ mod placement;
 mod promotions;
 mod recall;
 mod records;
+pub mod repaired;
 mod rest;
 mod revisions;
 mod seen;
@@ -294,6 +295,8 @@ mod trial {
             node: NodeId(host as u64 + 1),
             incarnation: 1,
             disk_was_damaged: false,
+            was_corrupted: false,
+            corrupt: Vec::new(),
             went_back: false,
             kept_stamp: None,
             damaged: Vec::new(),

@@ -38,7 +38,7 @@ impl Watcher for Moves {
 /// Whether `old` surely does not count `new` as a voter. Who is away or may have lost entries says nothing.
 fn denies(moment: &Moment<'_>, group: GroupId, old: NodeId, new: NodeId) -> bool {
     let nodes = moment.nodes.iter();
-    let sound = nodes.filter(|node| node.node == old && !node.disk_was_damaged);
+    let sound = nodes.filter(|it| it.node == old && !it.disk_was_damaged && !it.was_corrupted);
     let replica = sound
         .flat_map(|node| &node.groups)
         .find(|it| it.group == group && it.stopped.is_none());

@@ -15,7 +15,8 @@ impl Watcher for Undamaged {
     }
 
     fn watch(&mut self, moment: &Moment<'_>, findings: &mut Findings<'_>) {
-        for node in moment.nodes.iter().filter(|node| !node.disk_was_damaged) {
+        let nodes = moment.nodes.iter();
+        for node in nodes.filter(|node| !node.disk_was_damaged && !node.was_corrupted) {
             let repaired = node.groups.iter().filter(|group| group.repairs > 0);
             let damaged = node.damaged.iter().copied();
             for group in damaged.chain(repaired.map(|group| group.group)) {

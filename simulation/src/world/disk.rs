@@ -45,6 +45,8 @@ struct Platters {
     damaged: bool,
     /// Records have read wrong at some time.
     was_damaged: bool,
+    /// It has held a record that no log wrote.
+    was_corrupted: bool,
     /// What is damaged stays so when the process is started again.
     lasts: bool,
     /// Recovery from a power cut went wrong, so the store does not open.
@@ -177,6 +179,15 @@ impl Platter {
     /// Whether records have ever read wrong.
     pub fn was_damaged(&self) -> bool {
         self.0.lock().was_damaged
+    }
+
+    pub fn note_corrupted(&self) {
+        self.0.lock().was_corrupted = true;
+    }
+
+    /// Whether it has ever held a record that no log wrote.
+    pub fn was_corrupted(&self) -> bool {
+        self.0.lock().was_corrupted
     }
 
     /// Whether a record was damaged, though it may have been written again since.

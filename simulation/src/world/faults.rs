@@ -297,6 +297,7 @@ impl World {
                 self.schedule(now + down, Action::Start(host));
                 self.nodes[host.0].platter.damage(&mut generator, true)
             }
+            Fault::CorruptReplica { choice } => self.corrupt_replica(choice),
             Fault::CutRepair { host, down, length } => {
                 let mut generator = self.draw_generator();
                 if self.is_damaged_beside(host) || !self.is_up(host) {

@@ -15,6 +15,7 @@
 
 mod ambushes;
 mod client;
+mod corruption;
 mod coverage;
 mod departures;
 mod disk;
@@ -119,6 +120,7 @@ impl World {
                 seed: plan.seed,
                 tick: plan.tick,
                 disk: plan.disk,
+                verification: corruption::verification(plan),
                 options: plan.options,
                 spread_attempt_wait: plan.spread_attempt_wait,
                 network: Arc::new(network),

@@ -10,7 +10,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU32, Ordering};
 use std::time::Duration;
 
-use engram_node::config::{BackupCuts, Config, Limits, LogFormat, LogMarks, RaftOptions};
+use engram_node::config::{
+    BackupCuts, Config, Limits, LogFormat, LogMarks, RaftOptions, VerificationConfig,
+};
 use engram_node::control::ClusterMap;
 use engram_node::embedding::Hashed;
 use engram_node::replica::INDEX_TAIL_MAX_DEFAULT;
@@ -82,6 +84,7 @@ pub struct Surroundings {
     pub tick: Duration,
     pub disk: DiskPlan,
     pub options: NodePlan,
+    pub verification: VerificationConfig,
     pub spread_attempt_wait: Duration,
     pub network: Arc<Network>,
     pub ledger: Arc<Ledger>,
@@ -134,6 +137,7 @@ fn config(host: Host, peers: usize, around: &Surroundings) -> Config {
         memory: Default::default(),
         limits: Limits::default(),
         connections: engram_node::config::ConnectionLimits::default(),
+        verification: around.verification,
         embedding: Default::default(),
         raft: RaftOptions {
             snapshot_every_entries: options.snapshot_every,

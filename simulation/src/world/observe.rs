@@ -9,6 +9,7 @@ use engram_node::control::ClusterMap;
 use engram_node::server::Server;
 
 use super::World;
+use super::corruption::corrupt_groups;
 use super::node::Node;
 use crate::libc_seam::WALL_START;
 use crate::observe::{
@@ -139,11 +140,14 @@ fn observe_node(node: &Node, server: &Server, with_records: bool) -> NodeObserva
     let map = server.plane().map();
     let consensus = server.consensus();
     let groups = consensus.status();
+    let corrupt = corrupt_groups(node, server);
     NodeObservation {
         host: node.host,
         node: server.node(),
         incarnation: node.lives(),
         disk_was_damaged: node.platter.was_damaged(),
+        was_corrupted: node.platter.was_corrupted(),
+        corrupt: corrupt.clone(),
         went_back: node.went_back,
         kept_stamp: kept_stamp(node, server),
         damaged: consensus.damaged(),
@@ -178,6 +182,7 @@ fn observe_node(node: &Node, server: &Server, with_records: bool) -> NodeObserva
             // A child has no state of its own before its last page.
             .filter(|(_, partition)| partition.split_state().stage != SplitStage::Filling)
             .map(|(group, partition)| {
+                let with_records = with_records && !corrupt.contains(&group);
                 let purged = server.replicas().cleared().of(partition.id());
                 PartitionObservation {
                     purging: purged < partition.purges().last,

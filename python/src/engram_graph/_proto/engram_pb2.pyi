@@ -1213,7 +1213,7 @@ class StatusRequest(_message.Message):
     def __init__(self) -> None: ...
 
 class StatusResponse(_message.Message):
-    __slots__ = ("cluster_id", "node", "version", "control_leader", "nodes", "nodes_alive", "spaces", "partitions", "partitions_without_primary", "control_index", "release")
+    __slots__ = ("cluster_id", "node", "version", "control_leader", "nodes", "nodes_alive", "spaces", "partitions", "partitions_without_primary", "control_index", "release", "verification_events")
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     NODE_FIELD_NUMBER: _ClassVar[int]
     VERSION_FIELD_NUMBER: _ClassVar[int]
@@ -1225,6 +1225,7 @@ class StatusResponse(_message.Message):
     PARTITIONS_WITHOUT_PRIMARY_FIELD_NUMBER: _ClassVar[int]
     CONTROL_INDEX_FIELD_NUMBER: _ClassVar[int]
     RELEASE_FIELD_NUMBER: _ClassVar[int]
+    VERIFICATION_EVENTS_FIELD_NUMBER: _ClassVar[int]
     cluster_id: str
     node: int
     version: str
@@ -1236,7 +1237,34 @@ class StatusResponse(_message.Message):
     partitions_without_primary: int
     control_index: int
     release: str
-    def __init__(self, cluster_id: _Optional[str] = ..., node: _Optional[int] = ..., version: _Optional[str] = ..., control_leader: _Optional[int] = ..., nodes: _Optional[int] = ..., nodes_alive: _Optional[int] = ..., spaces: _Optional[int] = ..., partitions: _Optional[int] = ..., partitions_without_primary: _Optional[int] = ..., control_index: _Optional[int] = ..., release: _Optional[str] = ...) -> None: ...
+    verification_events: _containers.RepeatedCompositeFieldContainer[VerificationEvent]
+    def __init__(self, cluster_id: _Optional[str] = ..., node: _Optional[int] = ..., version: _Optional[str] = ..., control_leader: _Optional[int] = ..., nodes: _Optional[int] = ..., nodes_alive: _Optional[int] = ..., spaces: _Optional[int] = ..., partitions: _Optional[int] = ..., partitions_without_primary: _Optional[int] = ..., control_index: _Optional[int] = ..., release: _Optional[str] = ..., verification_events: _Optional[_Iterable[_Union[VerificationEvent, _Mapping]]] = ...) -> None: ...
+
+class VerificationEvent(_message.Message):
+    __slots__ = ("kind", "space", "partition", "node", "reason", "at_millis")
+    class Kind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+        __slots__ = ()
+        KIND_UNSPECIFIED: _ClassVar[VerificationEvent.Kind]
+        KIND_SUSPECT: _ClassVar[VerificationEvent.Kind]
+        KIND_ALARM: _ClassVar[VerificationEvent.Kind]
+        KIND_REBUILT: _ClassVar[VerificationEvent.Kind]
+    KIND_UNSPECIFIED: VerificationEvent.Kind
+    KIND_SUSPECT: VerificationEvent.Kind
+    KIND_ALARM: VerificationEvent.Kind
+    KIND_REBUILT: VerificationEvent.Kind
+    KIND_FIELD_NUMBER: _ClassVar[int]
+    SPACE_FIELD_NUMBER: _ClassVar[int]
+    PARTITION_FIELD_NUMBER: _ClassVar[int]
+    NODE_FIELD_NUMBER: _ClassVar[int]
+    REASON_FIELD_NUMBER: _ClassVar[int]
+    AT_MILLIS_FIELD_NUMBER: _ClassVar[int]
+    kind: VerificationEvent.Kind
+    space: str
+    partition: int
+    node: int
+    reason: str
+    at_millis: int
+    def __init__(self, kind: _Optional[_Union[VerificationEvent.Kind, str]] = ..., space: _Optional[str] = ..., partition: _Optional[int] = ..., node: _Optional[int] = ..., reason: _Optional[str] = ..., at_millis: _Optional[int] = ...) -> None: ...
 
 class FinishUpgradeRequest(_message.Message):
     __slots__ = ("dry_run",)
@@ -1333,7 +1361,7 @@ class Partition(_message.Message):
     def __init__(self, id: _Optional[int] = ..., group: _Optional[int] = ..., space: _Optional[str] = ..., slot_start: _Optional[int] = ..., slot_end: _Optional[int] = ..., primary: _Optional[int] = ..., epoch: _Optional[int] = ..., replicas: _Optional[_Iterable[_Union[Replica, _Mapping]]] = ...) -> None: ...
 
 class Replica(_message.Message):
-    __slots__ = ("node", "reachable", "sequence", "memories", "edges", "index_tail", "overlay_deltas", "stopped", "bytes", "overlay_bytes", "folded_edges", "edge_conflicts", "reused_dots", "index_bytes", "index_generations", "purge_last", "purge_done")
+    __slots__ = ("node", "reachable", "sequence", "memories", "edges", "index_tail", "overlay_deltas", "stopped", "bytes", "overlay_bytes", "folded_edges", "edge_conflicts", "reused_dots", "index_bytes", "index_generations", "purge_last", "purge_done", "verification")
     NODE_FIELD_NUMBER: _ClassVar[int]
     REACHABLE_FIELD_NUMBER: _ClassVar[int]
     SEQUENCE_FIELD_NUMBER: _ClassVar[int]
@@ -1351,6 +1379,7 @@ class Replica(_message.Message):
     INDEX_GENERATIONS_FIELD_NUMBER: _ClassVar[int]
     PURGE_LAST_FIELD_NUMBER: _ClassVar[int]
     PURGE_DONE_FIELD_NUMBER: _ClassVar[int]
+    VERIFICATION_FIELD_NUMBER: _ClassVar[int]
     node: int
     reachable: bool
     sequence: int
@@ -1368,7 +1397,8 @@ class Replica(_message.Message):
     index_generations: int
     purge_last: int
     purge_done: int
-    def __init__(self, node: _Optional[int] = ..., reachable: _Optional[bool] = ..., sequence: _Optional[int] = ..., memories: _Optional[int] = ..., edges: _Optional[int] = ..., index_tail: _Optional[int] = ..., overlay_deltas: _Optional[int] = ..., stopped: _Optional[str] = ..., bytes: _Optional[int] = ..., overlay_bytes: _Optional[int] = ..., folded_edges: _Optional[int] = ..., edge_conflicts: _Optional[int] = ..., reused_dots: _Optional[int] = ..., index_bytes: _Optional[int] = ..., index_generations: _Optional[int] = ..., purge_last: _Optional[int] = ..., purge_done: _Optional[int] = ...) -> None: ...
+    verification: VerificationEvent
+    def __init__(self, node: _Optional[int] = ..., reachable: _Optional[bool] = ..., sequence: _Optional[int] = ..., memories: _Optional[int] = ..., edges: _Optional[int] = ..., index_tail: _Optional[int] = ..., overlay_deltas: _Optional[int] = ..., stopped: _Optional[str] = ..., bytes: _Optional[int] = ..., overlay_bytes: _Optional[int] = ..., folded_edges: _Optional[int] = ..., edge_conflicts: _Optional[int] = ..., reused_dots: _Optional[int] = ..., index_bytes: _Optional[int] = ..., index_generations: _Optional[int] = ..., purge_last: _Optional[int] = ..., purge_done: _Optional[int] = ..., verification: _Optional[_Union[VerificationEvent, _Mapping]] = ...) -> None: ...
 
 class ListConflictsRequest(_message.Message):
     __slots__ = ("space", "limit")

@@ -1,0 +1,58 @@
+//! Background verification (ADR 0030). Each node checks its own replicas, and rebuilds no other.
+//!
+//! [`scrubber`] reads records and links at a bounded rate. [`comparer`] collects the digests and
+//! scrub results of a group's replicas, and acts on what the pure [`decision`] makes of them.
+
+mod comparer;
+mod decision;
+mod scrubber;
+
+use std::sync::Arc;
+
+use super::Services;
+use crate::config::Config;
+use crate::consensus::Consensus;
+use crate::replica::Replicas;
+
+/// Starts both loops. They end when the node takes no new calls.
+pub(crate) fn start(
+    services: &Services,
+    consensus: Consensus,
+    replicas: Arc<Replicas>,
+    config: &Config,
+) {
+    register_metrics();
+    let (seams, stops) = (services.router().seams(), services.stops());
+    let scrubber = scrubber::Scrubber {
+        seams: seams.clone(),
+        replicas: Arc::clone(&replicas),
+        config: config.verification,
+        // A rebuild waits for these scrubs, and then reads as much at this rate.
+        requested_bytes_per_second: (config.snapshot_bytes_per_second)
+            .max(config.verification.scrub_bytes_per_second),
+    };
+    let scrubbing = stops.clone().run_until_cancelled_owned(scrubber.run());
+    seams.spawn("scrubber", async move { _ = Box::pin(scrubbing).await });
+    if let Some(interval) = config.verification.interval {
+        let comparer = comparer::Comparer {
+            services: services.clone(),
+            consensus,
+            replicas,
+            interval,
+        };
+        let comparing = stops.clone().run_until_cancelled_owned(comparer.run());
+        seams.spawn("comparer", async move { _ = Box::pin(comparing).await });
+    }
+}
+
+/// An alert on the increase of a counter misses the first event unless the counter was 0 before.
+fn register_metrics() {
+    metrics::counter!("engram_verification_alarms_total").increment(0);
+    metrics::counter!("engram_verification_rebuilds_total").increment(0);
+    metrics::counter!("engram_verification_comparisons_total").increment(0);
+    metrics::counter!("engram_scrubs_total").increment(0);
+    metrics::counter!("engram_scrub_mismatches_total").increment(0);
+    metrics::counter!("engram_scrub_failures_total").increment(0);
+    metrics::counter!("engram_replicas_repaired_total").increment(0);
+    metrics::gauge!("engram_verification_alarms").set(0);
+}

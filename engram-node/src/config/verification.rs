@@ -1,0 +1,83 @@
+//! Settings of background verification.
+
+use std::time::Duration;
+
+use clap::Args;
+use serde::Deserialize;
+
+use super::{ConfigError, invalid};
+
+/// The longest interval: a year.
+const INTERVAL_SECONDS_MAX: u64 = 365 * 24 * 3_600;
+
+/// Options of background verification; `[verification]` in the file.
+#[derive(Args, Clone, Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+#[non_exhaustive]
+pub struct VerificationArgs {
+    /// Seconds between two comparisons of a replica with the others; 0 turns off all background
+    /// verification on this node. [default: 600]
+    #[arg(long, env = "ENGRAM_VERIFY_INTERVAL_SECONDS", value_name = "SECONDS")]
+    pub verify_interval_seconds: Option<u64>,
+    /// Seconds between two scrubs of a replica's records and index; 0 turns them off. [default: 86400]
+    #[arg(long, env = "ENGRAM_SCRUB_INTERVAL_SECONDS", value_name = "SECONDS")]
+    pub scrub_interval_seconds: Option<u64>,
+    /// Total rate limit for this node's periodic scrubs, in bytes per second. [default: 1048576]
+    #[arg(long, env = "ENGRAM_SCRUB_BYTES_PER_SECOND", value_name = "BYTES")]
+    pub scrub_bytes_per_second: Option<u64>,
+}
+
+/// The settings that a node runs with.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct VerificationConfig {
+    /// `None` turns off comparisons and periodic scrubs. The node still answers the others.
+    pub interval: Option<Duration>,
+    pub scrub_interval: Option<Duration>,
+    pub scrub_bytes_per_second: u64,
+}
+
+impl Default for VerificationConfig {
+    fn default() -> Self {
+        Self {
+            interval: Some(Duration::from_secs(600)),
+            scrub_interval: Some(Duration::from_hours(24)),
+            scrub_bytes_per_second: 1 << 20,
+        }
+    }
+}
+
+impl VerificationArgs {
+    pub(super) fn over(&self, file: &Self) -> Result<VerificationConfig, ConfigError> {
+        let default = VerificationConfig::default();
+        let interval = |option, given: Option<u64>, default| match given {
+            None => Ok(default),
+            Some(0) => Ok(None),
+            Some(seconds @ ..=INTERVAL_SECONDS_MAX) => Ok(Some(Duration::from_secs(seconds))),
+            Some(seconds) => Err(invalid(
+                option,
+                seconds.to_string(),
+                "must be at most 31536000 (a year); 0 turns it off",
+            )),
+        };
+        let rate = self.scrub_bytes_per_second.or(file.scrub_bytes_per_second);
+        if rate == Some(0) {
+            let reason = "must be at least 1; --scrub-interval-seconds 0 turns scrubs off";
+            return Err(invalid("--scrub-bytes-per-second", "0", reason));
+        }
+        Ok(VerificationConfig {
+            interval: interval(
+                "--verify-interval-seconds",
+                self.verify_interval_seconds
+                    .or(file.verify_interval_seconds),
+                default.interval,
+            )?,
+            scrub_interval: interval(
+                "--scrub-interval-seconds",
+                self.scrub_interval_seconds.or(file.scrub_interval_seconds),
+                default.scrub_interval,
+            )?,
+            scrub_bytes_per_second: rate.unwrap_or(default.scrub_bytes_per_second),
+        })
+    }
+}
