@@ -6,8 +6,13 @@
 
 use std::arch::x86_64::*;
 
-use super::{Distance, LANES, ROWS_AHEAD, Rows, distance_of};
+use super::{Distance, LANES, ROWS_AHEAD, Rows, distance_of, prefetch};
 use crate::types::Metric;
+
+/// Floats in a cache line.
+const LINE_LANES: usize = 16;
+/// How far the row that is being loaded is ahead of the one that is compared.
+const ROWS_AHEAD_AVX2: usize = 2;
 
 /// Adds lanes 4..8 to 0..4, then 2..4 to 0..2, then 1 to 0.
 #[inline]
@@ -109,42 +114,74 @@ pub(super) fn l2_squared_avx512(a: &[f32], b: &[f32]) -> f32 {
     halve_avx512(lanes)
 }
 
-/// The loop over many rows, compiled for the features of a pair of kernels.
-macro_rules! many {
-    ($name:ident, $features:literal, $dot:ident, $l2_squared:ident) => {
-        #[target_feature(enable = $features)]
-        pub(super) fn $name(
-            metric: Metric,
-            row: &[f32],
-            rows: &Rows<f32>,
-            numbers: &[u32],
-            found: &mut Vec<Distance>,
-        ) {
-            found.clear();
-            found.reserve(numbers.len());
-            let ahead = numbers.len().min(ROWS_AHEAD);
-            numbers[..ahead]
-                .iter()
-                .for_each(|number| rows.prefetch(*number));
-            for (place, number) in numbers.iter().enumerate() {
-                if let Some(later) = numbers.get(place + ROWS_AHEAD) {
-                    rows.prefetch(*later);
-                }
-                let other = rows.row(*number);
-                let sum = match metric {
-                    Metric::Cosine | Metric::Dot => $dot(row, other),
-                    Metric::L2 => $l2_squared(row, other),
-                };
-                found.push(distance_of(metric, sum));
-            }
+/// As [`dot_avx2`], or [`l2_squared_avx2`], and starts to load each block of `later` beside the
+/// same block of `b`.
+#[inline]
+#[target_feature(enable = "avx2,fma")]
+fn sum_loading_avx2<const L2: bool>(a: &[f32], b: &[f32], later: &[f32]) -> f32 {
+    let mut lanes = [_mm256_setzero_ps(); 8];
+    let blocks = a.as_chunks().0.iter().zip(b.as_chunks().0);
+    for ((a, b), later) in blocks.zip(later.as_chunks::<LANES>().0) {
+        later.as_chunks::<LINE_LANES>().0.iter().for_each(prefetch);
+        for (register, sum) in lanes.iter_mut().enumerate() {
+            let (a, b) = (load_8(a, register), load_8(b, register));
+            *sum = if L2 {
+                let apart = _mm256_sub_ps(a, b);
+                _mm256_fmadd_ps(apart, apart, *sum)
+            } else {
+                _mm256_fmadd_ps(a, b, *sum)
+            };
         }
-    };
+    }
+    halve_avx2(lanes)
 }
 
-many!(distances_avx2, "avx2,fma", dot_avx2, l2_squared_avx2);
-many!(
-    distances_avx512,
-    "avx512f,avx2,fma",
-    dot_avx512,
-    l2_squared_avx512
-);
+/// A search waits for memory. Prefetches of whole rows fill the processor's miss queue and stall the
+/// sums behind them, so here they are spread over the sum of an earlier row.
+#[target_feature(enable = "avx2,fma")]
+pub(super) fn distances_avx2(
+    metric: Metric,
+    row: &[f32],
+    rows: &Rows<f32>,
+    numbers: &[u32],
+    found: &mut Vec<Distance>,
+) {
+    found.clear();
+    found.reserve(numbers.len());
+    for (place, number) in numbers.iter().enumerate() {
+        let later = numbers.get(place + ROWS_AHEAD_AVX2).unwrap_or(number);
+        let (other, later) = (rows.row(*number), rows.row(*later));
+        let sum = match metric {
+            Metric::Cosine | Metric::Dot => sum_loading_avx2::<false>(row, other, later),
+            Metric::L2 => sum_loading_avx2::<true>(row, other, later),
+        };
+        found.push(distance_of(metric, sum));
+    }
+}
+
+#[target_feature(enable = "avx512f,avx2,fma")]
+pub(super) fn distances_avx512(
+    metric: Metric,
+    row: &[f32],
+    rows: &Rows<f32>,
+    numbers: &[u32],
+    found: &mut Vec<Distance>,
+) {
+    found.clear();
+    found.reserve(numbers.len());
+    let ahead = numbers.len().min(ROWS_AHEAD);
+    numbers[..ahead]
+        .iter()
+        .for_each(|number| rows.prefetch(*number));
+    for (place, number) in numbers.iter().enumerate() {
+        if let Some(later) = numbers.get(place + ROWS_AHEAD) {
+            rows.prefetch(*later);
+        }
+        let other = rows.row(*number);
+        let sum = match metric {
+            Metric::Cosine | Metric::Dot => dot_avx512(row, other),
+            Metric::L2 => l2_squared_avx512(row, other),
+        };
+        found.push(distance_of(metric, sum));
+    }
+}
