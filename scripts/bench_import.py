@@ -2,7 +2,7 @@
 """A graph without embeddings from JSONL on disk into one node, through `engram import`.
 
 Writes the graph (an R-MAT one, made from a seed). For each way, through the log and past it: starts a node
-with one partition on a directory of its own, imports, spreads and stops it. Writes
+with one partition on a directory of its own, imports, spreads, restarts it and spreads again. Writes
 target/benchmarks/import.{md,json}.
 """
 
@@ -53,12 +53,13 @@ def metric(address, name):
 class Node:
     def __init__(self, engram, directory):
         self.directory = directory
-        log = open(directory / "node.log", "w")
+        log = open(directory / "node.log", "a")
+        file = directory / "data" / "addresses.json"
         command = [engram, "start", "--data-dir", directory / "data"]
         for port in ("--listen", "--peer-listen", "--http-listen"):
             command += [port, "127.0.0.1:0"]
+        file.unlink(missing_ok=True)
         self.process = subprocess.Popen([str(word) for word in command], stdout=log, stderr=log)
-        file = directory / "data" / "addresses.json"
         read = lambda: file.exists() and file.stat().st_size and json.loads(file.read_text())
         self.addresses = wait_for(read, 60, "the node's start")
 
@@ -101,8 +102,9 @@ def measure(binaries, way, data, memories, edges, work):
             seed = json.loads(file.readline())["from"]
         http = node.addresses["http"]
         began = time.perf_counter()
-        # It has the edges made into arrays. From the records themselves more hops take too long here.
-        engram("spread", "bulk", "--seed", seed, "--hops", 1)
+        # It reads the store, and has the edges made into arrays.
+        spread = lambda: engram("spread", "bulk", "--seed", seed, "--deadline", "2m")
+        spread()
         first = time.perf_counter() - began
         wait_for(lambda: metric(http, "engram_graph_bytes"), 1_800, "the arrays")
         ready = time.perf_counter() - began
@@ -113,7 +115,7 @@ def measure(binaries, way, data, memories, edges, work):
             )
             for fan in FANS
         ]
-        return {
+        result = {
             "way": way,
             "date": datetime.date.today().isoformat(),
             "build": "unoptimised" if binaries.name == "debug" else binaries.name,
@@ -133,6 +135,19 @@ def measure(binaries, way, data, memories, edges, work):
             "spreads": spreads,
             "load": os.getloadavg()[0],
         }
+        from_arrays = spread()
+        node.stop()
+        began = time.perf_counter()
+        node = Node(binaries / "engram", work)
+        client = node.addresses["client"]
+        # The node serves before the partition is open.
+        get = [binaries / "engram", "get", "bulk", seed, "--endpoint", client]
+        wait_for(lambda: subprocess.run(get, capture_output=True, check=False).returncode == 0, 600, "the partition")
+        started = time.perf_counter()
+        from_store = spread()
+        answered = time.perf_counter()
+        assert from_store["activated"] == from_arrays["activated"], "the store and the arrays disagree"
+        return {**result, "restart_seconds": started - began, "first_spread_after_restart_seconds": answered - started}
     finally:
         node.stop()
         shutil.rmtree(work)
@@ -171,6 +186,17 @@ def text(about, results):
             f" | {one['arrays_bytes'] / one['edges']:.1f} | {one['arrays_after_seconds']:.1f} s | {one['disk_bytes'] / 1e9:.2f} GB"
             f" | {one['load']:.1f} | {one['build']}, {one['date']} |"
         )
+    out += [
+        "",
+        "The first spread over 3 hops reads the store, while the arrays are built.",
+        "",
+        "| way | memories + associations | first spread after the import | restart | first spread after the restart |",
+        "| --- | --- | --- | --- | --- |",
+    ]
+    for one in results:
+        times = ("first_spread_seconds", "restart_seconds", "first_spread_after_restart_seconds")
+        cells = " | ".join(f"{one[name]:.1f} s" if name in one else "-" for name in times)
+        out.append(f"| `{NAMES[one['way']]}` | {one['memories']:,} + {one['edges']:,} | {cells} |")
     out += [
         "",
         "Spreads over 3 hops afterwards, one after the other, each from the source of an association of the file. One that",

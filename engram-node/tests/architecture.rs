@@ -88,17 +88,17 @@ fn the_core_is_sans_io() {
         "HashMap",
     ];
     // Tests may have threads: that readers and the applier do not disturb each other is theirs to show.
-    // The maps of names and terms have no random seed, and answers do not depend on their order.
+    // The maps of hashes and terms have no random seed, and answers do not depend on their order.
     assert_only_in(
         &words,
         "engram-core/src",
         &[
             "index/tests",
             "kernel/tests.rs",
-            "partition/names.rs",
             "partition/tests",
             "partition/text_index.rs",
             "spread/tests",
+            "types/by_hash.rs",
         ],
     );
     let manifest =

@@ -35,6 +35,15 @@ impl EdgeRecord {
     /// # Errors
     /// When the bytes are of another version, cut, too long, or hold impossible numbers.
     pub fn decode(bytes: &[u8]) -> Result<Self, RecordError> {
+        let (to, state) = Self::decode_parts(bytes)?;
+        let to = MemoryId::new(to).map_err(|error| RecordError::Malformed {
+            reason: error.to_string(),
+        })?;
+        Ok(Self { to, state })
+    }
+
+    /// As [`Self::decode`], without a copy of the target's id.
+    pub(crate) fn decode_parts(bytes: &[u8]) -> Result<(&str, EdgeState), RecordError> {
         let malformed = |reason: String| RecordError::Malformed { reason };
         let Some((version, body)) = bytes.split_first() else {
             return Err(malformed("it is empty".into()));
@@ -42,16 +51,14 @@ impl EdgeRecord {
         if *version != VERSION {
             return Err(RecordError::Version { found: *version });
         }
-        let (record, rest): (Self, _) =
+        let ((to, state), rest): ((&str, EdgeState), _) =
             postcard::take_from_bytes(body).map_err(|error| malformed(error.to_string()))?;
         if !rest.is_empty() {
             return Err(malformed(format!("{} trailing bytes", rest.len())));
         }
-        record
-            .state
-            .check()
-            .map_err(|reason| malformed(reason.into()))?;
-        Ok(record)
+        MemoryId::check(to).map_err(|error| malformed(error.to_string()))?;
+        state.check().map_err(|reason| malformed(reason.into()))?;
+        Ok((to, state))
     }
 }
 

@@ -436,11 +436,28 @@ pub fn parse_overlay(key: &[u8]) -> Option<OverlayDot> {
 }
 
 fn parse_pair(key: &[u8], tag: u8) -> Option<(MemoryHash, MemoryHash, Relation)> {
+    let (first, second, relation) = split_pair(key, tag)?;
+    Some((first, second, parse_relation(relation)?))
+}
+
+pub(crate) fn parse_relation(name: &[u8]) -> Option<Relation> {
+    Relation::new(std::str::from_utf8(name).ok()?)
+}
+
+/// Source, target and the unchecked name of the relation.
+pub(crate) fn split_edge(key: &[u8]) -> Option<(MemoryHash, MemoryHash, &[u8])> {
+    split_pair(key, EDGE)
+}
+
+pub(crate) fn reverse_edge_target(key: &[u8]) -> Option<MemoryHash> {
+    split_pair(key, REVERSE).map(|(to, ..)| to)
+}
+
+fn split_pair(key: &[u8], tag: u8) -> Option<(MemoryHash, MemoryHash, &[u8])> {
     let (_, rest) = key.split_first_chunk::<8>()?;
     let rest = rest.strip_prefix(&[tag])?;
     let (first, rest) = rest.split_first_chunk::<16>()?;
     let (second, relation) = rest.split_first_chunk::<16>()?;
-    let relation = Relation::new(std::str::from_utf8(relation).ok()?)?;
     Some((MemoryHash(*first), MemoryHash(*second), relation))
 }
 

@@ -1,6 +1,8 @@
 //! A partition as a spread query sees it: one pinned state, weights after decay, memories after the
 //! query's filter. Read from the arrays where there are any (see `graph`), else from the store.
 
+mod scan;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -8,6 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 
+use super::attributes::Attributes;
 use super::graph::{GraphVersion, InEdge, SourceChoice};
 use super::names::Names;
 use super::read;
@@ -16,7 +19,7 @@ use super::{Partition, Selection};
 use crate::edges::EdgeRecord;
 use crate::filter::Filter;
 use crate::keys;
-use crate::spread::{Adjacency, OutEdge, Projected, Projection};
+use crate::spread::{Adjacency, OutEdge, Projected, Projection, Scan};
 use crate::storage::{Family, StorageError};
 use crate::types::{Decay, EdgeContext, EdgeKey, MemoryHash, MemoryId, Relation};
 
@@ -25,6 +28,8 @@ pub struct PartitionAdjacency {
     view: PartitionView,
     graph: GraphVersion,
     projected: Option<Arc<Projected>>,
+    /// Tells which memories exist, where no arrays do.
+    attributes: Option<Arc<Attributes>>,
     /// `None` when the query sees every memory.
     selection: Option<Arc<Selection>>,
     /// `None` follows all.
@@ -63,19 +68,23 @@ impl Partition {
         ages: impl Into<EdgeAges>,
     ) -> PartitionAdjacency {
         let ages: EdgeAges = ages.into();
-        let (selection, view, graph) = {
+        let (selection, view, graph, attributes) = {
             let published = self.published.read();
             let view = self.view_of(&published);
             let selection = published.selection(&view, filter).map(Arc::new);
-            (selection, view, published.graph.clone())
+            let decay = ages.decay.unwrap_or(view.state.config.decay);
+            // The arrays of a space without decay know no ages: such a query reads records.
+            let knows_ages = |arrays: &Arc<_>| decay == Decay::None || has_ages(arrays);
+            let reads_records = !published.graph.arrays().is_some_and(knows_ages);
+            // Only then: writes copy parts of an index that a reader holds.
+            let attributes = reads_records.then(|| Arc::clone(&published.attributes));
+            (selection, view, published.graph.clone(), attributes)
         };
         let decay = ages.decay.unwrap_or(view.state.config.decay);
         if graph.arrays().is_none() {
             self.graph_wanted.store(true, Ordering::Relaxed);
         }
-        // The arrays of a space without decay know no ages: such a query reads records.
-        let knows_ages = |arrays: &&Arc<_>| decay == Decay::None || has_ages(arrays);
-        let arrays = graph.arrays().filter(knows_ages);
+        let arrays = graph.arrays().filter(|_| attributes.is_none());
         let projected = arrays.map(|arrays| {
             Arc::new(Projected {
                 graph: Arc::clone(arrays),
@@ -92,6 +101,7 @@ impl Partition {
             names: Arc::clone(&self.names),
             graph,
             projected,
+            attributes,
             selection,
             relations,
             ages,
@@ -128,6 +138,7 @@ impl PartitionAdjacency {
             names: Arc::default(),
             graph: GraphVersion::default(),
             projected: None,
+            attributes: None,
             selection: self.selection.clone(),
             relations: self.relations.clone(),
             ages: self.ages,
@@ -348,5 +359,9 @@ impl Adjacency for PartitionAdjacency {
 
     fn projected(&self) -> Option<&Arc<Projected>> {
         self.projected.as_ref()
+    }
+
+    fn scanned(&self) -> Option<&dyn Scan<Error = ReadError>> {
+        self.projected.is_none().then_some(self)
     }
 }

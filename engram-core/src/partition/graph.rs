@@ -22,11 +22,12 @@ use super::names::Names;
 use super::view::{PartitionView, ReadError};
 use super::{Partition, read};
 use crate::edges::EdgeRecord;
-use crate::keys;
+use crate::keys::{self, KeyRange};
 use crate::spread::{ChangedVertices, OutEdge, Projection, ProjectionBuilder, ProjectionError};
 use crate::storage::{Family, StorageError};
 use crate::types::{
-    Decay, EdgeKey, HashSlot, MemoryHash, PartitionId, Relation, Sequence, SpaceConfig, Unit,
+    Decay, EdgeKey, HashSlot, MemoryHash, MemoryId, PartitionId, Relation, Sequence, SpaceConfig,
+    Unit,
 };
 
 /// Notes above which new arrays are due: this many, or one for so many vertices.
@@ -512,26 +513,24 @@ impl GraphJob {
         vertices(view, &mut builder)?;
         builder.seal_vertices();
         let mut keeps_names = true;
-        let range = keys::all_edges(view.partition);
-        for entry in read::range(&*view.reader, Family::Edges, &range) {
-            let (key, value) = entry?;
-            let key = keys::parse_edge(&key).ok_or_else(|| read::bad_key("an edge"))?;
-            let (from, to) = (key.from, key.to);
-            let record = read::decode_edge(&value)?;
+        let ranges = [keys::all_edges(view.partition)];
+        read::visit_edges::<GraphError>(&*view.reader, &ranges, |_, edge| {
             // Spreads will ask for them.
-            keeps_names = keeps_names && self.names.offer(to, &record.to);
-            if let Some(edge) = StoredEdge::of(key, &record) {
-                let slot = || edge.slot;
+            if keeps_names && let Ok(id) = MemoryId::new(edge.to_id) {
+                keeps_names = self.names.offer(edge.to, &id);
+            }
+            if edge.value.is_live() {
                 builder.edge(
-                    from,
+                    edge.from,
                     edge.to,
-                    slot,
-                    &edge.relation,
-                    edge.weight,
-                    edge.stamp_millis,
+                    || HashSlot::of(edge.to_id),
+                    edge.relation,
+                    edge.value.weight(&Decay::None, 0),
+                    edge.value.newest.millis(),
                 )?;
             }
-        }
+            Ok(())
+        })?;
         Ok(BuiltGraph {
             arrays: builder.finish(),
             sequence: view.sequence(),
@@ -540,47 +539,44 @@ impl GraphJob {
     }
 }
 
-type Hashes<'a> = Box<dyn Iterator<Item = Result<MemoryHash, StorageError>> + 'a>;
+/// The distinct hashes of a range whose keys are in their order.
+fn hashes(
+    view: &PartitionView,
+    family: Family,
+    range: KeyRange,
+    hash: impl Fn(&[u8]) -> Option<MemoryHash>,
+) -> Result<Vec<MemoryHash>, StorageError> {
+    let mut found = Vec::new();
+    read::visit::<StorageError>(&*view.reader, family, &[range], |_, key, _| {
+        let hash = hash(key).ok_or_else(|| read::bad_key("a memory or an edge"))?;
+        if found.last() != Some(&hash) {
+            found.push(hash);
+        }
+        Ok(())
+    })?;
+    Ok(found)
+}
 
 /// Every memory here and every end of an edge, once, in the order of hashes: three ranges of the
 /// store that are in this order already.
 fn vertices(view: &PartitionView, builder: &mut ProjectionBuilder) -> Result<(), GraphError> {
     let id: PartitionId = view.partition;
-    let keys_of = |family, range, hash: fn(&[u8]) -> Option<MemoryHash>| -> Hashes<'_> {
-        let records = read::range(&*view.reader, family, &range);
-        Box::new(records.map(move |entry| {
-            let (key, _) = entry?;
-            hash(&key).ok_or_else(|| read::bad_key("a memory or an edge"))
-        }))
-    };
-    let memories = keys_of(
-        Family::Memories,
-        keys::partition_records(id),
-        keys::parse_hash,
-    );
-    let from = |key: &[u8]| keys::parse_edge(key).map(|key| key.from);
-    let sources = keys_of(Family::Edges, keys::all_edges(id), from);
-    let to = |key: &[u8]| keys::parse_reverse_edge(key).map(|key| key.to);
-    let targets = keys_of(Family::Edges, keys::all_reverse_edges(id), to);
-    let mut streams = [memories, sources, targets].map(Iterator::peekable);
+    let (records, reverse) = (keys::partition_records(id), keys::all_reverse_edges(id));
+    let source = |key: &[u8]| keys::split_edge(key).map(|(from, ..)| from);
+    let lists = [
+        hashes(view, Family::Memories, records, keys::parse_hash)?,
+        hashes(view, Family::Edges, keys::all_edges(id), source)?,
+        hashes(view, Family::Edges, reverse, keys::reverse_edge_target)?,
+    ];
+    let mut streams = lists.map(|list| list.into_iter().peekable());
     loop {
-        let mut heads = [None; 3];
-        for (head, stream) in heads.iter_mut().zip(&mut streams) {
-            *head = match stream.peek() {
-                None => None,
-                Some(Ok(hash)) => Some(*hash),
-                Some(Err(error)) => return Err(error.clone().into()),
-            };
-        }
+        let heads = streams.each_mut().map(|stream| stream.peek().copied());
         let Some(least) = heads.into_iter().flatten().min() else {
             return Ok(());
         };
         builder.vertex(least, heads[0] == Some(least))?;
         for stream in &mut streams {
-            while stream
-                .next_if(|hash| matches!(hash, Ok(hash) if *hash == least))
-                .is_some()
-            {}
+            stream.next_if_eq(&least);
         }
     }
 }

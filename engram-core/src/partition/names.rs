@@ -1,12 +1,9 @@
 //! Ids of memories that spreads have named lately. A hash has one id for ever, so nothing in here can
 //! be out of date; whether a memory is there is not asked of it.
 
-use std::collections::HashMap;
-use std::hash::{BuildHasherDefault, Hasher};
-
 use parking_lot::RwLock;
 
-use crate::types::{MemoryHash, MemoryId};
+use crate::types::{ByHash, MemoryHash, MemoryId};
 
 /// Names of a generation: of so many, none is ever forgotten.
 const GENERATION_MAX: usize = 65_536;
@@ -25,25 +22,7 @@ struct Kept {
     older: Ids,
 }
 
-type Ids = HashMap<MemoryHash, MemoryId, BuildHasherDefault<Given>>;
-
-/// The keys are hashes already.
-#[derive(Default)]
-struct Given(u64);
-
-impl Hasher for Given {
-    fn write(&mut self, bytes: &[u8]) {
-        if let Some(last) = bytes.last_chunk() {
-            self.0 = u64::from_le_bytes(*last);
-        }
-    }
-
-    fn write_usize(&mut self, _length: usize) {}
-
-    fn finish(&self) -> u64 {
-        self.0
-    }
-}
+type Ids = ByHash<MemoryId>;
 
 impl Names {
     pub fn get(&self, memory: MemoryHash) -> Option<MemoryId> {

@@ -1,14 +1,16 @@
 //! Typed reads of a partition's records, from the newest state or from a view.
 
+use std::ops::ControlFlow;
+
 use serde::de::DeserializeOwned;
 
 use super::record::{MemoryRecord, RequestRecord, SourceRemovals, VectorRecord};
 use crate::command::OpOutcome;
-use crate::edges::EdgeRecord;
+use crate::edges::{EdgeRecord, EdgeValue, RecordError};
 use crate::index::VectorId;
 use crate::keys::{self, KeyRange};
 use crate::storage::{Family, Order, Reader, Records, StorageError};
-use crate::types::{EdgeKey, MemoryHash, PartitionId, RequestId};
+use crate::types::{EdgeKey, MemoryHash, PartitionId, Relation, RequestId};
 
 /// The record under a key.
 pub fn record<T: DeserializeOwned>(
@@ -55,10 +57,68 @@ pub fn edge(
 }
 
 pub fn decode_edge(bytes: &[u8]) -> Result<EdgeRecord, StorageError> {
-    EdgeRecord::decode(bytes).map_err(|error| StorageError::Corrupt {
+    EdgeRecord::decode(bytes).map_err(|error| bad_edge(&error))
+}
+
+fn bad_edge(error: &RecordError) -> StorageError {
+    StorageError::Corrupt {
         what: "an edge record".into(),
         reason: error.to_string(),
+    }
+}
+
+/// An edge record as the log has it, borrowed from the store.
+pub struct LoggedEdge<'a> {
+    pub from: MemoryHash,
+    pub to: MemoryHash,
+    pub to_id: &'a str,
+    pub relation: &'a Relation,
+    pub value: EdgeValue,
+}
+
+/// As [`visit`], for ranges of edge records.
+pub fn visit_edges<E: From<StorageError>>(
+    reader: &dyn Reader,
+    ranges: &[KeyRange],
+    mut each: impl FnMut(usize, LoggedEdge<'_>) -> Result<(), E>,
+) -> Result<(), E> {
+    // Runs of one relation are common.
+    let mut last: Option<Relation> = None;
+    visit(reader, Family::Edges, ranges, |number, key, value| {
+        let (from, to, name) = keys::split_edge(key).ok_or_else(|| bad_key("an edge"))?;
+        if last.as_ref().map(|last| last.as_str().as_bytes()) != Some(name) {
+            last = keys::parse_relation(name);
+        }
+        let relation = last.as_ref().ok_or_else(|| bad_key("an edge"))?;
+        let (to_id, state) = EdgeRecord::decode_parts(value).map_err(|error| bad_edge(&error))?;
+        let edge = LoggedEdge {
+            from,
+            to,
+            to_id,
+            relation,
+            value: state.value(),
+        };
+        each(number, edge)
     })
+}
+
+/// Lends each record of ascending, disjoint ranges, with the number of its range, until one fails.
+pub fn visit<E: From<StorageError>>(
+    reader: &dyn Reader,
+    family: Family,
+    ranges: &[KeyRange],
+    mut each: impl FnMut(usize, &[u8], &[u8]) -> Result<(), E>,
+) -> Result<(), E> {
+    let ranges: Vec<_> = ranges.iter().map(|it| &*it.start..&*it.end).collect();
+    let mut outcome = Ok(());
+    reader.visit(family, &ranges, &mut |number, key, value| {
+        let Err(error) = each(number, key, value) else {
+            return ControlFlow::Continue(());
+        };
+        outcome = Err(error);
+        ControlFlow::Break(())
+    })?;
+    outcome
 }
 
 pub fn source_removals(

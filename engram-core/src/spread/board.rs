@@ -1,6 +1,6 @@
 //! One partition's part of a spread, as plainly as the rules can be written: what arrived in a hop,
-//! and the shares that go out. It is the oracle, and what runs where a graph has no projection or
-//! paths are to be told; [`super::engine`] must do the same on arrays.
+//! and the shares that go out. It is the oracle, and what runs where paths are to be told;
+//! [`super::engine`] must do the same on arrays, and [`super::scanner`] on the store.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

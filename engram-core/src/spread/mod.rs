@@ -24,6 +24,7 @@ mod projection;
 mod push;
 mod ranking;
 mod reference;
+mod scanner;
 mod scratch;
 mod seen;
 mod split;
@@ -48,6 +49,7 @@ pub use push::{
 };
 pub use ranking::Rank;
 pub use reference::{Activation, SpreadError, activate, run, spread};
+pub use scanner::{Scan, ScannedEdge, ScannedPiece};
 pub use wire::{
     Arrival, Best, Control, Frame, ParticipantPlan, PartitionPlan, QueryId, Report, ReportEnd,
     Section, Seed, SpreadMode, SpreadStart, TraceEntry, WireError,
@@ -94,6 +96,11 @@ pub trait Adjacency {
 
     /// The same graph as arrays, where there are any.
     fn projected(&self) -> Option<&Arc<Projected>> {
+        None
+    }
+
+    /// The same graph for reading many memories at once, where it has no arrays.
+    fn scanned(&self) -> Option<&dyn Scan<Error = Self::Error>> {
         None
     }
 }

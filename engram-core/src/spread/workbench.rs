@@ -6,6 +6,7 @@ use super::crew::Crew;
 use super::engine::{Engine, Sent};
 use super::outcome::{HopStats, most_activated};
 use super::parameters::SpreadParameters;
+use super::scanner::Scanner;
 use super::wire::{Arrival, TraceEntry};
 use crate::types::MemoryHash;
 
@@ -13,14 +14,18 @@ pub(super) enum Workbench {
     /// With what has arrived for the next hop.
     Plain(Board, Vec<Arrival>),
     Arrays(Box<Engine>),
+    Store(Scanner),
 }
 
 impl Workbench {
-    /// Paths need every single share, which the arrays do not keep.
+    /// Paths need every single share, which only the board keeps.
     pub(super) fn new<A: Adjacency>(adjacency: &A, parameters: &SpreadParameters) -> Self {
         match adjacency.projected() {
             Some(projected) if !parameters.explain => {
                 Self::Arrays(Box::new(Engine::new(projected, parameters)))
+            }
+            None if !parameters.explain && adjacency.scanned().is_some() => {
+                Self::Store(Scanner::default())
             }
             _ => Self::plain(),
         }
@@ -36,13 +41,14 @@ impl Workbench {
         match self {
             Self::Plain(_, held) => held.extend(arrivals),
             Self::Arrays(engine) => engine.take(arrivals),
+            Self::Store(scanner) => scanner.take(&arrivals),
         }
     }
 
     /// See [`Engine::ahead`].
     pub(super) fn ahead(&self, parameters: &SpreadParameters, hop: u32) -> Option<u64> {
         match self {
-            Self::Plain(..) => None,
+            Self::Plain(..) | Self::Store(_) => None,
             Self::Arrays(engine) => engine.ahead(parameters, hop),
         }
     }
@@ -69,6 +75,10 @@ impl Workbench {
                 Ok((stats, sent))
             }
             Self::Arrays(engine) => engine.process(adjacency, parameters, hop, crew),
+            Self::Store(scanner) => match adjacency.scanned() {
+                Some(store) => scanner.process(store, parameters, hop, crew),
+                None => unreachable!("an adjacency changed during a spread"),
+            },
         }
     }
 
@@ -76,6 +86,7 @@ impl Workbench {
         match self {
             Self::Plain(board, _) => board.activated(),
             Self::Arrays(engine) => engine.activated(),
+            Self::Store(scanner) => scanner.activated(),
         }
     }
 
@@ -84,6 +95,7 @@ impl Workbench {
         match self {
             Self::Plain(board, _) => most_activated(board.totals(), limit),
             Self::Arrays(engine) => engine.top(limit),
+            Self::Store(scanner) => most_activated(scanner.totals(), limit),
         }
     }
 
@@ -91,7 +103,7 @@ impl Workbench {
     pub(super) fn take_trace(&mut self) -> Vec<TraceEntry> {
         match self {
             Self::Plain(board, _) => board.take_trace(),
-            Self::Arrays(_) => Vec::new(),
+            Self::Arrays(_) | Self::Store(_) => Vec::new(),
         }
     }
 }

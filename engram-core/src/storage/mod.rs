@@ -13,6 +13,7 @@ mod rocks;
 mod tables;
 pub mod wal;
 
+use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 
 pub use batch::{Batch, BatchOp};
@@ -105,6 +106,9 @@ pub type Record = (Box<[u8]>, Box<[u8]>);
 /// Records in key order, ascending or descending.
 pub type Records<'a> = Box<dyn Iterator<Item = Result<Record, StorageError>> + 'a>;
 
+/// Takes the number of a range, and the key and value of a record in it.
+pub type Visitor<'a> = &'a mut dyn FnMut(usize, &[u8], &[u8]) -> ControlFlow<()>;
+
 /// Direction of a scan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Order {
@@ -125,6 +129,28 @@ pub trait Reader: Send + Sync {
 
     /// All records with `start <= key < end`.
     fn scan<'a>(&'a self, family: Family, start: &[u8], end: &[u8], order: Order) -> Records<'a>;
+
+    /// Shows the records of ascending, disjoint ranges in key order. Faster than a scan of each where
+    /// the store can lend its records.
+    ///
+    /// # Errors
+    /// As [`Self::get`].
+    fn visit(
+        &self,
+        family: Family,
+        ranges: &[Range<&[u8]>],
+        visitor: Visitor<'_>,
+    ) -> Result<(), StorageError> {
+        for (number, range) in ranges.iter().enumerate() {
+            for record in self.scan(family, range.start, range.end, Order::Ascending) {
+                let (key, value) = record?;
+                if visitor(number, &key, &value).is_break() {
+                    return Ok(());
+                }
+            }
+        }
+        Ok(())
+    }
 }
 
 /// A store. The newest state is read through it, a fixed one through [`Storage::view`].

@@ -10,6 +10,7 @@ mod settings;
 mod small_tables;
 mod tables;
 
+use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -30,6 +31,7 @@ use self::tables::TableFiles;
 use super::wal::sync_stamp;
 use super::{
     Batch, BatchOp, Durability, Family, Order, Reader, Records, Storage, StorageError, Tables,
+    Visitor,
 };
 
 /// Share of a memory table that goes into a filter of its keys.
@@ -392,6 +394,39 @@ impl Reader for View {
             options.set_snapshot(snapshot);
             let records = shared.db.iterator_cf_opt(handle, options, mode(order));
             Box::new(records.map(move |record| record.map_err(read_error(family)))) as Records<'_>
+        })
+    }
+
+    fn visit(
+        &self,
+        family: Family,
+        ranges: &[Range<&[u8]>],
+        visitor: Visitor<'_>,
+    ) -> Result<(), StorageError> {
+        let (Some(first), Some(last)) = (ranges.first(), ranges.last()) else {
+            return Ok(());
+        };
+        self.0.with_dependent(|shared, snapshot| {
+            let mut options = bounded(first.start, last.end);
+            options.set_snapshot(snapshot);
+            let handle = shared.family(family);
+            let mut cursor = shared.db.raw_iterator_cf_opt(handle, options);
+            cursor.seek(first.start);
+            for (number, range) in ranges.iter().enumerate() {
+                // A cursor that has failed stays so: a seek would clear its error.
+                if cursor.key().is_some_and(|key| key < range.start) {
+                    cursor.seek(range.start);
+                }
+                while let Some((key, value)) = cursor.item()
+                    && key < range.end
+                {
+                    if visitor(number, key, value).is_break() {
+                        return Ok(());
+                    }
+                    cursor.next();
+                }
+            }
+            cursor.status().map_err(read_error(family))
         })
     }
 }

@@ -65,6 +65,27 @@ fn contents(
         .collect()
 }
 
+/// Ranges that touch, and others with gaps between them.
+fn check_visit(reader: &dyn Reader, model: &Model) {
+    let ranges: [Range<&[u8]>; 4] = [
+        &[0]..&[0, 2],
+        &[0, 2]..&[1],
+        &[1, 3]..&[2, 1],
+        &[3, 1]..&[3, 3],
+    ];
+    let place = |key: &[u8]| ranges.iter().position(|it| it.start <= key && key < it.end);
+    let expected = model
+        .iter()
+        .filter_map(|(key, value)| Some((place(key)?, key.clone(), value.clone())));
+    let mut seen = Vec::new();
+    let visited = reader.visit(Family::Edges, &ranges, &mut |number, key, value| {
+        seen.push((number, key.to_vec(), value.to_vec()));
+        ControlFlow::Continue(())
+    });
+    visited.expect("readable");
+    assert_eq!(seen, expected.collect::<Vec<_>>());
+}
+
 fn check_against_model(storage: &dyn Storage, batches: &[Vec<BatchOp>], start: &[u8], end: &[u8]) {
     let mut model = Model::new();
     let mut views = Vec::new();
@@ -90,6 +111,7 @@ fn check_against_model(storage: &dyn Storage, batches: &[Vec<BatchOp>], start: &
             contents(view.as_ref(), start, end, Order::Descending),
             expected
         );
+        check_visit(view.as_ref(), &model);
         for (key, value) in &model {
             assert_eq!(
                 view.get(Family::Edges, key).expect("readable").as_ref(),
@@ -308,7 +330,7 @@ fn stores(check: impl Fn(&dyn Storage, &dyn Storage)) {
     }
 }
 
-fn table_of(storage: &dyn Storage, keys: std::ops::Range<u8>, value: u8) -> TableRef {
+fn table_of(storage: &dyn Storage, keys: Range<u8>, value: u8) -> TableRef {
     let table = storage.tables().create(EDGES, &mut |sink| {
         keys.clone().try_for_each(|key| sink.put(&[key], &[value]))
     });

@@ -1,5 +1,6 @@
 //! The vocabulary of the engine as types: one newtype for every number that could be confused.
 
+mod by_hash;
 mod dot;
 mod edge;
 mod fixed;
@@ -11,6 +12,7 @@ mod request;
 mod space;
 mod value;
 
+pub(crate) use by_hash::ByHash;
 pub use dot::{ActorId, Dot, EdgeContext, OverlayContext, OverlayDot};
 pub use edge::{EdgeKey, Relation};
 pub use fixed::{OutOfUnit, Unit};

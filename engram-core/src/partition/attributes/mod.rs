@@ -106,14 +106,14 @@ impl Attributes {
         partition: PartitionId,
         mut visit: impl FnMut(MemoryHash, &MemoryRecord),
     ) -> Result<Self, StorageError> {
-        let range = keys::partition_records(partition);
-        for entry in read::range(reader, Family::Memories, &range) {
-            let (key, value) = entry?;
-            let hash = keys::parse_hash(&key).ok_or_else(|| read::bad_key("a memory"))?;
-            let record = MemoryRecord::decode(&value)?;
+        let ranges = [keys::partition_records(partition)];
+        read::visit::<StorageError>(reader, Family::Memories, &ranges, |_, key, value| {
+            let hash = keys::parse_hash(key).ok_or_else(|| read::bad_key("a memory"))?;
+            let record = MemoryRecord::decode(value)?;
             self.insert(hash, &Indexed::of(&record));
             visit(hash, &record);
-        }
+            Ok(())
+        })?;
         Ok(self)
     }
 

@@ -141,7 +141,12 @@ impl<K: Clone + Ord> Sorted<K> {
 
     /// Says whether the pair is new.
     pub fn insert(&mut self, key: K, row: Row) -> bool {
-        let (Place(mut number, mut at), is_there) = self.place_of(&key, row);
+        // While a partition opens, most pairs come in order.
+        let is_behind = |last: &Fenced<K>| (&last.last_key, last.last_row[0]) < (&key, row);
+        let (Place(mut number, mut at), is_there) = match self.chunks.last().is_none_or(is_behind) {
+            true => (self.end(), false),
+            false => self.place_of(&key, row),
+        };
         if is_there {
             return false;
         }

@@ -9,9 +9,11 @@ use proptest::prelude::*;
 
 use super::support::*;
 use crate::command::{EdgeChange, Op, PartitionCommand};
-use crate::partition::{GraphJob, LocalChange, PartitionAdjacency, ReadError};
-use crate::spread::Adjacency as _;
-use crate::types::{ActorId, EdgeContext, Hlc, MemoryHash, RequestId, Unit};
+use crate::partition::{GraphJob, LocalChange, PartitionAdjacency, PartitionOptions, ReadError};
+use crate::spread::{
+    Adjacency as _, Crew, Normalization, ONE, SpreadError, SpreadParameters, run, spread,
+};
+use crate::types::{ActorId, EdgeContext, Hlc, MemoryHash, RequestId, SlotRange, Unit};
 use crate::walk::Ask;
 
 const NAMES: u8 = 7;
@@ -129,6 +131,88 @@ fn check(driven: &Driven) {
     }
 }
 
+/// Does the pieces last to first.
+struct Backwards;
+
+impl Crew for Backwards {
+    fn lanes(&self) -> usize {
+        2
+    }
+
+    fn run(&self, pieces: usize, piece: &(dyn Fn(usize) + Sync)) {
+        (0..pieces).rev().for_each(piece);
+    }
+}
+
+fn rules() -> Vec<SpreadParameters> {
+    let changes: [fn(&mut SpreadParameters); 8] = [
+        |_| (),
+        |it| it.fan_limit = Some(2),
+        |it| (it.hops, it.refractory_hops) = (5, 2),
+        |it| (it.threshold, it.revisit) = (ONE / 64, unit(0.25)),
+        |it| it.normalization = Normalization::None,
+        |it| it.relations = Some([relation("s")].into()),
+        |it| it.relation_factors = [(relation("r"), unit(0.3))].into(),
+        |it| it.activated_max = 4,
+    ];
+    let changed = changes.map(|change| {
+        let mut parameters = SpreadParameters::default();
+        change(&mut parameters);
+        parameters
+    });
+    changed.into()
+}
+
+/// Spreads from `seeds` under each of the rules, and compares with the reference.
+fn spreads(adjacency: &PartitionAdjacency, seeds: &[u8]) -> Vec<String> {
+    let seeds: Vec<_> = seeds.iter().map(|n| (id(&name(*n)).hash(), ONE)).collect();
+    let outcome = |parameters| {
+        let found = format!("{:?}", run(adjacency, &parameters, &seeds, &Backwards));
+        let truth = format!("{:?}", spread(adjacency, &parameters, &seeds));
+        assert_eq!(found, truth, "{parameters:?}");
+        found
+    };
+    rules().into_iter().map(outcome).collect()
+}
+
+#[test]
+fn the_first_spread_after_a_restart_needs_no_arrays() {
+    // Some targets are missing; in the second round, half of them belong to another partition.
+    for slots in [SlotRange::ALL, SlotRange::split_evenly(2)[0]] {
+        let mut driven = Driven::with(slots, PartitionOptions::default());
+        let is_here = |n: &u8| slots.contains(id(&name(*n)).hash_slot());
+        let here: Vec<u8> = (0..60).filter(is_here).collect();
+        for &from in &here {
+            let mut memory = remember(&name(from), None);
+            for step in 1..=8 {
+                let to = name((u32::from(from) * 7 + u32::from(step).pow(2)) as u8 % 70);
+                let mut edge = out_edge(&to, f64::from(step % 3) / 2.0);
+                edge.relation = relation(["r", "s"][usize::from(step % 2_u8)]);
+                memory.edges.push(edge);
+            }
+            driven.op(Op::Remember(memory));
+        }
+        driven.reopen(None);
+        let before = driven.partition.adjacency(None, None, 0);
+        assert!(before.projected().is_none() && before.scanned().is_some());
+        let (seed, parameters) = (id(&name(here[0])).hash(), SpreadParameters::default());
+        let first = run(&before, &parameters, &[(seed, ONE)], &Backwards).expect("spreads");
+        assert!(first.activated_total > 10, "{first:?}");
+
+        let job = driven.partition.graph_job().expect("arrays are wanted");
+        driven.partition.commit_graph(job.build().expect("builds"));
+        let after = driven.partition.adjacency(None, None, 0);
+        assert!(after.projected().is_some());
+        assert_eq!(spreads(&before, &here[..3]), spreads(&after, &here[..3]));
+
+        let called_off = before.until(Arc::new(AtomicBool::new(true)));
+        assert!(matches!(
+            run(&called_off, &parameters, &[(seed, ONE)], &Backwards),
+            Err(SpreadError::Adjacency(ReadError::CalledOff))
+        ));
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(300))]
 
@@ -176,6 +260,9 @@ proptest! {
             }
             check(&driven);
         }
+        // With whatever is beside the log by now.
+        let adjacency = driven.partition.adjacency(None, None, 0);
+        spreads(&adjacency.without_arrays(), &[0, 1]);
     }
 }
 
