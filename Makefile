@@ -151,6 +151,13 @@ simulate: SEEDS ?= 200
 simulate: bootstrap ## whole clusters in one process, seed by seed (SEEDS=200 ARGS="--first 1")
 	@$(SIMULATE) run --seeds $(SEEDS) --jobs $(JOBS) $(ARGS)
 
+.PHONY: bench-scale
+bench-scale: NODES ?= 3,5,9,16
+bench-scale: bootstrap ## messages and bytes per write, recall and spread in the simulation, and processor time on real nodes (NODES=3,5,9,16)
+	@$(SIMULATE) scale --nodes $(NODES) $(ARGS)
+	@$(CARGO) build $(SELECT) --bins --examples --profile $(PROFILE)
+	@$(TARGET_DIR)/$(PROFILE_DIR)/peer --binary $(TARGET_DIR)/$(PROFILE_DIR)/engram --costs $(NODES) --seconds 2
+
 simulate-determinism: SEEDS ?= 10
 simulate-determinism: bootstrap ## the same seed twice must be the same run, event by event (SEEDS=10)
 	@$(SIMULATE) determinism --seeds $(SEEDS) --jobs $(JOBS) $(ARGS)

@@ -31,6 +31,7 @@ pub mod pushes;
 pub mod replicas;
 pub mod revision;
 pub mod run;
+pub mod scale;
 pub mod shrink;
 pub mod split;
 pub mod swarm;

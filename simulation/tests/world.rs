@@ -227,3 +227,13 @@ fn a_seed_gives_the_same_trace_in_another_process() {
     let here = run(&plan(5, rough()), 10).trace;
     assert_eq!(trace.split_whitespace().next(), Some(here.as_str()));
 }
+
+#[test]
+fn a_recall_costs_messages_for_each_partition_and_a_write_does_not() {
+    let measure = |partitions| engram_simulation::scale::measure(5, partitions, 20);
+    let (one, five) = (measure(1).expect("runs"), measure(5).expect("runs"));
+    let growth = |call: usize| five.calls[call].messages / one.calls[call].messages;
+    // The call, and an append for each of two followers, with their answers.
+    assert!(one.calls[0].messages >= 6.0, "{one:?}");
+    assert!(growth(0) < 1.5 && growth(1) > 1.5, "{one:?}, {five:?}");
+}

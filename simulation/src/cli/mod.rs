@@ -4,13 +4,14 @@ mod determinism;
 mod mutants;
 mod pool;
 mod replay;
+mod scale;
 mod seeds;
 mod summary;
 
 use std::process::ExitCode;
 use std::time::Duration;
 
-use clap::{Args, Parser, Subcommand, ValueEnum};
+use clap::{Args, Parser, Subcommand, ValueEnum, value_parser};
 use engram_simulation::plan::WorkloadKind;
 use engram_simulation::shrink::Reduction;
 use tracing_subscriber::EnvFilter;
@@ -39,6 +40,18 @@ enum Command {
     Determinism(Determinism),
     /// Plant bugs, one at a time; exit code 1 unless every one is found
     Mutants(Mutants),
+    /// Count the messages and bytes of a write, a recall and a spread in clusters of several sizes
+    Scale(Scale),
+}
+
+#[derive(Args)]
+struct Scale {
+    /// Sizes of the cluster
+    #[arg(long, value_delimiter = ',', default_value = "3,5,9,16", value_parser = value_parser!(u32).range(3..=64))]
+    nodes: Vec<u32>,
+    /// Calls of each operation
+    #[arg(long, default_value_t = 200, value_parser = value_parser!(u64).range(1..=5_000))]
+    calls: u64,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -192,6 +205,7 @@ pub fn main() -> ExitCode {
         Command::Run(arguments) => seeds::run(&arguments),
         Command::Replay(arguments) => replay::run(&arguments),
         Command::Determinism(arguments) => determinism::run(&arguments),
+        Command::Scale(arguments) => scale::run(&arguments),
         Command::Mutants(arguments) => {
             let limit = Duration::from_secs(arguments.time_limit);
             mutants::run(&arguments, limit)

@@ -4,6 +4,10 @@
 //! asked by the same number of clients, each of which waits for its answer before it writes again.
 //! Only one of the two is under load at any time. etcd is spoken to over its own gRPC API; its binary
 //! comes from the distribution (Debian: etcd-server).
+//!
+//! With `--costs` it measures Engram alone, for `make bench-scale`.
+
+mod costs;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -44,6 +48,9 @@ struct Args {
     /// Each has a Raft group of its own; etcd has one
     #[arg(long, default_value_t = 1)]
     partitions: u32,
+    /// Instead: processor time per operation, in clusters of these sizes
+    #[arg(long, value_delimiter = ',', value_name = "NODES")]
+    costs: Vec<u32>,
 }
 
 #[derive(Debug, Serialize)]
@@ -75,6 +82,11 @@ fn main() -> anyhow::Result<()> {
 async fn measure(args: &Args, seams: &Seams) -> anyhow::Result<()> {
     let directory = std::env::temp_dir().join(format!("engram-peer-{}", std::process::id()));
     std::fs::create_dir_all(&directory)?;
+    if !args.costs.is_empty() {
+        let printed = costs::print(args, seams, &directory).await;
+        std::fs::remove_dir_all(&directory)?;
+        return printed;
+    }
     let measured = compare(args, seams, &directory).await;
     std::fs::remove_dir_all(&directory)?;
     println!("{}", serde_json::to_string_pretty(&measured?)?);
@@ -122,9 +134,13 @@ async fn compare(args: &Args, seams: &Seams, directory: &Path) -> anyhow::Result
     })
 }
 
+async fn all_alive(client: &Client, seams: &Seams, nodes: u32) -> anyhow::Result<()> {
+    let ready = async || (client.status().await.ok()?.nodes_alive == nodes).then_some(());
+    Ok(until(&*seams.clock, LIMIT, "not all nodes were alive", ready).await?)
+}
+
 async fn create(client: &Client, seams: &Seams, partitions: u32) -> anyhow::Result<()> {
-    let ready = async || (client.status().await.ok()?.nodes_alive == 3).then_some(());
-    until(&*seams.clock, LIMIT, "not all nodes were alive", ready).await?;
+    all_alive(client, seams, 3).await?;
     client
         .create_space(v1::CreateSpaceRequest {
             name: SPACE.into(),

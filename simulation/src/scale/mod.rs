@@ -1,0 +1,174 @@
+//! What a write, a recall and a spread send over the network, by the size of the cluster.
+//!
+//! One client makes one call at a time on a world without faults, so nothing is batched. A message
+//! is one write to a connection or one datagram, the client's included. What the idle cluster sends
+//! in the same time is subtracted.
+
+mod workload;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+
+pub use workload::Operation;
+
+use crate::plan::{DiskPlan, NetworkPlan, NodePlan, Plan};
+use crate::world::World;
+use crate::{run, swarm, thread};
+
+const SEED: u64 = 1;
+const TICK: Duration = Duration::from_millis(1);
+/// For primaries to be balanced and arrays to be built, and the time over which idle traffic is counted.
+const PAUSE: Duration = Duration::from_secs(5);
+/// For the commit notices of the last call.
+const DRAIN: Duration = Duration::from_millis(100);
+/// Simulated time in which the client must finish a phase.
+const PHASE_LIMIT: Duration = Duration::from_secs(600);
+
+/// Messages and their bytes, without the headers of TCP and IP. Datagrams count as messages only.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+#[non_exhaustive]
+pub struct Traffic {
+    pub messages: f64,
+    pub bytes: f64,
+}
+
+/// The traffic of one space.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub struct Costs {
+    /// Of one node in a second, while the space's groups are awake.
+    pub idle: Traffic,
+    /// Of one call, in the order of [`Operation::ALL`].
+    pub calls: Vec<Traffic>,
+}
+
+impl Traffic {
+    fn so_far(world: &World) -> Self {
+        let counts = world.coverage();
+        Self {
+            messages: (counts.get("messages") + counts.get("datagrams")) as f64,
+            bytes: counts.get("message bytes") as f64,
+        }
+    }
+
+    fn minus(self, other: Self) -> Self {
+        Self {
+            messages: self.messages - other.messages,
+            bytes: self.bytes - other.bytes,
+        }
+    }
+
+    fn times(self, factor: f64) -> Self {
+        Self {
+            messages: self.messages * factor,
+            bytes: self.bytes * factor,
+        }
+    }
+}
+
+/// Makes `calls` calls of each operation on a space with three replicas.
+///
+/// # Errors
+/// When the cluster does not come up, or a call fails.
+pub fn measure(nodes: usize, partitions: u32, calls: u64) -> Result<Costs, String> {
+    run::warm_up();
+    thread::on_own_thread(SEED, move || {
+        let mut world = World::new(&plan(nodes));
+        world.start().map_err(|error| error.to_string())?;
+        let client = world.client(0).client;
+        let space = finish(&mut world, async move {
+            workload::prepare(&client, partitions).await
+        })?;
+        wait(&mut world, PAUSE);
+        let before = Traffic::so_far(&world);
+        wait(&mut world, PAUSE);
+        let idle = Traffic::so_far(&world).minus(before);
+        let idle = idle.times(1.0 / PAUSE.as_secs_f64());
+        let cost = |operation: Operation| {
+            let (before, began, space) = (Traffic::so_far(&world), world.now(), space.clone());
+            finish(&mut world, async move {
+                for number in 0..calls {
+                    operation.perform(&space, number).await?;
+                }
+                Ok(())
+            })?;
+            wait(&mut world, DRAIN);
+            let background = idle.times((world.now() - began).as_secs_f64());
+            let all = Traffic::so_far(&world).minus(before).minus(background);
+            Ok(all.times(1.0 / calls as f64))
+        };
+        let calls = Operation::ALL.into_iter().map(cost);
+        Ok(Costs {
+            calls: calls.collect::<Result<_, String>>()?,
+            idle: idle.times(1.0 / nodes as f64),
+        })
+    })
+}
+
+fn plan(nodes: usize) -> Plan {
+    let drawn = swarm::plan(SEED);
+    let defaults = engram_node::config::RaftOptions::default();
+    Plan {
+        nodes,
+        tick: TICK,
+        network: NetworkPlan {
+            delay_min: TICK,
+            delay_max: TICK,
+            loss: 0.0,
+            duplicates: 0.0,
+            reordered: 0.0,
+        },
+        disk: DiskPlan {
+            sync_min: TICK,
+            sync_max: TICK,
+            slow: 0.0,
+        },
+        options: NodePlan {
+            snapshot_every: defaults.snapshot_every_entries,
+            keep: defaults.keep_entries,
+            payload: defaults.payload_entries_max,
+            heartbeat: defaults.heartbeat,
+            marks_before_ack: false,
+            replace_after: PHASE_LIMIT,
+            // Idle traffic must be the same in every phase.
+            rest_after: PHASE_LIMIT,
+            zones: 1,
+            ..drawn.options
+        },
+        clock_offsets: Vec::new(),
+        spaces: Vec::new(),
+        faults: Vec::new(),
+        workloads: Vec::new(),
+        ..drawn
+    }
+}
+
+fn wait(world: &mut World, length: Duration) {
+    let end = world.now() + length;
+    while world.now() < end {
+        world.step();
+    }
+}
+
+/// Steps the world until the client has done `work`.
+fn finish<T: Send + 'static>(
+    world: &mut World,
+    work: impl Future<Output = Result<T, engram_client::Error>> + Send + 'static,
+) -> Result<T, String> {
+    let outcome = Arc::new(Mutex::new(None));
+    let noted = Arc::clone(&outcome);
+    world.spawn_client(0, async move {
+        let done = work.await;
+        *noted.lock() = Some(done);
+    });
+    let end = world.now() + PHASE_LIMIT;
+    while world.now() < end {
+        world.step();
+        if let Some(done) = outcome.lock().take() {
+            return done.map_err(|error| error.to_string());
+        }
+    }
+    Err(format!("the client did not finish in {PHASE_LIMIT:?}"))
+}
