@@ -217,6 +217,10 @@ bench-spread: bootstrap ## a local spread beside a plain CSR loop, databases and
 	@$(CARGO) build --release --locked -p engram-benches --no-default-features --bin spread
 	@scripts/bench_spread.py $(TARGET_DIR)/release/spread $(ARGS)
 
+.PHONY: bench-consolidate
+bench-consolidate: bootstrap ## consolidation on WordNet: purity beside k-means, and growth of its time (ENGRAM_DATA=directory that holds wordnet/)
+	@$(CARGO) run --release --locked -p engram-benches --no-default-features --bin consolidate
+
 bench-spread-cluster: bootstrap ## spreads through three real nodes, and one: target/benchmarks/spread-cluster.md (ENGRAM_DATA=directory that holds wordnet/)
 	@$(CARGO) build $(SELECT) --bins --examples --profile $(PROFILE)
 	@scripts/bench_spread_cluster.py $(TARGET_DIR)/$(PROFILE_DIR) $(ARGS)

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 const FILES: &[&str] = &[
     "engram/v1/engram.proto",
+    "engram/v1/consolidation.proto",
     "engram/v1/edits.proto",
     "engram/v1/history.proto",
     "engram/v1/lookup.proto",

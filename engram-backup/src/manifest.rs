@@ -84,6 +84,8 @@ pub struct SpaceEntry {
     /// The retention as the API writes it; `None`: the default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub history_millis: Option<i64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub refractory_millis: Option<u64>,
     /// Its newest state.
     pub partitions: Vec<PartitionEntry>,
     /// A program that does not know these refuses the backup, and so never deletes their chunks.
@@ -390,6 +392,7 @@ pub(super) mod tests {
                 embedder: String::new(),
                 keywords: false,
                 history_millis: None,
+                refractory_millis: None,
                 tags: BTreeMap::new(),
                 branches: Vec::new(),
                 partitions: vec![PartitionEntry {

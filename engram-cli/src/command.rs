@@ -7,8 +7,8 @@ use crate::context::{ClientArgs, WithClient};
 use crate::failure::{Exit, Failure};
 use crate::output::Output;
 use crate::{
-    add, backup, cluster, code, edge, export, file, history, import, list, memory, reaches, recall,
-    replace_edges, search, space, spread, sync, update, walk,
+    add, backup, cluster, code, consolidate, edge, export, file, history, import, list, memory,
+    reaches, recall, replace_edges, search, space, spread, sync, update, walk,
 };
 
 macro_rules! commands {
@@ -59,6 +59,12 @@ commands! {
     Search(search::SearchArgs) => search::search(args, client),
     /// Print the passages that answer a question, within a token budget
     Context(search::ContextArgs) => search::context(args, client),
+    /// Group similar episodes into semantic memories, once or on a schedule
+    ///
+    /// A semantic memory has the centroid of its episodes, the most central text, and an association
+    /// instance_of from each. A second run changes nothing, and one that was interrupted can be repeated.
+    /// Episodes are kept unless --forget-older-than is given.
+    Consolidate(consolidate::ConsolidateArgs) => consolidate::run(args, client),
     /// Index source code, and ask about its symbols and calls
     Code(code::CodeArgs) => code::run(args, client, seams),
     /// Create, list, describe, alter and drop spaces

@@ -13,6 +13,7 @@ pub mod cluster;
 mod code;
 mod command;
 mod compound;
+mod consolidate;
 pub mod context;
 pub mod edge;
 pub mod ends;

@@ -246,6 +246,7 @@ pub fn space_json(space: &v1::Space) -> Value {
         "embedder": Some(&space.embedder).filter(|name| !name.is_empty()),
         "keywords": space.keywords,
         "history_millis": space.history_millis,
+        "refractory_millis": space.refractory_millis,
         "decay": decay,
         "local_fallback": match space.local_fallback() {
             v1::LocalFallback::Refused => "refused",

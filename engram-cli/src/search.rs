@@ -18,6 +18,7 @@ use super::walk::{step_json, steps_text};
 const EXCERPT_CHARACTERS: usize = 240;
 /// Characters in one line of an excerpt, unless a word is longer.
 const LINE_CHARACTERS: usize = 88;
+const EPISODES_SHOWN: usize = 8;
 const INDENT: &str = "\n    ";
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
@@ -169,6 +170,10 @@ fn hit_json(hit: &v1::SearchHit) -> Value {
             "activation": why.activation,
             "path": why.path.iter().map(step_json).collect::<Vec<_>>(),
         });
+        if why.support > 0 {
+            value["explanation"]["episodes"] = json!(why.episodes);
+            value["explanation"]["support"] = json!(why.support);
+        }
     }
     value
 }
@@ -199,8 +204,20 @@ fn hit_text(rank: usize, hit: &v1::SearchHit) -> String {
         let legs: Vec<String> = legs.into_iter().filter_map(leg).collect();
         lines.push(format!("scores: {}", legs.join(", ")));
         lines.extend((!why.path.is_empty()).then(|| format!("path: {}", steps_text(&why.path))));
+        lines.extend((why.support > 0).then(|| episodes_text(why)));
     }
     lines.join(INDENT)
+}
+
+/// The episodes of a semantic memory.
+fn episodes_text(why: &v1::SearchExplanation) -> String {
+    let listed = why.episodes.iter().take(EPISODES_SHOWN);
+    let mut parts = Vec::from_iter(listed.map(|id| escape(id).to_string()));
+    let more = why.episodes.len() - parts.len();
+    let forgotten = (why.support as usize).saturating_sub(why.episodes.len());
+    parts.extend((more > 0).then(|| format!("{more} more")));
+    parts.extend((forgotten > 0).then(|| format!("{forgotten} forgotten")));
+    format!("episodes: {}", parts.join(", "))
 }
 
 /// Where a chunk other than the first is in its document.

@@ -9,6 +9,7 @@ use serde_json::json;
 use super::bulk::progress::thousands;
 use super::cluster::operate::Operator;
 use super::cluster::watch::WaitArgs;
+use super::consolidate::{parse_period, shown};
 use super::context::{ClientArgs, parse_half_life};
 use super::failure::{Exit, Failure};
 use super::history::retention;
@@ -34,12 +35,12 @@ pub enum SpaceCommand {
         /// Name of the space
         name: String,
     },
-    /// Change the replicas, the partitions or the history of a space, or give it a keyword index
+    /// Change the replicas, partitions, history or refractory period of a space, or give it a keyword index
     Alter {
         /// Name of the space
         name: String,
         /// Number of replicas of each partition
-        #[arg(long, required_unless_present_any = ["keywords", "history", "partitions"])]
+        #[arg(long, required_unless_present_any = ["keywords", "history", "partitions", "refractory"])]
         replicas: Option<u32>,
         /// Split the space into this many partitions while it serves; Ctrl-C only ends the wait
         #[arg(long, conflicts_with_all = ["replicas", "keywords", "history", "on_interrupt"])]
@@ -51,6 +52,10 @@ pub enum SpaceCommand {
         #[arg(long, value_name = "TIME", value_parser = retention::parse,
               conflicts_with_all = ["replicas", "keywords", "dry_run", "on_interrupt"])]
         history: Option<i64>,
+        /// How long a memory that fired in a spread does not fire again: a duration such as 30s, or off
+        #[arg(long, value_name = "TIME", value_parser = parse_period,
+              conflicts_with_all = ["replicas", "partitions", "keywords", "history", "dry_run", "on_interrupt"])]
+        refractory: Option<u64>,
         /// Show the planned moves without starting them
         #[arg(long)]
         dry_run: bool,
@@ -164,6 +169,9 @@ pub struct CreateArgs {
     /// How long changes are kept: a duration, forever, or off [default: 24h]
     #[arg(long, value_name = "TIME", value_parser = retention::parse)]
     pub history: Option<i64>,
+    /// How long a memory that fired in a spread does not fire again, for example 30s [default: off]
+    #[arg(long, value_name = "TIME", value_parser = parse_period)]
+    pub refractory: Option<u64>,
     /// Fail association writes that cannot reach a majority instead of accepting them on one
     /// replica
     #[arg(long)]
@@ -193,6 +201,15 @@ pub async fn run(
                 dry_run: *dry_run,
             };
             return super::split::alter(&client, request, wait, client_args, seams).await;
+        }
+        SpaceCommand::Alter {
+            name,
+            refractory: Some(millis),
+            ..
+        } => {
+            let space = client.space(name).set_refractory_period(*millis).await?;
+            let text = || format!("altered space {} ({})", space.name, summary(&space));
+            client_args.output.print(&space_json(&space), text)?;
         }
         SpaceCommand::Alter {
             name,
@@ -277,6 +294,7 @@ impl CreateArgs {
                 .to_owned(),
             keywords: self.keywords,
             history_millis: self.history,
+            refractory_millis: self.refractory.unwrap_or(0),
             ..self.shape.request(&self.name, self.dimension)
         }
     }
@@ -315,8 +333,12 @@ fn summary(space: &v1::Space) -> String {
         ("", true) => "keywords, ".to_owned(),
         (embedder, _) => format!("embedder {embedder}, keywords, "),
     };
+    let refractory = match space.refractory_millis {
+        0 => String::new(),
+        millis => format!("refractory period {}, ", shown(millis)),
+    };
     format!(
-        "{embeddings}, {text}{quantization}{} partitions x {} replicas",
+        "{embeddings}, {text}{quantization}{refractory}{} partitions x {} replicas",
         space.partitions, space.replicas
     )
 }

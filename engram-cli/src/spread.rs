@@ -363,6 +363,7 @@ fn json(answer: &v1::SpreadResult) -> Value {
         "edges_followed": answer.edges_followed,
         "missing_seeds": answer.missing_seeds,
         "reinforced": answer.reinforced,
+        "refractory": answer.refractory,
         "accounting": answer.accounting.as_ref().map(accounting_json),
         "hybrid": answer.hybrid.as_ref().map(hybrid_json),
     })
@@ -477,6 +478,13 @@ pub fn text(result: &v1::SpreadResult, explain: bool) -> String {
             let partitions: Vec<String> = partitions.map(u64::to_string).collect();
             let _ = write!(text, "; not searched: partitions {}", partitions.join(", "));
         }
+    }
+    if result.refractory > 0 {
+        let count = result.refractory;
+        let _ = write!(
+            text,
+            "\n{count} memories were in their refractory period and sent nothing"
+        );
     }
     if result.reinforced > 0 {
         let _ = write!(text, "\n{} associations strengthened", result.reinforced);

@@ -22,6 +22,7 @@
 mod builder;
 mod call;
 mod client;
+mod consolidate;
 mod contact;
 mod edge_edits;
 mod edits;

@@ -11,6 +11,7 @@
 #[cfg(test)]
 mod cases;
 pub mod command;
+pub mod consolidate;
 pub mod device_sync;
 pub mod edges;
 pub mod embedded;

@@ -121,6 +121,14 @@ pub const DEVICE_NAME_BYTES_MAX: usize = 128;
 pub const SYNC_PAGE_ITEMS_MAX: usize = crate::planted::bound(1_024, 5);
 /// A page of a sync ends with the item that brings it to this size, in bytes.
 pub const SYNC_PAGE_BYTES: usize = 2 << 20;
+/// Episodes that one semantic memory stands for.
+pub const SEMANTIC_EPISODES_MAX: usize = 250;
+/// Longest content of a memory that is consolidated, in bytes.
+pub const EPISODE_BYTES_MAX: usize = 64 << 10;
+/// Estimated memory for the episodes and semantic memories of one consolidation, in bytes.
+pub const CONSOLIDATION_BYTES_MAX: usize = 1 << 30;
+/// Firing times that one node keeps for refractory periods, in all spaces together.
+pub const FIRINGS_MAX: usize = 500_000;
 /// Warnings start this many milliseconds before a certificate expires: 30 days.
 pub const CERTIFICATE_WARNING_MILLIS: u64 = 30 * 24 * 60 * 60 * 1_000;
 /// Records that a split reads for one page, in bytes.

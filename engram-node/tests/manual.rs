@@ -260,6 +260,14 @@ fn the_indexing_session_runs() {
 }
 
 #[test]
+fn the_consolidation_session_runs() {
+    let output = run_session("docs/consolidation.md", 31_500..32_000);
+    for part in ["3 of 4 episodes consolidated", "episodes: mon, tue, wed"] {
+        assert!(output.contains(part), "{part} is not in {output}");
+    }
+}
+
+#[test]
 fn the_history_session_runs() {
     let output = run_session("docs/history.md", 30_000..31_000);
     for part in [

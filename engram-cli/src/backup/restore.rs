@@ -212,6 +212,7 @@ fn creation(args: &RestoreArgs, space: &SpaceEntry) -> Result<v1::CreateSpaceReq
         embedder: space.embedder.clone(),
         keywords: space.keywords,
         history_millis: space.history_millis,
+        refractory_millis: space.refractory_millis.unwrap_or(0),
         decay: law.map(|law| v1::Decay { law: Some(law) }),
         if_not_exists: args.resume,
         quantization: quantization.into(),

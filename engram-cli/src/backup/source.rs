@@ -204,6 +204,7 @@ fn space_entry(name: &str, space: v1::Space, release: &str) -> SpaceEntry {
         embedder: space.embedder,
         keywords: space.keywords,
         history_millis: (!is_default).then_some(space.history_millis),
+        refractory_millis: (space.refractory_millis > 0).then_some(space.refractory_millis),
         partitions: Vec::new(),
         tags: BTreeMap::new(),
         branches: Vec::new(),

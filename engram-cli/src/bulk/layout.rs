@@ -56,6 +56,8 @@ pub struct Settings {
     embedder: String,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     keywords: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    refractory_millis: Option<u64>,
 }
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -113,6 +115,7 @@ impl Settings {
             keywords,
             // An export holds one state and no history, so its copy starts with the default.
             history_millis: _,
+            refractory_millis,
         } = space.clone();
         Self {
             dimension,
@@ -138,6 +141,7 @@ impl Settings {
             refuse_local_fallback: space.local_fallback() == v1::LocalFallback::Refused,
             embedder,
             keywords,
+            refractory_millis: (refractory_millis > 0).then_some(refractory_millis),
         }
     }
 
@@ -172,6 +176,7 @@ impl Settings {
             embedder: self.embedder.clone(),
             keywords: self.keywords,
             history_millis: None,
+            refractory_millis: self.refractory_millis.unwrap_or(0),
             if_not_exists: true,
             quantization: v1::Quantization::from(quantization).into(),
             local_fallback: match self.refuse_local_fallback {

@@ -6,6 +6,15 @@ use super::lexer::is_name;
 use super::{Comparison, Expression, Filter, Literal, Test};
 
 impl Filter {
+    /// The filter that a property is a list with this text.
+    pub(crate) fn property_has(key: &str, text: &str) -> Self {
+        let expression = Expression::Test(Test::Has {
+            key: key.to_owned(),
+            item: Literal::Text(text.to_owned()),
+        });
+        Self { expression }
+    }
+
     /// The filter that a property equals a text, whatever characters that has.
     #[must_use]
     pub fn property_equals(key: &str, text: &str) -> Self {

@@ -8,7 +8,7 @@
 //! those that may send. Each memory and its edges are read once.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 
 use super::board::{Board, Outgoing};
@@ -94,6 +94,8 @@ struct Subgraph {
     /// Each edge with whether it is reversed.
     edges: BTreeMap<MemoryHash, Vec<(OutEdge, bool)>>,
     edge_count: usize,
+    /// Memories that send nothing.
+    inhibited: BTreeSet<MemoryHash>,
 }
 
 impl DirectedSpread {
@@ -144,6 +146,27 @@ impl DirectedSpread {
     #[must_use]
     pub fn round(&self) -> &[Ask] {
         &self.asks
+    }
+
+    /// The memories that fire for the first time once this round is taken: activation that counts has
+    /// reached them, and hops are left.
+    #[must_use]
+    pub fn firing(&self) -> Vec<MemoryHash> {
+        if self.step != Step::ReadEdges {
+            return Vec::new();
+        }
+        self.asked.iter().map(|(memory, _)| *memory).collect()
+    }
+
+    /// These memories count what reaches them, but send nothing in this spread.
+    pub fn inhibit(&mut self, memories: Vec<MemoryHash>) {
+        self.graph.inhibited.extend(memories);
+    }
+
+    /// The number of memories that were inhibited.
+    #[must_use]
+    pub fn inhibited(&self) -> usize {
+        self.graph.inhibited.len()
     }
 
     /// The hops that are complete.
@@ -266,6 +289,16 @@ impl DirectedSpread {
         self.hop() == 0 || arrival.amount >= self.parameters.threshold
     }
 
+    /// As [`Self::may_count`], with the seeds of a memory added up.
+    fn counts(&self, arrival: &Arrival) -> bool {
+        let amount = match self.hop() {
+            0 => (self.seeds.iter().filter(|it| it.memory == arrival.target))
+                .fold(0_u64, |sum, seed| sum.saturating_add(seed.amount)),
+            _ => arrival.amount,
+        };
+        amount >= self.parameters.threshold.max(1)
+    }
+
     fn begin_hop(&mut self) -> Result<(), DirectedError> {
         self.set_pending(Step::Resolve, |spread, arrival| {
             spread.may_count(arrival) && !spread.graph.ids.contains_key(&arrival.target)
@@ -279,7 +312,7 @@ impl DirectedSpread {
     fn begin_reading_edges(&mut self) {
         self.set_pending(Step::ReadEdges, |spread, arrival| {
             spread.hop() < spread.parameters.hops
-                && spread.may_count(arrival)
+                && spread.counts(arrival)
                 && spread.graph.id_of(arrival.target).is_some()
                 && !spread.graph.edges.contains_key(&arrival.target)
         });
@@ -399,7 +432,9 @@ impl Adjacency for Subgraph {
     }
 
     fn out_edges(&self, memory: MemoryHash, sink: &mut Vec<OutEdge>) -> Result<(), Infallible> {
-        sink.extend(self.edges[&memory].iter().map(|(edge, _)| edge.clone()));
+        if !self.inhibited.contains(&memory) {
+            sink.extend(self.edges[&memory].iter().map(|(edge, _)| edge.clone()));
+        }
         Ok(())
     }
 

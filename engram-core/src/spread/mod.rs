@@ -24,6 +24,7 @@ mod projection;
 mod push;
 mod ranking;
 mod reference;
+mod refractory;
 mod scanner;
 mod scratch;
 mod seen;
@@ -49,6 +50,7 @@ pub use push::{
 };
 pub use ranking::Rank;
 pub use reference::{Activation, SpreadError, activate, run, spread};
+pub use refractory::{Claim, Firings};
 pub use scanner::{Scan, ScannedEdge, ScannedPiece};
 pub use wire::{
     Arrival, Best, Control, Frame, ParticipantPlan, PartitionPlan, QueryId, Report, ReportEnd,

@@ -42,6 +42,13 @@ pub enum Failure {
         "document {document:?} has several chunks, and this write would change only one of them"
     )]
     ChunkedDocument { document: String },
+    #[error("space {name:?} holds no embeddings, which consolidation compares")]
+    NothingToConsolidate { name: String },
+    #[error(
+        "the episodes and semantic memories need more than the {} bytes that one consolidation may hold",
+        engram_core::limits::CONSOLIDATION_BYTES_MAX
+    )]
+    ConsolidationTooLarge,
     #[error("the keyword index is still being built: {pending} memories are left")]
     IndexBuilding { pending: u64 },
     #[error(
@@ -175,6 +182,8 @@ pub enum InputError {
     ReinforcedAsync,
     #[error("the directions `in` and `both` require exact mode")]
     DirectedAsync,
+    #[error("the space has a refractory period, which requires exact mode")]
+    RefractoryAsync,
     #[error(transparent)]
     Value(#[from] ValueError),
     #[error("the update both sets and unsets the {0}")]

@@ -107,10 +107,12 @@ impl Services {
             let rest = async {
                 self.purge_in_branches(&reading, &request.id, &mut branches)
                     .await?;
+                let id = std::slice::from_ref(&request.id);
+                Box::pin(self.purge_derived(&reading, id)).await?;
                 self.purge_absent(&reading, &former_names).await
             };
             Box::pin(rest).await.map_err(|cause| Failure::Incomplete {
-                what: "the memory was purged, but not from all branches and all of history",
+                what: "the memory was purged, but not from all branches, semantic memories and history",
                 cause: cause.to_string(),
             })?;
         }
@@ -184,6 +186,9 @@ impl Services {
         let detached = self.detach(detaching, &mut positions).await?;
         if space.text.is_some() {
             Box::pin(self.forget_derived(&reading, &forget, (&[], true), &mut positions)).await?;
+        }
+        if forget.purge {
+            Box::pin(self.purge_derived(&reading, &[forget.id.to_string()])).await?;
         }
         if detached == 0 {
             return Ok(None);

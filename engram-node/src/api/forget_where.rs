@@ -93,6 +93,7 @@ impl Services {
             let page = self.page(reading, &query, &mut progress.positions).await?;
             let hash = |memory: &v1::Memory| input::memory_id("id", &memory.id).map(|id| id.hash());
             let hashes: Vec<_> = page.memories.iter().map(hash).collect::<Result<_, _>>()?;
+            let ids = Vec::from_iter(page.memories.iter().map(|memory| memory.id.clone()));
             let targets = self.targets_of(reading, &hashes).await?;
             if request.purge {
                 // Also before: a repetition cannot find the names of a memory that is gone.
@@ -103,7 +104,6 @@ impl Services {
                     &mut progress.positions,
                 ))
                 .await?;
-                let ids = Vec::from_iter(page.memories.iter().map(|memory| memory.id.clone()));
                 Box::pin(self.prepare_purge(reading, &ids)).await?;
             }
             if request.detach && !page.memories.is_empty() {
@@ -112,6 +112,11 @@ impl Services {
             }
             self.forget_listed(reading, request, &page.memories, progress)
                 .await?;
+            if request.purge {
+                // Also after, for a consolidation that ran meanwhile. What has replaced a semantic
+                // memory may pass the filter too.
+                progress.missed |= Box::pin(self.purge_derived(reading, &ids)).await?;
+            }
             Box::pin(self.forget_unused_names(
                 reading,
                 (&targets, &[]),

@@ -12,6 +12,7 @@ mod admission;
 mod backup;
 mod cluster;
 mod conflicts;
+mod consolidate;
 mod context;
 mod controls;
 mod count;
@@ -19,6 +20,7 @@ mod detach;
 mod edges;
 mod expiry;
 mod export;
+mod extensions;
 pub(crate) mod failure;
 mod forget;
 mod forget_where;
@@ -118,6 +120,7 @@ struct Inner {
     loads: Semaphore,
     watches: Arc<Semaphore>,
     feeds: history::Feeds,
+    consolidations: consolidate::Consolidations,
     reach_indexes: reach::Indexes,
     room: Arc<load::Room>,
     staging: Staging,
@@ -206,6 +209,7 @@ impl Services {
                 loads: Semaphore::new(load::LOADS_MAX),
                 watches: Arc::new(Semaphore::new(history::WATCHES_MAX)),
                 feeds: history::Feeds::default(),
+                consolidations: consolidate::Consolidations::default(),
                 reach_indexes: reach::Indexes::default(),
                 room,
                 staging,
@@ -270,5 +274,7 @@ impl Services {
         self.router().seams().spawn("history", upkeep);
         let splits = self.clone().keep_splits();
         self.router().seams().spawn("splits", splits);
+        let schedules = self.clone().run_schedules();
+        self.router().seams().spawn("schedules", schedules);
     }
 }

@@ -97,7 +97,10 @@ impl Services {
             }
             chunks = (chunks * 3).min(SEARCH_CHUNKS_MAX);
         };
-        let hits = self.hits(&rounds, ranked, &mut positions).await?;
+        let mut hits = self.hits(&rounds, ranked, &mut positions).await?;
+        if request.explain {
+            Box::pin(self.explain_by_episodes(&rounds.reading, &mut hits, &mut positions)).await?;
+        }
         Ok(v1::SearchResponse {
             hits,
             truncated,
@@ -342,5 +345,6 @@ fn explanation(hit: &Hit, ids: &BTreeMap<MemoryHash, String>) -> v1::SearchExpla
         relevance: hit.relevance,
         activation: hit.activation,
         path,
+        ..Default::default()
     }
 }

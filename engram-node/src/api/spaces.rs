@@ -62,6 +62,10 @@ impl Services {
             config.index = config.index.with_algorithm_for(config.metric);
         }
         let retention = self.retention_of(request.history_millis)?;
+        let refractory_millis = request.refractory_millis;
+        if refractory_millis > 0 {
+            self.check_refractory(refractory_millis)?;
+        }
         let liveness = self.hosts();
         let partitions = request.partitions.max(1);
         let replicas = match request.replicas {
@@ -84,7 +88,11 @@ impl Services {
             local_fallback: local_fallback_of(&request)?,
         };
         let (id, existed) = self
-            .create_when_free(&wanted, (text.clone(), retention), deadline)
+            .create_when_free(
+                &wanted,
+                (text.clone(), retention, refractory_millis),
+                deadline,
+            )
             .await?;
         if existed && !request.if_not_exists {
             return Err(exists(&request.name));
@@ -104,14 +112,19 @@ impl Services {
             ..wanted.config
         };
         let shape = (partitions, replicas, wanted.local_fallback);
-        let known = self
-            .router()
-            .map()
-            .spaces
-            .get(&id)
-            .map(|it| (it.text.clone(), retention_in(it)));
-        let (text, retention) = known.unwrap_or((text, retention));
-        Ok(api_space(&config, shape, text.as_ref(), retention))
+        let known = self.router().map().spaces.get(&id).map(|it| {
+            (
+                it.text.clone(),
+                retention_in(it),
+                it.extensions.refractory_millis,
+            )
+        });
+        let (text, retention, refractory_millis) =
+            known.unwrap_or((text, retention, refractory_millis));
+        Ok(v1::Space {
+            refractory_millis,
+            ..api_space(&config, shape, text.as_ref(), retention)
+        })
     }
 
     /// Gives `config` the dimension and the model of the embedder that the request names.
@@ -158,11 +171,14 @@ impl Services {
     async fn create_when_free(
         &self,
         wanted: &NewSpace,
-        (text, retention): (Option<TextSettings>, Option<u64>),
+        (text, retention, refractory): (Option<TextSettings>, Option<u64>, u64),
         deadline: Deadline,
     ) -> Result<(SpaceId, bool), Failure> {
         let name = wanted.config.name.as_str();
         let command = match (text, retention) {
+            (text, retention) if refractory > 0 => {
+                ControlCommand::CreateRefractorySpace(wanted.clone(), text, retention, refractory)
+            }
             (text, Some(millis)) => {
                 ControlCommand::CreateSpaceWithHistory(wanted.clone(), text, millis)
             }
@@ -407,12 +423,15 @@ fn config_of(request: &v1::CreateSpaceRequest, seed: u64) -> Result<SpaceConfig,
 /// A space as the API shows it.
 pub fn api_space_of(space: &SpaceRecord) -> v1::Space {
     let shape = (space.partitions.len(), space.replicas, space.local_fallback);
-    api_space(
-        &space.config,
-        shape,
-        space.text.as_ref(),
-        retention_in(space),
-    )
+    v1::Space {
+        refractory_millis: space.extensions.refractory_millis,
+        ..api_space(
+            &space.config,
+            shape,
+            space.text.as_ref(),
+            retention_in(space),
+        )
+    }
 }
 
 fn api_space(
@@ -423,6 +442,7 @@ fn api_space(
 ) -> v1::Space {
     v1::Space {
         history_millis: retention_to_api(retention),
+        refractory_millis: 0,
         id: config.space.0,
         embedder: text
             .and_then(|text| text.embedder.clone())

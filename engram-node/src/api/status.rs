@@ -138,6 +138,16 @@ fn judge(failure: &Failure) -> Verdict {
             "NO_KEYWORD_INDEX",
             "engram space alter SPACE --keywords",
         ),
+        Failure::NothingToConsolidate { .. } => refused(
+            Code::FailedPrecondition,
+            "NO_EMBEDDING",
+            "engram space reembed SPACE --embedder builtin",
+        ),
+        Failure::ConsolidationTooLarge => refused(
+            Code::ResourceExhausted,
+            "CONSOLIDATION_TOO_LARGE",
+            "consolidate a part of the space at a time, with --filter",
+        ),
         Failure::NoEmbedder { .. } => refused(
             Code::FailedPrecondition,
             "NO_EMBEDDER",
@@ -293,6 +303,7 @@ fn judge_input(input: &InputError) -> Verdict {
         | InputError::NotLinear(_)
         | InputError::CutOff
         | InputError::DirectedAsync
+        | InputError::RefractoryAsync
         | InputError::ReinforcedAsync => invalid("INVALID_SPREAD"),
         InputError::UpgradePending(_) => refused(
             Code::FailedPrecondition,

@@ -22,6 +22,7 @@ use super::map::{
     SpaceRecord, TextSettings,
 };
 
+mod extensions;
 mod history;
 mod moves;
 mod reembed;
@@ -55,6 +56,11 @@ pub fn apply(map: &mut ClusterMap, command: &ControlCommand) -> ControlReply {
         }
         ControlCommand::ChangeHistory(space, change) => history::change(map, *space, change),
         ControlCommand::Split(space, change) => splits::change(map, *space, change),
+        ControlCommand::CreateRefractorySpace(space, text, retention, millis) => {
+            create_space(map, space, text.as_ref(), *retention)
+                .and_then(|created| extensions::with_refractory(map, created, *millis))
+        }
+        ControlCommand::ChangeExtensions(space, change) => extensions::change(map, *space, change),
         ControlCommand::IndexKeywords { space } => index_keywords(map, *space),
         ControlCommand::StartReembed { space, target } => reembed::start(map, *space, target),
         ControlCommand::AdvanceReembed {

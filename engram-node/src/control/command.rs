@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use engram_core::command::ReembedPhase;
 use engram_core::types::{GroupId, MarkId, NodeId, PartitionId, Release, SpaceConfig, SpaceId};
 
+use super::extensions::ExtensionChange;
 use super::history::HistoryChange;
 use super::map::{
     ClusterId, LocalFallback, MoveCause, MoveId, NodeState, ReembedTarget, TextSettings,
@@ -32,6 +33,9 @@ pub enum ControlCommand {
     CreateSpaceWithHistory(NewSpace, Option<TextSettings>, u64),
     ChangeHistory(SpaceId, HistoryChange),
     Split(SpaceId, SplitChange),
+    /// A space with text settings, a retention of history, and a refractory period in milliseconds.
+    CreateRefractorySpace(NewSpace, Option<TextSettings>, Option<u64>, u64),
+    ChangeExtensions(SpaceId, ExtensionChange),
     /// The space has a keyword index from now on.
     IndexKeywords {
         space: SpaceId,

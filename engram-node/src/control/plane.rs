@@ -368,6 +368,8 @@ fn is_repeatable(command: &ControlCommand) -> bool {
         | ControlCommand::CreateSpaceWithHistory(..)
         | ControlCommand::ChangeHistory(..)
         | ControlCommand::Split(..)
+        | ControlCommand::CreateRefractorySpace(..)
+        | ControlCommand::ChangeExtensions(..)
         | ControlCommand::FinishDrop { .. }
         | ControlCommand::AllocateMark
         | ControlCommand::SetNodeState { .. }

@@ -73,6 +73,20 @@ pub fn encode_command(command: &ControlCommand) -> Bytes {
             space: space.0,
             change: encode_record(change),
         }),
+        ControlCommand::CreateRefractorySpace(space, text, retention_millis, refractory_millis) => {
+            Command::CreateRefractorySpace(wire::CreateRefractorySpace {
+                space: Some(space.into()),
+                embedder: (text.as_ref()).map(|text| text.embedder.clone().unwrap_or_default()),
+                retention_millis: *retention_millis,
+                refractory_millis: *refractory_millis,
+            })
+        }
+        ControlCommand::ChangeExtensions(space, change) => {
+            Command::ChangeExtensions(wire::ChangeExtensions {
+                space: space.0,
+                change: encode_record(change),
+            })
+        }
         ControlCommand::IndexKeywords { space } => {
             Command::IndexKeywords(wire::IndexKeywords { space: space.0 })
         }
@@ -199,6 +213,21 @@ pub fn decode_command(bytes: &[u8]) -> Result<ControlCommand, WireError> {
                 let change =
                     decode_record(&change).map_err(|it| WireError::Malformed(it.to_string()))?;
                 ControlCommand::Split(SpaceId(space), change)
+            }
+            Command::CreateRefractorySpace(create) => {
+                let space = create.space.ok_or(WireError::Missing("the space"))?;
+                let text = |name: String| TextSettings::new(Some(name).filter(|it| !it.is_empty()));
+                ControlCommand::CreateRefractorySpace(
+                    space.try_into()?,
+                    create.embedder.map(text),
+                    create.retention_millis,
+                    create.refractory_millis,
+                )
+            }
+            Command::ChangeExtensions(wire::ChangeExtensions { space, change }) => {
+                let change =
+                    decode_record(&change).map_err(|it| WireError::Malformed(it.to_string()))?;
+                ControlCommand::ChangeExtensions(SpaceId(space), change)
             }
             Command::IndexKeywords(index) => ControlCommand::IndexKeywords {
                 space: SpaceId(index.space),

@@ -49,6 +49,8 @@ pub fn execute(partition: &Partition, query: &peer::ReadQuery) -> Result<peer::S
         Query::History(query) => Answer::History(super::history::answer(partition, query)?),
         Query::Sync(question) => Answer::Sync(super::sync::answer(partition, question)?),
         Query::Reach(query) => Answer::Reach(reach(partition, query)?),
+        // Asked of the node's firing times.
+        Query::Claim(_) => return Err(invalid()),
         // Asked of the pinned views.
         Query::BackUpOpen(_) | Query::BackUpPage(_) => return Err(invalid()),
     };

@@ -251,6 +251,7 @@ fn is_of_state(query: &ReadQuery) -> bool {
             | Query::Mark(_)
             | Query::Export(_)
             | Query::Conflicts(_)
+            | Query::Claim(_)
             | Query::BackUpOpen(_)
             | Query::BackUpPage(_),
         )

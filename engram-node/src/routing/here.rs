@@ -9,11 +9,12 @@ use engram_core::limits::COMMAND_BYTES_MAX;
 use engram_core::partition::{LocalChange, LocalError, Partition};
 use engram_core::planted;
 use engram_core::split::{SplitOutcome, SplitStage};
+use engram_core::spread::Firings;
 use engram_core::storage::StorageError;
 use engram_core::types::{
     ActorId, EdgeContext, EdgeKey, GroupId, Hlc, NodeId, PartitionId, Release, Sequence, Unit,
 };
-use engram_proto::convert::{decode_applied, encode_group_command};
+use engram_proto::convert::{decode_applied, decode_record, encode_group_command, encode_record};
 use engram_proto::peer::read_query::Query;
 use engram_proto::peer::served::Answer;
 use engram_proto::peer::{AsOf, FollowedGroup, RaftVote, ReadQuery, Served};
@@ -61,6 +62,8 @@ struct Inner {
     removals: Mutex<RemovalsOnTheWay>,
     accepted: Arc<Accepted>,
     backups: Backups,
+    /// For the refractory periods of the spaces whose first partition this node leads.
+    firings: Mutex<Firings>,
 }
 
 impl Here {
@@ -86,6 +89,7 @@ impl Here {
                 stamps,
                 removals,
                 accepted: Arc::default(),
+                firings: Mutex::default(),
             }),
         }
     }
@@ -371,6 +375,10 @@ impl Here {
         {
             return Err(Refusal::Stopped(SPLITTING.into()));
         }
+        if let Some(Query::Claim(claim)) = &query.query {
+            let refractory = Box::pin(self.claim(claim)).await?;
+            return Ok(answer::served(&replica, refractory));
+        }
         if (query.model.as_ref()).is_some_and(|model| !replica.has_model(model)) {
             return Err(Refusal::Invalid(MODEL_CHANGING.into()));
         }
@@ -423,6 +431,16 @@ impl Here {
             status.purge_done = self.inner.locals.purged(partition).0;
         }
         Ok(served)
+    }
+
+    /// Lets the memories of a spread fire, and answers with those that may not.
+    async fn claim(&self, claim: &[u8]) -> Result<Answer, Refusal> {
+        let claim = decode_record(claim).map_err(|it| Refusal::Invalid(it.to_string()))?;
+        let (now, inner) = (self.next_stamp().await?, Arc::clone(&self.inner));
+        let claiming = move || inner.firings.lock().claim(&claim, now);
+        let (refractory, evicted) = self.inner.seams.blocking(claiming).await;
+        metrics::counter!("engram_spread_firings_evicted_total").increment(evicted);
+        Ok(Answer::Refractory(encode_record(&refractory)))
     }
 
     async fn wait_beyond(&self, replica: &Partition, sequence: Sequence, wait: Duration) {

@@ -19,7 +19,7 @@ use crate::seams::Listener;
 use crate::transport::connections::{Gate, Port};
 
 /// Services of the public API. Reflection lists them, and the health service reports on each.
-pub(super) const API_SERVICES: [&str; 9] = [
+pub(super) const API_SERVICES: [&str; 10] = [
     "engram.v1.Memories",
     "engram.v1.Lookup",
     "engram.v1.Edits",
@@ -27,6 +27,7 @@ pub(super) const API_SERVICES: [&str; 9] = [
     "engram.v1.History",
     "engram.v1.Sync",
     "engram.v1.Splits",
+    "engram.v1.Consolidation",
     "engram.v1.Spaces",
     "engram.v1.Cluster",
 ];

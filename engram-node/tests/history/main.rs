@@ -1,6 +1,7 @@
 //! History with real processes: past states, branches, merges, the change feed and purges.
 
 mod branches;
+mod consolidation;
 #[macro_use]
 #[path = "../rig/db.rs"]
 mod db;
@@ -29,6 +30,20 @@ async fn the_commands_on_three_nodes() {
         diffs::a_diff_applies_repeatably,
         feed::a_filter_shows_what_enters_and_leaves,
         purges::by_id_and_by_filter,
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn consolidation_on_three_nodes() {
+    let rig = rig::rig(3, 3, &[]).await;
+    run_cases!(
+        Db::of(&rig),
+        consolidation::users_stay_apart_and_search_names_the_episodes,
+        consolidation::the_policy_spares_the_young_the_changed_and_the_associated,
+        consolidation::a_purge_reaches_semantic_memories_and_their_branches,
+        consolidation::a_schedule_runs_by_itself,
+        consolidation::bad_requests_are_refused,
+        consolidation::a_memory_fires_once_in_its_refractory_period,
     );
 }
 

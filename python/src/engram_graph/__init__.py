@@ -3,6 +3,7 @@
 from engram_graph._operations.devices import AsyncDeviceSync
 from engram_graph._operations.watch import AsyncWatch
 from engram_graph.aio import AsyncDatabase, AsyncSpace, connect_async
+from engram_graph.consolidation import Consolidated, ConsolidatedGroup, ConsolidationSchedule
 from engram_graph.devices import (
     ConflictSide,
     Device,
@@ -81,6 +82,9 @@ __all__ = [
     "Change",
     "ConflictError",
     "ConflictSide",
+    "Consolidated",
+    "ConsolidatedGroup",
+    "ConsolidationSchedule",
     "Context",
     "CursorExpiredError",
     "Database",

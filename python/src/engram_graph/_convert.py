@@ -289,6 +289,14 @@ def retention_millis(retention: Retention) -> int:
     return retention // _MILLISECOND
 
 
+def period_millis(what: str, period: timedelta | None) -> int:
+    if period is None:
+        return 0
+    if not isinstance(period, timedelta) or period < _MILLISECOND:
+        raise invalid(f"{what} must be a timedelta of at least 1 ms or None, not {period!r:.80}")
+    return period // _MILLISECOND
+
+
 def retention_of(millis: int) -> Retention:
     if millis == _FOREVER:
         return "forever"

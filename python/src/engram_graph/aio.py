@@ -8,9 +8,10 @@ from google.protobuf.message import DecodeError
 from engram_graph._client.client import Client, Rpc, Safety
 from engram_graph._client.nonblocking import AsyncTransport
 from engram_graph._client.opening import ConnectOptions, Target, check_keywords, open_client
-from engram_graph._convert import enum_number, put_decay, retention_millis
+from engram_graph._convert import enum_number, period_millis, put_decay, retention_millis
 from engram_graph._operations.base import DROP_SPACE, checked_timeout, space_info
 from engram_graph._operations.bulk import Bulk
+from engram_graph._operations.consolidation import Consolidation
 from engram_graph._operations.devices import Devices
 from engram_graph._operations.edges import Edges
 from engram_graph._operations.files import Files
@@ -33,7 +34,9 @@ _CREATE_WITH_MODEL = Rpc("Spaces/CreateSpace", pb.Space, Safety.REPEATABLE, 1.0)
 _LIST = Rpc("Spaces/ListSpaces", pb.ListSpacesResponse, Safety.READ)
 
 
-class AsyncSpace(Memories, Lookup, Edges, Queries, Text, Bulk, History, Merges, Devices):
+class AsyncSpace(
+    Memories, Lookup, Edges, Queries, Text, Bulk, History, Merges, Devices, Consolidation
+):
     """A named set of memories and the associations between them."""
 
 
@@ -83,6 +86,7 @@ class AsyncDatabase(Files):
             embedding_model=settings.get("embedding_model"),
             m=settings.get("m"),
             ef_construction=settings.get("ef_construction"),
+            refractory_millis=period_millis("refractory", settings.get("refractory")),
         )
         if (decay := settings.get("decay")) is not None:
             put_decay(request.decay, decay)

@@ -112,6 +112,11 @@ class Space:
     index_keywords = _blocking(AsyncSpace.index_keywords)
     reembed = _blocking(AsyncSpace.reembed)
 
+    consolidate = _blocking(AsyncSpace.consolidate)
+    schedule_consolidation = _blocking(AsyncSpace.schedule_consolidation)
+    consolidation_schedule = _blocking(AsyncSpace.consolidation_schedule)
+    set_refractory = _blocking(AsyncSpace.set_refractory)
+
     remember = _blocking(AsyncSpace.remember)
     update = _blocking(AsyncSpace.update)
     forget = _blocking(AsyncSpace.forget)

@@ -140,6 +140,10 @@ class Explanation:
     relevance: float
     activation: float
     path: list[Step]
+    episodes: list[str] = field(default_factory=list)
+    """For a semantic memory: those of its episodes that still exist."""
+    support: int = 0
+    """For a semantic memory: the number of its episodes, forgotten ones included."""
 
 
 @dataclass(slots=True)
@@ -211,6 +215,8 @@ class Spread:
     excluded_partitions: list[int]
     error_bound: float | None
     reinforced: int
+    refractory: int = 0
+    """Memories that sent nothing because of the space's refractory period."""
 
 
 @dataclass(slots=True)
@@ -269,6 +275,7 @@ class SpaceSettings(TypedDict, total=False):
     m: int
     ef_construction: int
     history: Retention
+    refractory: timedelta | None
 
 
 @dataclass(slots=True)
@@ -287,6 +294,7 @@ class SpaceInfo:
     m: int
     ef_construction: int
     history: Retention = None
+    refractory: timedelta | None = None
 
 
 @dataclass(slots=True)

@@ -82,6 +82,11 @@ pub(in crate::api) fn chunks_of(document: &str) -> String {
     Filter::property_equals(&format!("{PROPERTY}.{DOCUMENT}"), document).to_string()
 }
 
+/// Whether the memory is one of several chunks of a document.
+pub(in crate::api) fn is_part_of_document(memory: &v1::Memory) -> bool {
+    mark(memory, DOCUMENT).is_some() && mark(memory, CHUNKS) != Some(Value::Integer(1))
+}
+
 /// A field of a stored chunk's property `engram`.
 pub(super) fn mark(memory: &v1::Memory, field: &str) -> Option<Value> {
     let v1::value::Kind::Object(marks) = memory.values.get(PROPERTY)?.kind.as_ref()? else {

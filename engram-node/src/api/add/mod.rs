@@ -14,8 +14,8 @@ use engram_core::limits::LIST_LIMIT_MAX;
 use engram_core::types::{MemoryId, Value, Values};
 use engram_proto::v1;
 
-pub(super) use self::document::chunks_of;
 use self::document::{CHUNK_DIGEST, COPIED_PROPERTIES_BYTES_MAX, Document, PlannedChunk, mark};
+pub(super) use self::document::{chunks_of, is_part_of_document};
 use super::Services;
 use super::failure::{Failure, InputError};
 use super::history::HistoryFailure;

@@ -81,7 +81,7 @@ impl Services {
     }
 
     /// What has to go before these memories do, because only they lead to it: their versions in the
-    /// branches, and the names that earlier versions linked to.
+    /// branches, their part in semantic memories, and the names that earlier versions linked to.
     pub(in crate::api) async fn prepare_purge(
         &self,
         reading: &Reading<'_>,
@@ -99,6 +99,7 @@ impl Services {
             Box::pin(self.prepare_purge(&reading, ids)).await?;
             self.purge_all(&reading, forgets.clone()).await?;
         }
+        Box::pin(self.purge_derived(reading, ids)).await?;
         let hashes = Vec::from_iter(forgets.iter().map(|forget| forget.id.hash()));
         let names = self.former_names(reading, &hashes).await?;
         self.purge_absent(reading, &names).await

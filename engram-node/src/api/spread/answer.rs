@@ -74,6 +74,7 @@ pub fn result(
         missing_seeds: missing_seeds.map(|id| id.as_str().to_owned()).collect(),
         token: None,
         reinforced: 0,
+        refractory: 0,
         hops: hops.iter().map(|stats| hop(stats, attempt)).collect(),
         accounting: Some(api_accounting(&accounting, &excluded, attempt)),
         hybrid: None,

@@ -14,7 +14,8 @@ use std::time::Duration;
 
 use engram_core::limits::ACTIVATED_MAX;
 use engram_core::spread::{
-    Finished, HopStats, ParticipantPlan, PartitionPlan, QueryId, ReportEnd, SpreadPlan, SpreadStart,
+    Claim, Finished, HopStats, ParticipantPlan, PartitionPlan, QueryId, ReportEnd, SpreadPlan,
+    SpreadStart,
 };
 use engram_core::types::NodeId;
 use engram_core::walk::WalkDirection;
@@ -39,6 +40,7 @@ use super::lead::{BadReport, Lead};
 use super::parameters::{self, Query};
 use super::part::Told;
 use super::part::Views;
+use super::refractory::claim_of;
 use super::registry::{Heard, Listening};
 use crate::api::history::HistoryFailure;
 use crate::control::{Point, SpaceRecord};
@@ -88,6 +90,8 @@ struct Asked {
     /// In whose name associations are strengthened.
     requester: Requester,
     id: QueryId,
+    /// Set if the space has a refractory period.
+    claim: Option<Claim>,
     now_millis: u64,
     deadline: Deadline,
 }
@@ -169,6 +173,9 @@ impl Services {
         }
         let requester = reinforcement.and_then(|asked| asked.request.as_ref());
         let requester = self.requester(requester)?;
+        let id = QueryId(seams.random_id());
+        let claim = claim_of(&space, &query, id)?;
+        query.require_complete |= claim.is_some();
         let hybrid = match request.nearest {
             Some(nearest) => {
                 let reading = Reading {
@@ -186,7 +193,8 @@ impl Services {
             freshness,
             space,
             requester,
-            id: QueryId(seams.random_id()),
+            id,
+            claim,
             now_millis,
             deadline,
         };
@@ -256,14 +264,20 @@ impl Services {
         let searched = asked.hybrid.as_ref().map(|hybrid| hybrid.positions.clone());
         // All that the answer shows and has changed.
         let mut positions = searched.unwrap_or_default();
-        let (finished, reversed, attempt) = if asked.query.direction == WalkDirection::Out {
+        let (is_out, mut refractory) = (asked.query.direction == WalkDirection::Out, 0);
+        let (finished, reversed, attempt) = if is_out && asked.claim.is_none() {
             let (finished, attempt) = self.attempts(asked, listening, events).await?;
             (finished, Vec::new(), attempt)
         } else {
-            let (reading, query) = (asked.reading(), (&asked.query, asked.now_millis));
+            let (reading, query) = (
+                asked.reading(),
+                (&asked.query, asked.now_millis, asked.claim.as_ref()),
+            );
             let spread = Box::pin(self.spread_directed(&reading, query, &mut positions, events));
-            let outcome = spread.await?;
-            (outcome.finished, outcome.reversed, ONLY_ATTEMPT)
+            let outcome;
+            (outcome, refractory) = spread.await?;
+            let reversed = if is_out { Vec::new() } else { outcome.reversed };
+            (outcome.finished, reversed, ONLY_ATTEMPT)
         };
         if let ReportEnd::TooManyActivated { hop } = finished.end {
             events.complete = finished.outcome.hops;
@@ -271,8 +285,11 @@ impl Services {
             let max = ACTIVATED_MAX;
             return Err(SpreadFailure::TooManyActivated { hop, max }.into());
         }
-        self.answer_of(asked, (finished, reversed), attempt, positions)
-            .await
+        let result = self.answer_of(asked, (finished, reversed), attempt, positions);
+        Ok(v1::SpreadResult {
+            refractory,
+            ..result.await?
+        })
     }
 
     async fn answer_of(

@@ -1,9 +1,10 @@
-//! Spreads in direction `in` or `both`: carries the rounds of [`DirectedSpread`] to the partitions.
+//! Spreads in direction `in` or `both`, or under a refractory period: carries the rounds of
+//! [`DirectedSpread`] to the partitions.
 //!
 //! Any partition can hold edges into a memory, and each of them changes all of its shares. So there are
 //! no partial answers: a partition that cannot be read fails the query.
 
-use engram_core::spread::{DirectedError, DirectedOutcome, DirectedSpread};
+use engram_core::spread::{Claim, DirectedError, DirectedOutcome, DirectedSpread};
 
 use super::super::Services;
 use super::super::failure::Failure;
@@ -14,14 +15,14 @@ use super::coordinator::Events;
 use super::parameters::Query;
 
 impl Services {
-    /// Adds what it read to `positions`.
+    /// Adds what it read to `positions`. Also returns how many memories were refractory.
     pub(super) async fn spread_directed(
         &self,
         reading: &Reading<'_>,
-        (query, now_millis): (&Query, u64),
+        (query, now_millis, claim): (&Query, u64, Option<&Claim>),
         positions: &mut Positions,
         events: &mut Events,
-    ) -> Result<DirectedOutcome, Failure> {
+    ) -> Result<(DirectedOutcome, u64), Failure> {
         let parameters = query.parameters.clone();
         if parameters.edge_decay.is_some() {
             self.require_upgraded_nodes("a decay for one spread in direction `in` or `both`")?;
@@ -41,10 +42,15 @@ impl Services {
             events.tell_completed(spread.hops()).await;
             let answers = self.read_round(reading, &rules, spread.round(), positions);
             let answers = answers.await?;
+            if let Some(claim) = claim {
+                let refractory = self.refractory_among(reading, claim, spread.firing());
+                spread.inhibit(refractory.await?);
+            }
             let taken = seams.blocking(move || spread.take(answers).map(|()| spread));
             spread = taken.await.map_err(failure)?;
         }
-        Ok(seams.blocking(move || spread.finish()).await)
+        let refractory = spread.inhibited() as u64;
+        Ok((seams.blocking(move || spread.finish()).await, refractory))
     }
 }
 

@@ -18,6 +18,7 @@ mod lead;
 mod messages;
 mod parameters;
 mod part;
+mod refractory;
 mod registry;
 mod reinforce;
 #[cfg(test)]

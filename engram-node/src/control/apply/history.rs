@@ -204,7 +204,8 @@ fn create_branch(
         ..*place
     };
     let mut extensions = Arc::clone(&parent.extensions);
-    Arc::make_mut(&mut extensions).splits = Default::default();
+    let own = Arc::make_mut(&mut extensions);
+    (own.splits, own.schedule, own.last_run) = Default::default();
     let branch = SpaceRecord {
         extensions,
         partitions: parent.partitions.iter().map(beside).collect(),

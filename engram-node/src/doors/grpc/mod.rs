@@ -6,6 +6,7 @@ mod services;
 use crate::api::Services;
 use crate::routing::MESSAGE_BYTES_MAX;
 use engram_proto::v1::cluster_server::ClusterServer;
+use engram_proto::v1::consolidation_server::ConsolidationServer;
 use engram_proto::v1::edits_server::EditsServer;
 use engram_proto::v1::history_server::HistoryServer;
 use engram_proto::v1::lookup_server::LookupServer;
@@ -32,6 +33,9 @@ pub fn client_services(routes: Routes, services: &Services) -> Routes {
     let sync = SyncServer::new(services.clone())
         .max_decoding_message_size(MESSAGE_BYTES_MAX)
         .max_encoding_message_size(MESSAGE_BYTES_MAX);
+    let consolidation = ConsolidationServer::new(services.clone())
+        .max_decoding_message_size(MESSAGE_BYTES_MAX)
+        .max_encoding_message_size(MESSAGE_BYTES_MAX);
     routes
         .add_service(memories)
         .add_service(lookup)
@@ -39,6 +43,7 @@ pub fn client_services(routes: Routes, services: &Services) -> Routes {
         .add_service(text)
         .add_service(history)
         .add_service(sync)
+        .add_service(consolidation)
         .add_service(SpacesServer::new(services.clone()))
         .add_service(SplitsServer::new(services.clone()))
         .add_service(cluster)

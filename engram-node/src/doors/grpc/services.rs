@@ -212,6 +212,13 @@ impl Spaces for Services {
         serve!(self, request, create_space)
     }
 
+    async fn set_refractory_period(
+        &self,
+        request: Request<v1::SetRefractoryPeriodRequest>,
+    ) -> Result<Response<Space>, Status> {
+        serve!(self, request, set_refractory_period)
+    }
+
     async fn list_spaces(
         &self,
         _request: Request<ListSpacesRequest>,
@@ -463,6 +470,32 @@ impl v1::text_server::Text for Services {
         request: Request<v1::ReembedRequest>,
     ) -> Result<Response<v1::ReembedResponse>, Status> {
         serve!(self, request, reembed)
+    }
+}
+
+#[tonic::async_trait]
+impl v1::consolidation_server::Consolidation for Services {
+    type ConsolidateStream = Answers<v1::ConsolidateEvent>;
+
+    async fn consolidate(
+        &self,
+        request: Request<v1::ConsolidateRequest>,
+    ) -> Result<Response<Self::ConsolidateStream>, Status> {
+        serve!(self, request, consolidate)
+    }
+
+    async fn set_schedule(
+        &self,
+        request: Request<v1::SetScheduleRequest>,
+    ) -> Result<Response<v1::ConsolidationSchedule>, Status> {
+        serve!(self, request, set_schedule)
+    }
+
+    async fn get_schedule(
+        &self,
+        request: Request<v1::GetScheduleRequest>,
+    ) -> Result<Response<v1::ConsolidationSchedule>, Status> {
+        serve!(self, request, get_schedule)
     }
 }
 

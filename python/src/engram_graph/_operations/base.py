@@ -4,6 +4,7 @@ import copy
 import math
 import time
 from collections.abc import AsyncGenerator
+from datetime import timedelta
 from typing import Any, Self
 
 from google.protobuf.message import Message
@@ -43,6 +44,7 @@ def space_info(space: pb.Space) -> SpaceInfo:
         m=space.m,
         ef_construction=space.ef_construction,
         history=retention_of(space.history_millis),
+        refractory=timedelta(milliseconds=space.refractory_millis) or None,
     )
 
 

@@ -157,6 +157,7 @@ def _spread_of(result: pb.SpreadResult) -> Spread:
         ),
         error_bound=accounting.error_bound if accounting.HasField("error_bound") else None,
         reinforced=result.reinforced,
+        refractory=result.refractory,
     )
 
 

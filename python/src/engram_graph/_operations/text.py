@@ -216,6 +216,7 @@ def _hit_of(hit: pb.SearchHit) -> Hit:
     vector = why.vector if why.HasField("vector") else None
     keyword = why.keyword if why.HasField("keyword") else None
     explanation = Explanation(vector, keyword, why.relevance, why.activation, steps_of(why.path))
+    explanation.episodes, explanation.support = why.episodes[:], why.support
     return Hit(hit.id, hit.score, memory, explanation)
 
 

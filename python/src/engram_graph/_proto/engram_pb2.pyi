@@ -744,7 +744,7 @@ class HopDone(_message.Message):
     def __init__(self, hop: _Optional[int] = ..., active_memories: _Optional[int] = ..., edges_followed: _Optional[int] = ..., attempt: _Optional[int] = ...) -> None: ...
 
 class SpreadResult(_message.Message):
-    __slots__ = ("activated", "activated_total", "edges_followed", "missing_seeds", "token", "accounting", "hybrid", "reinforced", "hops", "direction")
+    __slots__ = ("activated", "activated_total", "edges_followed", "missing_seeds", "token", "accounting", "hybrid", "reinforced", "hops", "direction", "refractory")
     ACTIVATED_FIELD_NUMBER: _ClassVar[int]
     ACTIVATED_TOTAL_FIELD_NUMBER: _ClassVar[int]
     EDGES_FOLLOWED_FIELD_NUMBER: _ClassVar[int]
@@ -755,6 +755,7 @@ class SpreadResult(_message.Message):
     REINFORCED_FIELD_NUMBER: _ClassVar[int]
     HOPS_FIELD_NUMBER: _ClassVar[int]
     DIRECTION_FIELD_NUMBER: _ClassVar[int]
+    REFRACTORY_FIELD_NUMBER: _ClassVar[int]
     activated: _containers.RepeatedCompositeFieldContainer[Activated]
     activated_total: int
     edges_followed: int
@@ -765,7 +766,8 @@ class SpreadResult(_message.Message):
     reinforced: int
     hops: _containers.RepeatedCompositeFieldContainer[HopDone]
     direction: NeighborsRequest.Direction
-    def __init__(self, activated: _Optional[_Iterable[_Union[Activated, _Mapping]]] = ..., activated_total: _Optional[int] = ..., edges_followed: _Optional[int] = ..., missing_seeds: _Optional[_Iterable[str]] = ..., token: _Optional[_Union[SessionToken, _Mapping]] = ..., accounting: _Optional[_Union[SpreadAccounting, _Mapping]] = ..., hybrid: _Optional[_Union[HybridScoring, _Mapping]] = ..., reinforced: _Optional[int] = ..., hops: _Optional[_Iterable[_Union[HopDone, _Mapping]]] = ..., direction: _Optional[_Union[NeighborsRequest.Direction, str]] = ...) -> None: ...
+    refractory: int
+    def __init__(self, activated: _Optional[_Iterable[_Union[Activated, _Mapping]]] = ..., activated_total: _Optional[int] = ..., edges_followed: _Optional[int] = ..., missing_seeds: _Optional[_Iterable[str]] = ..., token: _Optional[_Union[SessionToken, _Mapping]] = ..., accounting: _Optional[_Union[SpreadAccounting, _Mapping]] = ..., hybrid: _Optional[_Union[HybridScoring, _Mapping]] = ..., reinforced: _Optional[int] = ..., hops: _Optional[_Iterable[_Union[HopDone, _Mapping]]] = ..., direction: _Optional[_Union[NeighborsRequest.Direction, str]] = ..., refractory: _Optional[int] = ...) -> None: ...
 
 class HybridScoring(_message.Message):
     __slots__ = ("similarity_weight", "activation_weight", "seeds", "unsearched_partitions")
@@ -1057,7 +1059,7 @@ class BackUpDone(_message.Message):
     def __init__(self, memories: _Optional[int] = ..., edges: _Optional[int] = ..., edges_without_source: _Optional[int] = ...) -> None: ...
 
 class Space(_message.Message):
-    __slots__ = ("id", "name", "dimension", "metric", "partitions", "replicas", "m", "ef_construction", "embedding_model", "decay", "quantization", "local_fallback", "embedder", "keywords", "history_millis")
+    __slots__ = ("id", "name", "dimension", "metric", "partitions", "replicas", "m", "ef_construction", "embedding_model", "decay", "quantization", "local_fallback", "embedder", "keywords", "history_millis", "refractory_millis")
     ID_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     DIMENSION_FIELD_NUMBER: _ClassVar[int]
@@ -1073,6 +1075,7 @@ class Space(_message.Message):
     EMBEDDER_FIELD_NUMBER: _ClassVar[int]
     KEYWORDS_FIELD_NUMBER: _ClassVar[int]
     HISTORY_MILLIS_FIELD_NUMBER: _ClassVar[int]
+    REFRACTORY_MILLIS_FIELD_NUMBER: _ClassVar[int]
     id: int
     name: str
     dimension: int
@@ -1088,7 +1091,8 @@ class Space(_message.Message):
     embedder: str
     keywords: bool
     history_millis: int
-    def __init__(self, id: _Optional[int] = ..., name: _Optional[str] = ..., dimension: _Optional[int] = ..., metric: _Optional[_Union[Metric, str]] = ..., partitions: _Optional[int] = ..., replicas: _Optional[int] = ..., m: _Optional[int] = ..., ef_construction: _Optional[int] = ..., embedding_model: _Optional[str] = ..., decay: _Optional[_Union[Decay, _Mapping]] = ..., quantization: _Optional[_Union[Quantization, str]] = ..., local_fallback: _Optional[_Union[LocalFallback, str]] = ..., embedder: _Optional[str] = ..., keywords: _Optional[bool] = ..., history_millis: _Optional[int] = ...) -> None: ...
+    refractory_millis: int
+    def __init__(self, id: _Optional[int] = ..., name: _Optional[str] = ..., dimension: _Optional[int] = ..., metric: _Optional[_Union[Metric, str]] = ..., partitions: _Optional[int] = ..., replicas: _Optional[int] = ..., m: _Optional[int] = ..., ef_construction: _Optional[int] = ..., embedding_model: _Optional[str] = ..., decay: _Optional[_Union[Decay, _Mapping]] = ..., quantization: _Optional[_Union[Quantization, str]] = ..., local_fallback: _Optional[_Union[LocalFallback, str]] = ..., embedder: _Optional[str] = ..., keywords: _Optional[bool] = ..., history_millis: _Optional[int] = ..., refractory_millis: _Optional[int] = ...) -> None: ...
 
 class Decay(_message.Message):
     __slots__ = ("exponential", "power_law")
@@ -1111,7 +1115,7 @@ class Decay(_message.Message):
     def __init__(self, exponential: _Optional[_Union[Decay.Exponential, _Mapping]] = ..., power_law: _Optional[_Union[Decay.PowerLaw, _Mapping]] = ...) -> None: ...
 
 class CreateSpaceRequest(_message.Message):
-    __slots__ = ("name", "dimension", "metric", "partitions", "replicas", "m", "ef_construction", "embedding_model", "decay", "if_not_exists", "quantization", "local_fallback", "embedder", "keywords", "history_millis")
+    __slots__ = ("name", "dimension", "metric", "partitions", "replicas", "m", "ef_construction", "embedding_model", "decay", "if_not_exists", "quantization", "local_fallback", "embedder", "keywords", "history_millis", "refractory_millis")
     NAME_FIELD_NUMBER: _ClassVar[int]
     DIMENSION_FIELD_NUMBER: _ClassVar[int]
     METRIC_FIELD_NUMBER: _ClassVar[int]
@@ -1127,6 +1131,7 @@ class CreateSpaceRequest(_message.Message):
     EMBEDDER_FIELD_NUMBER: _ClassVar[int]
     KEYWORDS_FIELD_NUMBER: _ClassVar[int]
     HISTORY_MILLIS_FIELD_NUMBER: _ClassVar[int]
+    REFRACTORY_MILLIS_FIELD_NUMBER: _ClassVar[int]
     name: str
     dimension: int
     metric: Metric
@@ -1142,7 +1147,8 @@ class CreateSpaceRequest(_message.Message):
     embedder: str
     keywords: bool
     history_millis: int
-    def __init__(self, name: _Optional[str] = ..., dimension: _Optional[int] = ..., metric: _Optional[_Union[Metric, str]] = ..., partitions: _Optional[int] = ..., replicas: _Optional[int] = ..., m: _Optional[int] = ..., ef_construction: _Optional[int] = ..., embedding_model: _Optional[str] = ..., decay: _Optional[_Union[Decay, _Mapping]] = ..., if_not_exists: _Optional[bool] = ..., quantization: _Optional[_Union[Quantization, str]] = ..., local_fallback: _Optional[_Union[LocalFallback, str]] = ..., embedder: _Optional[str] = ..., keywords: _Optional[bool] = ..., history_millis: _Optional[int] = ...) -> None: ...
+    refractory_millis: int
+    def __init__(self, name: _Optional[str] = ..., dimension: _Optional[int] = ..., metric: _Optional[_Union[Metric, str]] = ..., partitions: _Optional[int] = ..., replicas: _Optional[int] = ..., m: _Optional[int] = ..., ef_construction: _Optional[int] = ..., embedding_model: _Optional[str] = ..., decay: _Optional[_Union[Decay, _Mapping]] = ..., if_not_exists: _Optional[bool] = ..., quantization: _Optional[_Union[Quantization, str]] = ..., local_fallback: _Optional[_Union[LocalFallback, str]] = ..., embedder: _Optional[str] = ..., keywords: _Optional[bool] = ..., history_millis: _Optional[int] = ..., refractory_millis: _Optional[int] = ...) -> None: ...
 
 class ListSpacesRequest(_message.Message):
     __slots__ = ()
@@ -1159,6 +1165,14 @@ class DescribeSpaceRequest(_message.Message):
     NAME_FIELD_NUMBER: _ClassVar[int]
     name: str
     def __init__(self, name: _Optional[str] = ...) -> None: ...
+
+class SetRefractoryPeriodRequest(_message.Message):
+    __slots__ = ("space", "refractory_millis")
+    SPACE_FIELD_NUMBER: _ClassVar[int]
+    REFRACTORY_MILLIS_FIELD_NUMBER: _ClassVar[int]
+    space: str
+    refractory_millis: int
+    def __init__(self, space: _Optional[str] = ..., refractory_millis: _Optional[int] = ...) -> None: ...
 
 class DescribeSpaceResponse(_message.Message):
     __slots__ = ("space", "partitions", "memories", "edges", "index_bytes", "purging", "confirmed")

@@ -174,18 +174,22 @@ class SearchHit(_message.Message):
     def __init__(self, id: _Optional[str] = ..., score: _Optional[float] = ..., memory: _Optional[_Union[_engram_pb2.Memory, _Mapping]] = ..., explanation: _Optional[_Union[SearchExplanation, _Mapping]] = ...) -> None: ...
 
 class SearchExplanation(_message.Message):
-    __slots__ = ("vector", "keyword", "relevance", "activation", "path")
+    __slots__ = ("vector", "keyword", "relevance", "activation", "path", "episodes", "support")
     VECTOR_FIELD_NUMBER: _ClassVar[int]
     KEYWORD_FIELD_NUMBER: _ClassVar[int]
     RELEVANCE_FIELD_NUMBER: _ClassVar[int]
     ACTIVATION_FIELD_NUMBER: _ClassVar[int]
     PATH_FIELD_NUMBER: _ClassVar[int]
+    EPISODES_FIELD_NUMBER: _ClassVar[int]
+    SUPPORT_FIELD_NUMBER: _ClassVar[int]
     vector: float
     keyword: float
     relevance: float
     activation: float
     path: _containers.RepeatedCompositeFieldContainer[_engram_pb2.WalkStep]
-    def __init__(self, vector: _Optional[float] = ..., keyword: _Optional[float] = ..., relevance: _Optional[float] = ..., activation: _Optional[float] = ..., path: _Optional[_Iterable[_Union[_engram_pb2.WalkStep, _Mapping]]] = ...) -> None: ...
+    episodes: _containers.RepeatedScalarFieldContainer[str]
+    support: int
+    def __init__(self, vector: _Optional[float] = ..., keyword: _Optional[float] = ..., relevance: _Optional[float] = ..., activation: _Optional[float] = ..., path: _Optional[_Iterable[_Union[_engram_pb2.WalkStep, _Mapping]]] = ..., episodes: _Optional[_Iterable[str]] = ..., support: _Optional[int] = ...) -> None: ...
 
 class ContextRequest(_message.Message):
     __slots__ = ("space", "query", "tokens", "mode", "filter", "vector", "consistency", "token")

@@ -1,0 +1,208 @@
+//! What a semantic memory stores about its episodes, in its property `engram`.
+//!
+//! The list outlives the episodes and their associations, so a purge finds what was derived from an
+//! episode that was forgotten long before.
+
+use std::collections::BTreeSet;
+
+use serde::Serialize;
+
+use super::{SEMANTIC_PREFIX, canonical, digest};
+use crate::filter::Filter;
+use crate::limits::FILTER_BYTES_MAX;
+use crate::text::document::PROPERTY;
+use crate::types::{MemoryId, Value, Values};
+
+const EPISODES: &str = "episodes";
+/// The documents of those episodes that are chunks. A chunk's id changes when its document does.
+const DOCUMENTS: &str = "documents";
+/// Hexadecimal digits of a member's digest.
+const DIGEST_DIGITS: usize = 16;
+/// Hexadecimal digits that follow the `#` in the id of a chunk.
+const CHUNK_DIGITS: usize = 12;
+
+/// An episode as it was when it was consolidated.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[non_exhaustive]
+pub struct Member {
+    pub id: MemoryId,
+    pub digest: u64,
+}
+
+impl Member {
+    /// `owner` is the value of the property `within`. The vector counts only without a content, so a
+    /// change of model leaves an episode the same.
+    #[must_use]
+    pub fn new(id: MemoryId, owner: Option<&Value>, content: &str, vector: &[f32]) -> Self {
+        let vector = if content.is_empty() { vector } else { &[] };
+        let digest = digest(&(owner.map(canonical), content, vector)) as u64;
+        Self { id, digest }
+    }
+
+    /// Whether the episode had this text.
+    #[must_use]
+    pub fn had(&self, owner: Option<&Value>, content: &str) -> bool {
+        *self == Self::new(self.id.clone(), owner, content, &[])
+    }
+
+    /// The document, if the id is that of a later chunk of one.
+    #[must_use]
+    pub fn document(&self) -> Option<&str> {
+        let (document, hash) = self.id.as_str().rsplit_once('#')?;
+        let is_hash = hash.len() == CHUNK_DIGITS && hash.bytes().all(|it| it.is_ascii_hexdigit());
+        is_hash.then_some(document)
+    }
+}
+
+/// The bookkeeping of one semantic memory.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Record {
+    /// See [`super::Rules::series`].
+    pub series: u128,
+    /// See [`super::Rules::scope`].
+    pub scope: u128,
+    pub within: String,
+    /// The episodes that it stands for.
+    pub settled: Vec<Member>,
+    /// The episodes that a run is about to add.
+    pub staged: Vec<Member>,
+    /// The digest of the input of the run that wrote it last; 0 if that run was abandoned.
+    pub run: u128,
+    /// The digest of the episodes that this run left ungrouped.
+    pub rest: u128,
+}
+
+impl Record {
+    /// The id of a semantic memory that begins with this record.
+    #[must_use]
+    pub fn id(&self) -> MemoryId {
+        self.id_after("")
+    }
+
+    /// The id of the semantic memory that replaces another one with this record.
+    #[must_use]
+    pub fn id_after(&self, predecessor: &str) -> MemoryId {
+        let digest = digest(&(self.scope, predecessor, Vec::from_iter(self.members())));
+        MemoryId::new(format!("{SEMANTIC_PREFIX}{digest:032x}")).expect("41 bytes")
+    }
+
+    pub fn members(&self) -> impl Iterator<Item = &Member> {
+        self.settled.iter().chain(&self.staged)
+    }
+
+    /// The record after those of the staged episodes have joined that are still `unchanged`. An
+    /// episode that joins again replaces its earlier entry.
+    #[must_use]
+    pub fn settle(&self, unchanged: Vec<Member>) -> Self {
+        let mut record = self.clone();
+        let is_new = |old: &Member| unchanged.iter().any(|it| it.id == old.id);
+        record.settled.retain(|old| !is_new(old));
+        record.settled.extend(unchanged);
+        record.staged.clear();
+        record
+    }
+
+    /// The record without what a run has staged. It no longer shows that run as committed.
+    #[must_use]
+    pub fn unstaged(&self) -> Self {
+        match self.staged.is_empty() {
+            true => self.clone(),
+            false => Self {
+                staged: Vec::new(),
+                run: 0,
+                rest: 0,
+                ..self.clone()
+            },
+        }
+    }
+
+    #[must_use]
+    pub fn to_value(&self) -> Value {
+        let text = |text: &str| Value::Text(text.to_owned());
+        let hex = |digest: u128| Value::Text(format!("{digest:032x}"));
+        let ids = self.members().map(|it| text(it.id.as_str()));
+        let digests = self.members().map(|it| format!("{:016x}", it.digest));
+        let fields = [
+            (EPISODES, Value::List(ids.collect())),
+            ("digests", Value::Text(digests.collect())),
+            ("support", Value::Integer(self.settled.len() as i128)),
+            ("within", text(&self.within)),
+            ("series", hex(self.series)),
+            ("scope", hex(self.scope)),
+            (
+                "run",
+                Value::Text(format!("{:x}/{:x}", self.run, self.rest)),
+            ),
+        ];
+        let mut fields = Values::from(fields.map(|(key, value)| (key.to_owned(), value)));
+        let documents = BTreeSet::from_iter(self.members().filter_map(Member::document));
+        if !documents.is_empty() {
+            let documents = Value::List(documents.into_iter().map(text).collect());
+            fields.insert(DOCUMENTS.to_owned(), documents);
+        }
+        Value::Object(fields)
+    }
+
+    /// `None` unless [`Self::to_value`] could have made it.
+    #[must_use]
+    pub fn from_value(value: &Value) -> Option<Self> {
+        let Value::Object(fields) = value else {
+            return None;
+        };
+        let text = |key| text_of(fields.get(key)?);
+        let hex = |digits| u128::from_str_radix(digits, 16).ok();
+        let (Value::List(ids), Value::Integer(support)) =
+            (fields.get(EPISODES)?, fields.get("support")?)
+        else {
+            return None;
+        };
+        let digests = text("digests")?;
+        let member = |(place, id): (usize, &Value)| {
+            let digits = digests.get(place * DIGEST_DIGITS..(place + 1) * DIGEST_DIGITS)?;
+            Some(Member {
+                id: MemoryId::new(text_of(id)?).ok()?,
+                digest: u64::from_str_radix(digits, 16).ok()?,
+            })
+        };
+        let members: Vec<Member> = ids.iter().enumerate().map(member).collect::<Option<_>>()?;
+        let (settled, staged) = members.split_at_checked(usize::try_from(*support).ok()?)?;
+        let (run, rest) = text("run")?.split_once('/')?;
+        Some(Self {
+            series: hex(text("series")?)?,
+            scope: hex(text("scope")?)?,
+            within: text("within")?.to_owned(),
+            settled: settled.to_vec(),
+            staged: staged.to_vec(),
+            run: hex(run)?,
+            rest: hex(rest)?,
+        })
+    }
+}
+
+fn text_of(value: &Value) -> Option<&str> {
+    match value {
+        Value::Text(text) => Some(text),
+        _ => None,
+    }
+}
+
+/// Filters that together match the semantic memories of these episodes and documents.
+#[must_use]
+pub fn derived_from<'a>(ids: impl IntoIterator<Item = &'a str>) -> Vec<String> {
+    const OR: &str = " or ";
+    let mut filters: Vec<String> = Vec::new();
+    for (id, field) in ids
+        .into_iter()
+        .flat_map(|id| [(id, EPISODES), (id, DOCUMENTS)])
+    {
+        let test = Filter::property_has(&format!("{PROPERTY}.{field}"), id).to_string();
+        match filters.last_mut() {
+            Some(last) if last.len() + OR.len() + test.len() <= FILTER_BYTES_MAX => {
+                last.extend([OR, &test]);
+            }
+            _ => filters.push(test),
+        }
+    }
+    filters
+}

@@ -1,0 +1,54 @@
+//! Applying changes of a space's consolidation schedule and refractory period.
+
+use std::sync::Arc;
+
+use engram_core::types::SpaceId;
+
+use crate::control::extensions::ExtensionChange;
+use crate::control::{ClusterMap, ControlOutcome, ControlRefusal};
+
+pub(super) fn change(
+    map: &mut ClusterMap,
+    id: SpaceId,
+    change: &ExtensionChange,
+) -> Result<ControlOutcome, ControlRefusal> {
+    let name = id.to_string();
+    let space = map.spaces.get_mut(&id);
+    let space = space.ok_or(ControlRefusal::UnknownSpace { name })?;
+    let extensions = Arc::make_mut(&mut space.extensions);
+    match change {
+        ExtensionChange::SetRefractory(millis) => extensions.refractory_millis = *millis,
+        ExtensionChange::NoteConsolidated => extensions.was_consolidated = true,
+        ExtensionChange::SetSchedule(schedule) if extensions.schedule == *schedule => {}
+        ExtensionChange::SetSchedule(schedule) => {
+            extensions.schedule.clone_from(schedule);
+            extensions.last_run = None;
+        }
+        ExtensionChange::FinishRun(schedule, run) => {
+            if extensions.schedule.as_ref() == Some(schedule) {
+                extensions.last_run = Some(run.clone());
+            }
+        }
+    }
+    Ok(ControlOutcome::Done)
+}
+
+/// Gives a space that was just created its refractory period; one that existed must have it.
+pub(super) fn with_refractory(
+    map: &mut ClusterMap,
+    created: ControlOutcome,
+    millis: u64,
+) -> Result<ControlOutcome, ControlRefusal> {
+    let ControlOutcome::SpaceCreated { space, existed } = created else {
+        return Ok(created);
+    };
+    match map.spaces.get(&space).filter(|_| existed) {
+        Some(existing) if existing.extensions.refractory_millis != millis => {
+            let actual = existing.extensions.refractory_millis;
+            let reason = format!("its refractory period is {actual} ms, not {millis} ms");
+            Err(ControlRefusal::SpaceExistsDifferent { reason })
+        }
+        Some(_) => Ok(created),
+        None => change(map, space, &ExtensionChange::SetRefractory(millis)).map(|_| created),
+    }
+}
