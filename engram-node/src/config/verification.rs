@@ -81,3 +81,23 @@ impl VerificationArgs {
         })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn zero_turns_an_interval_off_and_is_refused_as_a_rate() {
+        let given = |interval, rate| VerificationArgs {
+            verify_interval_seconds: interval,
+            scrub_interval_seconds: None,
+            scrub_bytes_per_second: rate,
+        };
+        let file = given(Some(7), None);
+        let interval = |flag| given(flag, None).over(&file).map(|it| it.interval);
+        assert_eq!(interval(None), Ok(Some(Duration::from_secs(7))));
+        assert_eq!(interval(Some(0)), Ok(None));
+        assert!(interval(Some(u64::MAX)).is_err());
+        assert!(given(None, Some(0)).over(&file).is_err());
+    }
+}

@@ -4,6 +4,7 @@ mod cluster;
 mod faults;
 mod founding;
 mod leaving;
+mod rebuild;
 mod recovery;
 mod rest;
 mod snapshots;
