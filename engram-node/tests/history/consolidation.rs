@@ -249,9 +249,10 @@ pub fn a_purge_reaches_semantic_memories_and_their_branches(db: &Db) {
     db.run(
         "consolidate purge --within user
          branch create purge draft
-         forget purge b
-         forget purge b --purge",
+         forget purge b",
     );
+    // The exit code says that the episode was gone already.
+    db.answer("forget purge b --purge", 1);
     for space in ["purge", "purge@draft"] {
         let tea = &semantics(db, space)[0];
         assert_eq!(members(tea), &json!(["a", "c"]));
@@ -272,7 +273,7 @@ pub fn a_purge_reaches_semantic_memories_and_their_branches(db: &Db) {
     } else {
         "d"
     };
-    db.run(&format!("forget purge {other} --purge"));
+    db.answer(&format!("forget purge {other} --purge"), 1);
     assert_eq!(semantics(db, "purge")[1]["content"], text);
     db.run("forget purge --filter property.user='ann' --purge --yes");
     assert_eq!(column(&semantics(db, "purge").into(), "content"), [text]);
@@ -299,7 +300,7 @@ fn a_purge_leaves_no_trace_in_the_store() {
         "forget s {id}\n consolidate s --forget-older-than 0s --filter property.user='ann'"
     ));
     assert!(traces() > 0);
-    db.run("forget s b --purge");
+    db.answer("forget s b --purge", 1);
     assert_eq!(db.json("space describe s")["purging"], json!([]));
     assert_eq!(traces(), 0);
 }
