@@ -378,6 +378,28 @@ impl RequestTable {
     }
 }
 
+/// Adds up each client's outcomes again after a split has given them other keys.
+pub fn recompute_sums(
+    reader: &dyn Reader,
+    partition: PartitionId,
+    batch: &mut Batch,
+) -> Result<(), StorageError> {
+    let records = |range| super::read::range(reader, Family::Metadata, &range);
+    for entry in records(keys::clients(partition)) {
+        let (key, value) = entry?;
+        let client = keys::parse_client(&key).ok_or_else(|| super::read::bad_key("a client"))?;
+        let mut record: ClientRecord =
+            keys::decode(&value).map_err(|error| error.at("a request table client"))?;
+        record.outcomes = 0;
+        for entry in records(keys::requests_of(partition, client)) {
+            let (key, value) = entry?;
+            record.outcomes = (record.outcomes).wrapping_add(digest::of_record(&key, &value, &[]));
+        }
+        batch.put(Family::Metadata, key, keys::encode(&record));
+    }
+    Ok(())
+}
+
 fn digest_of_client(client: ClientId, record: &ClientRecord) -> u128 {
     digest::of_record(&client.0, &keys::encode(record), &[])
 }

@@ -9,6 +9,7 @@ use crate::keys;
 use crate::partition::device_sync::recompute_digest;
 use crate::partition::history::{BranchStorage, History, recount};
 use crate::partition::record::{MemoryRecord, StateRecord};
+use crate::partition::requests::recompute_sums;
 use crate::partition::step_edges::has_evidence;
 use crate::partition::{Partition, digest, read};
 use crate::split::SplitOrigin;
@@ -69,6 +70,7 @@ impl Partition {
         }
         history.write(&copied, self.id, &mut batch);
         recompute_digest(&*store, self.id, &mut batch)?;
+        recompute_sums(&*store, self.id, &mut batch)?;
         self.store.write(batch, Durability::Buffered)?;
         Ok(history)
     }

@@ -262,3 +262,46 @@ fn a_purge_and_a_repeated_request_reach_one_child_and_a_sealed_parent_takes_noth
     let roots = Vec::from_iter(children.families.iter().map(|it| Arc::clone(it.get(P))));
     assert_eq!(contents(&roots), contents(&[Arc::clone(parent)]));
 }
+
+/// Digests cover keys, and with them the partition's id, which the other tests keep.
+#[test]
+fn a_child_with_another_id_travels_in_a_snapshot() {
+    let mut run = Run::new(1);
+    for _ in 0..10 {
+        let ops = run.ops(P);
+        run.family.write(P, ops);
+    }
+    let (parent, id) = (Arc::clone(run.family.get(P)), PartitionId(P.0 + 9));
+    let (mut family, mut batch) = (run.family, Batch::new());
+    let shape = (config(), SlotRange::ALL);
+    let child = Partition::create_child(Arc::clone(&family.storage), id, shape, &mut batch);
+    (family.storage.write(batch, Durability::Sync)).expect("writes");
+    family.partitions.insert(id, child);
+    let (attempt, origin) = (1, parent.split_origin());
+    tell(&mut family, id, SplitCommand::Reset { attempt });
+    let mut source = SplitSource::new(Arc::clone(&parent), Vec::new(), vec![SlotRange::ALL]);
+    for (page, mut read) in (0..).zip(std::iter::from_fn(|| source.next_page().expect("reads"))) {
+        let records = read.records.remove(0);
+        tell(
+            &mut family,
+            id,
+            SplitCommand::Fill {
+                attempt,
+                page,
+                records,
+            },
+        );
+    }
+    tell(
+        &mut family,
+        id,
+        SplitCommand::Open {
+            attempt,
+            origin,
+            forked_from: None,
+        },
+    );
+    family.move_away();
+    family.assert_scrubs();
+    assert_eq!(contents(&[Arc::clone(family.get(id))]), contents(&[parent]));
+}
