@@ -309,8 +309,7 @@ impl Here {
     fn check_split(&self, replica: &Partition, command: &PartitionCommand) -> Result<(), Refusal> {
         let must_wait = match command {
             PartitionCommand::Split(_) => false,
-            _ if planted!("split-seal-ignored") => !replica.serves_reads(),
-            _ if replica.split_state().stage != SplitStage::Serving => true,
+            _ if !replica.takes_changes() => true,
             PartitionCommand::Fold { .. } => self.inner.map.borrow().awaits_edges(replica.id()),
             _ => false,
         };

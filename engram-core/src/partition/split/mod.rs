@@ -48,6 +48,16 @@ impl Partition {
         }
     }
 
+    /// Whether commands other than those of a split are applied.
+    #[must_use]
+    pub fn takes_changes(&self) -> bool {
+        match self.split_state().stage {
+            SplitStage::Serving => true,
+            SplitStage::Sealed => planted!("split-seal-ignored"),
+            SplitStage::Retired | SplitStage::Filling => false,
+        }
+    }
+
     /// What the children of a sealed parent continue.
     #[must_use]
     pub fn split_origin(&self) -> SplitOrigin {
@@ -103,8 +113,8 @@ impl Partition {
         durability: Durability,
     ) -> Result<Option<Vec<Applied>>, StorageError> {
         let before = self.split_state();
-        let outcome = match (run, before.stage) {
-            ([(PartitionCommand::Split(command), _)], _) => match before.after(command) {
+        let outcome = match run {
+            [(PartitionCommand::Split(command), _)] => match before.after(command) {
                 Some(after) if after != before => {
                     self.enter(after, command, std::mem::take(batch), durability)?;
                     return Ok(Some(vec![self.answer(SplitOutcome::Done(after))]));
@@ -112,8 +122,7 @@ impl Partition {
                 Some(same) => SplitOutcome::Done(same),
                 None => SplitOutcome::Outdated(before),
             },
-            (_, SplitStage::Serving) => return Ok(None),
-            (_, SplitStage::Sealed) if planted!("split-seal-ignored") => return Ok(None),
+            _ if self.takes_changes() => return Ok(None),
             _ => SplitOutcome::NotServing,
         };
         self.store.write(std::mem::take(batch), durability)?;
