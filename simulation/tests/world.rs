@@ -230,10 +230,11 @@ fn a_seed_gives_the_same_trace_in_another_process() {
 
 #[test]
 fn a_recall_costs_messages_for_each_partition_and_a_write_does_not() {
-    let measure = |partitions| engram_simulation::scale::measure(5, partitions, 20);
+    let measure = |partitions| engram_simulation::scale::measure(5, partitions, 200);
     let (one, five) = (measure(1).expect("runs"), measure(5).expect("runs"));
-    let growth = |call: usize| five.calls[call].messages / one.calls[call].messages;
+    let growth = |call: usize| five.calls[call].messages - one.calls[call].messages;
     // The call, and an append for each of two followers, with their answers.
     assert!(one.calls[0].messages >= 6.0, "{one:?}");
-    assert!(growth(0) < 1.5 && growth(1) > 1.5, "{one:?}, {five:?}");
+    // A node lacks two of the five partitions, and asking one takes two messages.
+    assert!(growth(0) < 2.0 && growth(1) > 2.0, "{one:?}, {five:?}");
 }
