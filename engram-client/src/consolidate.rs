@@ -5,7 +5,7 @@ use engram_proto::v1::consolidation_client::ConsolidationClient;
 use tonic::transport::Channel;
 
 use crate::MESSAGE_BYTES_MAX;
-use crate::call::{Call, Route, spaces};
+use crate::call::{Call, Route};
 use crate::error::{Error, Outcome};
 use crate::memories::SpaceClient;
 use crate::streams::next;
@@ -114,7 +114,9 @@ impl SpaceClient {
             .call(
                 Call::write("set refractory period", Route::Any),
                 |_| request.clone(),
-                |channel, request| async move { spaces(channel).set_refractory_period(request).await },
+                |channel, request| async move {
+                    consolidation(channel).set_refractory_period(request).await
+                },
             )
             .await
     }

@@ -78,7 +78,7 @@ const METHODS: &[(&str, Role)] = &[
     ("/engram.v1.Spaces/AlterSpace", Role::Admin),
     ("/engram.v1.Splits/SplitSpace", Role::Admin),
     ("/engram.v1.Splits/GetSplit", Role::Read),
-    ("/engram.v1.Spaces/SetRefractoryPeriod", Role::Admin),
+    ("/engram.v1.Consolidation/SetRefractoryPeriod", Role::Admin),
     ("/engram.v1.Cluster/Status", Role::Read),
     ("/engram.v1.Cluster/ListNodes", Role::Read),
     ("/engram.v1.Cluster/ListPartitions", Role::Read),

@@ -212,13 +212,6 @@ impl Spaces for Services {
         serve!(self, request, create_space)
     }
 
-    async fn set_refractory_period(
-        &self,
-        request: Request<v1::SetRefractoryPeriodRequest>,
-    ) -> Result<Response<Space>, Status> {
-        serve!(self, request, set_refractory_period)
-    }
-
     async fn list_spaces(
         &self,
         _request: Request<ListSpacesRequest>,
@@ -489,6 +482,13 @@ impl v1::consolidation_server::Consolidation for Services {
         request: Request<v1::SetScheduleRequest>,
     ) -> Result<Response<v1::ConsolidationSchedule>, Status> {
         serve!(self, request, set_schedule)
+    }
+
+    async fn set_refractory_period(
+        &self,
+        request: Request<v1::SetRefractoryPeriodRequest>,
+    ) -> Result<Response<Space>, Status> {
+        serve!(self, request, set_refractory_period)
     }
 
     async fn get_schedule(

@@ -17,7 +17,7 @@ from engram_graph.types import Filter
 
 _SET_SCHEDULE = Rpc("Consolidation/SetSchedule", pb.ConsolidationSchedule, Safety.REPEATABLE)
 _GET_SCHEDULE = Rpc("Consolidation/GetSchedule", pb.ConsolidationSchedule, Safety.READ)
-_SET_REFRACTORY = Rpc("Spaces/SetRefractoryPeriod", engram_pb2.Space, Safety.REPEATABLE)
+_SET_REFRACTORY = Rpc("Consolidation/SetRefractoryPeriod", engram_pb2.Space, Safety.REPEATABLE)
 _MILLISECOND = timedelta(milliseconds=1)
 
 
