@@ -37,6 +37,33 @@ impl SpaceClient {
         Ok(answer)
     }
 
+    /// As [`Self::update`] for a batch, in its order. The answer lists the items that were refused.
+    ///
+    /// # Errors
+    /// See [`Error`]. With an unknown outcome, a part of the batch may have been stored.
+    pub async fn update_many(
+        &self,
+        mut request: v1::UpdateManyRequest,
+    ) -> Result<v1::ImportAck, Error> {
+        let ticket = self.client.ticket("update many").await?;
+        request.space.clone_from(&self.name);
+        let answer =
+            (self.client)
+                .call(
+                    Call::write("update many", Route::Any).large(),
+                    |retried| v1::UpdateManyRequest {
+                        request: Some(ticket.id(retried)),
+                        ..request.clone()
+                    },
+                    |channel, request| async move {
+                        EditsClient::new(channel).update_many(request).await
+                    },
+                )
+                .await?;
+        self.client.absorb(answer.token.as_ref());
+        Ok(answer)
+    }
+
     /// Removes memories that pass a filter, as many as fit into one call. Repeat it until the answer
     /// is `complete`. `forgotten` does not count what an attempt removed whose answer was lost.
     ///

@@ -79,6 +79,9 @@ pub mod property {
     /// The only derived property of a removed memory: its former `path`, `qualified` and `hash`.
     pub const REMOVED: &str = "removed";
 
+    /// The properties that change when a definition only moves.
+    pub const LINES: [&str; 2] = [START_LINE, END_LINE];
+
     /// Any other property is authored.
     pub const DERIVED: [&str; 18] = [
         REMOVED,

@@ -66,6 +66,7 @@ pub(crate) async fn run(args: &DiffArgs, client_args: &ClientArgs) -> Result<Exi
         base: revision(&args.base, None)?,
         target: revision(&args.target, None)?,
         with_embedding: is_file,
+        ..Default::default()
     };
     let mut stream = client_args.connect()?.diff(request.clone()).await?;
     let header = Header {

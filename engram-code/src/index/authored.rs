@@ -21,21 +21,29 @@ pub(super) async fn edges(
     id: &str,
     direction: Direction,
 ) -> Result<(Vec<Edge>, bool), Error> {
+    let (mut edges, is_truncated) = all_edges(space, id, direction).await?;
+    edges.retain(|edge| !schema::is_derived(edge) || is_added_to(edge));
+    Ok((edges, is_truncated))
+}
+
+/// As [`edges`], with those of the indexer.
+pub(super) async fn all_edges(
+    space: &SpaceClient,
+    id: &str,
+    direction: Direction,
+) -> Result<(Vec<Edge>, bool), Error> {
     let request = v1::NeighborsRequest {
         id: id.to_owned(),
         direction: direction.into(),
         limit: NEIGHBORS_MAX,
         ..Default::default()
     };
-    let mut answer = space.neighbors(request).await?;
-    answer
-        .edges
-        .retain(|edge| !schema::is_derived(edge) || is_added_to(edge));
+    let answer = space.neighbors(request).await?;
     Ok((answer.edges, answer.truncated))
 }
 
 /// The indexer gives an association evidence of exactly 1, and only its own properties.
-fn is_added_to(edge: &Edge) -> bool {
+pub(super) fn is_added_to(edge: &Edge) -> bool {
     edge.evidence > 1.0 + EVIDENCE_EPSILON
         || edge
             .properties

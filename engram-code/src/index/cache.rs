@@ -17,7 +17,7 @@ use crate::git::Repository;
 use crate::languages;
 
 /// Changes with the layout of this file, and with the records that the same facts give.
-const FORMAT: u32 = 2;
+const FORMAT: u32 = 3;
 /// The files are encoded and decoded in this many parts at once.
 const PARTS_MAX: usize = 8;
 const CACHE_BYTES_MAX: u64 = 8 << 30;
@@ -26,6 +26,8 @@ const CACHE_BYTES_MAX: u64 = 8 << 30;
 pub(super) struct Cache {
     directory: PathBuf,
     name: String,
+    /// Of `SPACE@BRANCH`: the cache of the space, which describes a branch that was just made.
+    parent_name: Option<String>,
 }
 
 impl Cache {
@@ -36,20 +38,24 @@ impl Cache {
             (CacheLocation::Default, Some(repository)) => repository.git_dir().join("engram"),
             (CacheLocation::Default, None) => user_cache_directory()?.join("engram/code"),
         };
-        let key = [
-            options.root.as_os_str().as_bytes(),
-            options.space.as_bytes(),
-        ]
-        .join(&0);
+        let name = |space: &str| {
+            let key = [options.root.as_os_str().as_bytes(), space.as_bytes()].join(&0);
+            format!("{:016x}.cache", seahash::hash(&key))
+        };
         Some(Self {
             directory,
-            name: format!("{:016x}.cache", seahash::hash(&key)),
+            name: name(&options.space),
+            parent_name: options.space.split_once('@').map(|(space, _)| name(space)),
         })
     }
 
     /// `None` if the file is missing, damaged, or from another version.
     pub fn load(&self) -> Option<(Tree, Stored)> {
-        let path = self.directory.join(&self.name);
+        (self.read(&self.name)).or_else(|| self.read(self.parent_name.as_ref()?))
+    }
+
+    fn read(&self, name: &str) -> Option<(Tree, Stored)> {
+        let path = self.directory.join(name);
         fs::metadata(&path)
             .ok()
             .filter(|it| it.len() <= CACHE_BYTES_MAX)?;

@@ -12,6 +12,7 @@ mod authored;
 mod cache;
 mod plan;
 mod record;
+mod relink;
 mod removal;
 mod renames;
 mod report;

@@ -19,8 +19,11 @@ pub(super) struct Plan {
 pub(super) struct Change {
     pub record: Record,
     pub properties: bool,
+    pub lines: bool,
     pub content: bool,
     pub links: bool,
+    /// The digest of the links that the space has, if it is known.
+    pub stored_links: Option<u64>,
 }
 
 /// What is known once a [`Plan`] is written.
@@ -66,8 +69,10 @@ impl Plan {
                 Some(stored) => self.changed.push(Change {
                     record,
                     properties: stored.properties != digests.properties,
+                    lines: stored.lines != digests.lines,
                     content: stored.content != digests.content,
                     links: stored.links != digests.links,
+                    stored_links: Some(stored.links),
                 }),
             }
         }

@@ -48,6 +48,9 @@ pub(super) struct Link {
 pub(super) struct Digests {
     #[serde(with = "postcard::fixint::le")]
     pub properties: u64,
+    /// Those of [`property::LINES`], which are not in `properties`.
+    #[serde(with = "postcard::fixint::le")]
+    pub lines: u64,
     #[serde(with = "postcard::fixint::le")]
     pub content: u64,
     #[serde(with = "postcard::fixint::le")]
@@ -245,11 +248,17 @@ impl Record {
     }
 
     pub fn digests(&self) -> Digests {
-        let link = |it: &Link| link_digest(&it.to, it.relation, it.weight, it.place);
+        let (properties, lines) =
+            property_digests(self.properties.iter().map(|(key, value)| (*key, value)));
         Digests {
-            properties: properties_digest(self.properties.iter().map(|(key, value)| (*key, value))),
+            properties,
+            lines,
             content: self.content_digest,
-            links: self.links.iter().map(link).fold(0, u64::wrapping_add),
+            links: self
+                .links
+                .iter()
+                .map(Link::digest)
+                .fold(0, u64::wrapping_add),
         }
     }
 }
@@ -272,6 +281,10 @@ impl Link {
         }
     }
 
+    pub fn digest(&self) -> u64 {
+        link_digest(&self.to, self.relation, self.weight, self.place)
+    }
+
     pub fn properties(&self) -> HashMap<String, Value> {
         let mut properties =
             HashMap::from([(edge_property::SOURCE.to_owned(), text_value(schema::SOURCE))]);
@@ -290,6 +303,7 @@ impl Digests {
     /// Of a record that was refused: its memory may be missing, outdated, or not the indexer's.
     pub const UNKNOWN: Self = Self {
         properties: 0,
+        lines: 0,
         content: 0,
         links: 0,
     };
@@ -301,32 +315,38 @@ impl Digests {
             .into_iter()
             .filter(|(key, _)| property::DERIVED.contains(&key.as_str()));
         let derived = Vec::from_iter(derived.map(|(key, json)| (key, Value::from(json))));
-        self.properties =
-            properties_digest(derived.iter().map(|(key, value)| (key.as_str(), value)));
+        (self.properties, self.lines) =
+            property_digests(derived.iter().map(|(key, value)| (key.as_str(), value)));
         self.content = seahash::hash(memory.content.as_bytes());
     }
 
     /// Takes in a stored derived association.
     pub fn add_edge(&mut self, edge: &v1::Edge) {
-        let offset = edge
-            .properties
-            .get(edge_property::LINE_OFFSET)
-            .and_then(|it| it.to_json().as_i64());
-        let place = offset.zip(schema::edge_how(edge));
-        self.links =
-            self.links
-                .wrapping_add(link_digest(&edge.to, &edge.relation, edge.weight, place));
+        self.links = self.links.wrapping_add(edge_digest(edge));
     }
 }
 
-fn properties_digest<'a>(properties: impl Iterator<Item = (&'a str, &'a Value)>) -> u64 {
-    let digest = |(key, value): (&str, &Value)| {
+/// Equals the [`Link::digest`] of the link that the association was written from.
+pub(super) fn edge_digest(edge: &v1::Edge) -> u64 {
+    let offset = edge
+        .properties
+        .get(edge_property::LINE_OFFSET)
+        .and_then(|it| it.to_json().as_i64());
+    let place = offset.zip(schema::edge_how(edge));
+    link_digest(&edge.to, &edge.relation, edge.weight, place)
+}
+
+/// That of the other properties, and that of the lines.
+fn property_digests<'a>(properties: impl Iterator<Item = (&'a str, &'a Value)>) -> (u64, u64) {
+    let mut sums = [0_u64; 2];
+    for (key, value) in properties {
         let mut hasher = SeaHasher::new();
         write_text(&mut hasher, key);
         write_value(&mut hasher, value);
-        hasher.finish()
-    };
-    properties.map(digest).fold(0, u64::wrapping_add)
+        let sum = &mut sums[usize::from(property::LINES.contains(&key))];
+        *sum = sum.wrapping_add(hasher.finish());
+    }
+    sums.into()
 }
 
 fn link_digest(to: &str, relation: &str, weight: f64, place: Option<(i64, &str)>) -> u64 {

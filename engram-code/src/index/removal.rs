@@ -189,7 +189,7 @@ impl Writer {
     }
 
     async fn keep(&self, leaving: &Leaving) -> Result<(), IndexError> {
-        self.relink(&leaving.memory.id, Vec::new()).await?;
+        self.relink(&leaving.memory.id, Vec::new(), None).await?;
         let identity = serde_json::to_value(&leaving.identity).unwrap_or_default();
         let request = UpdateRequest {
             id: leaving.memory.id.clone(),

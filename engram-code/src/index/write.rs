@@ -1,27 +1,29 @@
-//! Writes a [`Plan`]. New memories go in large batches. An existing one is updated by itself, which
-//! is atomic and keeps what a person added to it.
+//! Writes a [`Plan`] in batches. An existing memory is updated, not replaced, which keeps what a
+//! person added to it.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use engram_client::types::neighbors_request::Direction;
+use engram_client::SpaceClient;
 use engram_client::types::{self as v1, EdgeWrite, Memory, UpdateRequest};
-use engram_client::{ErrorKind, SpaceClient};
 use futures::future::BoxFuture;
-use futures::{StreamExt as _, TryStreamExt as _, stream};
+use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 use parking_lot::Mutex;
+use prost::Message as _;
 
 use super::plan::{Change, Outcome, Plan};
 use super::record::{Link, Record};
 use super::renames::Identity;
 use super::state::StateWriter;
 use super::stored::is_live;
-use super::{IndexError, Report, authored};
+use super::{IndexError, Report};
 use crate::schema::{self, label, property};
 
 const MEMORIES_PER_BATCH: usize = 2_048;
 /// Small enough for a slow model to finish all batches in flight within the server's time limit.
 const EMBEDDED_MEMORIES_PER_BATCH: usize = 64;
+/// Half of what a request may have.
+const BYTES_PER_BATCH: usize = 2 << 20;
 const EDGES_PER_BATCH: usize = 4_096;
 const IDS_PER_GET: usize = 256;
 const CALLS_IN_FLIGHT: usize = 32;
@@ -68,10 +70,7 @@ impl Writer {
             }
         }
         let new = self.without_taken_ids(new, &mut changed).await?;
-        let updates = changed
-            .into_iter()
-            .map(|change| Box::pin(self.update(change)) as BoxFuture<_>);
-        futures::try_join!(self.create(new), concurrently(updates.collect()))?;
+        Box::pin(self.update(changed, new)).await?;
         Ok(outcome)
     }
 
@@ -98,8 +97,10 @@ impl Writer {
                     changed.push(Change {
                         record,
                         properties: true,
+                        lines: true,
                         content: true,
                         links: true,
+                        stored_links: None,
                     });
                 }
                 Some(_) => self.refuse(
@@ -154,13 +155,8 @@ impl Writer {
     }
 
     async fn import_memories(&self, memories: Vec<Memory>) -> Result<(), IndexError> {
-        let size = if self.has_embedder {
-            EMBEDDED_MEMORIES_PER_BATCH
-        } else {
-            MEMORIES_PER_BATCH
-        };
         let mut importer = self.space.importer();
-        for batch in batches(memories, size) {
+        for batch in batches(memories, self.texts_per_batch()) {
             let ids = Vec::from_iter(batch.iter().map(|memory| memory.id.clone()));
             let mut reports = importer.send(batch, Vec::new()).await?;
             reports.extend(importer.finish().await?);
@@ -203,95 +199,87 @@ impl Writer {
         Ok(refused)
     }
 
-    async fn update(&self, change: Change) -> Result<(), IndexError> {
-        let Change {
-            record,
-            properties,
-            content,
-            links,
-        } = change;
-        if content && record.content.is_none() {
-            self.is_stale.store(true, Ordering::Relaxed);
-            return Ok(());
+    /// Writes what makes the graph different first, and then the lines of what only moved.
+    async fn update(&self, changed: Vec<Change>, new: Vec<Record>) -> Result<(), IndexError> {
+        let (mut relinks, mut edits, mut moves) = (Vec::new(), Vec::new(), Vec::new());
+        for mut change in changed {
+            if change.content && change.record.content.is_none() {
+                self.is_stale.store(true, Ordering::Relaxed);
+                continue;
+            }
+            if change.links {
+                let (id, known) = (change.record.id.clone(), change.stored_links);
+                let links = std::mem::take(&mut change.record.links);
+                relinks.push(async move { self.relink(&id, links, known).await }.boxed());
+            }
+            if change.properties || change.content {
+                edits.push(self.edit_of(change.record, change.content));
+            } else if change.lines {
+                moves.push(move_of(change.record));
+            }
         }
-        let relinking = async {
-            match links {
-                true => self.relink(&record.id, record.links).await,
-                false => Ok(()),
-            }
-        };
-        let updating = async {
-            if !properties && !content {
-                return Ok(());
-            }
-            let is_absent = |key: &&str| !record.properties.iter().any(|(set, _)| set == key);
-            let content = record.content.filter(|_| content);
-            self.written.lock().report.texts_written += u64::from(content.is_some());
-            let request = UpdateRequest {
-                id: record.id.clone(),
-                unset_embedding: content.as_ref().is_some_and(String::is_empty)
-                    && self.has_embedder,
-                content,
-                remove_labels: vec![label::REMOVED.to_owned()],
-                add_labels: vec![record.label.to_owned()],
-                unset_properties: property::DERIVED
-                    .into_iter()
-                    .filter(is_absent)
-                    .map(str::to_owned)
-                    .collect(),
-                set_properties: owned(record.properties),
+        let editing = self.update_memories(edits, self.texts_per_batch());
+        futures::try_join!(self.create(new), concurrently(relinks), editing)?;
+        self.update_memories(moves, MEMORIES_PER_BATCH).await?;
+        Ok(())
+    }
+
+    fn edit_of(&self, record: Record, with_content: bool) -> UpdateRequest {
+        let is_absent = |key: &&str| !record.properties.iter().any(|(set, _)| set == key);
+        let content = record.content.filter(|_| with_content);
+        self.written.lock().report.texts_written += u64::from(content.is_some());
+        UpdateRequest {
+            id: record.id,
+            unset_embedding: content.as_ref().is_some_and(String::is_empty) && self.has_embedder,
+            content,
+            remove_labels: vec![label::REMOVED.to_owned()],
+            add_labels: vec![record.label.to_owned()],
+            unset_properties: property::DERIVED
+                .into_iter()
+                .filter(is_absent)
+                .map(str::to_owned)
+                .collect(),
+            set_properties: owned(record.properties),
+            ..Default::default()
+        }
+    }
+
+    fn texts_per_batch(&self) -> usize {
+        match self.has_embedder {
+            true => EMBEDDED_MEMORIES_PER_BATCH,
+            false => MEMORIES_PER_BATCH,
+        }
+    }
+
+    /// Returns how many were updated. A refusal of one memory does not stop the run.
+    async fn update_memories(
+        &self,
+        updates: Vec<UpdateRequest>,
+        size: usize,
+    ) -> Result<u64, IndexError> {
+        let mut updated = 0;
+        let weight = |it: &UpdateRequest| (it.encoded_len().max(BYTES_PER_BATCH / size)) as u64;
+        for updates in super::jobs_of(updates, BYTES_PER_BATCH as u64, weight) {
+            let ids = Vec::from_iter(updates.iter().map(|it| it.id.clone()));
+            let request = v1::UpdateManyRequest {
+                updates,
                 ..Default::default()
             };
-            self.update_memory(request).await.map(drop)
-        };
-        futures::try_join!(relinking, updating).map(drop)
-    }
-
-    /// Returns whether the memory was updated. A refusal of this one memory does not stop the run.
-    pub async fn update_memory(&self, request: UpdateRequest) -> Result<bool, IndexError> {
-        let id = request.id.clone();
-        match self.space.update(request).await {
-            Ok(_) => return Ok(true),
-            Err(error) if error.code == "UNKNOWN_MEMORY" => {
-                self.is_stale.store(true, Ordering::Relaxed)
+            let ack = self.space.update_many(request).await?;
+            updated += ack.memories;
+            for reject in ack.rejected {
+                match ids.get(reject.position as usize) {
+                    Some(id) if reject.code != "UNKNOWN_MEMORY" => self.refuse(id, &reject.reason),
+                    _ => self.is_stale.store(true, Ordering::Relaxed),
+                }
             }
-            Err(error) if is_about_one_memory(&error) => self.refuse(&id, &error.message),
-            Err(error) => return Err(error.into()),
         }
-        Ok(false)
+        Ok(updated)
     }
 
-    /// Replaces the derived associations of a memory. One that a person has added to first gets
-    /// another source, which the replacement respects.
-    pub async fn relink(&self, id: &str, links: Vec<Link>) -> Result<(), IndexError> {
-        let (edges, _) = authored::edges(&self.space, id, Direction::Out).await?;
-        let shared = edges.iter().filter(|edge| schema::is_derived(edge));
-        let claims = shared
-            .flat_map(|edge| authored::copy(edge, &edge.from, &edge.to))
-            .collect();
-        if let Some((_, reason)) = self.import_edges(claims).await?.first() {
-            self.refuse(id, reason);
-            return Ok(());
-        }
-        self.written.lock().report.associations_written += links.len() as u64;
-        let edge = |link: Link| v1::SourcedEdge {
-            properties: link.properties(),
-            to: link.to,
-            relation: link.relation.to_owned(),
-            weight: Some(link.weight),
-            confidence: None,
-        };
-        let request = v1::ReplaceEdgesRequest {
-            from: id.to_owned(),
-            source: schema::SOURCE.to_owned(),
-            edges: links.into_iter().map(edge).collect(),
-            ..Default::default()
-        };
-        match self.space.replace_edges(request).await {
-            Err(error) if is_about_one_memory(&error) => self.refuse(id, &error.message),
-            replaced => drop(replaced?),
-        }
-        Ok(())
+    /// Returns whether the memory was updated.
+    pub async fn update_memory(&self, request: UpdateRequest) -> Result<bool, IndexError> {
+        Ok(self.update_memories(vec![request], 1).await? == 1)
     }
 
     pub fn refuse(&self, id: &str, reason: &str) {
@@ -306,8 +294,13 @@ impl Writer {
     }
 }
 
-fn is_about_one_memory(error: &engram_client::Error) -> bool {
-    error.kind == ErrorKind::Invalid || error.code == "CHUNKED_DOCUMENT"
+fn move_of(mut record: Record) -> UpdateRequest {
+    (record.properties).retain(|(key, _)| property::LINES.contains(key));
+    UpdateRequest {
+        id: record.id,
+        set_properties: owned(record.properties),
+        ..Default::default()
+    }
 }
 
 /// Runs calls, a bounded number at a time, and returns their results in any order.
@@ -331,7 +324,7 @@ fn owned(properties: Vec<(&str, v1::Value)>) -> HashMap<String, v1::Value> {
         .collect()
 }
 
-fn edge_write(from: &str, link: Link) -> EdgeWrite {
+pub(super) fn edge_write(from: &str, link: Link) -> EdgeWrite {
     EdgeWrite {
         properties: link.properties(),
         from: from.to_owned(),

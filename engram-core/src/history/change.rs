@@ -50,11 +50,21 @@ impl MemoryImage {
     /// Whether both say the same, whatever their versions and times.
     #[must_use]
     pub fn same_as(&self, other: &Self) -> bool {
+        self.same_without(other, &[])
+    }
+
+    pub(crate) fn same_without(&self, other: &Self, properties: &[String]) -> bool {
+        fn others<'a, V>(
+            map: &'a std::collections::BTreeMap<String, V>,
+            ignored: &'a [String],
+        ) -> impl Iterator<Item = (&'a String, &'a V)> {
+            map.iter().filter(|(key, _)| !ignored.contains(key))
+        }
         let (one, two) = (&self.memory, &other.memory);
         one.content == two.content
             && one.labels == two.labels
-            && one.properties == two.properties
-            && one.values == two.values
+            && others(&one.properties, properties).eq(others(&two.properties, properties))
+            && others(&one.values, properties).eq(others(&two.values, properties))
             && one.confidence == two.confidence
             && one.expires_at_millis == two.expires_at_millis
             && one.embedding_model == two.embedding_model

@@ -192,6 +192,8 @@ pub enum InputError {
         "the update would leave more than {LABELS_MAX} labels, {PROPERTIES_MAX} properties or {PROPERTIES_BYTES_MAX} bytes of properties"
     )]
     UpdateOverLimit,
+    #[error("an item of the batch names a space or a request id; give these only for the batch")]
+    ItemWithOwnRequest,
     #[error(
         "the association would have more than {EDGE_PROPERTIES_MAX} properties or {EDGE_PROPERTIES_BYTES_MAX} bytes of properties"
     )]

@@ -143,11 +143,28 @@ impl Services {
         deadline: Deadline,
         positions: &mut Positions,
     ) -> Result<Vec<OpOutcome>, Failure> {
-        let (mut sorted, count) = (Sorted::default(), ops.len());
-        for (index, op) in (0..).zip(ops) {
+        let (count, request) = (ops.len(), (self.requester(None)?, deadline));
+        let ops = Vec::from_iter((0..).zip(ops));
+        let outcomes = self.write_numbered(space, ops, request, positions).await?;
+        let too_old = OpOutcome::Rejected(Rejection::RequestTooOld);
+        if outcomes.len() != count || outcomes.values().any(|outcome| *outcome == too_old) {
+            return Err(Rejection::RequestTooOld.into());
+        }
+        Ok(outcomes.into_values().collect())
+    }
+
+    /// Writes the operations of one request, each under its index in that request.
+    pub(super) async fn write_numbered(
+        &self,
+        space: &SpaceRecord,
+        ops: Vec<(u32, Op)>,
+        (requester, deadline): (Requester, Deadline),
+        positions: &mut Positions,
+    ) -> Result<BTreeMap<u32, OpOutcome>, Failure> {
+        let mut sorted = Sorted::default();
+        for (index, op) in ops {
             sorted.take(space, index, Ok(op));
         }
-        let requester = self.requester(None)?;
         let parts = sorted.by_place.into_values();
         let parts = parts.map(|(place, ops)| self.import_part(requester, place, ops, deadline));
         let mut outcomes = BTreeMap::new();
@@ -155,11 +172,7 @@ impl Services {
             positions.join(&position);
             outcomes.extend(some);
         }
-        let too_old = OpOutcome::Rejected(Rejection::RequestTooOld);
-        if outcomes.len() != count || outcomes.values().any(|outcome| *outcome == too_old) {
-            return Err(Rejection::RequestTooOld.into());
-        }
-        Ok(outcomes.into_values().collect())
+        Ok(outcomes)
     }
 
     /// One batch of associations that may have properties, or replace.
@@ -380,7 +393,21 @@ fn estimated_bytes(op: &Op) -> usize {
             FIXED + replace.from.as_str().len() + replace.edges.iter().map(edge).sum::<usize>()
         }
         Op::Update(update) => {
-            FIXED + update.id.as_str().len() + 6 * values_bytes(&update.set_properties)
+            let names = [
+                &update.add_labels,
+                &update.remove_labels,
+                &update.unset_properties,
+            ];
+            let names: usize = names.into_iter().flatten().map(|it| it.len() + 4).sum();
+            let content = update.content.as_ref().map_or(0, String::len);
+            let terms = update
+                .text
+                .as_ref()
+                .map_or(0, |it| it.terms.as_bytes().len());
+            let embedding = update.embedding.iter().flatten();
+            let embedding: usize = embedding.map(|it| it.components().len() * 4).sum();
+            let properties = 6 * values_bytes(&update.set_properties);
+            FIXED + update.id.as_str().len() + names + content + terms + embedding + properties
         }
         Op::Associate(edge) => FIXED + edge.from.as_str().len() + edge.to.as_str().len(),
         Op::RestoreEdge(edge) => 2 * FIXED + edge.from.as_str().len() + edge.to.as_str().len(),

@@ -276,9 +276,10 @@ fn judge_input(input: &InputError) -> Verdict {
             "EMBEDDING_IN_BULK_LOAD",
             WITHOUT_BULK,
         ),
-        InputError::SetAndUnset(_) | InputError::Reserved(_) | InputError::DocumentTwice(_) => {
-            invalid("INVALID_REQUEST")
-        }
+        InputError::SetAndUnset(_)
+        | InputError::Reserved(_)
+        | InputError::DocumentTwice(_)
+        | InputError::ItemWithOwnRequest => invalid("INVALID_REQUEST"),
         InputError::UpdateOverLimit | InputError::EdgeOverLimit => invalid("TOO_LARGE"),
         InputError::ModelUnnamed(_) => refused(
             Code::InvalidArgument,

@@ -1,4 +1,4 @@
-//! Update: changes the named fields of one memory.
+//! Update: changes the named fields of one memory, or of each in a batch.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,9 +10,13 @@ use engram_proto::v1;
 
 use super::Services;
 use super::failure::{Failure, InputError};
-use super::input;
+use super::token::Positions;
 use super::writes::unfit;
+use super::{input, status};
 use crate::routing::Deadline;
+
+/// Items of one batch.
+const UPDATES_MAX: usize = 4_096;
 
 impl Services {
     pub(crate) async fn update(
@@ -34,10 +38,74 @@ impl Services {
                 token: Some(token),
                 truncated,
             }),
-            (OpOutcome::NoSuchMemory, _) => Err(Failure::UnknownMemory { id }),
-            (OpOutcome::OverLimit, _) => Err(InputError::UpdateOverLimit.into()),
-            (other, _) => Err(unfit(&other)),
+            (other, _) => Err(refusal(other, id)),
         }
+    }
+
+    pub(crate) async fn update_many(
+        &self,
+        request: v1::UpdateManyRequest,
+        deadline: Deadline,
+    ) -> Result<v1::ImportAck, Failure> {
+        input::at_most("the batch", "items", request.updates.len(), UPDATES_MAX)?;
+        let space = self.space(&request.space, deadline).await?;
+        let requester = self.requester(request.request.as_ref())?;
+        self.require_finished_upgrade("an update")?;
+        let ids = Vec::from_iter(request.updates.iter().map(|it| it.id.clone()));
+        let (mut updates, mut refused) = (Vec::new(), BTreeMap::new());
+        for (index, item) in (0_u32..).zip(request.updates) {
+            if !item.space.is_empty() || item.request.is_some() {
+                return Err(InputError::ItemWithOwnRequest.into());
+            }
+            match update_of(&space.config, item) {
+                Ok(update) => updates.push((index, update)),
+                Err(error) => drop(refused.insert(index, Failure::from(error))),
+            }
+        }
+        let writes = updates.iter();
+        let writes = Vec::from_iter(writes.map(|(_, it)| (it.id.as_str(), it.content.is_some())));
+        let partial = Box::pin(self.partial_writes(&space, &writes, deadline)).await?;
+        refused.extend(partial.into_iter().map(|(at, why)| (updates[at].0, why)));
+        updates.retain(|(index, _)| !refused.contains_key(index));
+        let ops = updates.into_iter().map(|(at, it)| (at, Op::Update(it)));
+        let (indexes, ops): (Vec<u32>, Vec<Op>) = ops.unzip();
+        let prepared = Box::pin(self.prepare(&space, ops, deadline)).await?;
+        let ops = Vec::from_iter(indexes.into_iter().zip(prepared.ops));
+        let mut positions = Positions::default();
+        let writing = self.write_numbered(&space, ops, (requester, deadline), &mut positions);
+        let outcomes = writing.await.map_err(|cause| Failure::Incomplete {
+            what: "the batch may have been stored in part",
+            cause: cause.to_string(),
+        })?;
+        let mut ack = v1::ImportAck {
+            counter: requester.counter,
+            token: Some(positions.token()),
+            truncated: prepared.truncated,
+            ..Default::default()
+        };
+        for (index, outcome) in outcomes {
+            match outcome {
+                OpOutcome::Remembered { .. } => ack.memories += 1,
+                other => drop(refused.insert(index, refusal(other, ids[index as usize].clone()))),
+            }
+        }
+        let reject = |(position, failure): (u32, Failure)| v1::ImportReject {
+            edge: false,
+            position,
+            code: status::code(&failure).to_owned(),
+            reason: failure.to_string(),
+        };
+        ack.rejected = refused.into_iter().map(reject).collect();
+        Ok(ack)
+    }
+}
+
+fn refusal(outcome: OpOutcome, id: String) -> Failure {
+    match outcome {
+        OpOutcome::NoSuchMemory => Failure::UnknownMemory { id },
+        OpOutcome::OverLimit => InputError::UpdateOverLimit.into(),
+        OpOutcome::Rejected(rejection) => rejection.into(),
+        other => unfit(&other),
     }
 }
 

@@ -43,6 +43,7 @@ pub enum HistoryQuestion {
         target: Revision,
         from: DiffPlace,
         with_embedding: bool,
+        ignored_properties: Vec<String>,
     },
     /// `PlanPage`.
     Plan(MergeSpec, Position),
@@ -129,8 +130,10 @@ pub(super) fn answer(
             target,
             from,
             with_embedding,
+            ignored_properties,
         } => {
-            let page = partition.diff(base, target, from)?;
+            let mut page = partition.diff(base, target, from)?;
+            (page.differences).retain(|it| !it.is_only_in(&ignored_properties));
             let (mut answer, differences) = (record(&page.next), page.differences.into_iter());
             answer
                 .differences

@@ -69,6 +69,7 @@ const METHODS: &[(&str, Role)] = &[
     ("/engram.v1.Edits/ForgetWhere", Role::Write),
     ("/engram.v1.Edits/ForgetAndDetach", Role::Write),
     ("/engram.v1.Edits/PutEdge", Role::Write),
+    ("/engram.v1.Edits/UpdateMany", Role::Write),
     ("/engram.v1.Edits/ImportEdges", Role::Write),
     ("/engram.v1.Edits/ReplaceEdges", Role::Write),
     ("/engram.v1.Spaces/CreateSpace", Role::Admin),

@@ -48,10 +48,9 @@ async fn a_git_branch_is_a_fork_that_holds_only_the_difference() {
     let mut named = tree.options("repo");
     named.branch = Some("release".to_owned());
     assert_eq!(tree.index_with(named).await.space, "repo@release");
-    assert_eq!(
-        tree.index_with(tree.options("repo@mine")).await.space,
-        "repo@mine"
-    );
+    let report = tree.index_with(tree.options("repo@mine")).await;
+    assert_eq!(report.space, "repo@mine");
+    tree.assert_equals_a_first_run("repo@mine").await;
     assert_same(&tree.graph("repo").await, &main, "main");
 }
 

@@ -55,6 +55,15 @@ fn memory_of(json: &Value) -> v1::Memory {
     memory
 }
 
+fn update_of(json: &Value) -> v1::UpdateRequest {
+    let set = field::<serde_json::Map<String, Value>>(json, "set_properties");
+    let set = set.into_iter().map(|(key, value)| (key, value.into()));
+    message!(UpdateRequest, json, [
+        id, expected_version, content, embedding, unset_embedding, clear_labels, remove_labels, add_labels,
+        clear_properties, unset_properties, confidence, expires_at_millis, unset_expiry
+    ], set_properties: set.collect())
+}
+
 fn memory_json(memory: &v1::Memory) -> Value {
     json!({
         "id": memory.id,
@@ -179,7 +188,11 @@ async fn on_history(client: &Client, method: &str, json: &Value) -> Result<Value
         "History/CreateBranch" => json!({"name": space.create_branch(&name).await?.name}),
         "History/Diff" => {
             let mut stream = client
-                .diff(message!(DiffRequest, json, [base, target]))
+                .diff(message!(
+                    DiffRequest,
+                    json,
+                    [base, target, ignored_properties]
+                ))
                 .await?;
             let mut all = Vec::new();
             while let Some(batch) = stream.next().await? {
@@ -294,14 +307,14 @@ async fn on_memories(client: &Client, method: &str, json: &Value) -> Result<Valu
         "Lookup/Count" => {
             json!({"count": space.count(message!(CountRequest, json, [filter])).await?.count})
         }
-        "Edits/Update" => {
-            let set = field::<serde_json::Map<String, Value>>(json, "set_properties");
-            let set = set.into_iter().map(|(key, value)| (key, value.into()));
-            let request = message!(UpdateRequest, json, [
-                id, expected_version, content, embedding, unset_embedding, clear_labels, remove_labels, add_labels,
-                clear_properties, unset_properties, confidence, expires_at_millis, unset_expiry
-            ], set_properties: set.collect());
-            json!({"version": space.update(request).await?.version})
+        "Edits/Update" => json!({"version": space.update(update_of(json)).await?.version}),
+        "Edits/UpdateMany" => {
+            let updates =
+                Vec::from_iter(field::<Vec<Value>>(json, "updates").iter().map(update_of));
+            let request = message!(UpdateManyRequest, json, [], updates: updates);
+            let ack = space.update_many(request).await?;
+            let reject = |it: &v1::ImportReject| json!({"position": it.position, "code": it.code});
+            json!({"memories": ack.memories, "rejected": Vec::from_iter(ack.rejected.iter().map(reject))})
         }
         "Edits/ForgetWhere" => {
             let answer = space

@@ -80,3 +80,24 @@ pub async fn watch_resumes_from_a_cursor(space: Space<'_>) {
         .refused("History/Watch", damaged, "INVALID_REVISION")
         .await;
 }
+
+pub async fn diff_ignores_named_properties(space: Space<'_>) {
+    space.create(2).await;
+    for id in ["moved", "edited"] {
+        space
+            .remember(json!({"id": id, "properties": {"line": 1, "text": "old"}}))
+            .await;
+    }
+    let fork = json!({"revision": space.name, "name": "idea"});
+    let branch = space.call("History/CreateBranch", fork).await;
+    let idea = Space::new(space.door, branch["name"].as_str().expect("a name"));
+    for (id, text) in [("moved", "old"), ("edited", "new"), ("added", "old")] {
+        idea.remember(json!({"id": id, "properties": {"line": 2, "text": text}}))
+            .await;
+    }
+    let request = json!({"base": space.name, "target": idea.name, "ignored_properties": ["line"]});
+    let diff = space.call("History/Diff", request).await;
+    let differences = diff["differences"].as_array().expect("a list").iter();
+    let changed: Value = differences.map(|it| it["target_memory"].clone()).collect();
+    assert_eq!(ids("added edited"), ids_in(&changed));
+}

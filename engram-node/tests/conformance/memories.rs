@@ -163,3 +163,35 @@ pub async fn space_without_dimension(space: Space<'_>) {
     }
     assert_eq!(space.count("").await, 2);
 }
+
+pub async fn updates_in_a_batch(space: Space<'_>) {
+    space.create(2).await;
+    for id in ["a", "b", "c"] {
+        space
+            .remember(json!({"id": id, "content": id, "properties": {"n": 0}}))
+            .await;
+    }
+    let updates = json!({"updates": [
+        {"id": "a", "set_properties": {"n": 1}},
+        {"id": "missing", "content": "x"},
+        {"id": "b", "content": "x", "expected_version": 999},
+        {"id": "c", "embedding": [1]},
+        {"id": "a", "set_properties": {"n": 2}},
+        {"id": "c", "add_labels": ["seen"]},
+    ]});
+    let ack = space.call("Edits/UpdateMany", updates).await;
+    assert_eq!(ack["memories"], 3);
+    let rejected = ack["rejected"].as_array().expect("a list").iter();
+    assert_eq!(
+        Value::from_iter(rejected.map(|it| json!([it["position"], it["code"]]))),
+        json!([
+            [1, "UNKNOWN_MEMORY"],
+            [2, "VERSION_MISMATCH"],
+            [3, "WRONG_DIMENSION"]
+        ])
+    );
+    assert_eq!(space.list("property.n = 2").await, ids("a"));
+    assert_eq!(space.list("property.n = 0").await, ids("b c"));
+    assert_eq!(space.list(r#"label = "seen""#).await, ids("c"));
+    assert_eq!(space.get("b").await["content"], "b");
+}

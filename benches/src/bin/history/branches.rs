@@ -144,7 +144,7 @@ async fn diff(client: &Client, (parent, branch): (&str, &str)) -> anyhow::Result
     let request = v1::DiffRequest {
         base: parent.into(),
         target: branch.into(),
-        with_embedding: false,
+        ..Default::default()
     };
     let (mut stream, mut count) = (client.diff(request).await?, 0);
     while let Some(differences) = stream.next().await? {

@@ -7,7 +7,7 @@ use engram_client::types::{DiffRequest, Difference};
 
 use crate::query::limits::BRANCH_CHANGES_MAX;
 use crate::query::{Change, ChangeKind, Error, Item};
-use crate::schema::{self, relation};
+use crate::schema::{self, property, relation};
 
 #[derive(Debug, Default)]
 pub(super) struct Changes {
@@ -25,6 +25,7 @@ impl Changes {
             base: base.to_owned(),
             target: target.to_owned(),
             with_embedding: false,
+            ignored_properties: property::LINES.map(str::to_owned).into(),
         };
         let mut diff = Box::pin(client.diff(request)).await?;
         let mut changes = Self::default();

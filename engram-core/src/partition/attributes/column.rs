@@ -36,19 +36,22 @@ impl Edit {
     /// As [`Self::apply`]; the pairs of one text share its characters.
     pub fn apply_text(self, sorted: &mut Texts, text: &str, row: Row, bytes: &mut usize) {
         let shared_bytes = (2 * size_of::<usize>() + text.len()).next_multiple_of(16);
-        let known = sorted.get(text).map(|(held, _)| Arc::clone(held));
-        match (self, known) {
-            (Self::Insert, None) => {
-                *bytes += shared_bytes;
-                self.apply(sorted, text.into(), row, bytes);
+        match self {
+            Self::Insert => {
+                let new_text = || {
+                    *bytes += shared_bytes;
+                    text.into()
+                };
+                let is_new = sorted.insert_shared(text, row, new_text);
+                *bytes += usize::from(is_new) * Texts::PAIR_BYTES;
             }
-            (Self::Remove, None) => {}
-            (_, Some(known)) => {
-                self.apply(sorted, known, row, bytes);
-                if self == Self::Remove && sorted.get(text).is_none() {
+            Self::Remove if sorted.remove(text, row) => {
+                *bytes -= Texts::PAIR_BYTES;
+                if sorted.get(text).is_none() {
                     *bytes -= shared_bytes;
                 }
             }
+            Self::Remove => {}
         }
     }
 }

@@ -58,6 +58,28 @@ impl Indexed {
             vector: record.vector,
         }
     }
+
+    fn differs_only_in_properties(&self, other: &Self) -> bool {
+        let fields = |it: &Self| (it.confidence, it.expires_at_millis, it.vector);
+        self.labels == other.labels && fields(self) == fields(other)
+    }
+
+    /// Without the labels, and without the properties that `other` has with the same value.
+    fn properties_not_in(&self, other: &Self) -> Self {
+        fn rest<V: Clone + PartialEq>(
+            own: &BTreeMap<String, V>,
+            other: &BTreeMap<String, V>,
+        ) -> BTreeMap<String, V> {
+            let rest = own.iter().filter(|(key, it)| other.get(*key) != Some(it));
+            rest.map(|(key, it)| (key.clone(), it.clone())).collect()
+        }
+        Self {
+            labels: BTreeSet::new(),
+            properties: rest(&self.properties, &other.properties),
+            values: rest(&self.values, &other.values),
+            ..*self
+        }
+    }
 }
 
 /// A memory is written or removed.
@@ -132,6 +154,14 @@ impl Attributes {
             || planted!("attribute-index-keeps-old-values")
                 && both.is_some_and(|(before, after)| before.labels == after.labels)
         {
+            return;
+        }
+        if let (Some((before, after)), Some(row)) = (both, self.row_of(change.hash))
+            && before.differs_only_in_properties(after)
+            && self.properties.is_separable(before, after, row)
+        {
+            (self.properties).edit(Edit::Remove, &before.properties_not_in(after), row);
+            (self.properties).edit(Edit::Insert, &after.properties_not_in(before), row);
             return;
         }
         if let (Some(before), Some(row)) = (&change.before, self.row_of(change.hash)) {

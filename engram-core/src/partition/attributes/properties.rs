@@ -57,6 +57,15 @@ pub struct Properties {
 }
 
 impl Properties {
+    /// Whether a row's properties can be edited one by one. The key `a.b` shares its path with a field
+    /// of `a`, and the mark [`ANY_KEY`] belongs to no single property.
+    pub fn is_separable(&self, before: &Indexed, after: &Indexed, row: Row) -> bool {
+        let mut keys = [before, after]
+            .into_iter()
+            .flat_map(|it| it.properties.keys().chain(it.values.keys()));
+        !self.unindexed.contains(ANY_KEY, row) && keys.all(|key| !key.contains('.'))
+    }
+
     pub fn edit(&mut self, edit: Edit, memory: &Indexed, row: Row) {
         if edit == Edit::Insert && self.bytes >= self.budget.bytes {
             self.note_unindexed(edit, ANY_KEY, row);

@@ -123,6 +123,13 @@ impl<K: Clone + Ord> Sorted<K> {
         (place, is_there)
     }
 
+    pub fn contains<Q: Ord + ?Sized>(&self, key: &Q, row: Row) -> bool
+    where
+        K: Borrow<Q>,
+    {
+        self.place_of(key, row).1
+    }
+
     #[inline]
     fn pair(&self, Place(chunk, at): Place) -> Option<(&K, Row)> {
         let chunk = &self.chunks.get(chunk)?.chunk;
@@ -143,18 +150,48 @@ impl<K: Clone + Ord> Sorted<K> {
     pub fn insert(&mut self, key: K, row: Row) -> bool {
         // While a partition opens, most pairs come in order.
         let is_behind = |last: &Fenced<K>| (&last.last_key, last.last_row[0]) < (&key, row);
-        let (Place(mut number, mut at), is_there) = match self.chunks.last().is_none_or(is_behind) {
+        let (place, is_there) = match self.chunks.last().is_none_or(is_behind) {
             true => (self.end(), false),
             false => self.place_of(&key, row),
         };
+        if !is_there {
+            self.insert_at(place, key, row);
+        }
+        !is_there
+    }
+
+    /// Inserts with one search, under a clone of the equal key that is held already, or else under
+    /// `new_key()`. Returns whether the pair is new.
+    pub fn insert_shared<Q: Ord + ?Sized>(
+        &mut self,
+        key: &Q,
+        row: Row,
+        new_key: impl FnOnce() -> K,
+    ) -> bool
+    where
+        K: Borrow<Q>,
+    {
+        let (place, is_there) = self.place_of(key, row);
         if is_there {
             return false;
         }
+        let before = match place {
+            Place(0, 0) => None,
+            Place(number, 0) => Some(&self.chunks[number - 1].last_key),
+            Place(number, at) => Some(&self.chunks[number].chunk.keys[at - 1]),
+        };
+        let mut neighbours = before.into_iter().chain(self.pair(place).map(|it| it.0));
+        let held = neighbours.find(|held| (*held).borrow() == key).cloned();
+        self.insert_at(place, held.unwrap_or_else(new_key), row);
+        true
+    }
+
+    fn insert_at(&mut self, Place(mut number, mut at): Place, key: K, row: Row) {
         self.len += 1;
         if self.chunks.is_empty() {
             let (keys, rows) = (vec![key], vec![row]);
             self.chunks.push(Fenced::new(Chunk { keys, rows }));
-            return true;
+            return;
         }
         if number == self.chunks.len() {
             number -= 1;
@@ -180,7 +217,6 @@ impl<K: Clone + Ord> Sorted<K> {
             self.chunks[number].update_fence();
             self.chunks.insert(number + 1, Fenced::new(upper));
         }
-        true
     }
 
     /// Says whether the pair was there.
@@ -248,7 +284,12 @@ mod tests {
             for (kind, key, row) in changes {
                 match kind {
                     0 => prop_assert_eq!(sorted.remove(&key, row), model.remove(&(key, row))),
-                    _ => prop_assert_eq!(sorted.insert(key, row), model.insert((key, row))),
+                    1 => prop_assert_eq!(sorted.insert(key, row), model.insert((key, row))),
+                    _ => {
+                        let (is_held, mut is_made) = (sorted.get(&key).is_some(), false);
+                        let is_new = sorted.insert_shared(&key, row, || { is_made = true; key });
+                        prop_assert_eq!((is_new, is_made), (model.insert((key, row)), !is_held));
+                    }
                 }
                 versions.push((sorted.clone(), model.clone()));
             }

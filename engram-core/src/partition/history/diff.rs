@@ -128,10 +128,7 @@ impl Partition {
 fn is_last(subject: &Subject, sequence: Sequence, spans: &[Span]) -> Result<bool, StorageError> {
     for (number, span) in spans.iter().enumerate() {
         let after = if number == 0 { sequence } else { span.after };
-        if span
-            .timeline
-            .last_change(subject, after, span.until)?
-            .is_some()
+        if after < span.until && (span.timeline.last_change(subject, after, span.until)?).is_some()
         {
             return Ok(false);
         }
@@ -190,6 +187,13 @@ impl Timeline {
 }
 
 impl Difference {
+    /// Whether it is a memory that differs in nothing but these top-level properties.
+    #[must_use]
+    pub fn is_only_in(&self, properties: &[String]) -> bool {
+        matches!(self, Self::Memory { base: Some(base), target: Some(target) }
+            if base.same_without(target, properties))
+    }
+
     fn bytes(&self) -> usize {
         match self {
             Self::Memory { base, target } => {

@@ -125,7 +125,11 @@ impl Timeline {
         hash: MemoryHash,
         at: Sequence,
     ) -> Result<Option<MemoryRecord>, StorageError> {
-        read::memory(&self.past(at), self.partition, hash)
+        // The current record is the usual answer, and is then decoded only once.
+        match read::memory(&*self.reader, self.partition, hash)? {
+            Some(record) if record.memory.version <= at => Ok(Some(record)),
+            _ => read::memory(&self.past(at), self.partition, hash),
+        }
     }
 
     pub fn embedding(&self, record: &MemoryRecord) -> Result<Option<Vec<f32>>, StorageError> {

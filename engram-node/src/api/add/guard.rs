@@ -1,5 +1,7 @@
 //! Keeps single writes from changing one part of a document that has several chunks.
 
+use std::collections::BTreeMap;
+
 use engram_core::text::document::DOCUMENT;
 use engram_core::types::Value;
 
@@ -11,6 +13,8 @@ use crate::api::token::{Freshness, Positions};
 use crate::control::SpaceRecord;
 use crate::routing::Deadline;
 
+const MEMORIES_PER_READ: usize = 128;
+
 impl Services {
     /// A write to a document's id would reach only its first chunk. Another chunk may get labels and
     /// properties of its own, but no other content: its id follows its text.
@@ -20,24 +24,43 @@ impl Services {
         (id, sets_content): (&str, bool),
         deadline: Deadline,
     ) -> Result<(), Failure> {
+        let refused = Box::pin(self.partial_writes(space, &[(id, sets_content)], deadline)).await?;
+        refused.into_values().next().map_or(Ok(()), Err)
+    }
+
+    /// The refusals among several writes, by their positions.
+    pub(in crate::api) async fn partial_writes(
+        &self,
+        space: &SpaceRecord,
+        writes: &[(&str, bool)],
+        deadline: Deadline,
+    ) -> Result<BTreeMap<usize, Failure>, Failure> {
+        let mut refused = BTreeMap::new();
         if space.text.is_none() {
-            return Ok(());
+            return Ok(refused);
         }
         let reading = Reading {
             space,
             freshness: &Freshness::Linearizable,
             deadline,
         };
-        let (ids, mut positions) = ([id.to_owned()], Positions::default());
-        let stored = Box::pin(self.stored(&reading, &ids, false, &mut positions)).await?;
-        let mark = |field| mark(stored.get(id)?, field);
-        match mark(DOCUMENT) {
-            Some(Value::Text(document))
-                if mark(CHUNKS) != Some(Value::Integer(1)) && (document == id || sets_content) =>
-            {
-                Err(Failure::ChunkedDocument { document })
+        let mut positions = Positions::default();
+        for (first, writes) in (0..)
+            .step_by(MEMORIES_PER_READ)
+            .zip(writes.chunks(MEMORIES_PER_READ))
+        {
+            let ids = Vec::from_iter(writes.iter().map(|(id, _)| (*id).to_owned()));
+            let stored = Box::pin(self.stored(&reading, &ids, false, &mut positions)).await?;
+            for (position, &(id, sets_content)) in (first..).zip(writes) {
+                let mark = |field| mark(stored.get(id)?, field);
+                if let Some(Value::Text(document)) = mark(DOCUMENT)
+                    && mark(CHUNKS) != Some(Value::Integer(1))
+                    && (document == id || sets_content)
+                {
+                    refused.insert(position, Failure::ChunkedDocument { document });
+                }
             }
-            _ => Ok(()),
         }
+        Ok(refused)
     }
 }

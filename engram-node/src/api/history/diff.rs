@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use engram_core::history::Revision;
+use engram_core::limits::PROPERTIES_MAX;
 use engram_core::partition::DiffPlace;
 use engram_proto::v1;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 
 use super::{HistoryFailure, linearizable};
 use crate::api::failure::Failure;
-use crate::api::{Answers, Services, WAIT_DEFAULT};
+use crate::api::{Answers, Services, WAIT_DEFAULT, input};
 use crate::control::SpaceRecord;
 use crate::routing::{Deadline, HistoryQuestion};
 
@@ -19,6 +20,7 @@ struct Comparison {
     /// The base and the target, in slot order.
     parts: Vec<(Revision, Revision)>,
     with_embedding: bool,
+    ignored_properties: Vec<String>,
 }
 
 /// A partition's place in the slot order, and the place in its differences.
@@ -38,6 +40,7 @@ impl Comparison {
             target,
             from,
             with_embedding,
+            ignored_properties: self.ignored_properties.clone(),
         };
         let (next, answer): (Option<DiffPlace>, _) = self
             .services
@@ -60,6 +63,8 @@ impl Services {
         request: v1::DiffRequest,
         deadline: Deadline,
     ) -> Result<Answers<v1::DiffBatch>, Failure> {
+        let ignored = request.ignored_properties.len();
+        input::at_most("ignored_properties", "items", ignored, PROPERTIES_MAX)?;
         let (base, from) = self.resolved(&request.base, deadline).await?;
         let (target, to) = self.resolved(&request.target, deadline).await?;
         if base.root_name() != target.root_name() {
@@ -84,6 +89,7 @@ impl Services {
             })),
             target,
             with_embedding: request.with_embedding,
+            ignored_properties: request.ignored_properties,
         });
         let pages = stream::try_unfold(Place::default(), move |place| {
             let comparison = Arc::clone(&comparison);

@@ -413,6 +413,13 @@ impl v1::edits_server::Edits for Services {
         serve!(self, request, put_edge)
     }
 
+    async fn update_many(
+        &self,
+        request: Request<v1::UpdateManyRequest>,
+    ) -> Result<Response<ImportAck>, Status> {
+        serve!(self, request, update_many)
+    }
+
     async fn import_edges(
         &self,
         request: Request<v1::ImportEdgesRequest>,
