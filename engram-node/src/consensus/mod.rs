@@ -5,6 +5,7 @@
 //! majority has fsynced it; entries are applied in order, once, with the applied position in the
 //! same storage batch.
 
+mod batching;
 mod campaign;
 mod chunks;
 mod codec;

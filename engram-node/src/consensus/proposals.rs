@@ -2,7 +2,8 @@
 //!
 //! The first one goes at once. Those that come while it is on its way gather, and then go as one: one
 //! write to the log, one message to each follower, one batch when they are applied. So the more there
-//! is to do, the less each costs. Called through [`Group::propose`].
+//! is to do, the less each costs. A busy group also waits briefly for a fuller lot
+//! ([`super::batching`]). Called through [`Group::propose`].
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -14,9 +15,10 @@ use engram_core::types::GroupId;
 use futures::StreamExt as _;
 use openraft::errors::{ClientWriteError, Fatal, ForwardReason, RaftError};
 use parking_lot::Mutex;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, oneshot};
 
 use super::ProposeError;
+use super::batching::Load;
 use super::group::Group;
 use super::runtime::{Command, Types};
 use engram_core::limits::COMMAND_BYTES_MAX;
@@ -39,6 +41,8 @@ pub(super) type WriteError = RaftError<Types, ClientWriteError<Types>>;
 /// What waits for its turn.
 pub(super) struct Proposals {
     queue: Mutex<Queue>,
+    /// Wakes the sender that waits for a fuller lot.
+    filled: Notify,
     room: Arc<Semaphore>,
     most: usize,
 }
@@ -49,6 +53,17 @@ struct Queue {
     /// Lots on their way, and the proposals in them.
     in_flight: usize,
     flying: usize,
+    load: Load,
+    /// A sender waits for a fuller lot. It counts in `in_flight`.
+    is_filling: bool,
+}
+
+/// What a sender does next.
+enum Next {
+    Send(Vec<Proposal>),
+    /// Waits for a fuller lot, at most this long.
+    Fill(Duration),
+    End,
 }
 
 struct Proposal {
@@ -79,17 +94,46 @@ impl Queue {
             .clamp(WORTH_A_LOT, LOT_ENTRIES_MAX)
     }
 
-    /// What a sender whose last lot had `done` sends next; nothing ends it.
-    fn next_lot(&mut self, done: usize) -> Vec<Proposal> {
+    /// The next step of a sender whose lot of `done` proposals, sent at `began`, has finished.
+    fn after_lot(&mut self, done: usize, began: Duration, now: Duration) -> Next {
+        let outstanding = self.waiting.len() + self.flying;
+        self.load = self.load.after_batch(outstanding, began, now);
+        self.next_step(done, now)
+    }
+
+    /// The next step of the sender that has waited for a fuller lot.
+    fn after_filling(&mut self, now: Duration) -> Next {
+        self.is_filling = false;
+        self.next_step(0, now)
+    }
+
+    fn next_step(&mut self, done: usize, now: Duration) -> Next {
         let too_few = planted!("small-lot-left-waiting") && !self.is_worth_a_lot();
         self.flying -= done;
-        let (mut lot, mut bytes) = (Vec::new(), 0);
-        // Where nothing goes now, whoever sends what is on its way comes back for it.
-        let most = if self.is_worth_a_lot() && !too_few {
-            self.share()
-        } else {
-            0
+        let may_send = !self.waiting.is_empty() && self.is_worth_a_lot() && !too_few;
+        let lot = match self.load.wait(self.waiting.len(), now) {
+            None if may_send => self.take_lot(),
+            Some(wait) if may_send && !self.is_filling => {
+                self.is_filling = true;
+                return Next::Fill(wait);
+            }
+            // The other sender comes back for what is queued.
+            _ => Vec::new(),
         };
+        if !lot.is_empty() {
+            self.flying += lot.len();
+            return Next::Send(lot);
+        }
+        self.in_flight -= 1;
+        debug_assert!(
+            self.in_flight > 0 || self.waiting.is_empty(),
+            "proposals wait, and nobody comes back for them"
+        );
+        Next::End
+    }
+
+    fn take_lot(&mut self) -> Vec<Proposal> {
+        let (mut lot, mut bytes, most) = (Vec::new(), 0, self.share());
         while lot.len() < most
             && let Some(first) = self.waiting.front()
             && (lot.is_empty() || bytes + first.entry.len() <= LOT_BYTES_MAX)
@@ -102,14 +146,6 @@ impl Queue {
             bytes += proposal.entry.len();
             lot.push(proposal);
         }
-        if lot.is_empty() {
-            self.in_flight -= 1;
-        }
-        self.flying += lot.len();
-        debug_assert!(
-            self.in_flight > 0 || self.waiting.is_empty(),
-            "proposals wait, and nobody comes back for them"
-        );
         lot
     }
 }
@@ -118,6 +154,7 @@ impl Proposals {
     pub fn new(most: usize) -> Self {
         Self {
             queue: Mutex::default(),
+            filled: Notify::new(),
             room: Arc::new(Semaphore::new(most)),
             most,
         }
@@ -127,6 +164,12 @@ impl Proposals {
     fn add(&self, proposal: Proposal) -> bool {
         let mut queue = self.queue.lock();
         queue.waiting.push_back(proposal);
+        if queue.is_filling {
+            if queue.load.is_filled_by(queue.waiting.len()) {
+                self.filled.notify_one();
+            }
+            return false;
+        }
         let needs_sender = queue.in_flight < IN_FLIGHT_MAX && queue.is_worth_a_lot();
         queue.in_flight += usize::from(needs_sender);
         needs_sender
@@ -175,24 +218,26 @@ impl Group {
     }
 
     async fn send_lots(self: Arc<Self>) {
-        let mut done = 0;
+        let (seams, queue) = (&self.seams, &self.proposals.queue);
+        let mut next = queue.lock().next_step(0, seams.clock.monotonic());
         loop {
-            let lot = self.proposals.queue.lock().next_lot(done);
-            if lot.is_empty() {
-                return;
-            }
-            done = lot.len();
-            metrics::histogram!("engram_proposal_lot_entries").record(lot.len() as f64);
-            let mut sent = Box::pin(Arc::clone(&self).send_lot(lot));
-            if self
-                .seams
-                .timeout(self.heard_within, &mut sent)
-                .await
-                .is_err()
-            {
-                // A leader that reaches nobody holds up no others: they are to be refused in time.
-                self.seams.spawn("propose", sent);
-            }
+            next = match next {
+                Next::End => return,
+                Next::Fill(wait) => {
+                    _ = seams.timeout(wait, self.proposals.filled.notified()).await;
+                    queue.lock().after_filling(seams.clock.monotonic())
+                }
+                Next::Send(lot) => {
+                    let (done, began) = (lot.len(), seams.clock.monotonic());
+                    metrics::histogram!("engram_proposal_lot_entries").record(done as f64);
+                    let mut sent = Box::pin(Arc::clone(&self).send_lot(lot));
+                    if seams.timeout(self.heard_within, &mut sent).await.is_err() {
+                        // A leader that reaches nobody holds up no others: they are to be refused in time.
+                        seams.spawn("propose", sent);
+                    }
+                    queue.lock().after_lot(done, began, seams.clock.monotonic())
+                }
+            };
         }
     }
 
@@ -253,6 +298,16 @@ fn unknown(group: GroupId, waited: Duration) -> ProposeError {
 mod tests {
     use super::*;
 
+    const NOW: Duration = Duration::from_secs(1);
+
+    fn sent(next: &Next) -> usize {
+        match next {
+            Next::Send(lot) => lot.len(),
+            Next::End => 0,
+            Next::Fill(_) => panic!("the sender waits"),
+        }
+    }
+
     /// Keeps the callers' ends, so that the proposals count.
     fn wait_for(
         proposals: &Proposals,
@@ -275,7 +330,7 @@ mod tests {
     #[test]
     fn few_wait_for_many_that_are_on_their_way() {
         let proposals = Proposals::new(1_024);
-        let next = |done| proposals.queue.lock().next_lot(done).len();
+        let next = |done| sent(&proposals.queue.lock().next_step(done, NOW));
         let _callers = [wait_for(&proposals, 32)];
         proposals.queue.lock().in_flight = 2;
         assert_eq!(next(0), 32);
@@ -294,7 +349,8 @@ mod tests {
         let _callers = wait_for(&proposals, 100);
         let mut queue = proposals.queue.lock();
         queue.in_flight = 2;
-        assert_eq!([queue.next_lot(0).len(), queue.next_lot(0).len()], [50, 50]);
+        let lots = [queue.next_step(0, NOW), queue.next_step(0, NOW)];
+        assert_eq!([sent(&lots[0]), sent(&lots[1])], [50, 50]);
     }
 
     #[test]
@@ -302,8 +358,42 @@ mod tests {
         let proposals = Proposals::new(1_024);
         drop(wait_for(&proposals, 3));
         proposals.queue.lock().in_flight = 1;
-        assert_eq!(proposals.queue.lock().next_lot(0).len(), 0);
+        assert_eq!(sent(&proposals.queue.lock().next_step(0, NOW)), 0);
         assert_eq!(proposals.room.available_permits(), 1_024);
+    }
+
+    #[test]
+    fn one_sender_waits_for_a_fuller_lot_until_its_time_is_over() {
+        let proposals = Proposals::new(1_024);
+        let _callers = wait_for(&proposals, 2);
+        let mut queue = proposals.queue.lock();
+        (queue.in_flight, queue.flying) = (2, 40);
+        let Next::Fill(wait) = queue.after_lot(40, Duration::ZERO, NOW) else {
+            panic!("a busy group sent a small lot");
+        };
+        assert_eq!(sent(&queue.next_step(0, NOW)), 0, "the other sender ends");
+        assert_eq!(sent(&queue.after_filling(NOW + wait)), 2);
+        assert_eq!((queue.in_flight, queue.flying), (1, 2));
+    }
+
+    #[test]
+    fn the_proposal_that_fills_a_lot_wakes_its_sender() {
+        use futures::FutureExt as _;
+
+        let (proposals, source) = (Proposals::new(1_024), Proposals::new(1_024));
+        let _callers = [wait_for(&proposals, 1), wait_for(&source, 31)];
+        let mut queue = proposals.queue.lock();
+        (queue.in_flight, queue.flying) = (1, 200);
+        let next = queue.after_lot(200, Duration::ZERO, NOW);
+        assert!(matches!(next, Next::Fill(_)));
+        drop(queue);
+        let is_woken = || proposals.filled.notified().now_or_never().is_some();
+        for proposal in source.queue.into_inner().waiting {
+            assert!(!is_woken());
+            assert!(!proposals.add(proposal), "no second sender starts");
+        }
+        assert!(is_woken());
+        assert_eq!(sent(&proposals.queue.lock().after_filling(NOW)), 32);
     }
 
     #[cfg(debug_assertions)]
@@ -315,6 +405,6 @@ mod tests {
         let mut queue = proposals.queue.lock();
         queue.in_flight = 1;
         queue.flying = 2;
-        queue.next_lot(0);
+        queue.next_step(0, NOW);
     }
 }
