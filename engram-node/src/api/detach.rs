@@ -9,6 +9,7 @@ use futures::future::join_all;
 use super::Services;
 use super::failure::{Failure, InputError};
 use super::input::Requester;
+use super::reads::Reading;
 use super::token::Positions;
 use super::writes::{only_outcome, unfit, write_of};
 use crate::control::{PartitionRecord, SpaceRecord};
@@ -52,6 +53,26 @@ impl Services {
             }
         }
         Ok(total)
+    }
+
+    /// Detaches memories that are about to be purged, under a request of its own.
+    pub(super) async fn detach_for_purge(
+        &self,
+        reading: &Reading<'_>,
+        targets: BTreeSet<MemoryHash>,
+    ) -> Result<(), Failure> {
+        if targets.is_empty() {
+            return Ok(());
+        }
+        let detaching = Detaching {
+            space: reading.space,
+            requester: self.requester(None)?,
+            targets,
+            purge: true,
+            deadline: reading.deadline,
+        };
+        self.detach(&detaching, &mut Positions::default()).await?;
+        Ok(())
     }
 
     /// Step n is operation n of the request, so a repeated request repeats no step, and a delayed

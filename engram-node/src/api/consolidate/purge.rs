@@ -14,7 +14,6 @@ use engram_proto::v1;
 use super::settle::applied;
 use super::stored::{ById, Present, creation, owner_of, record_of, semantic_filter};
 use crate::api::Services;
-use crate::api::detach::Detaching;
 use crate::api::failure::{Failure, InputError};
 use crate::api::input;
 use crate::api::list::PageQuery;
@@ -134,25 +133,13 @@ impl Services {
         reading: &Reading<'_>,
         semantics: Vec<(String, Option<u64>)>,
     ) -> Result<Vec<OpOutcome>, Failure> {
-        let (space, deadline) = (reading.space, reading.deadline);
-        let (mut ids, mut ops, mut targets) = (Vec::new(), Vec::new(), BTreeSet::new());
+        let (mut ids, mut forgets) = (Vec::new(), Vec::new());
         for (id, version) in semantics {
-            let forget = input::forget(&id, version, true)?;
-            targets.insert(forget.id.hash());
-            ops.push(Op::Forget(forget));
+            forgets.push(input::forget(&id, version, true)?);
             ids.push(id);
         }
         Box::pin(self.prepare_purge(reading, &ids)).await?;
-        let detaching = Detaching {
-            space,
-            requester: self.requester(None)?,
-            targets,
-            purge: true,
-            deadline,
-        };
-        let positions = &mut Positions::default();
-        self.detach(&detaching, positions).await?;
-        self.write_all(space, ops, deadline, positions).await
+        self.purge_all(reading, forgets).await
     }
 }
 

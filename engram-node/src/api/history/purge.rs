@@ -3,13 +3,12 @@
 
 use std::collections::BTreeSet;
 
-use engram_core::command::{Expected, Forget, Op};
+use engram_core::command::{Expected, Forget, Op, OpOutcome};
 use engram_core::partition::HistoryStatus;
 use engram_core::types::{MemoryHash, MemoryId, SpaceId};
 use engram_proto::v1;
 
 use super::linearizable;
-use crate::api::detach::Detaching;
 use crate::api::failure::Failure;
 use crate::api::reads::Reading;
 use crate::api::token::Positions;
@@ -169,25 +168,21 @@ impl Services {
         .map(drop)
     }
 
-    async fn purge_all(&self, reading: &Reading<'_>, forgets: Vec<Forget>) -> Result<(), Failure> {
+    /// Detaches the memories, and then applies their purges.
+    pub(in crate::api) async fn purge_all(
+        &self,
+        reading: &Reading<'_>,
+        forgets: Vec<Forget>,
+    ) -> Result<Vec<OpOutcome>, Failure> {
         if forgets.is_empty() {
-            return Ok(());
+            return Ok(Vec::new());
         }
-        let detaching = Detaching {
-            space: reading.space,
-            requester: self.requester(None)?,
-            targets: forgets.iter().map(|forget| forget.id.hash()).collect(),
-            purge: true,
-            deadline: reading.deadline,
-        };
-        let (ops, mut positions) = (
-            forgets.into_iter().map(Op::Forget).collect(),
-            Positions::default(),
-        );
-        self.detach(&detaching, &mut positions).await?;
-        self.write_all(reading.space, ops, reading.deadline, &mut positions)
+        let targets = forgets.iter().map(|forget| forget.id.hash()).collect();
+        self.detach_for_purge(reading, targets).await?;
+        let ops = forgets.into_iter().map(Op::Forget).collect();
+        let positions = &mut Positions::default();
+        self.write_all(reading.space, ops, reading.deadline, positions)
             .await
-            .map(drop)
     }
 }
 

@@ -20,11 +20,9 @@ use futures::future::{join_all, try_join_all};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::detach::Detaching;
 use super::failure::Failure;
 use super::history::linearizable;
 use super::reads::{Reading, unfit};
-use super::token::Positions;
 use super::writes::only_outcome;
 use super::{Services, input};
 use crate::control::{PartitionRecord, SpaceRecord};
@@ -233,17 +231,7 @@ impl Services {
         let ids = Vec::from_iter(purges.iter().flat_map(|it| &it.id).map(ToString::to_string));
         Box::pin(self.prepare_purge(&reading, &ids)).await?;
         let detached = purges.iter().filter(|it| it.detaches);
-        let targets = std::collections::BTreeSet::from_iter(detached.map(|it| it.hash));
-        if !targets.is_empty() {
-            let detaching = Detaching {
-                space,
-                requester: self.requester(None)?,
-                targets,
-                purge: true,
-                deadline,
-            };
-            self.detach(&detaching, &mut Positions::default()).await?;
-        }
-        Ok(())
+        let targets = detached.map(|it| it.hash).collect();
+        self.detach_for_purge(&reading, targets).await
     }
 }
