@@ -112,6 +112,42 @@ fn a_removed_renumbered_or_retyped_part_of_the_api_is_reported() {
     );
 }
 
+/// The methods that the services of release 0.1 have gained.
+fn methods_added_since_0_1(file: &FileDescriptorProto) -> Vec<String> {
+    let released = read(&frozen::release("0.1.0").join("interfaces/grpc.txt"));
+    let released: BTreeSet<&str> = released.lines().filter_map(method_of).collect();
+    let services: BTreeSet<&str> = released.iter().map(|it| service_of(it)).collect();
+    let facts = grpc::facts(file);
+    let methods = facts.iter().filter_map(|fact| method_of(fact));
+    let added = methods.filter(|it| services.contains(service_of(it)) && !released.contains(*it));
+    added.map(str::to_owned).collect()
+}
+
+/// `Service.Method`, if the fact is about one.
+fn method_of(fact: &str) -> Option<&str> {
+    Some(fact.strip_prefix("rpc ")?.split_once('(')?.0)
+}
+
+fn service_of(method: &str) -> &str {
+    method.split_once('.').expect("a qualified name").0
+}
+
+#[test]
+fn the_services_of_0_1_gain_no_method() {
+    let mut file = grpc::descriptor();
+    let added = methods_added_since_0_1(&file);
+    assert!(
+        added.is_empty(),
+        "These methods break Rust programs that implement the traits of their services. Move them \
+         to a service that release 0.1 does not have: {added:?}"
+    );
+
+    let mut services = file.service.iter_mut();
+    let spaces = services.find(|it| it.name() == "Spaces");
+    spaces.expect("a service").method[0].name = Some("Added".into());
+    assert_eq!(methods_added_since_0_1(&file), ["Spaces.Added"]);
+}
+
 #[test]
 fn a_changed_flag_variable_value_or_position_is_reported() {
     let reports = |command: &str, id: &str, change: fn(clap::Arg) -> clap::Arg, expected: &str| {
