@@ -9,6 +9,7 @@ mod workload;
 use std::sync::Arc;
 use std::time::Duration;
 
+use engram_client::SpaceClient;
 use parking_lot::Mutex;
 
 pub use workload::Operation;
@@ -19,8 +20,9 @@ use crate::{run, swarm, thread};
 
 const SEED: u64 = 1;
 const TICK: Duration = Duration::from_millis(1);
-/// For primaries to be balanced and arrays to be built, and the time over which idle traffic is counted.
+/// For gossip to settle, primaries to be balanced and arrays to be built, and the time over which idle traffic is counted.
 const PAUSE: Duration = Duration::from_secs(5);
+const STATUS_PAUSE: Duration = Duration::from_millis(100);
 /// For the commit notices of the last call.
 const DRAIN: Duration = Duration::from_millis(100);
 /// Simulated time in which the client must finish a phase.
@@ -71,16 +73,13 @@ impl Traffic {
 /// Makes `calls` calls of each operation on a space with three replicas.
 ///
 /// # Errors
-/// When the cluster does not come up, or a call fails.
+/// When the cluster does not come up, the space is placed unevenly, or a call fails.
 pub fn measure(nodes: usize, partitions: u32, calls: u64) -> Result<Costs, String> {
     run::warm_up();
     thread::on_own_thread(SEED, move || {
         let mut world = World::new(&plan(nodes));
         world.start().map_err(|error| error.to_string())?;
-        let client = world.client(0).client;
-        let space = finish(&mut world, async move {
-            workload::prepare(&client, partitions).await
-        })?;
+        let space = prepare(&mut world, nodes, partitions)?;
         wait(&mut world, PAUSE);
         let before = Traffic::so_far(&world);
         wait(&mut world, PAUSE);
@@ -105,6 +104,32 @@ pub fn measure(nodes: usize, partitions: u32, calls: u64) -> Result<Costs, Strin
             idle: idle.times(1.0 / nodes as f64),
         })
     })
+}
+
+/// Creates the space, spread evenly over the nodes. Placement avoids nodes that gossip has not
+/// reported yet, so a space created at once would have every partition on the contacted node.
+fn prepare(world: &mut World, nodes: usize, partitions: u32) -> Result<SpaceClient, String> {
+    wait(world, PAUSE);
+    let context = world.client(0);
+    let (client, clock) = (context.client, context.clock);
+    let (space, placed) = finish(world, async move {
+        while client.status().await?.nodes_alive != nodes as u32 {
+            clock.sleep(STATUS_PAUSE).await;
+        }
+        let space = workload::prepare(&client, partitions).await?;
+        Ok((space, client.partitions(None).await?))
+    })?;
+    let hosts = placed.iter().flat_map(|it| &it.replicas);
+    let hosts = Vec::from_iter(hosts.map(|replica| replica.node));
+    let held = |node: &u64| hosts.iter().filter(|it| *it == node).count();
+    let most = hosts.iter().map(held).max().unwrap_or(0);
+    if most > hosts.len().div_ceil(nodes) {
+        return Err(format!(
+            "the space is placed unevenly: one node has {most} of its {} replicas",
+            hosts.len()
+        ));
+    }
+    Ok(space)
 }
 
 fn plan(nodes: usize) -> Plan {
