@@ -305,6 +305,25 @@ fn a_purge_leaves_no_trace_in_the_store() {
     assert_eq!(traces(), 0);
 }
 
+#[test]
+fn a_purge_does_not_rely_on_the_replacement_of_another_call() {
+    let db = Db::local();
+    for space in ["twin", "s"] {
+        fill_small(&db, space);
+        db.run(&format!("consolidate {space} --within user"));
+    }
+    db.run("forget twin b --purge");
+    // Another call has written under the replacement's id, and may take that back at any time.
+    let taken = semantics(&db, "twin")[0]["id"].take();
+    db.run(&format!(
+        "remember s other --id {taken}\n forget s b --purge"
+    ));
+    let tea = &semantics(&db, "s")[0];
+    assert_eq!(members(tea), &json!(["a", "c"]));
+    assert_ne!(tea["id"], taken);
+    assert!(!db.ids("s").iter().any(|id| taken == id.as_str()));
+}
+
 pub fn a_schedule_runs_by_itself(db: &Db) {
     fill_small(db, "timed");
     let set = db.json("consolidate timed --within user --every 1h");

@@ -3,10 +3,13 @@
 //! Earlier versions of a semantic memory are in the log, the index and history, and only a purge
 //! erases those. So the semantic memory is purged, and one with another id takes its place for the
 //! remaining episodes. The replacement is written first, so a repetition finishes the work.
+//!
+//! Calls that replace the same semantic memory never share a replacement. The one that purges the
+//! original keeps its own, and every other one takes its own back.
 
 use std::collections::BTreeSet;
 
-use engram_core::command::{Op, OpOutcome};
+use engram_core::command::{Op, OpOutcome, Rejection};
 use engram_core::consolidate::{Member, SEMANTIC_PREFIX, derived_from};
 use engram_core::types::MemoryId;
 use engram_proto::v1;
@@ -28,6 +31,15 @@ struct Replacement {
     id: MemoryId,
     memory: Op,
     edges: Vec<Op>,
+}
+
+/// The stored replacements of one semantic memory.
+#[derive(Clone, Default)]
+struct Successors {
+    /// The one that this call wrote.
+    own: Option<MemoryId>,
+    /// Equal ones, of interrupted or concurrent calls.
+    others: Vec<MemoryId>,
 }
 
 impl Services {
@@ -91,40 +103,75 @@ impl Services {
         semantics: &[v1::Memory],
         purged: &BTreeSet<&str>,
     ) -> Result<bool, Failure> {
+        let successors = Box::pin(self.write_successors(reading, semantics, purged)).await?;
+        let listed = semantics.iter().map(|it| (it.id.clone(), Some(it.version)));
+        let outcomes = Box::pin(self.purge_semantics(reading, listed.collect())).await?;
+        let is_purged = |outcome: &OpOutcome| matches!(outcome, OpOutcome::Forgotten { .. });
+        let (mut duplicates, mut outdated) = (Vec::new(), Vec::new());
+        for (Successors { own, others }, outcome) in successors.into_iter().zip(&outcomes) {
+            if is_purged(outcome) {
+                for id in others {
+                    duplicates.push(Op::Forget(input::forget(id.as_str(), None, false)?));
+                }
+            } else if let Some(id) = own {
+                // It was made of an outdated record, which may list an episode that another call has purged.
+                outdated.push((id.to_string(), None));
+            }
+        }
+        if !outdated.is_empty() {
+            Box::pin(self.purge_semantics(reading, outdated)).await?;
+        }
+        if !duplicates.is_empty() {
+            let positions = &mut Positions::default();
+            self.write_all(reading.space, duplicates, reading.deadline, positions)
+                .await?;
+        }
+        Ok(outcomes.iter().all(is_purged))
+    }
+
+    /// Writes the replacement of each semantic memory, under the first of its ids that is free.
+    async fn write_successors(
+        &self,
+        reading: &Reading<'_>,
+        semantics: &[v1::Memory],
+        purged: &BTreeSet<&str>,
+    ) -> Result<Vec<Successors>, Failure> {
         let (space, deadline) = (reading.space, reading.deadline);
         let positions = &mut Positions::default();
         let members = semantics.iter().filter_map(record_of);
         let members = members.flat_map(|record| record.settled);
         let members = members.map(|it| it.id.to_string()).collect();
         let episodes = self.stored_in_parts(reading, members).await?;
-        let (mut memories, mut edges, mut successors) = (Vec::new(), Vec::new(), Vec::new());
-        for semantic in semantics {
-            let replacement = replacement(space, semantic, purged, &episodes)?;
-            successors.push(replacement.map(|it| {
-                memories.push(it.memory);
-                edges.extend(it.edges);
-                (it.id, memories.len() - 1)
-            }));
+        let mut successors = vec![Successors::default(); semantics.len()];
+        let (mut pending, mut edges) = (Vec::from_iter(0..semantics.len()), Vec::new());
+        while !pending.is_empty() {
+            let (mut memories, mut tried) = (Vec::new(), Vec::new());
+            for place in std::mem::take(&mut pending) {
+                let taken = successors[place].others.last();
+                if let Some(it) = replacement(space, &semantics[place], taken, purged, &episodes)? {
+                    memories.push(it.memory);
+                    tried.push((place, it.id, it.edges));
+                }
+            }
+            let memories = Box::pin(self.prepare(space, memories, deadline)).await?.ops;
+            let outcomes = self.write_all(space, memories, deadline, positions).await?;
+            for ((place, id, its_edges), outcome) in tried.into_iter().zip(outcomes) {
+                if matches!(
+                    outcome,
+                    OpOutcome::Rejected(Rejection::VersionMismatch { .. })
+                ) {
+                    successors[place].others.push(id);
+                    pending.push(place);
+                } else {
+                    applied(outcome)?;
+                    successors[place].own = Some(id);
+                    edges.extend(its_edges);
+                }
+            }
         }
-        let memories = Box::pin(self.prepare(space, memories, deadline)).await?.ops;
-        // One that is refused was written by an earlier attempt.
-        let written = self.write_all(space, memories, deadline, positions).await?;
         let outcomes = self.write_all(space, edges, deadline, positions).await?;
         outcomes.into_iter().try_for_each(applied)?;
-
-        let listed = semantics.iter().map(|it| (it.id.clone(), Some(it.version)));
-        let outcomes = Box::pin(self.purge_semantics(reading, listed.collect())).await?;
-        let is_purged = |outcome: &OpOutcome| matches!(outcome, OpOutcome::Forgotten { .. });
-        // These were made of an outdated record, which may list an episode that another call has purged.
-        let outdated = successors.into_iter().zip(&outcomes);
-        let outdated = outdated.filter_map(|(next, outcome)| next.filter(|_| !is_purged(outcome)));
-        let outdated =
-            outdated.filter(|(_, place)| matches!(written[*place], OpOutcome::Remembered { .. }));
-        let outdated = Vec::from_iter(outdated.map(|(id, _)| (id.to_string(), None)));
-        if !outdated.is_empty() {
-            Box::pin(self.purge_semantics(reading, outdated)).await?;
-        }
-        Ok(outcomes.iter().all(is_purged))
+        Ok(successors)
     }
 
     /// Each id comes with the version that is expected.
@@ -144,9 +191,11 @@ impl Services {
 }
 
 /// `None` if too little remains. The episodes that are left are then free to be grouped again.
+/// `taken` is the last id that was found in use.
 fn replacement(
     space: &SpaceRecord,
     semantic: &v1::Memory,
+    taken: Option<&MemoryId>,
     purged: &BTreeSet<&str>,
     episodes: &ById,
 ) -> Result<Option<Replacement>, InputError> {
@@ -165,7 +214,7 @@ fn replacement(
     if is_alone || present.members.is_empty() && !keeps_text {
         return Ok(None);
     }
-    let id = record.id_after(&semantic.id);
+    let id = record.id_after(taken.map_or(semantic.id.as_str(), MemoryId::as_str));
     let mut memory = creation(id.clone(), &record, owner);
     memory.content = match keeps_text {
         true => semantic.content.clone(),
