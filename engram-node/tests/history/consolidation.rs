@@ -324,6 +324,19 @@ fn a_purge_does_not_rely_on_the_replacement_of_another_call() {
     assert!(!db.ids("s").iter().any(|id| taken == id.as_str()));
 }
 
+#[test]
+fn a_purge_does_not_copy_the_text_of_an_episode_that_expires() {
+    let db = Db::local();
+    fill_small(&db, "s");
+    // Without `b`, the most central episode is `c`.
+    db.run(
+        "consolidate s --within user
+         update s c --expires-in 30d
+         forget s b --purge",
+    );
+    assert_eq!(semantics(&db, "s")[0]["content"], "Ann drinks green tea");
+}
+
 pub fn a_schedule_runs_by_itself(db: &Db) {
     fill_small(db, "timed");
     let set = db.json("consolidate timed --within user --every 1h");

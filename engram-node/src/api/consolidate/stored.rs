@@ -71,7 +71,9 @@ impl<'a> Present<'a> {
         let present = members.iter().filter_map(|member| {
             let memory = episodes.get(member.id.as_str())?;
             let is_same = member_of(memory, within).is_ok_and(|now| now == *member);
-            (is_same && !memory.embedding.is_empty()).then(|| (member.clone(), memory))
+            // An expiry may have been set since. A copy of the text would outlive it.
+            let is_usable = !memory.embedding.is_empty() && memory.expires_at_millis.is_none();
+            (is_same && is_usable).then(|| (member.clone(), memory))
         });
         let (members, memories): (_, Vec<&v1::Memory>) = present.unzip();
         let vectors = Vec::from_iter(memories.iter().map(|it| &it.embedding[..]));
