@@ -63,6 +63,16 @@ class UpdateResponse(_message.Message):
     truncated: bool
     def __init__(self, version: _Optional[int] = ..., token: _Optional[_Union[_engram_pb2.SessionToken, _Mapping]] = ..., truncated: _Optional[bool] = ...) -> None: ...
 
+class UpdateManyRequest(_message.Message):
+    __slots__ = ("space", "request", "updates")
+    SPACE_FIELD_NUMBER: _ClassVar[int]
+    REQUEST_FIELD_NUMBER: _ClassVar[int]
+    UPDATES_FIELD_NUMBER: _ClassVar[int]
+    space: str
+    request: _engram_pb2.RequestId
+    updates: _containers.RepeatedCompositeFieldContainer[UpdateRequest]
+    def __init__(self, space: _Optional[str] = ..., request: _Optional[_Union[_engram_pb2.RequestId, _Mapping]] = ..., updates: _Optional[_Iterable[_Union[UpdateRequest, _Mapping]]] = ...) -> None: ...
+
 class ForgetWhereRequest(_message.Message):
     __slots__ = ("space", "filter", "purge", "detach")
     SPACE_FIELD_NUMBER: _ClassVar[int]

@@ -225,14 +225,16 @@ class CreateBranchRequest(_message.Message):
     def __init__(self, revision: _Optional[str] = ..., name: _Optional[str] = ...) -> None: ...
 
 class DiffRequest(_message.Message):
-    __slots__ = ("base", "target", "with_embedding")
+    __slots__ = ("base", "target", "with_embedding", "ignored_properties")
     BASE_FIELD_NUMBER: _ClassVar[int]
     TARGET_FIELD_NUMBER: _ClassVar[int]
     WITH_EMBEDDING_FIELD_NUMBER: _ClassVar[int]
+    IGNORED_PROPERTIES_FIELD_NUMBER: _ClassVar[int]
     base: str
     target: str
     with_embedding: bool
-    def __init__(self, base: _Optional[str] = ..., target: _Optional[str] = ..., with_embedding: _Optional[bool] = ...) -> None: ...
+    ignored_properties: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, base: _Optional[str] = ..., target: _Optional[str] = ..., with_embedding: _Optional[bool] = ..., ignored_properties: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class DiffBatch(_message.Message):
     __slots__ = ("differences", "base_cursor", "target_cursor")
