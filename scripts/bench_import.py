@@ -108,6 +108,9 @@ def measure(binaries, way, data, memories, edges, work):
         first = time.perf_counter() - began
         wait_for(lambda: metric(http, "engram_graph_bytes"), 1_800, "the arrays")
         ready = time.perf_counter() - began
+        # A large partition writes its cache file now, which would slow the spreads below.
+        time.sleep(1)
+        wait_for(lambda: not any((work / "data" / "cache").glob("*.staging")), 600, "the cache file")
         spreads = [
             program(
                 [binaries / "spread_times", "--endpoint", client, "--space", "bulk", "--edges", data / "edges.jsonl"]
@@ -136,18 +139,28 @@ def measure(binaries, way, data, memories, edges, work):
             "load": os.getloadavg()[0],
         }
         from_arrays = spread()
+        stopping = time.perf_counter()
         node.stop()
         began = time.perf_counter()
         node = Node(binaries / "engram", work)
         client = node.addresses["client"]
-        # The node serves before the partition is open.
-        get = [binaries / "engram", "get", "bulk", seed, "--endpoint", client]
-        wait_for(lambda: subprocess.run(get, capture_output=True, check=False).returncode == 0, 600, "the partition")
-        started = time.perf_counter()
-        from_store = spread()
+        failures = []
+
+        def with_default_deadline():
+            try:
+                return engram("spread", "bulk", "--seed", seed)
+            except subprocess.CalledProcessError as error:
+                failures.append(error)
+
+        restarted = wait_for(with_default_deadline, 600, "a spread after the restart")
         answered = time.perf_counter()
-        assert from_store["activated"] == from_arrays["activated"], "the store and the arrays disagree"
-        return {**result, "restart_seconds": started - began, "first_spread_after_restart_seconds": answered - started}
+        assert restarted["activated"] == from_arrays["activated"], "the spread differs after the restart"
+        return {
+            **result,
+            "stop_seconds": began - stopping,
+            "start_to_first_spread_seconds": answered - began,
+            "failed_spreads_after_restart": len(failures),
+        }
     finally:
         node.stop()
         shutil.rmtree(work)
@@ -188,14 +201,16 @@ def text(about, results):
         )
     out += [
         "",
-        "The first spread over 3 hops reads the store, while the arrays are built.",
+        "The first spread over 3 hops after the import reads the store, while the arrays are built. After the restart,",
+        "the same spread is sent with the default deadline until it is answered.",
         "",
-        "| way | memories + associations | first spread after the import | restart | first spread after the restart |",
-        "| --- | --- | --- | --- | --- |",
+        "| way | memories + associations | first spread after the import | shutdown | from the process's start to the first answer | failed before it |",
+        "| --- | --- | --- | --- | --- | --- |",
     ]
     for one in results:
-        times = ("first_spread_seconds", "restart_seconds", "first_spread_after_restart_seconds")
+        times = ("first_spread_seconds", "stop_seconds", "start_to_first_spread_seconds")
         cells = " | ".join(f"{one[name]:.1f} s" if name in one else "-" for name in times)
+        cells += f" | {one.get('failed_spreads_after_restart', '-')}"
         out.append(f"| `{NAMES[one['way']]}` | {one['memories']:,} + {one['edges']:,} | {cells} |")
     out += [
         "",

@@ -2,11 +2,13 @@
 
 use std::cmp::Ordering;
 
+use serde::{Deserialize, Serialize};
+
 use super::Literal;
 use crate::types::Value;
 
 /// An integer or a float, ordered by its exact value.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 // The attribute index holds one for each value, and moves hundreds to insert one.
 #[repr(C, packed(2))]
 pub(crate) struct Number {

@@ -14,13 +14,15 @@
 //! notes have them. Changes in the overlay are noted too and always read from the store.
 
 use std::collections::BTreeMap;
+use std::io;
 use std::ops::ControlFlow;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
 use super::names::Names;
 use super::view::{PartitionView, ReadError};
-use super::{Partition, read};
+use super::{Partition, Published, read};
+use crate::blocks::{BlockReader, BlockWriter, ensure};
 use crate::edges::EdgeRecord;
 use crate::keys::{self, KeyRange};
 use crate::spread::{ChangedVertices, OutEdge, Projection, ProjectionBuilder, ProjectionError};
@@ -42,6 +44,8 @@ const SHARDS: usize = 256;
 #[derive(Clone, Default)]
 pub struct GraphVersion {
     arrays: Option<Arc<Projection>>,
+    /// The arrays hold nothing that was removed up to this command.
+    built_at: Sequence,
     /// Noted memories that have a number in the arrays.
     changed: ChangedVertices,
     /// `None`: nobody will build arrays that could need notes.
@@ -370,6 +374,46 @@ impl GraphVersion {
     }
 }
 
+impl GraphVersion {
+    /// Whether there are arrays, and they hold nothing that a purge at this command removed.
+    pub fn has_arrays_since(&self, purge: Sequence) -> bool {
+        self.arrays.is_some() && self.notes.is_some() && self.built_at >= purge
+    }
+
+    /// Writes the arrays, and which memories are noted.
+    pub fn save(&self, blocks: &mut BlockWriter<'_>) -> io::Result<()> {
+        let (Some(arrays), Some(notes)) = (&self.arrays, &self.notes) else {
+            return ensure(false, "there are no arrays to save");
+        };
+        arrays.save(blocks)?;
+        let targets = self.targets.shards.iter().flat_map(|shard| shard.keys());
+        blocks.array(&Vec::from_iter(notes.memories()), |memory| memory.0)?;
+        blocks.array(&Vec::from_iter(targets), |memory| memory.0)
+    }
+
+    /// Reads what [`Self::save`] wrote, for a partition with the same records at `sequence`.
+    pub fn load(blocks: &mut BlockReader<'_>, sequence: Sequence) -> io::Result<Self> {
+        let mut graph = Self {
+            arrays: Some(Arc::new(Projection::load(blocks)?)),
+            built_at: sequence,
+            notes: Some(Notes::new()),
+            ..Self::default()
+        };
+        graph.note(blocks.array(MemoryHash)?, sequence);
+        graph.note_targets(blocks.array(MemoryHash)?, sequence);
+        Ok(graph)
+    }
+}
+
+impl Published {
+    /// Notes the sources of the overlay's edges, which arrays never hold.
+    pub(super) fn note_overlay(&mut self) {
+        let edges = self.overlay.view();
+        let sources = Vec::from_iter(edges.edges().into_iter().map(|key| key.from));
+        self.graph.note(sources, self.state.sequence);
+    }
+}
+
 /// Whether the edges of a source are wanted, or no further ones at all.
 pub type SourceChoice = Result<ControlFlow<(), bool>, ReadError>;
 
@@ -463,11 +507,6 @@ impl Partition {
         let arrays = Arc::new(built.arrays);
         {
             let mut published = self.published.write();
-            let beside: Vec<MemoryHash> = {
-                let overlay = published.overlay.view();
-                overlay.edges().into_iter().map(|key| key.from).collect()
-            };
-            let sequence = published.state.sequence;
             let graph = &mut published.graph;
             if graph.era == built.era
                 && let Some(notes) = &mut graph.notes
@@ -483,7 +522,8 @@ impl Partition {
                 }
                 graph.changed = changed;
                 graph.arrays = Some(arrays);
-                graph.note(beside, sequence);
+                graph.built_at = built.sequence;
+                published.note_overlay();
             }
         }
         self.graph_building.store(false, Ordering::Release);

@@ -16,13 +16,14 @@
 //! (the edges as arrays), `attributes` (the index of labels and properties), `select` (the memories
 //! that pass a filter), `text_index` (postings), `reembed` and `switch` (a change of model), `history`
 //! (the change feed, past states and branches), `device_sync` (versions and queues for devices),
-//! `split` (copying into children).
+//! `split` (copying into children), `cache` (the attribute index and the arrays in a file).
 
 mod adjacency;
 mod apply;
 mod apply_memory;
 mod attributes;
 mod backup;
+mod cache;
 mod compare;
 mod device_sync;
 mod digest;
@@ -70,6 +71,7 @@ use roaring::RoaringTreemap;
 pub use adjacency::{EdgeAges, PartitionAdjacency};
 pub use apply::{ApplyError, Logged};
 pub use backup::{BackupKey, BackupRecord};
+pub use cache::{CacheError, CacheKey, PartitionCache};
 pub use compare::Compared;
 pub use folding::{FoldPage, FoldScan, NumberedConflict};
 pub use graph::{BuiltGraph, GraphError, GraphJob, InEdge};
@@ -80,7 +82,7 @@ pub use history::{
 pub use load::LoadState;
 pub(crate) use load::{loaded_memory, memory_digest};
 pub use local::{LocalChange, LocalError, ReceivedOverlay, ReplicaPosition};
-pub use open::{OpenError, Parents, PartitionOptions};
+pub use open::{OpenError, Opened, Parents, PartitionOptions};
 pub use overlay::{OverlayStats, delta_bytes};
 pub use recall::{RecallHit, RecallQuery, Recalled};
 pub use record::ConflictRecord;

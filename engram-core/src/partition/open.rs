@@ -9,6 +9,7 @@ use parking_lot::{Mutex, RwLock};
 use roaring::RoaringTreemap;
 
 use super::attributes::Attributes;
+use super::cache::{CacheError, CacheKey, Fingerprint, PartitionCache};
 use super::graph::GraphVersion;
 use super::history::{BranchStorage, History, Inheritance, PastStates, Settings};
 use super::lazy_text::LazyText;
@@ -66,6 +67,14 @@ pub enum OpenError {
         partition: PartitionId,
         source: RebuildError,
     },
+}
+
+/// An open partition, and what became of its cache file.
+#[non_exhaustive]
+pub struct Opened {
+    pub partition: Arc<Partition>,
+    /// `None` when no file was read.
+    pub cache: Option<Result<CacheKey, CacheError>>,
 }
 
 impl Partition {
@@ -252,10 +261,25 @@ impl Partition {
         storage: Arc<dyn Storage>,
         id: PartitionId,
         index_snapshot: Option<&mut dyn Read>,
-        (options, parents): (PartitionOptions, Parents<'_>),
+        among: (PartitionOptions, Parents<'_>),
     ) -> Result<Arc<Self>, OpenError> {
+        Ok(Self::open_cached(storage, id, index_snapshot, None, among)?.partition)
+    }
+
+    /// As [`Self::open_among`]. The attribute index and the arrays come from `cache`, a file that
+    /// [`PartitionCache::write_to`] wrote, if it is intact and of the same records.
+    ///
+    /// # Errors
+    /// See [`OpenError`]. An unusable file is no error.
+    pub fn open_cached(
+        storage: Arc<dyn Storage>,
+        id: PartitionId,
+        index_snapshot: Option<&mut dyn Read>,
+        cache: Option<&mut dyn Read>,
+        (options, parents): (PartitionOptions, Parents<'_>),
+    ) -> Result<Opened, OpenError> {
         let view = storage.view();
-        let mut parts = Parts::load(&*view, id, index_snapshot, options)?;
+        let (mut parts, cache) = Parts::load(&*view, id, index_snapshot, cache, options)?;
         if let Some(fork) = parts.history.settings.fork {
             let incomplete = || OpenError::Incomplete { partition: id };
             let first_vector = Some(parts.history.settings.first_vector);
@@ -273,9 +297,11 @@ impl Partition {
             });
         }
         let partition = parts.assemble(storage, id);
+        // The arrays may come from the cache file, or from the parent.
+        partition.published.write().note_overlay();
         partition.let_go()?;
         partition.sweep_unfinished_load()?;
-        Ok(partition)
+        Ok(Opened { partition, cache })
     }
 }
 
@@ -322,7 +348,8 @@ struct Parts {
     adopted: OverlayContext,
     overlay: Overlay,
     index: PartitionIndex,
-    attributes: Attributes,
+    attributes: Arc<Attributes>,
+    graph: GraphVersion,
     text: TextIndex,
     requests: RequestTable,
     alive: RoaringTreemap,
@@ -354,7 +381,8 @@ impl Parts {
     ) -> Self {
         let generation = first_generation(&state);
         Self {
-            attributes: Attributes::default(),
+            attributes: Arc::default(),
+            graph: GraphVersion::default(),
             text: TextIndex::default(),
             requests: RequestTable::new(id, options.requests),
             alive: RoaringTreemap::new(),
@@ -404,16 +432,13 @@ impl Parts {
                 } = inheritance;
                 (storage, attributes, graph, vectors, past_states)
             }
-            None => {
-                let (storage, attributes) = (Arc::clone(&store), Arc::new(self.attributes));
-                (
-                    storage,
-                    attributes,
-                    GraphVersion::default(),
-                    Vec::new(),
-                    PastStates::default(),
-                )
-            }
+            None => (
+                Arc::clone(&store),
+                self.attributes,
+                self.graph,
+                Vec::new(),
+                PastStates::default(),
+            ),
         };
         let Self {
             mut requests,
@@ -486,8 +511,9 @@ impl Parts {
         reader: &dyn Reader,
         id: PartitionId,
         index_snapshot: Option<&mut dyn Read>,
+        cache: Option<&mut dyn Read>,
         options: PartitionOptions,
-    ) -> Result<Self, OpenError> {
+    ) -> Result<(Self, Option<Result<CacheKey, CacheError>>), OpenError> {
         if reader
             .get(Family::Metadata, &keys::installing(id))?
             .is_some()
@@ -502,11 +528,12 @@ impl Parts {
             // Its records do not fit together before the last page.
             let empty = Self::empty(id, state, Settings::default(), options);
             let overlay = load_overlay(reader, id, &empty.adopted)?;
-            return Ok(Self {
+            let parts = Self {
                 split,
                 overlay,
                 ..empty
-            });
+            };
+            return Ok((parts, None));
         }
         let adopted: OverlayContext =
             read::record(reader, metadata, &keys::adopted(id), "the adopted dots")?
@@ -543,24 +570,37 @@ impl Parts {
         let index_text = |hash, record: &_| {
             IndexedText::of(record).inspect(|indexed| text.insert(hash, indexed));
         };
+        let history = History::read(reader, id)?;
+        let purges: PurgeRecord =
+            read::record(reader, metadata, &keys::purges(id), "the purges")?.unwrap_or_default();
+        let records = Fingerprint::of(id, &state, purges);
+        let (attributes, graph, cache) =
+            match cache.map(|file| PartitionCache::read(file, records, state.sequence)) {
+                Some(Ok(cache)) => {
+                    let key = cache.key();
+                    (cache.attributes, cache.graph, Some(Ok(key)))
+                }
+                Some(Err(error)) => (None, None, Some(Err(error))),
+                None => (None, None, None),
+            };
         // Records that the state does not count are those of an unfinished load.
         // A branch derives its indexes from its parent's.
-        let history = History::read(reader, id)?;
-        let attributes = match (state.memories, history.settings.fork) {
-            (0, _) | (_, Some(_)) => Attributes::default(),
-            _ => Attributes::read_with(reader, id, index_text)?,
+        let attributes = match (attributes, state.memories, history.settings.fork) {
+            (Some(cached), ..) => cached,
+            (None, 0, _) | (None, _, Some(_)) => Arc::default(),
+            (None, _, None) => Arc::new(Attributes::read_with(reader, id, index_text)?),
         };
-        Ok(Self {
+        let parts = Self {
             history,
             heritage: None,
             split,
             overlay: load_overlay(reader, id, &adopted)?,
             attributes,
+            graph: graph.unwrap_or_default(),
             text,
             marks: load_marks(reader, id)?,
             conflicts: load_conflicts(reader, id)?,
-            purges: read::record(reader, metadata, &keys::purges(id), "the purges")?
-                .unwrap_or_default(),
+            purges,
             reembed: Arc::new(ReembedRecord::read(reader, id)?),
             loaded: read::record(reader, metadata, &keys::loaded(id), "the load")?,
             state,
@@ -570,7 +610,8 @@ impl Parts {
             alive,
             newest,
             oldest,
-        })
+        };
+        Ok((parts, cache))
     }
 }
 

@@ -76,6 +76,10 @@ pub struct TextIndex {
 }
 
 impl TextIndex {
+    pub fn is_empty(&self) -> bool {
+        self.numbers.is_empty()
+    }
+
     pub fn apply(&mut self, change: &TextChange) {
         let is_rewrite = change.before.is_some() && change.after.is_some();
         if change.before == change.after || is_rewrite && planted!("text-index-keeps-old-terms") {

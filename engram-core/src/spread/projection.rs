@@ -19,6 +19,8 @@
 //! adds nothing to any sum. Immutable once built; what changes later is told by
 //! [`Projected`].
 
+mod saved;
+
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;

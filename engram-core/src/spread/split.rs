@@ -35,7 +35,7 @@ pub(super) fn share(
 /// The reciprocal of a sum of weights, in 64 bits: `floor(2^(64 + b) / sum)` rounded down to a
 /// multiple of 64, where b + 1 is the bit length of the sum, which takes the low 6 bits.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Reciprocal(u64);
+pub(super) struct Reciprocal(pub(super) u64);
 
 const LENGTH_BITS: u32 = 6;
 /// A reciprocal is too small by less than this share of itself, so an estimate that is below 2^64

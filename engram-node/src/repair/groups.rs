@@ -17,7 +17,7 @@ use crate::consensus::log::Mark;
 use crate::consensus::log::salvage::{self as logs, LogRecord, TrimmedLog};
 use crate::control::ClusterMap;
 use crate::control::machine::{BEHIND_KEY, MAP_KEY};
-use crate::replica::GroupPartitions;
+use crate::replica::{CACHES, GroupPartitions};
 use crate::seams::Disk;
 use crate::server::identity;
 
@@ -91,6 +91,10 @@ pub fn reconcile(
         let indexes = indexes.map(|name| Path::new(INDEXES).join(name));
         changes.obsolete_files.extend(indexes);
     }
+    // A cache file may have been made from damaged records.
+    let caches = disk.list_files(&data_dir.join(CACHES))?.into_iter();
+    let caches = caches.map(|name| Path::new(CACHES).join(name));
+    changes.obsolete_files.extend(caches);
     Ok(changes)
 }
 

@@ -95,6 +95,11 @@ fn make_arrays(shared: &Shared, partition: &Partition) -> bool {
         return false;
     };
     let (id, began) = (partition.id(), shared.seams.clock.monotonic());
+    let digests = || {
+        let state = partition.summary();
+        (state.memory_digest, state.edge_digest)
+    };
+    let before = digests();
     match job.build() {
         Ok(built) => partition.commit_graph(built),
         Err(error) => {
@@ -106,12 +111,22 @@ fn make_arrays(shared: &Shared, partition: &Partition) -> bool {
     let took = shared.seams.clock.monotonic().saturating_sub(began);
     metrics::counter!("engram_graph_builds_total").increment(1);
     metrics::histogram!("engram_graph_build_seconds").record(took.as_secs_f64());
-    let bytes = partition.graph_arrays().map_or(0, |arrays| {
-        let bytes = arrays.bytes();
-        bytes.vertices + bytes.edges
-    });
-    metrics::gauge!("engram_graph_bytes", "partition" => id.to_string()).set(bytes as f64);
+    report_arrays(partition);
+    // Its view of the store is no longer needed.
+    drop(job);
+    // While writes go on, a file would be stale at once.
+    if digests() == before {
+        shared.caches.save(partition);
+    }
     true
+}
+
+/// Sets the gauge of a partition's arrays, if it has any.
+pub fn report_arrays(partition: &Partition) {
+    if let Some(bytes) = partition.graph_arrays().map(|arrays| arrays.bytes()) {
+        let (id, bytes) = (partition.id(), bytes.vertices + bytes.edges);
+        metrics::gauge!("engram_graph_bytes", "partition" => id.to_string()).set(bytes as f64);
+    }
 }
 
 async fn save(registry: Weak<Shared>) {
@@ -120,6 +135,7 @@ async fn save(registry: Weak<Shared>) {
         let seams = shared.seams.clone();
         saved = seams
             .blocking(move || {
+                shared.caches.sweep(&*shared.storage);
                 save_all(&shared, &mut saved);
                 saved
             })

@@ -205,7 +205,7 @@ impl DataMachine {
         let applied = applied.map_err(apply_error)?;
         *partitions = changed;
         self.shared.unregister(partition.id());
-        self.shared.remove_index_file(partition.id());
+        self.shared.remove_files(partition.id());
         Ok(applied)
     }
 
@@ -332,7 +332,7 @@ impl DataMachine {
                 let applied = open.apply(&command, entry, batch).map_err(apply_error)?;
                 if open.is_retired() {
                     // It has other vectors now, so its links are of no use.
-                    self.shared.remove_index_file(id);
+                    self.shared.remove_files(id);
                     self.reopen(id)?;
                 }
                 Ok(applied)
@@ -463,6 +463,10 @@ impl Machine for DataMachine {
         self.shared.unregister_group(self.group);
         // The snapshot may have what was purged here.
         self.shared.cleared.forget(&partitions.alive);
+        // A file that was made from damaged records may have the same digests as the snapshot.
+        for id in partitions.alive.union(&installed.alive) {
+            self.shared.caches.remove(*id);
+        }
         let mut first = Batch::new();
         let gone: BTreeSet<_> = partitions
             .alive
@@ -475,8 +479,7 @@ impl Machine for DataMachine {
         installed.put(self.group, &mut first);
         self.shared.storage.write(first, Durability::Buffered)?;
         *partitions = installed.clone();
-        gone.iter()
-            .for_each(|id| self.shared.remove_index_file(*id));
+        gone.iter().for_each(|id| self.shared.remove_files(*id));
 
         let mut last = Some(batch);
         let final_id = installed.alive.last().copied();

@@ -3,12 +3,14 @@
 //! [`Replicas`] is the registry that routing and the services read; it gives consensus the
 //! machine of each data group and drives the index jobs of all partitions. [`machine`] applies
 //! log entries to the partitions of one group; [`jobs`] links windows on blocking threads and
-//! saves the links now and then, so that a restart need not link again; [`gate`] holds writers back while it lags;
+//! saves the links now and then, so that a restart need not link again; [`caches`] keeps the other indexes of large
+//! partitions in files; [`gate`] holds writers back while it lags;
 //! [`Purging`] makes what was purged go away. What must hold: a
 //! partition is in the registry only while its state is whole; which partitions a group has is
 //! itself state of the group, changed by its log.
 
 mod advances;
+mod caches;
 mod cleared;
 mod crew;
 mod findings;
@@ -20,6 +22,7 @@ mod machine;
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -28,10 +31,12 @@ use engram_core::command::OverlayDelta;
 use engram_core::keys;
 use engram_core::partition::{OpenError, Parents, Partition, PartitionOptions};
 use engram_core::storage::{Batch, Durability, Family, Storage, StorageError};
-use engram_core::types::{GroupId, Hlc, PartitionId, Release};
+use engram_core::types::{GroupId, Hlc, PartitionId, Release, Sequence};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::Notify;
 
+use self::caches::Caches;
+pub(crate) use self::caches::DIRECTORY as CACHES;
 pub use self::cleared::Cleared;
 pub use self::crew::Hands;
 pub use self::findings::Findings;
@@ -64,6 +69,7 @@ struct Shared {
     storage: Arc<dyn Storage>,
     /// Links of the partitions, one file each.
     index_dir: PathBuf,
+    caches: Caches,
     open: RwLock<BTreeMap<PartitionId, (GroupId, Arc<Partition>)>>,
     /// Woken when a partition may have a job.
     work: Arc<Notify>,
@@ -94,6 +100,7 @@ impl Replicas {
         let shared = Arc::new(Shared {
             hands: Hands::new(seams.tasks.cores()),
             reads: seams.release(),
+            caches: Caches::new(Arc::clone(&seams.disk), data_dir),
             seams,
             storage,
             index_dir: data_dir.join("index"),
@@ -224,13 +231,29 @@ impl Replicas {
         self.shared.has_linked.load(Ordering::Relaxed)
     }
 
-    /// Saves the links of all partitions, for a quick start next time. To be called when no more
-    /// entries are applied.
+    /// Removes a partition's cache file if it is from before this purge. Returns whether no such file is left.
+    pub(crate) async fn purge_cache(&self, id: PartitionId, last_purge: Sequence) -> bool {
+        if !self.shared.caches.may_hold_purged(id, last_purge) {
+            return true;
+        }
+        let shared = Arc::clone(&self.shared);
+        let remove = move || shared.caches.remove_purged(id, last_purge);
+        self.shared.seams.blocking(remove).await;
+        !self.shared.caches.may_hold_purged(id, last_purge)
+    }
+
+    /// Saves the links of all partitions and the cache files of large ones, for a quick start next
+    /// time. To be called when no more entries are applied.
     pub async fn save_indexes(&self) {
         let shared = Arc::clone(&self.shared);
         self.shared
             .seams
-            .blocking(move || jobs::save_all(&shared, &mut BTreeMap::new()))
+            .blocking(move || {
+                jobs::save_all(&shared, &mut BTreeMap::new());
+                for (_, partition) in shared.all() {
+                    shared.caches.save(&partition);
+                }
+            })
             .await;
     }
 }
@@ -264,22 +287,26 @@ impl Shared {
         self.index_dir.join(format!("{:016x}.snap", partition.0))
     }
 
-    /// Blocks. Removes the links' file; a left-over is harmless, since ids are never reused.
-    fn remove_index_file(&self, partition: PartitionId) {
+    /// Blocks. Removes the cache file and the links' file; a left-over is harmless, since ids are never reused.
+    fn remove_files(&self, partition: PartitionId) {
+        self.caches.remove(partition);
         if let Err(error) = self.seams.disk.remove_file(&self.index_file(partition)) {
             tracing::warn!(%partition, %error, "cannot remove an index file");
         }
     }
 
-    /// Blocks. Opens a partition with the links that were saved, when there are any.
+    /// Blocks. Opens a partition with the links and the cache file that were saved, when there are any.
     fn open_partition(&self, partition: PartitionId) -> Result<Arc<Partition>, OpenError> {
         let storage = Arc::clone(&self.storage);
         let parents = |parent| self.get(parent);
         let among = (PartitionOptions::default(), &parents as Parents<'_>);
-        match self.seams.disk.open_file(&self.index_file(partition)) {
-            Ok(mut links) => Partition::open_among(storage, partition, Some(&mut links), among),
-            Err(_) => Partition::open_among(storage, partition, None, among),
-        }
+        let mut links = self.seams.disk.open_file(&self.index_file(partition)).ok();
+        let opened = self.caches.open(partition, |cache| {
+            let links = links.as_mut().map(|links| links as &mut dyn Read);
+            Partition::open_cached(storage, partition, links, cache, among)
+        })?;
+        jobs::report_arrays(&opened);
+        Ok(opened)
     }
 }
 
@@ -306,7 +333,7 @@ impl MachineFactory for Replicas {
         staging::forget(group, &mut batch);
         self.shared.storage.write(batch, Durability::Sync)?;
         for partition in &partitions.alive {
-            self.shared.remove_index_file(*partition);
+            self.shared.remove_files(*partition);
         }
         Ok(())
     }

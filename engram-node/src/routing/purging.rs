@@ -1,4 +1,4 @@
-//! Purges: what was forgotten for good leaves the index, the records, the log and the snapshots.
+//! Purges: what was forgotten for good leaves the index, the records, the cache file, the log and the snapshots.
 //!
 //! `forget --purge` puts the wish into the log. From then on, on every node, again and again: the
 //! primary asks the log for a generation of the index, one after the other, so that all purges
@@ -98,6 +98,9 @@ impl Purging {
                 continue;
             }
             waiting += 1;
+            if !self.replicas.purge_cache(partition.id(), purges.last).await {
+                continue;
+            }
             if !purges.are_begun {
                 // One generation at a time: what is purged meanwhile goes with the next.
                 let leads = self.consensus.leadership(*group).leader == Some(self.router.local());

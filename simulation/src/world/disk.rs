@@ -322,7 +322,7 @@ impl Written {
     fn at(path: &Path) -> Self {
         let directory = path.parent().and_then(Path::file_name);
         match directory.and_then(|name| name.to_str()) {
-            Some("snapshots" | "staging" | "index") => Self::File,
+            Some("snapshots" | "staging" | "index" | "cache") => Self::File,
             _ => Self::Note,
         }
     }

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use serde::{Deserialize, Serialize};
+
 use super::rows::Row;
 use super::sorted::Sorted;
 use crate::filter::{Number, Scalar};
@@ -59,7 +61,7 @@ impl Edit {
 pub type Texts = Sorted<Arc<str>>;
 
 /// A value of which the index keeps only the kind.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Unvalued {
     LongText,
     ListOrObject,

@@ -1,6 +1,6 @@
 //! The attribute index: which memories have which labels, property values, confidence and expiry.
 //!
-//! It lives in memory only. It is read from the memory records when the partition opens and follows
+//! It lives in memory. It is read from the memory records, or from the cache file, when the partition opens and follows
 //! every applied command, so it adds nothing to digests, snapshots or backups. Readers keep the
 //! version that belongs to their view. See ADR 0020.
 
@@ -8,6 +8,7 @@ mod column;
 mod compile;
 mod properties;
 mod rows;
+mod saved;
 mod sorted;
 mod steps;
 

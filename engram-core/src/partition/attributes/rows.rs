@@ -4,7 +4,7 @@
 pub type Row = u32;
 
 #[derive(Clone, Debug, Default)]
-pub struct RowSet(Vec<u64>);
+pub struct RowSet(pub(super) Vec<u64>);
 
 fn place(row: Row) -> (usize, u64) {
     (row as usize / 64, 1 << (row % 64))

@@ -5,9 +5,14 @@
 
 use std::borrow::Borrow;
 use std::cmp::Ordering;
+use std::io;
 use std::sync::Arc;
 
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
 use super::rows::Row;
+use crate::blocks::{BlockReader, BlockWriter, ensure};
 
 /// A chunk with more pairs is split.
 const CHUNK_PAIRS_MAX: usize = if cfg!(test) { 8 } else { 512 };
@@ -254,6 +259,40 @@ impl<K: Clone + Ord> Sorted<K> {
             };
             &chunk.rows[start..end]
         })
+    }
+}
+
+impl<K: Clone> Sorted<K> {
+    /// Writes the chunks, with each key as `convert` gives it.
+    pub fn save<'a, S: Serialize>(
+        &'a self,
+        blocks: &mut BlockWriter<'_>,
+        mut convert: impl FnMut(&'a K) -> S,
+    ) -> io::Result<()> {
+        blocks.list(self.chunks.iter().map(|Fenced { chunk, .. }| {
+            (
+                Vec::from_iter(chunk.keys.iter().map(&mut convert)),
+                &chunk.rows,
+            )
+        }))
+    }
+
+    /// Reads what [`Self::save`] wrote. `convert` gets the keys in order.
+    pub fn load<S: DeserializeOwned>(
+        blocks: &mut BlockReader<'_>,
+        mut convert: impl FnMut(S) -> K,
+    ) -> io::Result<Self> {
+        let mut len = 0;
+        let chunks = blocks.list(|(keys, rows): (Vec<S>, Vec<Row>)| {
+            let fits = !keys.is_empty() && keys.len() == rows.len();
+            ensure(fits, "a chunk of the attribute index is malformed")?;
+            len += rows.len();
+            let keys = keys.into_iter().map(&mut convert).collect();
+            let mut chunk = Chunk { keys, rows };
+            chunk.shrink();
+            Ok(Fenced::new(chunk))
+        })?;
+        Ok(Self { chunks, len })
     }
 }
 

@@ -9,7 +9,9 @@ use proptest::prelude::*;
 
 use super::support::*;
 use crate::command::{EdgeChange, Op, PartitionCommand};
-use crate::partition::{GraphJob, LocalChange, PartitionAdjacency, PartitionOptions, ReadError};
+use crate::partition::{
+    GraphJob, LocalChange, Partition, PartitionAdjacency, PartitionOptions, ReadError,
+};
 use crate::spread::{
     Adjacency as _, Crew, Normalization, ONE, SpreadError, SpreadParameters, run, spread,
 };
@@ -31,6 +33,10 @@ enum Event {
     Begin,
     /// Makes them and puts them in place.
     Commit,
+    /// Writes the cache file.
+    Save,
+    /// Opens the partition with the last cache file, however old.
+    Restart,
 }
 
 fn events() -> impl Strategy<Value = Event> {
@@ -44,14 +50,16 @@ fn events() -> impl Strategy<Value = Event> {
         1 => Just(Event::Adopt),
         2 => Just(Event::Begin),
         3 => Just(Event::Commit),
+        3 => Just(Event::Save),
+        3 => Just(Event::Restart),
     ]
 }
 
-fn name(n: u8) -> String {
+pub fn name(n: u8) -> String {
     format!("m{n}")
 }
 
-fn local(counter: u64, from: u8, to: u8, weight: u8) -> LocalChange {
+pub fn local(counter: u64, from: u8, to: u8, weight: u8) -> LocalChange {
     LocalChange {
         request: RequestId {
             client: CLIENT,
@@ -113,8 +121,8 @@ fn records_are_read_until_the_query_is_called_off() {
     ));
 }
 
-fn check(driven: &Driven) {
-    let adjacency = driven.partition.adjacency(None, None, 0);
+pub fn check(partition: &Partition) {
+    let adjacency = partition.adjacency(None, None, 0);
     let truth = adjacency.without_arrays();
     for n in 0..NAMES {
         let memory = id(&name(n)).hash();
@@ -164,7 +172,7 @@ fn rules() -> Vec<SpreadParameters> {
 }
 
 /// Spreads from `seeds` under each of the rules, and compares with the reference.
-fn spreads(adjacency: &PartitionAdjacency, seeds: &[u8]) -> Vec<String> {
+pub fn spreads(adjacency: &PartitionAdjacency, seeds: &[u8]) -> Vec<String> {
     let seeds: Vec<_> = seeds.iter().map(|n| (id(&name(*n)).hash(), ONE)).collect();
     let outcome = |parameters| {
         let found = format!("{:?}", run(adjacency, &parameters, &seeds, &Backwards));
@@ -220,7 +228,7 @@ proptest! {
     fn arrays_and_store_say_the_same(events in prop::collection::vec(events(), 1..60)) {
         let mut driven = Driven::new();
         let mut job: Option<GraphJob> = None;
-        let mut counter = 0;
+        let (mut counter, mut file) = (0, Vec::new());
         for event in events {
             counter += 1;
             match event {
@@ -252,13 +260,18 @@ proptest! {
                     drop(driven.partition.adjacency(None, None, 0));
                     job = job.or_else(|| driven.partition.graph_job());
                 }
+                Event::Save => file = driven.cache_file(),
+                Event::Restart => {
+                    job = None;
+                    drop(driven.reopen_cached(&file));
+                }
                 Event::Commit => {
                     if let Some(job) = job.take() {
                         driven.partition.commit_graph(job.build().expect("it can be read"));
                     }
                 }
             }
-            check(&driven);
+            check(&driven.partition);
         }
         // With whatever is beside the log by now.
         let adjacency = driven.partition.adjacency(None, None, 0);

@@ -91,6 +91,7 @@ enum Event {
     Write(Box<Op>),
     Forget(u8),
     Restart,
+    CachedRestart,
     Snapshot,
 }
 
@@ -119,6 +120,7 @@ fn event() -> impl Strategy<Value = Event> {
             .prop_map(move |(from, to)| write(associate(&from.to_string(), &to.to_string(), 1.0))),
         2 => (0..MEMORIES).prop_map(Event::Forget),
         1 => Just(Event::Restart),
+        1 => Just(Event::CachedRestart),
         1 => Just(Event::Snapshot),
     ]
 }
@@ -134,6 +136,11 @@ fn happen(driven: &mut Driven, event: Event) {
             driven.op(forget(&name.to_string(), context));
         }
         Event::Restart => driven.reopen(None),
+        Event::CachedRestart => {
+            let (file, bytes) = (driven.cache_file(), driven.partition.attribute_bytes());
+            driven.reopen_cached(&file).expect("the file is used");
+            assert_eq!(driven.partition.attribute_bytes(), bytes);
+        }
         Event::Snapshot => {
             let mut bytes = Vec::new();
             let snapshot = driven.partition.snapshot().expect("saves");

@@ -3,6 +3,7 @@
 mod arrays;
 mod backup;
 mod basics;
+mod cache;
 mod converge;
 mod device_sync;
 mod filters;

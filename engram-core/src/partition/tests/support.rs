@@ -9,7 +9,8 @@ use crate::command::{
 };
 use crate::load::LOAD_SEQUENCE;
 use crate::partition::{
-    Direction, Neighbors, NeighborsQuery, Partition, PartitionOptions, RecallQuery,
+    CacheError, CacheKey, Direction, Neighbors, NeighborsQuery, Parents, Partition,
+    PartitionOptions, RecallQuery,
 };
 use crate::storage::{Batch, Durability, MemoryStorage, Storage};
 use crate::types::{
@@ -193,6 +194,24 @@ impl Driven {
         let source = index.as_mut().map(|index| index as &mut dyn std::io::Read);
         self.partition = Partition::open_with(shared, P, source, self.options).expect("opens");
         self.replay();
+    }
+
+    /// The cache file of the partition as it is now.
+    pub fn cache_file(&self) -> Vec<u8> {
+        let (cache, mut file) = (self.partition.cache(), Vec::new());
+        let cache = cache.expect("there is something to cache");
+        cache.write_to(&mut file).expect("writes");
+        file
+    }
+
+    pub fn reopen_cached(&mut self, mut file: &[u8]) -> Result<CacheKey, CacheError> {
+        let storage = Arc::new(self.storage.clone());
+        let among = (self.options, &(|_| None) as Parents<'_>);
+        let opened = Partition::open_cached(storage, P, None, Some(&mut file), among);
+        let opened = opened.expect("opens");
+        self.partition = opened.partition;
+        self.replay();
+        opened.cache.expect("the file is read")
     }
 
     pub fn replay(&mut self) {

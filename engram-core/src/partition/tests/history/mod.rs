@@ -1,5 +1,6 @@
 //! History against a model that keeps a full copy of every state, and the cases of the merge table.
 
+mod cached;
 mod family;
 mod merges;
 mod model;
