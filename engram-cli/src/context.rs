@@ -145,7 +145,8 @@ impl ClientArgs {
         Ok(client)
     }
 
-    fn token(&self) -> Result<Option<String>, Failure> {
+    /// The bearer token, from its option or its file.
+    pub fn token(&self) -> Result<Option<String>, Failure> {
         if let Some(path) = &self.token_file {
             let bytes = read(path)?;
             let text = String::from_utf8(bytes).map_err(|_| {

@@ -249,6 +249,49 @@ fn a_write_with_a_request_id_applies_once_and_one_without_each_time() {
 }
 
 #[test]
+fn the_console_is_served_whole_under_a_strict_policy() {
+    let node = Node::start("");
+    let get = |path: &str| node.curl(&["-i", &node.url(path)]);
+    for path in ["/", "/console"] {
+        let moved = get(path);
+        assert_eq!(moved.status, 307, "{moved:?}");
+        assert!(moved.body.contains("location: console/"), "{moved:?}");
+    }
+    let page = get("/console/");
+    assert_eq!(page.content_type, "text/html;");
+    for rule in [
+        "content-security-policy: default-src 'none'; script-src 'self';",
+        "frame-ancestors 'none'",
+        "require-trusted-types-for 'script'",
+        "x-content-type-options: nosniff",
+    ] {
+        assert!(page.body.contains(rule), "{rule}: {page:?}");
+    }
+    assert!(!page.body.contains("unsafe-"), "{page:?}");
+
+    // A module that is missing from the table of embedded files would break the whole console.
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("console");
+    let mut pending = vec![root.clone()];
+    while let Some(path) = pending.pop() {
+        if path.is_dir() {
+            pending.extend(fs::read_dir(path).unwrap().map(|it| it.unwrap().path()));
+        } else if path.extension().is_some_and(|it| it == "js") {
+            let name = path.strip_prefix(&root).unwrap().display();
+            let file = node.curl(&[&node.url(&format!("/console/{name}"))]);
+            assert_eq!(file.content_type, "text/javascript;", "{name}");
+            assert_eq!(file.body, fs::read_to_string(&path).unwrap(), "{name}");
+        }
+    }
+    let missing = node.curl(&[&node.url("/console/missing.js")]);
+    missing.refused(404, "UNKNOWN_PATH");
+
+    let endpoint = node.address("client");
+    let line = format!("console --no-open --endpoint {endpoint}");
+    let printed = output(&mut engram(node.directory.path(), &line));
+    assert_eq!(printed.trim_end(), node.url("/console/"));
+}
+
+#[test]
 fn bad_input_is_refused_by_name_and_changes_nothing() {
     let node = Node::start("");
     for (fields, code, field) in [

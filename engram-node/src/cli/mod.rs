@@ -2,6 +2,7 @@
 #![warn(clippy::print_stdout, clippy::print_stderr)]
 
 pub mod cert;
+mod console;
 mod hold;
 mod local;
 mod mcp;
@@ -62,6 +63,11 @@ enum Command {
     /// forget. It speaks on standard input and output unless --http is given, and creates its space if
     /// that is missing.
     Mcp(context::WithClient<mcp::McpArgs>),
+    /// Open the web console
+    ///
+    /// For a cluster, this opens the console that its nodes serve, which asks for a key if it needs one. With
+    /// --local, it serves the console on a loopback port until Ctrl-C, under a link with a secret.
+    Console(context::WithClient<console::ConsoleArgs>),
     /// Print a completion script for a shell
     Completions {
         /// Shell to generate the script for
@@ -158,6 +164,10 @@ async fn run(command: Command, matches: &ArgMatches, seams: &Seams) -> Result<Ex
         Command::Mcp(command) => {
             Box::pin(mcp::run(command, matches.subcommand_matches("mcp"))).await
         }
+        Command::Console(command) => {
+            let matches = matches.subcommand_matches("console");
+            Box::pin(console::run(command, matches, seams)).await
+        }
         Command::Completions { shell } => {
             clap_complete::generate(shell, &mut Cli::command(), "engram", &mut std::io::stdout());
             Ok(Exit::Ok)
@@ -180,6 +190,7 @@ impl Command {
             Self::Hold(_) => Output::Json,
             Self::Client(command) => command.client().output,
             Self::Mcp(command) => command.client.output,
+            Self::Console(command) => command.client.output,
             _ => Output::Table,
         }
     }

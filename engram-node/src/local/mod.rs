@@ -18,6 +18,7 @@ use std::time::Duration;
 use engram_client::{Client, ClientBuilder};
 
 use self::access::{Access, Connector};
+use crate::seams::Stream;
 use crate::server::ServerError;
 
 pub use socket::SOCKET_FILE;
@@ -135,6 +136,11 @@ impl Local {
     /// Whether this process runs the node at present.
     pub async fn is_holder(&self) -> bool {
         self.access.is_holder().await
+    }
+
+    /// A new connection to the node's client port.
+    pub(crate) async fn connect_stream(&self) -> Result<Box<dyn Stream>, OpenError> {
+        Box::pin(self.access.connect(false)).await
     }
 
     /// Stops the node if this process runs it, after the calls of other processes have finished, and releases the

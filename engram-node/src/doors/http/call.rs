@@ -17,6 +17,7 @@ use tonic::body::Body;
 use tower::Service;
 
 use super::browser::BrowserGuard;
+use super::console::console_file;
 use super::errors::{HttpError, Refusal, quoted};
 use super::frames::{self, Messages};
 use super::{GRPC, JSON, JSON_LINES, Request, Response, TIMEOUT_HEADER};
@@ -52,6 +53,7 @@ pub struct Gateway {
 /// What the headers of a request ask for.
 enum Route {
     OpenApi,
+    Console(Box<Response>),
     Call(Call),
 }
 
@@ -83,6 +85,7 @@ impl Gateway {
         let (head, body) = request.into_parts();
         let answer = match self.route(&head) {
             Ok(Route::OpenApi) => Ok(response(JSON, openapi())),
+            Ok(Route::Console(file)) => Ok(*file),
             Ok(Route::Call(call)) => self.call(grpc, call, head, body).await,
             Err(error) => {
                 // With the first header the body has not been sent; the second allows no delay.
@@ -98,6 +101,9 @@ impl Gateway {
     fn route(&self, head: &Parts) -> Result<Route, HttpError> {
         self.guard.check(head)?;
         let path = head.uri.path();
+        if let Some(file) = console_file(&head.method, path) {
+            return Ok(Route::Console(Box::new(file)));
+        }
         if path == OPENAPI_PATH {
             return match head.method == Method::GET || head.method == Method::HEAD {
                 true => Ok(Route::OpenApi),

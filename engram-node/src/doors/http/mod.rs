@@ -7,6 +7,7 @@ mod body;
 mod browser;
 mod call;
 mod catalog;
+mod console;
 mod errors;
 mod frames;
 mod limits;
@@ -25,6 +26,7 @@ use tonic::body::Body;
 use tower::Service;
 
 use self::call::Gateway;
+pub(crate) use self::console::{CONSOLE_PATH, console_file};
 pub use self::openapi::openapi;
 use crate::config::Config;
 use crate::seams::{BoxFuture, Seams};
