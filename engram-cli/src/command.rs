@@ -7,8 +7,8 @@ use crate::context::{ClientArgs, WithClient};
 use crate::failure::{Exit, Failure};
 use crate::output::Output;
 use crate::{
-    add, backup, cluster, code, consolidate, edge, export, file, history, import, list, memory,
-    reaches, recall, replace_edges, search, space, spread, sync, update, walk,
+    add, backup, bench, cluster, code, consolidate, edge, export, file, history, import, list,
+    memory, reaches, recall, replace_edges, search, space, spread, sync, update, walk,
 };
 
 macro_rules! commands {
@@ -149,6 +149,12 @@ commands! {
     Sync(sync::SyncArgs) => sync::run(args, client),
     /// Find the file that a memory refers to, in this machine's git clones
     File(file::FileArgs) => file::run(args, client),
+    /// Measure throughput and latency with synthetic data in a scratch space
+    ///
+    /// Creates a space under a random name, loads it, waits for its index, runs a mix of operations, and
+    /// drops the space, also after Ctrl-C. The load competes with the cluster's other work. The exit code
+    /// is 1 if an operation failed or --rate was not reached.
+    Bench(bench::BenchArgs) => bench::run(args, client, seams),
     /// Inspect and manage nodes and partitions
     Cluster(cluster::ClusterArgs) => cluster::run(args, client, seams),
     /// Compare the digests of every replica of a space and its branches
@@ -174,7 +180,7 @@ impl ClientCommand {
             }
             Self::Sync(with) => with.args.database_use(),
             Self::File(with) => with.args.database_use(),
-            Self::Add(_) => DatabaseUse::Create,
+            Self::Add(_) | Self::Bench(_) => DatabaseUse::Create,
             Self::Code(with) if with.args.creates_space() => DatabaseUse::Create,
             Self::Import(with) if with.args.dry_run => DatabaseUse::None,
             Self::Import(with) if with.args.create => DatabaseUse::Create,

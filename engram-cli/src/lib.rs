@@ -8,6 +8,7 @@
 
 mod add;
 pub mod backup;
+mod bench;
 pub mod bulk;
 pub mod cluster;
 mod code;

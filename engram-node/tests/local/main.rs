@@ -1,5 +1,6 @@
 //! Local mode, from Rust and from the command line.
 
+mod bench;
 mod commands;
 mod directories;
 mod file_references;
