@@ -242,14 +242,23 @@ impl Replicas {
         !self.shared.caches.may_hold_purged(id, last_purge)
     }
 
-    /// Saves the links of all partitions and the cache files of large ones, for a quick start next
-    /// time. To be called when no more entries are applied.
+    /// Saves the links of all partitions, for a quick start next time. To be called when no more
+    /// entries are applied.
     pub async fn save_indexes(&self) {
         let shared = Arc::clone(&self.shared);
         self.shared
             .seams
+            .blocking(move || jobs::save_all(&shared, &mut BTreeMap::new()))
+            .await;
+    }
+
+    /// Writes the cache files of large partitions, unless they are up to date. To be called when no
+    /// more entries are applied.
+    pub(crate) async fn save_caches(&self) {
+        let shared = Arc::clone(&self.shared);
+        self.shared
+            .seams
             .blocking(move || {
-                jobs::save_all(&shared, &mut BTreeMap::new());
                 for (_, partition) in shared.all() {
                     shared.caches.save(&partition);
                 }

@@ -226,6 +226,7 @@ impl Server {
         if !self.is_local || self.replicas.has_linked() {
             self.replicas.save_indexes().await;
         }
+        self.replicas.save_caches().await;
         self.peer.accepting.cancel();
         self.peer.serving.cancel();
         self.peer_done.recv().await;

@@ -1,6 +1,7 @@
 //! Local mode, from Rust and from the command line.
 
 mod bench;
+mod cache_files;
 mod commands;
 mod directories;
 mod file_references;
