@@ -14,6 +14,7 @@ const FILES: &[&str] = &[
     "engram/v1/value.proto",
     "engram/log/v1/log.proto",
     "engram/control/v1/control.proto",
+    "engram/peer/v1/bootstrap.proto",
     "engram/peer/v1/cluster.proto",
     "engram/peer/v1/forward.proto",
     "engram/peer/v1/overlay.proto",

@@ -199,6 +199,16 @@ pub const REGISTRY: &[Bug] = &[
         "no alarm; edges converge: a late removal takes what was acknowledged after it",
     ),
     bug(
+        "founding-despite-silence",
+        "the first initial member takes a node that does not answer for a fresh one",
+        "one cluster: a founder that lost its data directory founds another while the rest are down",
+    ),
+    bug(
+        "founding-pledge-not-stored",
+        "an initial member keeps its pledge to the founder only in memory",
+        "one cluster: after a restart it also pledges to a founder that lost its data directory",
+    ),
+    bug(
         "given-up-call-goes-on",
         "a node carries out calls of a stream although their client has given them up",
         "given-up calls end; seldom edges: a removal takes what has come since",

@@ -5,6 +5,7 @@
 //! no seams of a real process, and no command line: that is what the simulation builds.
 
 pub mod api;
+pub mod bootstrap;
 #[cfg(feature = "rocksdb")]
 pub mod cli;
 pub mod config;

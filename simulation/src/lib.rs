@@ -10,10 +10,12 @@
 //! changes in clusters of hundreds of nodes, in virtual time. [`overlays`] holds the replicas of one
 //! partition that are wiped, restored, moved and expelled while edges change on all of them. [`logs`]
 //! holds one log over a disk that crashes between any two writes. [`pushes`] holds the nodes of one
-//! `async` spread, some of which do not reach each other.
+//! `async` spread, some of which do not reach each other. [`bootstrap`] holds the initial members of a
+//! cluster during its first start.
 //!
 //! What must hold: a seed run twice gives the same trace, on any machine.
 
+pub mod bootstrap;
 pub mod edit;
 pub mod gossip;
 pub mod history;

@@ -18,6 +18,7 @@ pub(super) struct FileConfig {
     pub peer_listen: Option<String>,
     pub http_listen: Option<String>,
     pub join: Option<Vec<String>>,
+    pub initial_members: Option<Vec<String>>,
     pub advertise_host: Option<String>,
     pub peer_routes: Option<Vec<String>>,
     pub zone: Option<String>,

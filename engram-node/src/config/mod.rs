@@ -15,6 +15,7 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 use serde::Deserialize;
 
+use crate::control::apply::NODES_MAX;
 use crate::memory::MemoryOptions;
 use crate::seams::routes::Routes;
 
@@ -66,6 +67,15 @@ pub struct StartArgs {
         value_delimiter = ','
     )]
     pub join: Option<Vec<String>>,
+    /// Advertised peer addresses of all nodes, the same list on each; replaces --join. An empty node
+    /// joins their cluster. The first creates it, but only once all others confirm that they are empty.
+    #[arg(
+        long,
+        env = "ENGRAM_INITIAL_MEMBERS",
+        value_name = "HOST:PORT",
+        value_delimiter = ','
+    )]
+    pub initial_members: Option<Vec<String>>,
     /// Host name or address that this node advertises. [default: the host of each listen address]
     #[arg(long, env = "ENGRAM_ADVERTISE_HOST", value_name = "HOST")]
     pub advertise_host: Option<String>,
@@ -184,6 +194,7 @@ pub struct Config {
     pub peer_listen: String,
     pub http_listen: String,
     pub join: Vec<String>,
+    pub initial_members: Vec<String>,
     pub advertise_host: Option<String>,
     pub peer_routes: Routes,
     pub zone: String,
@@ -343,6 +354,10 @@ impl StartArgs {
             peer_listen: address(self.peer_listen, file.peer_listen, DEFAULT_PEER_LISTEN),
             http_listen: address(self.http_listen, file.http_listen, DEFAULT_HTTP_LISTEN),
             join: self.join.or(file.join).unwrap_or_default(),
+            initial_members: self
+                .initial_members
+                .or(file.initial_members)
+                .unwrap_or_default(),
             advertise_host: self.advertise_host.or(file.advertise_host),
             peer_routes: parse_routes(self.peer_routes.or(file.peer_routes))?,
             zone: self.zone.or(file.zone).unwrap_or_default(),
@@ -421,6 +436,7 @@ impl Config {
         for address in &self.join {
             check_address("--join", address, PortZero::Refused)?;
         }
+        self.check_initial_members()?;
         if let Some(host) = &self.advertise_host
             && (host.is_empty() || host.contains(['/', ' ']))
         {
@@ -458,6 +474,29 @@ impl Config {
             return Err(invalid(option, value.to_string(), &reason));
         }
         self.limits.check()
+    }
+
+    fn check_initial_members(&self) -> Result<(), ConfigError> {
+        const OPTION: &str = "--initial-members";
+        let members = &self.initial_members;
+        if members.len() > NODES_MAX {
+            let reason = format!("a cluster can have at most {NODES_MAX} nodes");
+            return Err(invalid(OPTION, &members[NODES_MAX], &reason));
+        }
+        for (at, address) in members.iter().enumerate() {
+            check_address(OPTION, address, PortZero::Refused)?;
+            if members[..at].contains(address) {
+                return Err(invalid(OPTION, address, "this address is listed twice"));
+            }
+        }
+        match members.first() {
+            Some(first) if !self.join.is_empty() => Err(invalid(
+                OPTION,
+                first,
+                "cannot be combined with --join; list all nodes here and remove --join",
+            )),
+            _ => Ok(()),
+        }
     }
 }
 

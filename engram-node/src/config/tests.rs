@@ -72,6 +72,25 @@ fn every_option_has_an_environment_variable() {
 }
 
 #[test]
+fn initial_members_are_distinct_addresses_and_exclude_join() {
+    let line = |members| ["--data-dir", "d", "--initial-members", members];
+    let config = over(&line("a:1,b:2"), "").expect("valid");
+    assert_eq!(config.initial_members, ["a:1", "b:2"]);
+    for (members, file, reason) in [
+        ("a:1,b:2,a:1", "", "listed twice"),
+        ("a:1,b", "", "expected HOST:PORT"),
+        (
+            "a:1,b:2",
+            "join = ['c:3']",
+            "cannot be combined with --join",
+        ),
+    ] {
+        let error = over(&line(members), file).expect_err("refused");
+        assert!(error.to_string().contains(reason), "{error}");
+    }
+}
+
+#[test]
 fn insecure_needs_no_value_and_join_takes_a_list() {
     let config = over(
         &["--data-dir", "d", "--insecure", "--join", "a:1,[::1]:2"],

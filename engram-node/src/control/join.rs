@@ -20,7 +20,7 @@ use crate::transport::Peers;
 /// Longest wait for one peer's answer.
 const ATTEMPT_WAIT: Duration = Duration::from_secs(6);
 /// Pause after all peers were asked in vain.
-const ROUND_PAUSE: Duration = Duration::from_millis(250);
+pub(crate) const ROUND_PAUSE: Duration = Duration::from_millis(250);
 
 /// What a node that joined knows.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -51,27 +51,52 @@ pub async fn join(
 ) -> Result<Joined, JoinError> {
     let mut round = 0u32;
     loop {
-        for target in targets {
-            match ask(seams, peers, target, node, None).await {
-                Ok(response) => return understood(target, &response),
-                Err(Attempt::Refused(reason)) => {
-                    return Err(JoinError::Refused {
-                        peer: target.clone(),
-                        reason,
-                    });
-                }
-                // Every failure of the first rounds would only alarm: peers start at different times.
-                Err(Attempt::Failed(reason)) if round % 20 == 4 => {
-                    tracing::warn!(peer = target, reason, "cannot join yet, trying on");
-                }
-                Err(Attempt::Failed(reason)) => {
-                    tracing::debug!(peer = target, reason, "cannot join yet");
-                }
+        let failures = match join_once(seams, peers, targets, node).await? {
+            Round::Joined(joined) => return Ok(*joined),
+            Round::Failed(failures) => failures,
+        };
+        // Every failure of the first rounds would only alarm: peers start at different times.
+        if round % 20 == 4 {
+            for (peer, reason) in failures {
+                tracing::warn!(peer, reason, "cannot join yet, trying on");
             }
         }
         round = round.wrapping_add(1);
         seams.clock.sleep(ROUND_PAUSE).await;
     }
+}
+
+/// The result of asking each target once.
+pub(crate) enum Round {
+    Joined(Box<Joined>),
+    /// Each target, and why it did not register the node.
+    Failed(Vec<(String, String)>),
+}
+
+/// One round of [`join`].
+pub(crate) async fn join_once(
+    seams: &Seams,
+    peers: &Peers,
+    targets: &[String],
+    node: &NodeDescription,
+) -> Result<Round, JoinError> {
+    let mut failures = Vec::new();
+    for target in targets {
+        match ask(seams, peers, target, node, None).await {
+            Ok(response) => return Ok(Round::Joined(Box::new(understood(target, &response)?))),
+            Err(Attempt::Refused(reason)) => {
+                return Err(JoinError::Refused {
+                    peer: target.clone(),
+                    reason,
+                });
+            }
+            Err(Attempt::Failed(reason)) => {
+                tracing::debug!(peer = target, reason, "cannot join yet");
+                failures.push((target.clone(), reason));
+            }
+        }
+    }
+    Ok(Round::Failed(failures))
 }
 
 /// Tells `targets` where a node of `cluster` is now, until one of them has noted it; false when
@@ -128,6 +153,8 @@ async fn ask(
             Code::FailedPrecondition | Code::InvalidArgument | Code::PermissionDenied => {
                 Err(Attempt::Refused(status.message().to_owned()))
             }
+            // It is waiting for its initial members, and serves nothing else.
+            Code::Unimplemented => Err(Attempt::Failed("it is in no cluster yet".into())),
             code => Err(Attempt::Failed(format!("{code}: {}", status.message()))),
         },
     }

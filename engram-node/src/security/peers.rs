@@ -2,8 +2,8 @@
 //!
 //! The cluster's CA also signs the certificates of clients, and TLS checks no more than the
 //! signature. So each request's certificate must also carry the name that only nodes have. And two
-//! clusters may share a CA, or have none: so each request also names its cluster, but for the one
-//! by which a node asks to join.
+//! clusters may share a CA, or have none: so each request also names its cluster, but for those
+//! of a node that is in none yet.
 
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -20,8 +20,11 @@ use tower::{Layer, Service};
 use super::tls::PEER_NAME;
 use crate::transport::{CLUSTER_HEADER, cluster_text};
 
-/// The one request of a node that is in no cluster yet; its handler looks at the cluster itself.
-const JOIN_PATH: &str = "/engram.peer.v1.Control/Join";
+/// The requests of a node that is in no cluster yet. The handler of `Join` looks at the cluster itself.
+const STRANGERS_PATHS: [&str; 2] = [
+    "/engram.peer.v1.Control/Join",
+    "/engram.peer.v1.Bootstrap/Canvass",
+];
 
 /// Admits requests whose connection shows a node's certificate (without TLS, all of them) and that
 /// name this cluster.
@@ -49,7 +52,7 @@ impl PeerGuard {
         }
         let named = request.headers().get(CLUSTER_HEADER);
         let ours = named.is_some_and(|cluster| cluster.as_bytes() == self.cluster.as_bytes());
-        if ours || request.uri().path() == JOIN_PATH {
+        if ours || STRANGERS_PATHS.contains(&request.uri().path()) {
             return Ok(());
         }
         metrics::counter!("engram_peer_requests_of_other_clusters_total").increment(1);

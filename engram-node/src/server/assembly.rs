@@ -10,12 +10,13 @@ use engram_core::types::{GroupId, PartitionId};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::attached::Attached;
-use super::entry::{Entry, enter, others};
+use super::entry::{Entry, enter, others, settle};
 use super::grpc::Stops;
 use super::identity::{ClusterMember, NodeIdentity};
 use super::machines::Machines;
 use super::ports::{Advertised, Ports};
 use super::scope::scoped;
+use super::waiting::Waiting;
 use super::watchers::{self, NodeHealth};
 use super::{Server, ServerError};
 use crate::api::{self, Services};
@@ -78,15 +79,28 @@ pub(super) async fn assemble(
     let incarnation = identity.incarnation;
     // Before it has an id, a node only asks; nobody answers to this one.
     let strangers = Peers::new(seams.clone(), None, Default::default(), None);
-    let entry = enter(
-        &seams,
-        &storage,
-        identity,
-        &config,
-        &strangers,
-        &description,
-    )
-    .await?;
+    let (ports, entry) = if identity.member.is_none() && !config.initial_members.is_empty() {
+        let waiting = Waiting {
+            seams: &seams,
+            config: &config,
+            security: &security,
+            storage: &storage,
+            peers: &strangers,
+            description: &description,
+        };
+        let (ports, joined) = Box::pin(waiting.run(ports)).await?;
+        (ports, settle(&seams, &storage, identity, joined).await?)
+    } else {
+        let entry = enter(
+            &seams,
+            &storage,
+            identity,
+            &config,
+            &strangers,
+            &description,
+        );
+        (ports, entry.await?)
+    };
     let end = CancellationToken::new();
     let span = tracing::info_span!("node", node = entry.member.node.0);
     let seams = scoped(&seams, span.clone(), end.clone());

@@ -7,7 +7,7 @@ use engram_core::storage::{Storage, StorageError};
 
 use super::identity::{ClusterMember, NodeIdentity};
 use crate::config::Config;
-use crate::control::join::{JoinError, join};
+use crate::control::join::{JoinError, Joined, join};
 use crate::control::{ClusterId, ClusterMap, NodeDescription};
 use crate::seams::Seams;
 use crate::transport::Peers;
@@ -36,7 +36,8 @@ pub enum EntryError {
 #[must_use]
 pub fn others(config: &Config, description: &NodeDescription) -> Vec<String> {
     let other = |target: &&String| **target != description.peer_address;
-    config.join.iter().filter(other).cloned().collect()
+    let listed = config.join.iter().chain(&config.initial_members);
+    listed.filter(other).cloned().collect()
 }
 
 /// Durable on return.
@@ -56,7 +57,33 @@ pub async fn enter(
         return Ok(Entry { member, map: None });
     }
     let targets = others(config, description);
-    let entry = if targets.is_empty() {
+    let joined = if targets.is_empty() {
+        None
+    } else {
+        tracing::info!(peers = ?targets, "joining a cluster");
+        Some(join(seams, peers, &targets, description).await?)
+    };
+    settle(seams, storage, identity, joined).await
+}
+
+/// Stores the node's place in the cluster that it has joined, or else in a new one.
+pub(super) async fn settle(
+    seams: &Seams,
+    storage: &Arc<dyn Storage>,
+    identity: NodeIdentity,
+    joined: Option<Joined>,
+) -> Result<Entry, EntryError> {
+    let entry = if let Some(joined) = joined {
+        let member = ClusterMember {
+            cluster: joined.cluster,
+            node: joined.node,
+            founder: false,
+        };
+        Entry {
+            member,
+            map: Some(joined.map),
+        }
+    } else {
         let cluster = ClusterId(seams.random_id());
         tracing::info!(%cluster, "founding a cluster");
         Entry {
@@ -66,18 +93,6 @@ pub async fn enter(
                 founder: true,
             },
             map: None,
-        }
-    } else {
-        tracing::info!(peers = ?targets, "joining a cluster");
-        let joined = join(seams, peers, &targets, description).await?;
-        let member = ClusterMember {
-            cluster: joined.cluster,
-            node: joined.node,
-            founder: false,
-        };
-        Entry {
-            member,
-            map: Some(joined.map),
         }
     };
     let (storage, member, mut identity) = (Arc::clone(storage), entry.member, identity);

@@ -25,6 +25,7 @@ mod serving;
 mod timeout;
 mod together;
 mod tracked;
+mod waiting;
 mod watchers;
 
 use std::future::Future;

@@ -12,6 +12,7 @@ use super::assembly::{Core, Parts};
 use super::grpc::{self, Stops};
 use super::watchers::{self, NodeHealth};
 use crate::api::{Services, peer_services};
+use crate::bootstrap::service::BootstrapService;
 use crate::control::service::ControlService;
 use crate::doors::grpc::client_services;
 use crate::liveness::Heartbeats;
@@ -52,6 +53,7 @@ impl Parts {
     ) -> (Stops, mpsc::Receiver<()>) {
         let raft = core.consensus.raft_service(Arc::new(beats.clone()));
         let routes = Routes::new(raft).add_service(ControlService::server(core.plane.clone()));
+        let routes = routes.add_service(BootstrapService::of_member());
         let routes = peer_services(routes, services);
         let stops = Stops::default();
         let cluster = self.member().cluster.0;

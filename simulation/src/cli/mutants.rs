@@ -269,6 +269,7 @@ enum Where {
     Replicas,
     Overlays,
     Pushes,
+    Bootstrap,
     Cluster,
 }
 
@@ -283,7 +284,7 @@ struct Ran {
 
 #[cfg(feature = "planted")]
 fn ran(world: Where, seed: u64, planted: Option<&'static str>) -> Ran {
-    use engram_simulation::{logs, overlays, pushes, replicas};
+    use engram_simulation::{bootstrap, logs, overlays, pushes, replicas};
 
     match world {
         Where::Logs => small(planted, "one log", || {
@@ -298,6 +299,7 @@ fn ran(world: Where, seed: u64, planted: Option<&'static str>) -> Ran {
         Where::Pushes => small(planted, "answers say what they lack", || {
             pushes::run(pushes::Setup::of(seed)).violations
         }),
+        Where::Bootstrap => small(planted, "one cluster", || bootstrap::run(seed).violations),
         Where::Cluster => cluster(seed, planted),
     }
 }
@@ -361,6 +363,7 @@ fn attempt(name: &'static str, seed: u64, clean: &Clean) -> Tried {
         Where::Replicas,
         Where::Overlays,
         Where::Pushes,
+        Where::Bootstrap,
         Where::Cluster,
     ] {
         let without = clean.run(world, seed);
