@@ -122,6 +122,7 @@ const LAYERS: &[&str] = &[
     "staging",
     "consensus",
     "control",
+    "bootstrap",
     "membership",
     "liveness",
     "replica",

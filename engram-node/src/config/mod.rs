@@ -15,7 +15,6 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 use serde::Deserialize;
 
-use crate::control::apply::NODES_MAX;
 use crate::memory::MemoryOptions;
 use crate::seams::routes::Routes;
 
@@ -43,6 +42,8 @@ const DEFAULT_FOLD_AFTER: Duration = Duration::from_secs(15);
 pub const DEFAULT_SNAPSHOT_BYTES_PER_SECOND: u64 = 16 << 20;
 /// Longest zone name, in bytes.
 const ZONE_BYTES_MAX: usize = 128;
+/// As many as a cluster can have nodes.
+const INITIAL_MEMBERS_MAX: usize = 1_024;
 
 /// Options of `engram start`.
 #[derive(Args, Clone, Debug, Default)]
@@ -479,9 +480,9 @@ impl Config {
     fn check_initial_members(&self) -> Result<(), ConfigError> {
         const OPTION: &str = "--initial-members";
         let members = &self.initial_members;
-        if members.len() > NODES_MAX {
-            let reason = format!("a cluster can have at most {NODES_MAX} nodes");
-            return Err(invalid(OPTION, &members[NODES_MAX], &reason));
+        if members.len() > INITIAL_MEMBERS_MAX {
+            let reason = format!("a cluster can have at most {INITIAL_MEMBERS_MAX} nodes");
+            return Err(invalid(OPTION, &members[INITIAL_MEMBERS_MAX], &reason));
         }
         for (at, address) in members.iter().enumerate() {
             check_address(OPTION, address, PortZero::Refused)?;
