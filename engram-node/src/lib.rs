@@ -35,6 +35,7 @@ pub mod seams;
 pub mod security;
 pub mod server;
 pub mod staging;
+pub mod telemetry;
 pub mod transport;
 
 #[cfg(feature = "rocksdb")]

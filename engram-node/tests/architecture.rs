@@ -65,6 +65,15 @@ fn only_membership_speaks_foca() {
 }
 
 #[test]
+fn only_one_file_speaks_opentelemetry() {
+    assert_only_in(
+        &["opentelemetry"],
+        "engram-node/src",
+        &["telemetry/otlp.rs"],
+    );
+}
+
+#[test]
 fn only_the_seams_touch_the_machine() {
     let words = [
         "TcpListener",
@@ -116,6 +125,7 @@ const LAYERS: &[&str] = &[
     "seams",
     "memory",
     "config",
+    "telemetry",
     "embedding",
     "transport",
     "security",

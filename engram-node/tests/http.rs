@@ -529,3 +529,79 @@ fn every_call_is_served_and_in_the_openapi_document() {
         }
     }
 }
+
+impl Node {
+    fn metrics(&self) -> String {
+        self.curl(&[&format!("http://{}/metrics", self.address("http"))])
+            .body
+    }
+
+    /// The entries of a JSON log that have this message.
+    fn logged(&self, message: &str) -> Vec<Value> {
+        let log = fs::read_to_string(self.directory.path().join("log")).unwrap();
+        let entries = log
+            .lines()
+            .filter_map(|it| serde_json::from_str::<Value>(it).ok());
+        entries.filter(|it| it["message"] == message).collect()
+    }
+}
+
+#[test]
+fn metrics_have_help_and_buckets_and_end_with_their_space() {
+    let node = Node::start("");
+    let remember = r#"{"space":"s","memory":{"id":"a","embedding":[0,1]}}"#;
+    node.call("Memories/Remember", remember).ok();
+    let text = node.metrics();
+    for expected in [
+        "\nengram_log_tail_lost_total 0\n",
+        "\nengram_clock_alarms_total{clock=\"ahead\"} 0\n",
+        "# TYPE engram_request_seconds summary\n",
+        "\nengram_request_seconds{method=\"remember\",quantile=\"0.99\"} ",
+        "\nengram_request_seconds_count{method=\"remember\"} 1\n",
+        "\nengram_request_duration_seconds_bucket{method=\"remember\",le=\"60\"} 1\n",
+        "# TYPE engram_log_batch_bytes_distribution histogram\n",
+        " Finished client calls. code is OK or an error code.\n",
+        "\nengram_index_bytes{space=\"s\"} ",
+        "\nengram_index_tail{partition=",
+    ] {
+        assert!(text.contains(expected), "{expected:?} is not in {text}");
+    }
+    for line in text.lines().filter_map(|it| it.strip_prefix("# TYPE ")) {
+        let name = line.split(' ').next().unwrap();
+        assert!(text.contains(&format!("# HELP {name} ")), "{name}");
+    }
+
+    node.call("Spaces/DropSpace", r#"{"name":"s"}"#).ok();
+    wait("the series of the space end", || {
+        let text = node.metrics();
+        (!text.contains("{space=") && !text.contains("{partition=")).then_some(())
+    });
+}
+
+#[test]
+fn slow_calls_are_logged_with_their_trace_and_without_content() {
+    const TRACE: &str = "0af7651916cd43dd8448eb211c80319c";
+    let node = Node::start("--slow-query-millis 1 --log-format json");
+    let parent = format!("traceparent: 00-{TRACE}-00f067aa0ba902b7-01");
+    let slow = |call: &str, body: &str| {
+        wait("a slow call is logged", || {
+            node.post(call, body, &["-H", JSON, "-H", &parent]);
+            let mut entries = node.logged("slow query").into_iter();
+            entries.find(|it| it["method"] == format!("engram.v1.{call}"))
+        })
+    };
+    let memory =
+        json!({ "id": "private", "embedding": [0, 1], "content": "private ".repeat(1_000) });
+    let request = json!({ "space": "s", "memory": memory }).to_string();
+    let written = slow("Memories/Remember", &request);
+    assert_eq!(written["space"], "s");
+    assert_eq!(written["outcome"], "OK");
+    assert_eq!(written["trace_id"], TRACE);
+    assert!(written["request_bytes"].as_u64() > Some(8_000), "{written}");
+    assert!(written["local_writes"].as_u64() > Some(0), "{written}");
+
+    // The node waits for a space that it does not know.
+    let refused = slow("Memories/Get", r#"{"space":"private","ids":["private"]}"#);
+    assert_eq!(refused["outcome"], "UNKNOWN_SPACE");
+    assert!(!format!("{written}{refused}").contains("private"));
+}

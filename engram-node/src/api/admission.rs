@@ -17,6 +17,7 @@ use super::{REQUESTS_IN_FLIGHT_MAX, Services, WAIT_DEFAULT, WAIT_MAX, status};
 use crate::control::{ClusterMap, PartitionRecord, SpaceRecord};
 use crate::routing::{Deadline, ReadError};
 use crate::seams::Seams;
+use crate::telemetry;
 
 /// What a server keeps of a call's time, so that its answer arrives before the caller gives up.
 const RETURN_TRIP: Duration = Duration::from_millis(50);
@@ -106,6 +107,7 @@ impl Services {
     }
 
     pub(crate) fn status(&self, failure: &Failure) -> Status {
+        telemetry::note_failure(status::code(failure));
         status::status(failure, &self.router().map())
     }
 
@@ -115,6 +117,7 @@ impl Services {
     /// When there is none.
     pub async fn space(&self, name: &str, deadline: Deadline) -> Result<SpaceRecord, Failure> {
         if let Some(space) = self.router().map().space(name) {
+            telemetry::note_space(name);
             return Ok(space.clone());
         }
         if name.contains(POINT_SEPARATOR) {
@@ -127,6 +130,7 @@ impl Services {
         if let Ok(Ok(map)) = seams.timeout(wait, found).await
             && let Some(space) = map.space(name)
         {
+            telemetry::note_space(name);
             return Ok(space.clone());
         }
         Err(Failure::UnknownSpace {

@@ -85,6 +85,7 @@ use crate::replica::Replicas;
 use crate::routing::{Dialer, Groups, Here, Links, Router};
 use crate::seams::Seams;
 use crate::staging::Staging;
+use crate::telemetry::Telemetry;
 use crate::transport::{Pace, Peers};
 
 pub(crate) use admission::parse_timeout;
@@ -129,6 +130,7 @@ struct Inner {
     spreads: spread::Registry,
     clocks: Arc<dyn Clocks>,
     embedders: Arc<dyn Embedders>,
+    telemetry: Telemetry,
     stops: CancellationToken,
 }
 
@@ -149,6 +151,7 @@ pub struct Parts {
     pub fold_after: Duration,
     pub memory: crate::memory::MemoryBudget,
     pub embedders: Arc<dyn Embedders>,
+    pub telemetry: Telemetry,
     /// Cancelled when the node takes no new calls.
     pub stops: CancellationToken,
 }
@@ -171,6 +174,7 @@ impl Services {
             fold_after,
             memory,
             embedders,
+            telemetry,
             stops,
         } = parts;
         let clocks: Arc<dyn Clocks> = Arc::new(beats.clone());
@@ -217,6 +221,7 @@ impl Services {
                 spreads,
                 clocks,
                 embedders,
+                telemetry,
                 stops,
             }),
         }
@@ -232,6 +237,10 @@ impl Services {
     #[must_use]
     pub fn embedders(&self) -> &dyn Embedders {
         self.inner.embedders.as_ref()
+    }
+
+    pub(crate) fn telemetry(&self) -> &Telemetry {
+        &self.inner.telemetry
     }
 
     /// Who lives, as far as new replicas are concerned.

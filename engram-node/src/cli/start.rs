@@ -14,6 +14,13 @@ pub async fn run(args: StartArgs, seams: &Seams) -> Result<Exit, Failure> {
     let usage = |error: ConfigError| Failure::usage(error.to_string(), "engram start --help");
     let mut config = args.resolve().map_err(usage)?;
     logging::install(&config);
+    // These variables are often set for every process of a host, so they must not keep a node from starting.
+    if let Err(error) = config
+        .telemetry
+        .apply_environment(|name| std::env::var(name).ok())
+    {
+        tracing::error!(%error, "traces are off");
+    }
     let store = resources::plan(&mut config);
     let seams = Seams {
         disk: os::seams_with(store).disk,

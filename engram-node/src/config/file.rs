@@ -42,6 +42,7 @@ pub(super) struct FileConfig {
     pub limits: LimitArgs,
     pub connections: super::ConnectionArgs,
     pub verification: super::VerificationArgs,
+    pub telemetry: super::TelemetryArgs,
 }
 
 pub(super) fn read<T: DeserializeOwned>(path: &Path) -> Result<T, ConfigError> {

@@ -7,6 +7,7 @@
 mod connections;
 mod embedding;
 mod file;
+mod telemetry;
 mod verification;
 
 use std::path::PathBuf;
@@ -22,6 +23,7 @@ pub use connections::{ConnectionArgs, ConnectionLimits};
 pub use embedding::{
     BUILTIN_EMBEDDER, EmbedderConfig, EmbeddingArgs, EmbeddingConfig, LOCAL_CONFIG_FILE, Pooling,
 };
+pub use telemetry::{TelemetryArgs, TelemetryConfig};
 pub use verification::{VerificationArgs, VerificationConfig};
 
 /// Embeddings that may wait for their links in one partition, when no option says otherwise: a
@@ -148,6 +150,8 @@ pub struct StartArgs {
     #[command(flatten)]
     pub verification: VerificationArgs,
     #[command(flatten)]
+    pub telemetry: TelemetryArgs,
+    #[command(flatten)]
     pub embedding: EmbeddingArgs,
 }
 
@@ -217,6 +221,7 @@ pub struct Config {
     pub limits: Limits,
     pub connections: ConnectionLimits,
     pub verification: VerificationConfig,
+    pub telemetry: TelemetryConfig,
     pub embedding: EmbeddingConfig,
     pub raft: RaftOptions,
     /// How long one offer of a spread's message to another node may take before it is offered
@@ -392,6 +397,7 @@ impl StartArgs {
             limits: self.limits.over(&file.limits),
             connections: self.connections.over(&file.connections)?,
             verification: self.verification.over(&file.verification)?,
+            telemetry: self.telemetry.over(&file.telemetry)?,
             embedding: self
                 .embedding
                 .over(embedding, &self.config.unwrap_or_default())?,

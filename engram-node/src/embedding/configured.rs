@@ -8,6 +8,7 @@ use engram_embed::{Definition, Embedder, ErrorKind, Key, Options, ProviderOption
 use super::{Chunk, EmbedError, EmbedErrorKind, Embedded, Embedders, Format, Model, Purpose};
 use crate::config::{EmbedderConfig, EmbeddingConfig, Pooling};
 use crate::seams::Seams;
+use crate::telemetry::{self, Step};
 
 /// The built-in model, and the embedders that a node's configuration defines.
 pub struct Configured {
@@ -71,6 +72,7 @@ impl Embedders for Configured {
         purpose: Purpose,
         budget: Duration,
     ) -> Result<Vec<Embedded>, EmbedError> {
+        let _step = telemetry::step(Step::Embed { texts: texts.len() });
         let (embedder, begun) = (self.get(name)?, self.seams.clock.monotonic());
         let elapsed = || self.seams.clock.monotonic().saturating_sub(begun);
         let model = self.model_within(name, budget).await?;

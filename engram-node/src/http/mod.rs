@@ -3,7 +3,10 @@
 //! What must hold: `/livez` answers as long as the process can run a task; `/readyz` says why it
 //! is not ready; nothing here changes anything.
 
+mod catalog;
 mod metrics;
+mod recorder;
+mod transient;
 
 use std::future::Future;
 use std::net::SocketAddr;
@@ -19,6 +22,7 @@ use crate::seams::{Clock, Listener, Seams, Stream};
 use crate::transport::connections::ACCEPT_PAUSE;
 
 pub use self::metrics::{Metrics, upkeep};
+pub use self::transient::Subjects;
 
 /// What the port reports about its node.
 pub trait Health: Send + Sync + 'static {
@@ -27,6 +31,10 @@ pub trait Health: Send + Sync + 'static {
     fn ready(&self) -> Result<(), String>;
     /// Brings the metrics that are read rather than counted up to date.
     fn observe(&self);
+    /// The partitions and spaces whose series are kept.
+    fn subjects(&self) -> Subjects {
+        Subjects::default()
+    }
 }
 
 #[derive(Clone)]
@@ -69,6 +77,7 @@ async fn readyz(State(shared): State<Shared>) -> Response {
 
 async fn render(State(shared): State<Shared>) -> Response {
     shared.health.observe();
+    shared.metrics.retain(&shared.health.subjects());
     let text = "text/plain; version=0.0.4; charset=utf-8";
     ([(header::CONTENT_TYPE, text)], shared.metrics.render()).into_response()
 }

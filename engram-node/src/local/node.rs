@@ -136,6 +136,7 @@ fn config(path: &Path) -> Result<Config, OpenError> {
         let embedding = EmbeddingConfig::of_directory(path)?;
         Ok(Config {
             embedding,
+            telemetry: Default::default(),
             ..config
         })
     });

@@ -18,6 +18,7 @@ use super::ports::{LinkError, Links, Remote};
 use super::server::reply_too_large;
 use crate::liveness::{Clocks, expiry};
 use crate::seams::Seams;
+use crate::telemetry::{self, Step};
 use crate::transport::PeerChannel;
 
 /// How much longer than the receiver the caller waits, so that the receiver's own answer that
@@ -64,13 +65,19 @@ impl Dialer {
         wait: Duration,
         call: impl Future<Output = Result<Response<T>, Status>> + Send,
     ) -> Result<T, LinkError> {
-        match self.seams.timeout(wait + GRACE, Box::pin(call)).await {
+        let mut step = telemetry::step(Step::Forward(node));
+        let call = Box::pin(step.scope(call));
+        match self.seams.timeout(wait + GRACE, call).await {
             Ok(Ok(response)) => Ok(response.into_inner()),
-            Ok(Err(status)) => Err(link_error(node, &status)),
-            Err(timed_out) => Err(LinkError::Lost {
-                node,
-                reason: timed_out.to_string(),
-            }),
+            Ok(Err(status)) => {
+                step.fail(status.code());
+                Err(link_error(node, &status))
+            }
+            Err(timed_out) => {
+                step.fail(Code::DeadlineExceeded);
+                let reason = timed_out.to_string();
+                Err(LinkError::Lost { node, reason })
+            }
         }
     }
 }

@@ -35,6 +35,7 @@ use crate::config::BackupCuts;
 use crate::control::ClusterMap;
 use crate::liveness::TOO_LATE;
 use crate::seams::Seams;
+use crate::telemetry::{self, Step};
 
 /// Work that one read may do on its async task, in all partitions together: about 0.15 ms. A switch to
 /// a blocking thread and back would take a large part of that.
@@ -234,6 +235,7 @@ impl Here {
         mut command: PartitionCommand,
         wait: Duration,
     ) -> Result<Applied, Refusal> {
+        let _step = telemetry::step(Step::Write(partition));
         let (group, replica) = self.replica(partition)?;
         self.check_leads(group)?;
         self.check_split(&replica, &command)?;
@@ -352,11 +354,13 @@ impl Here {
         at: &ReadAt,
         wait: Duration,
     ) -> Result<Served, Refusal> {
+        let _step = telemetry::step(Step::Read(partition));
         let (group, replica) = self.replica(partition)?;
         match at {
             ReadAt::Linearizable => {
                 self.check_leads(group)?;
                 if !planted!("read-without-barrier") {
+                    let _step = telemetry::step(Step::ReadBarrier);
                     self.inner.groups.read_barrier(group, wait).await?;
                 }
             }
@@ -500,6 +504,7 @@ impl Here {
         write: &Write,
         wait: Duration,
     ) -> Result<EdgeContext, Refusal> {
+        let _step = telemetry::step(Step::LocalWrite(partition));
         let clock = Arc::clone(&self.inner.seams.clock);
         let until = clock.monotonic() + wait;
         let (_, replica) = self.replica(partition)?;

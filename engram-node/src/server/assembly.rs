@@ -41,6 +41,7 @@ use crate::seams::routes::Routed;
 use crate::seams::{Datagrams, Listener, Seams};
 use crate::security::{LiveTls, Security, SecurityOptions, check_exposure, check_tokens};
 use crate::staging::{self, Staging};
+use crate::telemetry::Telemetry;
 use crate::transport::Peers;
 use crate::transport::connections::Port;
 
@@ -64,6 +65,12 @@ pub(super) async fn assemble(
     let tls = security.take_tls(&seams)?;
     let local_store = attached.as_mut().and_then(|it| it.local_store.take());
     let is_local = local_store.is_some();
+    if !is_local {
+        // Before the store is opened, which can raise alarms.
+        drop(Metrics::install());
+        let started = seams.clock.wall_millis() / 1_000;
+        metrics::gauge!("engram_start_timestamp_seconds").set(started as f64);
+    }
     let (storage, identity) = open_store(&config, &seams, local_store).await?;
     let mut ports = Ports::bind(seams.net.as_ref(), &config).await?;
     let gossip_address = gossip_address(&seams, &*ports.datagrams, &ports.advertised.peer).await?;
@@ -271,6 +278,7 @@ impl Parts {
             fold_after: self.config.fold_after,
             memory: self.config.memory.budget(),
             embedders: Arc::clone(&self.embedders),
+            telemetry: Telemetry::new(&self.config.telemetry, &self.seams, self.member().node),
             stops: stops.accepting.clone(),
         });
         let (peer, peer_done) = self.serve_peers(ports.peer, &core, &beats, &services);

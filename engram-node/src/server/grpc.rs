@@ -27,6 +27,7 @@ use crate::config::Config;
 use crate::doors::http::HttpDoor;
 use crate::seams::{BoxFuture, Listener as _, Seams};
 use crate::security::Security;
+use crate::telemetry::Observed;
 use crate::transport::Incoming;
 use crate::transport::connections::{ACCEPT_PAUSE, Connection, Gate};
 
@@ -63,7 +64,7 @@ pub struct Stops {
 pub fn client_port(
     seams: &Seams,
     gate: Gate,
-    routes: Routes,
+    routes: Observed<Routes>,
     security: &Security,
     config: &Config,
     stops: &Stops,
@@ -95,9 +96,14 @@ pub fn client_port(
 }
 
 /// The services behind the tokens and the timeout of the client port.
-fn guarded(seams: &Seams, routes: Routes, security: &Security, config: &Config) -> InProcess {
+fn guarded(
+    seams: &Seams,
+    routes: Observed<Routes>,
+    security: &Security,
+    config: &Config,
+) -> InProcess {
     InProcess::new(ClientErrors(Timeout {
-        inner: security.authenticator().layer(routes.prepare()),
+        inner: security.authenticator().layer(routes),
         seams: seams.clone(),
         limit: config.limits.request_timeout,
     }))
@@ -107,7 +113,7 @@ fn guarded(seams: &Seams, routes: Routes, security: &Security, config: &Config) 
 /// and each holds `running` so that a stopping node waits for it.
 pub fn in_process(
     seams: &Seams,
-    routes: Routes,
+    routes: Observed<Routes>,
     security: &Security,
     config: &Config,
     stops: &Stops,
@@ -137,14 +143,19 @@ pub fn in_process(
 }
 
 /// As [`client_port`], for the port on which nodes of `cluster` talk to each other.
-pub fn peer_port(
+pub fn peer_port<S>(
     seams: &Seams,
     gate: Gate,
-    routes: Routes,
+    routes: S,
     security: &Security,
     cluster: [u8; 16],
     stops: &Stops,
-) -> impl Future<Output = ()> + Send + use<> {
+) -> impl Future<Output = ()> + Send + use<S>
+where
+    S: Service<http::Request<Body>, Response = http::Response<Body>, Error = Infallible>,
+    S: Clone + Send + 'static,
+    S::Future: Send + 'static,
+{
     let server = Server::builder()
         .initial_stream_window_size(Some(PEER_STREAM_WINDOW_BYTES))
         .initial_connection_window_size(Some(PEER_STREAM_WINDOW_BYTES * STREAMS_UNREAD_MAX))
@@ -159,7 +170,7 @@ pub fn peer_port(
     let server = server.trace_fn(move |request| {
         tracing::debug_span!(parent: &span, "peer_request", path = request.uri().path())
     });
-    let service = security.peer_guard(cluster).layer(routes.prepare());
+    let service = security.peer_guard(cluster).layer(routes);
     serve(
         seams.clone(),
         gate,

@@ -231,7 +231,8 @@ impl Server {
         self.peer.accepting.cancel();
         self.peer.serving.cancel();
         self.peer_done.recv().await;
-        self.close_store().await;
+        let last_spans = self.services.telemetry().clone().stop(self.seams.clone());
+        futures::future::join(last_spans, Box::pin(self.close_store())).await;
     }
 
     /// Syncs the store and waits until the last task has let go of it, so that the data directory

@@ -17,6 +17,7 @@ use crate::control::service::ControlService;
 use crate::doors::grpc::client_services;
 use crate::liveness::Heartbeats;
 use crate::seams::Listener;
+use crate::telemetry::Observed;
 use crate::transport::connections::{Gate, Port};
 
 /// Services of the public API. Reflection lists them, and the health service reports on each.
@@ -55,6 +56,7 @@ impl Parts {
         let routes = Routes::new(raft).add_service(ControlService::server(core.plane.clone()));
         let routes = routes.add_service(BootstrapService::of_member());
         let routes = peer_services(routes, services);
+        let routes = Observed::new(routes.prepare(), services.telemetry());
         let stops = Stops::default();
         let cluster = self.member().cluster.0;
         let gate = self.gate(listener, Port::Peer);
@@ -81,6 +83,7 @@ impl Parts {
         );
         self.seams.spawn("health", report);
         let routes = client_services(reflection()?.add_service(health_service), services);
+        let routes = Observed::new(routes.prepare(), services.telemetry());
         let config = &self.config;
         let gate = self.gate(listener, Port::Client);
         let (seams, security) = (&self.seams, &self.security);

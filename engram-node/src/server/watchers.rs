@@ -14,7 +14,7 @@ use tonic_health::server::HealthReporter;
 use crate::consensus::Consensus;
 use crate::control::join::refresh;
 use crate::control::{ClusterMap, ControlCommand, ControlPlane, NodeDescription, NodeRecord};
-use crate::http::Health;
+use crate::http::{Health, Subjects};
 use crate::liveness::{BEAT_PERIOD, Heartbeats};
 use crate::replica::Replicas;
 use crate::seams::Seams;
@@ -256,6 +256,20 @@ impl Health for NodeHealth {
         metrics::gauge!("engram_store_bytes").set(self.storage.bytes_on_disk() as f64);
         self.observe_indexes();
         metrics::gauge!("engram_ready").set(f64::from(u8::from(self.ready().is_ok())));
+    }
+
+    fn subjects(&self) -> Subjects {
+        let (map, replicas) = (self.plane.map(), self.replicas.partitions());
+        let spaces = map.spaces.values();
+        Subjects {
+            partitions: replicas
+                .into_iter()
+                .map(|(_, it)| it.id().to_string())
+                .collect(),
+            spaces: spaces
+                .map(|it| it.config.name.as_str().to_owned())
+                .collect(),
+        }
     }
 }
 

@@ -1,4 +1,4 @@
-//! The name of the cluster on every request between nodes.
+//! The name of the cluster on every request between nodes, and the trace on those of a sampled call.
 //!
 //! [`Peers`](super::Peers) puts it on; the peer port's guard (`security`) refuses requests of other
 //! clusters before a service sees them. Two clusters that share a certificate authority, or have
@@ -9,6 +9,8 @@ use tonic::service::Interceptor;
 use tonic::service::interceptor::InterceptedService;
 use tonic::transport::Channel;
 use tonic::{Request, Status};
+
+use crate::telemetry::{self, TRACE_PARENT_HEADER};
 
 /// The header, and the key of the metadata entry.
 pub const CLUSTER_HEADER: &str = "engram-cluster";
@@ -40,6 +42,9 @@ impl Interceptor for Stamp {
             request
                 .metadata_mut()
                 .insert(CLUSTER_HEADER, cluster.clone());
+        }
+        if let Some(parent) = telemetry::note_peer_call().and_then(|it| it.parse().ok()) {
+            request.metadata_mut().insert(TRACE_PARENT_HEADER, parent);
         }
         Ok(request)
     }

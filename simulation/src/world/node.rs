@@ -138,6 +138,7 @@ fn config(host: Host, peers: usize, around: &Surroundings) -> Config {
         limits: Limits::default(),
         connections: engram_node::config::ConnectionLimits::default(),
         verification: around.verification,
+        telemetry: Default::default(),
         embedding: Default::default(),
         raft: RaftOptions {
             snapshot_every_entries: options.snapshot_every,

@@ -46,6 +46,7 @@ use crate::api::history::HistoryFailure;
 use crate::control::{Point, SpaceRecord};
 use crate::routing::{Deadline, Pauses};
 use crate::seams::BoxFuture;
+use crate::telemetry;
 
 /// Share of the time left that one attempt may take while it is not the last; and the share that
 /// the last one waits before it ends with what it has.
@@ -216,13 +217,13 @@ impl Services {
             }
             first = events.next() => {
                 // It goes on by itself, however slowly the client reads.
-                seams.spawn("spread coordinator", async move {
+                seams.spawn("spread coordinator", telemetry::carry(async move {
                     tokio::select! {
                         biased;
                         () = conducted => {}
                         () = gone.closed() => {}
                     }
-                });
+                }));
                 first
             }
         };

@@ -22,6 +22,7 @@ use super::part::{Doing, Part, Told, Trouble, Word};
 use crate::replica::Hands;
 use crate::routing::{Deadline, Links, Router};
 use crate::seams::{BoxFuture, Seams};
+use crate::telemetry::{self, Step};
 
 /// Queries in which a node takes part at once.
 const PARTICIPANTS_MAX: usize = 128;
@@ -193,6 +194,11 @@ impl Registry {
         self.inner.router.seams()
     }
 
+    /// Spawns a task that stays in the current trace.
+    fn spawn_for_call(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
+        self.seams().spawn(name, telemetry::carry(task));
+    }
+
     pub(super) fn messenger(&self) -> &Messenger {
         &self.inner.messenger
     }
@@ -289,8 +295,14 @@ impl Registry {
             query: start.query,
             attempt: start.attempt,
         };
+        let step = telemetry::step(Step::Spread {
+            attempt: start.attempt,
+        });
+        let work = step.scope(async move { registry.run(start, seated, inbox, deadline).await });
+        let work = Box::pin(work);
         Ok(Some(Box::pin(async move {
-            registry.run(start, seated, inbox, deadline).await;
+            work.await;
+            drop(step);
         })))
     }
 
@@ -485,7 +497,7 @@ impl Registry {
                 return;
             }
             let (registry, start) = (self.clone(), start.clone());
-            self.seams().spawn("spread word", async move {
+            self.spawn_for_call("spread word", async move {
                 let messenger = &registry.inner.messenger;
                 if let Err(reason) = messenger.word(node, message, deadline).await {
                     let reason = format!("node {node} rejected a spread message: {reason}");
@@ -554,7 +566,7 @@ impl Registry {
         }
         traffic.bytes += message.encoded_len() as u64;
         traffic.messages += 1;
-        self.seams().spawn("spread report", async move {
+        self.spawn_for_call("spread report", async move {
             let messenger = &registry.inner.messenger;
             let told = messenger.report(coordinator, message, deadline).await;
             if let Err(reason) = told {
@@ -573,7 +585,7 @@ impl Registry {
             if is_here && self.deliver(word.clone()).is_ok() {
                 continue;
             }
-            self.seams().spawn("spread control", async move {
+            self.spawn_for_call("spread control", async move {
                 let messenger = &registry.inner.messenger;
                 let again = || async { registry.deliver(word.clone()) };
                 let told = match is_here {

@@ -21,7 +21,7 @@ pub(crate) fn start(
     replicas: Arc<Replicas>,
     config: &Config,
 ) {
-    register_metrics();
+    metrics::gauge!("engram_verification_alarms").set(0);
     let (seams, stops) = (services.router().seams(), services.stops());
     let scrubber = scrubber::Scrubber {
         seams: seams.clone(),
@@ -43,16 +43,4 @@ pub(crate) fn start(
         let comparing = stops.clone().run_until_cancelled_owned(comparer.run());
         seams.spawn("comparer", async move { _ = Box::pin(comparing).await });
     }
-}
-
-/// An alert on the increase of a counter misses the first event unless the counter was 0 before.
-fn register_metrics() {
-    metrics::counter!("engram_verification_alarms_total").increment(0);
-    metrics::counter!("engram_verification_rebuilds_total").increment(0);
-    metrics::counter!("engram_verification_comparisons_total").increment(0);
-    metrics::counter!("engram_scrubs_total").increment(0);
-    metrics::counter!("engram_scrub_mismatches_total").increment(0);
-    metrics::counter!("engram_scrub_failures_total").increment(0);
-    metrics::counter!("engram_replicas_repaired_total").increment(0);
-    metrics::gauge!("engram_verification_alarms").set(0);
 }

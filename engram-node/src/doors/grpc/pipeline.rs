@@ -19,6 +19,7 @@ use tonic::{Status, Streaming};
 
 use crate::api::Answers;
 use crate::api::{REQUESTS_IN_FLIGHT_MAX, Services, replies, status};
+use crate::telemetry::Observation;
 use crate::transport::connections::Connection;
 
 /// Calls of one stream under way, answers that wait for their turn included, above which no more are read. One
@@ -143,7 +144,7 @@ impl Services {
                             let number = call.number;
                             match &ending {
                                 Some(status) => ready.push(answer(number, Err(status.clone()))),
-                                None => calls.begin(number, self.clone().answer_call(call, rights.clone())),
+                                None => calls.begin(number, self.clone().observe_call(call, rights.clone())),
                             }
                         }
                     }
@@ -158,6 +159,24 @@ impl Services {
         if let Some(status) = ending {
             drop(answers.send(Err(status)).await);
         }
+    }
+
+    /// Each call is a trace of its own: a stream serves many callers, for as long as its client lives.
+    async fn observe_call(self, call: v1::Call, rights: Rights) -> v1::CallAnswer {
+        let method = call.request.as_ref().map(method_of);
+        let observation = method.and_then(|method| self.telemetry().observe_client(method, None));
+        if let Some(observation) = &observation {
+            observation.call.request_bytes.add(call.encoded_len());
+        }
+        let answer = Observation::scope(observation.as_ref(), self.answer_call(call, rights)).await;
+        if let Some(mut observation) = observation {
+            observation.call.reply_bytes.add(answer.encoded_len());
+            observation.status = match &answer.answer {
+                Some(Answered::Failure(failure)) => failure.code.into(),
+                _ => tonic::Code::Ok,
+            };
+        }
+        answer
     }
 
     async fn answer_call(self, call: v1::Call, rights: Rights) -> v1::CallAnswer {
@@ -229,6 +248,17 @@ impl Services {
                 answer!(get, self.across_splits(get) => Got)
             }
         })
+    }
+}
+
+fn method_of(request: &Asked) -> &'static str {
+    match request {
+        Asked::Remember(_) => "engram.v1.Memories/Remember",
+        Asked::Forget(_) => "engram.v1.Memories/Forget",
+        Asked::Associate(_) => "engram.v1.Memories/Associate",
+        Asked::Strengthen(_) => "engram.v1.Memories/Strengthen",
+        Asked::Dissociate(_) => "engram.v1.Memories/Dissociate",
+        Asked::Get(_) => "engram.v1.Memories/Get",
     }
 }
 

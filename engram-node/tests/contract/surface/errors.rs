@@ -6,11 +6,12 @@ use super::source::{SourceFile, quoted_words};
 
 /// Elsewhere an upper-case word without an underscore is a table heading or a placeholder.
 const FILES_OF_CODES: [&str; 3] = ["/status.rs", "/error.rs", "/failure.rs"];
-const VARIABLE_PREFIXES: [&str; 9] = [
+const VARIABLE_PREFIXES: [&str; 10] = [
     "ENGRAM_",
     "AWS_",
     "CARGO_",
     "HF_",
+    "OTEL_",
     "XDG_",
     "OUT_DIR",
     "GIT_DIR",
