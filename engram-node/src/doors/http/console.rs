@@ -20,13 +20,35 @@ macro_rules! files {
 }
 
 const FILES: &[(&str, &str)] = files![
+    "api.js",
+    "compare.js",
+    "console.css",
+    "dom.js",
+    "format.js",
+    "graph/canvas.js",
+    "graph/explorer.js",
+    "graph/layout.js",
+    "graph/model.js",
+    "graph/paint.js",
+    "graph/worker.js",
+    "icon.svg",
     "index.html",
+    "main.js",
+    "memory.js",
+    "route.js",
     "vendor/LICENSE",
     "vendor/d3-collection.js",
     "vendor/d3-dispatch.js",
     "vendor/d3-force.js",
     "vendor/d3-quadtree.js",
     "vendor/d3-timer.js",
+    "views/cluster.js",
+    "views/graph.js",
+    "views/history.js",
+    "views/memories.js",
+    "views/search.js",
+    "views/sign-in.js",
+    "widgets.js",
 ];
 
 /// The answer to a request for a file of the console, or `None` for any other request.

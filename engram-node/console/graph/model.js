@@ -1,0 +1,94 @@
+// The memories and associations on screen, and the spread that is shown on them.
+
+import { excerpt } from "../format.js";
+
+const CAPTION_CHARS = 28;
+const GOLDEN_ANGLE = Math.PI * (3 - Math.sqrt(5));
+
+export class Graph {
+  /** @type {Vertex[]} */
+  vertices = [];
+  /** @type {Link[]} One for each pair of memories, whatever their relations. */
+  links = [];
+  /** @type {Flow[]} */
+  flows = [];
+  /** Length of the longest path of the spread. */
+  hops = 0;
+  /** @type {Map<string, Vertex>} */
+  byId = new Map();
+  /** @type {Set<string>} */
+  #pairs = new Set();
+
+  /**
+   * Returns the vertex of a memory. A new one starts beside `near`.
+   * @param {string} id
+   * @param {Vertex} [near]
+   */
+  vertex(id, near) {
+    const known = this.byId.get(id);
+    if (known) return known;
+    const index = this.vertices.length;
+    const [angle, distance] = [index * GOLDEN_ANGLE, near ? 24 : 10 * Math.sqrt(index)];
+    const [x, y] = [(near?.x ?? 0) + distance * Math.cos(angle), (near?.y ?? 0) + distance * Math.sin(angle)];
+    const caption = excerpt(id, CAPTION_CHARS);
+    /** @type {Vertex} */
+    const vertex = { id, caption, index, x, y, degree: 0, activation: 0, heat: 0, hop: -1, path: [] };
+    this.vertices.push(vertex);
+    this.byId.set(id, vertex);
+    return vertex;
+  }
+
+  /** @param {Memory} memory */
+  describe(memory) {
+    const vertex = this.vertex(memory.id);
+    vertex.caption = excerpt(memory.content, CAPTION_CHARS) || vertex.caption;
+  }
+
+  /**
+   * @param {Vertex} source
+   * @param {Vertex} target
+   */
+  link(source, target) {
+    const pair = `${Math.min(source.index, target.index)} ${Math.max(source.index, target.index)}`;
+    if (source === target || this.#pairs.has(pair)) return;
+    this.#pairs.add(pair);
+    this.links.push({ source, target });
+    source.degree++;
+    target.degree++;
+  }
+
+  /**
+   * Adds the activated memories and the strongest path to each.
+   * @param {SpreadResult} result
+   */
+  activate({ activated }) {
+    /** @type {Map<string, Flow>} */
+    const flows = new Map();
+    const scores = activated.map((it) => it.score).filter((score) => score > 0);
+    const [least, most] = [Math.log(Math.min(...scores)), Math.log(Math.max(...scores))];
+    for (const { id, score, path, path_reversed } of activated) {
+      /** @type {Vertex | undefined} */
+      let source;
+      for (const [hop, step] of path.entries()) {
+        const target = this.vertex(step.id, source);
+        if (source) {
+          this.link(source, target);
+          flows.set(`${source.index} ${target.index} ${hop}`, { source, target, hop });
+        }
+        source = target;
+      }
+      const vertex = this.vertex(id);
+      vertex.activation = score;
+      vertex.heat = most > least ? Math.max(0, (Math.log(score) - least) / (most - least)) : 1;
+      vertex.hop = Math.max(0, path.length - 1);
+      vertex.path = path.map((step, n) => ({ ...step, reversed: path_reversed[n] }));
+      this.hops = Math.max(this.hops, vertex.hop);
+    }
+    this.flows = [...flows.values()];
+  }
+
+  /** The most activated first, then the best connected. */
+  ranked() {
+    return [...this.vertices].sort((a, b) => b.activation - a.activation || b.degree - a.degree);
+  }
+}

@@ -1,0 +1,207 @@
+// The parts of the HTTP API (docs/reference/openapi.json) that the console reads.
+
+/** A 64-bit integer. It is a bigint where a number would lose digits. */
+type Wide = number | bigint;
+
+interface Space {
+  name: string;
+  embedder: string;
+  keywords: boolean;
+  refractory_millis: number;
+}
+
+interface Memory {
+  id: string;
+  content: string;
+  labels: string[];
+  properties: Record<string, unknown>;
+  confidence?: number;
+  version: Wide;
+  created_millis: number;
+  updated_millis: number;
+  expires_at_millis?: Wide;
+}
+
+interface Edge {
+  from: string;
+  to: string;
+  relation: string;
+  weight: number;
+  evidence: number;
+  properties: Record<string, unknown>;
+}
+
+interface Step {
+  id: string;
+  relation: string;
+  reversed?: boolean;
+}
+
+interface Explanation {
+  vector?: number;
+  keyword?: number;
+  relevance: number;
+  activation: number;
+  path: Step[];
+  support: number;
+}
+
+interface SearchHit {
+  id: string;
+  score: number;
+  memory?: Memory;
+  explanation?: Explanation;
+}
+
+interface SpreadResult {
+  activated: { id: string; score: number; path: Step[]; path_reversed: boolean[] }[];
+  activated_total: number;
+  edges_followed: number;
+  missing_seeds: string[];
+  accounting?: { excluded_partitions: Wide[] };
+  refractory: number;
+}
+
+interface Change {
+  kind: string;
+  origin: string;
+  memory?: Memory;
+  millis: number;
+}
+
+interface Difference {
+  base_memory?: Memory;
+  target_memory?: Memory;
+  base_edge?: Edge;
+  target_edge?: Edge;
+}
+
+interface HistoryDescription {
+  retention_millis: number;
+  changes: number;
+  bytes: number;
+  oldest_millis: number;
+  tags: { name: string; millis: number }[];
+  branches: { name: string; parent: string; cursor: string; millis: number }[];
+}
+
+interface ClusterStatus {
+  version: string;
+  control_leader: Wide;
+  nodes: number;
+  nodes_alive: number;
+  spaces: number;
+  partitions: number;
+  partitions_without_primary: number;
+  verification_events: { kind: string; space: string; partition: Wide; node: Wide; reason: string }[];
+}
+
+interface ClusterNode {
+  id: Wide;
+  client_address: string;
+  zone: string;
+  liveness: string;
+  state: string;
+  replicas: number;
+  primaries: number;
+  version: string;
+  votes: boolean;
+}
+
+interface Replica {
+  node: Wide;
+  reachable: boolean;
+  stopped: string;
+  sequence: number;
+  memories: number;
+  edges: number;
+  bytes: number;
+}
+
+interface Partition {
+  id: Wide;
+  space: string;
+  primary: Wide;
+  replicas: Replica[];
+}
+
+interface Move {
+  partitions: { partition: Wide; space: string }[];
+  from: Wide[];
+  to: Wide[];
+  cause: string;
+  phase: string;
+  cancelled: boolean;
+  bytes: number;
+  bytes_sent: number;
+  entries_left: number;
+}
+
+/** The reply of each call, or one line of it for a stream. */
+interface Replies {
+  "Spaces/ListSpaces": { spaces: Space[] };
+  "Text/Search": { hits: SearchHit[]; truncated: boolean };
+  "Lookup/List": { memories: Memory[]; next_page_token: string };
+  "Lookup/Count": { count: number };
+  "Memories/Get": { memories: Memory[] };
+  "Memories/Neighbors": { edges: Edge[]; truncated: boolean };
+  "Memories/Spread": { result?: SpreadResult };
+  "Memories/Export": { memories: Memory[]; edges: Edge[] };
+  "History/ListVersions": { changes: Change[]; next_until: Wide };
+  "History/DescribeHistory": HistoryDescription;
+  "History/Diff": { differences: Difference[] };
+  "Cluster/Status": ClusterStatus;
+  "Cluster/ListNodes": { nodes: ClusterNode[] };
+  "Cluster/ListPartitions": { partitions: Partition[] };
+  "Cluster/ListMoves": { moves: Move[] };
+}
+
+// The console's own types.
+
+type Child = Node | string | false | null | undefined | Child[];
+
+/** What a view is opened with. */
+interface Context {
+  /** A space, a branch, or either at a point of its history. */
+  space: string;
+  /** The settings of the root space, if the key may list it. */
+  settings: Space | undefined;
+  params: URLSearchParams;
+  /** Aborted when the user leaves the view. */
+  signal: AbortSignal;
+}
+
+interface Vertex {
+  id: string;
+  caption: string;
+  index: number;
+  x: number;
+  y: number;
+  degree: number;
+  /** Total activation in the current spread, and the same on a logarithmic scale from 0 to 1. */
+  activation: number;
+  heat: number;
+  /** Length of the strongest path to it, or -1 if the spread did not reach it. */
+  hop: number;
+  path: Step[];
+}
+
+interface Link {
+  source: Vertex;
+  target: Vertex;
+}
+
+/** A step of a strongest path, in the direction in which activation travelled. */
+interface Flow extends Link {
+  hop: number;
+}
+
+/** What the layout's worker gets: x and y of each vertex, and both ends of each link. */
+interface LayoutRequest {
+  positions: Float32Array;
+  links: Uint32Array;
+  animate: boolean;
+}
+
+/** The global of the files in vendor/. */
+declare const d3: any;
