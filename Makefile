@@ -4,7 +4,7 @@
 SHELL := bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help bootstrap build demo test test-cluster test-compat golden references test-s3 test-http test-long test-model test-neon test-split check fix deny simulate simulate-mutants simulate-determinism bench bench-failover bench-idle bench-move bench-etcd bench-import bench-spread bench-spread-cluster bench-index bench-edges bench-gossip demo-data image compose-test
+.PHONY: help bootstrap build demo test test-cluster test-compat golden references test-s3 test-http test-long test-model test-neon test-split check fix deny simulate simulate-mutants simulate-determinism bench bench-failover bench-idle bench-tenants bench-move bench-etcd bench-import bench-spread bench-spread-cluster bench-index bench-edges bench-gossip demo-data image compose-test
 
 CARGO ?= cargo
 TARGET_DIR := $(or $(CARGO_TARGET_DIR),target)
@@ -185,6 +185,10 @@ bench-failover: bootstrap ## time without writes after kill -9 of a primary, ove
 bench-idle: bootstrap ## what many spaces cost that nobody uses, and their first writes after a kill (ARGS="--spaces N --partitions N")
 	@$(CARGO) build $(SELECT) --bins --examples --profile $(PROFILE)
 	@$(TARGET_DIR)/$(PROFILE_DIR)/idle --binary $(TARGET_DIR)/$(PROFILE_DIR)/engram $(ARGS)
+
+bench-tenants: bootstrap ## one tenant's p99 while another sends ten times its rate limit (RATE=calls per second)
+	@$(CARGO) build $(SELECT) --bins --examples --profile $(PROFILE)
+	@$(TARGET_DIR)/$(PROFILE_DIR)/peer --binary $(TARGET_DIR)/$(PROFILE_DIR)/engram --tenants $(or $(RATE),200) $(ARGS)
 
 bench-move: bootstrap ## a replica with 100,000 memories moves while clients write and read (ARGS="--memories N")
 	@$(CARGO) build $(SELECT) --bins --examples --profile $(PROFILE)

@@ -10,6 +10,7 @@ const FILES: &[&str] = &[
     "engram/v1/lookup.proto",
     "engram/v1/splits.proto",
     "engram/v1/sync.proto",
+    "engram/v1/tenancy.proto",
     "engram/v1/text.proto",
     "engram/v1/value.proto",
     "engram/log/v1/log.proto",

@@ -7,8 +7,8 @@ use crate::context::{ClientArgs, WithClient};
 use crate::failure::{Exit, Failure};
 use crate::output::Output;
 use crate::{
-    add, backup, bench, cluster, code, consolidate, edge, export, file, history, import, list,
-    memory, reaches, recall, replace_edges, search, space, spread, sync, update, walk,
+    add, backup, bench, cluster, code, consolidate, edge, export, file, history, import, key, list,
+    memory, quota, reaches, recall, replace_edges, search, space, spread, sync, update, walk,
 };
 
 macro_rules! commands {
@@ -155,6 +155,10 @@ commands! {
     /// drops the space, also after Ctrl-C. The load competes with the cluster's other work. The exit code
     /// is 1 if an operation failed or --rate was not reached.
     Bench(bench::BenchArgs) => bench::run(args, client, seams),
+    /// Create, list and revoke API keys, which give access to some spaces
+    Key(key::KeyArgs) => key::run(args, client, seams),
+    /// Show or set the limits on the size of a space
+    Quota(quota::QuotaArgs) => quota::run(args, client),
     /// Inspect and manage nodes and partitions
     Cluster(cluster::ClusterArgs) => cluster::run(args, client, seams),
     /// Compare the digests of every replica of a space and its branches

@@ -62,7 +62,7 @@ pub struct ConsolidateArgs {
     show_schedule: bool,
 }
 
-fn parse_millis(text: &str) -> Result<u64, String> {
+pub(crate) fn parse_millis(text: &str) -> Result<u64, String> {
     let time = humantime::parse_duration(text).ok();
     time.and_then(|time| u64::try_from(time.as_millis()).ok())
         .ok_or_else(|| "expected a duration such as 500ms, 24h or 30d".into())

@@ -121,6 +121,8 @@ struct History {
     unknown: bool,
     /// Address that the next attempt follows.
     hint: Option<String>,
+    /// What the last refusal asked to wait at least.
+    pause: Duration,
 }
 
 impl Client {
@@ -200,7 +202,10 @@ impl Client {
                     self.inner.contact.answered();
                     return Ok(answer);
                 }
-                Some(Err(status)) => Error::from_status(&status, &target.address),
+                Some(Err(status)) => {
+                    history.pause = retry::pause_of(&status);
+                    Error::from_status(&status, &target.address)
+                }
                 None => Error::timed_out(&format!("{} at {}", call.what, target.address), limit),
             };
             debug!(what = call.what, node = %target.address, %error, "attempt failed");
@@ -225,16 +230,19 @@ impl Client {
             error.leader_hint = None;
         }
         let next = retry::next(&error, call.safety, history.attempts, followed);
+        let pause = std::mem::take(&mut history.pause);
         let wait = match next {
             Next::GiveUp => None,
             Next::Follow => Some(Duration::ZERO),
-            Next::Wait(limit) => Some(self.inner.source.jittered(limit)),
+            Next::Wait(limit) => Some(pause.saturating_add(self.inner.source.jittered(limit))),
         };
         error.outcome = retry::outcome(&error, history.unknown, call.safety);
         let Some(wait) = wait.filter(|wait| *wait < deadline.remaining()) else {
             return Err(error);
         };
-        if !self.inner.budget.take() {
+        // Waiting for a rate limit is no sign of a failing cluster, and failing at once would invite more calls.
+        let is_paced = !pause.is_zero() && self.inner.budget.most() > 0;
+        if !is_paced && !self.inner.budget.take() {
             let limit = self.inner.budget.most();
             error.message = format!(
                 "{}; the client's budget of {limit} retries is exhausted",
@@ -307,6 +315,11 @@ impl Client {
                     .pool
                     .learn(nodes.iter().map(|node| node.client_address.clone()));
                 self.inner.routes.learned(space, &nodes, &partitions);
+                return;
+            }
+            // Asking again every second would use up a low rate limit.
+            Some(Err(status)) if !retry::pause_of(&status).is_zero() => {
+                self.inner.routes.learned(space, &[], &[]);
                 return;
             }
             Some(Err(status)) => {

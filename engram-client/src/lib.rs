@@ -46,6 +46,7 @@ mod session;
 mod splits;
 mod streams;
 mod sync;
+mod tenancy;
 mod text;
 
 pub use builder::{ClientBuilder, TlsOptions};

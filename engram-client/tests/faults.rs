@@ -44,7 +44,7 @@ fn status(
         outcome: outcome.into(),
         retryable,
         leader_hint: to.into(),
-        hint: String::new(),
+        ..Default::default()
     };
     Status::with_details(code, name, detail.encode_to_vec().into())
 }

@@ -464,6 +464,11 @@ pub const REGISTRY: &[Bug] = &[
         "counter: more evidence than requests",
     ),
     bug(
+        "revocation-by-old-map",
+        "a node that cannot reach the control plane renews its lease on the keys all the same",
+        "keys: a node that is cut off accepts a revoked key",
+    ),
+    bug(
         "run-answers-shifted",
         "writes that are applied in a run get each other's answers",
         "linearizability: a version is another write's",

@@ -123,6 +123,22 @@ pub trait Disk: Send + Sync {
     /// # Errors
     /// When it cannot be written or synced.
     fn write_file(&self, path: &Path, bytes: &[u8]) -> std::io::Result<()>;
+    /// Adds to the end of a file, which is created if it is missing. It need not be durable on return.
+    ///
+    /// # Errors
+    /// When it cannot be written.
+    fn append_file(&self, path: &Path, bytes: &[u8]) -> std::io::Result<()> {
+        let mut whole = Vec::new();
+        match self.open_file(path) {
+            Ok(mut file) => {
+                std::io::Read::read_to_end(&mut file, &mut whole)?;
+            }
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
+            Err(error) => return Err(error),
+        }
+        whole.extend_from_slice(bytes);
+        self.write_file(path, &whole)
+    }
     /// # Errors
     /// When the file exists but cannot be removed.
     fn remove_file(&self, path: &Path) -> std::io::Result<()>;

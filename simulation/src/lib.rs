@@ -22,6 +22,7 @@ pub mod history;
 #[cfg(all(test, feature = "planted"))]
 mod hunt;
 pub mod invariant;
+pub mod keys;
 mod libc_seam;
 pub mod linearizability;
 pub mod logs;

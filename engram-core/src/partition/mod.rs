@@ -48,6 +48,7 @@ mod scrub;
 mod search;
 mod search_edges;
 mod select;
+mod size;
 mod snapshot;
 mod snapshot_check;
 mod split;

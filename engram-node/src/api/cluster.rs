@@ -5,9 +5,10 @@ use std::collections::BTreeMap;
 use engram_proto::v1::{self, node::Liveness as ApiLiveness};
 
 use super::Services;
+use super::access::Principal;
 use super::failure::Failure;
 use super::placement::api_state;
-use crate::control::{PartitionRecord, SpaceRecord};
+use crate::control::{ClusterMap, PartitionRecord, SpaceRecord};
 use crate::membership::Liveness;
 use crate::routing::Deadline;
 
@@ -16,9 +17,10 @@ impl Services {
         &self,
         _request: v1::StatusRequest,
         deadline: Deadline,
+        viewer: &Principal,
     ) -> Result<v1::StatusResponse, Failure> {
         let map = self.router().map();
-        let places: Vec<(&SpaceRecord, PartitionRecord)> = map.partitions().collect();
+        let places = visible_partitions(&map, viewer);
         let partitions = self.survey(&places, deadline).await;
         let headless = partitions
             .iter()
@@ -38,10 +40,18 @@ impl Services {
             control_leader: self.inner.controls.leader().map_or(0, |node| node.0),
             nodes: map.nodes.len() as u32,
             nodes_alive: self.alive_nodes(),
-            spaces: map.spaces.len() as u32,
+            spaces: map
+                .spaces
+                .values()
+                .filter(|it| viewer.sees(&it.config.name))
+                .count() as u32,
             partitions: places.len() as u32,
             partitions_without_primary: headless as u32,
-            control_index: map.index,
+            control_index: if viewer.sees_all_spaces() {
+                map.index
+            } else {
+                0
+            },
             verification_events: replicas.filter_map(|it| it.verification).collect(),
         })
     }
@@ -50,9 +60,10 @@ impl Services {
         &self,
         _request: v1::ListNodesRequest,
         deadline: Deadline,
+        viewer: &Principal,
     ) -> Result<v1::ListNodesResponse, Failure> {
         let map = self.router().map();
-        let places: Vec<(&SpaceRecord, PartitionRecord)> = map.partitions().collect();
+        let places = visible_partitions(&map, viewer);
         let mut primaries: BTreeMap<u64, u32> = BTreeMap::new();
         for partition in self.survey(&places, deadline).await {
             *primaries.entry(partition.primary).or_default() += 1;
@@ -86,6 +97,7 @@ impl Services {
         &self,
         request: v1::ListPartitionsRequest,
         deadline: Deadline,
+        viewer: &Principal,
     ) -> Result<v1::ListPartitionsResponse, Failure> {
         if !request.space.is_empty() {
             let space = self.space(&request.space, deadline).await?;
@@ -98,11 +110,21 @@ impl Services {
             return Ok(v1::ListPartitionsResponse { partitions });
         }
         let map = self.router().map();
-        let places: Vec<_> = map.partitions().collect();
+        let places = visible_partitions(&map, viewer);
         Ok(v1::ListPartitionsResponse {
             partitions: self.survey(&places, deadline).await,
         })
     }
+}
+
+fn visible_partitions<'a>(
+    map: &'a ClusterMap,
+    viewer: &Principal,
+) -> Vec<(&'a SpaceRecord, PartitionRecord)> {
+    let places = map.partitions();
+    places
+        .filter(|(space, _)| viewer.sees(&space.config.name))
+        .collect()
 }
 
 fn api_liveness(liveness: Liveness) -> ApiLiveness {

@@ -60,6 +60,8 @@ pub enum Failure {
     )]
     SwitchTooLarge { bytes: u64 },
     #[error(transparent)]
+    Access(#[from] super::access::AccessFailure),
+    #[error(transparent)]
     History(#[from] super::history::HistoryFailure),
     #[error(transparent)]
     Sync(#[from] super::sync::SyncFailure),

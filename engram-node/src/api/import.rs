@@ -12,7 +12,7 @@ use engram_proto::v1;
 use futures::StreamExt as _;
 use futures::future::try_join_all;
 use tokio::sync::oneshot;
-use tonic::{Status, Streaming};
+use tonic::Status;
 
 use super::failure::{Failure, InputError};
 use super::input::{self, Requester};
@@ -49,7 +49,7 @@ impl Services {
     /// was not acknowledged can be sent again under the same request ids.
     pub(crate) fn import_stream(
         &self,
-        batches: Streaming<v1::ImportBatch>,
+        batches: Answers<v1::ImportBatch>,
     ) -> Answers<v1::ImportAck> {
         let services = self.clone();
         let acks = batches

@@ -7,6 +7,7 @@
 //! What must hold: bad input changes nothing; an error says what may have happened; whatever is
 //! held for a call (permits, running spreads) is released at its deadline.
 
+pub(crate) mod access;
 mod add;
 mod admission;
 mod backup;
@@ -88,6 +89,7 @@ use crate::staging::Staging;
 use crate::telemetry::Telemetry;
 use crate::transport::{Pace, Peers};
 
+pub use access::Access;
 pub(crate) use admission::parse_timeout;
 pub use controls::{ControlFailure, Controls};
 pub use peers::peer_services;
@@ -110,6 +112,7 @@ pub struct Services {
 }
 
 struct Inner {
+    access: Access,
     router: Router,
     controls: Arc<dyn Controls>,
     membership: Membership,
@@ -152,6 +155,7 @@ pub struct Parts {
     pub memory: crate::memory::MemoryBudget,
     pub embedders: Arc<dyn Embedders>,
     pub telemetry: Telemetry,
+    pub access: Access,
     /// Cancelled when the node takes no new calls.
     pub stops: CancellationToken,
 }
@@ -175,6 +179,7 @@ impl Services {
             memory,
             embedders,
             telemetry,
+            access,
             stops,
         } = parts;
         let clocks: Arc<dyn Clocks> = Arc::new(beats.clone());
@@ -202,6 +207,7 @@ impl Services {
         let overlay = OverlayService::new(router.clone(), plane.cluster().0, fold_after);
         Self {
             inner: Arc::new(Inner {
+                access,
                 router,
                 controls: Arc::new(plane),
                 membership,
@@ -273,6 +279,7 @@ impl Services {
             ..
         } = &*self.inner;
         crate::overlay::start(overlay, Arc::clone(links), membership.clone());
+        self.start_access();
         let sweep = self.clone().sweep_expired();
         self.router().seams().spawn("expiry", sweep);
         let backfill = self.clone().backfill_keywords();

@@ -11,6 +11,7 @@ use engram_proto::v1;
 use futures::future::join_all;
 
 use super::Services;
+use super::access::Principal;
 use super::controls::ControlFailure;
 use super::failure::{Failure, InputError};
 use super::spaces::{api_space_of, in_range};
@@ -210,6 +211,7 @@ impl Services {
         &self,
         _request: v1::ListMovesRequest,
         deadline: Deadline,
+        viewer: &Principal,
     ) -> Result<v1::ListMovesResponse, Failure> {
         let map = self.router().map();
         let active = active_moves(&map, &self.hosts());
@@ -219,7 +221,19 @@ impl Services {
             let queued = !active.contains(&group.id);
             self.describe_move(&map, group, queued, &sizes, deadline)
         });
-        let moves = join_all(moves).await.into_iter().flatten().collect();
+        let mut moves: Vec<v1::Move> = join_all(moves).await.into_iter().flatten().collect();
+        if !viewer.sees_all_spaces() {
+            moves.retain_mut(|it| {
+                let carried = it.partitions.len();
+                it.partitions
+                    .retain(|partition| viewer.sees(&partition.space));
+                if it.partitions.len() < carried {
+                    // The sizes include the spaces of others.
+                    (it.bytes, it.bytes_sent, it.entries_left) = (0, 0, 0);
+                }
+                !it.partitions.is_empty()
+            });
+        }
         Ok(v1::ListMovesResponse { moves })
     }
 

@@ -85,7 +85,7 @@ impl Services {
         let query = ReadQuery {
             as_of: None,
             model: None,
-            query: Some(Query::Status(StatusQuery {})),
+            query: Some(Query::Status(StatusQuery::default())),
         };
         let read = self
             .router()

@@ -15,6 +15,7 @@ use futures::future::{join, join_all};
 
 use super::ControlFailure;
 use super::Services;
+use super::access::Principal;
 use super::failure::{Failure, InputError};
 use super::history::{retention_in, retention_to_api};
 use super::survey::status_query;
@@ -226,9 +227,12 @@ impl Services {
         join_all(asked).await;
     }
 
-    pub(crate) fn list_spaces(&self) -> v1::ListSpacesResponse {
+    pub(crate) fn list_spaces(&self, viewer: &Principal) -> v1::ListSpacesResponse {
         let map = self.router().map();
-        let spaces = map.spaces.values().filter(|it| it.parent().is_none());
+        let spaces = map
+            .spaces
+            .values()
+            .filter(|it| it.parent().is_none() && viewer.sees(&it.config.name));
         v1::ListSpacesResponse {
             spaces: spaces.map(api_space_of).collect(),
         }

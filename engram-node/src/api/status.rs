@@ -11,6 +11,7 @@ use engram_proto::v1::error_detail::Outcome;
 use prost::Message as _;
 use tonic::{Code, Status};
 
+use super::access::AccessFailure;
 use super::failure::{Failure, InputError, SpreadFailure};
 use super::history::HistoryFailure;
 use super::sync::SyncFailure;
@@ -28,6 +29,7 @@ struct Verdict {
     retryable: bool,
     leader: Option<NodeId>,
     hint: &'static str,
+    retry_after: Duration,
 }
 
 /// The status of a failed call. `map` turns the leader into an address.
@@ -62,6 +64,15 @@ pub(crate) fn connection_closing() -> Status {
     encode(&verdict, message, None)
 }
 
+/// The status that ends a stream. Writes that were sent on it and not answered may have been applied.
+pub(super) fn interrupted(failure: &Failure) -> Status {
+    let verdict = Verdict {
+        outcome: Outcome::Unknown,
+        ..judge(failure)
+    };
+    encode(&verdict, failure.to_string(), None)
+}
+
 fn encode(verdict: &Verdict, message: String, leader: Option<String>) -> Status {
     let detail = ErrorDetail {
         code: verdict.code.to_owned(),
@@ -69,6 +80,7 @@ fn encode(verdict: &Verdict, message: String, leader: Option<String>) -> Status 
         retryable: verdict.retryable,
         leader_hint: leader.unwrap_or_default(),
         hint: verdict.hint.to_owned(),
+        retry_after_millis: verdict.retry_after.as_nanos().div_ceil(1_000_000) as u64,
     };
     Status::with_details(verdict.grpc, message, detail.encode_to_vec().into())
 }
@@ -88,6 +100,7 @@ fn refused(grpc: Code, code: &'static str, hint: &'static str) -> Verdict {
         retryable: false,
         leader: None,
         hint,
+        retry_after: Duration::ZERO,
     }
 }
 
@@ -124,6 +137,7 @@ fn judge_local(error: &LocalWriteError) -> Verdict {
 fn judge(failure: &Failure) -> Verdict {
     match failure {
         Failure::Input(input) => judge_input(input),
+        Failure::Access(access) => judge_access(access),
         Failure::UnknownSpace { .. } => refused(Code::NotFound, "UNKNOWN_SPACE", SEE_SPACES),
         Failure::UnknownMemory { .. } => {
             refused(Code::NotFound, "UNKNOWN_MEMORY", "engram get SPACE ID")
@@ -483,6 +497,66 @@ fn judge_read(error: &ReadError) -> Verdict {
         ReadError::Invalid(reason) if reason == HISTORY_OFF => judge_history(&HistoryFailure::Off),
         ReadError::Invalid(_) => refused(Code::InvalidArgument, "INVALID_REQUEST", ""),
         ReadError::Gone { .. } => refused(Code::NotFound, "UNKNOWN_SPACE", SEE_SPACES),
+    }
+}
+
+fn judge_access(failure: &AccessFailure) -> Verdict {
+    const NEW_KEY: &str = "ask an administrator for a key: engram key create";
+    match failure {
+        AccessFailure::KeyRequired => refused(
+            Code::Unauthenticated,
+            "TOKEN_REQUIRED",
+            "pass --token-file or ENGRAM_TOKEN",
+        ),
+        AccessFailure::KeyNotRecognized => refused(Code::Unauthenticated, "TOKEN_UNKNOWN", NEW_KEY),
+        AccessFailure::Revoked(_) => refused(Code::Unauthenticated, "KEY_REVOKED", NEW_KEY),
+        AccessFailure::Expired(_) => refused(Code::Unauthenticated, "KEY_EXPIRED", NEW_KEY),
+        AccessFailure::Unconfirmed => passing(
+            Code::Unavailable,
+            "KEYS_UNCONFIRMED",
+            "try another node; tokens of the token file still work here",
+        ),
+        AccessFailure::Role { .. } => refused(
+            Code::PermissionDenied,
+            "ROLE_TOO_LOW",
+            "use a token with a higher role",
+        ),
+        AccessFailure::Space { .. } => {
+            refused(Code::PermissionDenied, "SPACE_FORBIDDEN", SEE_SPACES)
+        }
+        AccessFailure::Cluster(_) => refused(
+            Code::PermissionDenied,
+            "CLUSTER_FORBIDDEN",
+            "use a key for '*', or a token of the token file",
+        ),
+        AccessFailure::Rate { wait, .. } => Verdict {
+            retry_after: *wait,
+            ..passing(
+                Code::ResourceExhausted,
+                "RATE_LIMITED",
+                "send fewer calls, or larger batches",
+            )
+        },
+        AccessFailure::Quota { wait, .. } => Verdict {
+            retry_after: *wait,
+            ..refused(
+                Code::ResourceExhausted,
+                "QUOTA_EXCEEDED",
+                "forget memories or drop branches; see engram quota SPACE",
+            )
+        },
+        AccessFailure::NoTokenFile => refused(
+            Code::FailedPrecondition,
+            "TOKEN_FILE_REQUIRED",
+            "engram token create --role admin, then start every node with --token-file",
+        ),
+        AccessFailure::KeyExists(_) => refused(
+            Code::AlreadyExists,
+            "KEY_EXISTS",
+            "choose another name; if the secret is lost, run engram key revoke NAME first",
+        ),
+        AccessFailure::NoSuchKey(_) => refused(Code::NotFound, "UNKNOWN_KEY", "engram key list"),
+        AccessFailure::Invalid(_) => refused(Code::InvalidArgument, "INVALID_REQUEST", ""),
     }
 }
 

@@ -94,7 +94,7 @@ pub(super) fn status_query() -> ReadQuery {
     ReadQuery {
         as_of: None,
         model: None,
-        query: Some(Query::Status(StatusQuery {})),
+        query: Some(Query::Status(StatusQuery::default())),
     }
 }
 

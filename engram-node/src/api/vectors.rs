@@ -157,8 +157,11 @@ impl Services {
     fn cache_spaces(&self, embedder: Embedder<'_>) -> Vec<SpaceRecord> {
         let (map, own) = (self.router().map(), &embedder.space.config);
         // A cosine space stores its vectors normalised, so only an equal metric shares them.
+        // Between tenants, a hit would tell what another space holds, and a device could plant vectors.
+        let has_tenants = !map.tenancy.keys.is_empty();
         let shares = |other: &&SpaceRecord| {
             other.config.space != own.space
+                && (!has_tenants || other.root_name() == embedder.space.root_name())
                 && other.embedder().is_some()
                 && other.config.embedding_model == embedder.identity
                 && other.config.metric == own.metric

@@ -43,6 +43,7 @@ pub(super) struct FileConfig {
     pub connections: super::ConnectionArgs,
     pub verification: super::VerificationArgs,
     pub telemetry: super::TelemetryArgs,
+    pub audit: super::AuditArgs,
 }
 
 pub(super) fn read<T: DeserializeOwned>(path: &Path) -> Result<T, ConfigError> {

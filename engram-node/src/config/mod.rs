@@ -4,6 +4,7 @@
 //! [`StartArgs`] holds what the command line and the environment say, [`file`] what the file says,
 //! [`Config`] what is decided. What must hold: a name that is not known is an error, never ignored.
 
+mod audit;
 mod connections;
 mod embedding;
 mod file;
@@ -19,6 +20,7 @@ use serde::Deserialize;
 use crate::memory::MemoryOptions;
 use crate::seams::routes::Routes;
 
+pub use audit::{AuditArgs, AuditConfig, AuditLevel};
 pub use connections::{ConnectionArgs, ConnectionLimits};
 pub use embedding::{
     BUILTIN_EMBEDDER, EmbedderConfig, EmbeddingArgs, EmbeddingConfig, LOCAL_CONFIG_FILE, Pooling,
@@ -152,6 +154,8 @@ pub struct StartArgs {
     #[command(flatten)]
     pub telemetry: TelemetryArgs,
     #[command(flatten)]
+    pub audit: AuditArgs,
+    #[command(flatten)]
     pub embedding: EmbeddingArgs,
 }
 
@@ -222,6 +226,7 @@ pub struct Config {
     pub connections: ConnectionLimits,
     pub verification: VerificationConfig,
     pub telemetry: TelemetryConfig,
+    pub audit: AuditConfig,
     pub embedding: EmbeddingConfig,
     pub raft: RaftOptions,
     /// How long one offer of a spread's message to another node may take before it is offered
@@ -351,6 +356,7 @@ impl StartArgs {
             embed_threads: file.embed_threads,
             embedders: file.embedders,
         };
+        let has_tokens = self.token_file.is_some() || file.token_file.is_some();
         let config = Config {
             data_dir: self
                 .data_dir
@@ -398,6 +404,7 @@ impl StartArgs {
             connections: self.connections.over(&file.connections)?,
             verification: self.verification.over(&file.verification)?,
             telemetry: self.telemetry.over(&file.telemetry)?,
+            audit: self.audit.over(&file.audit, has_tokens)?,
             embedding: self
                 .embedding
                 .over(embedding, &self.config.unwrap_or_default())?,

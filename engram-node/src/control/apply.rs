@@ -27,8 +27,10 @@ mod history;
 mod moves;
 mod reembed;
 mod splits;
+mod tenancy;
 
 pub use splits::check_split;
+pub use tenancy::KEYS_MAX;
 
 /// Groups that small spaces share, per number of replicas. A group costs memory and ticks, and
 /// batches its own writes only: many small spaces do better in few groups.
@@ -61,6 +63,7 @@ pub fn apply(map: &mut ClusterMap, command: &ControlCommand) -> ControlReply {
                 .and_then(|created| extensions::with_refractory(map, created, *millis))
         }
         ControlCommand::ChangeExtensions(space, change) => extensions::change(map, *space, change),
+        ControlCommand::ChangeTenancy(change) => tenancy::change(map, change),
         ControlCommand::IndexKeywords { space } => index_keywords(map, *space),
         ControlCommand::StartReembed { space, target } => reembed::start(map, *space, target),
         ControlCommand::AdvanceReembed {

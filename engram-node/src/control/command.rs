@@ -15,6 +15,7 @@ use super::map::{
     ClusterId, LocalFallback, MoveCause, MoveId, NodeState, ReembedTarget, TextSettings,
 };
 use super::splits::SplitChange;
+use super::tenancy::TenancyChange;
 
 /// A change of the cluster map.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,6 +37,7 @@ pub enum ControlCommand {
     /// A space with text settings, a retention of history, and a refractory period in milliseconds.
     CreateRefractorySpace(NewSpace, Option<TextSettings>, Option<u64>, u64),
     ChangeExtensions(SpaceId, ExtensionChange),
+    ChangeTenancy(TenancyChange),
     /// The space has a keyword index from now on.
     IndexKeywords {
         space: SpaceId,

@@ -17,6 +17,7 @@ use serde::{Deserialize, Serialize};
 
 use super::extensions::SpaceExtensions;
 use super::history::{BRANCH_SEPARATOR, MergeJob, Pinned, SpaceHistory};
+use super::tenancy::Tenancy;
 
 /// Most voters of the control group; all other nodes follow it as learners.
 pub const CONTROL_VOTERS_MAX: usize = 5;
@@ -33,6 +34,8 @@ const FORMAT_WITH_TEXT: u8 = 5;
 const FORMAT_WITH_HISTORY: u8 = 6;
 /// [`FORMAT_WITH_HISTORY`], then the extensions of the spaces. Written only if a space has some.
 const FORMAT_WITH_EXTENSIONS: u8 = 7;
+/// [`FORMAT_WITH_EXTENSIONS`], then the keys and quotas. Written only if there are some.
+const FORMAT_WITH_TENANCY: u8 = 8;
 /// The format before, without the last fields, and what these are then.
 const FORMAT_BEFORE: u8 = 3;
 const NEW_FIELDS: [u8; 2] = [0, 1];
@@ -42,9 +45,7 @@ const NEW_FIELDS: [u8; 2] = [0, 1];
 pub enum MapError {
     #[error("the cluster map is empty")]
     Empty,
-    #[error(
-        "the cluster map has format {0}, but this version reads up to {FORMAT_WITH_EXTENSIONS}"
-    )]
+    #[error("the cluster map has format {0}, but this version reads up to {FORMAT_WITH_TENANCY}")]
     Format(u8),
     #[error("the cluster map is damaged: {0}")]
     Damaged(String),
@@ -75,6 +76,8 @@ pub struct ClusterMap {
     pub control: BTreeSet<NodeId>,
     /// Every node reads what this release writes, and nobody writes anything newer (ADR 0015).
     pub release: Release,
+    #[serde(skip)]
+    pub tenancy: Arc<Tenancy>,
 }
 
 /// A move of a group's replicas; never reused.
@@ -288,6 +291,10 @@ impl ClusterMap {
             .filter(|(_, extensions)| **extensions != SpaceExtensions::default())
             .collect();
         let encoded = match texts.is_empty() {
+            _ if *self.tenancy != Tenancy::default() => postcard::to_extend(
+                &((((self, texts), histories), extensions), &*self.tenancy),
+                vec![FORMAT_WITH_TENANCY],
+            ),
             _ if !extensions.is_empty() => postcard::to_extend(
                 &(((self, texts), histories), extensions),
                 vec![FORMAT_WITH_EXTENSIONS],
@@ -332,7 +339,15 @@ impl ClusterMap {
             }
             map
         };
+        let with_tenancy = |(rest, tenancy): (_, Tenancy)| {
+            let mut map = with_extensions(rest);
+            map.tenancy = Arc::new(tenancy);
+            map
+        };
         match *format {
+            FORMAT_WITH_TENANCY => postcard::from_bytes(rest)
+                .map(with_tenancy)
+                .map_err(damaged),
             FORMAT_WITH_EXTENSIONS => postcard::from_bytes(rest)
                 .map(with_extensions)
                 .map_err(damaged),

@@ -16,6 +16,7 @@ pub mod plane;
 pub mod samples;
 pub mod service;
 pub mod splits;
+pub mod tenancy;
 pub mod wire;
 
 pub use command::{

@@ -370,6 +370,7 @@ fn is_repeatable(command: &ControlCommand) -> bool {
         | ControlCommand::Split(..)
         | ControlCommand::CreateRefractorySpace(..)
         | ControlCommand::ChangeExtensions(..)
+        | ControlCommand::ChangeTenancy(_)
         | ControlCommand::FinishDrop { .. }
         | ControlCommand::AllocateMark
         | ControlCommand::SetNodeState { .. }

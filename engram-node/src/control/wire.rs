@@ -87,6 +87,9 @@ pub fn encode_command(command: &ControlCommand) -> Bytes {
                 change: encode_record(change),
             })
         }
+        ControlCommand::ChangeTenancy(change) => Command::ChangeTenancy(wire::ChangeTenancy {
+            change: encode_record(change),
+        }),
         ControlCommand::IndexKeywords { space } => {
             Command::IndexKeywords(wire::IndexKeywords { space: space.0 })
         }
@@ -228,6 +231,11 @@ pub fn decode_command(bytes: &[u8]) -> Result<ControlCommand, WireError> {
                 let change =
                     decode_record(&change).map_err(|it| WireError::Malformed(it.to_string()))?;
                 ControlCommand::ChangeExtensions(SpaceId(space), change)
+            }
+            Command::ChangeTenancy(wire::ChangeTenancy { change }) => {
+                let change =
+                    decode_record(&change).map_err(|it| WireError::Malformed(it.to_string()))?;
+                ControlCommand::ChangeTenancy(change)
             }
             Command::IndexKeywords(index) => ControlCommand::IndexKeywords {
                 space: SpaceId(index.space),

@@ -204,6 +204,15 @@ impl Disk for OsDisk {
         file.finish()
     }
 
+    fn append_file(&self, path: &Path, bytes: &[u8]) -> std::io::Result<()> {
+        create_private(directory_of(path))?;
+        let mut file = std::fs::File::options()
+            .append(true)
+            .create(true)
+            .open(path)?;
+        file.write_all(bytes)
+    }
+
     fn remove_file(&self, path: &Path) -> std::io::Result<()> {
         match std::fs::remove_file(path) {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(error),

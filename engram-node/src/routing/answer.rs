@@ -37,7 +37,14 @@ pub fn execute(partition: &Partition, query: &peer::ReadQuery) -> Result<peer::S
         Query::Exists(query) => Answer::Exists(exists(&partition.view(), query)?),
         Query::Neighbors(query) => Answer::Neighbors(neighbors(&partition.view(), query)?),
         Query::Recall(query) => Answer::Recall(recall(query, |asked| partition.recall(asked))?),
-        Query::Status(peer::StatusQuery {}) => Answer::Status(status(partition)),
+        Query::Status(query) => {
+            let mut answer = status(partition);
+            if query.measures_records {
+                let bytes = partition.record_bytes();
+                answer.record_bytes = bytes.map_err(|error| Refusal::Storage(error.to_string()))?;
+            }
+            Answer::Status(answer)
+        }
         Query::Mark(query) => Answer::Mark(super::digests::answer(partition, *query)?),
         Query::Export(query) => Answer::Export(export(&partition.view(), query)?),
         Query::Conflicts(query) => Answer::Conflicts(conflicts(&partition.view(), *query)?),
@@ -278,6 +285,7 @@ fn status(partition: &Partition) -> peer::StatusAnswer {
         index_tail: u64::from(status.index.tail),
         overlay_deltas: status.overlay_deltas as u64,
         bytes: status.bytes,
+        record_bytes: 0,
         overlay_bytes: status.overlay.bytes as u64,
         folded_edges: status.folded_edges,
         edge_conflicts: status.edge_conflicts,

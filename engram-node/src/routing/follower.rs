@@ -70,6 +70,25 @@ impl Router {
         ready.collect()
     }
 
+    /// Whether this node's cluster map shows every change that was acknowledged before the call.
+    pub async fn confirm_map(&self, wait: Duration) -> bool {
+        let group = GroupId::CONTROL;
+        match self.inner.groups.leadership(group).leader {
+            None => false,
+            Some(leader) if leader == self.local() => {
+                self.inner.groups.read_barrier(group, wait).await.is_ok()
+            }
+            Some(leader) => {
+                let question = Question {
+                    followed: vec![group],
+                    led: Vec::new(),
+                };
+                let answers = self.catch_up_with(leader, &question, wait).await;
+                matches!(answers[..], [Ok(())])
+            }
+        }
+    }
+
     /// Of these groups those whose replica here shows all that was acknowledged before the call.
     async fn caught_up(&self, groups: BTreeSet<GroupId>, deadline: Deadline) -> BTreeSet<GroupId> {
         let wait = deadline.left(self.seams()).min(CONFIRM_MAX);

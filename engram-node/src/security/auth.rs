@@ -1,4 +1,7 @@
-//! Who calls, and whether they may: the layer in front of the client port's services.
+//! The role that each method needs, and the tokens of the token file.
+//!
+//! A node asks through `api::access`, which adds API keys. The layer here serves programs that build
+//! their own tonic servers.
 //!
 //! Every method needs a role; [`METHODS`] has them all (a test compares it with the protocol).
 //! Health and reflection are open, so that probes and tools need no token. A method that is not in
@@ -93,6 +96,11 @@ const METHODS: &[(&str, Role)] = &[
     ("/engram.v1.Cluster/CancelMoves", Role::Admin),
     ("/engram.v1.Cluster/FinishUpgrade", Role::Admin),
     ("/engram.v1.Cluster/Probe", Role::Write),
+    ("/engram.v1.Tenancy/CreateKey", Role::Admin),
+    ("/engram.v1.Tenancy/ListKeys", Role::Admin),
+    ("/engram.v1.Tenancy/RevokeKey", Role::Admin),
+    ("/engram.v1.Tenancy/SetQuota", Role::Admin),
+    ("/engram.v1.Tenancy/GetQuota", Role::Read),
 ];
 
 /// Services that anyone who reaches the port may call.
@@ -127,6 +135,24 @@ impl Authenticator {
     /// When its token is missing or unknown, or has too low a role.
     pub fn check(&self, path: &str, headers: &http::HeaderMap) -> Result<(), Status> {
         self.admit(path, headers).map(drop).map_err(Status::from)
+    }
+
+    pub(crate) fn has_token_file(&self) -> bool {
+        self.tokens.is_some()
+    }
+
+    /// Whether the token file has this token.
+    pub(crate) fn knows(&self, token: &[u8]) -> bool {
+        (self.tokens.as_ref()).is_some_and(|tokens| tokens.holder(token).is_some())
+    }
+
+    /// As [`Self::check`], with the token's holder.
+    pub(crate) fn caller(
+        &self,
+        path: &str,
+        headers: &http::HeaderMap,
+    ) -> Result<Option<Caller>, Status> {
+        self.admit(path, headers).map_err(Status::from)
     }
 
     /// `None`: admitted without a name.
@@ -169,12 +195,22 @@ pub fn require_role<T>(request: &tonic::Request<T>, needed: Role) -> Result<(), 
 }
 
 /// The role that `path` needs; `None` when it is open.
-fn required_role(path: &str) -> Option<Role> {
+pub(crate) fn required_role(path: &str) -> Option<Role> {
     if OPEN.iter().any(|service| path.starts_with(service)) {
         return None;
     }
     let listed = METHODS.iter().find(|(method, _)| *method == path);
     Some(listed.map_or(Role::Admin, |(_, role)| *role))
+}
+
+/// The last part of `path`, if that is a method of the public API.
+pub(crate) fn method_name(path: &str) -> Option<&'static str> {
+    let (method, _) = METHODS.iter().find(|(method, _)| *method == path)?;
+    method.rsplit('/').next()
+}
+
+pub(crate) fn bearer_token(headers: &http::HeaderMap) -> Option<&[u8]> {
+    bearer(headers).ok()
 }
 
 fn bearer(headers: &http::HeaderMap) -> Result<&[u8], Refusal> {
@@ -229,6 +265,7 @@ impl From<Refusal> for Status {
             retryable: false,
             leader_hint: String::new(),
             hint: hint.to_owned(),
+            retry_after_millis: 0,
         };
         Self::with_details(code, refusal.to_string(), detail.encode_to_vec().into())
     }

@@ -12,6 +12,7 @@
 use std::fmt::Write as _;
 use std::path::Path;
 
+use serde::{Deserialize, Serialize};
 use subtle::ConstantTimeEq as _;
 
 use super::{SecurityError, read};
@@ -25,8 +26,20 @@ pub const TOKEN_NAME_BYTES_MAX: usize = 64;
 const PREFIX: &str = "engram_";
 const SECRET_BYTES: usize = 32;
 
-/// What a caller may do. Each role includes those before it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, clap::ValueEnum)]
+/// What a caller may do. Each role includes those before it. The order is part of the cluster map's format.
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    clap::ValueEnum,
+    Serialize,
+    Deserialize,
+)]
 pub enum Role {
     /// Read memories, associations, spaces and the cluster's state.
     Read,

@@ -279,6 +279,11 @@ impl Parts {
             memory: self.config.memory.budget(),
             embedders: Arc::clone(&self.embedders),
             telemetry: Telemetry::new(&self.config.telemetry, &self.seams, self.member().node),
+            access: api::Access::new(
+                self.security.authenticator(),
+                self.config.audit,
+                &self.config.data_dir,
+            ),
             stops: stops.accepting.clone(),
         });
         let (peer, peer_done) = self.serve_peers(ports.peer, &core, &beats, &services);

@@ -22,7 +22,9 @@ use super::errors::ClientErrors;
 use super::timeout::Timeout;
 use super::together::Together;
 use super::tracked::Tracked;
+use crate::api::Services;
 use crate::config::Config;
+use crate::doors::grpc::guard::Guard;
 #[cfg(feature = "rocksdb")]
 use crate::doors::http::HttpDoor;
 use crate::seams::{BoxFuture, Listener as _, Seams};
@@ -65,7 +67,7 @@ pub fn client_port(
     seams: &Seams,
     gate: Gate,
     routes: Observed<Routes>,
-    security: &Security,
+    services: &Services,
     config: &Config,
     stops: &Stops,
 ) -> impl Future<Output = ()> + Send + use<> {
@@ -83,9 +85,9 @@ pub fn client_port(
     let server = server.trace_fn(
         move |request| tracing::debug_span!(parent: &span, "request", path = request.uri().path()),
     );
-    let service = guarded(seams, routes, security, config);
+    let service = guarded(seams, routes, services, config);
     #[cfg(feature = "rocksdb")]
-    let service = HttpDoor::new(service, seams, security, config, gate.local_addr().ok());
+    let service = HttpDoor::new(service, seams, services, config, gate.local_addr().ok());
     let service = Together.layer(service);
     serve(
         seams.clone(),
@@ -95,15 +97,18 @@ pub fn client_port(
     )
 }
 
-/// The services behind the tokens and the timeout of the client port.
+/// The services behind the authentication and the timeout of the client port.
 fn guarded(
     seams: &Seams,
     routes: Observed<Routes>,
-    security: &Security,
+    services: &Services,
     config: &Config,
 ) -> InProcess {
     InProcess::new(ClientErrors(Timeout {
-        inner: security.authenticator().layer(routes),
+        inner: Guard {
+            routes,
+            services: services.clone(),
+        },
         seams: seams.clone(),
         limit: config.limits.request_timeout,
     }))
@@ -114,13 +119,13 @@ fn guarded(
 pub fn in_process(
     seams: &Seams,
     routes: Observed<Routes>,
-    security: &Security,
+    services: &Services,
     config: &Config,
     stops: &Stops,
     running: mpsc::WeakSender<()>,
 ) -> InProcess {
     let places = Semaphore::new(config.limits.requests_per_connection_max as usize);
-    let service = guarded(seams, routes, security, config);
+    let service = guarded(seams, routes, services, config);
     let shared = Arc::new((service, places, stops.clone(), running));
     InProcess::new(tower::service_fn(move |request: http::Request<Body>| {
         let shared = Arc::clone(&shared);

@@ -21,7 +21,7 @@ use crate::telemetry::Observed;
 use crate::transport::connections::{Gate, Port};
 
 /// Services of the public API. Reflection lists them, and the health service reports on each.
-pub(super) const API_SERVICES: [&str; 10] = [
+pub(super) const API_SERVICES: [&str; 11] = [
     "engram.v1.Memories",
     "engram.v1.Lookup",
     "engram.v1.Edits",
@@ -30,6 +30,7 @@ pub(super) const API_SERVICES: [&str; 10] = [
     "engram.v1.Sync",
     "engram.v1.Splits",
     "engram.v1.Consolidation",
+    "engram.v1.Tenancy",
     "engram.v1.Spaces",
     "engram.v1.Cluster",
 ];
@@ -86,17 +87,17 @@ impl Parts {
         let routes = Observed::new(routes.prepare(), services.telemetry());
         let config = &self.config;
         let gate = self.gate(listener, Port::Client);
-        let (seams, security) = (&self.seams, &self.security);
+        let seams = &self.seams;
         let (running, done) = mpsc::channel(1);
         let in_process = grpc::in_process(
             seams,
             routes.clone(),
-            security,
+            services,
             config,
             stops,
             running.downgrade(),
         );
-        let port = grpc::client_port(seams, gate, routes, security, config, stops);
+        let port = grpc::client_port(seams, gate, routes, services, config, stops);
         self.spawn_port("client-port", port, running);
         Ok((in_process, done))
     }

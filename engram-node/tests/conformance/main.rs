@@ -14,6 +14,7 @@ mod reembed;
 mod refusals;
 #[path = "../rig/mod.rs"]
 mod rig;
+mod tenancy;
 mod text;
 
 use std::panic::AssertUnwindSafe;

@@ -270,6 +270,7 @@ enum Where {
     Overlays,
     Pushes,
     Bootstrap,
+    Keys,
     Cluster,
 }
 
@@ -284,7 +285,8 @@ struct Ran {
 
 #[cfg(feature = "planted")]
 fn ran(world: Where, seed: u64, planted: Option<&'static str>) -> Ran {
-    use engram_simulation::{bootstrap, logs, overlays, pushes, replicas};
+    use engram_simulation::thread::on_own_thread;
+    use engram_simulation::{bootstrap, keys, logs, overlays, pushes, replicas};
 
     match world {
         Where::Logs => small(planted, "one log", || {
@@ -300,6 +302,14 @@ fn ran(world: Where, seed: u64, planted: Option<&'static str>) -> Ran {
             pushes::run(pushes::Setup::of(seed)).violations
         }),
         Where::Bootstrap => small(planted, "one cluster", || bootstrap::run(seed).violations),
+        Where::Keys => {
+            engram_simulation::run::warm_up();
+            on_own_thread(seed, move || {
+                small(planted, "revoked keys are refused", || {
+                    keys::run(seed).violations
+                })
+            })
+        }
         Where::Cluster => cluster(seed, planted),
     }
 }
@@ -364,8 +374,13 @@ fn attempt(name: &'static str, seed: u64, clean: &Clean) -> Tried {
         Where::Overlays,
         Where::Pushes,
         Where::Bootstrap,
+        Where::Keys,
         Where::Cluster,
     ] {
+        // It is a whole cluster, too, and would double the time of every other hunt.
+        if world == Where::Keys && name != "revocation-by-old-map" {
+            continue;
+        }
         let without = clean.run(world, seed);
         let Some(without) = without.get().filter(|ran| ran.met.contains(name)) else {
             continue;

@@ -78,6 +78,11 @@ pub struct Trap {
 pub struct Platter(Arc<Mutex<Platters>>);
 
 impl Platter {
+    /// Puts a file on the disk as an operator does, untouched by faults.
+    pub fn install_file(&self, path: &str, bytes: &[u8]) {
+        self.0.lock().files.insert(path.into(), bytes.into());
+    }
+
     /// The machine dies; unsynced pages are lost in any order, and production's recovery decides which batches
     /// are kept. Returns how many were lost.
     pub fn crash(&self, generator: &mut StdRng) -> usize {

@@ -121,6 +121,7 @@ impl World {
                 tick: plan.tick,
                 disk: plan.disk,
                 verification: corruption::verification(plan),
+                token: None,
                 options: plan.options,
                 spread_attempt_wait: plan.spread_attempt_wait,
                 network: Arc::new(network),
@@ -154,6 +155,11 @@ impl World {
     /// Also writes every event of the trace to `copy`, one line each. To be called first.
     pub fn copy_trace(&mut self, copy: Box<dyn std::io::Write + Send>) {
         self.around.ledger.trace().copy_to(copy);
+    }
+
+    /// Gives the nodes a token file with this admin token, which clients then send. To be called first.
+    pub fn require_token(&mut self, token: &'static str) {
+        self.around.token = Some(token);
     }
 
     /// Founds the cluster, has the other nodes join, creates the plan's spaces, and waits until each
@@ -422,6 +428,13 @@ impl World {
             .client
     }
 
+    /// As [`World::pinned_client`], with its own credentials.
+    pub fn pinned_client_with_key(&mut self, number: usize, host: Host, key: &str) -> Client {
+        let setup = |it: ClientBuilder| it.routing(false).retry_budget(0).token(key);
+        self.client_of(number, vec![client_address(host)], setup)
+            .client
+    }
+
     fn client_of(
         &mut self,
         number: usize,
@@ -433,7 +446,10 @@ impl World {
             .clients
             .entry(number)
             .or_insert_with(|| ClientHost::new(number, around));
-        host.context(around, endpoints, setup)
+        host.context(around, endpoints, |builder| match around.token {
+            Some(token) => setup(builder.token(token).allow_plaintext_token(true)),
+            None => setup(builder),
+        })
     }
 
     /// Runs something on a client's machine.

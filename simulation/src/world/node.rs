@@ -17,6 +17,7 @@ use engram_node::control::ClusterMap;
 use engram_node::embedding::Hashed;
 use engram_node::replica::INDEX_TAIL_MAX_DEFAULT;
 use engram_node::seams::Seams;
+use engram_node::security::{Role, tokens};
 use engram_node::server::{self, Server};
 use parking_lot::Mutex;
 
@@ -36,6 +37,7 @@ const BACKUP_CUTS: BackupCuts = BackupCuts {
     chunk_bytes_mean: 512,
     page_bytes: 1_024,
 };
+const TOKEN_FILE: &str = "/tokens";
 const CLIENT_PORT: u16 = 7_400;
 const PEER_PORT: u16 = 7_401;
 const HTTP_PORT: u16 = 7_402;
@@ -85,6 +87,8 @@ pub struct Surroundings {
     pub disk: DiskPlan,
     pub options: NodePlan,
     pub verification: VerificationConfig,
+    /// An admin token that the nodes have in their token file.
+    pub token: Option<&'static str>,
     pub spread_attempt_wait: Duration,
     pub network: Arc<Network>,
     pub ledger: Arc<Ledger>,
@@ -122,7 +126,7 @@ fn config(host: Host, peers: usize, around: &Surroundings) -> Config {
         zone: format!("zone-{}", host.0 % options.zones),
         insecure: true,
         tls_dir: None,
-        token_file: None,
+        token_file: around.token.map(|_| TOKEN_FILE.into()),
         cluster_key_file: None,
         log_format: LogFormat::Text,
         log_level: "info".into(),
@@ -139,6 +143,7 @@ fn config(host: Host, peers: usize, around: &Surroundings) -> Config {
         connections: engram_node::config::ConnectionLimits::default(),
         verification: around.verification,
         telemetry: Default::default(),
+        audit: Default::default(),
         embedding: Default::default(),
         raft: RaftOptions {
             snapshot_every_entries: options.snapshot_every,
@@ -183,6 +188,10 @@ impl Node {
             return;
         }
         self.lives += 1;
+        if let Some(token) = around.token {
+            let line = tokens::line("root", Role::Admin, token);
+            self.platter.install_file(TOKEN_FILE, line.as_bytes());
+        }
         let place = place(self.host);
         let life = Life::begin(place, self.lives);
         around

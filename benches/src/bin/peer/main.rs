@@ -5,9 +5,10 @@
 //! Only one of the two is under load at any time. etcd is spoken to over its own gRPC API; its binary
 //! comes from the distribution (Debian: etcd-server).
 //!
-//! With `--costs` it measures Engram alone, for `make bench-scale`.
+//! With `--costs` it measures Engram alone, for `make bench-scale`, and with `--tenants` for `make bench-tenants`.
 
 mod costs;
+mod tenants;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -51,6 +52,9 @@ struct Args {
     /// Instead: processor time per operation, in clusters of these sizes
     #[arg(long, value_delimiter = ',', value_name = "NODES")]
     costs: Vec<u32>,
+    /// Measure one tenant's latency while another, limited to this many calls per second, sends ten times as many
+    #[arg(long, value_name = "RATE", value_parser = clap::value_parser!(u32).range(1..))]
+    tenants: Option<u32>,
 }
 
 #[derive(Debug, Serialize)]
@@ -84,6 +88,11 @@ async fn measure(args: &Args, seams: &Seams) -> anyhow::Result<()> {
     std::fs::create_dir_all(&directory)?;
     if !args.costs.is_empty() {
         let printed = costs::print(args, seams, &directory).await;
+        std::fs::remove_dir_all(&directory)?;
+        return printed;
+    }
+    if let Some(rate) = args.tenants {
+        let printed = tenants::print(args, rate, seams, &directory).await;
         std::fs::remove_dir_all(&directory)?;
         return printed;
     }

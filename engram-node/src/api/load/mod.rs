@@ -25,10 +25,11 @@ use engram_proto::peer::{LoadState, StatusQuery};
 use engram_proto::v1;
 use engram_proto::v1::bulk_load_progress::Phase;
 use futures::StreamExt as _;
+use futures::TryStreamExt as _;
 use futures::future::try_join_all;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::{Status, Streaming};
+use tonic::Status;
 
 use self::fill::Filling;
 pub(super) use self::room::Room;
@@ -53,7 +54,7 @@ const LOOK_WAIT: std::time::Duration = std::time::Duration::from_secs(30);
 impl Services {
     pub(crate) fn bulk_load_stream(
         &self,
-        parts: Streaming<v1::BulkLoadPart>,
+        parts: Answers<v1::BulkLoadPart>,
     ) -> Answers<v1::BulkLoadProgress> {
         let (answers, outgoing) = mpsc::channel(ANSWERS_WAITING_MAX);
         let (services, told) = (self.clone(), Told::new(answers));
@@ -76,7 +77,7 @@ impl Services {
     /// The last answer to the client.
     async fn load(
         &self,
-        mut parts: Streaming<v1::BulkLoadPart>,
+        mut parts: Answers<v1::BulkLoadPart>,
         told: &Told,
     ) -> Result<v1::BulkLoadProgress, Status> {
         let refuse = |failure: Failure| self.status(&failure);
@@ -88,7 +89,7 @@ impl Services {
             })
         })?;
         let _measured = Measured(&self.inner.room);
-        let first = parts.message().await?.unwrap_or_default();
+        let first = parts.try_next().await?.unwrap_or_default();
         let begun = self.begin_load(&first, told).await.map_err(refuse)?;
         let Begun { space, id, places } = begun;
         let rows = self.take_rows(&space, &places, first, parts, told).await?;
@@ -114,7 +115,7 @@ impl Services {
         };
         let states = space.partitions.iter().map(|place| async move {
             let (_, read) = self
-                .ask(reading, *place, Query::Status(StatusQuery {}))
+                .ask(reading, *place, Query::Status(StatusQuery::default()))
                 .await?;
             let Answer::Status(status) = read.answer else {
                 return Err(unfit("a status"));
@@ -133,7 +134,7 @@ impl Services {
         space: &SpaceRecord,
         places: &[Place],
         first: v1::BulkLoadPart,
-        mut parts: Streaming<v1::BulkLoadPart>,
+        mut parts: Answers<v1::BulkLoadPart>,
         told: &Told,
     ) -> Result<Rows, Status> {
         let seams = self.router().seams();
@@ -153,7 +154,7 @@ impl Services {
             // The next part is decoded while this one is taken.
             let ((taken, back), read) = match is_last {
                 true => (taking.await, Ok(None)),
-                false => tokio::join!(taking, parts.message()),
+                false => tokio::join!(taking, parts.try_next()),
             };
             taken.map_err(refuse)?;
             told.rows(&back);

@@ -541,7 +541,7 @@ impl Services {
             if let Some(position) = ready_at(place.id) {
                 return (place, Ok((router.local(), position)));
             }
-            let read = self.ask(reading, *place, Read::Status(StatusQuery {}));
+            let read = self.ask(reading, *place, Read::Status(StatusQuery::default()));
             let read = read.await.map(|(_, read)| (read.node, read.position));
             (place, read)
         });

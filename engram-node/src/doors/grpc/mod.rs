@@ -1,5 +1,6 @@
 //! The gRPC door: the services of `engram.v1` as they are mounted on the client port.
 
+pub(crate) mod guard;
 mod pipeline;
 mod services;
 
@@ -14,6 +15,7 @@ use engram_proto::v1::memories_server::MemoriesServer;
 use engram_proto::v1::spaces_server::SpacesServer;
 use engram_proto::v1::splits_server::SplitsServer;
 use engram_proto::v1::sync_server::SyncServer;
+use engram_proto::v1::tenancy_server::TenancyServer;
 use engram_proto::v1::text_server::TextServer;
 use tonic::service::Routes;
 
@@ -46,5 +48,6 @@ pub fn client_services(routes: Routes, services: &Services) -> Routes {
         .add_service(consolidation)
         .add_service(SpacesServer::new(services.clone()))
         .add_service(SplitsServer::new(services.clone()))
+        .add_service(TenancyServer::new(services.clone()))
         .add_service(cluster)
 }

@@ -1,7 +1,7 @@
 //! Many short calls over one stream: what is ready together travels together, both ways.
 //!
 //! A call of its own costs a client and a node more than most of what it asks for. Here each call is still
-//! admitted, carried out, timed and answered as it would be alone; answers come in any order. The stream
+//! authorized, admitted, carried out, timed and answered as it would be alone; answers come in any order. The stream
 //! ends when the node stops or closes the connection, after it has answered what it had begun.
 
 use std::collections::HashMap;
@@ -18,6 +18,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
 
 use crate::api::Answers;
+use crate::api::access::{Principal, rules};
 use crate::api::{REQUESTS_IN_FLIGHT_MAX, Services, replies, status};
 use crate::telemetry::Observation;
 use crate::transport::connections::Connection;
@@ -31,13 +32,6 @@ const FRAME_BYTES_MAX: usize = 1 << 20;
 const FRAMING_BYTES_MAX: usize = 32;
 /// Frames of answers that wait for the connection.
 const FRAMES_WAITING_MAX: usize = 4;
-
-/// Who calls may do, decided once for the stream.
-#[derive(Clone)]
-pub struct Rights {
-    /// Or why not.
-    pub write: Result<(), Status>,
-}
 
 /// Calls that were begun.
 struct UnderWay<F> {
@@ -83,7 +77,7 @@ impl Services {
     pub(super) fn pipeline_stream(
         &self,
         calls: Streaming<v1::Calls>,
-        rights: Rights,
+        principal: Principal,
         connection: Option<Connection>,
     ) -> Answers<v1::CallAnswers> {
         let (answers, outgoing) = mpsc::channel(FRAMES_WAITING_MAX);
@@ -91,7 +85,7 @@ impl Services {
         // client reads.
         let answering = self
             .clone()
-            .answer_calls(calls, rights, connection, answers);
+            .answer_calls(calls, principal, connection, answers);
         self.router().seams().spawn("pipeline", answering);
         Box::pin(ReceiverStream::new(outgoing))
     }
@@ -99,7 +93,7 @@ impl Services {
     async fn answer_calls(
         self,
         mut frames: Streaming<v1::Calls>,
-        rights: Rights,
+        principal: Principal,
         connection: Option<Connection>,
         answers: mpsc::Sender<Result<v1::CallAnswers, Status>>,
     ) {
@@ -144,7 +138,7 @@ impl Services {
                             let number = call.number;
                             match &ending {
                                 Some(status) => ready.push(answer(number, Err(status.clone()))),
-                                None => calls.begin(number, self.clone().observe_call(call, rights.clone())),
+                                None => calls.begin(number, self.clone().observe_call(call, principal.clone())),
                             }
                         }
                     }
@@ -162,13 +156,14 @@ impl Services {
     }
 
     /// Each call is a trace of its own: a stream serves many callers, for as long as its client lives.
-    async fn observe_call(self, call: v1::Call, rights: Rights) -> v1::CallAnswer {
+    async fn observe_call(self, call: v1::Call, principal: Principal) -> v1::CallAnswer {
         let method = call.request.as_ref().map(method_of);
         let observation = method.and_then(|method| self.telemetry().observe_client(method, None));
         if let Some(observation) = &observation {
             observation.call.request_bytes.add(call.encoded_len());
         }
-        let answer = Observation::scope(observation.as_ref(), self.answer_call(call, rights)).await;
+        let answer =
+            Observation::scope(observation.as_ref(), self.answer_call(call, principal)).await;
         if let Some(mut observation) = observation {
             observation.call.reply_bytes.add(answer.encoded_len());
             observation.status = match &answer.answer {
@@ -179,15 +174,15 @@ impl Services {
         answer
     }
 
-    async fn answer_call(self, call: v1::Call, rights: Rights) -> v1::CallAnswer {
+    async fn answer_call(self, call: v1::Call, principal: Principal) -> v1::CallAnswer {
         let v1::Call {
             number,
             wait_millis,
             request,
         } = call;
         let carried = match planted!("given-up-call-goes-on") {
-            true => self.carry_out_anyhow(request, wait_millis, rights).await,
-            false => self.carry_out(request, wait_millis, &rights).await,
+            true => self.carry_out_anyhow(request, wait_millis, principal).await,
+            false => self.carry_out(request, wait_millis, &principal).await,
         };
         answer(number, carried)
     }
@@ -197,12 +192,12 @@ impl Services {
         &self,
         request: Option<Asked>,
         wait_millis: u32,
-        rights: Rights,
+        principal: Principal,
     ) -> Result<Answered, Status> {
         let (answer, answered) = oneshot::channel();
         let this = self.clone();
         self.router().seams().spawn("pipeline", async move {
-            drop(answer.send(this.carry_out(request, wait_millis, &rights).await));
+            drop(answer.send(this.carry_out(request, wait_millis, &principal).await));
         });
         let ended = answered.await;
         ended.unwrap_or_else(|_| Err(stopping()))
@@ -212,14 +207,13 @@ impl Services {
         &self,
         request: Option<Asked>,
         wait_millis: u32,
-        rights: &Rights,
+        principal: &Principal,
     ) -> Result<Answered, Status> {
         let request = request.ok_or_else(|| {
             Status::unimplemented("this node does not support this call on a pipeline")
         })?;
-        if !matches!(request, Asked::Get(_)) {
-            rights.write.clone()?;
-        }
+        let need = rules::pipelined(&request);
+        let receipt = self.authorize_pipelined(principal, need).await?;
         let wait = (wait_millis > 0).then(|| Duration::from_millis(wait_millis.into()));
         let admitted = self
             .admit_for(wait)
@@ -233,7 +227,7 @@ impl Services {
                 let result = result.and_then(|reply| {
                     replies::check(reply.encoded_len() + FRAMING_BYTES_MAX, false).map(|()| reply)
                 });
-                let answer = self.answer(stringify!($method), &admitted, result)?;
+                let answer = receipt.finish(self.answer(stringify!($method), &admitted, result))?;
                 Answered::$answer(answer.into_inner())
             }};
         }

@@ -1,4 +1,4 @@
-//! The services of `engram.v1` as tonic calls them: admit, carry out, answer. Nothing else.
+//! The services of `engram.v1` as tonic calls them: authorize, admit, carry out, answer. Nothing else.
 
 use engram_proto::v1;
 use engram_proto::v1::cluster_server::Cluster;
@@ -22,12 +22,19 @@ use engram_proto::v1::{
 };
 use tonic::{Request, Response, Status, Streaming};
 
-use super::pipeline::Rights;
 use crate::api::Answers;
 use crate::api::Services;
+use crate::api::access::{Principal, rules};
 use crate::api::replies;
-use crate::security::{Role, require_role};
 use crate::transport::connections::Connection;
+
+/// Refuses a request unless the method's rule allows it to its caller.
+macro_rules! authorize {
+    ($services:ident, $request:ident, $method:ident) => {{
+        let need = rules::$method($request.get_ref());
+        $services.authorize(&Principal::of(&$request), need).await?
+    }};
+}
 
 /// Admits a call, runs the method on it with its deadline, and turns a failure into a status.
 macro_rules! serve {
@@ -35,11 +42,12 @@ macro_rules! serve {
         serve!($services, $request, $method, Ok)
     };
     ($services:ident, $request:ident, $method:ident, $check:path) => {{
+        let receipt = authorize!($services, $request, $method);
         let admitted = $services
             .admit(&$request)
             .map_err(|failure| $services.status(&failure))?;
         let result = Box::pin($services.$method($request.into_inner(), admitted.deadline)).await;
-        $services.answer(stringify!($method), &admitted, result.and_then($check))
+        receipt.finish($services.answer(stringify!($method), &admitted, result.and_then($check)))
     }};
 }
 
@@ -49,13 +57,14 @@ macro_rules! serve_repeatable {
         serve_repeatable!($services, $request, $method, Ok)
     };
     ($services:ident, $request:ident, $method:ident, $check:path) => {{
+        let receipt = authorize!($services, $request, $method);
         let admitted = $services
             .admit(&$request)
             .map_err(|failure| $services.status(&failure))?;
         let request = $request.into_inner();
         let call = || Box::pin($services.$method(request.clone(), admitted.deadline));
         let result = $services.across_splits(call).await;
-        $services.answer(stringify!($method), &admitted, result.and_then($check))
+        receipt.finish($services.answer(stringify!($method), &admitted, result.and_then($check)))
     }};
 }
 
@@ -65,6 +74,24 @@ macro_rules! serve_large {
         serve_repeatable!($services, $request, $method, replies::bounded)
             .map(replies::with_size_hint)
     };
+}
+
+/// As [`serve_large!`], for a listing that shows each caller its own spaces.
+macro_rules! serve_listing {
+    ($services:ident, $request:ident, $method:ident) => {{
+        authorize!($services, $request, $method);
+        let admitted = $services
+            .admit(&$request)
+            .map_err(|failure| $services.status(&failure))?;
+        let (viewer, request) = (Principal::of(&$request), $request.into_inner());
+        let result = Box::pin($services.$method(request, admitted.deadline, &viewer)).await;
+        let answer = $services.answer(
+            stringify!($method),
+            &admitted,
+            result.and_then(replies::bounded),
+        );
+        answer.map(replies::with_size_hint)
+    }};
 }
 
 #[tonic::async_trait]
@@ -119,11 +146,9 @@ impl Memories for Services {
         &self,
         request: Request<Streaming<Calls>>,
     ) -> Result<Response<Self::PipelineStream>, Status> {
-        let rights = Rights {
-            write: require_role(&request, Role::Write),
-        };
+        let principal = Principal::of(&request);
         let connection = request.extensions().get::<Connection>().cloned();
-        let answers = self.pipeline_stream(request.into_inner(), rights, connection);
+        let answers = self.pipeline_stream(request.into_inner(), principal, connection);
         Ok(Response::new(answers))
     }
 
@@ -159,9 +184,6 @@ impl Memories for Services {
         &self,
         request: Request<SpreadRequest>,
     ) -> Result<Response<Self::SpreadStream>, Status> {
-        if request.get_ref().reinforcement.is_some() {
-            require_role(&request, Role::Write)?;
-        }
         let response = serve_repeatable!(self, request, spread)?;
         Ok(response.map(|events| self.bounded_spread(events)))
     }
@@ -170,7 +192,8 @@ impl Memories for Services {
         &self,
         request: Request<Streaming<ImportBatch>>,
     ) -> Result<Response<Self::ImportStream>, Status> {
-        let acks = self.import_stream(request.into_inner());
+        let batches = self.authorized_batches(Principal::of(&request), request.into_inner());
+        let acks = self.import_stream(batches);
         Ok(Response::new(replies::bounded_import(acks)))
     }
 
@@ -178,13 +201,15 @@ impl Memories for Services {
         &self,
         request: Request<Streaming<BulkLoadPart>>,
     ) -> Result<Response<Self::BulkLoadStream>, Status> {
-        Ok(Response::new(self.bulk_load_stream(request.into_inner())))
+        let parts = self.authorized_parts(Principal::of(&request), request.into_inner());
+        Ok(Response::new(self.bulk_load_stream(parts)))
     }
 
     async fn export(
         &self,
         request: Request<ExportRequest>,
     ) -> Result<Response<Self::ExportStream>, Status> {
+        authorize!(self, request, export);
         let admitted = self
             .admit(&request)
             .map_err(|failure| self.status(&failure))?;
@@ -214,9 +239,10 @@ impl Spaces for Services {
 
     async fn list_spaces(
         &self,
-        _request: Request<ListSpacesRequest>,
+        request: Request<ListSpacesRequest>,
     ) -> Result<Response<ListSpacesResponse>, Status> {
-        Ok(Response::new(self.list_spaces()))
+        authorize!(self, request, list_spaces);
+        Ok(Response::new(self.list_spaces(&Principal::of(&request))))
     }
 
     async fn describe_space(
@@ -264,21 +290,21 @@ impl Cluster for Services {
         &self,
         request: Request<StatusRequest>,
     ) -> Result<Response<StatusResponse>, Status> {
-        serve!(self, request, cluster_status)
+        serve_listing!(self, request, cluster_status)
     }
 
     async fn list_nodes(
         &self,
         request: Request<ListNodesRequest>,
     ) -> Result<Response<ListNodesResponse>, Status> {
-        serve!(self, request, list_nodes)
+        serve_listing!(self, request, list_nodes)
     }
 
     async fn list_partitions(
         &self,
         request: Request<ListPartitionsRequest>,
     ) -> Result<Response<ListPartitionsResponse>, Status> {
-        serve_large!(self, request, list_partitions)
+        serve_listing!(self, request, list_partitions)
     }
 
     async fn list_conflicts(
@@ -327,7 +353,7 @@ impl Cluster for Services {
         &self,
         request: Request<ListMovesRequest>,
     ) -> Result<Response<ListMovesResponse>, Status> {
-        serve!(self, request, list_moves)
+        serve_listing!(self, request, list_moves)
     }
 
     async fn cancel_moves(
@@ -638,5 +664,43 @@ impl v1::sync_server::Sync for Services {
         request: Request<v1::SyncRequest>,
     ) -> Result<Response<v1::SyncResponse>, Status> {
         serve!(self, request, write_device)
+    }
+}
+
+#[tonic::async_trait]
+impl v1::tenancy_server::Tenancy for Services {
+    async fn create_key(
+        &self,
+        request: Request<v1::CreateKeyRequest>,
+    ) -> Result<Response<v1::CreateKeyResponse>, Status> {
+        serve!(self, request, create_key)
+    }
+
+    async fn list_keys(
+        &self,
+        request: Request<v1::ListKeysRequest>,
+    ) -> Result<Response<v1::ListKeysResponse>, Status> {
+        serve!(self, request, list_keys)
+    }
+
+    async fn revoke_key(
+        &self,
+        request: Request<v1::RevokeKeyRequest>,
+    ) -> Result<Response<v1::ApiKey>, Status> {
+        serve!(self, request, revoke_key)
+    }
+
+    async fn set_quota(
+        &self,
+        request: Request<v1::SetQuotaRequest>,
+    ) -> Result<Response<v1::Quota>, Status> {
+        serve!(self, request, set_quota)
+    }
+
+    async fn get_quota(
+        &self,
+        request: Request<v1::GetQuotaRequest>,
+    ) -> Result<Response<v1::GetQuotaResponse>, Status> {
+        serve_repeatable!(self, request, get_quota)
     }
 }

@@ -22,11 +22,11 @@ use super::errors::{HttpError, Refusal, quoted};
 use super::frames::{self, Messages};
 use super::{GRPC, JSON, JSON_LINES, Request, Response, TIMEOUT_HEADER};
 use super::{body, catalog, openapi, reply, request, response};
-use crate::api::request_timed_out;
+use crate::api::{Services, request_timed_out};
 use crate::config::Config;
+use crate::doors::grpc::guard::remote_address;
 use crate::routing::MESSAGE_BYTES_MAX;
 use crate::seams::Seams;
-use crate::security::{Authenticator, Security};
 
 const OPENAPI_PATH: &str = "/openapi.json";
 const GRPC_TIMEOUT: &str = "grpc-timeout";
@@ -45,7 +45,7 @@ const CONVERSIONS_MAX: usize = 4;
 pub struct Gateway {
     seams: Seams,
     guard: BrowserGuard,
-    authenticator: Authenticator,
+    services: Services,
     request_timeout: Duration,
     conversions: Arc<Semaphore>,
 }
@@ -65,14 +65,14 @@ struct Call {
 impl Gateway {
     pub fn new(
         seams: &Seams,
-        security: &Security,
+        services: &Services,
         config: &Config,
         local: Option<SocketAddr>,
     ) -> Self {
         Self {
             seams: seams.clone(),
             guard: BrowserGuard::new(config, local),
-            authenticator: security.authenticator(),
+            services: services.clone(),
             request_timeout: config.limits.request_timeout,
             conversions: Arc::new(Semaphore::new(CONVERSIONS_MAX)),
         }
@@ -82,8 +82,9 @@ impl Gateway {
     where
         S: Service<Request, Response = Response, Error = Infallible>,
     {
-        let (head, body) = request.into_parts();
-        let answer = match self.route(&head) {
+        let (mut head, body) = request.into_parts();
+        let route = self.route(&mut head).await;
+        let answer = match route {
             Ok(Route::OpenApi) => Ok(response(JSON, openapi())),
             Ok(Route::Console(file)) => Ok(*file),
             Ok(Route::Call(call)) => self.call(grpc, call, head, body).await,
@@ -98,7 +99,7 @@ impl Gateway {
         answer.unwrap_or_else(HttpError::into_response)
     }
 
-    fn route(&self, head: &Parts) -> Result<Route, HttpError> {
+    async fn route(&self, head: &mut Parts) -> Result<Route, HttpError> {
         self.guard.check(head)?;
         let path = head.uri.path();
         if let Some(file) = console_file(&head.method, path) {
@@ -120,8 +121,13 @@ impl Gateway {
         if head.method != Method::POST {
             return Err(wrong_method("POST"));
         }
-        // The gRPC route checks again. Checking here keeps the body of a stranger from being parsed.
-        self.authenticator.check(path, &head.headers)?;
+        // Here and not on the gRPC route, so that the body of a refused call is not parsed.
+        let address = remote_address(&head.extensions);
+        let principal = self
+            .services
+            .authenticate(path, &head.headers, address)
+            .await?;
+        head.extensions.insert(principal);
         check_media_type(&head.headers)?;
         if head.uri.query().is_some_and(|query| !query.is_empty()) {
             let message = "calls take no query parameters; put all fields in the body";

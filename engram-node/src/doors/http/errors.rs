@@ -2,7 +2,7 @@
 
 use engram_proto::v1::ErrorDetail;
 use engram_proto::v1::error_detail::Outcome;
-use http::header::{ALLOW, WWW_AUTHENTICATE};
+use http::header::{ALLOW, RETRY_AFTER, WWW_AUTHENTICATE};
 use http::{HeaderValue, StatusCode};
 use serde_json::json;
 use tonic::{Code, Status};
@@ -158,6 +158,9 @@ impl HttpError {
                 error[key] = text.into();
             }
         }
+        if self.detail.retry_after_millis > 0 {
+            error["retry_after_millis"] = self.detail.retry_after_millis.into();
+        }
         format!("{}\n", json!({ "error": error })).into_bytes()
     }
 
@@ -168,6 +171,10 @@ impl HttpError {
         let headers = response.headers_mut();
         if let Some(allowed) = self.allowed {
             headers.insert(ALLOW, HeaderValue::from_static(allowed));
+        }
+        if self.detail.retry_after_millis > 0 {
+            let seconds = self.detail.retry_after_millis.div_ceil(1_000);
+            headers.insert(RETRY_AFTER, HeaderValue::from(seconds));
         }
         if status == StatusCode::UNAUTHORIZED {
             headers.insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));

@@ -28,9 +28,9 @@ use tower::Service;
 use self::call::Gateway;
 pub(crate) use self::console::{CONSOLE_PATH, console_file};
 pub use self::openapi::openapi;
+use crate::api::Services;
 use crate::config::Config;
 use crate::seams::{BoxFuture, Seams};
-use crate::security::Security;
 
 type Request = http::Request<Body>;
 type Response = http::Response<Body>;
@@ -53,11 +53,11 @@ impl<S> HttpDoor<S> {
     pub(crate) fn new(
         grpc: S,
         seams: &Seams,
-        security: &Security,
+        services: &Services,
         config: &Config,
         local: Option<SocketAddr>,
     ) -> Self {
-        let gateway = Arc::new(Gateway::new(seams, security, config, local));
+        let gateway = Arc::new(Gateway::new(seams, services, config, local));
         Self { grpc, gateway }
     }
 }

@@ -1,0 +1,94 @@
+//! API keys and quotas.
+
+use engram_proto::v1;
+use engram_proto::v1::tenancy_client::TenancyClient;
+use tonic::transport::Channel;
+
+use crate::MESSAGE_BYTES_MAX;
+use crate::call::{Call, Route};
+use crate::client::Client;
+use crate::error::Error;
+
+fn tenancy(channel: Channel) -> TenancyClient<Channel> {
+    TenancyClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX)
+}
+
+impl Client {
+    /// Creates a key. Unless the request has a secret, the client generates one before the first attempt,
+    /// so that a retry finds its own key.
+    ///
+    /// # Errors
+    /// See [`Error`]. If the outcome is unknown, the key may exist: revoke it before using its name again.
+    pub async fn create_key(
+        &self,
+        mut request: v1::CreateKeyRequest,
+    ) -> Result<v1::CreateKeyResponse, Error> {
+        if request.secret.is_empty() {
+            let [a, b, c, d] = [(); 4].map(|()| self.inner.source.random());
+            request.secret = format!("engram_key_{a:016x}{b:016x}{c:016x}{d:016x}");
+        }
+        self.call(
+            Call::write("create key", Route::Any),
+            |_| request.clone(),
+            |channel, request| async move { tenancy(channel).create_key(request).await },
+        )
+        .await
+    }
+
+    /// The keys by name, revoked and expired ones included.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn list_keys(&self) -> Result<Vec<v1::ApiKey>, Error> {
+        self.call(
+            Call::read("list keys", Route::Any),
+            |_| v1::ListKeysRequest {},
+            |channel, request| async move { tenancy(channel).list_keys(request).await },
+        )
+        .await
+        .map(|response| response.keys)
+    }
+
+    /// Revokes a key. Within 2 seconds no node accepts it. Safe to repeat.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn revoke_key(&self, name: &str) -> Result<v1::ApiKey, Error> {
+        self.call(
+            Call::write("revoke key", Route::Any),
+            |_| v1::RevokeKeyRequest {
+                name: name.to_owned(),
+            },
+            |channel, request| async move { tenancy(channel).revoke_key(request).await },
+        )
+        .await
+    }
+
+    /// Changes the quota of a space. Safe to repeat.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn set_quota(&self, request: v1::SetQuotaRequest) -> Result<v1::Quota, Error> {
+        self.call(
+            Call::write("set quota", Route::Any),
+            |_| request.clone(),
+            |channel, request| async move { tenancy(channel).set_quota(request).await },
+        )
+        .await
+    }
+
+    /// The quota of a space and what the space uses.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn quota(&self, space: &str) -> Result<v1::GetQuotaResponse, Error> {
+        self.call(
+            Call::read("get quota", Route::Any).large(),
+            |_| v1::GetQuotaRequest {
+                space: space.to_owned(),
+            },
+            |channel, request| async move { tenancy(channel).get_quota(request).await },
+        )
+        .await
+    }
+}

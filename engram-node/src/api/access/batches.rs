@@ -1,0 +1,77 @@
+//! Streams of requests: each message is authorized by itself, and the first refusal ends the stream.
+
+use engram_proto::v1;
+use futures::stream;
+use prost::Message as _;
+use tonic::{Status, Streaming};
+
+use super::{AccessFailure, Principal, rules};
+use crate::api::{Answers, Services};
+
+impl Services {
+    pub(crate) fn authorized_batches(
+        &self,
+        principal: Principal,
+        batches: Streaming<v1::ImportBatch>,
+    ) -> Answers<v1::ImportBatch> {
+        let start = (self.clone(), principal, batches, true);
+        Box::pin(stream::try_unfold(
+            start,
+            |(services, principal, mut batches, is_first)| async move {
+                let Some(batch) = batches.message().await? else {
+                    return Ok::<_, Status>(None);
+                };
+                if !is_first {
+                    services.pace(&principal).await;
+                }
+                services
+                    .authorize(&principal, rules::import(&batch))
+                    .await?
+                    .admitted();
+                Ok(Some((batch, (services, principal, batches, false))))
+            },
+        ))
+    }
+
+    /// The first part names the space of the load.
+    pub(crate) fn authorized_parts(
+        &self,
+        principal: Principal,
+        parts: Streaming<v1::BulkLoadPart>,
+    ) -> Answers<v1::BulkLoadPart> {
+        let start = (self.clone(), principal, parts, None::<(String, u64, u64)>);
+        Box::pin(stream::try_unfold(
+            start,
+            |(services, principal, mut parts, so_far)| async move {
+                let Some(part) = parts.message().await? else {
+                    return Ok::<_, Status>(None);
+                };
+                if so_far.is_some() {
+                    services.pace(&principal).await;
+                }
+                let (space, memories, bytes) = so_far.unwrap_or_else(|| (part.space.clone(), 0, 0));
+                let memories = memories + part.memories.len() as u64;
+                let bytes = bytes + part.encoded_len() as u64;
+                services
+                    .authorize(&principal, rules::bulk_load(&space, memories, bytes))
+                    .await?
+                    .admitted();
+                Ok(Some((
+                    part,
+                    (services, principal, parts, Some((space, memories, bytes))),
+                )))
+            },
+        ))
+    }
+
+    /// Counts a further message against the key's rate. It waits instead of refusing, which slows the
+    /// sender and loses nothing of a long load.
+    async fn pace(&self, principal: &Principal) {
+        let Some(key) = principal.key() else {
+            return;
+        };
+        while let Err(AccessFailure::Rate { wait, .. }) = self.charge(key, None) {
+            self.router().seams().clock.sleep(wait).await;
+        }
+    }
+}
