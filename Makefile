@@ -93,6 +93,10 @@ test-s3: bootstrap ## backups in a bucket of a local server (moto, from PyPI) th
 test-http: build ## schemathesis (from PyPI) against the HTTP/JSON API of a real node (ARGS="--max-examples 200")
 	@scripts/test-http.sh $(TARGET_DIR)/debug/engram $(ARGS)
 
+.PHONY: test-monitoring
+test-monitoring: build ## a real Prometheus and a collector watch three nodes: metrics, alerts, the dashboard, traces
+	@scripts/test-monitoring.sh $(TARGET_DIR)/debug/engram $(ARGS)
+
 test-neon: ## distance kernels and index topology on emulated aarch64; skipped where the tools are missing
 	@scripts/test-neon.sh
 
