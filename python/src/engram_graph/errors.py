@@ -28,6 +28,7 @@ class EngramError(Exception):
         outcome: Outcome = Outcome.NOT_APPLIED,
         retryable: bool = False,
         hint: str = "",
+        retry_after: float = 0.0,
     ) -> None:
         super().__init__(code, message)
         self.code = code
@@ -38,6 +39,8 @@ class EngramError(Exception):
         """The same call may succeed later. The client has already retried until its timeout."""
         self.hint = hint
         """The step to try next; may be empty."""
+        self.retry_after = retry_after
+        """Seconds to wait before repeating the call; 0 if the node names no time."""
 
     def __str__(self) -> str:
         text = f"{self.message} ({self.code})"
@@ -74,11 +77,11 @@ class ExhaustedError(EngramError):
 
 
 class UnauthenticatedError(EngramError):
-    """The token is missing or unknown."""
+    """The token or key is missing, unknown, expired or revoked."""
 
 
 class PermissionDeniedError(EngramError):
-    """The token's role does not allow the call."""
+    """The role or the spaces of the token or key do not allow the call."""
 
 
 class UnavailableError(EngramError):

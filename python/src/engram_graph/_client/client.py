@@ -155,6 +155,7 @@ class Retries:
         self._followed_hint = not self._followed_hint and hint in client.endpoints.addresses
         backoff = min(BACKOFF_FIRST_SECONDS * 2 ** min(self._attempts, 10), BACKOFF_MAX_SECONDS)
         wait = 0.0 if self._followed_hint else _jitter.uniform(backoff / 2, backoff)
+        wait += error.retry_after
         # An attempt with hardly any time would replace the cause with a timeout.
         is_late = time.monotonic() + wait + BACKOFF_FIRST_SECONDS >= self._deadline
         if not error.retryable or not may_repeat or is_late:

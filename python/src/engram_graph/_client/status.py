@@ -88,7 +88,12 @@ def failure_of(status: Any, address: str) -> AttemptFailed:
         if detail.code == "CURSOR_EXPIRED":
             error_class = errors.CursorExpiredError
         error = error_class(
-            detail.code, message, outcome=outcome, retryable=detail.retryable, hint=detail.hint
+            detail.code,
+            message,
+            outcome=outcome,
+            retryable=detail.retryable,
+            hint=detail.hint,
+            retry_after=detail.retry_after_millis / 1000,
         )
         return AttemptFailed(error, leader_hint=detail.leader_hint)
     if code is StatusCode.DEADLINE_EXCEEDED:
