@@ -6,12 +6,10 @@
 
 use std::time::Duration;
 
-use engram_core::planted;
-
 /// A group with fewer outstanding proposals never waits.
-const BUSY_PROPOSALS: usize = planted::bound(8, 4);
+const BUSY_PROPOSALS: usize = 4;
 /// The share of the recently outstanding proposals that a batch waits for.
-const FILL_PERCENT: usize = 75;
+const FILL_PERCENT: usize = 50;
 /// A batch of this size never waits: a larger one would save little more.
 const FULL_BATCH: usize = 32;
 /// How long to wait after a batch has finished, as a share of the time that it took.

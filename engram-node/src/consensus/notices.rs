@@ -20,7 +20,7 @@ use super::runtime::Types;
 use crate::seams::Clock;
 
 /// So many entries in one message tell that more are about to come.
-const BUSY_ENTRIES: usize = planted::bound(12, 2);
+const BUSY_ENTRIES: usize = planted::bound(3, 2);
 /// How long a notice waits for them: so much later a follower may show a write.
 const WAIT: Duration = Duration::from_millis(3);
 

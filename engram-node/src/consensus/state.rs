@@ -31,7 +31,7 @@ use crate::seams::{Lane, Seams};
 const APPLY_CHUNK: usize = 64;
 /// A follower's entries give way to other work where they are many and small (bytes of all of them): few cost
 /// nothing worth it, and large ones would hold the store's locks for long.
-const FOLLOW_ENTRIES_MIN: usize = 12;
+const FOLLOW_ENTRIES_MIN: usize = 4;
 const FOLLOW_BYTES_MAX: u64 = 128 << 10;
 /// Entries that it may fall behind its log for that.
 const FOLLOW_LAG_MAX: u64 = 512;
