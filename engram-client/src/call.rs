@@ -203,7 +203,7 @@ impl Client {
                     return Ok(answer);
                 }
                 Some(Err(status)) => {
-                    history.pause = retry::pause_of(&status);
+                    history.pause = engram_proto::errors::retry_after(&status);
                     Error::from_status(&status, &target.address)
                 }
                 None => Error::timed_out(&format!("{} at {}", call.what, target.address), limit),
@@ -318,7 +318,7 @@ impl Client {
                 return;
             }
             // Asking again every second would use up a low rate limit.
-            Some(Err(status)) if !retry::pause_of(&status).is_zero() => {
+            Some(Err(status)) if !engram_proto::errors::retry_after(&status).is_zero() => {
                 self.inner.routes.learned(space, &[], &[]);
                 return;
             }

@@ -297,7 +297,6 @@ mod tests {
                 retryable: true,
                 leader_hint: "127.0.0.1:7500".into(),
                 hint: "engram cluster partitions".into(),
-                retry_after_millis: 0,
             },
         );
         let error = Error::from_status(&status, "n1");

@@ -55,12 +55,6 @@ pub(crate) fn next(error: &Error, safety: Safety, attempt: u32, followed: bool) 
     Next::Wait(backoff(attempt))
 }
 
-/// How long the node has asked the client to wait before it repeats the call.
-pub(crate) fn pause_of(status: &tonic::Status) -> Duration {
-    let detail = engram_proto::errors::detail(status);
-    Duration::from_millis(detail.map_or(0, |detail| detail.retry_after_millis))
-}
-
 /// Wait after attempt `attempt`, before jitter.
 pub(crate) fn backoff(attempt: u32) -> Duration {
     BACKOFF_FIRST

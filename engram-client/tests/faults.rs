@@ -44,7 +44,7 @@ fn status(
         outcome: outcome.into(),
         retryable,
         leader_hint: to.into(),
-        ..Default::default()
+        hint: String::new(),
     };
     Status::with_details(code, name, detail.encode_to_vec().into())
 }

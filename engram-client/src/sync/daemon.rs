@@ -45,6 +45,7 @@ async fn next_change(feed: Option<WatchStream>) {
 
 fn may_pass(error: &Error) -> bool {
     error.retryable
+        || error.code == "QUOTA_EXCEEDED"
         || matches!(
             error.kind,
             ErrorKind::Unavailable | ErrorKind::DeadlineExceeded

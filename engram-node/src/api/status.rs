@@ -8,7 +8,6 @@ use engram_core::load::LoadRefusal;
 use engram_core::types::{EmbeddingError, MemoryError, NodeId};
 use engram_proto::v1::ErrorDetail;
 use engram_proto::v1::error_detail::Outcome;
-use prost::Message as _;
 use tonic::{Code, Status};
 
 use super::access::AccessFailure;
@@ -80,9 +79,9 @@ fn encode(verdict: &Verdict, message: String, leader: Option<String>) -> Status 
         retryable: verdict.retryable,
         leader_hint: leader.unwrap_or_default(),
         hint: verdict.hint.to_owned(),
-        retry_after_millis: verdict.retry_after.as_nanos().div_ceil(1_000_000) as u64,
     };
-    Status::with_details(verdict.grpc, message, detail.encode_to_vec().into())
+    let details = engram_proto::errors::encode(&detail, verdict.retry_after);
+    Status::with_details(verdict.grpc, message, details.into())
 }
 
 /// The stable name of a failure, for rejected items of a batch.
@@ -653,6 +652,8 @@ fn judge_spread(error: &SpreadFailure) -> Verdict {
 
 #[cfg(test)]
 mod tests {
+    use prost::Message as _;
+
     use engram_core::types::{MemoryIdError, OutOfUnit, PartitionId};
 
     use super::*;

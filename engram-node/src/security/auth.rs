@@ -265,7 +265,6 @@ impl From<Refusal> for Status {
             retryable: false,
             leader_hint: String::new(),
             hint: hint.to_owned(),
-            retry_after_millis: 0,
         };
         Self::with_details(code, refusal.to_string(), detail.encode_to_vec().into())
     }

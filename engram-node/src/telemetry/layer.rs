@@ -78,6 +78,7 @@ where
             let response = response.await?;
             if let Some(status) = status_in(response.headers()) {
                 observation.status = status;
+                drop(observation);
                 return Ok(response);
             }
             Ok(response.map(|body| Body::new(ReplyBody { body, observation })))

@@ -121,6 +121,7 @@ fn config(host: Host, peers: usize, around: &Surroundings) -> Config {
         peer_listen: address(host, PEER_PORT),
         http_listen: address(host, HTTP_PORT),
         join,
+        initial_members: Vec::new(),
         advertise_host: None,
         peer_routes: Default::default(),
         zone: format!("zone-{}", host.0 % options.zones),

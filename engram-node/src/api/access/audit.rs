@@ -38,10 +38,12 @@ pub(super) enum Kind {
     Limit,
     Change,
     Write,
+    /// A change by a key that is limited to some spaces.
+    TenantChange,
 }
 
 /// In the order of [`Kind`].
-const FILE_STEMS: [&str; 4] = ["refusals", "limits", "changes", "writes"];
+const FILE_STEMS: [&str; 5] = ["refusals", "limits", "changes", "writes", "tenant-changes"];
 
 #[derive(Serialize)]
 pub(super) struct Entry {
@@ -211,7 +213,10 @@ impl AuditLog {
         need: &Need<'_>,
     ) -> Receipt {
         let kind = match need.effect {
-            Effect::Administer if self.is_on() => Kind::Change,
+            Effect::Administer if self.is_on() => match principal.sees_all_spaces() {
+                true => Kind::Change,
+                false => Kind::TenantChange,
+            },
             Effect::Write(_) if self.config.level >= AuditLevel::Writes => Kind::Write,
             Effect::Read | Effect::Write(_) | Effect::Administer => return Receipt(None),
         };

@@ -56,7 +56,7 @@ impl Services {
     }
 
     /// Gives a lease that has run out, or is about to, time to be renewed.
-    pub(super) async fn wait_for_lease(&self) {
+    pub(crate) async fn wait_for_lease(&self) {
         if self.lease_age() >= KEY_LEASE - LEASE_MARGIN {
             drop(self.confirm_keys().await);
         }

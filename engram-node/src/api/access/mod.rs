@@ -250,6 +250,10 @@ impl Services {
         principal: &Principal,
         need: Need<'_>,
     ) -> Result<Receipt, Status> {
+        // A large message may have taken longer to arrive than the lease lasts.
+        if principal.key().is_some() {
+            self.wait_for_lease().await;
+        }
         let mut allowed = self.check(principal, &need).map_err(Failure::from);
         if allowed.is_ok()
             && let (Effect::Write(growth), Some(space)) = (&need.effect, need.space())

@@ -97,14 +97,14 @@ impl Meters {
     }
 }
 
-/// A page of a push that forgets memories and writes none is allowed over quota.
+/// A page of a push that only removes is allowed over quota.
 fn growth_of_push(record: &[u8]) -> Usage {
     let Ok((_, push)) = decode_record::<(Model, Push)>(record) else {
         return Usage::default();
     };
     let written = push.memories.iter().filter(|it| it.state.image.is_some());
     let memories = written.count() as u64;
-    match memories > 0 || (push.memories.is_empty() && !push.edges.is_empty()) {
+    match memories > 0 || push.edges.iter().any(|it| it.addition.is_some()) {
         true => Usage {
             memories,
             bytes: record.len() as u64,
@@ -268,7 +268,10 @@ impl Services {
                         };
                         ((ended - began) * factor).clamp(MEASURE_PAUSE_MIN, MEASURE_LIMIT)
                     }
-                    Err(_) => MEASURE_AFTER,
+                    Err(error) => {
+                        tracing::warn!(%error, "cannot measure a space; its quota goes by an estimate");
+                        ((ended - began) * SCAN_PAUSE_FACTOR).clamp(MEASURE_AFTER, MEASURE_LIMIT)
+                    }
                 };
                 (meter.began, meter.next_begins) = (Some(began), ended + pause);
                 meter.has_task = meter.is_wanted;

@@ -81,6 +81,8 @@ impl Services {
         told: &Told,
     ) -> Result<v1::BulkLoadProgress, Status> {
         let refuse = |failure: Failure| self.status(&failure);
+        // Only the first part says whether the caller may load, so nothing is held before it.
+        let first = parts.try_next().await?.unwrap_or_default();
         let _place = self.place().await.map_err(refuse)?;
         let _load = self.inner.loads.try_acquire().map_err(|_| {
             refuse(Failure::Busy {
@@ -89,7 +91,6 @@ impl Services {
             })
         })?;
         let _measured = Measured(&self.inner.room);
-        let first = parts.try_next().await?.unwrap_or_default();
         let begun = self.begin_load(&first, told).await.map_err(refuse)?;
         let Begun { space, id, places } = begun;
         let rows = self.take_rows(&space, &places, first, parts, told).await?;

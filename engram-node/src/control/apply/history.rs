@@ -194,6 +194,13 @@ fn create_branch(
         let reason = format!("branches can be nested at most {BRANCH_DEPTH_MAX} deep");
         return Err(ControlRefusal::Limit { reason });
     }
+    // Otherwise one writer could use up the spaces of the whole cluster.
+    let family = (map.spaces.values()).filter(|it| it.root_name() == parent.root_name());
+    if family.count() > PINS_PER_SPACE_MAX {
+        let reason =
+            format!("a space can have at most {PINS_PER_SPACE_MAX} branches, nested ones included");
+        return Err(ControlRefusal::Limit { reason });
+    }
     check_room(map, parent.partitions.len())?;
     let history = history_of(map, id)?;
     history.reserved.remove(&pinned.pin);

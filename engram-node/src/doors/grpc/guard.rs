@@ -16,7 +16,7 @@ use tonic::transport::server::TcpConnectInfo;
 use tower::Service;
 
 use crate::api::Services;
-use crate::api::access::Principal;
+use crate::api::access::{AccessFailure, Principal};
 use crate::seams::BoxFuture;
 
 /// How often the key of an open stream is checked. With the lease on keys, it stays below 2 seconds.
@@ -85,6 +85,9 @@ struct Revocable {
     principal: Principal,
     next_check: Duration,
     timer: Option<BoxFuture<()>>,
+    checked: Option<Duration>,
+    /// Checks keep the lease alive. After a time without them, the reply waits for one renewal.
+    renewal: Option<BoxFuture<()>>,
 }
 
 impl Revocable {
@@ -96,6 +99,8 @@ impl Revocable {
             principal,
             next_check,
             timer: None,
+            checked: None,
+            renewal: None,
         }
     }
 }
@@ -111,10 +116,23 @@ impl http_body::Body for Revocable {
         let this = self.get_mut();
         let clock = &this.services.router().seams().clock;
         loop {
+            if let Some(renewal) = &mut this.renewal {
+                ready!(renewal.as_mut().poll(context));
+                (this.renewal, this.next_check) = (None, Duration::ZERO);
+                this.checked = Some(clock.monotonic());
+            }
             let now = clock.monotonic();
             if now >= this.next_check && !this.body.is_end_stream() {
                 (this.next_check, this.timer) = (now + RECHECK_PERIOD, None);
-                if let Err(failure) = this.services.recheck(&this.principal) {
+                let before = this.checked.replace(now);
+                let was_idle = before.is_none_or(|at| now > at + 2 * RECHECK_PERIOD);
+                let checked = this.services.recheck(&this.principal);
+                if was_idle && checked == Err(AccessFailure::Unconfirmed) {
+                    let services = this.services.clone();
+                    this.renewal = Some(Box::pin(async move { services.wait_for_lease().await }));
+                    continue;
+                }
+                if let Err(failure) = checked {
                     // Dropping the service's stream ends its work.
                     this.body = Body::empty();
                     let mut trailers = http::HeaderMap::new();

@@ -37,6 +37,7 @@ pub struct HttpError {
     /// Path within the request, such as `.edges[2].weight`; empty if no field is at fault.
     field: String,
     allowed: Option<&'static str>,
+    retry_after_millis: u64,
 }
 
 impl Refusal {
@@ -95,7 +96,10 @@ impl From<Status> for HttpError {
             retryable: status.code() == Code::Unavailable,
             ..ErrorDetail::default()
         });
-        Self::new(status.code(), detail, status.message().to_owned())
+        Self {
+            retry_after_millis: engram_proto::errors::retry_after(&status).as_millis() as u64,
+            ..Self::new(status.code(), detail, status.message().to_owned())
+        }
     }
 }
 
@@ -107,6 +111,7 @@ impl HttpError {
             message,
             field: String::new(),
             allowed: None,
+            retry_after_millis: 0,
         }
     }
 
@@ -158,8 +163,8 @@ impl HttpError {
                 error[key] = text.into();
             }
         }
-        if self.detail.retry_after_millis > 0 {
-            error["retry_after_millis"] = self.detail.retry_after_millis.into();
+        if self.retry_after_millis > 0 {
+            error["retry_after_millis"] = self.retry_after_millis.into();
         }
         format!("{}\n", json!({ "error": error })).into_bytes()
     }
@@ -172,8 +177,8 @@ impl HttpError {
         if let Some(allowed) = self.allowed {
             headers.insert(ALLOW, HeaderValue::from_static(allowed));
         }
-        if self.detail.retry_after_millis > 0 {
-            let seconds = self.detail.retry_after_millis.div_ceil(1_000);
+        if self.retry_after_millis > 0 {
+            let seconds = self.retry_after_millis.div_ceil(1_000);
             headers.insert(RETRY_AFTER, HeaderValue::from(seconds));
         }
         if status == StatusCode::UNAUTHORIZED {

@@ -87,13 +87,15 @@ def failure_of(status: Any, address: str) -> AttemptFailed:
         outcome = _OUTCOMES.get(detail.outcome, Outcome.UNKNOWN)
         if detail.code == "CURSOR_EXPIRED":
             error_class = errors.CursorExpiredError
+        # Parsing has kept the fields that ErrorDetail does not know.
+        retry = pb.RetryDetail.FromString(detail.SerializeToString())
         error = error_class(
             detail.code,
             message,
             outcome=outcome,
             retryable=detail.retryable,
             hint=detail.hint,
-            retry_after=detail.retry_after_millis / 1000,
+            retry_after=retry.retry_after_millis / 1000,
         )
         return AttemptFailed(error, leader_hint=detail.leader_hint)
     if code is StatusCode.DEADLINE_EXCEEDED:

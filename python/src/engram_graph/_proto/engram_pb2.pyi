@@ -115,7 +115,7 @@ class PartitionPosition(_message.Message):
     def __init__(self, partition: _Optional[int] = ..., sequence: _Optional[int] = ..., overlay: _Optional[bytes] = ...) -> None: ...
 
 class ErrorDetail(_message.Message):
-    __slots__ = ("code", "outcome", "retryable", "leader_hint", "hint", "retry_after_millis")
+    __slots__ = ("code", "outcome", "retryable", "leader_hint", "hint")
     class Outcome(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
         __slots__ = ()
         OUTCOME_UNSPECIFIED: _ClassVar[ErrorDetail.Outcome]
@@ -131,14 +131,18 @@ class ErrorDetail(_message.Message):
     RETRYABLE_FIELD_NUMBER: _ClassVar[int]
     LEADER_HINT_FIELD_NUMBER: _ClassVar[int]
     HINT_FIELD_NUMBER: _ClassVar[int]
-    RETRY_AFTER_MILLIS_FIELD_NUMBER: _ClassVar[int]
     code: str
     outcome: ErrorDetail.Outcome
     retryable: bool
     leader_hint: str
     hint: str
+    def __init__(self, code: _Optional[str] = ..., outcome: _Optional[_Union[ErrorDetail.Outcome, str]] = ..., retryable: _Optional[bool] = ..., leader_hint: _Optional[str] = ..., hint: _Optional[str] = ...) -> None: ...
+
+class RetryDetail(_message.Message):
+    __slots__ = ("retry_after_millis",)
+    RETRY_AFTER_MILLIS_FIELD_NUMBER: _ClassVar[int]
     retry_after_millis: int
-    def __init__(self, code: _Optional[str] = ..., outcome: _Optional[_Union[ErrorDetail.Outcome, str]] = ..., retryable: _Optional[bool] = ..., leader_hint: _Optional[str] = ..., hint: _Optional[str] = ..., retry_after_millis: _Optional[int] = ...) -> None: ...
+    def __init__(self, retry_after_millis: _Optional[int] = ...) -> None: ...
 
 class PropertyValue(_message.Message):
     __slots__ = ("text", "number", "boolean", "list")
