@@ -1,0 +1,129 @@
+"""Keys, and `engram console`."""
+
+import contextlib
+import json
+import os
+import socket
+import stat
+import subprocess
+import urllib.parse
+from pathlib import Path
+
+from browser import post
+from nodes import BINARY, PATIENCE, Node, engram, wait_until
+from selenium.webdriver import Keys
+
+
+@contextlib.contextmanager
+def protected_node(directory):
+    """A node with a token file, and the options with which its administrator calls it."""
+    tokens = f"--token-file={directory / 'tokens'}"
+    (directory / "admin").write_text(engram("token", "create", tokens, "--name=a", "--role=admin"))
+    with Node(directory / "data", tokens) as node:
+        admin = [f"--endpoint={node.address}", f"--token-file={directory / 'admin'}"]
+        for space in ("team-a/notes", "team-b/notes"):
+            engram("space", "create", space, *admin, "--deadline=60s")
+            engram("remember", space, f"plans of {space}", *admin)
+        yield node, admin
+
+
+@contextlib.contextmanager
+def local_console(directory, *options, **environment):
+    command = [BINARY, "console", f"--local={directory}", *options]
+    env = {**os.environ, **environment}
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, env=env) as process:
+        try:
+            yield process.stdout.readline().strip()
+        finally:
+            process.terminate()
+        assert process.wait(PATIENCE) == 0
+
+
+def recording_browser(directory):
+    """A program that writes its argument to the returned file."""
+    program, record = directory / "browser", directory / "opened"
+    program.write_text(f'#!/bin/sh\nprintf %s "$1" >"{record}.new"\nmv "{record}.new" "{record}"\n')
+    program.chmod(0o700)
+    return str(program), record
+
+
+def test_a_key_signs_in_sees_only_its_spaces_and_is_revoked(page, tmp_path):
+    with protected_node(tmp_path) as (node, admin):
+        key = engram("key", "create", "k", "--role=read", "--space=team-a/*", *admin).strip()
+        page.open(node, "memories")
+        page.find("#key")
+        page.press("dummy-wrong", Keys.ENTER)
+        page.shows("The key was refused", "[role=alert]")
+        page.press(key, Keys.ENTER)
+        page.shows("plans of team-a")
+        assert page.texts("#space option") == ["team-a/notes"]
+        page.click("Cluster")
+        page.shows("team-a/notes", "[aria-label=Partitions]")
+        assert "team-b" not in page.texts("body")[0]
+        page.open(node, "memories", space="team-b/notes")
+        page.shows("This key may not do that", "[role=alert]")
+        assert not any(key in it for it in [page.driver.current_url, *page.requests()])
+        assert page.run("return localStorage.length + document.cookie.length") == 0
+
+        page.click("Sign out")
+        page.find("#key").send_keys(key, Keys.ENTER)
+        page.click("Cluster")
+        page.shows("Nodes alive")
+        engram("key", "revoke", "k", *admin)
+        page.shows("The key was refused", "[role=alert]")
+        assert "team-a" not in page.texts("body")[0]
+
+
+def test_the_command_opens_the_first_node_that_answers_without_the_key(tmp_path, monkeypatch):
+    program, record = recording_browser(tmp_path)
+    monkeypatch.setenv("BROWSER", program)
+    with protected_node(tmp_path) as (node, admin), socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        nowhere = f"--endpoint=127.0.0.1:{closed.getsockname()[1]}"
+        printed = engram("console", nowhere, *admin, "--deadline=2s").strip()
+        wait_until(record.exists, "the browser starts")
+        assert printed == record.read_text() == f"http://{node.address}/console/"
+        assert json.loads(engram("console", admin[0], "--no-open", "-ojson")) == {"url": printed}
+        assert subprocess.run([BINARY, "console", nowhere, "--deadline=1s"]).returncode == 3
+
+
+def test_a_directory_opens_by_a_private_page_and_needs_the_secret(page, tmp_path):
+    local = f"--local={tmp_path / 'data'}"
+    assert subprocess.run([BINARY, "console", local, "--no-open"]).returncode == 2
+    engram("space", "create", "notes", local)
+    program, record = recording_browser(tmp_path)
+    with local_console(tmp_path / "data", BROWSER=program) as url:
+        address, secret = urllib.parse.urlsplit(url).netloc, url.split("#secret=")[1]
+        assert address.startswith("127.0.0.1:")
+        page.visit(f"http://{address}/")
+        page.shows("Open the console by its link")
+
+        wait_until(record.exists, "the browser starts")
+        forwarder = Path(record.read_text())
+        assert secret not in str(forwarder) and stat.S_IMODE(forwarder.stat().st_mode) == 0o600
+        engram("remember", "notes", "written by another process", local)
+        page.visit(forwarder.as_uri())
+        page.click("Graph")
+        page.shows("written by another process", "[role=option]")
+        assert secret not in page.driver.current_url
+
+        bearer = {"authorization": f"Bearer {secret}"}
+        for headers, status in [
+            (bearer, 200),
+            ({}, 401),
+            ({"authorization": "Bearer dummy"}, 401),
+            ({**bearer, "origin": "http://page.example"}, 403),
+            ({**bearer, "host": "page.example"}, 403),
+        ]:
+            assert post(address, "Spaces/ListSpaces", {}, headers)[0] == status, headers
+    assert not forwarder.exists()
+
+
+def test_a_directory_of_a_running_node_needs_that_nodes_token(page, tmp_path):
+    with protected_node(tmp_path) as (node, admin):
+        command = [BINARY, "console", f"--local={node.directory}", "--no-open"]
+        assert subprocess.run(command, timeout=PATIENCE).returncode == 4
+        with local_console(node.directory, "--no-open", admin[1]) as url:
+            page.visit(url)
+            page.click("Memories")
+            page.shows("plans of team-a")

@@ -1,0 +1,233 @@
+import contextlib
+
+import pytest
+from browser import call
+from nodes import Node, engram, start_cluster, wait_until
+from selenium.webdriver import ActionChains, Keys
+
+
+def test_search_shows_why_each_hit_is_there(page, node):
+    page.open(node, "search", space="notes")
+    page.shows("Ask a question")
+    page.press("harbour budget", Keys.ENTER)
+    page.shows("Keywords", ".hit")
+    hits = call(node, "Text/Search", space="notes", query="harbour budget", explain=True)["hits"]
+    assert page.texts(".hit > div > .row > .id") == [hit["id"] for hit in hits]
+    scores = [float(it) for it in page.texts(".why strong")]
+    assert scores == pytest.approx([hit["score"] for hit in hits], rel=0.01)
+    # The committee has none of the words.
+    assert "budgetapproved_by →committee" in page.texts(".path")
+
+    page.find("#filter").send_keys('label = "drink"', Keys.ENTER)
+    page.shows("Nothing found")
+    page.driver.back()
+    page.shows("harbour", ".hit")
+
+
+def test_a_memory_shows_exact_properties_associations_and_history(page, node):
+    page.open(node, "memories", space="notes", id="budget")
+    page.shows("4 of 4 memories")
+    page.shows('owner1300000000000000001source{"app": "chat"}', "article")
+    page.shows("approved_by →committeeweight 0.9", "article")
+    page.click("committee")
+    page.shows("← approved_bybudget", "article")
+    page.click("tea")
+    page.shows("Updated", ".timeline")
+    assert page.texts(".timeline del") == ["four"]
+    assert page.texts(".timeline ins")[0] == "five"
+
+
+def test_long_lists_and_histories_continue(page, node):
+    call(node, "Spaces/CreateSpace", name="paged", replicas=1)
+    call(node, "Memories/Import", space="paged", memories=[{"id": f"m{n}"} for n in range(130)])
+    for n in range(24):
+        call(node, "Edits/Update", space="paged", id="m0", content=f"draft {n}")
+    page.open(node, "memories", space="paged", id="m0")
+    page.shows("100 of 130")
+    page.click("Show more")
+    page.shows("130 of 130")
+    assert sorted(page.texts("[role=option] .id")) == sorted(f"m{n}" for n in range(130))
+    page.click("Show older changes")
+    page.shows("Created", ".timeline")
+    assert len(page.texts(".timeline > li")) == 25
+
+
+def test_a_branch_is_compared_and_a_tag_is_browsed(page, node):
+    page.open(node, "history", space="notes")
+    page.click("Since the fork")
+    page.shows("4 differences: 2 added, 1 changed, 1 removed")
+    titles = page.texts(".differences > li > .row")
+    assert titles == ["removedcrane", "addedscones", "changedtea", "addedsconeswith →tea"]
+    assert "five" in page.texts("del") and "six" in page.texts("ins")
+    page.click("All branches and tags")
+    page.click("v1")
+    page.shows("tea at four", "[role=option]")
+    assert page.find("#space").get_property("value") == "notes:v1"
+
+
+def test_activation_spreads_hop_by_hop(page, node):
+    page.open(node, "graph", space="notes", seed="budget", direction="out")
+    page.shows("Activation reached 3 memories")
+    page.shows("Hop 2 of 2")
+    assert page.texts("[role=option] .figure") == ["1", "0.5", "0.25", "0 links"]
+    pictures = [page.settled_canvas()]
+    for keys, hop in [([Keys.HOME], 0), ([Keys.RIGHT] * 4, 1), ([Keys.END], 2)]:
+        page.find("#progress").send_keys(*keys)
+        page.shows(f"Hop {hop} of 2")
+        pictures.append(page.picture())
+    assert len(set(pictures)) == 3 and pictures[0] == pictures[3]
+
+
+def test_the_canvas_follows_the_pointer(page, node):
+    call(node, "Spaces/CreateSpace", name="single", replicas=1)
+    call(node, "Memories/Remember", space="single", memory={"id": "only", "content": "all alone"})
+    page.open(node, "graph", space="single")
+    page.settled_canvas()
+    canvas = page.find("canvas")
+    ActionChains(page.driver).drag_and_drop_by_offset(canvas, 120, 60).click(canvas).perform()
+    assert page.texts("[aria-selected]") == []
+    ActionChains(page.driver).move_by_offset(120, 60).click().perform()
+    page.shows("all alone", ".selection")
+
+
+def test_a_large_space_is_explored_from_one_memory(page, wordnet):
+    page.open(wordnet, "graph", space="wordnet")
+    page.shows("Choose where to start")
+    seed = "breathe.v.00001740"
+    page.find("#hops").send_keys("1")
+    page.find("#seed").send_keys(seed, Keys.ENTER)
+    page.shows("Only the strongest path")
+    before = len(page.texts("[role=option]"))
+    page.find("#list").send_keys(Keys.HOME, Keys.DOWN, Keys.ENTER)
+    page.shows("Added", ".selection")
+    assert len(page.texts("[role=option]")) > before
+
+    page.open(wordnet, "graph", space="wordnet", seed=seed, hops=8, limit=2000)
+    page.shows("The 2,000 most activated")
+    page.settled_canvas()
+    assert len(page.texts("[role=option]")) >= 2000
+
+
+def test_a_spread_with_an_effect_on_other_clients_waits_for_consent(page, node):
+    call(node, "Spaces/CreateSpace", name="tired", replicas=1, refractory_millis=3_600_000)
+    edges = [{"from": "a", "to": "b", "relation": "r"}]
+    call(node, "Memories/Import", space="tired", memories=[{"id": "a"}, {"id": "b"}], edges=edges)
+    page.open(node, "graph", space="tired", seed="a")
+    page.shows("refractory period")
+    page.click("Spread anyway")
+    page.shows("Activation reached 2 memories")
+
+
+def test_every_view_works_by_keyboard(page, node):
+    page.open(node, "search", space="notes")
+    page.tab_to("#view-memories")
+    page.press(Keys.ENTER)
+    page.shows("4 of 4")
+    page.press("/", 'label = "works"', Keys.ENTER)
+    page.shows("3 of 3")
+    page.tab_to("#list")
+    ids = page.texts("[role=option] .id")
+    for key, index in [(Keys.DOWN, 0), (Keys.END, 2), (Keys.UP, 1)]:
+        page.press(key)
+        assert page.texts("article > .row > h2") == page.texts("[aria-selected] .id") == [ids[index]]
+
+    page.tab_to("#view-graph")
+    page.press(Keys.ENTER)
+    fitted = page.settled_canvas()
+    page.tab_to("canvas")
+    for key in (Keys.LEFT, "+"):
+        page.press(key)
+        assert page.picture() != fitted
+        page.press("0")
+        assert page.picture() == fitted
+    page.tab_to("#list")
+    page.press(Keys.DOWN)
+    page.tab_to(".selection button + button")
+    page.press(Keys.ENTER)
+    page.shows("Activation reached")
+
+    page.tab_to("#view-history")
+    page.press(Keys.ENTER)
+    page.tab_to("#base")
+    page.press("notes:v1", Keys.ENTER)
+    page.shows("1 difference")
+    page.tab_to("#view-cluster")
+    page.press(Keys.ENTER)
+    page.tab_to("main button")
+    page.press(Keys.SPACE)
+    page.shows("Resume")
+
+
+def test_the_theme_follows_the_system_until_one_is_chosen(page, node):
+    def theme():
+        return page.run("return getComputedStyle(document.body).colorScheme")
+
+    page.emulate(prefers_color_scheme="light", prefers_reduced_motion="reduce")
+    page.open(node, "graph", space="notes")
+    light = page.settled_canvas()
+    assert theme() == "light"
+    page.emulate(prefers_color_scheme="dark")
+    wait_until(lambda: theme() == "dark", "the page is dark")
+    assert page.picture() != light
+    page.find("#theme").send_keys("Light")
+    page.driver.refresh()
+    assert theme() == "light"
+    page.run("localStorage.clear()")
+
+
+def test_empty_states_say_what_to_do(page, node):
+    call(node, "Spaces/CreateSpace", name="void", replicas=1, history_millis=0)
+    for view, params, text in [
+        ("search", {"space": "void"}, "engram space alter void --keywords"),
+        ("graph", {"space": "void"}, "engram remember void"),
+        ("memories", {"space": "void"}, "engram remember void"),
+        ("history", {"space": "void"}, "engram space alter void --history"),
+        ("graph", {"space": "notes", "seed": "nothing"}, "No memory has this id"),
+        ("memories", {"space": "notes", "id": "nothing"}, "No memory has this id"),
+        ("memories", {"space": "notes", "filter": 'label = "x"'}, "No memory passes"),
+        ("history", {"space": "notes", "base": "notes", "target": "notes"}, "No differences"),
+        ("unknown", {"space": "notes"}, "Ask a question"),
+    ]:
+        page.open(node, view, **params)
+        page.shows(text)
+
+
+def test_errors_name_their_cause(page, node):
+    for view, params, code in [
+        ("search", {"space": "notes", "q": "tea", "filter": "label ="}, "INVALID_FILTER"),
+        ("memories", {"space": "notes", "filter": "label ="}, "INVALID_FILTER"),
+        ("graph", {"space": "missing"}, "Not found"),
+        ("history", {"space": "notes", "base": "notes:v9", "target": "notes"}, "v9"),
+    ]:
+        page.open(node, view, **params)
+        page.shows(code, "[role=alert]")
+
+
+def test_a_cluster_is_shown_live_through_a_move_and_failures(page, tmp_path):
+    with contextlib.ExitStack() as stack:
+        nodes, everywhere = start_cluster(stack, tmp_path)
+        page.open(nodes[0], "search")
+        page.shows("No spaces")
+        page.click("Cluster")
+        page.shows("3 of 3")
+        engram("space", "create", "wide", "--replicas=3", *everywhere)
+        page.shows("· primary", "[aria-label=Partitions]")
+        page.shows("Healthy")
+
+        # The move cannot finish, because its target is down.
+        with Node(tmp_path / "3", nodes[1].command[-1]) as fourth:
+            page.shows("4 of 4")
+            target = call(fourth, "Cluster/Status")["node"]
+            source = call(nodes[2], "Cluster/Status")["node"]
+            partition = call(nodes[0], "Cluster/ListPartitions")["partitions"][0]["id"]
+        move = {"partition": partition, "from": source, "to": target}
+        call(nodes[0], "Cluster/MoveReplica", **move)
+        page.shows(f"of widenode {source}node {target}Operator", "[aria-label=Moves]")
+
+        nodes[2].kill()
+        page.shows(f"node {source} · unreachable", "[aria-label=Partitions]")
+        page.shows("Degraded")
+        nodes[0].kill()
+        page.shows("The node does not answer", "[role=alert]")
+        nodes[0].start()
+        page.shows("Nodes alive")
