@@ -97,6 +97,13 @@ test-http: build ## schemathesis (from PyPI) against the HTTP/JSON API of a real
 test-monitoring: build ## a real Prometheus and a collector watch three nodes: metrics, alerts, the dashboard, traces
 	@scripts/test-monitoring.sh $(TARGET_DIR)/debug/engram $(ARGS)
 
+.PHONY: test-console bench-console
+test-console: build ## the web console in Chromium (from Debian) against real nodes (ARGS="-k NAME")
+	@scripts/test-console.sh $(TARGET_DIR)/debug/engram $(ARGS)
+
+bench-console: build ## frame times of the web console with 2,000 memories on screen
+	@scripts/test-console.sh $(TARGET_DIR)/debug/engram -s bench_frames.py
+
 test-neon: ## distance kernels and index topology on emulated aarch64; skipped where the tools are missing
 	@scripts/test-neon.sh
 
@@ -130,6 +137,7 @@ check: bootstrap ## read-only: formatting, lints, licences and sources of depend
 	@$(CARGO) fmt --all --check
 	@$(CARGO) clippy $(SELECT) --all-targets -- -D warnings
 	@scripts/check-python.sh
+	@scripts/check-console.sh
 	@scripts/check_dependencies.py
 	@scripts/deny.sh
 

@@ -3,13 +3,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-if ! command -v tsc >/dev/null; then
-  # Debian's nodejs conflicts with that of other sources.
-  if command -v node >/dev/null; then
-    scripts/apt-install.sh node-typescript
-  else
-    scripts/apt-install.sh node-typescript nodejs
-  fi
-fi
+command -v node >/dev/null || scripts/apt-install.sh nodejs node-typescript
+command -v tsc >/dev/null || scripts/apt-install.sh node-typescript
 tsc --project engram-node/console
 echo "engram-node/console: the types are consistent"
