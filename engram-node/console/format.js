@@ -63,6 +63,18 @@ export function excerpt(text, length) {
 }
 
 /**
+ * Every chunk of a document begins with the document's title. This separates the two.
+ * @param {Memory | undefined} memory
+ */
+export function passage(memory) {
+  const content = memory?.content ?? "";
+  const title = /** @type {{title?: unknown} | null | undefined} */ (memory?.properties.engram)?.title;
+  if (typeof title !== "string") return { title: "", text: content };
+  const text = content.startsWith(`${title}\n`) ? content.slice(title.length) : content;
+  return { title, text: text.replace(/^\s*(#+ )?/, "") };
+}
+
+/**
  * Like `JSON.stringify`, which refuses a bigint.
  * @param {unknown} value
  * @returns {string}

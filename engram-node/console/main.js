@@ -57,7 +57,9 @@ async function open() {
   fill(main, space || view.name === "cluster" ? view.open({ space, settings, params, signal }) : noSpaces());
   main.scrollTop = 0;
   const question = view.name === "search" && main.querySelector("input");
-  ((focused && document.getElementById(focused)) || question || main).focus();
+  const target = (focused && document.getElementById(focused)) || question || main;
+  target.focus({ preventScroll: true });
+  if (target instanceof HTMLInputElement && target.type === "text") target.setSelectionRange(target.value.length, target.value.length);
 }
 
 /** Ends the calls of the open view. */

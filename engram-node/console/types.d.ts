@@ -189,10 +189,7 @@ interface Vertex {
 interface Link {
   source: Vertex;
   target: Vertex;
-}
-
-/** A step of a strongest path, in the direction in which activation travelled. */
-interface Flow extends Link {
+  /** The first hop in which a strongest path runs from `source` to `target`, or Infinity. */
   hop: number;
 }
 

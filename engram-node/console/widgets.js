@@ -40,7 +40,7 @@ export function errorState(error, retry) {
     h("p", { class: "stored" }, sentence(known?.message ?? String(error))),
     known?.hint && h("p", { class: "stored" }, `Next step: ${known.hint}`),
     known && h("p", {}, h("code", {}, known.code)),
-    retry && button("Try again", retry),
+    retry && ![400, 403, 404].includes(known?.status ?? 0) && button("Try again", retry),
   );
 }
 

@@ -5,11 +5,13 @@ import { paint, readPalette } from "./paint.js";
 
 const SCALE_MIN = 0.03;
 const SCALE_MAX = 8;
-const FITTED_SCALE_MAX = 2.2;
+const FITTED_SCALE_MAX = 3.5;
 const MARGIN_PIXELS = 56;
 const PICK_PIXELS = 14;
 const DRAG_PIXELS = 4;
 const PAN_PIXELS = 60;
+/** A graph counts as moving for this long after a change of position. */
+const MOTION_MILLIS = 250;
 export const ZOOM_STEP = 1.3;
 
 export class GraphCanvas {
@@ -20,6 +22,7 @@ export class GraphCanvas {
   });
   #palette = readPalette();
   #isDrawPending = false;
+  #motionTimer = 0;
   /** The camera keeps the whole graph in view until the user moves it. */
   #isFitting = true;
 
@@ -32,7 +35,9 @@ export class GraphCanvas {
   constructor(graph, signal, onSelect, onExpand) {
     const camera = { x: 0, y: 0, scale: 1 };
     /** @type {import("./paint.js").Scene} */
-    this.scene = { graph, ranked: [], camera, width: 0, height: 0, progress: 0, selected: undefined, hovered: undefined };
+    this.scene = {
+      graph, ranked: [], camera, width: 0, height: 0, progress: 0, isMoving: false, selected: undefined, hovered: undefined,
+    };
     const resized = new ResizeObserver(([{ contentRect }]) => {
       this.scene.width = contentRect.width;
       this.scene.height = contentRect.height;
@@ -57,6 +62,17 @@ export class GraphCanvas {
       this.#isDrawPending = false;
       this.#draw();
     });
+  }
+
+  /** Draws one of a series of frames, and the graph in full once the series ends. */
+  animate() {
+    this.scene.isMoving = true;
+    this.redraw();
+    clearTimeout(this.#motionTimer);
+    this.#motionTimer = setTimeout(() => {
+      this.scene.isMoving = false;
+      this.redraw();
+    }, MOTION_MILLIS);
   }
 
   fit() {
@@ -96,7 +112,7 @@ export class GraphCanvas {
     camera.x += x / camera.scale;
     camera.y += y / camera.scale;
     this.#isFitting = false;
-    this.redraw();
+    this.animate();
   }
 
   #draw() {

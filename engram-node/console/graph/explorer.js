@@ -63,7 +63,7 @@ export function explorer(graph, space, signal, spreadFrom) {
   const list = new Listbox("Memories in the graph", (id) => select(graph.vertex(id)), (id) => expand(graph.vertex(id)));
   const arrange = startLayout(graph, signal, (isSettled) => {
     if (isSettled) canvas.element.removeAttribute("aria-busy");
-    canvas.redraw();
+    canvas.animate();
   });
   const showList = () => {
     canvas.scene.ranked = graph.ranked();
@@ -132,7 +132,7 @@ function player(hops, canvas, signal) {
     const text = `Hop ${integer(Math.floor(progress))} of ${hops}`;
     if (position.textContent !== text) position.textContent = text;
     slider.valueAsNumber = canvas.scene.progress = progress;
-    canvas.redraw();
+    canvas.animate();
   };
   const play = () => {
     cancelAnimationFrame(frame);

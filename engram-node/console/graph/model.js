@@ -1,8 +1,10 @@
 // The memories and associations on screen, and the spread that is shown on them.
 
-import { excerpt } from "../format.js";
+import { excerpt, passage } from "../format.js";
 
 const CAPTION_CHARS = 28;
+/** A shorter first clause, such as "Dr." or "Q:", says too little to be the caption. */
+const CLAUSE_CHARS_MIN = 5;
 const GOLDEN_ANGLE = Math.PI * (3 - Math.sqrt(5));
 
 export class Graph {
@@ -10,14 +12,12 @@ export class Graph {
   vertices = [];
   /** @type {Link[]} One for each pair of memories, whatever their relations. */
   links = [];
-  /** @type {Flow[]} */
-  flows = [];
   /** Length of the longest path of the spread. */
   hops = 0;
   /** @type {Map<string, Vertex>} */
   byId = new Map();
-  /** @type {Set<string>} */
-  #pairs = new Set();
+  /** @type {Map<string, Link>} */
+  #pairs = new Map();
 
   /**
    * Returns the vertex of a memory. A new one starts beside `near`.
@@ -41,7 +41,9 @@ export class Graph {
   /** @param {Memory} memory */
   describe(memory) {
     const vertex = this.vertex(memory.id);
-    vertex.caption = excerpt(memory.content, CAPTION_CHARS) || vertex.caption;
+    const { text } = passage(memory);
+    const [clause] = text.trimStart().split(/[:;.]\s|\n/, 1);
+    vertex.caption = excerpt(clause.length < CLAUSE_CHARS_MIN ? text : clause, CAPTION_CHARS) || vertex.caption;
   }
 
   /**
@@ -50,11 +52,14 @@ export class Graph {
    */
   link(source, target) {
     const pair = `${Math.min(source.index, target.index)} ${Math.max(source.index, target.index)}`;
-    if (source === target || this.#pairs.has(pair)) return;
-    this.#pairs.add(pair);
-    this.links.push({ source, target });
+    const known = this.#pairs.get(pair);
+    if (known || source === target) return known;
+    const link = { source, target, hop: Infinity };
+    this.#pairs.set(pair, link);
+    this.links.push(link);
     source.degree++;
     target.degree++;
+    return link;
   }
 
   /**
@@ -62,8 +67,6 @@ export class Graph {
    * @param {SpreadResult} result
    */
   activate({ activated }) {
-    /** @type {Map<string, Flow>} */
-    const flows = new Map();
     const scores = activated.map((it) => it.score).filter((score) => score > 0);
     const [least, most] = [Math.log(Math.min(...scores)), Math.log(Math.max(...scores))];
     for (const { id, score, path, path_reversed } of activated) {
@@ -71,10 +74,8 @@ export class Graph {
       let source;
       for (const [hop, step] of path.entries()) {
         const target = this.vertex(step.id, source);
-        if (source) {
-          this.link(source, target);
-          flows.set(`${source.index} ${target.index} ${hop}`, { source, target, hop });
-        }
+        const link = source && this.link(source, target);
+        if (link && hop < link.hop) Object.assign(link, { source, target, hop });
         source = target;
       }
       const vertex = this.vertex(id);
@@ -84,7 +85,6 @@ export class Graph {
       vertex.path = path.map((step, n) => ({ ...step, reversed: path_reversed[n] }));
       this.hops = Math.max(this.hops, vertex.hop);
     }
-    this.flows = [...flows.values()];
   }
 
   /** The most activated first, then the best connected. */

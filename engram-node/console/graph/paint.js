@@ -1,7 +1,9 @@
 // Draws one frame of a graph.
 
 const HEAT_LEVELS = 5;
-const CAPTIONS_MAX = 36;
+/** While a graph moves, only about this many of the links outside the spread are drawn. */
+const MOVING_LINKS_MAX = 2500;
+const CAPTIONS_MAX = 24;
 /** Captions are tried for this many of the highest ranked vertices on screen. */
 const CAPTION_CANDIDATES = 200;
 
@@ -13,6 +15,7 @@ const CAPTION_CANDIDATES = 200;
  * @property {number} width
  * @property {number} height
  * @property {number} progress Hops that the spread has travelled.
+ * @property {boolean} isMoving
  * @property {Vertex | undefined} selected
  * @property {Vertex | undefined} hovered
  */
@@ -76,11 +79,10 @@ export function paint(pen, scene, palette, ratio) {
   // Lines of at most one device pixel take the rasteriser's fast path.
   pen.lineWidth = 1 / ratio;
   pen.strokeStyle = palette.link;
-  for (const link of graph.links) line(link);
+  const stride = scene.isMoving ? Math.ceil(graph.links.length / MOVING_LINKS_MAX) : 1;
+  graph.links.forEach((link, n) => n % stride === 0 && progress < link.hop && line(link));
   pen.strokeStyle = palette.flow;
-  for (const flow of graph.flows) {
-    if (progress > flow.hop - 1) line(flow, Math.min(progress - flow.hop + 1, 1));
-  }
+  for (const link of graph.links) if (progress > link.hop - 1) line(link, Math.min(progress - link.hop + 1, 1));
   pen.lineWidth = 1.5;
   pen.strokeStyle = palette.accent;
   if (selected) for (const link of graph.links) if (link.source === selected || link.target === selected) line(link);
@@ -110,7 +112,11 @@ export function paint(pen, scene, palette, ratio) {
     if (vertex.hop > progress && !marked.includes(vertex)) continue;
     const box = { x: left(vertex) + radius(vertex) + 5, y: top(vertex), width: pen.measureText(vertex.caption).width + 8 };
     if (box.x + box.width > width) box.x -= box.width + 2 * radius(vertex) + 10;
-    const overlaps = placed.some((it) => Math.abs(it.y - box.y) < 30 && box.x < it.x + it.width + 24 && it.x < box.x + box.width + 24);
+    // In a crowd, captions keep further apart, so that they hide less of it.
+    const gap = visible.length > CAPTION_CANDIDATES && vertex !== visible[0] && !marked.includes(vertex) ? 44 : 18;
+    const overlaps = placed.some(
+      (it) => Math.abs(it.y - box.y) < gap && box.x < it.x + it.width + gap && it.x < box.x + box.width + gap,
+    );
     if (overlaps) continue;
     placed.push(box);
     pen.globalAlpha = 0.82;

@@ -6,10 +6,11 @@ import urllib.error
 import urllib.parse
 import urllib.request
 
-from nodes import wait_until
 from selenium import webdriver
 from selenium.webdriver.chrome.service import Service
 from selenium.webdriver.common.by import By
+
+from nodes import wait_until
 
 FLAGS = [
     "--headless=new",

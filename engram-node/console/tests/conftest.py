@@ -2,8 +2,9 @@ import urllib.parse
 
 import pytest
 from browser import Page, start_chromium
-from nodes import Node
 from samples import create_notes, create_wordnet
+
+from nodes import Node
 
 
 @pytest.fixture(scope="session")

@@ -10,8 +10,9 @@ import urllib.parse
 from pathlib import Path
 
 from browser import post
-from nodes import BINARY, PATIENCE, Node, engram, wait_until
 from selenium.webdriver import Keys
+
+from nodes import BINARY, PATIENCE, Node, engram, wait_until
 
 
 @contextlib.contextmanager
@@ -39,6 +40,11 @@ def local_console(directory, *options, **environment):
         assert process.wait(PATIENCE) == 0
 
 
+def exit_code(*options):
+    command = [BINARY, "console", "--no-open", *options]
+    return subprocess.run(command, check=False, timeout=PATIENCE).returncode
+
+
 def recording_browser(directory):
     """A program that writes its argument to the returned file."""
     program, record = directory / "browser", directory / "opened"
@@ -59,6 +65,7 @@ def test_a_key_signs_in_sees_only_its_spaces_and_is_revoked(page, tmp_path):
         assert page.texts("#space option") == ["team-a/notes"]
         page.click("Cluster")
         page.shows("team-a/notes", "[aria-label=Partitions]")
+        page.shows("Healthy")
         assert "team-b" not in page.texts("body")[0]
         page.open(node, "memories", space="team-b/notes")
         page.shows("This key may not do that", "[role=alert]")
@@ -84,12 +91,12 @@ def test_the_command_opens_the_first_node_that_answers_without_the_key(tmp_path,
         wait_until(record.exists, "the browser starts")
         assert printed == record.read_text() == f"http://{node.address}/console/"
         assert json.loads(engram("console", admin[0], "--no-open", "-ojson")) == {"url": printed}
-        assert subprocess.run([BINARY, "console", nowhere, "--deadline=1s"]).returncode == 3
+        assert exit_code(nowhere, "--deadline=1s") == 3
 
 
 def test_a_directory_opens_by_a_private_page_and_needs_the_secret(page, tmp_path):
     local = f"--local={tmp_path / 'data'}"
-    assert subprocess.run([BINARY, "console", local, "--no-open"]).returncode == 2
+    assert exit_code(local) == 2
     engram("space", "create", "notes", local)
     program, record = recording_browser(tmp_path)
     with local_console(tmp_path / "data", BROWSER=program) as url:
@@ -121,8 +128,7 @@ def test_a_directory_opens_by_a_private_page_and_needs_the_secret(page, tmp_path
 
 def test_a_directory_of_a_running_node_needs_that_nodes_token(page, tmp_path):
     with protected_node(tmp_path) as (node, admin):
-        command = [BINARY, "console", f"--local={node.directory}", "--no-open"]
-        assert subprocess.run(command, timeout=PATIENCE).returncode == 4
+        assert exit_code(f"--local={node.directory}") == 4
         with local_console(node.directory, "--no-open", admin[1]) as url:
             page.visit(url)
             page.click("Memories")

@@ -2,8 +2,9 @@ import contextlib
 
 import pytest
 from browser import call
-from nodes import Node, engram, start_cluster, wait_until
 from selenium.webdriver import ActionChains, Keys
+
+from nodes import Node, engram, start_cluster, wait_until
 
 
 def test_search_shows_why_each_hit_is_there(page, node):
@@ -22,6 +23,18 @@ def test_search_shows_why_each_hit_is_there(page, node):
     page.shows("Nothing found")
     page.driver.back()
     page.shows("harbour", ".hit")
+
+
+def test_the_chunks_of_a_document_are_told_apart(page, node):
+    call(node, "Spaces/CreateSpace", name="papers", keywords=True, replicas=1)
+    text = "\n\n".join(f"## {name}\n\n" + f"{name} need care. " * 30 for name in ("Locks", "Weirs"))
+    document = {"id": "d", "title": "The canal", "text": text, "format": "markdown"}
+    assert call(node, "Text/Add", space="papers", documents=[document])["complete"]
+    page.open(node, "search", space="papers", q="weirs")
+    page.shows("The canal · Weirs", ".hit")
+    page.click("Graph")
+    page.settled_canvas()
+    assert {"Locks", "Weirs"} <= set(page.texts("[role=option] .line"))
 
 
 def test_a_memory_shows_exact_properties_associations_and_history(page, node):
@@ -98,7 +111,7 @@ def test_a_large_space_is_explored_from_one_memory(page, wordnet):
     page.find("#seed").send_keys(seed, Keys.ENTER)
     page.shows("Only the strongest path")
     before = len(page.texts("[role=option]"))
-    page.find("#list").send_keys(Keys.HOME, Keys.DOWN, Keys.ENTER)
+    page.find("#list").send_keys(Keys.HOME, Keys.DOWN, Keys.DOWN, Keys.ENTER)
     page.shows("Added", ".selection")
     assert len(page.texts("[role=option]")) > before
 
@@ -129,7 +142,9 @@ def test_every_view_works_by_keyboard(page, node):
     ids = page.texts("[role=option] .id")
     for key, index in [(Keys.DOWN, 0), (Keys.END, 2), (Keys.UP, 1)]:
         page.press(key)
-        assert page.texts("article > .row > h2") == page.texts("[aria-selected] .id") == [ids[index]]
+        assert (
+            page.texts("article > .row > h2") == page.texts("[aria-selected] .id") == [ids[index]]
+        )
 
     page.tab_to("#view-graph")
     page.press(Keys.ENTER)
@@ -201,6 +216,21 @@ def test_errors_name_their_cause(page, node):
     ]:
         page.open(node, view, **params)
         page.shows(code, "[role=alert]")
+
+
+def test_a_refused_cluster_call_leaves_the_other_views(page, node):
+    page.open(node, "search", space="notes")
+    page.shows("Ask a question")
+    # A node answers these calls for every key, so the refusal is that of a gateway in front of it.
+    page.run("""
+        const original = fetch;
+        window.fetch = async (url, options) =>
+          url.includes(".Cluster/") ? new Response("", {status: 403}) : original(url, options);
+    """)
+    page.click("Cluster")
+    page.shows("This key may not see the cluster")
+    page.click("Memories")
+    page.shows("4 of 4")
 
 
 def test_a_cluster_is_shown_live_through_a_move_and_failures(page, tmp_path):

@@ -16,6 +16,7 @@ export function clusterView({ signal }) {
     pause.textContent = isPaused ? "Resume" : "Pause";
   });
   const body = h("div", { class: "stack loose" }, h("p", { class: "loading" }, "Loading…"));
+  const readAt = h("span", { class: "figure" });
   let shown = "";
 
   /**
@@ -32,12 +33,13 @@ export function clusterView({ signal }) {
       if (!isPaused && !document.hidden) {
         const cluster = await read(signal);
         show(json(cluster), () => overview(cluster));
+        readAt.textContent = `Last read at ${new Date().toLocaleTimeString()}`;
       }
     } catch (error) {
       if (signal.aborted) return;
       if (error instanceof ApiError && error.status === 403) {
         pause.remove();
-        const text = "It can still use its spaces in the other views. To see nodes and partitions, sign in with a key for all spaces.";
+        const text = "It can still use its spaces in the other views. To see nodes and partitions, sign in with another key.";
         return fill(body, emptyState("This key may not see the cluster", text), h("p", { class: "muted centre" }, error.message));
       }
       show(String(error), () => errorState(error));
@@ -45,7 +47,8 @@ export function clusterView({ signal }) {
     setTimeout(() => signal.aborted || refresh(), REFRESH_MILLIS);
   };
   refresh();
-  return [heading("Cluster", `Nodes, partitions and moves, read every ${REFRESH_MILLIS / 1000} seconds.`, pause), body];
+  const actions = h("div", { class: "row wide-gaps" }, readAt, pause);
+  return [heading("Cluster", `Nodes, partitions and moves, read every ${REFRESH_MILLIS / 1000} seconds.`, actions), body];
 }
 
 /** @param {AbortSignal} signal */
@@ -63,7 +66,8 @@ async function read(signal) {
 function overview({ status, nodes, partitions, moves }) {
   const rated = partitions.map(rate).sort((a, b) => b.trouble - a.trouble);
   const findings = status.verification_events.filter((it) => it.kind !== "KIND_REBUILT");
-  const isDegraded = status.nodes_alive < status.nodes || findings.length > 0 || rated.some((it) => it.trouble > 0);
+  const isDegraded =
+    !status.control_leader || status.nodes_alive < status.nodes || findings.length > 0 || rated.some((it) => it.trouble > 0);
   const health = status.partitions_without_primary > 0
     ? badge(`${count(status.partitions_without_primary, "partition")} without a primary`, "bad")
     : badge(isDegraded ? "Degraded" : "Healthy", isDegraded ? "warn" : "good");
@@ -71,7 +75,7 @@ function overview({ status, nodes, partitions, moves }) {
     tiles([
       ["State", health],
       ["Nodes alive", `${status.nodes_alive} of ${status.nodes}`],
-      ["Spaces", integer(status.spaces)],
+      ["Spaces and branches", integer(status.spaces)],
       ["Partitions", integer(status.partitions)],
       ["Greatest lag", count(rated.reduce((most, it) => Math.max(most, it.lag), 0), "entry", "entries")],
     ]),

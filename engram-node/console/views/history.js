@@ -22,7 +22,7 @@ export function historyView({ space: revision, params, signal }) {
     }
     return [
       tiles([
-        ["Kept for", history.retention_millis < 0 ? "ever" : duration(history.retention_millis)],
+        ["Retention", history.retention_millis < 0 ? "For ever" : duration(history.retention_millis)],
         ["Changes", integer(history.changes)],
         ["Size", bytes(history.bytes)],
         ["Readable since", history.oldest_millis ? time(history.oldest_millis) : "–"],

@@ -2,7 +2,7 @@
 
 import { call } from "../api.js";
 import { button, fill, form, h, textField } from "../dom.js";
-import { excerpt, integer, memories } from "../format.js";
+import { excerpt, integer, memories, passage } from "../format.js";
 import { associations, labels, record, versions } from "../memory.js";
 import { amendRoute, href, navigate } from "../route.js";
 import { Listbox, emptyState, heading, load, loaded, section } from "../widgets.js";
@@ -81,5 +81,6 @@ export function memoriesView({ space, params, signal }) {
 /** @param {Memory} memory */
 function listItem(memory) {
   const title = h("p", { class: "row" }, h("span", { class: "id stored" }, memory.id), labels(memory));
-  return { key: memory.id, content: [title, h("p", { class: "muted line stored" }, excerpt(memory.content, EXCERPT_CHARS))] };
+  const text = h("p", { class: "muted line stored" }, excerpt(passage(memory).text, EXCERPT_CHARS));
+  return { key: memory.id, content: [title, text] };
 }

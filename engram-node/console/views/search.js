@@ -2,7 +2,7 @@
 
 import { call } from "../api.js";
 import { chosen, form, h, selectField, textField } from "../dom.js";
-import { count, decimal, excerpt } from "../format.js";
+import { count, decimal, excerpt, passage } from "../format.js";
 import { labels, memoryLink, pathOf } from "../memory.js";
 import { href, navigate, rootOf } from "../route.js";
 import { bar, emptyState, heading, loaded, notice } from "../widgets.js";
@@ -82,6 +82,7 @@ function hitCard(space, { id, score, memory, explanation }, greatest) {
     const figure = h("dd", {}, bar(value / greatest[n], field), h("span", {}, decimal(value)));
     return greatest[n] > 0 && [h("dt", { title }, name), figure];
   });
+  const chunk = passage(memory);
   const path = explanation?.path ?? [];
   return h(
     "li",
@@ -90,7 +91,7 @@ function hitCard(space, { id, score, memory, explanation }, greatest) {
       "div",
       { class: "stack tight" },
       h("p", { class: "row" }, memoryLink(space, memory?.id ?? id), labels(memory)),
-      h("p", { class: "stored" }, excerpt(memory?.content ?? "", EXCERPT_CHARS)),
+      h("p", { class: "stored" }, chunk.title && h("strong", {}, `${chunk.title} · `), excerpt(chunk.text, EXCERPT_CHARS)),
       path.length > 1 && h("div", { class: "reason" }, h("span", { class: "muted" }, "Reached by"), pathOf(space, path)),
       explanation?.support ? h("p", { class: "muted" }, `Summarises ${count(explanation.support, "episode")}.`) : null,
     ),
