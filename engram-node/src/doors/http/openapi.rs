@@ -105,6 +105,7 @@ fn error_schema() -> Json {
                 "retryable": { "type": "boolean", "description": "Whether the same call may succeed later." },
                 "field": text("Path of the field that could not be read, such as edges[2].weight."),
                 "hint": text("The step to try next."),
+                "retry_after_millis": { "type": "integer", "description": "How long to wait before repeating the call." },
                 "leader_hint": text("Client address of a better node to ask."),
             },
         } },
