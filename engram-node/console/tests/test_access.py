@@ -20,7 +20,7 @@ def protected_node(directory):
     """A node with a token file, and the options with which its administrator calls it."""
     tokens = f"--token-file={directory / 'tokens'}"
     (directory / "admin").write_text(engram("token", "create", tokens, "--name=a", "--role=admin"))
-    with Node(directory / "data", tokens) as node:
+    with Node(directory / "data", tokens, "--insecure") as node:
         admin = [f"--endpoint={node.address}", f"--token-file={directory / 'admin'}"]
         for space in ("team-a/notes", "team-b/notes"):
             engram("space", "create", space, *admin, "--deadline=60s")
@@ -79,6 +79,23 @@ def test_a_key_signs_in_sees_only_its_spaces_and_is_revoked(page, tmp_path):
         engram("key", "revoke", "k", *admin)
         page.shows("The key was refused", "[role=alert]")
         assert "team-a" not in page.texts("body")[0]
+
+
+def test_a_node_with_tls_serves_it_over_http2(page, tmp_path):
+    certificates = tmp_path / "certs"
+    engram("cert", "create-ca", f"--dir={certificates}")
+    engram("cert", "create-node", f"--dir={certificates}", "--name=one", "--host=127.0.0.1")
+    with Node(tmp_path / "data", f"--tls-dir={certificates / 'one'}") as node:
+        options = [f"--endpoint={node.address}", f"--ca={certificates / 'ca.crt'}"]
+        engram("space", "create", "notes", *options, "--deadline=60s")
+        engram("remember", "notes", "tea at four", *options)
+        # For this tab, in place of installing the test's CA.
+        page.driver.execute_cdp_cmd("Security.setIgnoreCertificateErrors", {"ignore": True})
+        page.visit(engram("console", "--no-open", *options).strip())
+        page.click("Graph")
+        page.settled_canvas()
+        page.shows("tea at four", "[role=option]")
+        assert page.run("return performance.getEntries()[0].nextHopProtocol") == "h2"
 
 
 def test_the_command_opens_the_first_node_that_answers_without_the_key(tmp_path, monkeypatch):
