@@ -551,9 +551,12 @@ fn metrics_have_help_and_buckets_and_end_with_their_space() {
     let node = Node::start("");
     let remember = r#"{"space":"s","memory":{"id":"a","embedding":[0,1]}}"#;
     node.call("Memories/Remember", remember).ok();
-    let text = node.metrics();
+    let text = wait("gossip has begun", || {
+        Some(node.metrics()).filter(|it| it.contains("\nengram_membership_nodes_alive "))
+    });
     for expected in [
         "\nengram_log_tail_lost_total 0\n",
+        "\nengram_membership_nodes_alive 1\n",
         "\nengram_clock_alarms_total{clock=\"ahead\"} 0\n",
         "# TYPE engram_request_seconds summary\n",
         "\nengram_request_seconds{method=\"remember\",quantile=\"0.99\"} ",

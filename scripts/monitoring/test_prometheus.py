@@ -52,8 +52,10 @@ def test_every_dashboard_query_returns_data(nodes: list[Node], prometheus: Prome
             query = query.replace(name, value)
 
         def look(query: str = query) -> bool:
+            if prometheus.query(query):
+                return True
             send_traffic(nodes)
-            return bool(prometheus.query(query))
+            return False
 
         wait(query, look)
 

@@ -114,7 +114,8 @@ def test_a_node_starts_traces_and_sends_the_last_when_it_stops(tmp_path: Path) -
             (tmp_path / "token").write_text(site.token)
             reach = f"--endpoint {node.addresses['client']} --ca certs/ca.crt --token-file token"
             engram(tmp_path, f"space create notes --dimension 2 --replicas 1 {reach}")
-            engram(tmp_path, f"remember notes tea --id tea --vector 1,0 {reach}")
+            (tmp_path / "tea.json").write_text("[1, 0]")
+            engram(tmp_path, f"remember notes tea --vector-file tea.json {reach}")
             node.process.terminate()
             assert node.process.wait(WAIT_SECONDS) == 0
         name = "engram.v1.Memories/Remember"

@@ -185,16 +185,15 @@ impl Driver {
             .filter(|liveness| **liveness == Liveness::Alive)
             .count()
             + 1;
-        let changed = self.publish.send_if_modified(|view| {
+        self.publish.send_if_modified(|view| {
             let differs = **view != members;
             if differs {
                 *view = Arc::new(members);
             }
             differs
         });
-        if changed {
-            metrics::gauge!("engram_membership_nodes_alive").set(alive as f64);
-        }
+        // Also without a change: the view of a node that reaches no other never changes.
+        metrics::gauge!("engram_membership_nodes_alive").set(alive as f64);
     }
 }
 
