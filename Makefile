@@ -104,6 +104,10 @@ test-console: build ## the web console in Chromium (from Debian) against real no
 bench-console: build ## frame times of the web console with 2,000 memories on screen
 	@scripts/test-console.sh $(TARGET_DIR)/debug/engram -s bench_frames.py
 
+.PHONY: test-helm
+test-helm: build ## the Helm chart: lint, schemas, and its rendered pods as real processes; needs root or sudo
+	@scripts/test-helm.sh $(TARGET_DIR)/debug/engram $(ARGS)
+
 test-neon: ## distance kernels and index topology on emulated aarch64; skipped where the tools are missing
 	@scripts/test-neon.sh
 

@@ -1,0 +1,39 @@
+{{/* A StatefulSet's name may have 52 characters. */}}
+{{- define "engram.name" -}}
+{{- $default := ternary .Release.Name (printf "%s-engram" .Release.Name) (contains "engram" .Release.Name) -}}
+{{- .Values.fullnameOverride | default $default | replace "." "-" | trunc 52 | trimAll "-" -}}
+{{- end }}
+
+{{/* The domain of the pods' names. */}}
+{{- define "engram.domain" -}}
+{{ include "engram.name" . }}-peers.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
+{{- end }}
+
+{{- define "engram.selector" -}}
+app.kubernetes.io/name: engram
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end }}
+
+{{- define "engram.labels" -}}
+{{ include "engram.selector" . }}
+app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
+app.kubernetes.io/managed-by: {{ .Release.Service }}
+helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
+{{- end }}
+
+{{/* Refuses values that would expose the cluster, or contradict each other. */}}
+{{- define "engram.check" -}}
+{{- if .Values.insecure -}}
+  {{- if or .Values.tls.secretName .Values.tokens.secretName -}}
+    {{- fail "insecure=true turns off TLS and tokens: remove it, or remove tls.secretName and tokens.secretName" -}}
+  {{- end -}}
+  {{- if ne .Values.service.type "ClusterIP" -}}
+    {{- fail "insecure=true needs service.type=ClusterIP: use TLS and tokens for clients outside Kubernetes" -}}
+  {{- end -}}
+{{- else if not (and .Values.tls.secretName .Values.tokens.secretName) -}}
+  {{- fail "set tls.secretName and tokens.secretName (see docs/kubernetes.md), or insecure=true for a trial without authentication" -}}
+{{- end -}}
+{{- if and .Values.serviceMonitor.enabled .Values.networkPolicy.enabled (not .Values.networkPolicy.metricsFrom) -}}
+  {{- fail "the network policy would block Prometheus: list it in networkPolicy.metricsFrom" -}}
+{{- end -}}
+{{- end }}

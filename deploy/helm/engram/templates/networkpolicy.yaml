@@ -1,0 +1,31 @@
+{{- if .Values.networkPolicy.enabled -}}
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: {{ include "engram.name" . }}
+  namespace: {{ .Release.Namespace | quote }}
+  labels:
+    {{- include "engram.labels" . | nindent 4 }}
+spec:
+  podSelector:
+    matchLabels:
+      {{- include "engram.selector" . | nindent 6 }}
+  policyTypes: [Ingress]
+  ingress:
+    - from:
+        - podSelector:
+            matchLabels:
+              {{- include "engram.selector" . | nindent 14 }}
+    - ports:
+        - {port: 7400}
+      {{- with .Values.networkPolicy.clientsFrom }}
+      from:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
+    {{- with .Values.networkPolicy.metricsFrom }}
+    - ports:
+        - {port: 7402}
+      from:
+        {{- toYaml . | nindent 8 }}
+    {{- end }}
+{{- end }}
