@@ -1,6 +1,6 @@
 //! `Bootstrap.Canvass` on the peer port: both ends of the call, and the stored pledge.
 
-use std::sync::Arc;
+use std::sync::Weak;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -41,7 +41,8 @@ pub struct BootstrapService(Option<State>);
 
 struct State {
     seams: Seams,
-    storage: Arc<dyn Storage>,
+    /// Weak, because a task that closed the store while the process exits would abort it.
+    storage: Weak<dyn Storage>,
     candidate: Mutex<Candidate>,
 }
 
@@ -52,7 +53,7 @@ impl BootstrapService {
 
     pub fn of_candidate(
         seams: Seams,
-        storage: Arc<dyn Storage>,
+        storage: Weak<dyn Storage>,
         candidate: Candidate,
     ) -> BootstrapServer<Self> {
         BootstrapServer::new(Self(Some(State {
@@ -68,7 +69,9 @@ impl BootstrapService {
         };
         let (answer, pledge) = state.candidate.lock().answer(canvass);
         if let Some(pledge) = pledge {
-            let storage = Arc::clone(&state.storage);
+            let Some(storage) = state.storage.upgrade() else {
+                return Ok(Answer::Silent("the node is shutting down".into()));
+            };
             let store = move || {
                 let mut batch = Batch::new();
                 batch.put(Family::Metadata, PLEDGE_KEY, pledge.to_vec());

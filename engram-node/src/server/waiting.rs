@@ -64,7 +64,7 @@ impl Waiting<'_> {
         };
         let metrics = Metrics::install();
 
-        let storage = Arc::clone(self.storage);
+        let storage = Arc::downgrade(self.storage);
         let service = BootstrapService::of_candidate(self.seams.clone(), storage, candidate);
         let stops = Stops {
             accepting: end.clone(),
