@@ -214,6 +214,12 @@ pub async fn run(
             () = interrupt => Err(interrupted()),
             report = Box::pin(measure(args, space, &client, client_args, seams)) => report,
         },
+        Err(error) if error.kind == ErrorKind::PermissionDenied => {
+            return Err(Failure {
+                next: "a key with the role admin, and a --prefix within its spaces".to_owned(),
+                ..Failure::from(error)
+            });
+        }
         Err(error) if error.outcome == Outcome::NotApplied => return Err(error.into()),
         Err(error) => Err(error.into()),
     };
