@@ -55,7 +55,11 @@ impl Writer {
         for link in links {
             let stored = unlisted.remove(&(link.to.clone(), link.relation));
             if stored.is_none_or(|it| schema::is_derived(it) && edge_digest(it) != link.digest()) {
-                writes.push(edge_write(id, link));
+                // One that seems new may be a person's whose target is missing, and must keep its data.
+                writes.push(v1::EdgeWrite {
+                    replace: stored.is_some(),
+                    ..edge_write(id, link)
+                });
             }
         }
         self.written.lock().report.associations_written += writes.len() as u64;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use engram_core::command::{Op, OpOutcome, Update};
+use engram_core::command::{Op, OpOutcome, Rejection, Update};
 use engram_core::limits::{LABELS_MAX, PROPERTIES_MAX};
 use engram_core::types::{SpaceConfig, check_parts_with_values};
 use engram_proto::convert::values_from_api;
@@ -10,6 +10,7 @@ use engram_proto::v1;
 
 use super::Services;
 use super::failure::{Failure, InputError};
+use super::reembed::require_model;
 use super::token::Positions;
 use super::writes::unfit;
 use super::{input, status};
@@ -57,7 +58,13 @@ impl Services {
             if !item.space.is_empty() || item.request.is_some() {
                 return Err(InputError::ItemWithOwnRequest.into());
             }
-            match update_of(&space.config, item) {
+            let checked = update_of(&space.config, item).and_then(|update| {
+                if sets_embedding(&update) {
+                    require_model(&space, &update.embedding_model)?;
+                }
+                Ok(update)
+            });
+            match checked {
                 Ok(update) => updates.push((index, update)),
                 Err(error) => drop(refused.insert(index, Failure::from(error))),
             }
@@ -67,6 +74,13 @@ impl Services {
         let partial = Box::pin(self.partial_writes(&space, &writes, deadline)).await?;
         refused.extend(partial.into_iter().map(|(at, why)| (updates[at].0, why)));
         updates.retain(|(index, _)| !refused.contains_key(index));
+        let grows_index = |(_, update): &(u32, Update)| {
+            sets_embedding(update) || update.content.is_some() && space.embedder().is_some()
+        };
+        // A repeated batch may have been applied, so a refusal could not say that it was not.
+        if updates.iter().any(grows_index) && !requester.retried {
+            self.inner.room.admit_embeddings()?;
+        }
         let ops = updates.into_iter().map(|(at, it)| (at, Op::Update(it)));
         let (indexes, ops): (Vec<u32>, Vec<Op>) = ops.unzip();
         let prepared = Box::pin(self.prepare(&space, ops, deadline)).await?;
@@ -86,6 +100,8 @@ impl Services {
         for (index, outcome) in outcomes {
             match outcome {
                 OpOutcome::Remembered { .. } => ack.memories += 1,
+                // Its outcome is unknown, so it must not be listed as refused.
+                OpOutcome::Rejected(it @ Rejection::RequestTooOld) => return Err(it.into()),
                 other => drop(refused.insert(index, refusal(other, ids[index as usize].clone()))),
             }
         }
@@ -98,6 +114,10 @@ impl Services {
         ack.rejected = refused.into_iter().map(reject).collect();
         Ok(ack)
     }
+}
+
+fn sets_embedding(update: &Update) -> bool {
+    matches!(update.embedding, Some(Some(_)))
 }
 
 fn refusal(outcome: OpOutcome, id: String) -> Failure {

@@ -46,7 +46,12 @@ pub(crate) async fn join_or_found(
                     format!("cannot join or found a cluster yet: {}", list(&obstacles))
                 }
             },
-            None => format!("cannot join a cluster yet: {}", list(&failures)),
+            None => format!(
+                "cannot join a cluster yet: {}; this node advertises {}, and only the node that \
+                 advertises exactly the first of --initial-members founds one",
+                list(&failures),
+                node.peer_address
+            ),
         };
         let now = seams.clock.monotonic();
         if now.saturating_sub(warned) >= WARNING_PERIOD {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use engram_core::storage::{Storage, StorageError};
 
 use super::identity::{ClusterMember, NodeIdentity};
+use crate::bootstrap::service::stored_pledge;
 use crate::config::Config;
 use crate::control::join::{JoinError, Joined, join};
 use crate::control::{ClusterId, ClusterMap, NodeDescription};
@@ -29,6 +30,10 @@ pub enum EntryError {
     Join(#[from] JoinError),
     #[error(transparent)]
     Storage(#[from] StorageError),
+    #[error(
+        "this data directory has agreed to join another node's cluster; start it with --initial-members or --join"
+    )]
+    Pledged,
 }
 
 /// The peers to join, without this node itself: one list may serve all nodes of a cluster, and the
@@ -58,6 +63,11 @@ pub async fn enter(
     }
     let targets = others(config, description);
     let joined = if targets.is_empty() {
+        let store = Arc::clone(storage);
+        let pledge = seams.blocking(move || stored_pledge(store.as_ref()));
+        if pledge.await?.is_some() {
+            return Err(EntryError::Pledged);
+        }
         None
     } else {
         tracing::info!(peers = ?targets, "joining a cluster");
