@@ -132,6 +132,8 @@ pub fn status_text(status: &v1::StatusResponse) -> String {
         ),
         match status.control_leader {
             0 => "control plane   no leader: spaces and placement cannot be changed".to_owned(),
+            // A key for some spaces is not told the position.
+            leader if status.control_index == 0 => format!("control plane   led by node {leader}"),
             leader => format!(
                 "control plane   led by node {leader}, at position {}",
                 thousands(status.control_index)

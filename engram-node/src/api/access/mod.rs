@@ -75,12 +75,11 @@ pub enum AccessFailure {
         rate: u32,
         wait: Duration,
     },
-    #[error(
-        "the write would exceed the quota of space {space:?}, which uses {used} of {limit} {unit}"
-    )]
+    #[error("space {space:?} uses {used} of its {limit} {unit}, and this write could add {more}")]
     Quota {
         space: String,
         used: u64,
+        more: u64,
         limit: u64,
         unit: &'static str,
         wait: Duration,

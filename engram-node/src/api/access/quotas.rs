@@ -64,16 +64,15 @@ struct Meter {
 }
 
 impl Meter {
-    /// The usage, the limit and the unit that `growth` would exceed.
-    fn exceeded(&self, quota: Quota, growth: Usage) -> Option<(u64, u64, &'static str)> {
+    /// The usage, the growth, the limit and the unit of what `growth` would exceed.
+    fn exceeded(&self, quota: Quota, growth: Usage) -> Option<(u64, u64, u64, &'static str)> {
         let used = self.measured.plus(self.admitted[0]).plus(self.admitted[1]);
         let limits = [
             (used.memories, growth.memories, quota.memories, "memories"),
             (used.bytes, growth.bytes, quota.bytes, "bytes"),
         ];
-        limits.into_iter().find_map(|(used, more, limit, unit)| {
-            (limit > 0 && more > 0 && used.saturating_add(more) > limit)
-                .then_some((used, limit, unit))
+        limits.into_iter().find(|&(used, more, limit, _)| {
+            limit > 0 && more > 0 && used.saturating_add(more) > limit
         })
     }
 }
@@ -194,12 +193,13 @@ impl Services {
         let (now, mut verdict) = (self.router().seams().clock.monotonic(), Ok(()));
         meter.send_if_modified(|meter| {
             match meter.exceeded(quota, growth) {
-                Some((used, limit, unit)) => {
+                Some((used, more, limit, unit)) => {
                     let wait = meter.next_begins.saturating_sub(now).max(MEASURE_AFTER);
                     let space = space.to_owned();
                     verdict = Err(AccessFailure::Quota {
                         space,
                         used,
+                        more,
                         limit,
                         unit,
                         wait,
