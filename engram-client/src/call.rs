@@ -237,7 +237,13 @@ impl Client {
             Next::Wait(limit) => Some(pause.saturating_add(self.inner.source.jittered(limit))),
         };
         error.outcome = retry::outcome(&error, history.unknown, call.safety);
-        let Some(wait) = wait.filter(|wait| *wait < deadline.remaining()) else {
+        // An attempt that runs out of time would turn a plain refusal into an unknown outcome.
+        let needed = match pause.is_zero() {
+            true => Duration::ZERO,
+            false => retry::PACED_ATTEMPT_MIN,
+        };
+        let fits = |wait: &Duration| wait.saturating_add(needed) < deadline.remaining();
+        let Some(wait) = wait.filter(fits) else {
             return Err(error);
         };
         // Waiting for a rate limit is no sign of a failing cluster, and failing at once would invite more calls.

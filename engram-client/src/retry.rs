@@ -55,6 +55,9 @@ pub(crate) fn next(error: &Error, safety: Safety, attempt: u32, followed: bool) 
     Next::Wait(backoff(attempt))
 }
 
+/// Time that must be left for the attempt that follows a pause which the node asked for.
+pub(crate) const PACED_ATTEMPT_MIN: Duration = Duration::from_millis(100);
+
 /// Wait after attempt `attempt`, before jitter.
 pub(crate) fn backoff(attempt: u32) -> Duration {
     BACKOFF_FIRST
