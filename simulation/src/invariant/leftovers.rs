@@ -14,6 +14,7 @@ use super::Findings;
 use super::recall::stored;
 use crate::history::{Op, Record};
 use crate::observe::{DiskObservation, MapObservation};
+use crate::sync::{SyncCall, Write};
 
 pub fn leftovers(
     records: &[Record],
@@ -98,8 +99,7 @@ fn purged(records: &[Record]) -> Vec<(&Record, Bytes)> {
             let has = |theirs: &[f32]| bytes(theirs).windows(ours.len()).any(|part| part == ours);
             let shared = ours.is_empty()
                 || records.iter().any(|other| {
-                    !std::ptr::eq(other, write)
-                        && matches!(&other.op, Op::Remember { embedding, .. } if has(embedding))
+                    !std::ptr::eq(other, write) && written_embedding(&other.op).is_some_and(has)
                 });
             let embedding = (!shared).then_some(ours);
             let content = value.as_bytes().to_vec();
@@ -107,6 +107,17 @@ fn purged(records: &[Record]) -> Vec<(&Record, Bytes)> {
         }
     }
     purged
+}
+
+fn written_embedding(op: &Op) -> Option<&[f32]> {
+    match op {
+        Op::Remember { embedding, .. }
+        | Op::Sync(SyncCall::Write {
+            write: Write::Remember { embedding, .. },
+            ..
+        }) => Some(embedding),
+        _ => None,
+    }
 }
 
 /// An embedding as a record has it.
