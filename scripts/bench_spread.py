@@ -283,7 +283,7 @@ def main():
     lines = [
         "# A spread of three hops",
         "",
-        "Made by `make bench-spread`; do not edit. The method is in docs/benchmarks.md.",
+        "Made by `make bench-spread`; do not edit. The method is in docs/reference/benchmarks.",
         "",
         about + ".",
         "",

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Compares docs/dependencies.md with what the workspace's crates depend on.
+"""Compares docs/internals/dependencies.md with what the workspace's crates depend on.
 
 Fails when a direct dependency has no line there, or its line has another version or licence.
 """
@@ -10,7 +10,7 @@ import re
 import subprocess
 import sys
 
-PAGE = pathlib.Path(__file__).resolve().parent.parent / "docs" / "dependencies.md"
+PAGE = pathlib.Path(__file__).resolve().parent.parent / "docs" / "internals" / "dependencies.md"
 ROW = re.compile(r"^\| ([\w-]+) \| (\d[\d.]*) \| ([^|]+) \| [^|]+ \|$")
 
 

@@ -1,4 +1,4 @@
-# Alert rules for Engram. A title in quotation marks is a section of docs/operations.md.
+# Alert rules for Engram. A title in quotation marks is a heading in docs/guides/operations.
 # `make test-monitoring` runs alerts.test.yml, which needs a test for each rule.
 groups:
   - name: engram-availability

@@ -1,4 +1,4 @@
-//! `engram file`, and the option `--file` (docs/file-references.md).
+//! `engram file`, and the option `--file` (docs/guides/file-references.md).
 
 use std::collections::BTreeMap;
 use std::io::IsTerminal as _;

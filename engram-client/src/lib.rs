@@ -17,7 +17,7 @@
 //! so a retry applies once. Single-memory requests go straight to the primary of their partition, and
 //! the client fails over between endpoints. Requests and responses are the messages of the `engram.v1`
 //! API ([`types`]); the client fills in their `space`, `request` and `token` fields. It needs a tokio
-//! runtime. The guide is docs/rust-client.md.
+//! runtime. The guide is docs/guides/rust-client.md.
 
 mod builder;
 mod call;
@@ -74,5 +74,5 @@ pub const MESSAGE_BYTES_MAX: usize = 32 << 20;
 
 /// Compiles the examples of the client guide.
 #[cfg(doctest)]
-#[doc = include_str!("../../docs/rust-client.md")]
+#[doc = include_str!("../../docs/guides/rust-client.md")]
 struct ClientGuide;

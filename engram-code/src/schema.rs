@@ -1,6 +1,7 @@
 //! How a source tree is stored in a space: ids, labels, properties and relations.
 //!
-//! The indexer writes this layout and the queries read it. docs/code.md describes it for users.
+//! The indexer writes this layout and the queries read it. docs/guides/code.md describes it for
+//! users.
 
 use std::collections::HashMap;
 

@@ -1,4 +1,4 @@
-//! The Model Context Protocol server of Engram. The guide is docs/mcp.md.
+//! The Model Context Protocol server of Engram. The guide is docs/guides/mcp.md.
 //!
 //! It is an ordinary client of a cluster or a local directory and keeps no data of its own, so any
 //! number of servers can share a space. `tools` is the table of tools, `graph` stores the entities

@@ -1,4 +1,4 @@
-//! The bounds of the server. docs/mcp.md lists them.
+//! The bounds of the server. docs/guides/mcp.md lists them.
 
 /// One message from a client, on either transport.
 pub const REQUEST_BYTES_MAX: usize = 4 << 20;

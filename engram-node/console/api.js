@@ -2,7 +2,7 @@
 
 const KEY_ITEM = "engram.key";
 
-/** A failed call, as docs/http.md describes it. Status 0 means that no reply arrived. */
+/** A failed call, as docs/guides/http.md describes it. Status 0 means that no reply arrived. */
 export class ApiError extends Error {
   /**
    * @param {number} status

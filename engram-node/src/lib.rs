@@ -51,5 +51,5 @@ pub mod services {
 
 /// Compiles the example of the guide to embedded use, which needs RocksDB.
 #[cfg(all(doctest, feature = "rocksdb"))]
-#[doc = include_str!("../../docs/embedded.md")]
+#[doc = include_str!("../../docs/guides/embedded.md")]
 struct EmbeddedGuide;

@@ -1,4 +1,5 @@
-//! The rules of docs/architecture.md that a compiler does not check, checked on the sources.
+//! The rules of docs/internals/architecture.md that a compiler does not check, checked on the
+//! sources.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -237,7 +237,7 @@ fn the_first_session_of_the_readme_runs() {
 
 #[test]
 fn the_quickstart_runs() {
-    let output = run_session("docs/quickstart.md", 23_000..25_000);
+    let output = run_session("docs/tutorials/quickstart.md", 23_000..25_000);
     for content in ["coffee with Ada", "written while a node was down"] {
         assert!(output.contains(content), "{content} is not in {output}");
     }
@@ -245,7 +245,7 @@ fn the_quickstart_runs() {
 
 #[test]
 fn the_text_session_runs() {
-    let output = run_session("docs/text.md", 29_000..30_000);
+    let output = run_session("docs/guides/text.md", 29_000..30_000);
     for part in ["3 added", "path: ", "[meeting.md]"] {
         assert!(output.contains(part), "{part} is not in {output}");
     }
@@ -253,7 +253,7 @@ fn the_text_session_runs() {
 
 #[test]
 fn the_indexing_session_runs() {
-    let output = run_session("docs/code.md", 31_000..31_500);
+    let output = run_session("docs/guides/code.md", 31_000..31_500);
     for part in ["2 files, 2 symbols", "CALLS", "code:symbol, reviewed"] {
         assert!(output.contains(part), "{part} is not in {output}");
     }
@@ -261,7 +261,7 @@ fn the_indexing_session_runs() {
 
 #[test]
 fn the_consolidation_session_runs() {
-    let output = run_session("docs/consolidation.md", 31_500..32_000);
+    let output = run_session("docs/guides/consolidation.md", 31_500..32_000);
     for part in ["3 of 4 episodes consolidated", "episodes: mon, tue, wed"] {
         assert!(output.contains(part), "{part} is not in {output}");
     }
@@ -269,7 +269,7 @@ fn the_consolidation_session_runs() {
 
 #[test]
 fn the_history_session_runs() {
-    let output = run_session("docs/history.md", 30_000..31_000);
+    let output = run_session("docs/guides/history.md", 30_000..31_000);
     for part in [
         "conflict in tea (open)",
         "1 conflict resolved",
@@ -281,7 +281,7 @@ fn the_history_session_runs() {
 
 #[test]
 fn the_http_session_runs() {
-    let output = run_session("docs/http.md", 27_000..29_000);
+    let output = run_session("docs/guides/http.md", 27_000..29_000);
     assert!(
         output.contains(r#""owner":1300000000000000001"#),
         "{output}"

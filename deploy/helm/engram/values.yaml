@@ -1,4 +1,4 @@
-# docs/kubernetes.md explains how to install, scale and repair a cluster.
+# docs/guides/operations/kubernetes.md explains how to install, scale and repair a cluster.
 
 # Nodes. Decommission a node before you lower this.
 replicas: 3

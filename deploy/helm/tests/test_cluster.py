@@ -30,7 +30,7 @@ class Cluster(Pods):
             words = [os.environ["ENGRAM_BINARY"], *command.split()]
             return subprocess.check_output(words, cwd=directory, text=True)
 
-        # As in docs/kubernetes.md.
+        # As in docs/guides/operations/kubernetes.md.
         engram("cert create-ca --dir certs")
         hosts = f"--host engram.{DOMAIN} --host *.engram-peers.{DOMAIN}"
         engram(f"cert create-node --dir certs --name node {hosts}")

@@ -55,7 +55,7 @@ impl<'a> Operations<'a> {
             ))),
             Err(why) => Err(Failure::usage(
                 format!("{}, line {}: {why}", self.file, line.number),
-                "correct the line; docs/history.md describes the file of a diff",
+                "correct the line; docs/guides/history.md describes the file of a diff",
             )),
         }
     }

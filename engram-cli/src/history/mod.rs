@@ -1,4 +1,4 @@
-//! The commands on the history of a space (docs/history.md).
+//! The commands on the history of a space (docs/guides/history.md).
 
 pub(crate) mod apply;
 pub(crate) mod change;

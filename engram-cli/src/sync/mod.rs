@@ -1,4 +1,4 @@
-//! `engram sync` (docs/sync.md). `--local` names the device, and `--endpoint` the cluster.
+//! `engram sync` (docs/guides/sync.md). `--local` names the device, and `--endpoint` the cluster.
 
 mod conflicts;
 mod connection;

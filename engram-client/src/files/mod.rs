@@ -1,5 +1,5 @@
-//! Portable references to files (docs/file-references.md): a repository and a path in it, which
-//! resolve against the clones of any machine.
+//! Portable references to files (docs/guides/file-references.md): a repository and a path in it,
+//! which resolve against the clones of any machine.
 //!
 //! A reference may come from another person's device, so it is checked whenever it is read, and never
 //! resolves outside a clone or into `.git`. The calls here block: they read the disk and run `git`.

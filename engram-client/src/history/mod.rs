@@ -1,4 +1,4 @@
-//! The history of a space: past states, tags and branches (docs/history.md).
+//! The history of a space: past states, tags and branches (docs/guides/history.md).
 
 mod diff;
 mod merge;

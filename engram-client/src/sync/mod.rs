@@ -1,4 +1,5 @@
-//! Device sync (docs/sync.md): a space that works offline tracks a space of a cluster, the hub.
+//! Device sync (docs/guides/sync.md): a space that works offline tracks a space of a cluster, the
+//! hub.
 //!
 //! Both sides decide everything in their logs. This module only carries pages between them, so a sync
 //! can stop anywhere, and several can run at once.

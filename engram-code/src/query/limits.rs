@@ -1,4 +1,4 @@
-//! The bounds of the questions. docs/code-queries.md lists them.
+//! The bounds of the questions. docs/guides/code-queries.md lists them.
 
 /// A symbol's name or id, as given.
 pub const SYMBOL_BYTES_MAX: usize = 1_024;

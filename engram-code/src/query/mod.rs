@@ -1,4 +1,4 @@
-//! Questions about an indexed source tree. The guide is docs/code-queries.md.
+//! Questions about an indexed source tree. The guide is docs/guides/code-queries.md.
 //!
 //! ```no_run
 //! # async fn example(client: engram_client::Client) -> Result<(), engram_code::query::Error> {

@@ -2,7 +2,8 @@
 //!
 //! The partition's state machine applies log changes to an [`EdgeState`] and keeps the log's
 //! [`EdgeContext`](crate::types::EdgeContext); services read through [`visible`], which joins the
-//! log state with the replica's overlay. The rules in full are in docs/protocols/edges.md.
+//! log state with the replica's overlay. The rules in full are in
+//! docs/internals/protocols/edges.md.
 //!
 //! What must hold: an edge is a set of contributions, each under its own dot. A contribution is
 //! gone exactly when a removal whose context covers its dot was seen. Twins (several dots of one

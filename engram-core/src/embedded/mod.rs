@@ -1,6 +1,6 @@
 //! The engine without a server: spaces in a directory (or in memory), one partition each, driven
-//! directly. It has a subset of a cluster's operations, with the same semantics; docs/embedded.md
-//! lists them.
+//! directly. It has a subset of a cluster's operations, with the same semantics;
+//! docs/guides/embedded.md lists them.
 //!
 //! What must hold: a mutation that returned is on disk; answers are those of a cluster. There is no
 //! log: every command is one synced batch, so the state on disk is always that after the last one.

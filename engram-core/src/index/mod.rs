@@ -4,8 +4,8 @@
 //! structural jobs (`next_job`, `run`, `commit`); queries search at any time. What must hold: two
 //! indexes that were fed the same log have equal digests at the same [`IndexPosition`], whatever
 //! kernel, thread count, timing of jobs, snapshot or rebuild lies between; an inserted vector is
-//! found at once; no lock is held while linking or searching. docs/protocols/index.md tells how,
-//! ADR 0004 fixes the bytes.
+//! found at once; no lock is held while linking or searching. docs/internals/protocols/index.md
+//! tells how, ADR 0004 fixes the bytes.
 //!
 //! One role per file: `generation` (the record that fixes slots), `level`, `graph` (one generation
 //! in memory), `vectors` and `codes` (and how far they are apart), `beam` (the walk that queries and links

@@ -5,7 +5,7 @@
 //! the `exact` protocol as pure steps (ADR 0005): the node feeds them frames and reports, in any
 //! order and any number of times, and carries what they emit. Integers only, every rounding is
 //! floor, sums commute: both give the same bits on every layout. The rules in full, with their
-//! order, are in docs/protocols/spread.md.
+//! order, are in docs/internals/protocols/spread.md.
 //!
 //! Nothing here does I/O except through [`Adjacency`], which the caller pins to one state of its
 //! partition for the length of the query.

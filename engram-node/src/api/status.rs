@@ -310,7 +310,7 @@ fn judge_input(input: &InputError) -> Verdict {
         InputError::Filter(_) => refused(
             Code::InvalidArgument,
             "INVALID_FILTER",
-            "the grammar is in docs/protocols/filter.md",
+            "the grammar is in docs/internals/protocols/filter.md",
         ),
         InputError::Config(_) => invalid("INVALID_CONFIGURATION"),
         InputError::Spread(_)
@@ -350,12 +350,12 @@ fn judge_history(failure: &HistoryFailure) -> Verdict {
         HistoryFailure::Invalid(_) => refused(
             Code::InvalidArgument,
             "INVALID_REVISION",
-            "see docs/history.md",
+            "see docs/guides/history.md",
         ),
         HistoryFailure::InvalidRule(_) => refused(
             Code::InvalidArgument,
             "INVALID_REQUEST",
-            "see docs/history.md",
+            "see docs/guides/history.md",
         ),
         HistoryFailure::TooManyChanges => refused(
             Code::ResourceExhausted,
@@ -402,15 +402,17 @@ fn judge_sync(failure: &SyncFailure) -> Verdict {
             "SYNC_MODEL_MISMATCH",
             "give both spaces the same model (engram space reembed), or sync into a new directory",
         ),
-        SyncFailure::Invalid(_) => {
-            refused(Code::InvalidArgument, "INVALID_REQUEST", "see docs/sync.md")
-        }
+        SyncFailure::Invalid(_) => refused(
+            Code::InvalidArgument,
+            "INVALID_REQUEST",
+            "see docs/guides/sync.md",
+        ),
     }
 }
 
 /// The embedder has made its own retries, so the client makes none but for a full queue.
 fn judge_embedder(kind: EmbedErrorKind) -> Verdict {
-    const SEE_EMBEDDERS: &str = "see docs/embedders.md";
+    const SEE_EMBEDDERS: &str = "see docs/guides/embedders.md";
     match kind {
         EmbedErrorKind::Unknown => {
             refused(Code::FailedPrecondition, "UNKNOWN_EMBEDDER", SEE_EMBEDDERS)

@@ -42,7 +42,7 @@ const DEFAULT_REPLACE_AFTER: Duration = Duration::from_secs(600);
 /// Longer than the client library tries by default. Until then each change of an edge rewrites all
 /// evidence since, so that longer is dear where one edge changes all the time.
 const DEFAULT_FOLD_AFTER: Duration = Duration::from_secs(15);
-/// As much as leaves a node of two cores to those who use it (docs/benchmarks.md).
+/// As much as leaves a node of two cores to those who use it (docs/reference/benchmarks).
 pub const DEFAULT_SNAPSHOT_BYTES_PER_SECOND: u64 = 16 << 20;
 /// Longest zone name, in bytes.
 const ZONE_BYTES_MAX: usize = 128;

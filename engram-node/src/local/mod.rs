@@ -173,5 +173,5 @@ fn client_builder(access: &Arc<Access>) -> ClientBuilder {
 
 /// Compiles the example of the guide.
 #[cfg(doctest)]
-#[doc = include_str!("../../../docs/local-mode.md")]
+#[doc = include_str!("../../../docs/guides/local-mode.md")]
 struct LocalModeGuide;

@@ -1,6 +1,6 @@
 //! Edge changes beside the log, between the replicas of a partition (ADR 0003,
-//! docs/protocols/edges.md): gossiped as hints, exchanged until both sides have the same, brought
-//! into the log by the primary, and folded there once every replica has passed them.
+//! docs/internals/protocols/edges.md): gossiped as hints, exchanged until both sides have the same,
+//! brought into the log by the primary, and folded there once every replica has passed them.
 //!
 //! ```text
 //! local change, rumour, answer, time -> protocol -> calls, rumours, proposals

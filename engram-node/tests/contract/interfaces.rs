@@ -66,7 +66,7 @@ fn released_interfaces_are_kept() {
     assert!(
         broken.is_empty(),
         "These changes break released programs or scripts. Keep the old form beside the new one \
-         (docs/compatibility.md); do not edit the lists.\n{}",
+         (docs/reference/compatibility.md); do not edit the lists.\n{}",
         broken.join("\n")
     );
 }

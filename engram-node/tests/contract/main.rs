@@ -1,5 +1,5 @@
-//! What users rely on: compatibility with released versions (docs/compatibility.md), and reference
-//! pages that match the code (docs/reference). One test binary, since each links RocksDB.
+//! What users rely on: compatibility with released versions (docs/reference/compatibility.md), and
+//! reference pages that match the code (docs/reference). One test binary, since each links RocksDB.
 
 mod archives;
 mod command_line;

@@ -130,7 +130,8 @@ fn install(link: &Path, binary: &Path) {
     std::os::unix::fs::symlink(binary, link).expect("linked");
 }
 
-/// Restarts one node with the installed binary, by the steps in docs/operations.md.
+/// Restarts one node with the installed binary, by the steps in
+/// docs/guides/operations/upgrading.md.
 async fn restart(
     rig: &mut Rig,
     engram: &CommandLine,

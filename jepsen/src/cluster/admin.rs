@@ -1,4 +1,4 @@
-//! The procedures of docs/operations.md.
+//! The procedures of docs/guides/operations.
 
 use anyhow::{Result, ensure};
 use engram_client::types as v1;

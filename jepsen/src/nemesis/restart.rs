@@ -1,4 +1,4 @@
-//! The rolling restart of docs/operations.md.
+//! The rolling restart of docs/guides/operations/upgrading.md.
 
 use anyhow::Result;
 

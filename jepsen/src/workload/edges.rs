@@ -239,7 +239,7 @@ impl<'a> Entry<'a> {
     /// Whether this removal can have seen a contribution.
     ///
     /// One that was acknowledged as local may have an abandoned first attempt, which can arrive at
-    /// any later time (docs/reliability.md, known limitations).
+    /// any later time (docs/reference/reliability.md, known limitations).
     fn may_remove(&self, contribution: &Self) -> bool {
         let Some(reply) = self.operation.ok() else {
             return self.operation.outcome() == Kind::Info;

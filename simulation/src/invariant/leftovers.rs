@@ -1,6 +1,6 @@
 //! What is gone is gone from every disk, once the cluster says that nothing is left to do: records of
 //! partitions that a node does not hold any more, and what was forgotten with a purge, content and embedding,
-//! in any record or file (docs/operations.md).
+//! in any record or file (docs/tutorials/data-model.md).
 //!
 //! It asks the disks, and not the nodes, which would repeat their own mistake. Broken by: a space that is
 //! dropped without its records; a purge that never began, or that stays in the log, in a snapshot or in the

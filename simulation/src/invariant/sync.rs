@@ -1,6 +1,6 @@
 //! Once nothing is pending, the hub and its devices are equal. They hold every acknowledged fact,
 //! unless a side that had seen it removed it or a resolution chose the other side. No observation
-//! counts twice, and a removed fact returns only if a resolution chose it (docs/sync.md).
+//! counts twice, and a removed fact returns only if a resolution chose it (docs/guides/sync.md).
 //!
 //! The judge knows nothing of versions. It knows what each write replaced, and from the order of the
 //! syncs the earliest moment at which a fact can have reached a side.

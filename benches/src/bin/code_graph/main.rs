@@ -1,5 +1,5 @@
 //! The code graph on one real node: indexing, embeddings, watching, conflicts and queries. The method
-//! is in docs/benchmarks.md.
+//! is in docs/reference/benchmarks.
 
 mod conflicts;
 mod corpus;

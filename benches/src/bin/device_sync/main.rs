@@ -1,5 +1,5 @@
 //! Device sync between local-mode directories and real nodes, beside PostgreSQL with pgvector. The
-//! method is in docs/benchmarks.md.
+//! method is in docs/reference/benchmarks.
 
 mod baseline;
 mod changes;

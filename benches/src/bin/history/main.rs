@@ -1,5 +1,5 @@
 //! What history costs, on three real nodes: watch, fork, diff and merge, reads of branches and tags,
-//! and writes. The method is in docs/benchmarks.md.
+//! and writes. The method is in docs/reference/benchmarks.
 
 mod branches;
 mod reads;

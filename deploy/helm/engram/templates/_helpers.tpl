@@ -31,7 +31,7 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
     {{- fail "insecure=true needs service.type=ClusterIP: use TLS and tokens for clients outside Kubernetes" -}}
   {{- end -}}
 {{- else if not (and .Values.tls.secretName .Values.tokens.secretName) -}}
-  {{- fail "set tls.secretName and tokens.secretName (see docs/kubernetes.md), or insecure=true for a trial without authentication" -}}
+  {{- fail "set tls.secretName and tokens.secretName (see docs/guides/operations/kubernetes.md), or insecure=true for a trial without authentication" -}}
 {{- end -}}
 {{- if and .Values.serviceMonitor.enabled .Values.networkPolicy.enabled (not .Values.networkPolicy.metricsFrom) -}}
   {{- fail "the network policy would block Prometheus: list it in networkPolicy.metricsFrom" -}}

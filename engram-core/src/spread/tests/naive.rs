@@ -1,4 +1,5 @@
-//! The reference semantics written a second time, as plainly as possible, from docs/protocols/spread.md alone.
+//! The reference semantics written a second time, as plainly as possible, from
+//! docs/internals/protocols/spread.md alone.
 
 use std::collections::BTreeMap;
 

@@ -101,7 +101,7 @@ pub fn configuration(old: &str) -> Page {
             meaning,
         ]);
     }
-    // These tables have no flag; docs/embedders.md describes them.
+    // These tables have no flag; docs/guides/embedders.md describes them.
     keys.remove("embedders");
     for key in keys {
         page.problems.push(format!(
