@@ -5,5 +5,5 @@ cd "$(dirname "$0")/.."
 
 command -v node >/dev/null || scripts/apt-install.sh nodejs node-typescript
 command -v tsc >/dev/null || scripts/apt-install.sh node-typescript
-tsc --project engram-node/console
-echo "engram-node/console: the types are consistent"
+tsc --project tools/console
+echo "tools/console: the types are consistent"

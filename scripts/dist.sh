@@ -20,9 +20,9 @@ mkdir -p "$2" "$work/$name" "$work/out"
 strip -o "$work/$name/engram" "$1"
 cp "$root/LICENSE" "$work/$name/"
 # The demo's sample data is compiled in.
-cp "$root/engram-node/assets/wordnet/LICENSE" "$work/$name/LICENSE-WORDNET"
+cp "$root/tools/demo/assets/wordnet/LICENSE" "$work/$name/LICENSE-WORDNET"
 # So is the console's layout library.
-cp "$root/engram-node/console/vendor/LICENSE" "$work/$name/LICENSE-D3"
+cp "$root/tools/console/vendor/LICENSE" "$work/$name/LICENSE-D3"
 tar -C "$work" -czf "$work/out/$name.tar.gz" "$name"
 
 for project in python python/server; do

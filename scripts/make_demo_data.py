@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Draws the sample of WordNet that ships with `engram demo`.
 
-    scripts/make_demo_data.py --wordnet DIR --out engram-node/assets/wordnet [--count 4000]
+    scripts/make_demo_data.py --wordnet DIR --out tools/demo/assets/wordnet [--count 4000]
 
 DIR holds memories.jsonl, embeddings.f16.npy, edges.jsonl and README.md (whose last quoted block is
 WordNet's licence; it may also lie one directory up). The same input gives the same bytes: nothing

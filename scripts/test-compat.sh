@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Builds release 0.1 and runs a command with its programs named in the environment:
 #   ENGRAM_RELEASED_BIN      the `engram` binary of 0.1
-#   ENGRAM_RELEASED_PROGRAM  engram-node/tests/contract/program, linked with the crates of 0.1
+#   ENGRAM_RELEASED_PROGRAM  engram-node/tests/it/contract/program, linked with the crates of 0.1
 # Called by `make test-compat`. The first run needs the repository's history; later runs use the cache.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -24,7 +24,7 @@ fi
 
 # Cargo goes by modification times, so an unchanged file is left alone.
 update() { cmp -s "$1" "$2" || install -D -m 644 "$1" "$2"; }
-for file in engram-node/tests/contract/program/*.rs; do
+for file in engram-node/tests/it/contract/program/*.rs; do
   update "$file" "$source/engram-node/examples/released_program/$(basename "$file")"
 done
 if [[ -f .cargo/rocksdb.toml ]]; then

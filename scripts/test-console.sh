@@ -14,5 +14,5 @@ for name in $(compgen -e); do
 done
 export ENGRAM_BINARY="$binary" PYTHONPATH="$root/python/tests" PYTHONDONTWRITEBYTECODE=1
 export SE_OFFLINE=true SE_AVOID_STATS=true PYTEST_DISABLE_PLUGIN_AUTOLOAD=1
-cd "$root/engram-node/console/tests"
+cd "$root/tools/console/tests"
 exec /usr/bin/python3 -m pytest -q -p no:cacheprovider "$@"

@@ -1,4 +1,4 @@
-"""Prints engram-embed/src/tests/golden.jsonl: texts with the reference's vectors."""
+"""Prints crates/embed/src/tests/golden.jsonl: texts with the reference's vectors."""
 
 import json
 import sys

@@ -6,8 +6,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use engram_core::types::MemoryId;
 use engram_proto::v1;
+use engram_types::model::MemoryId;
 
 use crate::call::{Call, Route};
 use crate::error::{Error, ErrorKind};

@@ -1,9 +1,9 @@
 //! The calls on the memories of one space.
 
-use engram_core::planted;
 use engram_proto::v1;
 use engram_proto::v1::call::Request as Asked;
 use engram_proto::v1::call_answer::Answer as Answered;
+use engram_types::planted;
 
 use crate::call::{Call, Route, memories};
 use crate::client::Client;

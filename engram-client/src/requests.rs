@@ -9,8 +9,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use engram_core::limits::REQUESTS_PER_CLIENT;
 use engram_proto::v1;
+use engram_types::limits::REQUESTS_PER_CLIENT;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 

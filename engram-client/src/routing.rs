@@ -8,8 +8,8 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use engram_core::types::{HashSlot, MemoryId, SlotRange};
 use engram_proto::v1;
+use engram_types::model::{HashSlot, MemoryId, SlotRange};
 use parking_lot::RwLock;
 use tokio::sync::Mutex;
 

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use engram_core::planted;
-use engram_core::types::{ActorId, OverlayContext, OverlayDot};
 use engram_proto::{log, v1};
+use engram_types::model::{ActorId, OverlayContext, OverlayDot};
+use engram_types::planted;
 use parking_lot::Mutex;
 use prost::Message as _;
 

@@ -9,28 +9,24 @@
 //! thread count, restart history or storage backend they ran on.
 
 mod blocks;
+mod by_hash;
 #[cfg(test)]
 mod cases;
-pub mod command;
 pub mod consolidate;
-pub mod device_sync;
 pub mod edges;
 pub mod embedded;
-pub mod filter;
-pub mod history;
 pub mod index;
 pub mod kernel;
 pub mod keys;
-pub mod limits;
 pub mod load;
 pub mod partition;
-pub mod planted;
 pub mod reach;
 pub mod search;
-pub mod split;
 pub mod spread;
 pub mod storage;
 mod sync;
-pub mod text;
-pub mod types;
 pub mod walk;
+
+pub use engram_types::{
+    command, device_sync, filter, history, limits, model as types, planted, split, text,
+};

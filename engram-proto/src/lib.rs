@@ -29,6 +29,7 @@ pub mod log {
 }
 
 /// Entries of the control plane's log.
+#[cfg(feature = "peer")]
 pub mod control {
     pub use v1::*;
 
@@ -39,6 +40,7 @@ pub mod control {
 }
 
 /// What nodes say to each other.
+#[cfg(feature = "peer")]
 pub mod peer {
     pub use v1::*;
 

@@ -5,7 +5,7 @@
 //! spared at any time, since nothing can remember a cluster without one; which one changes among the members
 //! of the cluster. Once the faults end, all nodes are in the cluster, unless the first one lost its directory.
 
-use engram_node::bootstrap::protocol::{Answer, Candidate, Canvass, Founder, Identity, Step};
+use engram_cluster::bootstrap::protocol::{Answer, Candidate, Canvass, Founder, Identity, Step};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 

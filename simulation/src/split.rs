@@ -7,9 +7,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use engram_cluster::control::ClusterMap;
 use engram_core::split::SplitStage;
 use engram_core::types::{MemoryId, SlotRange};
-use engram_node::control::ClusterMap;
 use rand::RngExt as _;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;

@@ -25,7 +25,7 @@ pub fn on_own_thread<T: Send + 'static>(seed: u64, work: impl FnOnce() -> T + Se
     prepare_process();
     let inside = move || {
         libc_seam::enter(seed);
-        engram_node::consensus::seed_this_thread(seed);
+        engram_cluster::consensus::seed_this_thread(seed);
         PANICS.set(Some(Vec::new()));
         let probes = probes();
         let work = AssertUnwindSafe(|| metrics::with_local_recorder(&probes, work));
@@ -61,7 +61,7 @@ fn prepare_process() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
         // It measures the speed of the CPU's clock, which never ends where time stands still.
-        drop(engram_node::http::Metrics::install());
+        drop(engram_server::http::Metrics::install());
         let report = panic::take_hook();
         panic::set_hook(Box::new(move |info| {
             let noted = PANICS.with_borrow_mut(|panics| {

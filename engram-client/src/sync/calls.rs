@@ -1,9 +1,9 @@
 //! The calls of the `Sync` service.
 
-use engram_core::device_sync::{DeviceRead, SyncCommand, SyncOutcome};
 use engram_proto::convert::{decode_record, encode_record};
 use engram_proto::v1;
 use engram_proto::v1::sync_client::SyncClient;
+use engram_types::device_sync::{DeviceRead, SyncCommand, SyncOutcome};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tonic::transport::Channel;

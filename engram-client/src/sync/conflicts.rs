@@ -1,11 +1,11 @@
 //! A device's open conflicts, and their resolution.
 
-use engram_core::device_sync::{
-    Conflict, ConflictsAfter, DeviceId, DeviceRead, MemoryState, SyncCommand, SyncOutcome,
-};
-use engram_core::history::Policy;
 use engram_proto::convert::{memory_to_api, policy_from_api};
 use engram_proto::v1;
+use engram_types::device_sync::{
+    Conflict, ConflictsAfter, DeviceId, DeviceRead, MemoryState, SyncCommand, SyncOutcome,
+};
+use engram_types::history::Policy;
 
 use super::DeviceSync;
 use super::link::Linked;

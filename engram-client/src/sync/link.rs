@@ -3,11 +3,11 @@
 
 use std::collections::BTreeMap;
 
-use engram_core::device_sync::{
+use engram_proto::convert::{decode_record, encode_record};
+use engram_types::device_sync::{
     DeviceId, DeviceRead, DeviceStatus, Model, Places, SyncCommand, SyncOutcome,
 };
-use engram_core::history::Policy;
-use engram_proto::convert::{decode_record, encode_record};
+use engram_types::history::Policy;
 use serde::{Deserialize, Serialize};
 
 use super::SyncStatus;

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use engram_core::device_sync::{CheckIn, SyncCommand, SyncOutcome};
-use engram_core::limits::DEVICE_NAME_BYTES_MAX;
 use engram_proto::v1;
+use engram_types::device_sync::{CheckIn, SyncCommand, SyncOutcome};
+use engram_types::limits::DEVICE_NAME_BYTES_MAX;
 
 use super::calls::Method;
 use super::conflicts::policy_of;

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use engram_core::device_sync::{
+use engram_types::device_sync::{
     DeviceRead, Fetch, HubRead, Page, Pending, Places, Pull, Push, Pushed, Receive, Received,
     SyncCommand, SyncOutcome, Tick, Ticks, Verdict,
 };
-use engram_core::types::EdgeKey;
+use engram_types::model::EdgeKey;
 use futures::FutureExt as _;
 use futures::future::{OptionFuture, try_join, try_join3};
 

@@ -10,20 +10,16 @@
 //! request) all stay in the set and one of them, the lowest dot, is counted, so that no order of
 //! arrival changes the value. Nothing here knows a clock, a float or a random number.
 
-mod decay;
-mod decimal;
 mod properties;
 mod record;
 mod state;
 mod value;
 
-pub use decay::decay_factor;
-pub use decimal::as_written;
+pub use engram_types::edges::{EdgeValue, SOURCE, as_written, check_properties, decay_factor};
 pub(crate) use properties::Properties;
-pub use properties::{SOURCE, check_properties};
 pub use record::{EdgeRecord, RecordError, digest, put_record};
 pub use state::{Base, Conflict, Contribution, EdgeState, Effect, FoldMark, Removal};
-pub use value::{EdgeValue, visible};
+pub use value::visible;
 
 #[cfg(test)]
 mod tests;

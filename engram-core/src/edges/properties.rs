@@ -8,11 +8,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::limits::{EDGE_PROPERTIES_BYTES_MAX, EDGE_PROPERTIES_MAX};
-use crate::types::{EdgeContext, MemoryError, Sequence, Value, Values, values_bytes};
-
-/// The property that records who or what asserted an edge.
-pub const SOURCE: &str = "source";
+use super::SOURCE;
+use crate::types::{EdgeContext, Sequence, Value, Values};
 
 /// Each value with the sequence of the command that wrote it.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -52,25 +49,5 @@ impl Properties {
     pub fn into_values(self) -> Values {
         let entries = self.0.into_iter();
         entries.map(|(key, (_, value))| (key, value)).collect()
-    }
-}
-
-/// Checks the number and the size of an edge's properties. Each has passed [`Value::check`].
-///
-/// # Errors
-/// The first limit that is exceeded.
-pub fn check_properties(values: &Values) -> Result<(), MemoryError> {
-    let sizes = [
-        (values.len(), EDGE_PROPERTIES_MAX, "properties"),
-        (values_bytes(values), EDGE_PROPERTIES_BYTES_MAX, "bytes"),
-    ];
-    match sizes.into_iter().find(|(actual, limit, _)| actual > limit) {
-        None => Ok(()),
-        Some((actual, limit, unit)) => Err(MemoryError::TooLarge {
-            what: "association's property list",
-            actual,
-            limit,
-            unit,
-        }),
     }
 }

@@ -45,6 +45,7 @@ pub(crate) use search::Ask;
 pub use snapshot::SnapshotError;
 
 use crate::kernel::Kernel;
+pub use crate::limits::WINDOW_SLOTS_MAX;
 use crate::types::{IndexParameters, MemoryHash, Metric, Sequence};
 use serde::{Deserialize, Serialize};
 
@@ -60,8 +61,6 @@ pub const GENERATION_DEAD_PERCENT: u32 = 15;
 /// Generations that an index holds at most: the one that serves, the one that takes over next, and
 /// the newest. One that began between these is left out here: its digests are not known, no more.
 pub const GENERATIONS_HELD_MAX: usize = 3;
-/// Slots of the greatest window.
-pub const WINDOW_SLOTS_MAX: u32 = 256;
 /// With n slots sealed, the next window takes n / 16 of them, within its bounds.
 pub const WINDOW_DIVISOR: u32 = 16;
 /// Slots of one generation.

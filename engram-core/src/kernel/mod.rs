@@ -26,14 +26,13 @@ use std::sync::OnceLock;
 pub use row::Row;
 pub use rows::{Lane, Rows, prefetch};
 
+pub use engram_types::vector::LANES;
+
 use crate::types::Metric;
 
 /// Rows that are being loaded ahead of the one that is compared.
 #[cfg(target_arch = "x86_64")]
 const ROWS_AHEAD: usize = 3;
-
-/// Lanes that are summed side by side; rows are zero-padded to a multiple of it.
-pub const LANES: usize = 64;
 
 /// Length of a row that holds `dimension` components.
 #[must_use]
@@ -363,9 +362,6 @@ impl PartialEq for Distance {
 
 impl Eq for Distance {}
 
-/// Squared lengths outside of this range lose bits or overflow, so the vector is scaled first.
-const SAFE_SQUARES: std::ops::Range<f32> = 1e-30..1e30;
-
 /// Scales a vector to unit length: components divided by the square root of the fixed-shape dot
 /// product. A vector whose squares leave the range of f32 is first multiplied by a power of two,
 /// which is exact. Returns false, and changes nothing, when the vector has no direction: all zero,
@@ -382,41 +378,9 @@ impl Row<f32> {
     /// As [`normalise`], in place.
     #[must_use]
     pub fn normalise(&mut self) -> bool {
-        let greatest = self
-            .iter()
-            .fold(0.0_f32, |greatest, value| greatest.max(value.abs()));
-        if greatest == 0.0 || self.iter().any(|value| !value.is_finite()) {
-            return false;
-        }
         let kernel = Kernel::detect();
-        let mut squares = kernel.dot(self, self);
-        if !SAFE_SQUARES.contains(&squares) {
-            scale_near_one(self, greatest);
-            squares = kernel.dot(self, self);
-        }
-        let length = squares.sqrt();
-        self.iter_mut().for_each(|value| *value /= length);
-        true
+        engram_types::vector::normalise_with(self, |row| kernel.dot(row, row))
     }
-}
-
-/// Multiplies by the power of two that brings `greatest` into [1, 2), in two steps, because that
-/// power itself may be out of range.
-fn scale_near_one(components: &mut [f32], greatest: f32) {
-    const MANTISSA_BITS: i32 = 23;
-    const BIAS: i32 = 127;
-    let biased = (greatest.to_bits() >> MANTISSA_BITS) as i32;
-    let exponent = if biased == 0 {
-        // Subnormal: its value is its mantissa times 2^-149.
-        31 - greatest.to_bits().leading_zeros() as i32 - (BIAS - 1 + MANTISSA_BITS)
-    } else {
-        biased - BIAS
-    };
-    let power = |exponent: i32| f32::from_bits(((exponent + BIAS) as u32) << MANTISSA_BITS);
-    let (first, second) = (power(-exponent / 2), power(-exponent - -exponent / 2));
-    components
-        .iter_mut()
-        .for_each(|value| *value = *value * first * second);
 }
 
 #[cfg(test)]

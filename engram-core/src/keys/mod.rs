@@ -38,15 +38,14 @@
 pub(crate) mod device_sync;
 pub(crate) mod history;
 pub(crate) mod split;
-mod value;
 
 use crate::storage::prefix_end;
 use crate::types::{
     ActorId, ClientId, EdgeKey, MarkId, MemoryHash, OverlayDot, PartitionId, Relation,
 };
 
-pub use value::{BadRecord, decode, encode};
-pub(crate) use value::{decode_as, encode_as};
+pub use engram_types::record::{BadRecord, decode, encode};
+pub(crate) use engram_types::record::{decode_as, encode_as};
 
 /// First byte of every key of the program itself in the metadata family; 01 is a group's.
 const PROGRAM: u8 = 0x00;

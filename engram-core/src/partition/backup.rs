@@ -15,14 +15,7 @@ use crate::planted;
 use crate::storage::{Family, StorageError};
 use crate::types::{EdgeKey, Embedding, MemoryHash, MemoryId};
 
-use serde::{Deserialize, Serialize};
-
-/// The place of a record in the order of a backup: all memories, then all edges.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum BackupKey {
-    Memory(MemoryHash),
-    Edge(EdgeKey),
-}
+pub use crate::types::BackupKey;
 
 /// One record of a backup.
 #[derive(Clone, Debug, PartialEq)]
@@ -36,23 +29,6 @@ pub enum BackupRecord {
     /// An edge whose source is no memory: nobody sees it, and without the source's id nobody can
     /// tell which partition would own it.
     WithoutSource,
-}
-
-impl BackupKey {
-    /// A number that is evenly spread over keys and is a function of the key alone, for cutting a
-    /// run of records where another run with the same records would be cut, too.
-    #[must_use]
-    pub fn spread(&self) -> u32 {
-        let tail = |hash: &MemoryHash| {
-            let mut four = [0; 4];
-            four.copy_from_slice(&hash.0[12..]);
-            u32::from_le_bytes(four)
-        };
-        match self {
-            Self::Memory(hash) => tail(hash),
-            Self::Edge(key) => tail(&key.from) ^ tail(&key.to).rotate_left(7),
-        }
-    }
 }
 
 impl PartitionView {

@@ -115,12 +115,3 @@ impl Partition {
         Ok(Some(page))
     }
 }
-
-impl Expanded {
-    fn cut(&mut self, edges_max: usize) {
-        if self.edges.len() > edges_max {
-            self.edges.truncate(edges_max);
-            self.is_cut = true;
-        }
-    }
-}

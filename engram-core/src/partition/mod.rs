@@ -76,7 +76,6 @@ pub use cache::{CacheError, CacheKey, PartitionCache};
 pub use compare::Compared;
 pub use folding::{FoldPage, FoldScan, NumberedConflict};
 pub use graph::{BuiltGraph, GraphError, GraphJob, InEdge};
-pub(crate) use history::memory_bytes;
 pub use history::{
     AddedEdge, ChangePage, ChangeQuery, DiffPage, DiffPlace, HistoryStatus, PlanPage,
 };

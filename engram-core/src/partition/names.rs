@@ -3,7 +3,8 @@
 
 use parking_lot::RwLock;
 
-use crate::types::{ByHash, MemoryHash, MemoryId};
+use crate::by_hash::ByHash;
+use crate::types::{MemoryHash, MemoryId};
 
 /// Names of a generation: of so many, none is ever forgotten.
 const GENERATION_MAX: usize = 65_536;

@@ -3,6 +3,8 @@
 use std::cell::Cell;
 use std::ops::ControlFlow;
 
+pub use engram_types::neighbors::{Surroundings, VertexKind};
+
 use super::Partition;
 use super::adjacency::PartitionAdjacency;
 use super::view::ReadError;
@@ -14,31 +16,6 @@ use crate::walk::{Heading, WalkEdge};
 
 /// Sources that are looked at to recognise a hub, for each edge that the vertex may have.
 const HUB_SCAN_FACTOR: usize = 4;
-
-/// What a partition knows of a vertex.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum VertexKind {
-    /// It belongs to another partition, or is no memory.
-    #[default]
-    Absent,
-    /// It does not pass the filter.
-    Hidden,
-    /// Names are shared by all memories, so no filter hides them.
-    Name,
-    Memory,
-}
-
-/// A vertex and this partition's associations at it.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Surroundings {
-    pub kind: VertexKind,
-    /// In any order. Sources that the filter hides are left out. A direction that has more edges
-    /// than the limit is represented by some of them, more than the limit.
-    pub edges: Vec<WalkEdge>,
-    /// It has more incoming edges than the limit, and they were not read.
-    pub is_hub: bool,
-}
 
 impl Partition {
     /// One answer for each vertex, of this partition or another.

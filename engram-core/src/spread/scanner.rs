@@ -16,8 +16,9 @@ use super::outcome::HopStats;
 use super::parameters::SpreadParameters;
 use super::split::Split;
 use super::wire::Arrival;
+use crate::by_hash::ByHash;
 use crate::limits::SPREAD_TARGETS_MAX;
-use crate::types::{ByHash, HashSlot, MemoryHash, Relation, Unit};
+use crate::types::{HashSlot, MemoryHash, Relation, Unit};
 
 /// Shares are added up in 2^this tables, by the top bits of their targets, so that threads seldom meet.
 const TABLE_BITS: u32 = 6;

@@ -337,7 +337,7 @@ impl Storage for RocksStorage {
     }
 
     fn tables(&self) -> &dyn Tables {
-        &self.shared
+        self
     }
 
     fn bytes_on_disk(&self) -> u64 {

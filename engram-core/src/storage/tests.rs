@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use proptest::prelude::*;
 
+use std::ops::{ControlFlow, Range};
+
 use super::*;
 
 fn key() -> impl Strategy<Value = Vec<u8>> {

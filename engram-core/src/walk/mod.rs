@@ -14,6 +14,7 @@ mod strength;
 #[cfg(test)]
 mod tests;
 
+pub use engram_types::neighbors::{Ask, Expanded, Heading, WalkEdge};
 pub use search::Walk;
 pub use strength::Strength;
 
@@ -75,53 +76,6 @@ pub struct WalkParameters {
     pub memories_max: usize,
     /// Edges read, above which it ends.
     pub edges_max: usize,
-}
-
-/// What one partition is asked in a round.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Ask {
-    pub partition: PartitionId,
-    /// Its own memories, ascending: whether they are there, and their names.
-    pub own: Vec<MemoryHash>,
-    /// The edges out of those that are there, too.
-    pub out_edges: bool,
-    /// Memories, of any partition, to which edges may lead from here; ascending.
-    pub into: Vec<MemoryHash>,
-    /// Edges in the answer, at most.
-    pub edges_max: usize,
-}
-
-/// The answer.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Expanded {
-    /// For each of `own`, its id if it exists and passes the filter.
-    pub ids: Vec<Option<MemoryId>>,
-    /// In any order.
-    pub edges: Vec<WalkEdge>,
-    /// There are more edges than were allowed.
-    pub is_cut: bool,
-}
-
-/// An edge at one of the memories that were asked about.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct WalkEdge {
-    /// The memory that was asked about.
-    pub at: MemoryHash,
-    /// Its other end.
-    pub other: MemoryHash,
-    pub heading: Heading,
-    pub relation: Relation,
-    /// After decay.
-    pub weight: Unit,
-}
-
-/// Which way an edge runs, seen from the memory that was asked about.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Heading {
-    /// Away from it. The slot is that of the other end's id.
-    Out(HashSlot),
-    /// Towards it, from a memory of the partition that answers.
-    In,
 }
 
 /// Why a walk ended.

@@ -5,11 +5,12 @@
 
 use std::path::PathBuf;
 
+use engram_cluster::seams::{Seams, signals};
+use engram_server::local::OpenOptions;
+
 use super::failure::{Exit, Failure};
 use super::local::failure;
 use super::output;
-use crate::local::OpenOptions;
-use crate::seams::{Seams, signals};
 
 #[derive(Debug, clap::Args)]
 pub struct HoldArgs {

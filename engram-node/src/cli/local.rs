@@ -5,12 +5,12 @@ use std::path::Path;
 use clap::ArgMatches;
 use engram_cli::context::{ClientArgs, Connector};
 use engram_cli::{ClientCommand, DatabaseUse};
+use engram_cluster::seams::Seams;
+use engram_server::local::{OpenError, OpenOptions};
 
 use super::failure::{Exit, Failure};
 use super::start::no_start;
 use super::text::shell_word;
-use crate::local::{OpenError, OpenOptions};
-use crate::seams::Seams;
 
 /// Chooses between `--local` and `--endpoint`: a flag beats the environment, which beats the default.
 pub fn choose_target(client: &mut ClientArgs, matches: &ArgMatches) -> Result<(), Failure> {
@@ -56,9 +56,6 @@ pub(super) fn failure(error: &OpenError, path: &Path) -> Failure {
     let (exit, code, next) = match error {
         OpenError::Start(error) => return no_start(error),
         OpenError::Client(error) => return Failure::from((**error).clone()),
-        OpenError::Io { .. } | OpenError::Closed(_) => {
-            return Failure::usage(error.to_string(), "");
-        }
         OpenError::Missing(_) => (
             Exit::Usage,
             "NO_DATABASE",
@@ -81,6 +78,7 @@ pub(super) fn failure(error: &OpenError, path: &Path) -> Failure {
             "DIRECTORY_BUSY",
             "a longer --deadline; a node of release 0.1 is reached with --endpoint".to_owned(),
         ),
+        _ => return Failure::usage(error.to_string(), ""),
     };
     Failure {
         code: code.to_owned(),

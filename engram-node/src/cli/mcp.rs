@@ -9,11 +9,11 @@ use clap::{ArgMatches, Args};
 use engram_cli::context::{ClientArgs, Connector, WithClient};
 use engram_mcp::limits::{FILE_BYTES_MAX, PAGE_BYTES_DEFAULT, PAGE_BYTES_MAX, PAGE_BYTES_MIN};
 use engram_mcp::{Error, HttpListener, HttpOptions, MemoryFile, Options, Server};
+use engram_server::local::OpenOptions;
+use engram_server::server::signals;
 
 use super::failure::{Exit, Failure};
 use super::{local, output, text};
-use crate::local::OpenOptions;
-use crate::server::signals;
 
 #[derive(Clone, Debug, Args)]
 pub struct McpArgs {

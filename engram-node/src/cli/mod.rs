@@ -1,14 +1,12 @@
 //! The binary `engram`: the commands that need the server's code, and those of `engram-cli`.
 #![warn(clippy::print_stdout, clippy::print_stderr)]
 
-pub mod cert;
 mod console;
 mod hold;
 mod local;
 mod mcp;
 pub mod repair;
 pub mod start;
-pub mod token;
 
 use std::process::ExitCode;
 
@@ -20,12 +18,14 @@ pub use engram_cli::{
     space, spread, text, vector, walk,
 };
 use engram_core::storage::RocksOptions;
+pub use engram_server::commands::{cert, token};
 
 use self::failure::{EXIT_CODES, Exit, Failure};
 use self::output::Output;
-use crate::config::StartArgs;
 use crate::demo::{self, DemoArgs};
-use crate::seams::{Seams, os};
+use engram_cluster::config::StartArgs;
+use engram_cluster::os;
+use engram_cluster::seams::Seams;
 
 /// A distributed, replicated memory graph.
 #[derive(Debug, Parser)]

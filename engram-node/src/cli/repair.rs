@@ -3,14 +3,14 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use engram_cluster::repair::{GroupReport, Outcome, Repair, RepairFailure, Report};
+use engram_cluster::seams::Seams;
 use engram_core::storage::RocksSettings;
 use engram_core::types::GroupId;
 use serde_json::{Value, json};
 
 use super::failure::{Exit, Failure};
 use super::output::{Output, table};
-use crate::repair::{GroupReport, Outcome, Repair, RepairFailure, Report};
-use crate::seams::Seams;
 
 /// Memory and file descriptors of each of the two stores that a repair has open.
 const STORE_MEMORY_BYTES: usize = 128 << 20;

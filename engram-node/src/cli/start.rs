@@ -1,13 +1,14 @@
 //! `engram start`: the one place where the command line meets the server.
 
+use engram_cluster::config::{ConfigError, StartArgs};
+use engram_cluster::os;
+use engram_cluster::seams::Seams;
 use engram_core::storage::StorageError;
+use engram_server::local::socket::Socket;
+use engram_server::server::attached::Attached;
+use engram_server::server::{self, ServerError, logging, resources, signals};
 
 use super::failure::{Exit, Failure};
-use crate::config::{ConfigError, StartArgs};
-use crate::local::socket::Socket;
-use crate::seams::{Seams, os};
-use crate::server::attached::Attached;
-use crate::server::{self, ServerError, logging, resources, signals};
 
 /// Runs a node until SIGTERM or SIGINT.
 pub async fn run(args: StartArgs, seams: &Seams) -> Result<Exit, Failure> {

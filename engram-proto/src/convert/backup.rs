@@ -9,7 +9,7 @@
 //! version does not know is refused whole; nothing that a chunk claims makes the reader allocate
 //! more than the chunk's own size.
 
-use engram_core::command::Op;
+use engram_types::command::Op;
 use prost::Message as _;
 
 use super::DecodeError;
@@ -118,10 +118,10 @@ pub fn decode_chunk(chunk: &[u8], records_max: usize) -> Result<Vec<Op>, DecodeE
 
 #[cfg(test)]
 mod tests {
-    use engram_core::command::{
+    use engram_types::command::{
         EvidenceSums, Expected, Forget, Remember, RestoreEdge, RestoreMemory,
     };
-    use engram_core::types::{
+    use engram_types::model::{
         EdgeContext, Embedding, Hlc, MemoryId, PropertyValue, Relation, Unit,
     };
 

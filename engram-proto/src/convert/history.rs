@@ -1,12 +1,12 @@
 //! Changes, differences and conflicts as the API shows them, and history's records inside messages.
 
 use bytes::Bytes;
-use engram_core::history::{
+use engram_types::history::{
     Change, Choice, Difference, EdgeImage, Event, MemoryConflict, MemoryImage, Origin, Policy,
     check_field_pattern,
 };
-use engram_core::keys;
-use engram_core::types::{ClientId, Decay, EdgeKey, Memory, MemoryHash, MemoryId, PartitionId};
+use engram_types::model::{ClientId, Decay, EdgeKey, Memory, MemoryHash, MemoryId, PartitionId};
+use engram_types::record;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -15,13 +15,13 @@ use crate::v1::{self as api, change::Kind};
 
 #[must_use]
 pub fn encode_record<T: Serialize>(record: &T) -> Bytes {
-    keys::encode(record).into()
+    record::encode(record).into()
 }
 
 /// # Errors
 /// Unless the bytes are exactly one record that this version knows.
 pub fn decode_record<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
-    keys::decode(bytes).map_err(|error| DecodeError::Malformed(error.to_string()))
+    record::decode(bytes).map_err(|error| DecodeError::Malformed(error.to_string()))
 }
 
 fn hexadecimal(hash: MemoryHash) -> String {
@@ -126,7 +126,6 @@ pub fn change_to_api(
             shown.resolved = *is_resolved;
             Kind::MergeConflict
         }
-        _ => Kind::Unspecified,
     };
     shown.set_kind(kind);
     shown
@@ -153,7 +152,6 @@ pub fn difference_to_api(difference: Difference, with_embedding: bool) -> api::D
             shown.base_edge = base.map(|edge| edge_to_api(&key, Some(&from), &edge));
             shown.target_edge = target.map(|edge| edge_to_api(&key, Some(&from), &edge));
         }
-        _ => {}
     }
     shown
 }

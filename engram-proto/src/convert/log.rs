@@ -1,4 +1,4 @@
-//! `engram.log.v1` <-> `engram_core::command`. Called by whoever proposes entries, by the replica
+//! `engram.log.v1` <-> `engram_types::command`. Called by whoever proposes entries, by the replica
 //! that applies them, and by the exchange of overlay deltas.
 //!
 //! What must hold: encode then decode is the identity, a command has one encoding, and an entry
@@ -12,18 +12,18 @@ mod text;
 mod update;
 
 use bytes::Bytes;
-use engram_core::command::{
+use engram_types::command::{
     Applied, Associate, Dissociate, EdgeChange, EvidenceSums, Expected, Forget, IndexText, Op,
     OpOutcome, OutEdge, OverlayDelta, PartitionCommand, Rejection, Remember, RestoreEdge,
     RestoreMemory, Write,
 };
-use engram_core::limits::HASH_SLOTS;
-use engram_core::storage::TableRef;
-use engram_core::types::{
+use engram_types::limits::HASH_SLOTS;
+use engram_types::model::{
     ActorId, ClientId, Decay, EdgeContext, EdgeKey, Embedding, Hlc, IndexParameters, MarkId,
     MemoryHash, MemoryId, Metric, OverlayContext, OverlayDot, PartitionId, PropertyValue,
     Quantization, Relation, Release, RequestId, Sequence, SlotRange, SpaceConfig, SpaceId, Unit,
 };
+use engram_types::storage::TableRef;
 use prost::Message as _;
 use prost::encoding::{WireType, decode_key, decode_varint};
 

@@ -5,12 +5,14 @@
 mod backup;
 mod history;
 mod log;
+#[cfg(feature = "peer")]
 mod text;
 mod v1;
 mod value;
+#[cfg(feature = "peer")]
 mod walk;
 
-use engram_core::types::{EmbeddingError, MemoryIdError, Release};
+use engram_types::model::{EmbeddingError, MemoryIdError, Release};
 
 pub use backup::{ChunkBuilder, decode_chunk};
 pub use history::{
@@ -20,9 +22,11 @@ pub use history::{
 pub use log::{
     decode_applied, decode_group_command, encode_applied, encode_group_command, tables_of,
 };
+#[cfg(feature = "peer")]
 pub use text::{hashes_to_peer, join_surroundings, keywords_from_peer, question_to_peer, sixteens};
 pub use v1::{decay_from_api, decay_to_api, memory_to_api, metric_from_api, quantization_from_api};
 pub use value::{properties_from_api, values_from_api, values_to_api};
+#[cfg(feature = "peer")]
 pub use walk::{ask_from_peer, expanded_from_peer, expanded_to_peer};
 
 /// Why bytes or a message are not what they claim to be.

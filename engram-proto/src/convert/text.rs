@@ -1,10 +1,10 @@
 //! The messages of text search between nodes.
 
 use bytes::Bytes;
-use engram_core::partition::{Surroundings, VertexKind};
-use engram_core::text::{KeywordQuery, Statistics, Term};
-use engram_core::types::{HashSlot, MemoryHash, Relation, Unit};
-use engram_core::walk::{Heading, WalkEdge};
+use engram_types::model::{HashSlot, MemoryHash, Relation, Unit};
+use engram_types::neighbors::{Heading, WalkEdge};
+use engram_types::neighbors::{Surroundings, VertexKind};
+use engram_types::text::{KeywordQuery, Statistics, Term};
 
 use super::{DecodeError, fixed};
 use crate::peer::{self, surroundings::Kind};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use engram_core::types::{Decay, Memory, Metric, PropertyValue, Quantization};
+use engram_types::model::{Decay, Memory, Metric, PropertyValue, Quantization};
 
 use super::{DecodeError, values_to_api};
 use crate::v1 as api;
@@ -85,7 +85,7 @@ impl api::Edge {
     pub fn show_decimals(&mut self) {
         let (weight, evidence) = self.stored();
         (self.stored_weight, self.stored_evidence) = (Some(weight), Some(evidence));
-        (self.weight, self.evidence) = engram_core::edges::as_written(weight, evidence);
+        (self.weight, self.evidence) = engram_types::edges::as_written(weight, evidence);
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use engram_core::types::{PropertyValue, Value, Values, set_property};
+use engram_types::model::{PropertyValue, Value, Values, set_property};
 
 use super::DecodeError;
 use crate::v1::{self as api, value::Kind};

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use engram_core::types::{HashSlot, MemoryHash, MemoryId, PartitionId, Relation, Unit};
-use engram_core::walk::{Ask, Expanded, Heading, WalkEdge};
+use engram_types::model::{HashSlot, MemoryHash, MemoryId, PartitionId, Relation, Unit};
+use engram_types::neighbors::{Ask, Expanded, Heading, WalkEdge};
 
 use super::DecodeError;
 use crate::peer::{ExpandAnswer, ExpandQuery};

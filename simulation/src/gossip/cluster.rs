@@ -6,6 +6,9 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
+use engram_cluster::membership::swim::{Event as SwimEvent, Member, Swim};
+use engram_cluster::membership::{Liveness, SwimTiming};
+use engram_cluster::overlay::{Effect, Event, Place, Places, Protocol, Rumour};
 use engram_core::command::EdgeChange;
 use engram_core::partition::{LocalChange, Partition, delta_bytes};
 use engram_core::storage::{Batch, Durability, MemoryStorage, Storage as _};
@@ -13,9 +16,6 @@ use engram_core::types::{
     ActorId, ClientId, Decay, Hlc, IndexParameters, MemoryId, Metric, NodeId, PartitionId,
     Relation, RequestId, SlotRange, SpaceConfig, SpaceId, Unit,
 };
-use engram_node::membership::swim::{Event as SwimEvent, Member, Swim};
-use engram_node::membership::{Liveness, SwimTiming};
-use engram_node::overlay::{Effect, Event, Place, Places, Protocol, Rumour};
 use rand::rngs::StdRng;
 use rand::{Rng as _, RngExt as _, SeedableRng as _};
 

@@ -1,7 +1,7 @@
 //! Membership and the exchange of edge changes in clusters of any size, in virtual time.
 //!
-//! The production steps of both protocols ([`engram_node::membership::swim::Swim`],
-//! [`engram_node::overlay::Protocol`]) over production replicas in memory; only the network, the
+//! The production steps of both protocols ([`engram_cluster::membership::swim::Swim`],
+//! [`engram_cluster::overlay::Protocol`]) over production replicas in memory; only the network, the
 //! clock and the driver around them are made here. There is no log: changes stay beside it, which
 //! is where a split leaves them. One seed decides everything.
 //!

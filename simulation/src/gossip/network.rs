@@ -4,8 +4,8 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::time::Duration;
 
+use engram_cluster::membership::seal::SEAL_BYTES;
 use engram_core::types::NodeId;
-use engram_node::membership::seal::SEAL_BYTES;
 use engram_proto::peer::OverlayExchange;
 use prost::Message as _;
 use rand::RngExt as _;

@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use engram_node::embedding::{Embedders as _, Format, Hashed, Purpose};
+use engram_server::embedding::{Embedders as _, Format, Hashed, Purpose};
 use futures::FutureExt as _;
 
 use super::{Ended, Findings};

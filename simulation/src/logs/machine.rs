@@ -7,13 +7,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use engram_core::storage::{MemoryStorage, Storage, StorageError};
-use engram_core::types::GroupId;
-use engram_node::consensus::Damages;
-use engram_node::consensus::log::{LogStore, LogWriter, Marks};
-use engram_node::seams::{
+use engram_cluster::consensus::Damages;
+use engram_cluster::consensus::log::{LogStore, LogWriter, Marks};
+use engram_cluster::seams::{
     BoxFuture, Clock, Datagrams, Disk, Entropy, FileWriter, Listener, Net, Seams, Stream, Tasks,
 };
+use engram_core::storage::{MemoryStorage, Storage, StorageError};
+use engram_core::types::GroupId;
 use parking_lot::Mutex;
 use tokio::task::JoinHandle;
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use engram_node::consensus::runtime::{Entry, LogId, Vote};
+use engram_cluster::consensus::runtime::{Entry, LogId, Vote};
 
 /// What a log says when it is asked.
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -6,10 +6,10 @@ use std::pin::{Pin, pin};
 use std::task::{Context, Poll, Waker};
 
 use bytes::Bytes;
-use engram_core::storage::{Damage, Family, MemoryStorage, Reader as _, StorageError};
-use engram_node::consensus::runtime::{
+use engram_cluster::consensus::runtime::{
     Command, CommittedLeaderId, Entry, LogId, Payload, Types, Vote,
 };
+use engram_core::storage::{Damage, Family, MemoryStorage, Reader as _, StorageError};
 use openraft::RaftLogReader as _;
 use openraft::storage::{IOFlushed, RaftLogStorage as _};
 use openraft::type_config::TypeConfigExt as _;

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use engram_cluster::overlay::Event;
 use engram_core::command::{
     Associate, Detach, Dissociate, EdgeChange, Expected, Forget, Op, OutEdge, OverlayDelta,
     PartitionCommand, PutEdge, Remember, ReplaceEdges, Write,
@@ -11,7 +12,6 @@ use engram_core::partition::LocalChange;
 use engram_core::types::{
     ClientId, Dot, EdgeContext, EdgeKey, Hlc, MemoryId, Relation, RequestId, Unit, Value, Values,
 };
-use engram_node::overlay::Event;
 use rand::RngExt as _;
 
 use super::node::PARTITION;

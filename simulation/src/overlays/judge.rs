@@ -4,11 +4,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use engram_cluster::overlay::Event;
 use engram_core::command::PartitionCommand;
 use engram_core::partition::{Direction, NeighborsQuery, Partition};
 use engram_core::spread::{self, Alone, ONE, SpreadOutcome, SpreadParameters};
 use engram_core::types::{EdgeKey, OverlayDot};
-use engram_node::overlay::Event;
 use rand::RngExt as _;
 
 use super::clients::{ENDS, end};

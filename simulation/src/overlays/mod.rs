@@ -3,7 +3,7 @@
 //! are away and back later, cut off from each other in every way, with clocks that jump.
 //!
 //! The partitions, and the protocol that passes edge changes on, adopts and folds them
-//! ([`engram_node::overlay::Protocol`]), are those of production. The log is a list: a proposal is
+//! ([`engram_cluster::overlay::Protocol`]), are those of production. The log is a list: a proposal is
 //! in it at once if the leader reaches a majority, or late, when its client has gone on. Each seed
 //! draws what may happen in it ([`mix::Mix`]). What must hold while it happens: nothing that a replica
 //! has on disk and the log has not is gone after a crash or a snapshot, and no dot marks two changes.

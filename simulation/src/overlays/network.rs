@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
+use engram_cluster::overlay::{Effect, Event, Place, Places, Rumour};
 use engram_core::command::PartitionCommand;
-use engram_node::overlay::{Effect, Event, Place, Places, Rumour};
 use engram_proto::peer::OverlayExchange;
 use rand::RngExt as _;
 

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use engram_cluster::overlay::Protocol;
 use engram_core::partition::Partition;
 use engram_core::storage::{Batch, Durability, MemoryStorage, Storage};
 use engram_core::types::{
     ActorId, Decay, IndexParameters, Metric, NodeId, PartitionId, SlotRange, SpaceConfig, SpaceId,
 };
-use engram_node::overlay::Protocol;
 
 pub const PARTITION: PartitionId = PartitionId(3);
 pub const CLUSTER: [u8; 16] = [5; 16];

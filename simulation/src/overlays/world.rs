@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use engram_cluster::overlay::Event;
 use engram_core::command::{OverlayDelta, PartitionCommand};
 use engram_core::storage::Batch;
 use engram_core::types::OverlayDot;
-use engram_node::overlay::Event;
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 

@@ -134,7 +134,7 @@ fn prepare(world: &mut World, nodes: usize, partitions: u32) -> Result<SpaceClie
 
 fn plan(nodes: usize) -> Plan {
     let drawn = swarm::plan(SEED);
-    let defaults = engram_node::config::RaftOptions::default();
+    let defaults = engram_cluster::config::RaftOptions::default();
     Plan {
         nodes,
         tick: TICK,

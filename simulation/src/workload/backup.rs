@@ -2,7 +2,7 @@
 //! into new spaces with another number of partitions. One client is the operator who does it; the
 //! others write.
 
-use engram_node::backup::{ChunkEntry, PartitionEntry};
+use engram_backup::{ChunkEntry, PartitionEntry};
 use rand::RngExt as _;
 
 use super::{Actor, ONE, Remember, Task, recall, request_of};

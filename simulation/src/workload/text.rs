@@ -17,7 +17,7 @@ pub const EMBEDDERS: [&str; 3] = ["hashed-8", "hashed-8@3", "hashed-13"];
 /// Turns of the first client from one administrative call to the next.
 const ADMINISTERS_EVERY: u32 = 8;
 /// Of the simulation's embedders, so that each paragraph is one chunk.
-const CHUNK_WORDS: usize = engram_node::embedding::Hashed::TOKENS_MAX;
+const CHUNK_WORDS: usize = engram_server::embedding::Hashed::TOKENS_MAX;
 
 pub async fn turn(actor: &mut Actor, task: &Task, turn: u32) {
     let administers = task.place == 0 && turn % ADMINISTERS_EVERY == ADMINISTERS_EVERY - 1;

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use engram_cluster::control::{ControlCommand, MoveId};
 use engram_core::types::GroupId;
-use engram_node::control::{ControlCommand, MoveId};
-use engram_node::server::Server;
+use engram_server::server::Server;
 
 use super::World;
 use super::faults::Action;

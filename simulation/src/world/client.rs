@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicI64, AtomicU32, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use engram_client::{Client, ClientBuilder, Connecting, Connection, Machine};
-use engram_node::seams::{Clock as _, Entropy as _, Seams};
+use engram_cluster::seams::{Clock as _, Entropy as _, Seams};
 use rand::rngs::StdRng;
 
 use super::disk::{Platter, SimDisk};

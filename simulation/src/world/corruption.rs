@@ -5,11 +5,11 @@
 
 use std::time::Duration;
 
+use engram_cluster::config::VerificationConfig;
 use engram_core::keys;
 use engram_core::storage::{Batch, Durability, Family, Reader as _, Storage as _};
 use engram_core::types::{GroupId, MemoryHash, PartitionId};
-use engram_node::config::VerificationConfig;
-use engram_node::server::Server;
+use engram_server::server::Server;
 
 use super::World;
 use super::node::Node;

@@ -5,9 +5,9 @@
 use std::time::Duration;
 
 use engram_client::types::NodeState as Wanted;
+use engram_cluster::control::{ClusterMap, NodeState};
 use engram_core::types::NodeId;
-use engram_node::control::{ClusterMap, NodeState};
-use engram_node::server::Server;
+use engram_server::server::Server;
 use rand::RngExt as _;
 
 use super::World;

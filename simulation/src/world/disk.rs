@@ -9,13 +9,13 @@ use std::io::{Cursor, Error, ErrorKind, Result, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use engram_cluster::seams::{Disk, FileWriter};
 use engram_core::keys;
 use engram_core::storage::{
     Batch, BatchOp, Damage, Durability, Family, Fill, MemoryStorage, Order, Reader, Records,
     Storage, StorageError, TableName, TableReceiver, TableRef, Tables,
 };
 use engram_core::types::{GroupId, PartitionId};
-use engram_node::seams::{Disk, FileWriter};
 use parking_lot::Mutex;
 use rand::RngExt as _;
 use rand::rngs::StdRng;

@@ -7,10 +7,10 @@ use std::time::Duration;
 use engram_client::types::{
     CancelMovesRequest, MoveReplicaRequest, NodeState, RebalanceRequest, SetNodeStateRequest,
 };
+use engram_cluster::consensus::GroupStatus;
+use engram_cluster::control::{ClusterMap, MoveId};
 use engram_core::types::{GroupId, NodeId};
-use engram_node::consensus::GroupStatus;
-use engram_node::control::{ClusterMap, MoveId};
-use engram_node::server::Server;
+use engram_server::server::Server;
 
 use super::World;
 use super::ambushes::SENT_WITHIN;

@@ -10,15 +10,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU32, Ordering};
 use std::time::Duration;
 
-use engram_node::config::{
+use engram_cluster::config::{
     BackupCuts, Config, Limits, LogFormat, LogMarks, RaftOptions, VerificationConfig,
 };
-use engram_node::control::ClusterMap;
-use engram_node::embedding::Hashed;
-use engram_node::replica::INDEX_TAIL_MAX_DEFAULT;
-use engram_node::seams::Seams;
-use engram_node::security::{Role, tokens};
-use engram_node::server::{self, Server};
+use engram_cluster::control::ClusterMap;
+use engram_cluster::replica::INDEX_TAIL_MAX_DEFAULT;
+use engram_cluster::seams::Seams;
+use engram_server::embedding::Hashed;
+use engram_server::security::{Role, tokens};
+use engram_server::server::{self, Server};
 use parking_lot::Mutex;
 
 use super::disk::{Platter, SimDisk};
@@ -141,7 +141,7 @@ fn config(host: Host, peers: usize, around: &Surroundings) -> Config {
         index_tail_max: INDEX_TAIL_MAX_DEFAULT,
         memory: Default::default(),
         limits: Limits::default(),
-        connections: engram_node::config::ConnectionLimits::default(),
+        connections: engram_cluster::config::ConnectionLimits::default(),
         verification: around.verification,
         telemetry: Default::default(),
         audit: Default::default(),

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use engram_cluster::control::ClusterMap;
 use engram_core::partition::Partition;
 use engram_core::split::SplitStage;
 use engram_core::types::{GroupId, Hlc};
-use engram_node::control::ClusterMap;
-use engram_node::server::Server;
+use engram_server::server::Server;
 
 use super::World;
 use super::corruption::corrupt_groups;

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use engram_client::types::SplitSpaceRequest;
+use engram_cluster::control::SpaceRecord;
 use engram_core::types::{GroupId, NodeId, PartitionId};
-use engram_node::control::SpaceRecord;
-use engram_node::server::Server;
+use engram_server::server::Server;
 
 use super::World;
 use super::faults::{Action, OPERATOR};

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use engram_client::ClientBuilder;
 use engram_client::types::FinishUpgradeRequest;
+use engram_cluster::control::ControlCommand;
 use engram_core::types::{GroupId, Release};
-use engram_node::control::ControlCommand;
-use engram_node::server::Server;
+use engram_server::server::Server;
 
 use super::World;
 use super::faults::{Action, OPERATOR};

@@ -7,8 +7,8 @@ use std::collections::BTreeSet;
 use proptest::prelude::*;
 
 use super::super::state::{Contribution, EdgeState, Removal};
-use super::super::value::{EdgeValue, visible};
 use super::super::{Conflict, EdgeRecord};
+use super::super::{EdgeValue, visible};
 use super::oracle::{Entry, Truth, declared, folded};
 use super::{fold_mark, log_dot, overlay_dot, request, stamp};
 use crate::cases::cases;

@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::feed::{PAGE_BYTES, memory_bytes};
+use super::feed::PAGE_BYTES;
 use super::timeline::Timeline;
 use crate::history::{Difference, HistoryError, MemoryImage, Position, Revision, Subject};
 use crate::partition::Partition;
 use crate::planted;
 use crate::storage::{Reader, StorageError};
-use crate::types::{EdgeKey, MemoryId, Sequence, values_bytes};
+use crate::types::{EdgeKey, MemoryId, Sequence};
 
 /// Entries of the change log that one page looks at.
 const ENTRIES_PER_PAGE_MAX: usize = planted::bound(1_024, 5);
@@ -183,37 +183,5 @@ impl Timeline {
             }
         }
         Ok(None)
-    }
-}
-
-impl Difference {
-    /// Whether it is a memory that differs in nothing but these top-level properties.
-    #[must_use]
-    pub fn is_only_in(&self, properties: &[String]) -> bool {
-        matches!(self, Self::Memory { base: Some(base), target: Some(target) }
-            if base.same_without(target, properties))
-    }
-
-    fn bytes(&self) -> usize {
-        match self {
-            Self::Memory { base, target } => {
-                base.iter().chain(target).map(MemoryImage::bytes).sum()
-            }
-            Self::Edge {
-                from, base, target, ..
-            } => {
-                let ids = |to: &MemoryId| from.as_str().len() + to.as_str().len();
-                let edges = base.iter().chain(target);
-                edges
-                    .map(|edge| ids(&edge.to) + values_bytes(&edge.properties))
-                    .sum()
-            }
-        }
-    }
-}
-
-impl MemoryImage {
-    pub(super) fn bytes(&self) -> usize {
-        memory_bytes(&self.memory) + self.embedding.as_ref().map_or(0, |it| it.len() * 4)
     }
 }

@@ -9,13 +9,13 @@ use super::past::{LATEST, decode};
 use super::records::{EdgeUndo, Entry, MemoryUndo};
 use super::timeline::{Logged, Timeline};
 use crate::filter::Filter;
-use crate::history::{Change, EdgeImage, Event, HistoryError, Origin, Position, Subject};
+use crate::history::{Change, Event, HistoryError, Origin, Position, Subject};
 use crate::keys::history::Table;
 use crate::partition::record::MemoryRecord;
 use crate::partition::{Partition, read};
 use crate::planted;
 use crate::storage::{Family, StorageError};
-use crate::types::{Memory, MemoryHash, MemoryId, PropertyValue, Sequence, values_bytes};
+use crate::types::{Memory, MemoryHash, MemoryId, Sequence};
 
 /// Entries of the change log that one page looks at.
 const CHANGES_PER_PAGE_MAX: usize = planted::bound(1_024, 5);
@@ -25,8 +25,6 @@ const VERSIONS_PER_SCAN: usize = planted::bound(65_536, 7);
 pub(super) const PAGE_BYTES: usize = 1 << 20;
 /// Bytes of the changes that a replica keeps decoded for its watchers.
 const RECENT_BYTES_MAX: usize = 2 << 20;
-/// What a change takes beside its texts, in bytes.
-const CHANGE_BYTES: usize = 1_024;
 
 /// Which changes are asked for.
 #[derive(Clone, Copy, Debug, Default)]
@@ -95,33 +93,6 @@ impl RecentChanges {
             recent.bytes -= oldest.bytes();
         }
         Ok(change)
-    }
-}
-
-pub fn memory_bytes(memory: &Memory) -> usize {
-    let property = |(key, value): (&String, &PropertyValue)| key.len() + value.bytes();
-    let properties = memory.properties.iter().map(property).sum::<usize>();
-    let labels = memory.labels.iter().map(String::len).sum::<usize>();
-    memory.id.as_str().len()
-        + memory.content.len()
-        + labels
-        + properties
-        + values_bytes(&memory.values)
-}
-
-impl Change {
-    fn bytes(&self) -> usize {
-        let edge_bytes = |edge: &EdgeImage| values_bytes(&edge.properties);
-        CHANGE_BYTES
-            + match &self.event {
-                Event::Memory { before, after, .. } => {
-                    before.iter().chain(after).map(memory_bytes).sum()
-                }
-                Event::Edge { before, after, .. } => {
-                    before.iter().chain(after).map(edge_bytes).sum()
-                }
-                Event::Conflict { .. } => 0,
-            }
     }
 }
 

@@ -31,7 +31,6 @@ pub(super) use branch::BranchStorage;
 pub use commands::HistoryStatus;
 pub use diff::{DiffPage, DiffPlace};
 pub(super) use feed::RecentChanges;
-pub(crate) use feed::memory_bytes;
 pub use feed::{ChangePage, ChangeQuery};
 pub(super) use inherit::{Inheritance, Inherited};
 pub use merge_plan::{AddedEdge, PlanPage};

@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use rocksdb::{IngestExternalFileOptions, SstFileWriter};
 
-use super::{Shared, family_options};
+use super::{RocksStorage, Shared, family_options};
 use crate::storage::{
     Family, Fill, StorageError, TableName, TableReceiver, TableRef, TableSink, Tables,
 };
@@ -159,11 +159,11 @@ impl Shared {
     }
 }
 
-impl Tables for Arc<Shared> {
+impl Tables for RocksStorage {
     fn create(&self, family: Family, fill: &mut Fill<'_>) -> Result<TableRef, StorageError> {
-        let unfinished = self.tables.unfinished();
+        let unfinished = self.shared.tables.unfinished();
         let path = unfinished.0.as_path();
-        let options = family_options(family, self.sizes, &self.cache);
+        let options = family_options(family, self.shared.sizes, &self.shared.cache);
         let mut sink = Sink {
             writer: SstFileWriter::create(&options),
             path,
@@ -176,7 +176,7 @@ impl Tables for Arc<Shared> {
         let mut file = File::open(path).map_err(failed(path))?;
         hasher.update_reader(&mut file).map_err(failed(path))?;
         let name = TableName(hasher.finalize().into());
-        self.tables.finish(&unfinished, &name)?;
+        self.shared.tables.finish(&unfinished, &name)?;
         Ok(TableRef {
             name,
             family,
@@ -185,10 +185,10 @@ impl Tables for Arc<Shared> {
     }
 
     fn receive(&self, table: TableRef) -> Result<Box<dyn TableReceiver>, StorageError> {
-        let unfinished = self.tables.unfinished();
+        let unfinished = self.shared.tables.unfinished();
         let file = File::create(&unfinished.0).map_err(failed(&unfinished.0))?;
         Ok(Box::new(Receiving {
-            shared: Arc::clone(self),
+            shared: Arc::clone(&self.shared),
             table,
             unfinished,
             file: BufWriter::new(file),
@@ -198,7 +198,7 @@ impl Tables for Arc<Shared> {
     }
 
     fn has(&self, name: &TableName) -> bool {
-        self.tables.path(name).exists()
+        self.shared.tables.path(name).exists()
     }
 
     fn read(
@@ -207,7 +207,7 @@ impl Tables for Arc<Shared> {
         offset: u64,
         bytes_max: usize,
     ) -> Result<Vec<u8>, StorageError> {
-        let path = self.tables.path(name);
+        let path = self.shared.tables.path(name);
         let mut file = File::open(&path).map_err(failed(&path))?;
         file.seek(SeekFrom::Start(offset)).map_err(failed(&path))?;
         let mut page = Vec::new();
@@ -217,7 +217,7 @@ impl Tables for Arc<Shared> {
     }
 
     fn list(&self) -> Result<Vec<TableName>, StorageError> {
-        let directory = &self.tables.directory;
+        let directory = &self.shared.tables.directory;
         let fail = failed(directory);
         let mut names = Vec::new();
         for entry in fs::read_dir(directory).map_err(&fail)? {
@@ -228,7 +228,7 @@ impl Tables for Arc<Shared> {
     }
 
     fn remove(&self, name: &TableName) -> Result<(), StorageError> {
-        let path = self.tables.path(name);
+        let path = self.shared.tables.path(name);
         match fs::remove_file(&path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(failed(&path)(error)),
             Ok(()) | Err(_) => Ok(()),
@@ -238,21 +238,21 @@ impl Tables for Arc<Shared> {
     fn ingest(&self, tables: &[TableRef]) -> Result<(), StorageError> {
         // Ingestion uses sequence numbers without a WAL record. An empty record explains the gap, and no
         // other write or sync may come before it.
-        let _writes = self.ingestion.write();
-        let _syncing = self.synced.lock();
-        self.check()?;
-        self.sync_wal()?;
+        let _writes = self.shared.ingestion.write();
+        let _syncing = self.shared.synced.lock();
+        self.shared.check()?;
+        self.shared.sync_wal()?;
         // While a snapshot exists every ingestion takes a sequence number, so recovery notices a lost one.
-        let _snapshot = self.db.snapshot();
+        let _snapshot = self.shared.db.snapshot();
         let ingested = Family::ALL
             .into_iter()
-            .try_for_each(|family| self.ingest_family(family, tables));
-        if self.check().is_err() {
+            .try_for_each(|family| self.shared.ingest_family(family, tables));
+        if self.shared.check().is_err() {
             return ingested;
         }
-        let written = self.db.write(self.stamped_batch(0));
-        written.map_err(|error| self.poison(&error))?;
-        self.sync_wal()?;
+        let written = self.shared.db.write(self.shared.stamped_batch(0));
+        written.map_err(|error| self.shared.poison(&error))?;
+        self.shared.sync_wal()?;
         ingested
     }
 }

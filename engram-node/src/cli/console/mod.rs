@@ -8,14 +8,14 @@ use std::path::Path;
 use clap::{ArgMatches, Args};
 use engram_cli::context::{ClientArgs, Connector, WithClient};
 use engram_client::ErrorKind;
+use engram_cluster::seams::{Seams, signals};
+use engram_server::doors::http::CONSOLE_PATH;
+use engram_server::local::{Local, OpenOptions};
 
 use self::relay::Relay;
 use super::failure::{Exit, Failure};
 use super::local;
 use super::output::{self, Output};
-use crate::doors::http::CONSOLE_PATH;
-use crate::local::{Local, OpenOptions};
-use crate::seams::{Seams, signals};
 
 #[derive(Clone, Debug, Args)]
 pub struct ConsoleArgs {

@@ -11,6 +11,9 @@ use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::response::{IntoResponse as _, Response};
 use axum::{Json, Router};
+use engram_cluster::seams::Seams;
+use engram_server::doors::http::{CONSOLE_PATH, console_file};
+use engram_server::local::Local;
 use http::header::{AUTHORIZATION, WWW_AUTHENTICATE};
 use http::{HeaderValue, StatusCode};
 use hyper_util::rt::TokioIo;
@@ -19,9 +22,6 @@ use tokio::net::TcpListener;
 
 use crate::cli::failure::Failure;
 use crate::cli::output::hex;
-use crate::doors::http::{CONSOLE_PATH, console_file};
-use crate::local::Local;
-use crate::seams::Seams;
 
 pub struct Relay {
     listener: TcpListener,

@@ -1,7 +1,7 @@
 //! The edge writes that log order decides, in a log entry.
 
-use engram_core::command::{Detach, OutEdge, PutEdge, ReplaceEdges};
-use engram_core::types::{HashSlot, MemoryHash, Values};
+use engram_types::command::{Detach, OutEdge, PutEdge, ReplaceEdges};
+use engram_types::model::{HashSlot, MemoryHash, Values};
 
 use super::{memory_id, required};
 use crate::convert::{DecodeError, fixed, values_from_api, values_to_api};

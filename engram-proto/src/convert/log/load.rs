@@ -1,7 +1,7 @@
 //! The command that takes in tables (ADR 0012).
 
-use engram_core::command::{Load, LoadId};
-use engram_core::storage::{Family, TableName, TableRef};
+use engram_types::command::{Load, LoadId};
+use engram_types::storage::{Family, TableName, TableRef};
 
 use super::all;
 use crate::convert::{DecodeError, fixed};

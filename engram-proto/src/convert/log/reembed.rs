@@ -1,10 +1,10 @@
 //! The commands of a change of model in a log entry.
 
 use bytes::Bytes;
-use engram_core::command::{Reembed, ReembedPhase, StagedVector};
-use engram_core::limits::DIMENSION_MAX;
-use engram_core::text::VectorKey;
-use engram_core::types::{Embedding, MemoryHash};
+use engram_types::command::{Reembed, ReembedPhase, StagedVector};
+use engram_types::limits::DIMENSION_MAX;
+use engram_types::model::{Embedding, MemoryHash};
+use engram_types::text::VectorKey;
 
 use super::{floats_from_bytes, floats_to_bytes};
 use crate::convert::{DecodeError, fixed};

@@ -4,9 +4,9 @@ use proptest::collection::{btree_map, btree_set, vec};
 use proptest::option;
 use proptest::prelude::*;
 
-use engram_core::command::{Load, LoadId, Reembed, ReembedPhase, StagedVector};
-use engram_core::storage::{Family, TableName, TableRef};
-use engram_core::text::VectorKey;
+use engram_types::command::{Load, LoadId, Reembed, ReembedPhase, StagedVector};
+use engram_types::storage::{Family, TableName, TableRef};
+use engram_types::text::VectorKey;
 
 use super::*;
 

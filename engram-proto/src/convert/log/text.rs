@@ -1,7 +1,7 @@
 //! The terms and the vector key of a memory in a log entry.
 
 use bytes::Bytes;
-use engram_core::text::{MemoryText, Terms, VectorKey};
+use engram_types::text::{MemoryText, Terms, VectorKey};
 
 use crate::convert::{DecodeError, fixed};
 use crate::log as wire;

@@ -1,8 +1,8 @@
 //! The update of a memory in a log entry.
 
 use bytes::Bytes;
-use engram_core::command::Update;
-use engram_core::types::Embedding;
+use engram_types::command::Update;
+use engram_types::model::Embedding;
 
 use super::{
     expected_from_wire, expected_to_wire, floats_from_bytes, floats_to_bytes, memory_id, unit,
@@ -69,8 +69,8 @@ impl TryFrom<wire::Update> for Update {
 
 #[cfg(test)]
 mod tests {
-    use engram_core::command::Expected;
-    use engram_core::types::{MemoryId, Sequence, Unit, Value};
+    use engram_types::command::Expected;
+    use engram_types::model::{MemoryId, Sequence, Unit, Value};
     use prost::Message as _;
 
     use super::*;

@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use engram_client::types as v1;
-use engram_client::{BatchReport, Error};
-use engram_core::command::Op as LogOp;
-use engram_node::backup::{
+use engram_backup::{
     ChunkEntry, ChunkHash, Chunks, PartitionEntry, Pull, PullError, RepositoryError,
 };
-use engram_node::routing::CHUNK_RECORDS_MAX;
+use engram_client::types as v1;
+use engram_client::{BatchReport, Error};
+use engram_cluster::routing::CHUNK_RECORDS_MAX;
+use engram_core::command::Op as LogOp;
 use engram_proto::convert::decode_chunk;
 use parking_lot::Mutex;
 

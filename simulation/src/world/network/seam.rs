@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use async_trait::async_trait;
-use engram_node::seams::{Datagrams, Listener, Net, Stream};
+use engram_cluster::seams::{Datagrams, Listener, Net, Stream};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::Network;

@@ -1,0 +1,49 @@
+//! The optional parts of a space in the cluster map. Field order is the format of the map.
+
+use engram_core::consolidate::Rules;
+use serde::{Deserialize, Serialize};
+
+use super::splits::Splits;
+
+/// What a space has beyond its text settings and its history. The default is that of a space of 0.1,
+/// and is not written.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct SpaceExtensions {
+    pub splits: Splits,
+    /// How long a memory that fired in a spread does not fire again; 0 if there is no such period.
+    pub refractory_millis: u64,
+    pub schedule: Option<Schedule>,
+    /// Of the present schedule.
+    pub last_run: Option<LastRun>,
+    /// History may hold semantic memories that a purge has to reach.
+    pub was_consolidated: bool,
+}
+
+/// When and how a space is consolidated (ADR 0031).
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(doc, non_exhaustive)]
+pub struct Schedule {
+    pub every_millis: u64,
+    pub rules: Rules,
+}
+
+/// The end of a scheduled consolidation.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(doc, non_exhaustive)]
+pub struct LastRun {
+    pub ended_millis: u64,
+    /// Empty if it succeeded.
+    pub failure: String,
+}
+
+/// A change of [`SpaceExtensions`]. The order of the variants is part of the control log's format.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum ExtensionChange {
+    SetRefractory(u64),
+    SetSchedule(Option<Schedule>),
+    /// Ignored unless the space still has this schedule.
+    FinishRun(Schedule, LastRun),
+    NoteConsolidated,
+}

@@ -1,0 +1,40 @@
+//! The control plane: nodes, spaces, slot ranges and placement, as one replicated state machine.
+//!
+//! [`apply`] is the pure function of its log, [`machine`] runs it in the control group, and
+//! [`plane`] is what the rest of the node calls. What must hold: a map that a node publishes
+//! reflects a prefix of the control group's log.
+
+pub mod apply;
+pub mod command;
+pub mod extensions;
+pub mod history;
+pub mod identity;
+pub mod join;
+pub mod machine;
+pub mod map;
+pub mod plane;
+mod role;
+#[cfg(any(test, feature = "fakes"))]
+#[doc(hidden)]
+pub mod samples;
+pub mod service;
+pub mod splits;
+pub mod tenancy;
+pub mod wire;
+
+pub use command::{
+    ControlCommand, ControlOutcome, ControlRefusal, ControlReply, NewMove, NewSpace,
+    NodeDescription,
+};
+pub use extensions::SpaceExtensions;
+pub use history::{HistoryChange, MergeJob, Pinned, SpaceHistory};
+pub use machine::ControlMachine;
+pub use map::{
+    ClusterId, ClusterMap, GroupRecord, LocalFallback, MoveCause, MoveId, MoveRecord, NodeRecord,
+    NodeState, PartitionRecord, Point, ReembedTarget, Reembedding, SpaceRecord, TextSettings,
+};
+pub use plane::{ControlError, ControlPlane};
+pub use role::Role;
+pub use splits::{SplitChange, Splits};
+
+pub use crate::placement::members; // The path of 0.1.

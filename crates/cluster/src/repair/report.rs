@@ -1,0 +1,71 @@
+//! What a repair found and what it loses.
+
+use engram_core::types::{GroupId, PartitionId};
+
+/// The result of planning a repair.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Report {
+    /// The damage, one sentence each.
+    pub findings: Vec<String>,
+    pub groups: Vec<GroupReport>,
+    /// The damage reaches the end of the write-ahead log, so [`GroupReport::lost_entries`] may miss the
+    /// newest acknowledged writes.
+    pub is_tail_lost: bool,
+}
+
+impl Report {
+    #[must_use]
+    pub fn needs_repair(&self) -> bool {
+        !self.findings.is_empty()
+    }
+}
+
+/// What becomes of one Raft group's replica.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct GroupReport {
+    pub group: GroupId,
+    /// The group's partitions, each with the name of its space.
+    pub partitions: Vec<(String, PartitionId)>,
+    /// Index of the last log entry that is kept.
+    pub kept_index: Option<u64>,
+    /// Log entries after `kept_index` that are known to have existed. Unreadable bytes may have held more.
+    pub lost_entries: u64,
+    pub outcome: Outcome,
+}
+
+/// What a repair does with a replica.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[cfg_attr(doc, non_exhaustive)]
+pub enum Outcome {
+    /// Other voters exist. The replica keeps its valid log and does not vote until it has caught up.
+    Fenced,
+    /// As `Fenced`, but the replica starts empty.
+    Reset,
+    /// This is the only voter. The group continues from the last entry that is kept.
+    Continues,
+    /// This is the only voter, and records are missing or do not match their digests.
+    Incomplete,
+    /// This is the only voter, and the group's creation is lost.
+    Removed,
+}
+
+impl Outcome {
+    /// Whether other replicas restore what this one lost.
+    #[must_use]
+    pub fn is_restored(self) -> bool {
+        matches!(self, Self::Fenced | Self::Reset)
+    }
+
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Fenced => "fenced",
+            Self::Reset => "reset",
+            Self::Continues => "continues",
+            Self::Incomplete => "incomplete",
+            Self::Removed => "removed",
+        }
+    }
+}

@@ -1,0 +1,129 @@
+//! What verification has found on this node's replicas. It is kept in memory: after a restart
+//! every replica is scrubbed and compared again.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use engram_core::partition::Partition;
+use engram_core::types::PartitionId;
+use engram_proto::v1::VerificationEvent;
+use engram_proto::v1::verification_event::Kind;
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+
+/// The scrub results and events of a node.
+#[derive(Default)]
+pub struct Findings {
+    state: Mutex<State>,
+    /// Notified when a scrub is requested.
+    #[doc(hidden)]
+    pub scrub_requested: Notify,
+    /// Notified when a scrub has found damage.
+    #[doc(hidden)]
+    pub damage_found: Notify,
+}
+
+#[derive(Default)]
+struct State {
+    scrubs: BTreeMap<PartitionId, (Weak<Partition>, ScrubResult)>,
+    requested: BTreeSet<PartitionId>,
+    newly_damaged: BTreeSet<PartitionId>,
+    events: BTreeMap<PartitionId, VerificationEvent>,
+}
+
+/// A finished scrub.
+#[derive(Clone, Debug)]
+#[doc(hidden)]
+pub struct ScrubResult {
+    /// By the monotonic clock.
+    pub began: Duration,
+    pub damage: Option<String>,
+}
+
+impl Findings {
+    /// The last scrub of this very object: one that a snapshot has replaced has other records.
+    #[doc(hidden)]
+    pub fn last_scrub(&self, partition: &Arc<Partition>) -> Option<ScrubResult> {
+        let state = self.state.lock();
+        let (of, result) = state.scrubs.get(&partition.id())?;
+        std::ptr::eq(of.as_ptr(), Arc::as_ptr(partition)).then(|| result.clone())
+    }
+
+    #[doc(hidden)]
+    pub fn note_scrub(&self, partition: &Arc<Partition>, result: ScrubResult) {
+        let (id, mut state) = (partition.id(), self.state.lock());
+        let is_newer = |(_, last): &(_, ScrubResult)| last.began > result.began;
+        if state.scrubs.get(&id).is_some_and(is_newer) {
+            return;
+        }
+        if result.damage.is_some() {
+            state.newly_damaged.insert(id);
+            self.damage_found.notify_one();
+        }
+        state.scrubs.insert(id, (Arc::downgrade(partition), result));
+    }
+
+    /// Asks for a scrub ahead of the periodic ones.
+    pub(crate) fn request_scrub(&self, partition: PartitionId) {
+        self.state.lock().requested.insert(partition);
+        self.scrub_requested.notify_one();
+    }
+
+    /// It stays requested until [`Self::end_request`], so that asking again does not repeat it.
+    #[doc(hidden)]
+    pub fn requested_scrub(&self) -> Option<PartitionId> {
+        self.state.lock().requested.first().copied()
+    }
+
+    #[doc(hidden)]
+    pub fn end_request(&self, partition: PartitionId) {
+        self.state.lock().requested.remove(&partition);
+    }
+
+    #[doc(hidden)]
+    pub fn take_newly_damaged(&self) -> BTreeSet<PartitionId> {
+        std::mem::take(&mut self.state.lock().newly_damaged)
+    }
+
+    pub(crate) fn event(&self, partition: PartitionId) -> Option<VerificationEvent> {
+        self.state.lock().events.get(&partition).cloned()
+    }
+
+    /// Keeps an event unless the partition's last one is the same suspicion or alarm. Returns
+    /// whether it is new.
+    #[doc(hidden)]
+    pub fn note_event(&self, event: VerificationEvent) -> bool {
+        let (id, mut state) = (PartitionId(event.partition), self.state.lock());
+        let goes_on = state.events.get(&id).is_some_and(|last| {
+            last.kind() != Kind::Rebuilt && (last.kind, &last.reason) == (event.kind, &event.reason)
+        });
+        if !goes_on {
+            state.events.insert(id, event);
+        }
+        !goes_on
+    }
+
+    /// Ends a partition's suspicion or alarm. Returns whether it had one.
+    #[doc(hidden)]
+    pub fn clear_trouble(&self, partition: PartitionId) -> bool {
+        let events = &mut self.state.lock().events;
+        let last = events.get(&partition);
+        last.is_some_and(|last| last.kind() != Kind::Rebuilt) && events.remove(&partition).is_some()
+    }
+
+    #[doc(hidden)]
+    pub fn alarms(&self) -> usize {
+        let state = self.state.lock();
+        let events = state.events.values();
+        events.filter(|event| event.kind() == Kind::Alarm).count()
+    }
+
+    /// Forgets the partitions that no longer belong on this node.
+    #[doc(hidden)]
+    pub fn retain(&self, belongs: impl Fn(PartitionId) -> bool) {
+        let mut state = self.state.lock();
+        state.scrubs.retain(|_, (of, _)| of.strong_count() > 0);
+        state.events.retain(|id, _| belongs(*id));
+    }
+}

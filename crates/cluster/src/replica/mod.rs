@@ -1,0 +1,357 @@
+//! The data groups' partitions on this node.
+//!
+//! [`Replicas`] is the registry that routing and the services read; it gives consensus the
+//! machine of each data group and drives the index jobs of all partitions. [`machine`] applies
+//! log entries to the partitions of one group; [`jobs`] links windows on blocking threads and
+//! saves the links now and then, so that a restart need not link again; [`caches`] keeps the other indexes of large
+//! partitions in files; [`gate`] holds writers back while it lags;
+//! [`Purging`] makes what was purged go away. What must hold: a
+//! partition is in the registry only while its state is whole; which partitions a group has is
+//! itself state of the group, changed by its log.
+
+mod advances;
+mod caches;
+mod cleared;
+mod crew;
+mod findings;
+mod gate;
+mod group;
+mod jobs;
+mod machine;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::Read;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use engram_core::command::OverlayDelta;
+use engram_core::keys;
+use engram_core::partition::{OpenError, Parents, Partition, PartitionOptions};
+use engram_core::storage::{Batch, Durability, Family, Storage, StorageError};
+use engram_core::types::{GroupId, Hlc, PartitionId, Release, Sequence};
+use parking_lot::{Mutex, RwLock};
+use tokio::sync::Notify;
+
+use self::caches::Caches;
+#[doc(hidden)]
+pub use self::caches::DIRECTORY as CACHES;
+pub use self::cleared::Cleared;
+pub use self::crew::Hands;
+pub use self::findings::Findings;
+#[doc(hidden)]
+pub use self::findings::ScrubResult;
+pub use self::gate::{LinkGate, LinkingLags};
+#[doc(hidden)]
+pub use self::group::GroupPartitions;
+pub use self::machine::DataMachine;
+pub use crate::config::{INDEX_TAIL_MAX_DEFAULT, INDEX_TAIL_MAX_LEAST};
+use crate::consensus::{Machine, MachineError, MachineFactory};
+pub use crate::routing::Purging; // The path of 0.1.
+use crate::seams::Seams;
+use crate::staging::{self, Staging};
+
+/// The record of the bound of stamps.
+const STAMP: &str = "stamp";
+
+fn stamp_key() -> Vec<u8> {
+    keys::program(STAMP)
+}
+
+/// All partitions that have a replica on this node.
+pub struct Replicas {
+    shared: Arc<Shared>,
+}
+
+struct Shared {
+    seams: Seams,
+    /// The newest release whose entries this program applies.
+    reads: Release,
+    storage: Arc<dyn Storage>,
+    /// Links of the partitions, one file each.
+    index_dir: PathBuf,
+    caches: Caches,
+    open: RwLock<BTreeMap<PartitionId, (GroupId, Arc<Partition>)>>,
+    /// Woken when a partition may have a job.
+    work: Arc<Notify>,
+    /// Cores that jobs may use.
+    hands: Hands,
+    /// Where writers wait for linking.
+    gate: LinkGate,
+    has_linked: AtomicBool,
+    cleared: Cleared,
+    findings: Findings,
+    advances: advances::Advances,
+    staging: Staging,
+    /// The last bound of stamps that this process has written.
+    kept_stamp: Mutex<Hlc>,
+}
+
+impl Replicas {
+    /// Starts the job runner; the partitions come with their groups. `index_tail_max` is the bound
+    /// at which writers wait for linking.
+    #[must_use]
+    pub fn new(
+        seams: Seams,
+        storage: Arc<dyn Storage>,
+        data_dir: &Path,
+        index_tail_max: u32,
+        staging: Staging,
+    ) -> Arc<Self> {
+        let shared = Arc::new(Shared {
+            hands: Hands::new(seams.tasks.cores()),
+            reads: seams.release(),
+            caches: Caches::new(Arc::clone(&seams.disk), data_dir),
+            seams,
+            storage,
+            index_dir: data_dir.join("index"),
+            open: RwLock::default(),
+            work: Arc::default(),
+            gate: LinkGate::new(index_tail_max),
+            has_linked: AtomicBool::new(false),
+            cleared: Cleared::default(),
+            findings: Findings::default(),
+            advances: Default::default(),
+            staging,
+            kept_stamp: Mutex::default(),
+        });
+        jobs::start(&shared);
+        Arc::new(Self { shared })
+    }
+
+    #[must_use]
+    pub fn partition(&self, partition: PartitionId) -> Option<Arc<Partition>> {
+        self.shared
+            .open
+            .read()
+            .get(&partition)
+            .map(|(_, open)| Arc::clone(open))
+    }
+
+    /// All of them, in the order of their ids.
+    #[must_use]
+    pub fn partitions(&self) -> Vec<(GroupId, Arc<Partition>)> {
+        self.shared.all()
+    }
+
+    /// Their ids, by the groups that they are in.
+    #[must_use]
+    pub fn by_group(&self) -> BTreeMap<GroupId, BTreeSet<PartitionId>> {
+        let mut groups: BTreeMap<GroupId, Vec<PartitionId>> = BTreeMap::new();
+        for (id, (group, _)) in self.shared.open.read().iter() {
+            groups.entry(*group).or_default().push(*id);
+        }
+        // Sets are built quickly from what is in order.
+        let sets = groups
+            .into_iter()
+            .map(|(group, ids)| (group, BTreeSet::from_iter(ids)));
+        sets.collect()
+    }
+
+    /// Blocks. Whether all partitions that a group has on disk are open.
+    ///
+    /// # Errors
+    /// When storage cannot be read.
+    pub fn are_all_open(&self, group: GroupId) -> Result<bool, StorageError> {
+        let listed = GroupPartitions::load(group, self.shared.storage.as_ref())?;
+        Ok(listed.alive.iter().all(|id| self.partition(*id).is_some()))
+    }
+
+    /// Blocks. The edge changes that are stored beside the log of a partition, open or not.
+    ///
+    /// # Errors
+    /// When storage cannot be read.
+    pub fn stored_overlay(&self, id: PartitionId) -> Result<Vec<OverlayDelta>, StorageError> {
+        Partition::stored_overlay(&*self.shared.storage.view(), id)
+    }
+
+    /// Has a worker look for jobs now.
+    pub fn wake_jobs(&self) {
+        self.shared.work.notify_one();
+    }
+
+    /// Notified whenever the partition has applied a command, while it is held.
+    #[must_use]
+    pub fn advances(&self, partition: PartitionId) -> Arc<Notify> {
+        self.shared.advances.subscribe(partition)
+    }
+
+    /// Where writers wait for linking.
+    #[must_use]
+    pub fn gate(&self) -> &LinkGate {
+        &self.shared.gate
+    }
+
+    /// Tables of bulk loads.
+    #[must_use]
+    pub fn staging(&self) -> &Staging {
+        &self.shared.staging
+    }
+
+    /// Purges of which nothing is left here.
+    #[must_use]
+    pub fn cleared(&self) -> &Cleared {
+        &self.shared.cleared
+    }
+
+    /// What verification has found here.
+    #[must_use]
+    pub fn findings(&self) -> &Findings {
+        &self.shared.findings
+    }
+
+    /// Blocks. The bound of stamps that this node kept last.
+    ///
+    /// # Errors
+    /// When storage cannot be read.
+    pub fn kept_stamp(&self) -> Result<Option<Hlc>, StorageError> {
+        let bytes = self.shared.storage.get(Family::Metadata, &stamp_key())?;
+        let decode = |bytes: Vec<u8>| keys::decode(&bytes).map_err(|error| error.at(STAMP));
+        bytes.map(decode).transpose()
+    }
+
+    /// Blocks. Keeps a bound of stamps, durable on return, unless a later one is kept already: a write whose
+    /// caller has gone may come late.
+    ///
+    /// # Errors
+    /// When storage cannot be written.
+    pub fn keep_stamp(&self, bound: Hlc) -> Result<(), StorageError> {
+        let mut kept = self.shared.kept_stamp.lock();
+        if *kept < bound {
+            let mut batch = Batch::new();
+            batch.put(Family::Metadata, stamp_key(), keys::encode(&bound));
+            self.shared.storage.write(batch, Durability::Sync)?;
+            *kept = bound;
+        }
+        Ok(())
+    }
+
+    /// Whether an index job has run since the node started.
+    #[must_use]
+    pub fn has_linked(&self) -> bool {
+        self.shared.has_linked.load(Ordering::Relaxed)
+    }
+
+    /// Removes a partition's cache file if it is from before this purge. Returns whether no such file is left.
+    pub(crate) async fn purge_cache(&self, id: PartitionId, last_purge: Sequence) -> bool {
+        if !self.shared.caches.may_hold_purged(id, last_purge) {
+            return true;
+        }
+        let shared = Arc::clone(&self.shared);
+        let remove = move || shared.caches.remove_purged(id, last_purge);
+        self.shared.seams.blocking(remove).await;
+        !self.shared.caches.may_hold_purged(id, last_purge)
+    }
+
+    /// Saves the links of all partitions, for a quick start next time. To be called when no more
+    /// entries are applied.
+    pub async fn save_indexes(&self) {
+        let shared = Arc::clone(&self.shared);
+        self.shared
+            .seams
+            .blocking(move || jobs::save_all(&shared, &mut BTreeMap::new()))
+            .await;
+    }
+
+    /// Writes the cache files of large partitions, unless they are up to date. To be called when no
+    /// more entries are applied.
+    #[doc(hidden)]
+    pub async fn save_caches(&self) {
+        let shared = Arc::clone(&self.shared);
+        self.shared
+            .seams
+            .blocking(move || {
+                for (_, partition) in shared.all() {
+                    shared.caches.save(&partition);
+                }
+            })
+            .await;
+    }
+}
+
+impl Shared {
+    fn all(&self) -> Vec<(GroupId, Arc<Partition>)> {
+        self.open.read().values().cloned().collect()
+    }
+
+    fn register(&self, group: GroupId, partition: Arc<Partition>) {
+        self.open.write().insert(partition.id(), (group, partition));
+        self.work.notify_one();
+    }
+
+    fn unregister(&self, partition: PartitionId) {
+        self.open.write().remove(&partition);
+    }
+
+    fn unregister_group(&self, group: GroupId) {
+        self.open.write().retain(|_, (of, _)| *of != group);
+    }
+
+    fn get(&self, partition: PartitionId) -> Option<Arc<Partition>> {
+        self.open
+            .read()
+            .get(&partition)
+            .map(|(_, open)| Arc::clone(open))
+    }
+
+    fn index_file(&self, partition: PartitionId) -> PathBuf {
+        self.index_dir.join(format!("{:016x}.snap", partition.0))
+    }
+
+    /// Blocks. Removes the cache file and the links' file; a left-over is harmless, since ids are never reused.
+    fn remove_files(&self, partition: PartitionId) {
+        self.caches.remove(partition);
+        if let Err(error) = self.seams.disk.remove_file(&self.index_file(partition)) {
+            tracing::warn!(%partition, %error, "cannot remove an index file");
+        }
+    }
+
+    /// Blocks. Opens a partition with the links and the cache file that were saved, when there are any.
+    fn open_partition(&self, partition: PartitionId) -> Result<Arc<Partition>, OpenError> {
+        let storage = Arc::clone(&self.storage);
+        let parents = |parent| self.get(parent);
+        let among = (PartitionOptions::default(), &parents as Parents<'_>);
+        let mut links = self.seams.disk.open_file(&self.index_file(partition)).ok();
+        let opened = self.caches.open(partition, |cache| {
+            let links = links.as_mut().map(|links| links as &mut dyn Read);
+            Partition::open_cached(storage, partition, links, cache, among)
+        })?;
+        jobs::report_arrays(&opened);
+        Ok(opened)
+    }
+}
+
+impl MachineFactory for Replicas {
+    fn open(&self, group: GroupId) -> Result<Arc<dyn Machine>, MachineError> {
+        let machine = DataMachine::open(group, Arc::clone(&self.shared))?;
+        Ok(Arc::new(machine))
+    }
+
+    fn destroy(&self, group: GroupId, mut batch: Batch) -> Result<(), MachineError> {
+        let partitions = GroupPartitions::load(group, self.shared.storage.as_ref())?;
+        for partition in &partitions.alive {
+            // Who still holds it must not accept a local edge that nobody would see.
+            if let Some(open) = self.shared.get(*partition) {
+                open.retire();
+            }
+        }
+        self.shared.unregister_group(group);
+        self.shared.cleared.forget(&partitions.alive);
+        for partition in &partitions.alive {
+            Partition::drop_state(*partition, &mut batch);
+        }
+        GroupPartitions::delete(group, &mut batch);
+        staging::forget(group, &mut batch);
+        self.shared.storage.write(batch, Durability::Sync)?;
+        for partition in &partitions.alive {
+            self.shared.remove_files(*partition);
+        }
+        Ok(())
+    }
+
+    fn staging(&self) -> Option<&Staging> {
+        Some(&self.shared.staging)
+    }
+}

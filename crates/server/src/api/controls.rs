@@ -1,0 +1,62 @@
+//! What the services ask of the control plane.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use engram_cluster::control::plane::{ControlError, ControlPlane};
+use engram_cluster::control::{ControlCommand, ControlReply};
+use engram_core::types::NodeId;
+
+/// Executes commands of the control plane, wherever its leader is.
+#[async_trait]
+pub trait Controls: Send + Sync {
+    /// # Errors
+    /// When no answer came in time.
+    async fn execute(
+        &self,
+        command: ControlCommand,
+        wait: Duration,
+    ) -> Result<ControlReply, ControlFailure>;
+
+    /// Who leads the control plane, as far as this node knows.
+    fn leader(&self) -> Option<NodeId>;
+
+    /// Who votes in the control plane, as far as this node knows.
+    fn voters(&self) -> BTreeSet<NodeId>;
+}
+
+/// Why a control command has no answer.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{reason}")]
+pub struct ControlFailure {
+    /// The command may yet be applied.
+    pub unknown: bool,
+    pub leader: Option<NodeId>,
+    pub reason: String,
+}
+
+#[async_trait]
+impl Controls for ControlPlane {
+    async fn execute(
+        &self,
+        command: ControlCommand,
+        wait: Duration,
+    ) -> Result<ControlReply, ControlFailure> {
+        Self::execute(self, command, wait)
+            .await
+            .map_err(|error| ControlFailure {
+                unknown: matches!(error, ControlError::Unknown { .. }),
+                leader: Self::leader(self),
+                reason: error.to_string(),
+            })
+    }
+
+    fn leader(&self) -> Option<NodeId> {
+        Self::leader(self)
+    }
+
+    fn voters(&self) -> BTreeSet<NodeId> {
+        Self::voters(self)
+    }
+}

@@ -1,0 +1,142 @@
+//! Export: all memories and associations of a space, as a stream.
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+use engram_cluster::control::{PartitionRecord, SpaceRecord};
+use engram_cluster::routing::Deadline;
+use engram_core::planted;
+use engram_proto::peer::read_query::Query;
+use engram_proto::peer::served::Answer;
+use engram_proto::peer::{ExportAnswer, ExportQuery};
+use engram_proto::v1;
+use futures::{TryStreamExt as _, stream};
+
+use super::failure::Failure;
+use super::import::BATCH_WAIT;
+use super::reads::{Reading, unfit};
+use super::token::{Freshness, Positions};
+use super::{Answers, Services};
+
+/// Size of one page of an export.
+const EXPORT_PAGE_BYTES: u64 = planted::bound(1 << 20, 512) as u64;
+
+/// An export under way.
+struct Export {
+    space: SpaceRecord,
+    flags: ExportQuery,
+    /// The partitions that are not finished, each with its own cursor.
+    left: VecDeque<(PartitionRecord, Bytes)>,
+}
+
+impl Services {
+    /// Partition by partition, in the order of keys. Each page is read from the newest state, so
+    /// an export of a space that changes meanwhile is no snapshot.
+    pub(crate) async fn export(
+        &self,
+        request: v1::ExportRequest,
+        with_dangling_edges: bool,
+        deadline: Deadline,
+    ) -> Result<Answers<v1::ExportBatch>, Failure> {
+        let space = self
+            .space_for(&request.space, &Freshness::Linearizable, deadline)
+            .await?;
+        let flags = request_flags(&request, with_dangling_edges);
+        let left = space.partitions.iter().map(|place| (*place, Bytes::new()));
+        let export = Export {
+            left: left.collect(),
+            space,
+            flags,
+        };
+        let services = self.clone();
+        let pages = stream::try_unfold(export, move |mut export| {
+            let services = services.clone();
+            async move {
+                let page = services.next_export_page(&mut export).await;
+                let page = page.map_err(|failure| services.status(&failure))?;
+                Ok(page.map(|page| (page, export)))
+            }
+        });
+        let pages = pages.try_filter(|page| {
+            std::future::ready(!page.memories.is_empty() || !page.edges.is_empty())
+        });
+        Ok(Box::pin(pages))
+    }
+
+    async fn next_export_page(
+        &self,
+        export: &mut Export,
+    ) -> Result<Option<v1::ExportBatch>, Failure> {
+        while let Some((place, after)) = export.left.front().cloned() {
+            let query = ExportQuery {
+                after,
+                ..export.flags.clone()
+            };
+            match self.export_page(&export.space, place, query).await {
+                Ok((page, next)) => {
+                    export.left.pop_front();
+                    if !next.is_empty() {
+                        export.left.push_front((place, next));
+                    }
+                    return Ok(Some(page));
+                }
+                // A child has the keys of its parent, so it goes on behind the same one.
+                Err(failure) => {
+                    export.space = self.after_split(&export.space).ok_or(failure)?;
+                    let children = export.left.iter().flat_map(|(place, after)| {
+                        let children = export.space.partitions_within(place.slots);
+                        children.map(move |child| (child, after.clone()))
+                    });
+                    export.left = children.collect();
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    /// A page of one partition, and its cursor behind that page, which is empty at the end.
+    async fn export_page(
+        &self,
+        space: &SpaceRecord,
+        place: PartitionRecord,
+        query: ExportQuery,
+    ) -> Result<(v1::ExportBatch, Bytes), Failure> {
+        let deadline = self.router().deadline(BATCH_WAIT);
+        let reading = Reading {
+            space,
+            freshness: &Freshness::Linearizable,
+            deadline,
+        };
+        let has_dangling_edges = query.dangling_edges;
+        let (_, read) = self.ask(&reading, place, Query::Export(query)).await?;
+        let Answer::Export(ExportAnswer {
+            memories,
+            mut edges,
+            next,
+        }) = read.answer
+        else {
+            return Err(unfit("an export"));
+        };
+        if !has_dangling_edges {
+            let targets = edges.iter().map(|edge| edge.to.clone());
+            let there = self
+                .existing(&reading, targets, &mut Positions::default())
+                .await?;
+            edges.retain(|edge| there.contains(&edge.to));
+        }
+        edges.iter_mut().for_each(v1::Edge::show_decimals);
+        Ok((v1::ExportBatch { memories, edges }, next))
+    }
+}
+
+fn request_flags(request: &v1::ExportRequest, dangling_edges: bool) -> ExportQuery {
+    ExportQuery {
+        memories: request.memories || request.embeddings,
+        embeddings: request.embeddings,
+        edges: request.edges,
+        after: Bytes::new(),
+        bytes_max: EXPORT_PAGE_BYTES,
+        now_millis: 0,
+        dangling_edges,
+    }
+}

@@ -1,0 +1,200 @@
+//! ForgetWhere: removes the memories that pass a filter.
+//!
+//! It lists them and forgets each under compare-and-set, so a memory that was changed in between
+//! stays until a later pass finds that it still passes. The call keeps no state: after any failure,
+//! calling again removes what is left. For that, a page is detached before it is forgotten: the
+//! filter cannot find a memory that is gone.
+
+use std::collections::BTreeMap;
+
+use engram_cluster::routing::{Deadline, WriteError};
+use engram_core::command::{Op, OpOutcome};
+use engram_core::limits::LIST_LIMIT_MAX;
+use engram_core::types::MemoryHash;
+use engram_proto::v1;
+use futures::future::join_all;
+
+use super::Services;
+use super::detach::Detaching;
+use super::failure::{Failure, InputError};
+use super::input;
+use super::list::PageQuery;
+use super::names::without_names;
+use super::reads::Reading;
+use super::token::{Freshness, Positions};
+use super::writes::{home_of, write_of};
+
+#[derive(Default)]
+struct Progress {
+    forgotten: u64,
+    detached: u64,
+    /// A listed memory of this pass had changed, and may pass the filter still.
+    missed: bool,
+    positions: Positions,
+}
+
+impl Services {
+    pub(crate) async fn forget_where(
+        &self,
+        request: v1::ForgetWhereRequest,
+        deadline: Deadline,
+    ) -> Result<v1::ForgetWhereResponse, Failure> {
+        if request.filter.is_empty() {
+            return Err(InputError::Missing("the filter").into());
+        }
+        input::filter(&request.filter)?;
+        let space = self.space(&request.space, deadline).await?;
+        let detach = self.detaches(request.detach, request.purge)?;
+        let filter = without_names(&space, request.filter);
+        let request = v1::ForgetWhereRequest {
+            detach,
+            filter,
+            ..request
+        };
+        let reading = Reading {
+            space: &space,
+            freshness: &Freshness::Linearizable,
+            deadline,
+        };
+        let mut progress = Progress::default();
+        let complete = match self.forget_pages(&reading, &request, &mut progress).await {
+            Ok(complete) => complete,
+            // An error would say that nothing was applied.
+            Err(_) if progress.forgotten + progress.detached > 0 => false,
+            Err(failure) => return Err(failure),
+        };
+        Ok(v1::ForgetWhereResponse {
+            forgotten: progress.forgotten,
+            detached: progress.detached,
+            complete,
+            token: Some(progress.positions.token()),
+        })
+    }
+
+    /// Works for half of the call's time, and says whether it has finished.
+    async fn forget_pages(
+        &self,
+        reading: &Reading<'_>,
+        request: &v1::ForgetWhereRequest,
+        progress: &mut Progress,
+    ) -> Result<bool, Failure> {
+        let seams = self.router().seams();
+        let last_start = self.router().deadline(reading.deadline.left(seams) / 2);
+        let mut query = PageQuery {
+            filter: &request.filter,
+            after: None,
+            limit: LIST_LIMIT_MAX,
+            with_embedding: false,
+        };
+        if request.purge && !Box::pin(self.purge_matches_in_branches(reading, request)).await? {
+            return Ok(false);
+        }
+        while !last_start.has_passed(seams) {
+            let page = self.page(reading, &query, &mut progress.positions).await?;
+            let hash = |memory: &v1::Memory| input::memory_id("id", &memory.id).map(|id| id.hash());
+            let hashes: Vec<_> = page.memories.iter().map(hash).collect::<Result<_, _>>()?;
+            let ids = Vec::from_iter(page.memories.iter().map(|memory| memory.id.clone()));
+            let targets = self.targets_of(reading, &hashes).await?;
+            if request.purge {
+                // Also before: a repetition cannot find the names of a memory that is gone.
+                Box::pin(self.forget_unused_names(
+                    reading,
+                    (&targets, &hashes),
+                    true,
+                    &mut progress.positions,
+                ))
+                .await?;
+                Box::pin(self.prepare_purge(reading, &ids)).await?;
+            }
+            if request.detach && !page.memories.is_empty() {
+                self.detach_listed(reading, request, &hashes, progress)
+                    .await?;
+            }
+            self.forget_listed(reading, request, &page.memories, progress)
+                .await?;
+            if request.purge {
+                // Also after, for a consolidation that ran meanwhile. What has replaced a semantic
+                // memory may pass the filter too.
+                progress.missed |= Box::pin(self.purge_derived(reading, &ids)).await?;
+            }
+            Box::pin(self.forget_unused_names(
+                reading,
+                (&targets, &[]),
+                request.purge,
+                &mut progress.positions,
+            ))
+            .await?;
+            query.after = page.next;
+            if page.next.is_none() && !std::mem::take(&mut progress.missed) {
+                if request.purge {
+                    Box::pin(self.purge_former(reading, &request.filter)).await?;
+                }
+                if request.purge && reading.space.text.is_some() {
+                    // Chunks and names that were removed earlier may have been on any partition.
+                    self.detach_listed(reading, request, &[], progress).await?;
+                }
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    async fn detach_listed(
+        &self,
+        reading: &Reading<'_>,
+        request: &v1::ForgetWhereRequest,
+        memories: &[MemoryHash],
+        progress: &mut Progress,
+    ) -> Result<(), Failure> {
+        let detaching = Detaching {
+            space: reading.space,
+            requester: self.requester(None)?,
+            targets: memories.iter().copied().collect(),
+            purge: request.purge,
+            deadline: reading.deadline,
+        };
+        progress.detached += self.detach(&detaching, &mut progress.positions).await?;
+        Ok(())
+    }
+
+    async fn forget_listed(
+        &self,
+        reading: &Reading<'_>,
+        request: &v1::ForgetWhereRequest,
+        memories: &[v1::Memory],
+        progress: &mut Progress,
+    ) -> Result<(), Failure> {
+        let mut by_partition = BTreeMap::new();
+        for (index, memory) in (0..).zip(memories) {
+            let op = Op::Forget(input::forget(
+                &memory.id,
+                Some(memory.version),
+                request.purge,
+            )?);
+            let place = home_of(reading.space, &op);
+            let (_, ops) = by_partition.entry(place.id).or_insert((place, Vec::new()));
+            ops.push((index, op));
+        }
+        let requester = self.requester(None)?;
+        let writes = (by_partition.into_values())
+            .map(|(place, ops)| self.write_to(place, write_of(requester, ops), reading.deadline));
+        let mut failures = Vec::new();
+        for written in join_all(writes).await {
+            let Ok(written) = written.map_err(|failure| failures.push(failure)) else {
+                continue;
+            };
+            progress.positions.join(&written.positions);
+            for (_, outcome) in written.outcomes {
+                match outcome {
+                    OpOutcome::Forgotten { existed } => progress.forgotten += u64::from(existed),
+                    _ => progress.missed = true,
+                }
+            }
+        }
+        let is_unknown = |failure: &WriteError| matches!(failure, WriteError::Unknown { .. });
+        match failures.into_iter().max_by_key(is_unknown) {
+            Some(failure) => Err(failure.into()),
+            None => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,139 @@
+//! How long a space keeps its changes, and what that costs.
+
+use engram_cluster::control::history::FOREVER;
+use engram_cluster::control::{ClusterMap, HistoryChange, SpaceRecord};
+use engram_cluster::routing::Deadline;
+use engram_core::history::HistoryCommand;
+use engram_core::types::Release;
+use engram_proto::v1;
+use futures::future::try_join_all;
+
+use super::pins::{api_branch, api_tag};
+use crate::api::Services;
+use crate::api::failure::{Failure, InputError};
+
+/// Retention of a new space that names none, in milliseconds: 24 hours.
+const RETENTION_DEFAULT_MILLIS: u64 = 24 * 60 * 60 * 1_000;
+const RETENTION_MILLIS_MIN: i64 = 1_000;
+/// How the API writes [`FOREVER`].
+const API_FOREVER: i64 = -1;
+
+pub fn retention_in(space: &SpaceRecord) -> Option<u64> {
+    space
+        .history
+        .as_ref()
+        .map(|history| history.retention_millis)
+}
+
+pub fn retention_to_api(retention: Option<u64>) -> i64 {
+    retention.map_or(0, |millis| i64::try_from(millis).unwrap_or(API_FOREVER))
+}
+
+impl Services {
+    /// The retention that a request asks for; `None`: no history.
+    pub(in crate::api) fn retention_of(
+        &self,
+        millis: Option<i64>,
+    ) -> Result<Option<u64>, InputError> {
+        let retention = match millis {
+            None if self.router().map().release >= Release::SECOND => RETENTION_DEFAULT_MILLIS,
+            None | Some(0) => return Ok(None),
+            Some(API_FOREVER) => FOREVER,
+            Some(millis @ RETENTION_MILLIS_MIN..) => millis.unsigned_abs(),
+            Some(millis) => {
+                return Err(InputError::OutOfRange {
+                    what: "the retention of history in milliseconds",
+                    actual: millis as f64,
+                    min: RETENTION_MILLIS_MIN as f64,
+                    max: i64::MAX as f64,
+                });
+            }
+        };
+        self.require_finished_upgrade("history")?;
+        Ok(Some(retention))
+    }
+
+    pub(crate) async fn set_retention(
+        &self,
+        request: v1::SetRetentionRequest,
+        deadline: Deadline,
+    ) -> Result<v1::SetRetentionResponse, Failure> {
+        self.require_finished_upgrade("history")?;
+        let retention = self.retention_of(Some(request.retention_millis))?;
+        let space = self.space(&request.space, deadline).await?;
+        let map_index = self
+            .change_history(&space, HistoryChange::SetRetention(retention), deadline)
+            .await?;
+        // The leaders would do it too, but a write that follows this call must be recorded.
+        let command = HistoryCommand::Configure {
+            is_on: retention.is_some(),
+            map_index,
+        };
+        let places = space.partitions.iter();
+        let told = places.map(|place| self.command_history(*place, command.clone(), deadline));
+        try_join_all(told)
+            .await
+            .map_err(|cause| Failure::Incomplete {
+                what: "the retention is set, but not every partition has it yet",
+                cause: cause.to_string(),
+            })?;
+        Ok(v1::SetRetentionResponse {})
+    }
+
+    pub(crate) async fn describe_history(
+        &self,
+        request: v1::DescribeHistoryRequest,
+        deadline: Deadline,
+    ) -> Result<v1::DescribeHistoryResponse, Failure> {
+        let space = self.space(&request.space, deadline).await?;
+        if self.router().map().release < Release::SECOND {
+            return Ok(v1::DescribeHistoryResponse::default());
+        }
+        let space = self.confirmed_space(&space, deadline).await?;
+        let (statuses, map) = (
+            self.history_statuses(&space, deadline).await?,
+            self.router().map(),
+        );
+        let tags = space.history.iter().flat_map(|history| &history.tags);
+        let mut tags = Vec::from_iter(tags);
+        tags.sort_by_key(|(_, tag)| (tag.cursor.millis, tag.pin));
+        let floors = statuses
+            .iter()
+            .map(|status| status.floor_millis.filter(|_| status.is_on));
+        let floors: Option<Vec<u64>> = floors.collect();
+        let source = space
+            .merge_job()
+            .and_then(|job| map.spaces.get(&job.source));
+        Ok(v1::DescribeHistoryResponse {
+            retention_millis: retention_to_api(retention_in(&space)),
+            changes: statuses.iter().map(|status| status.changes).sum(),
+            bytes: statuses.iter().map(|status| status.bytes).sum(),
+            oldest_millis: floors
+                .and_then(|floors| floors.into_iter().max())
+                .unwrap_or(0) as i64,
+            tags: tags
+                .into_iter()
+                .map(|(name, tag)| api_tag(name, tag))
+                .collect(),
+            branches: descendants(&map, &space)
+                .filter_map(|it| api_branch(&map, it))
+                .collect(),
+            branch: api_branch(&map, &space),
+            merging_from: source.map(|it| it.config.name.clone()).unwrap_or_default(),
+        })
+    }
+}
+
+/// Ids grow, so each branch comes after its parent.
+fn descendants<'a>(
+    map: &'a ClusterMap,
+    space: &SpaceRecord,
+) -> impl Iterator<Item = &'a SpaceRecord> + use<'a> {
+    let mut family = std::collections::BTreeSet::from([space.config.space]);
+    let later = map.spaces.range(space.config.space..).map(|(_, it)| it);
+    later.filter(move |it| {
+        it.parent()
+            .is_some_and(|(parent, _)| family.contains(parent))
+            && family.insert(it.config.space)
+    })
+}

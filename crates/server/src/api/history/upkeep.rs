@@ -1,0 +1,131 @@
+//! What history needs done in the background. The leader of each partition trims it and releases its
+//! pins; the leader of the control group finishes merges and ends forgotten reservations.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use engram_cluster::control::{ClusterMap, HistoryChange};
+use engram_core::history::{HistoryCommand, PinId};
+use engram_core::partition::Partition;
+use engram_core::planted;
+use engram_core::types::SpaceId;
+use futures::future::join;
+
+use super::merge_job::Applied;
+use super::retention_in;
+use crate::api::{Services, WAIT_DEFAULT, WAIT_MAX};
+
+const UPKEEP_PERIOD: Duration = Duration::from_secs(1);
+/// Rounds after which unused past states are freed.
+const EVICTION_ROUNDS: u64 = 60;
+/// Commands for one partition in one round.
+const COMMANDS_PER_ROUND: usize = 256;
+/// A reservation that is older belongs to no call any more.
+const RESERVATION_KEPT: Duration = Duration::from_secs(2 * WAIT_MAX.as_secs());
+
+impl Services {
+    /// Runs until the node stops.
+    pub(in crate::api) async fn keep_histories(self) {
+        let seams = self.router().seams();
+        let partitions = async {
+            for round in 1_u64.. {
+                seams.until_next_look(UPKEEP_PERIOD).await;
+                self.keep_partitions(round.is_multiple_of(EVICTION_ROUNDS))
+                    .await;
+            }
+        };
+        let spaces = async {
+            let mut jobs = BTreeMap::new();
+            loop {
+                seams.until_next_look(UPKEEP_PERIOD).await;
+                jobs = self.keep_spaces(&jobs).await;
+            }
+        };
+        self.stops()
+            .run_until_cancelled(Box::pin(join(partitions, spaces)))
+            .await;
+    }
+
+    async fn keep_partitions(&self, evicts: bool) {
+        let (router, here) = (self.router(), self.router().here());
+        for (group, partition) in here.partitions() {
+            if evicts {
+                partition.evict_history_caches();
+            }
+            for _ in 0..COMMANDS_PER_ROUND {
+                let map = router.map();
+                let due = self
+                    .due_command(&map, &partition)
+                    .filter(|_| here.leads(group));
+                let Some((command, (_, place))) = due.zip(map.partition(partition.id())) else {
+                    break;
+                };
+                let applied = self.command_history(place, command, router.deadline(WAIT_DEFAULT));
+                if let Err(error) = applied.await {
+                    tracing::debug!(partition = %place.id, %error, "the upkeep of history failed");
+                    break;
+                }
+            }
+        }
+    }
+
+    fn due_command(&self, map: &ClusterMap, partition: &Partition) -> Option<HistoryCommand> {
+        let (space, _) = map.partition(partition.id())?;
+        // A map that is older than a pin does not know it.
+        let is_released = |pin: PinId| {
+            let is_held = |it: &engram_cluster::control::SpaceHistory| {
+                it.reserved.contains_key(&pin) || it.is_named(pin)
+            };
+            pin <= map.index && !space.history.as_deref().is_some_and(is_held)
+        };
+        let now_millis = self.router().seams().clock.wall_millis();
+        let command = partition.due_history_command(
+            (retention_in(space), map.index),
+            is_released,
+            now_millis,
+        )?;
+        // A revert reads the history that it goes back through.
+        let waits = space.merge_job().is_some() && matches!(command, HistoryCommand::Trim { .. });
+        (!waits).then_some(command)
+    }
+
+    /// Drives the jobs that were running a round ago too, and returns those that run now.
+    async fn keep_spaces(&self, before: &BTreeMap<SpaceId, u64>) -> BTreeMap<SpaceId, u64> {
+        let (router, mut jobs) = (self.router(), BTreeMap::new());
+        if self.inner.controls.leader() != Some(router.local()) {
+            return jobs;
+        }
+        let (map, now_millis) = (router.map(), router.seams().clock.wall_millis());
+        for (id, space) in &map.spaces {
+            let reserved = space.history.iter().flat_map(|history| &history.reserved);
+            for (pin, _) in reserved.filter(|(_, since)| {
+                now_millis.abs_diff(**since) > RESERVATION_KEPT.as_millis() as u64
+            }) {
+                let change = HistoryChange::Abandon(*pin);
+                drop(
+                    self.change_history(space, change, router.deadline(WAIT_DEFAULT))
+                        .await,
+                );
+            }
+            let Some(job) = space.merge_job() else {
+                continue;
+            };
+            jobs.insert(*id, job.id);
+            if before.get(id) != Some(&job.id) {
+                continue;
+            }
+            let (deadline, mut applied) = (router.deadline(WAIT_DEFAULT), Applied::default());
+            let driven = match planted!("orphaned-merge-is-abandoned") {
+                true => self
+                    .change_history(space, HistoryChange::FinishMerge { job: job.id }, deadline)
+                    .await
+                    .map(drop),
+                false => self.drive_merge((space, job), &mut applied, deadline).await,
+            };
+            if let Err(error) = driven {
+                tracing::debug!(space = space.config.name, %error, "a merge is not finished yet");
+            }
+        }
+        jobs
+    }
+}

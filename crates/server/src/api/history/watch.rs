@@ -1,0 +1,114 @@
+//! Watch, and the versions of one memory.
+//!
+//! A watch gets its next page only when the client has taken the last one. So a slow watcher holds
+//! no buffer and slows nobody; it falls behind until the history is trimmed past its cursor.
+
+use std::sync::Arc;
+
+use engram_cluster::routing::{Deadline, HistoryQuestion};
+use engram_core::filter::Filter;
+use engram_core::history::Position;
+use engram_core::limits::LIST_LIMIT_MAX;
+use engram_core::types::Sequence;
+use engram_proto::v1;
+use futures::{StreamExt as _, stream};
+
+use super::{HistoryFailure, linearizable};
+use crate::api::failure::{Failure, InputError};
+use crate::api::{Answers, Services, input};
+
+/// Watches that one node serves at once.
+pub const WATCHES_MAX: usize = 4_096;
+/// Changes in a page of versions that names no limit.
+const VERSIONS_DEFAULT: usize = 100;
+
+impl Services {
+    pub(crate) async fn watch(
+        &self,
+        request: v1::WatchRequest,
+        deadline: Deadline,
+    ) -> Result<Answers<v1::WatchResponse>, Failure> {
+        if !request.filter.is_empty()
+            && Filter::parse(&request.filter)
+                .map_err(InputError::from)?
+                .tests_edges()
+        {
+            return Err(HistoryFailure::InvalidRule(
+                "the filter of a watch cannot test edges".into(),
+            )
+            .into());
+        }
+        let permit = Arc::clone(&self.inner.watches).try_acquire_owned();
+        let permit = permit.map_err(|_| Failure::Busy {
+            what: "watches",
+            limit: WATCHES_MAX,
+        })?;
+        let space = self.space_with_history(&request.space, deadline).await?;
+        let from = Some(request.from.as_str()).filter(|from| !from.is_empty());
+        let mut cursor = self.cursor_at(&space, from, deadline).await?;
+        if from.is_some() {
+            self.check_kept(&space, &cursor, deadline).await?;
+        }
+        let first = v1::WatchResponse {
+            changes: Vec::new(),
+            cursor: cursor.to_string(),
+        };
+        let space = Arc::new(space);
+        let followers = space.partitions.iter().map(|place| {
+            let position = cursor.positions.get(&place.id).copied().unwrap_or_default();
+            let follower = self.follow(&space, *place, &request, position);
+            let pages = stream::unfold(follower, async |mut follower| {
+                Some((follower.next().await, follower))
+            });
+            pages.boxed()
+        });
+        let stopped = self.stops().clone().cancelled_owned();
+        let pages = stream::select_all(Vec::from_iter(followers)).take_until(Box::pin(stopped));
+        let pages = pages.chain(stream::iter([Err(HistoryFailure::Stopping.into())]));
+        let (services, mut has_failed) = (self.clone(), false);
+        let pages = pages.take_while(move |page| {
+            std::future::ready(!std::mem::replace(&mut has_failed, page.is_err()))
+        });
+        let responses = pages.map(move |page| {
+            let _held = &permit;
+            let (partition, position, changes) =
+                page.map_err(|failure| services.status(&failure))?;
+            cursor.positions.insert(partition, position);
+            cursor.millis = changes
+                .iter()
+                .fold(cursor.millis, |millis, it| millis.max(it.millis as u64));
+            metrics::counter!("engram_watched_changes_total").increment(changes.len() as u64);
+            let cursor = cursor.to_string();
+            Ok(v1::WatchResponse { changes, cursor })
+        });
+        Ok(Box::pin(stream::iter([Ok(first)]).chain(responses)))
+    }
+
+    pub(crate) async fn list_versions(
+        &self,
+        request: v1::ListVersionsRequest,
+        deadline: Deadline,
+    ) -> Result<v1::ListVersionsResponse, Failure> {
+        input::at_most("limit", "changes", request.limit as usize, LIST_LIMIT_MAX)?;
+        let id = input::memory_id("the memory's id", &request.id)?;
+        let space = self.space_with_history(&request.space, deadline).await?;
+        let question = HistoryQuestion::Versions {
+            memory: id.hash(),
+            until: (request.until > 0).then_some(Sequence(request.until)),
+            limit: match request.limit {
+                0 => VERSIONS_DEFAULT,
+                limit => limit as usize,
+            },
+        };
+        let (reading, place) = (
+            linearizable(&space, deadline),
+            space.partition_of(id.hash_slot()),
+        );
+        let ((next, has_more), answer): ((Position, bool), _) =
+            self.ask_history(&reading, place, (&question, None)).await?;
+        Ok(v1::ListVersionsResponse {
+            changes: answer.changes,
+            next_until: if has_more { next.sequence.0 } else { 0 },
+        })
+    }
+}

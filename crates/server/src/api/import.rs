@@ -1,0 +1,572 @@
+//! Import: a stream of batches of memories and associations.
+
+use std::collections::BTreeMap;
+
+use engram_cluster::control::{PartitionRecord, SpaceRecord};
+use engram_cluster::routing::Deadline;
+use engram_core::command::{
+    Associate, Expected, Op, OpOutcome, OutEdge, PutEdge, Rejection, Remember, RestoreEdge,
+};
+use engram_core::limits::OPS_PER_COMMAND_MAX;
+use engram_core::planted;
+use engram_core::types::{PartitionId, Release, values_bytes};
+use engram_proto::v1;
+use futures::StreamExt as _;
+use futures::future::try_join_all;
+use tokio::sync::oneshot;
+use tonic::Status;
+
+use super::failure::{Failure, InputError};
+use super::input::{self, Requester};
+use super::put_edge::edge_write;
+use super::releases::op_for;
+use super::status;
+use super::token::Positions;
+use super::writes::{home_of, write_of};
+use super::{Answers, Services};
+
+/// Batches of one import stream that are worked on at once.
+const IMPORT_BATCHES_IN_FLIGHT_MAX: usize = 4;
+/// Memories and edges of one batch.
+const IMPORT_BATCH_ITEMS_MAX: usize = 65_536;
+/// Estimated size at which a partition's part of a batch is cut into another log entry.
+const COMMAND_BYTES_TARGET: usize = planted::bound(2 << 20, 256);
+/// How long one batch, or one page of an export, may take.
+pub(super) const BATCH_WAIT: std::time::Duration = std::time::Duration::from_secs(30);
+
+/// A batch after its items were checked.
+#[derive(Default)]
+struct Sorted {
+    /// Operations by the partition that takes them, each with its index within the request.
+    by_place: BTreeMap<PartitionId, (PartitionRecord, Vec<(u32, Op)>)>,
+    rejected: Vec<v1::ImportReject>,
+    /// Operations before this index are memories, the others edges.
+    memories: u32,
+}
+
+impl Services {
+    /// Acknowledgements come in the order of the batches. The first failure ends the stream; what
+    /// was not acknowledged can be sent again under the same request ids.
+    pub(crate) fn import_stream(
+        &self,
+        batches: Answers<v1::ImportBatch>,
+    ) -> Answers<v1::ImportAck> {
+        let services = self.clone();
+        let acks = batches
+            .map(move |batch| {
+                let services = services.clone();
+                async move { services.import_aside(batch?).await }
+            })
+            .buffered(IMPORT_BATCHES_IN_FLIGHT_MAX);
+        Box::pin(acks)
+    }
+
+    /// In a task of its own: what a batch holds while it waits, it holds no longer than it takes, however
+    /// slowly the client reads its acknowledgements.
+    async fn import_aside(&self, batch: v1::ImportBatch) -> Result<v1::ImportAck, Status> {
+        let services = self.clone();
+        let (mut done, acknowledged) = oneshot::channel();
+        self.router().seams().spawn("import-batch", async move {
+            let importing = async {
+                // A batch takes the place of one call; it waits for it, which slows the sender.
+                let _place = services.place().await?;
+                services.import_batch(batch).await
+            };
+            let ended = tokio::select! {
+                biased;
+                ended = importing => ended,
+                () = done.closed() => return,
+            };
+            drop(done.send(ended.map_err(|failure| services.status(&failure))));
+        });
+        let ended = acknowledged.await;
+        ended.unwrap_or_else(|_| Err(Status::unavailable("the node is shutting down")))
+    }
+
+    async fn import_batch(&self, batch: v1::ImportBatch) -> Result<v1::ImportAck, Failure> {
+        let items = batch.memories.len() + batch.edges.len();
+        input::at_most("the batch", "items", items, IMPORT_BATCH_ITEMS_MAX)?;
+        if !batch.chunk.is_empty() {
+            // Of a chunk nothing is taken when anything of it is wrong.
+            input::at_most("items beside a chunk", "items", items, 0)?;
+        }
+        let deadline = self.router().deadline(BATCH_WAIT);
+        let space = self.space(&batch.space, deadline).await?;
+        let requester = self.requester(batch.request.as_ref())?;
+        // A repeated batch may have been applied, so a refusal could not say that it was not.
+        let grows_index = !batch.chunk.is_empty()
+            || batch
+                .memories
+                .iter()
+                .any(|it| !it.embedding.is_empty() || space.embedder().is_some());
+        if grows_index && !requester.retried {
+            self.inner.room.admit_embeddings()?;
+        }
+        let release = self.router().map().release;
+        let mut sorted = if batch.chunk.is_empty() {
+            sort(&space, release, requester, batch.memories, batch.edges)
+        } else {
+            let ops = input::restore(&space.config, &batch.chunk)?.into_iter();
+            let ops: Result<_, _> = ops.map(|op| op_for(release, op)).collect();
+            sort_chunk(&space, ops?)
+        };
+        let truncated = self.prepare_sorted(&space, &mut sorted, deadline).await?;
+        let ack = self.import_sorted(requester, sorted, deadline).await?;
+        Ok(v1::ImportAck { truncated, ..ack })
+    }
+
+    /// Gives the memories their terms and vectors; returns how many were truncated.
+    async fn prepare_sorted(
+        &self,
+        space: &SpaceRecord,
+        sorted: &mut Sorted,
+        deadline: Deadline,
+    ) -> Result<u64, Failure> {
+        if space.text.is_none() {
+            return Ok(0);
+        }
+        let parts = std::mem::take(&mut sorted.by_place).into_values();
+        let (indexes, ops): (Vec<u32>, Vec<Op>) = parts.flat_map(|(_, ops)| ops).unzip();
+        let prepared = Box::pin(self.prepare(space, ops, deadline)).await?;
+        for (index, op) in indexes.into_iter().zip(prepared.ops) {
+            sorted.take(space, index, Ok(op));
+        }
+        Ok(prepared.truncated)
+    }
+
+    /// Writes operations of the server's own. Those of one partition apply in their order, and the
+    /// outcomes are in the order of the operations.
+    pub(super) async fn write_all(
+        &self,
+        space: &SpaceRecord,
+        ops: Vec<Op>,
+        deadline: Deadline,
+        positions: &mut Positions,
+    ) -> Result<Vec<OpOutcome>, Failure> {
+        let (count, request) = (ops.len(), (self.requester(None)?, deadline));
+        let ops = Vec::from_iter((0..).zip(ops));
+        let outcomes = self.write_numbered(space, ops, request, positions).await?;
+        let too_old = OpOutcome::Rejected(Rejection::RequestTooOld);
+        if outcomes.len() != count || outcomes.values().any(|outcome| *outcome == too_old) {
+            return Err(Rejection::RequestTooOld.into());
+        }
+        Ok(outcomes.into_values().collect())
+    }
+
+    /// Writes the operations of one request, each under its index in that request.
+    pub(super) async fn write_numbered(
+        &self,
+        space: &SpaceRecord,
+        ops: Vec<(u32, Op)>,
+        (requester, deadline): (Requester, Deadline),
+        positions: &mut Positions,
+    ) -> Result<BTreeMap<u32, OpOutcome>, Failure> {
+        let mut sorted = Sorted::default();
+        for (index, op) in ops {
+            sorted.take(space, index, Ok(op));
+        }
+        let parts = sorted.by_place.into_values();
+        let parts = parts.map(|(place, ops)| self.import_part(requester, place, ops, deadline));
+        let mut outcomes = BTreeMap::new();
+        for (position, some) in try_join_all(parts).await? {
+            positions.join(&position);
+            outcomes.extend(some);
+        }
+        Ok(outcomes)
+    }
+
+    /// One batch of associations that may have properties, or replace.
+    pub(crate) async fn import_edges(
+        &self,
+        request: v1::ImportEdgesRequest,
+        deadline: Deadline,
+    ) -> Result<v1::ImportAck, Failure> {
+        input::at_most(
+            "the batch",
+            "items",
+            request.edges.len(),
+            IMPORT_BATCH_ITEMS_MAX,
+        )?;
+        let space = self.space(&request.space, deadline).await?;
+        let requester = self.requester(request.request.as_ref())?;
+        // For the whole batch: a later item must not add to an edge whose replacement was refused.
+        self.require_finished_upgrade("an association with properties, or its replacement")?;
+        let mut sorted = Sorted::default();
+        for (index, edge) in (0..).zip(request.edges) {
+            sorted.take(&space, index, edge_write(edge));
+        }
+        let imported = self.import_sorted(requester, sorted, deadline).await;
+        imported.map_err(|cause| Failure::Incomplete {
+            what: "the batch may have been stored in part",
+            cause: cause.to_string(),
+        })
+    }
+
+    async fn import_sorted(
+        &self,
+        requester: Requester,
+        mut sorted: Sorted,
+        deadline: Deadline,
+    ) -> Result<v1::ImportAck, Failure> {
+        let parts = std::mem::take(&mut sorted.by_place).into_values();
+        let parts = parts.map(|(place, ops)| self.import_part(requester, place, ops, deadline));
+        let mut ack = v1::ImportAck {
+            counter: requester.counter,
+            ..Default::default()
+        };
+        let mut positions = Positions::default();
+        let mut outcomes = Vec::new();
+        for (position, some) in try_join_all(parts).await? {
+            positions.join(&position);
+            outcomes.extend(some);
+        }
+        ack.token = Some(positions.token());
+        for (index, outcome) in outcomes {
+            match outcome {
+                OpOutcome::Rejected(rejection) => {
+                    sorted.reject(index, &Failure::from(rejection));
+                }
+                OpOutcome::OverLimit => sorted.reject(index, &InputError::EdgeOverLimit.into()),
+                OpOutcome::Restored { fresh: false } => ack.present += 1,
+                _ if index < sorted.memories => ack.memories += 1,
+                _ => ack.edges += 1,
+            }
+        }
+        sorted
+            .rejected
+            .sort_by_key(|reject| (reject.edge, reject.position));
+        ack.rejected = sorted.rejected;
+        Ok(ack)
+    }
+
+    /// What falls to one partition, in as many log entries as it takes, one after the other.
+    async fn import_part(
+        &self,
+        requester: Requester,
+        place: PartitionRecord,
+        ops: Vec<(u32, Op)>,
+        deadline: Deadline,
+    ) -> Result<(Positions, Vec<(u32, OpOutcome)>), Failure> {
+        let mut positions = Positions::default();
+        let mut outcomes = Vec::with_capacity(ops.len());
+        for part in cut(ops) {
+            let write = write_of(requester, part);
+            let written = self.write_to(place, write, deadline).await?;
+            positions.join(&written.positions);
+            outcomes.extend(written.outcomes);
+        }
+        Ok((positions, outcomes))
+    }
+}
+
+impl Sorted {
+    fn reject(&mut self, index: u32, failure: &Failure) {
+        let edge = index >= self.memories;
+        self.rejected.push(v1::ImportReject {
+            edge,
+            position: if edge { index - self.memories } else { index },
+            code: status::code(failure).to_owned(),
+            reason: failure.to_string(),
+        });
+    }
+
+    fn take(&mut self, space: &SpaceRecord, index: u32, op: Result<Op, InputError>) {
+        match op {
+            Ok(op) => {
+                let place = home_of(space, &op);
+                let ops = self
+                    .by_place
+                    .entry(place.id)
+                    .or_insert_with(|| (place, Vec::new()));
+                ops.1.push((index, op));
+            }
+            Err(error) => self.reject(index, &Failure::Input(error)),
+        }
+    }
+}
+
+/// Checks every item; those in order go to the partitions that own them. The index of an item
+/// depends on its place in the batch only, so a repeated batch repeats its request ids.
+fn sort(
+    space: &SpaceRecord,
+    release: Release,
+    requester: Requester,
+    memories: Vec<v1::Memory>,
+    edges: Vec<v1::ImportEdge>,
+) -> Sorted {
+    let mut sorted = Sorted {
+        memories: memories.len() as u32,
+        ..Sorted::default()
+    };
+    let mut index = 0;
+    for memory in memories {
+        let request = requester.request_id(index);
+        let op = input::remember(&space.config, request, memory, &[], Expected::Anything);
+        let op = op.and_then(|memory| op_for(release, Op::Remember(memory)));
+        sorted.take(space, index, op);
+        index += 1;
+    }
+    for edge in edges {
+        sorted.take(space, index, import_edge(edge).map(Op::Associate));
+        index += 1;
+    }
+    sorted
+}
+
+/// The records of a chunk come as memories, then edges.
+fn sort_chunk(space: &SpaceRecord, ops: Vec<Op>) -> Sorted {
+    let is_memory = |op: &&Op| matches!(op, Op::RestoreMemory(_) | Op::RestoreText(..));
+    let mut sorted = Sorted {
+        memories: ops.iter().take_while(is_memory).count() as u32,
+        ..Sorted::default()
+    };
+    for (index, op) in (0..).zip(ops) {
+        sorted.take(space, index, Ok(op));
+    }
+    sorted
+}
+
+fn import_edge(edge: v1::ImportEdge) -> Result<Associate, InputError> {
+    let v1::ImportEdge {
+        from,
+        to,
+        relation,
+        weight,
+        confidence,
+    } = edge;
+    input::associate(
+        Some(&v1::EdgeRef { from, to, relation }),
+        weight,
+        confidence,
+    )
+}
+
+/// Parts that each fit one log entry, in order. The cut depends on the operations alone.
+fn cut(ops: Vec<(u32, Op)>) -> Vec<Vec<(u32, Op)>> {
+    let mut parts: Vec<Vec<(u32, Op)>> = Vec::new();
+    let mut bytes = 0;
+    for (index, op) in ops {
+        let size = estimated_bytes(&op);
+        let fits = |part: &Vec<_>| {
+            bytes + size <= COMMAND_BYTES_TARGET && part.len() < OPS_PER_COMMAND_MAX
+        };
+        match parts.last_mut().filter(|part| fits(part)) {
+            Some(part) => {
+                part.push((index, op));
+                bytes += size;
+            }
+            None => {
+                parts.push(vec![(index, op)]);
+                bytes = size;
+            }
+        }
+    }
+    parts
+}
+
+fn estimated_bytes(op: &Op) -> usize {
+    const FIXED: usize = 64;
+    let memory = |memory: &Remember| {
+        let embedding = memory
+            .embedding
+            .as_ref()
+            .map_or(0, |row| row.components().len() * 4);
+        let labels: usize = memory.labels.iter().map(|label| label.len() + 4).sum();
+        let properties = memory.properties.iter();
+        let properties: usize = properties
+            .map(|(key, value)| key.len() + value.bytes() + 16)
+            .sum::<usize>()
+            // A value that counts one byte takes up to six in the log.
+            + 6 * values_bytes(&memory.values);
+        FIXED + memory.id.as_str().len() + memory.content.len() + embedding + labels + properties
+    };
+    match op {
+        Op::Remember(remember) => memory(remember),
+        Op::RestoreMemory(restore) => memory(&restore.memory),
+        Op::RememberText(remember, text) => memory(remember) + text.terms.as_bytes().len(),
+        Op::RestoreText(restore, text) => memory(&restore.memory) + text.terms.as_bytes().len(),
+        Op::IndexText(index) => FIXED + index.id.as_str().len() + index.text.terms.as_bytes().len(),
+        Op::ReplaceEdges(replace) => {
+            let edge = |(edge, properties): &(OutEdge, _)| {
+                FIXED + edge.to.as_str().len() + 6 * values_bytes(properties)
+            };
+            FIXED + replace.from.as_str().len() + replace.edges.iter().map(edge).sum::<usize>()
+        }
+        Op::Update(update) => {
+            let names = [
+                &update.add_labels,
+                &update.remove_labels,
+                &update.unset_properties,
+            ];
+            let names: usize = names.into_iter().flatten().map(|it| it.len() + 4).sum();
+            let content = update.content.as_ref().map_or(0, String::len);
+            let terms = update
+                .text
+                .as_ref()
+                .map_or(0, |it| it.terms.as_bytes().len());
+            let embedding = update.embedding.iter().flatten();
+            let embedding: usize = embedding.map(|it| it.components().len() * 4).sum();
+            let properties = 6 * values_bytes(&update.set_properties);
+            FIXED + update.id.as_str().len() + names + content + terms + embedding + properties
+        }
+        Op::Associate(edge) => FIXED + edge.from.as_str().len() + edge.to.as_str().len(),
+        Op::RestoreEdge(edge) => 2 * FIXED + edge.from.as_str().len() + edge.to.as_str().len(),
+        Op::RestoreEdgeWithProperties(RestoreEdge { from, to, .. }, properties)
+        | Op::PutEdge(PutEdge {
+            from,
+            edge: OutEdge { to, .. },
+            properties,
+            ..
+        }) => 2 * FIXED + from.as_str().len() + to.as_str().len() + 6 * values_bytes(properties),
+        Op::Forget(_) | Op::Dissociate(_) | Op::Expire(_) | Op::Detach(_) => FIXED,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use engram_core::types::{
+        ClientId, Decay, GroupId, IndexParameters, Metric, SlotRange, SpaceConfig, SpaceId,
+    };
+
+    use super::*;
+
+    fn space(parts: u32) -> SpaceRecord {
+        let config = SpaceConfig {
+            space: SpaceId(1),
+            name: "s".into(),
+            dimension: 2,
+            metric: Metric::L2,
+            index: IndexParameters::new(1),
+            embedding_model: String::new(),
+            decay: Decay::None,
+        };
+        let place = |(n, slots): (usize, SlotRange)| PartitionRecord {
+            id: PartitionId(n as u64),
+            group: GroupId(n as u64 + 1),
+            slots,
+        };
+        let partitions = SlotRange::split_evenly(parts)
+            .into_iter()
+            .enumerate()
+            .map(place);
+        SpaceRecord {
+            config,
+            replicas: 1,
+            partitions: partitions.collect(),
+            local_fallback: Default::default(),
+            history: None,
+            extensions: Default::default(),
+            as_of: None,
+            text: None,
+        }
+    }
+
+    fn memory(id: &str, embedding: Vec<f32>) -> v1::Memory {
+        v1::Memory {
+            id: id.into(),
+            embedding,
+            ..Default::default()
+        }
+    }
+
+    fn edge(from: &str, relation: &str) -> v1::ImportEdge {
+        let (from, to, relation) = (from.into(), "b".into(), relation.into());
+        v1::ImportEdge {
+            from,
+            to,
+            relation,
+            weight: None,
+            confidence: None,
+        }
+    }
+
+    fn requester() -> Requester {
+        Requester {
+            client: ClientId([1; 16]),
+            counter: 5,
+            retried: false,
+        }
+    }
+
+    #[test]
+    fn items_keep_their_index_wherever_they_go() {
+        let memories = vec![
+            memory("a", vec![]),
+            memory("", vec![1.0]),
+            memory("c", vec![]),
+        ];
+        let edges = vec![edge("a", ""), edge("a", "r")];
+        let mut sorted = sort(&space(4), Release::SECOND, requester(), memories, edges);
+        let mut indexes: Vec<u32> = Vec::new();
+        for (place, ops) in sorted.by_place.values() {
+            assert!(
+                ops.iter()
+                    .all(|(_, op)| home_of(&space(4), op).id == place.id)
+            );
+            assert!(
+                ops.is_sorted_by_key(|(index, _)| *index),
+                "as the log wants them"
+            );
+            indexes.extend(ops.iter().map(|(index, _)| *index));
+        }
+        indexes.sort_unstable();
+        assert_eq!(indexes, [0, 2, 4]);
+        sorted
+            .rejected
+            .sort_by_key(|reject| (reject.edge, reject.position));
+        let rejected: Vec<_> = sorted
+            .rejected
+            .iter()
+            .map(|r| (r.edge, r.position, r.code.as_str()))
+            .collect();
+        assert_eq!(
+            rejected,
+            [(false, 1, "WRONG_DIMENSION"), (true, 0, "INVALID_RELATION")]
+        );
+    }
+
+    #[test]
+    fn large_parts_are_cut_in_order() {
+        let content = "x".repeat(COMMAND_BYTES_TARGET / 3);
+        let memories: Vec<v1::Memory> = (0..7)
+            .map(|n| v1::Memory {
+                content: content.clone(),
+                ..memory(&n.to_string(), vec![])
+            })
+            .collect();
+        let mut sorted = sort(
+            &space(1),
+            Release::SECOND,
+            requester(),
+            memories,
+            Vec::new(),
+        );
+        let (_, (_, ops)) = sorted.by_place.pop_first().unwrap();
+        let parts = cut(ops);
+        let sizes: Vec<usize> = parts.iter().map(Vec::len).collect();
+        assert_eq!(sizes, [2, 2, 2, 1]);
+        let indexes: Vec<u32> = parts.iter().flatten().map(|(index, _)| *index).collect();
+        assert_eq!(indexes, [0, 1, 2, 3, 4, 5, 6]);
+    }
+
+    #[test]
+    fn properties_count_as_the_rest_does() {
+        let text = v1::PropertyValue {
+            value: Some(v1::property_value::Value::Text("x".repeat(100_000))),
+        };
+        let memories = (0..60).map(|n| v1::Memory {
+            properties: [("p".to_owned(), text.clone())].into(),
+            ..memory(&n.to_string(), vec![])
+        });
+        let mut sorted = sort(
+            &space(1),
+            Release::SECOND,
+            requester(),
+            memories.collect(),
+            Vec::new(),
+        );
+        assert!(sorted.rejected.is_empty());
+        let (_, (_, ops)) = sorted.by_place.pop_first().unwrap();
+        assert!(cut(ops).len() >= 60 * 100_000 / COMMAND_BYTES_TARGET);
+    }
+}

@@ -1,0 +1,202 @@
+//! List: the memories that pass a filter, a page at a time.
+//!
+//! Pages follow the hashes of the ids across all partitions, and a page token is the last hash. So
+//! a token does not depend on the layout, on a replica, or on what was written since.
+
+use engram_cluster::routing::Deadline;
+use engram_core::history::Cursor;
+use engram_core::limits::LIST_LIMIT_MAX;
+use engram_core::types::{MemoryHash, MemoryId, PartitionId, Sequence};
+use engram_proto::peer::read_query::Query;
+use engram_proto::peer::served::Answer;
+use engram_proto::peer::{ListAnswer, ListQuery};
+use engram_proto::v1;
+use prost::Message as _;
+
+use super::Services;
+use super::failure::{Failure, InputError};
+use super::input;
+use super::names::without_names;
+use super::reads::{Reading, unfit};
+use super::token::{Freshness, Positions};
+
+/// Memories in a page of a listing that names no limit.
+const LIST_LIMIT_DEFAULT: usize = 100;
+/// A page of a listing ends with the memory that brings it to this size, in bytes.
+const LIST_PAGE_BYTES_MAX: usize = 2 << 20;
+
+/// Which page is asked for.
+pub(super) struct PageQuery<'a> {
+    pub filter: &'a str,
+    pub after: Option<MemoryHash>,
+    pub limit: usize,
+    pub with_embedding: bool,
+}
+
+#[derive(Debug, Default, PartialEq)]
+pub(super) struct Page {
+    pub memories: Vec<v1::Memory>,
+    /// Where the next page begins; `None` after the last.
+    pub next: Option<MemoryHash>,
+    /// The state of each partition that was listed.
+    pub sequences: Vec<(PartitionId, Sequence)>,
+}
+
+impl Services {
+    pub(crate) async fn list(
+        &self,
+        request: v1::ListRequest,
+        deadline: Deadline,
+    ) -> Result<v1::ListResponse, Failure> {
+        input::at_most("limit", "memories", request.limit as usize, LIST_LIMIT_MAX)?;
+        input::filter(&request.filter)?;
+        let after = after_of(&request.page_token)?;
+        let freshness = Freshness::of(request.consistency, request.token)?;
+        let space = self.space_for(&request.space, &freshness, deadline).await?;
+        let query = PageQuery {
+            filter: &without_names(&space, request.filter),
+            after,
+            limit: match request.limit {
+                0 => LIST_LIMIT_DEFAULT,
+                limit => limit as usize,
+            },
+            with_embedding: request.with_embedding,
+        };
+        let reading = Reading {
+            space: &space,
+            freshness: &freshness,
+            deadline,
+        };
+        let mut positions = Positions::default();
+        let page = self.page(&reading, &query, &mut positions).await?;
+        let cursor = match &space.as_of {
+            Some(point) => point.cursor.clone(),
+            None => Cursor::new(self.router().seams().clock.wall_millis(), page.sequences),
+        };
+        Ok(v1::ListResponse {
+            cursor: space
+                .history
+                .map(|_| cursor.to_string())
+                .unwrap_or_default(),
+            memories: page.memories,
+            next_page_token: page.next.map(token_of).unwrap_or_default(),
+            token: Some(positions.token()),
+        })
+    }
+
+    pub(super) async fn page(
+        &self,
+        reading: &Reading<'_>,
+        query: &PageQuery<'_>,
+        positions: &mut Positions,
+    ) -> Result<Page, Failure> {
+        self.require_upgraded_nodes("listing")?;
+        let after = query.after.map(|after| after.0.to_vec());
+        // Twice its share, since hashes do not fall evenly.
+        let bytes_max = 2 * LIST_PAGE_BYTES_MAX / reading.space.partitions.len().max(2);
+        let asked = Query::List(ListQuery {
+            filter: query.filter.to_owned(),
+            after: after.unwrap_or_default().into(),
+            limit: query.limit as u32,
+            bytes_max: bytes_max as u32,
+            with_embedding: query.with_embedding,
+        });
+        let (mut parts, mut sequences) = (Vec::new(), Vec::new());
+        for (partition, read) in self.ask_all(reading, &asked).await {
+            let read = read?;
+            positions.note(partition, &read.position);
+            let Answer::List(answer) = read.answer else {
+                return Err(unfit("a listing"));
+            };
+            sequences.push((partition, Sequence(answer.sequence)));
+            parts.push(answer);
+        }
+        Ok(Page {
+            sequences,
+            ..merged(parts, query.limit)?
+        })
+    }
+}
+
+/// The page ends where the first partition with more to give has ended: behind that, some of its
+/// memories may be missing.
+fn merged(parts: Vec<ListAnswer>, limit: usize) -> Result<Page, Failure> {
+    let (mut all, mut ends) = (Vec::new(), Vec::new());
+    for part in parts {
+        let mut last = None;
+        for memory in part.memories {
+            let id = MemoryId::new(memory.id.as_str()).map_err(|_| unfit("a listing"))?;
+            last = Some(id.hash());
+            all.push((id.hash(), memory));
+        }
+        ends.extend(last.filter(|_| part.has_more));
+    }
+    all.sort_unstable_by_key(|(hash, _)| *hash);
+    let end = ends.into_iter().min();
+    let (mut page, mut bytes, mut has_more) = (Page::default(), 0, end.is_some());
+    for (hash, memory) in all {
+        let is_full = page.memories.len() == limit || bytes >= LIST_PAGE_BYTES_MAX;
+        if is_full || end.is_some_and(|end| hash > end) {
+            has_more = true;
+            break;
+        }
+        bytes += memory.encoded_len();
+        page.memories.push(memory);
+        page.next = Some(hash);
+    }
+    page.next = page.next.filter(|_| has_more);
+    Ok(page)
+}
+
+fn token_of(hash: MemoryHash) -> String {
+    format!("{:032x}", u128::from_be_bytes(hash.0))
+}
+
+fn after_of(token: &str) -> Result<Option<MemoryHash>, InputError> {
+    if token.is_empty() {
+        return Ok(None);
+    }
+    let hash = u128::from_str_radix(token, 16).map(|number| MemoryHash(number.to_be_bytes()));
+    let hash = hash.ok().filter(|hash| token_of(*hash) == token);
+    hash.map(Some).ok_or(InputError::PageToken)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_page_does_not_pass_a_partition_that_has_more() {
+        let mut ids: Vec<MemoryId> = (0..5)
+            .map(|n| MemoryId::new(n.to_string()).unwrap())
+            .collect();
+        ids.sort_by_key(MemoryId::hash);
+        let part = |places: &[usize], has_more| ListAnswer {
+            memories: Vec::from_iter(places.iter().map(|place| v1::Memory {
+                id: ids[*place].to_string(),
+                ..Default::default()
+            })),
+            has_more,
+            sequence: 0,
+        };
+        let page =
+            |has_more, limit| merged(vec![part(&[0, 4], false), part(&[1, 2], has_more)], limit);
+        let expected = |places, next: Option<usize>| Page {
+            memories: part(places, false).memories,
+            next: next.map(|place| ids[place].hash()),
+            sequences: Vec::new(),
+        };
+        assert_eq!(page(true, 9), Ok(expected(&[0, 1, 2], Some(2))));
+        assert_eq!(page(false, 2), Ok(expected(&[0, 1], Some(1))));
+        assert_eq!(page(false, 4), Ok(expected(&[0, 1, 2, 4], None)));
+    }
+
+    #[test]
+    fn only_a_token_of_a_page_is_one() {
+        let hash = MemoryHash([7; 16]);
+        assert_eq!(after_of(&token_of(hash)), Ok(Some(hash)));
+        for token in ["7", "+7070707070707070707070707070707", "tea"] {
+            assert_eq!(after_of(token), Err(InputError::PageToken));
+        }
+    }
+}

@@ -1,0 +1,58 @@
+//! The memory that loads and imports may still take on this node.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use engram_cluster::memory::MemoryBudget;
+use engram_cluster::replica::Replicas;
+
+use crate::api::failure::Failure;
+
+/// Checks the vector indexes and the rows of the bulk load against the node's budget.
+pub struct Room {
+    budget: MemoryBudget,
+    replicas: Arc<Replicas>,
+    load_bytes: AtomicU64,
+}
+
+impl Room {
+    pub fn new(budget: MemoryBudget, replicas: Arc<Replicas>) -> Self {
+        if let Some(bytes) = budget.data_bytes() {
+            metrics::gauge!("engram_memory_data_budget_bytes").set(bytes as f64);
+        }
+        Self {
+            budget,
+            replicas,
+            load_bytes: AtomicU64::new(0),
+        }
+    }
+
+    fn index_bytes(&self) -> u64 {
+        let partitions = self.replicas.partitions().into_iter();
+        partitions.map(|(_, it)| it.status().index.bytes).sum()
+    }
+
+    /// What the rows of the bulk load may take in all, in bytes.
+    pub(super) fn load_bytes_max(&self) -> usize {
+        usize::try_from(self.budget.load_bytes(self.index_bytes())).unwrap_or(usize::MAX)
+    }
+
+    pub(super) fn set_load_bytes(&self, bytes: usize) {
+        self.load_bytes.store(bytes as u64, Ordering::Relaxed);
+        metrics::gauge!("engram_bulk_load_bytes").set(bytes as f64);
+    }
+
+    /// Refuses to import more embeddings once the budget is used up.
+    pub fn admit_embeddings(&self) -> Result<(), Failure> {
+        let Some(max) = self.budget.data_bytes() else {
+            return Ok(());
+        };
+        // An index grows in steps of up to a quarter of its size.
+        let max = max / 5 * 4;
+        let used = self.index_bytes() + self.load_bytes.load(Ordering::Relaxed);
+        match used < max {
+            true => Ok(()),
+            false => Err(Failure::MemoryFull { used, max }),
+        }
+    }
+}

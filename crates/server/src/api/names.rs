@@ -1,0 +1,139 @@
+//! The memories that stand for names: created when a chunk first links to one, and removed with the
+//! last memory that does, so that a purge leaves no name behind.
+
+use std::collections::BTreeSet;
+
+use engram_cluster::control::SpaceRecord;
+use engram_core::command::{Expected, Op, Remember};
+use engram_core::partition::VertexKind;
+use engram_core::text::{NAME_LABEL, NAME_PREFIX};
+use engram_core::types::{MemoryHash, MemoryId, Unit};
+use engram_core::walk::Heading;
+
+use super::Services;
+use super::failure::Failure;
+use super::input;
+use super::reads::Reading;
+use super::text_writes::no_text;
+use super::token::Positions;
+
+/// Vertices whose associations one query reads, so that its answer fits a message.
+const VERTICES_PER_QUERY_MAX: usize = 128;
+/// Associations of a forgotten memory that are checked for names, and of a name for other memories.
+/// A name that has more stays.
+const NAME_EDGES_MAX: usize = 1_024;
+
+impl Services {
+    /// The writes that create those of the names that do not exist.
+    pub(super) async fn missing_names(
+        &self,
+        reading: &Reading<'_>,
+        names: BTreeSet<MemoryId>,
+        positions: &mut Positions,
+    ) -> Result<Vec<Op>, Failure> {
+        let ids: Vec<String> = names.iter().map(ToString::to_string).collect();
+        let existing = self.existing(reading, ids, positions).await?;
+        let missing = names
+            .into_iter()
+            .filter(|it| !existing.contains(it.as_str()));
+        Ok(missing.map(create_name).collect())
+    }
+
+    /// What these memories point to. Ask before they are forgotten, which removes their associations.
+    pub(super) async fn targets_of(
+        &self,
+        reading: &Reading<'_>,
+        memories: &[MemoryHash],
+    ) -> Result<Vec<MemoryHash>, Failure> {
+        let (mut targets, mut positions) = (BTreeSet::new(), Positions::default());
+        let memories = if reading.space.text.is_some() {
+            memories
+        } else {
+            &[]
+        };
+        for part in memories.chunks(VERTICES_PER_QUERY_MAX) {
+            let around = self.surroundings(reading, "", (part, NAME_EDGES_MAX), &mut positions);
+            let edges = around.await?.into_iter().flat_map(|it| it.edges);
+            let outgoing = edges.filter(|edge| edge.heading != Heading::In);
+            targets.extend(outgoing.map(|edge| edge.other));
+        }
+        Ok(targets.into_iter().collect())
+    }
+
+    /// Forgets those of `targets` that are names and that no memory points to, except the `leaving`.
+    pub(super) async fn forget_unused_names(
+        &self,
+        reading: &Reading<'_>,
+        (targets, leaving): (&[MemoryHash], &[MemoryHash]),
+        purge: bool,
+        positions: &mut Positions,
+    ) -> Result<(), Failure> {
+        let leaving: BTreeSet<MemoryHash> = leaving.iter().copied().collect();
+        let mut unused = Vec::new();
+        for part in targets.chunks(VERTICES_PER_QUERY_MAX) {
+            unused.extend(self.unused_names(reading, part, &leaving).await?);
+        }
+        if unused.is_empty() {
+            return Ok(());
+        }
+        let ids = self.ids_of(reading, &unused, positions).await?;
+        let ops = ids
+            .iter()
+            .map(|id| input::forget(id, None, purge).map(Op::Forget));
+        let ops = ops.collect::<Result<_, _>>()?;
+        self.write_all(reading.space, ops, reading.deadline, positions)
+            .await?;
+        Ok(())
+    }
+
+    async fn unused_names(
+        &self,
+        reading: &Reading<'_>,
+        targets: &[MemoryHash],
+        leaving: &BTreeSet<MemoryHash>,
+    ) -> Result<Vec<MemoryHash>, Failure> {
+        let mut positions = Positions::default();
+        let around = self.surroundings(reading, "", (targets, NAME_EDGES_MAX), &mut positions);
+        let mut unused = Vec::new();
+        for (name, around) in targets.iter().zip(around.await?) {
+            let mut incoming = around.edges.iter().filter(|it| it.heading == Heading::In);
+            let is_whole = incoming.clone().count() <= NAME_EDGES_MAX;
+            if around.kind == VertexKind::Name
+                && is_whole
+                && incoming.all(|edge| leaving.contains(&edge.other))
+            {
+                unused.push(*name);
+            }
+        }
+        Ok(unused)
+    }
+}
+
+/// Names stay out of listings, counts and removals by filter, unless the filter has their label.
+pub(super) fn without_names(space: &SpaceRecord, filter: String) -> String {
+    if space.text.is_none() || filter.contains(NAME_LABEL) {
+        return filter;
+    }
+    match filter.as_str() {
+        "" => format!("not label = {NAME_LABEL:?}"),
+        filter => format!("not label = {NAME_LABEL:?} and ({filter})"),
+    }
+}
+
+fn create_name(id: MemoryId) -> Op {
+    let name = id.as_str().strip_prefix(NAME_PREFIX).unwrap_or(id.as_str());
+    let memory = Remember {
+        content: name.to_owned(),
+        id,
+        embedding: None,
+        embedding_model: String::new(),
+        labels: [NAME_LABEL.to_owned()].into(),
+        properties: Default::default(),
+        confidence: Unit::ONE,
+        edges: Vec::new(),
+        expected: Expected::Absent,
+        values: Default::default(),
+        expires_at_millis: None,
+    };
+    Op::RememberText(memory, no_text())
+}

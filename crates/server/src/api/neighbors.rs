@@ -1,0 +1,179 @@
+//! Neighbors: the associations of one memory.
+
+use std::collections::BTreeSet;
+
+use engram_cluster::routing::Deadline;
+use engram_core::planted;
+use engram_proto::convert::DecodeError;
+use engram_proto::peer::read_query::Query;
+use engram_proto::peer::served::Answer;
+use engram_proto::peer::{NeighborsAnswer, NeighborsQuery};
+use engram_proto::v1::{self, neighbors_request::Direction};
+use futures::future::try_join_all;
+
+use super::Services;
+use super::failure::{Failure, InputError};
+use super::input;
+use super::reads::{Reading, unfit};
+use super::token::{Freshness, Positions};
+
+/// Edges of one answer about neighbours, and what it gives without a limit.
+const NEIGHBORS_MAX: usize = 10_000;
+const NEIGHBORS_DEFAULT: usize = 100;
+
+impl Services {
+    pub(crate) async fn neighbors(
+        &self,
+        request: v1::NeighborsRequest,
+        deadline: Deadline,
+    ) -> Result<v1::NeighborsResponse, Failure> {
+        input::memory_id("the memory's id", &request.id)?;
+        request
+            .relations
+            .iter()
+            .try_for_each(|name| input::relation(name).map(drop))?;
+        let limit = match request.limit as usize {
+            0 => NEIGHBORS_DEFAULT,
+            limit => limit,
+        };
+        input::at_most("the limit", "edges", limit, NEIGHBORS_MAX)?;
+        let direction = match Direction::try_from(request.direction) {
+            Ok(Direction::Unspecified) => Direction::Out,
+            Ok(direction) => direction,
+            Err(_) => {
+                let error = DecodeError::NotUnderstood("the direction");
+                return Err(InputError::Decode(error).into());
+            }
+        };
+        let freshness = Freshness::of(request.consistency, request.token)?;
+        let space = self.space_for(&request.space, &freshness, deadline).await?;
+        let reading = Reading {
+            space: &space,
+            freshness: &freshness,
+            deadline,
+        };
+        let query = NeighborsQuery {
+            id: request.id,
+            incoming: false,
+            relations: request.relations,
+            limit: 0,
+            now_millis: self.router().seams().clock.wall_millis(),
+        };
+        self.visible_neighbors(&reading, query, direction, limit)
+            .await
+    }
+
+    /// Edges whose ends both exist. A partition hides an edge when an end of its own is missing;
+    /// the others are looked up here. More are fetched as long as one that was left out could be
+    /// stronger than the last of the answer.
+    async fn visible_neighbors(
+        &self,
+        reading: &Reading<'_>,
+        query: NeighborsQuery,
+        direction: Direction,
+        limit: usize,
+    ) -> Result<v1::NeighborsResponse, Failure> {
+        let mut fetch = limit + limit / 4 + 8;
+        loop {
+            let fetched = NeighborsQuery {
+                limit: fetch as u32,
+                ..query.clone()
+            };
+            let mut positions = Positions::default();
+            let (mut edges, left_out) = self
+                .fetch_neighbors(reading, &fetched, direction, &mut positions)
+                .await?;
+            let ends = edges
+                .iter()
+                .flat_map(|edge| [edge.from.clone(), edge.to.clone()]);
+            let mut apart = Positions::default();
+            let met = match planted!("neighbours-token-without-ends") {
+                true => &mut apart,
+                false => &mut positions,
+            };
+            let there = self.existing(reading, ends, met).await?;
+            edges.retain(|edge| there.contains(&edge.from) && there.contains(&edge.to));
+            let is_known = match (&left_out, edges.get(limit - 1)) {
+                (None, _) => true,
+                (Some(weight), Some(last)) => last.weight >= *weight,
+                (Some(_), None) => false,
+            };
+            if is_known || fetch >= NEIGHBORS_MAX {
+                let truncated = left_out.is_some() || edges.len() > limit;
+                edges.truncate(limit);
+                edges.iter_mut().for_each(v1::Edge::show_decimals);
+                let token = Some(positions.token());
+                return Ok(v1::NeighborsResponse {
+                    edges,
+                    truncated,
+                    token,
+                });
+            }
+            fetch = fetch.saturating_mul(4).min(NEIGHBORS_MAX);
+        }
+    }
+
+    /// Strongest first; and, when there are more, what none of those weighs more than.
+    async fn fetch_neighbors(
+        &self,
+        reading: &Reading<'_>,
+        query: &NeighborsQuery,
+        direction: Direction,
+        positions: &mut Positions,
+    ) -> Result<(Vec<v1::Edge>, Option<f64>), Failure> {
+        let mut asked = Vec::new();
+        if direction != Direction::In {
+            let slot = input::memory_id("the memory's id", &query.id)?.hash_slot();
+            asked.push((reading.space.partition_of(slot), query.clone()));
+        }
+        if direction != Direction::Out {
+            // Incoming edges are indexed where they begin, which can be any partition.
+            let incoming = NeighborsQuery {
+                incoming: true,
+                ..query.clone()
+            };
+            let most = match planted!("in-edges-of-one-partition") {
+                true => 1,
+                false => reading.space.partitions.len(),
+            };
+            let places = reading.space.partitions.iter().take(most);
+            asked.extend(places.map(|place| (*place, incoming.clone())));
+        }
+        let asked = asked
+            .into_iter()
+            .map(|(place, query)| self.ask(reading, place, Query::Neighbors(query)));
+        let (mut edges, mut left_out): (Vec<v1::Edge>, Option<f64>) = (Vec::new(), None);
+        for (partition, read) in try_join_all(asked).await? {
+            positions.note(partition, &read.position);
+            let Answer::Neighbors(NeighborsAnswer {
+                edges: some,
+                truncated,
+            }) = read.answer
+            else {
+                return Err(unfit("a neighbors query"));
+            };
+            let last = some.last().filter(|_| truncated).map(|edge| edge.weight);
+            left_out = left_out.into_iter().chain(last).reduce(f64::max);
+            edges.extend(some);
+        }
+        // A memory's edge to itself comes by both directions.
+        let mut seen = BTreeSet::new();
+        edges.retain(|edge: &v1::Edge| {
+            let (from, to, relation) = name_of(edge);
+            from != to || seen.insert(relation.to_owned())
+        });
+        edges.sort_by(strongest_first);
+        Ok((edges, left_out))
+    }
+}
+
+fn name_of(edge: &v1::Edge) -> (&str, &str, &str) {
+    (&edge.from, &edge.to, &edge.relation)
+}
+
+fn strongest_first(one: &v1::Edge, other: &v1::Edge) -> std::cmp::Ordering {
+    other
+        .weight
+        .total_cmp(&one.weight)
+        .then_with(|| name_of(one).cmp(&name_of(other)))
+}

@@ -1,0 +1,204 @@
+//! The calls that a sync makes to the device's own space.
+
+use engram_cluster::control::SpaceRecord;
+use engram_cluster::routing::Deadline;
+use engram_core::device_sync::{
+    Conflict, ConflictsAfter, DeviceRead, DeviceStatus, Model, Pending, Receive, Received,
+    SyncCommand, SyncOutcome, SyncQuestion, Ticks,
+};
+use engram_core::history::Policy;
+use engram_core::types::MemoryHash;
+use engram_proto::v1;
+use futures::future::try_join_all;
+
+use super::{Shares, asked, check_items, invalid, respond, same_model};
+use crate::api::failure::Failure;
+use crate::api::history::linearizable;
+use crate::api::reads::{Reading, unfit};
+use crate::api::{Services, input};
+
+/// Longest registration of a device, in bytes.
+const LINK_BYTES_MAX: usize = 256 << 10;
+
+fn check_policy(policy: &Policy) -> Result<(), Failure> {
+    check_items(policy.rules.len() + policy.by_memory.len())
+}
+
+impl Services {
+    pub(crate) async fn read_device(
+        &self,
+        request: v1::SyncRequest,
+        deadline: Deadline,
+    ) -> Result<v1::SyncResponse, Failure> {
+        let read: DeviceRead = asked(&request)?;
+        let space = self.synced_space(&request.space, deadline).await?;
+        let reading = linearizable(&space, deadline);
+        Ok(match read {
+            DeviceRead::Status => respond(&(
+                self.device_status(&reading).await?,
+                Model::of(&space.config),
+            )),
+            DeviceRead::Pending(ticks) => respond(&self.pending(&reading, ticks).await?),
+            DeviceRead::Conflicts(after) => respond(&self.sync_conflicts(&reading, after).await?),
+            _ => return Err(invalid("this release does not know the request")),
+        })
+    }
+
+    /// The answer is a `SyncOutcome`; after `Again`, the client goes on.
+    pub(crate) async fn write_device(
+        &self,
+        request: v1::SyncRequest,
+        deadline: Deadline,
+    ) -> Result<v1::SyncResponse, Failure> {
+        let command: SyncCommand = asked(&request)?;
+        let space = self.synced_space(&request.space, deadline).await?;
+        let outcome = match command {
+            SyncCommand::SaveLink { ref link, .. } => {
+                input::at_most("the registration", "bytes", link.len(), LINK_BYTES_MAX)?;
+                self.command_sync(space.partitions[0], command, deadline)
+                    .await?
+            }
+            SyncCommand::BecomeDevice { .. } | SyncCommand::Unregister => {
+                let outcomes = self.command_all(&space, &command, deadline).await?;
+                let unfinished = outcomes.into_iter().find(|it| *it == SyncOutcome::Again);
+                unfinished.unwrap_or(SyncOutcome::Done)
+            }
+            SyncCommand::Receive(model, receive) => {
+                same_model(&Model::of(&space.config), &model)?;
+                SyncOutcome::Received(self.receive(&space, (&model, receive), deadline).await?)
+            }
+            SyncCommand::Resolve { policy, .. } => SyncOutcome::Resolved(
+                self.resolve_conflicts(&space, &policy, deadline).await?,
+                None,
+            ),
+            _ => return Err(invalid("the command is not one for a device")),
+        };
+        Ok(respond(&outcome))
+    }
+
+    async fn device_status(&self, reading: &Reading<'_>) -> Result<DeviceStatus, Failure> {
+        let places = reading.space.partitions.iter();
+        let asked = places.map(|place| self.ask_sync(reading, *place, &SyncQuestion::Status));
+        let statuses: Vec<DeviceStatus> = try_join_all(asked).await?;
+        // The first partition has the link.
+        let total = statuses.into_iter().reduce(|mut total, status| {
+            total.pending_memories += status.pending_memories;
+            total.pending_edges += status.pending_edges;
+            total.conflicts += status.conflicts;
+            total
+        });
+        Ok(total.unwrap_or_default())
+    }
+
+    /// A page of the first partition that has any.
+    async fn pending(
+        &self,
+        reading: &Reading<'_>,
+        mut ticks: Ticks,
+    ) -> Result<(Pending, Ticks), Failure> {
+        let mut places = reading.space.partitions.iter().peekable();
+        while let Some(place) = places.next() {
+            let question = SyncQuestion::Pending(ticks.get(&place.id).copied().unwrap_or(0));
+            let mut page: Pending = self.ask_sync(reading, *place, &question).await?;
+            ticks.insert(place.id, page.next);
+            if page.memories.len() + page.edges.len() > 0 {
+                page.has_more |= places.peek().is_some();
+                return Ok((page, ticks));
+            }
+        }
+        Ok((Pending::default(), ticks))
+    }
+
+    async fn sync_conflicts(
+        &self,
+        reading: &Reading<'_>,
+        after: ConflictsAfter,
+    ) -> Result<(Vec<Conflict>, ConflictsAfter), Failure> {
+        let places = reading.space.partitions.iter();
+        let mut places = places.skip_while(|place| after.is_some_and(|(id, _)| id != place.id));
+        let Some(place) = places.next() else {
+            return Ok((Vec::new(), None));
+        };
+        let question = SyncQuestion::Conflicts(after.and_then(|(_, hash)| hash));
+        let (page, has_more): (Vec<Conflict>, bool) =
+            self.ask_sync(reading, *place, &question).await?;
+        let next = match has_more {
+            true => Some((place.id, page.last().map(|conflict| conflict.theirs.hash))),
+            false => places.next().map(|place| (place.id, None)),
+        };
+        Ok((page, next))
+    }
+
+    async fn receive(
+        &self,
+        space: &SpaceRecord,
+        (model, mut receive): (&Model, Receive),
+        deadline: Deadline,
+    ) -> Result<Received, Failure> {
+        use std::mem::take;
+        let (accepted, wanted) = (take(&mut receive.accepted), take(&mut receive.wanted));
+        let (memories, edges) = (take(&mut receive.memories), take(&mut receive.edges));
+        check_items(accepted.len() + wanted.len() + memories.len() + edges.len())?;
+        check_policy(&receive.policy)?;
+        let mut shares = Shares::new(space, receive);
+        for version in accepted {
+            shares.of(version.1)?.accepted.push(version);
+        }
+        for memory in wanted {
+            shares.of(memory.1)?.wanted.push(memory);
+        }
+        for state in self.prepare_states(space, memories, |state| state).await? {
+            shares.of(state.slot)?.memories.push(state);
+        }
+        for edge in edges {
+            edge.0.check()?;
+            shares.of(edge.0.slot)?.edges.push(edge);
+        }
+        let shares = shares.into_iter();
+        let commands =
+            shares.map(|(place, receive)| (place, SyncCommand::Receive(model.clone(), receive)));
+        let commands = Vec::from_iter(commands);
+        Box::pin(self.spread_purges(space, &commands, deadline)).await?;
+        let mut received = Received::default();
+        for outcome in self.command_each(commands, deadline).await? {
+            let SyncOutcome::Received(part) = outcome else {
+                return Err(unfit("the changes of a sync"));
+            };
+            received.add(part);
+        }
+        Ok(received)
+    }
+
+    async fn resolve_conflicts(
+        &self,
+        space: &SpaceRecord,
+        policy: &Policy,
+        deadline: Deadline,
+    ) -> Result<u64, Failure> {
+        check_policy(policy)?;
+        let mut total = 0;
+        for place in &space.partitions {
+            let mut after: Option<MemoryHash> = None;
+            loop {
+                let policy = policy.clone();
+                let outcome =
+                    self.command_sync(*place, SyncCommand::Resolve { policy, after }, deadline);
+                let outcome = outcome.await.map_err(|cause| match total {
+                    0 => cause,
+                    _ => Failure::Incomplete {
+                        what: "not all conflicts were decided",
+                        cause: cause.to_string(),
+                    },
+                })?;
+                let SyncOutcome::Resolved(resolved, next) = outcome else {
+                    return Err(unfit("a resolution"));
+                };
+                (total, after) = (total + resolved, next);
+                if after.is_none() {
+                    break;
+                }
+            }
+        }
+        Ok(total)
+    }
+}

@@ -1,0 +1,189 @@
+//! Update: changes the named fields of one memory, or of each in a batch.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use engram_cluster::routing::Deadline;
+use engram_core::command::{Op, OpOutcome, Rejection, Update};
+use engram_core::limits::{LABELS_MAX, PROPERTIES_MAX};
+use engram_core::types::{SpaceConfig, check_parts_with_values};
+use engram_proto::convert::values_from_api;
+use engram_proto::v1;
+
+use super::Services;
+use super::failure::{Failure, InputError};
+use super::reembed::require_model;
+use super::token::Positions;
+use super::writes::unfit;
+use super::{input, status};
+
+/// Items of one batch.
+const UPDATES_MAX: usize = 4_096;
+
+impl Services {
+    pub(crate) async fn update(
+        &self,
+        mut request: v1::UpdateRequest,
+        deadline: Deadline,
+    ) -> Result<v1::UpdateResponse, Failure> {
+        let space = self.space(&request.space, deadline).await?;
+        let requester = self.requester(request.request.take().as_ref())?;
+        let id = request.id.clone();
+        let update = update_of(&space.config, request)?;
+        self.refuse_partial_write(&space, (&id, update.content.is_some()), deadline)
+            .await?;
+        let op = Op::Update(update);
+        let (op, truncated) = self.prepare_one(&space, op, deadline).await?;
+        match self.write_one(&space, requester, op, deadline).await? {
+            (OpOutcome::Remembered { version, .. }, token) => Ok(v1::UpdateResponse {
+                version: version.0,
+                token: Some(token),
+                truncated,
+            }),
+            (other, _) => Err(refusal(other, id)),
+        }
+    }
+
+    pub(crate) async fn update_many(
+        &self,
+        request: v1::UpdateManyRequest,
+        deadline: Deadline,
+    ) -> Result<v1::ImportAck, Failure> {
+        input::at_most("the batch", "items", request.updates.len(), UPDATES_MAX)?;
+        let space = self.space(&request.space, deadline).await?;
+        let requester = self.requester(request.request.as_ref())?;
+        self.require_finished_upgrade("an update")?;
+        let ids = Vec::from_iter(request.updates.iter().map(|it| it.id.clone()));
+        let (mut updates, mut refused) = (Vec::new(), BTreeMap::new());
+        for (index, item) in (0_u32..).zip(request.updates) {
+            if !item.space.is_empty() || item.request.is_some() {
+                return Err(InputError::ItemWithOwnRequest.into());
+            }
+            let checked = update_of(&space.config, item).and_then(|update| {
+                if sets_embedding(&update) {
+                    require_model(&space, &update.embedding_model)?;
+                }
+                Ok(update)
+            });
+            match checked {
+                Ok(update) => updates.push((index, update)),
+                Err(error) => drop(refused.insert(index, Failure::from(error))),
+            }
+        }
+        let writes = updates.iter();
+        let writes = Vec::from_iter(writes.map(|(_, it)| (it.id.as_str(), it.content.is_some())));
+        let partial = Box::pin(self.partial_writes(&space, &writes, deadline)).await?;
+        refused.extend(partial.into_iter().map(|(at, why)| (updates[at].0, why)));
+        updates.retain(|(index, _)| !refused.contains_key(index));
+        let grows_index = |(_, update): &(u32, Update)| {
+            sets_embedding(update) || update.content.is_some() && space.embedder().is_some()
+        };
+        // A repeated batch may have been applied, so a refusal could not say that it was not.
+        if updates.iter().any(grows_index) && !requester.retried {
+            self.inner.room.admit_embeddings()?;
+        }
+        let ops = updates.into_iter().map(|(at, it)| (at, Op::Update(it)));
+        let (indexes, ops): (Vec<u32>, Vec<Op>) = ops.unzip();
+        let prepared = Box::pin(self.prepare(&space, ops, deadline)).await?;
+        let ops = Vec::from_iter(indexes.into_iter().zip(prepared.ops));
+        let mut positions = Positions::default();
+        let writing = self.write_numbered(&space, ops, (requester, deadline), &mut positions);
+        let outcomes = writing.await.map_err(|cause| Failure::Incomplete {
+            what: "the batch may have been stored in part",
+            cause: cause.to_string(),
+        })?;
+        let mut ack = v1::ImportAck {
+            counter: requester.counter,
+            token: Some(positions.token()),
+            truncated: prepared.truncated,
+            ..Default::default()
+        };
+        for (index, outcome) in outcomes {
+            match outcome {
+                OpOutcome::Remembered { .. } => ack.memories += 1,
+                // Its outcome is unknown, so it must not be listed as refused.
+                OpOutcome::Rejected(it @ Rejection::RequestTooOld) => return Err(it.into()),
+                other => drop(refused.insert(index, refusal(other, ids[index as usize].clone()))),
+            }
+        }
+        let reject = |(position, failure): (u32, Failure)| v1::ImportReject {
+            edge: false,
+            position,
+            code: status::code(&failure).to_owned(),
+            reason: failure.to_string(),
+        };
+        ack.rejected = refused.into_iter().map(reject).collect();
+        Ok(ack)
+    }
+}
+
+fn sets_embedding(update: &Update) -> bool {
+    matches!(update.embedding, Some(Some(_)))
+}
+
+fn refusal(outcome: OpOutcome, id: String) -> Failure {
+    match outcome {
+        OpOutcome::NoSuchMemory => Failure::UnknownMemory { id },
+        OpOutcome::OverLimit => InputError::UpdateOverLimit.into(),
+        OpOutcome::Rejected(rejection) => rejection.into(),
+        other => unfit(&other),
+    }
+}
+
+fn update_of(config: &SpaceConfig, request: v1::UpdateRequest) -> Result<Update, InputError> {
+    let nothing = Update::new(input::memory_id("id", &request.id)?);
+    let mut update = nothing.clone();
+    update.content = request.content;
+    let embedding = (!request.embedding.is_empty())
+        .then(|| input::embedding(config, request.embedding, &request.embedding_model))
+        .transpose()?;
+    if embedding.is_some() {
+        update.embedding_model = request.embedding_model;
+    }
+    update.embedding = set_or_unset("embedding", embedding, request.unset_embedding)?;
+    update.clear_labels = request.clear_labels;
+    update.remove_labels = names("remove_labels", request.remove_labels, LABELS_MAX)?;
+    update.add_labels = names("add_labels", request.add_labels, LABELS_MAX)?;
+    update.clear_properties = request.clear_properties;
+    update.unset_properties = names("unset_properties", request.unset_properties, PROPERTIES_MAX)?;
+    update.set_properties = values_from_api(request.set_properties)?;
+    input::check_values(&update.set_properties)?;
+    let confidence = request
+        .confidence
+        .map(|given| input::unit("confidence", Some(given)));
+    update.confidence = confidence.transpose()?;
+    let expiry = input::expiry(request.expires_at_millis)?;
+    update.expires_at_millis = set_or_unset("expiry", expiry, request.unset_expiry)?;
+    if update == nothing {
+        return Err(InputError::Missing("a field to change"));
+    }
+    let content = update.content.as_deref().unwrap_or_default();
+    check_parts_with_values(
+        content,
+        &update.add_labels,
+        &BTreeMap::new(),
+        &update.set_properties,
+    )?;
+    update.expected = input::expected(request.expected_version);
+    Ok(update)
+}
+
+fn set_or_unset<T>(
+    field: &'static str,
+    set: Option<T>,
+    unset: bool,
+) -> Result<Option<Option<T>>, InputError> {
+    match (set, unset) {
+        (Some(_), true) => Err(InputError::SetAndUnset(field)),
+        (None, false) => Ok(None),
+        (set, _) => Ok(Some(set)),
+    }
+}
+
+fn names(
+    field: &'static str,
+    names: Vec<String>,
+    max: usize,
+) -> Result<BTreeSet<String>, InputError> {
+    input::at_most(field, "items", names.len(), max)?;
+    Ok(names.into_iter().collect())
+}

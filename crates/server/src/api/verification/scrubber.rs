@@ -1,0 +1,147 @@
+//! Scrubs this node's replicas one after another, at a bounded rate. A scrub only reads, so it
+//! wakes no group.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+
+use engram_cluster::config::VerificationConfig;
+use engram_cluster::replica::{Replicas, ScrubResult};
+use engram_cluster::seams::Seams;
+use engram_core::partition::{Partition, Scrub, Scrubbed};
+use engram_core::planted;
+use engram_core::types::PartitionId;
+
+/// Bytes that one step reads.
+const STEP_BYTES_MAX: u64 = 256 << 10;
+/// What a step counts at least, so that many empty partitions keep to the rate too.
+const STEP_BYTES_MIN: u64 = 64 << 10;
+
+pub(super) struct Scrubber {
+    pub seams: Seams,
+    pub replicas: Arc<Replicas>,
+    pub config: VerificationConfig,
+    /// The rate of scrubs that a comparison has requested.
+    pub requested_bytes_per_second: u64,
+}
+
+/// A scrub under way.
+struct Pass {
+    partition: Arc<Partition>,
+    scrub: Scrub,
+    began: Duration,
+}
+
+impl Scrubber {
+    pub async fn run(self) {
+        let findings = self.replicas.findings();
+        let (mut queue, mut pass) = (VecDeque::new(), None);
+        // When the next periodic work is due. A short-lived process does none.
+        let mut due = self.next_listing();
+        loop {
+            while let Some(id) = findings.requested_scrub() {
+                self.scrub_requested(id).await;
+                findings.end_request(id);
+            }
+            let requested = findings.scrub_requested.notified();
+            let Some(at) = due else {
+                requested.await;
+                continue;
+            };
+            let wait = at.saturating_sub(self.now());
+            if self.seams.timeout(wait, requested).await.is_ok() {
+                continue;
+            }
+            if pass.is_none() && queue.is_empty() {
+                queue = self.due_partitions();
+            }
+            let next = || std::iter::from_fn(|| queue.pop_front()).find_map(|id| self.begin(id));
+            let mut pause = Duration::ZERO;
+            if let Some(begun) = pass.take().or_else(next) {
+                (pass, pause) = self.step(begun, self.config.scrub_bytes_per_second).await;
+            }
+            due = match pass.is_none() && queue.is_empty() {
+                true => self.next_listing().map(|at| at + pause),
+                false => Some(self.now() + pause),
+            };
+        }
+    }
+
+    fn now(&self) -> Duration {
+        self.seams.clock.monotonic()
+    }
+
+    fn next_listing(&self) -> Option<Duration> {
+        let (verify, scrub) = self.config.interval.zip(self.config.scrub_interval)?;
+        Some(self.now() + verify.min(scrub))
+    }
+
+    fn due_partitions(&self) -> VecDeque<PartitionId> {
+        let (findings, now) = (self.replicas.findings(), self.now());
+        let interval = self.config.scrub_interval.unwrap_or_default();
+        let all = self.replicas.partitions().into_iter();
+        let due = all.filter(|(_, partition)| {
+            let last = findings.last_scrub(partition);
+            last.is_none_or(|last| now.saturating_sub(last.began) >= interval)
+        });
+        let mut due: VecDeque<_> = due.map(|(_, partition)| partition.id()).collect();
+        // A node that restarts often must not scrub only its first partitions.
+        let random = u128::from_le_bytes(self.seams.random_id());
+        due.rotate_left((random % (due.len() as u128).max(1)) as usize);
+        due
+    }
+
+    fn begin(&self, id: PartitionId) -> Option<Pass> {
+        let partition = self.replicas.partition(id)?;
+        Some(Pass {
+            began: self.now(),
+            scrub: partition.scrub(),
+            partition,
+        })
+    }
+
+    async fn scrub_requested(&self, id: PartitionId) {
+        let mut pass = self.begin(id);
+        while let Some(begun) = pass {
+            let pause;
+            (pass, pause) = self.step(begun, self.requested_bytes_per_second).await;
+            self.seams.clock.sleep(pause).await;
+        }
+    }
+
+    /// Returns the pass unless it is over, and the pause that keeps to the rate.
+    async fn step(&self, mut pass: Pass, bytes_per_second: u64) -> (Option<Pass>, Duration) {
+        let before = pass.scrub.bytes();
+        let step = move || {
+            let found = pass.scrub.step(STEP_BYTES_MAX);
+            (pass, found)
+        };
+        let (pass, found) = self.seams.blocking(step).await;
+        let (id, bytes) = (pass.partition.id(), pass.scrub.bytes() - before);
+        metrics::counter!("engram_scrub_bytes_total").increment(bytes);
+        let pause = bytes.max(STEP_BYTES_MIN) as f64 / bytes_per_second as f64;
+        let pause = Duration::from_secs_f64(pause);
+        match found {
+            // It was dropped or replaced meanwhile.
+            _ if pass.partition.is_retired() => {}
+            Ok(Scrubbed::Partly) => return (Some(pass), pause),
+            Ok(Scrubbed::Damaged(damage)) if !planted!("scrub-result-ignored") => {
+                tracing::error!(partition = %id, damage, "a scrub found damage");
+                metrics::counter!("engram_scrub_mismatches_total").increment(1);
+                self.finish(&pass, Some(damage));
+            }
+            Ok(_) => self.finish(&pass, None),
+            Err(error) => {
+                tracing::warn!(partition = %id, %error, "a scrub failed and will be repeated");
+                metrics::counter!("engram_scrub_failures_total").increment(1);
+            }
+        }
+        (None, pause)
+    }
+
+    fn finish(&self, pass: &Pass, damage: Option<String>) {
+        metrics::counter!("engram_scrubs_total").increment(1);
+        let (began, findings) = (pass.began, self.replicas.findings());
+        findings.note_scrub(&pass.partition, ScrubResult { began, damage });
+    }
+}

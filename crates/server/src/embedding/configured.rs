@@ -1,0 +1,233 @@
+//! The embedders of a real node: `engram-embed` behind the port, with metrics.
+
+use std::time::Duration;
+
+use async_trait::async_trait;
+use engram_cluster::config::{EmbedderConfig, EmbeddingConfig, Pooling};
+use engram_cluster::seams::Seams;
+use engram_cluster::telemetry::{self, Step};
+use engram_embed::{Definition, Embedder, ErrorKind, Key, Options, ProviderOptions, Source};
+
+use super::{Chunk, EmbedError, EmbedErrorKind, Embedded, Embedders, Format, Model, Purpose};
+
+/// The built-in model, and the embedders that a node's configuration defines.
+pub struct Configured {
+    embedders: engram_embed::Embedders,
+    seams: Seams,
+}
+
+impl Configured {
+    /// Loads nothing: each embedder is loaded on first use.
+    #[must_use]
+    pub fn new(config: &EmbeddingConfig, seams: Seams) -> Self {
+        let (given, mut options) = (config.options.clone(), Options::from_environment());
+        options.model_dir = given.model_dir;
+        options.cache_dir = given.model_cache_dir.or(options.cache_dir);
+        options.threads = given.embed_threads.map_or(options.threads, Into::into);
+        for (name, embedder) in config.embedders.clone() {
+            options.embedders.insert(name, definition(embedder));
+        }
+        let embedders = engram_embed::Embedders::new(options);
+        Self { embedders, seams }
+    }
+
+    fn get(&self, name: &str) -> Result<&Embedder, EmbedError> {
+        self.embedders.get(name).ok_or_else(|| {
+            let known: Vec<&str> = self.embedders.names().collect();
+            EmbedError::unknown(name, &known.join(", "))
+        })
+    }
+
+    async fn model_within(&self, name: &str, budget: Duration) -> Result<Model, EmbedError> {
+        let loaded = self.seams.timeout(budget, self.model(name)).await;
+        loaded.unwrap_or_else(|_| {
+            let error = EmbedError {
+                kind: EmbedErrorKind::Deadline,
+                message: format!(
+                    "embedder {name:?} was not ready within {budget:.1?}: its model is still \
+                     downloading or loading, or its provider is slow; retry, or allow more time"
+                ),
+            };
+            Err(count_failure(name, error))
+        })
+    }
+}
+
+#[async_trait]
+impl Embedders for Configured {
+    async fn model(&self, name: &str) -> Result<Model, EmbedError> {
+        let model = self.get(name)?.model().await;
+        let model = model.map_err(|error| count_failure(name, error))?;
+        Ok(Model {
+            identity: model.identity,
+            dimension: model.dimension,
+        })
+    }
+
+    async fn embed(
+        &self,
+        name: &str,
+        identity: &str,
+        texts: Vec<String>,
+        purpose: Purpose,
+        budget: Duration,
+    ) -> Result<Vec<Embedded>, EmbedError> {
+        let _step = telemetry::step(Step::Embed { texts: texts.len() });
+        let (embedder, begun) = (self.get(name)?, self.seams.clock.monotonic());
+        let elapsed = || self.seams.clock.monotonic().saturating_sub(begun);
+        let model = self.model_within(name, budget).await?;
+        let checked = model.check_identity(name, identity);
+        checked.map_err(|error| count_failure(name, error))?;
+        let (purpose, label) = match purpose {
+            Purpose::Query => (engram_embed::Purpose::Query, "query"),
+            Purpose::Document => (engram_embed::Purpose::Document, "document"),
+        };
+        let embedding = embedder.embed(texts, purpose, budget.saturating_sub(elapsed()));
+        let embedded = embedding.await;
+        let embedded = embedded.map_err(|error| count_failure(name, error))?;
+        metrics::counter!("engram_embed_texts_total", "embedder" => name.to_owned(), "purpose" => label)
+            .increment(embedded.len() as u64);
+        metrics::histogram!("engram_embed_seconds", "embedder" => name.to_owned(), "purpose" => label)
+            .record(elapsed());
+        let convert = |it: engram_embed::Embedded| Embedded {
+            vector: it.vector,
+            truncated: it.truncated,
+        };
+        Ok(embedded.into_iter().map(convert).collect())
+    }
+
+    async fn exceeds_limit(&self, name: &str, texts: Vec<String>) -> Result<Vec<bool>, EmbedError> {
+        let exceeds = self.get(name)?.exceeds_limit(texts).await;
+        exceeds.map_err(|error| count_failure(name, error))
+    }
+
+    async fn chunk(
+        &self,
+        name: Option<&str>,
+        title: String,
+        text: String,
+        format: Format,
+    ) -> Result<Vec<Chunk>, EmbedError> {
+        let format = match format {
+            Format::Text => engram_embed::Format::Text,
+            Format::Markdown => engram_embed::Format::Markdown,
+        };
+        let chunks = match name {
+            Some(name) => {
+                let chunks = self.get(name)?.chunk(title, text, format).await;
+                chunks.map_err(|error| count_failure(name, error))?
+            }
+            None => self.embedders.chunk(text, format).await?,
+        };
+        let convert = |it: engram_embed::Chunk| Chunk {
+            text: it.text,
+            heading: it.heading,
+            line: it.line,
+        };
+        Ok(chunks.into_iter().map(convert).collect())
+    }
+
+    async fn count_tokens(&self, texts: Vec<String>) -> Result<Vec<usize>, EmbedError> {
+        Ok(self.embedders.count_tokens(texts).await?)
+    }
+
+    async fn truncate(&self, text: String, tokens: usize) -> Result<String, EmbedError> {
+        Ok(self.embedders.truncate(text, tokens).await?)
+    }
+}
+
+impl From<engram_embed::Error> for EmbedError {
+    fn from(error: engram_embed::Error) -> Self {
+        let kind = match error.kind {
+            ErrorKind::Input => EmbedErrorKind::Input,
+            ErrorKind::Busy => EmbedErrorKind::Busy,
+            ErrorKind::Unavailable => EmbedErrorKind::Unavailable,
+            ErrorKind::Deadline => EmbedErrorKind::Deadline,
+        };
+        let message = error.message;
+        Self { kind, message }
+    }
+}
+
+/// Only for names that this node has, so that requests cannot add series.
+fn count_failure(name: &str, error: impl Into<EmbedError>) -> EmbedError {
+    let error = error.into();
+    let kind = format!("{:?}", error.kind).to_lowercase();
+    metrics::counter!("engram_embed_failures_total", "embedder" => name.to_owned(), "kind" => kind)
+        .increment(1);
+    error
+}
+
+fn definition(config: EmbedderConfig) -> Definition {
+    let source = if let Some(path) = config.folder {
+        let pooling = match config.pooling {
+            Some(Pooling::Cls) => engram_embed::Pooling::Cls,
+            Some(Pooling::Mean) | None => engram_embed::Pooling::Mean,
+        };
+        Source::Folder { path, pooling }
+    } else {
+        let (url, model) = config.url.zip(config.model).unwrap_or_default();
+        let mut provider = ProviderOptions::new(url, model);
+        provider.revision = config.revision.unwrap_or_default();
+        let variable = config.api_key_env.map(Key::Variable);
+        provider.key = variable.or(config.api_key_file.map(Key::File));
+        provider.dimensions = config.dimensions.map(Into::into);
+        provider.tokenizer = config.tokenizer;
+        provider.batch_texts = config.batch_texts.unwrap_or(provider.batch_texts);
+        Source::Provider(provider)
+    };
+    let mut definition = Definition::new(source);
+    definition.max_tokens = config.max_tokens.unwrap_or(definition.max_tokens);
+    definition.query_prefix = config.query_prefix;
+    definition.document_prefix = config.document_prefix;
+    definition
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::routing::post;
+    use axum::{Json, Router};
+    use engram_core::storage::RocksOptions;
+    use serde_json::{Value, json};
+
+    use super::*;
+    use engram_cluster::config::LOCAL_CONFIG_FILE;
+
+    /// The vector of a text is its length, and the `dimensions` of the request.
+    async fn provider(Json(request): Json<Value>) -> Json<Value> {
+        let text = request["input"][0].as_str().unwrap();
+        Json(json!({"data": [{"index": 0, "embedding": [text.len(), request["dimensions"]]}]}))
+    }
+
+    #[tokio::test]
+    async fn a_provider_of_the_file_embeds_under_its_own_identity_only() {
+        let seams = engram_cluster::os::seams(RocksOptions::default());
+        let listener = tokio::net::TcpSocket::new_v4().unwrap();
+        listener.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let address = listener.local_addr().unwrap();
+        let routes = Router::new().route("/v1/embeddings", post(provider));
+        let serving = axum::serve(listener.listen(8).unwrap(), routes);
+        seams.spawn("provider", async { serving.await.unwrap() });
+        let directory = tempfile::tempdir().unwrap();
+        let file = format!(
+            "[embedders.mock]\nurl = 'http://{address}/v1'\nmodel = 'm'\n\
+             dimensions = 2\nquery_prefix = 'q: '"
+        );
+        std::fs::write(directory.path().join(LOCAL_CONFIG_FILE), file).unwrap();
+        let config = EmbeddingConfig::of_directory(directory.path()).unwrap();
+        let embedders = Configured::new(&config, seams);
+
+        let identity = embedders.model("mock").await.unwrap().identity;
+        let embed = |name, identity| {
+            let (texts, budget) = (vec!["four".to_owned()], Duration::from_secs(60));
+            embedders.embed(name, identity, texts, Purpose::Query, budget)
+        };
+        let embedded = embed("mock", &identity).await.unwrap();
+        assert_eq!(embedded[0].vector, [7.0, 2.0]);
+        let other = embed("mock", "another").await.unwrap_err();
+        assert_eq!(other.kind, EmbedErrorKind::Mismatch);
+        let unknown = embed("hashed-2", "hashed-2").await.unwrap_err();
+        assert_eq!(unknown.kind, EmbedErrorKind::Unknown);
+        assert!(unknown.message.contains("builtin, mock"), "{unknown}");
+    }
+}

@@ -1,0 +1,148 @@
+//! Text to vector, as the operations see it: the [`Embedders`] of a node.
+//!
+//! A real node has those of its configuration, from `engram-embed`. The simulation and unit tests
+//! install [`Hashed`]. What must hold: an embedder that fails is never replaced by another.
+
+#[cfg(feature = "rocksdb")]
+mod configured;
+mod hashed;
+
+use std::time::Duration;
+
+use async_trait::async_trait;
+
+#[cfg(feature = "rocksdb")]
+pub use configured::Configured;
+pub use hashed::Hashed;
+
+pub use engram_cluster::config::BUILTIN_EMBEDDER as BUILTIN;
+
+/// The models and providers of a node, and the tokenizers that go with them.
+#[async_trait]
+pub trait Embedders: Send + Sync + 'static {
+    /// Loads or probes the embedder on first use. `name` is [`BUILTIN`] or a name from the node's
+    /// configuration.
+    async fn model(&self, name: &str) -> Result<Model, EmbedError>;
+
+    /// One result per text, in order. Fails if the embedder's identity on this node is not `identity`.
+    async fn embed(
+        &self,
+        name: &str,
+        identity: &str,
+        texts: Vec<String>,
+        purpose: Purpose,
+        budget: Duration,
+    ) -> Result<Vec<Embedded>, EmbedError>;
+
+    /// Whether each text exceeds the model's limit, without running the model.
+    async fn exceeds_limit(&self, name: &str, texts: Vec<String>) -> Result<Vec<bool>, EmbedError>;
+
+    /// Splits a document so that each chunk fits the model as `"{title}\n{text}"`, or alone if the
+    /// title is empty. `name` is `None` for a space without embedder.
+    async fn chunk(
+        &self,
+        name: Option<&str>,
+        title: String,
+        text: String,
+        format: Format,
+    ) -> Result<Vec<Chunk>, EmbedError>;
+
+    /// Tokens of each text in o200k_base. Spellings of special tokens count as plain text.
+    async fn count_tokens(&self, texts: Vec<String>) -> Result<Vec<usize>, EmbedError>;
+
+    /// The longest prefix of `text`, cut at a word boundary if possible, that has at most `tokens`
+    /// tokens in o200k_base.
+    async fn truncate(&self, text: String, tokens: usize) -> Result<String, EmbedError>;
+}
+
+/// What an embedder produces.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Model {
+    /// Short printable text that changes whenever the vectors would.
+    pub identity: String,
+    pub dimension: u32,
+}
+
+/// What a text is embedded for. Queries overtake queued documents.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Purpose {
+    Query,
+    Document,
+}
+
+/// The vector of one text.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Embedded {
+    pub vector: Vec<f32>,
+    /// The text exceeded the model's limit, and only its beginning was embedded.
+    pub truncated: bool,
+}
+
+/// How a document marks its structure.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Format {
+    Text,
+    Markdown,
+}
+
+/// A part of a document.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Chunk {
+    pub text: String,
+    /// The Markdown headings above the chunk, as "A > B", or empty.
+    pub heading: String,
+    /// The chunk's first line in the document, from 1.
+    pub line: u32,
+}
+
+/// Why an embedder failed. The message names the cause and the next step, and never holds a key.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{message}")]
+pub struct EmbedError {
+    pub kind: EmbedErrorKind,
+    pub message: String,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum EmbedErrorKind {
+    /// This node has no embedder of that name.
+    Unknown,
+    /// The embedder of that name is another model than the one asked for.
+    Mismatch,
+    /// The embedder refuses a text; a retry fails again.
+    Input,
+    /// The queue is full, or the provider limits the rate.
+    Busy,
+    /// The model cannot be loaded, or the provider fails.
+    Unavailable,
+    Deadline,
+}
+
+impl EmbedError {
+    fn unknown(name: &str, known: &str) -> Self {
+        Self {
+            kind: EmbedErrorKind::Unknown,
+            message: format!(
+                "this node has no embedder {name:?} (it has {known}); \
+                 define it under [embedders] in the configuration file of every node"
+            ),
+        }
+    }
+}
+
+impl Model {
+    /// Vectors of two models must never meet in one space.
+    fn check_identity(&self, name: &str, expected: &str) -> Result<(), EmbedError> {
+        if self.identity == expected {
+            return Ok(());
+        }
+        Err(EmbedError {
+            kind: EmbedErrorKind::Mismatch,
+            message: format!(
+                "embedder {name:?} is {} on this node, but the space was embedded with {expected}; \
+                 restore the node's configuration, or run engram space reembed",
+                self.identity
+            ),
+        })
+    }
+}

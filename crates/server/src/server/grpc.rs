@@ -1,0 +1,246 @@
+//! The two gRPC servers: the client port, which also serves HTTP/JSON, and the peer port.
+//!
+//! Each connection is served by a clone of its port's tonic server: tonic sends GOAWAY only to all connections of
+//! a server at once, and idle ones have to be closed one by one. TLS lies below these servers, in the listeners.
+
+use std::convert::Infallible;
+use std::future::Future;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use engram_client::InProcess;
+use engram_cluster::config::Config;
+use engram_cluster::seams::{BoxFuture, Listener as _, Seams};
+use engram_cluster::telemetry::Observed;
+use engram_cluster::transport::Incoming;
+use engram_cluster::transport::connections::{ACCEPT_PAUSE, Connection, Gate};
+use futures::{StreamExt as _, stream};
+use tokio::sync::{Semaphore, mpsc};
+use tokio_util::sync::CancellationToken;
+use tonic::Status;
+use tonic::body::Body;
+use tonic::service::Routes;
+use tonic::transport::Server;
+use tower::{Layer as _, Service, ServiceExt as _};
+
+use super::errors::ClientErrors;
+use super::timeout::Timeout;
+use super::together::Together;
+use super::tracked::Tracked;
+use crate::api::Services;
+use crate::doors::grpc::guard::Guard;
+#[cfg(feature = "rocksdb")]
+use crate::doors::http::HttpDoor;
+use crate::security::Security;
+
+/// An idle client connection is probed after this, and closed when it does not answer in as much.
+const KEEP_ALIVE: std::time::Duration = std::time::Duration::from_secs(30);
+/// Largest list of headers that is read, in bytes.
+const HEADER_BYTES_MAX: u32 = 16 << 10;
+/// Bytes of one request stream that may wait to be read: of imports, and of snapshots and logs.
+const CLIENT_STREAM_WINDOW_BYTES: u32 = 1 << 20;
+const PEER_STREAM_WINDOW_BYTES: u32 = 8 << 20;
+/// Streams of a connection that may stand still for a while before they hold up its other calls.
+const STREAMS_UNREAD_MAX: u32 = 16;
+/// Streams that another node may have open at once on one connection.
+const PEER_STREAMS_MAX: u32 = 16_384;
+
+/// Why a port cannot be served. No longer returned; `ServerError::Serve` is part of the 0.1 interface.
+#[derive(Debug, thiserror::Error)]
+#[error("cannot serve the {port} port: {source}")]
+pub struct ServeError {
+    pub port: &'static str,
+    source: tonic::transport::Error,
+}
+
+/// When a server stops.
+#[derive(Clone, Default)]
+pub struct Stops {
+    /// No new requests; those in flight go on.
+    pub accepting: CancellationToken,
+    /// Requests in flight are given up and connections cut.
+    pub serving: CancellationToken,
+}
+
+/// What serves until `stops`; it is to be spawned.
+pub fn client_port(
+    seams: &Seams,
+    gate: Gate,
+    routes: Observed<Routes>,
+    services: &Services,
+    config: &Config,
+    stops: &Stops,
+) -> impl Future<Output = ()> + Send + use<> {
+    let limits = config.limits;
+    let server = Server::builder()
+        .accept_http1(cfg!(feature = "rocksdb"))
+        .initial_stream_window_size(Some(CLIENT_STREAM_WINDOW_BYTES))
+        .initial_connection_window_size(Some(CLIENT_STREAM_WINDOW_BYTES * STREAMS_UNREAD_MAX))
+        .max_concurrent_streams(limits.requests_per_connection_max)
+        .concurrency_limit_per_connection(limits.requests_per_connection_max as usize)
+        .http2_keepalive_interval(Some(KEEP_ALIVE))
+        .http2_keepalive_timeout(Some(KEEP_ALIVE))
+        .http2_max_header_list_size(HEADER_BYTES_MAX);
+    let span = tracing::Span::current();
+    let server = server.trace_fn(
+        move |request| tracing::debug_span!(parent: &span, "request", path = request.uri().path()),
+    );
+    let service = guarded(seams, routes, services, config);
+    #[cfg(feature = "rocksdb")]
+    let service = HttpDoor::new(service, seams, services, config, gate.local_addr().ok());
+    let service = Together.layer(service);
+    serve(
+        seams.clone(),
+        gate,
+        one_by_one(server, service),
+        stops.clone(),
+    )
+}
+
+/// The services behind the authentication and the timeout of the client port.
+fn guarded(
+    seams: &Seams,
+    routes: Observed<Routes>,
+    services: &Services,
+    config: &Config,
+) -> InProcess {
+    InProcess::new(ClientErrors(Timeout {
+        inner: Guard {
+            routes,
+            services: services.clone(),
+        },
+        seams: seams.clone(),
+        limit: config.limits.request_timeout,
+    }))
+}
+
+/// The client port for unary calls from this process, which run on the caller's task. They count as one connection,
+/// and each holds `running` so that a stopping node waits for it.
+pub fn in_process(
+    seams: &Seams,
+    routes: Observed<Routes>,
+    services: &Services,
+    config: &Config,
+    stops: &Stops,
+    running: mpsc::WeakSender<()>,
+) -> InProcess {
+    let places = Semaphore::new(config.limits.requests_per_connection_max as usize);
+    let service = guarded(seams, routes, services, config);
+    let shared = Arc::new((service, places, stops.clone(), running));
+    InProcess::new(tower::service_fn(move |request: http::Request<Body>| {
+        let shared = Arc::clone(&shared);
+        async move {
+            let (service, places, stops, running) = &*shared;
+            let stopping = || Ok(Status::unavailable("the node is shutting down").into_http());
+            // This also makes a task yield now and then whose calls never wait.
+            let _place = places.acquire().await;
+            let Some(_running) = running
+                .upgrade()
+                .filter(|_| !stops.accepting.is_cancelled())
+            else {
+                return stopping();
+            };
+            let response = service.clone().oneshot(request);
+            let response = stops.serving.run_until_cancelled(response).await;
+            response.unwrap_or_else(stopping)
+        }
+    }))
+}
+
+/// As [`client_port`], for the port on which nodes of `cluster` talk to each other.
+pub fn peer_port<S>(
+    seams: &Seams,
+    gate: Gate,
+    routes: S,
+    security: &Security,
+    cluster: [u8; 16],
+    stops: &Stops,
+) -> impl Future<Output = ()> + Send + use<S>
+where
+    S: Service<http::Request<Body>, Response = http::Response<Body>, Error = Infallible>,
+    S: Clone + Send + 'static,
+    S::Future: Send + 'static,
+{
+    let server = Server::builder()
+        .initial_stream_window_size(Some(PEER_STREAM_WINDOW_BYTES))
+        .initial_connection_window_size(Some(PEER_STREAM_WINDOW_BYTES * STREAMS_UNREAD_MAX))
+        .max_concurrent_streams(PEER_STREAMS_MAX)
+        // Peers give calls up all the time, and those that waited out a break come at once: that is no
+        // attack.
+        .http2_max_pending_accept_reset_streams(Some(PEER_STREAMS_MAX as usize))
+        .http2_keepalive_interval(Some(KEEP_ALIVE))
+        .http2_keepalive_timeout(Some(KEEP_ALIVE))
+        .http2_max_header_list_size(HEADER_BYTES_MAX);
+    let span = tracing::Span::current();
+    let server = server.trace_fn(move |request| {
+        tracing::debug_span!(parent: &span, "peer_request", path = request.uri().path())
+    });
+    let service = security.peer_guard(cluster).layer(routes);
+    serve(
+        seams.clone(),
+        gate,
+        one_by_one(server, service),
+        stops.clone(),
+    )
+}
+
+type Served = BoxFuture<Result<(), tonic::transport::Error>>;
+/// Serves one connection until it ends. It gets GOAWAY when it is closing, or when the token is cancelled.
+type ServeOne = Box<dyn Fn(Incoming, Connection, CancellationToken) -> Served + Send>;
+
+fn one_by_one<S, B>(server: Server, service: S) -> ServeOne
+where
+    S: Service<http::Request<Body>, Response = http::Response<B>, Error = Infallible>,
+    S: Clone + Send + 'static,
+    S::Future: Send + 'static,
+    B: http_body::Body<Data = Bytes, Error = Status> + Send + Unpin + 'static,
+{
+    Box::new(move |incoming, connection, accepting| {
+        let closing = connection.closing().clone();
+        let go_away = async move {
+            closing.run_until_cancelled(accepting.cancelled()).await;
+        };
+        let service = Tracked {
+            inner: service.clone(),
+            connection,
+        };
+        // tonic shuts down when its stream of connections ends.
+        let only = stream::iter([Ok::<_, std::io::Error>(incoming)]).chain(stream::pending());
+        Box::pin(
+            server
+                .clone()
+                .serve_with_incoming_shutdown(service, only, go_away),
+        )
+    })
+}
+
+async fn serve(seams: Seams, gate: Gate, serve_one: ServeOne, stops: Stops) {
+    let mut gate = gate.cut_on(stops.serving.clone());
+    let local = gate.local_addr().ok();
+    let (running, mut all_ended) = mpsc::channel::<()>(1);
+    while let Some(admitted) = stops.accepting.run_until_cancelled(gate.admit()).await {
+        let Ok((socket, remote)) = admitted else {
+            seams.clock.sleep(ACCEPT_PAUSE).await;
+            continue;
+        };
+        let connection = socket.connection().clone();
+        let incoming = Incoming::new(Box::new(socket), local, remote);
+        let served = serve_one(incoming, connection, stops.accepting.clone());
+        let running = running.clone();
+        seams.spawn("connection", async move {
+            if let Err(error) = served.await {
+                tracing::error!(%remote, %error, "cannot serve a connection");
+            }
+            drop(running);
+        });
+    }
+    drop((gate, running));
+    if stops
+        .serving
+        .run_until_cancelled(all_ended.recv())
+        .await
+        .is_none()
+    {
+        tracing::debug!(?local, "requests in flight were abandoned");
+    }
+}

@@ -1,0 +1,141 @@
+//! What the node's two gRPC ports offer.
+
+use std::sync::{Arc, OnceLock};
+
+use engram_client::InProcess;
+use engram_cluster::bootstrap::service::BootstrapService;
+use engram_cluster::control::service::ControlService;
+use engram_cluster::liveness::Heartbeats;
+use engram_cluster::seams::Listener;
+use engram_cluster::telemetry::Observed;
+use engram_cluster::transport::connections::{Gate, Port};
+use tokio::sync::mpsc;
+use tokio_util::sync::CancellationToken;
+use tonic::service::Routes;
+
+use super::ServerError;
+use super::assembly::{Core, Parts};
+use super::grpc::{self, Stops};
+use super::watchers::{self, NodeHealth};
+use crate::api::{Services, peer_services};
+use crate::doors::grpc::client_services;
+
+/// Services of the public API. Reflection lists them, and the health service reports on each.
+pub(super) const API_SERVICES: [&str; 11] = [
+    "engram.v1.Memories",
+    "engram.v1.Lookup",
+    "engram.v1.Edits",
+    "engram.v1.Text",
+    "engram.v1.History",
+    "engram.v1.Sync",
+    "engram.v1.Splits",
+    "engram.v1.Consolidation",
+    "engram.v1.Tenancy",
+    "engram.v1.Spaces",
+    "engram.v1.Cluster",
+];
+/// The standard services that reflection lists as well.
+const STANDARD_SERVICES: [&str; 3] = [
+    "grpc.health.v1.Health",
+    "grpc.reflection.v1.ServerReflection",
+    "grpc.reflection.v1alpha.ServerReflection",
+];
+
+impl Parts {
+    pub(super) fn gate(&self, listener: Box<dyn Listener>, port: Port) -> Gate {
+        Gate::new(&self.seams, listener, port, self.config.connections)
+    }
+
+    pub(super) fn serve_peers(
+        &self,
+        listener: Box<dyn Listener>,
+        core: &Core,
+        beats: &Heartbeats,
+        services: &Services,
+    ) -> (Stops, mpsc::Receiver<()>) {
+        let raft = core.consensus.raft_service(Arc::new(beats.clone()));
+        let routes = Routes::new(raft).add_service(ControlService::server(core.plane.clone()));
+        let routes = routes.add_service(BootstrapService::of_member());
+        let routes = peer_services(routes, services);
+        let routes = Observed::new(routes.prepare(), services.telemetry());
+        let stops = Stops::default();
+        let cluster = self.member().cluster.0;
+        let gate = self.gate(listener, Port::Peer);
+        let port = grpc::peer_port(&self.seams, gate, routes, &self.security, cluster, &stops);
+        let (running, done) = mpsc::channel(1);
+        self.spawn_port("peer-port", port, running);
+        (stops, done)
+    }
+
+    pub(super) fn serve_clients(
+        &self,
+        listener: Box<dyn Listener>,
+        services: &Services,
+        health: &Arc<NodeHealth>,
+        stops: &Stops,
+        background: &CancellationToken,
+    ) -> Result<(InProcess, mpsc::Receiver<()>), ServerError> {
+        let (reporter, health_service) = tonic_health::server::health_reporter();
+        let report = watchers::report_health(
+            self.seams.clone(),
+            Arc::clone(health),
+            reporter,
+            background.clone(),
+        );
+        self.seams.spawn("health", report);
+        let routes = client_services(reflection()?.add_service(health_service), services);
+        let routes = Observed::new(routes.prepare(), services.telemetry());
+        let config = &self.config;
+        let gate = self.gate(listener, Port::Client);
+        let seams = &self.seams;
+        let (running, done) = mpsc::channel(1);
+        let in_process = grpc::in_process(
+            seams,
+            routes.clone(),
+            services,
+            config,
+            stops,
+            running.downgrade(),
+        );
+        let port = grpc::client_port(seams, gate, routes, services, config, stops);
+        self.spawn_port("client-port", port, running);
+        Ok((in_process, done))
+    }
+
+    /// Drops `running` when the port has stopped.
+    fn spawn_port(
+        &self,
+        name: &'static str,
+        port: impl Future<Output = ()> + Send + 'static,
+        running: mpsc::Sender<()>,
+    ) {
+        self.seams.spawn(name, async move {
+            port.await;
+            drop(running);
+        });
+    }
+}
+
+/// The reflection services. They are the same for all nodes of a process, and decode every message type
+/// of the API when they are made.
+fn reflection() -> Result<Routes, ServerError> {
+    static MADE: OnceLock<Routes> = OnceLock::new();
+    if let Some(made) = MADE.get() {
+        return Ok(made.clone());
+    }
+    let builder = || {
+        let builder = tonic_reflection::server::Builder::configure()
+            .register_encoded_file_descriptor_set(engram_proto::DESCRIPTORS)
+            .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
+            .register_encoded_file_descriptor_set(tonic_reflection::pb::v1::FILE_DESCRIPTOR_SET)
+            .register_encoded_file_descriptor_set(
+                tonic_reflection::pb::v1alpha::FILE_DESCRIPTOR_SET,
+            );
+        let services = API_SERVICES.into_iter().chain(STANDARD_SERVICES);
+        services.fold(builder, |builder, service| {
+            builder.with_service_name(service)
+        })
+    };
+    let made = Routes::new(builder().build_v1()?).add_service(builder().build_v1alpha()?);
+    Ok(MADE.get_or_init(|| made).clone())
+}

@@ -1,0 +1,169 @@
+//! Whether one memory passes a filter. This is the definition; the attribute index must agree.
+
+use std::cmp::Ordering;
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::scalar::{Number, Scalar};
+use super::{Comparison, EdgeTest, Expression, Filter, Literal, Test};
+use crate::model::{Memory, PropertyValue, Unit, Value, Values};
+
+/// What a filter looks at.
+#[derive(Clone, Copy)]
+struct Parts<'a> {
+    labels: &'a BTreeSet<String>,
+    properties: &'a BTreeMap<String, PropertyValue>,
+    values: &'a Values,
+    confidence: Unit,
+    has_edge: &'a dyn Fn(&EdgeTest) -> bool,
+}
+
+impl Filter {
+    /// Whether the memory passes, taken by itself: as if it had no associations.
+    #[must_use]
+    pub fn matches(&self, memory: &Memory) -> bool {
+        self.matches_with_edges(memory, &|_| false)
+    }
+
+    /// Whether it tests associations, which [`Self::matches`] does not see.
+    #[must_use]
+    pub fn tests_edges(&self) -> bool {
+        fn tests(expression: &Expression) -> bool {
+            match expression {
+                Expression::And(parts) | Expression::Or(parts) => parts.iter().any(tests),
+                Expression::Not(inner) => tests(inner),
+                Expression::Test(test) => matches!(test, Test::Edge(_)),
+            }
+        }
+        tests(&self.expression)
+    }
+
+    #[doc(hidden)]
+    pub fn matches_with_edges(
+        &self,
+        memory: &Memory,
+        has_edge: &dyn Fn(&EdgeTest) -> bool,
+    ) -> bool {
+        self.expression.holds(Parts {
+            labels: &memory.labels,
+            properties: &memory.properties,
+            values: &memory.values,
+            confidence: memory.confidence,
+            has_edge,
+        })
+    }
+
+    /// As [`Self::matches`], for a memory that has these parts only.
+    #[must_use]
+    pub fn matches_parts(
+        &self,
+        labels: &BTreeSet<String>,
+        properties: &BTreeMap<String, PropertyValue>,
+        confidence: Unit,
+    ) -> bool {
+        self.expression.holds(Parts {
+            labels,
+            properties,
+            values: &Values::new(),
+            confidence,
+            has_edge: &|_| false,
+        })
+    }
+}
+
+impl Expression {
+    /// Recursion is as deep as the parser allows.
+    fn holds(&self, parts: Parts<'_>) -> bool {
+        match self {
+            Self::And(all) => all.iter().all(|one| one.holds(parts)),
+            Self::Or(any) => any.iter().any(|one| one.holds(parts)),
+            Self::Not(inner) => !inner.holds(parts),
+            Self::Test(test) => test.holds(parts),
+        }
+    }
+}
+
+impl Test {
+    fn holds(&self, parts: Parts<'_>) -> bool {
+        let compares = |path: &str, comparison: Comparison, value: &Literal| {
+            let holds = |held: Scalar<'_>| comparison.holds(held.order(value.scalar()));
+            let simple = parts.properties.get(path).and_then(simple_scalar);
+            simple.is_some_and(holds)
+                || any_in(parts.values, path, &|held| {
+                    Scalar::of(held).is_some_and(holds)
+                })
+        };
+        match self {
+            Self::Label(any) => any.iter().any(|label| parts.labels.contains(label)),
+            Self::Exists(key) => {
+                parts.properties.contains_key(key) || any_in(parts.values, key, &|_| true)
+            }
+            Self::Has { key, item } => has(parts, key, item.scalar()),
+            Self::In { key, values } => {
+                (values.iter()).any(|value| compares(key, Comparison::Equal, value))
+            }
+            Self::Compare {
+                key,
+                comparison: Comparison::NotEqual,
+                value,
+            } => !compares(key, Comparison::Equal, value),
+            Self::Compare {
+                key,
+                comparison,
+                value,
+            } => compares(key, *comparison, value),
+            Self::Confidence { comparison, value } => {
+                comparison.holds(Some(parts.confidence.cmp(value)))
+            }
+            Self::Edge(test) => (parts.has_edge)(test),
+        }
+    }
+}
+
+fn has(parts: Parts<'_>, path: &str, item: Scalar<'_>) -> bool {
+    let is_item = |held: Scalar<'_>| held.order(item) == Some(Ordering::Equal);
+    let in_texts = matches!(parts.properties.get(path), Some(PropertyValue::List(texts))
+        if texts.iter().any(|text| is_item(Scalar::Text(text))));
+    let in_list = |held: &Value| matches!(held, Value::List(items) if items.iter().filter_map(Scalar::of).any(is_item));
+    in_texts || any_in(parts.values, path, &in_list)
+}
+
+fn simple_scalar(value: &PropertyValue) -> Option<Scalar<'_>> {
+    match value {
+        PropertyValue::Text(text) => Some(Scalar::Text(text)),
+        PropertyValue::Number(number) => Some(Scalar::Number(Number::float(*number))),
+        PropertyValue::Boolean(boolean) => Some(Scalar::Boolean(*boolean)),
+        PropertyValue::List(_) => None,
+    }
+}
+
+/// Whether any value at `path` passes. A dot separates two keys or is part of one key.
+fn any_in(object: &Values, path: &str, passes: &dyn Fn(&Value) -> bool) -> bool {
+    let below = |(dot, _)| {
+        let inner = object.get(&path[..dot]);
+        inner.is_some_and(|inner| any_below(inner, &path[dot + 1..], passes))
+    };
+    object.get(path).is_some_and(passes) || path.match_indices('.').any(below)
+}
+
+/// A path goes through a list into each of its members.
+fn any_below(value: &Value, path: &str, passes: &dyn Fn(&Value) -> bool) -> bool {
+    match value {
+        Value::Object(fields) => any_in(fields, path, passes),
+        Value::List(items) => items.iter().any(|item| any_below(item, path, passes)),
+        _ => false,
+    }
+}
+
+impl Comparison {
+    /// `None`, nothing to compare with, is unequal and in no order.
+    fn holds(self, order: Option<Ordering>) -> bool {
+        match self {
+            Self::Equal => order == Some(Ordering::Equal),
+            Self::NotEqual => order != Some(Ordering::Equal),
+            Self::Less => order == Some(Ordering::Less),
+            Self::LessOrEqual => order.is_some_and(Ordering::is_le),
+            Self::Greater => order == Some(Ordering::Greater),
+            Self::GreaterOrEqual => order.is_some_and(Ordering::is_ge),
+        }
+    }
+}

@@ -1,0 +1,130 @@
+//! The one filter grammar: which memories a recall returns and a spread activates.
+//!
+//! [`Filter::parse`] is called where a request enters and wherever a filter arrives over the
+//! wire. [`Filter::matches`] defines what passes; a partition answers from its attribute index. The
+//! grammar is in docs/internals/protocols/filter.md. Parsing is bounded in bytes and depth and
+//! never panics.
+
+mod evaluate;
+mod lexer;
+mod parser;
+mod render;
+mod scalar;
+
+#[doc(hidden)]
+pub use scalar::{Number, Scalar};
+
+use crate::model::{MemoryId, Relation, Unit};
+
+/// A parsed filter.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Filter {
+    #[doc(hidden)]
+    pub expression: Expression,
+}
+
+/// Why a text is no filter, and at which byte of it.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("filter, byte {position}: {reason}")]
+pub struct FilterError {
+    pub position: usize,
+    pub reason: FilterErrorReason,
+}
+
+/// What is wrong there.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum FilterErrorReason {
+    #[error("the filter has {bytes} bytes; at most {max} are allowed", max = crate::limits::FILTER_BYTES_MAX)]
+    TooLong { bytes: usize },
+    #[error("nested deeper than {max}", max = crate::limits::FILTER_DEPTH_MAX)]
+    TooDeep,
+    #[error("expected {expected}, found {found}")]
+    Unexpected {
+        expected: &'static str,
+        found: String,
+    },
+    #[error("the quoted text is not closed")]
+    OpenText,
+    #[error("there is no escape sequence \\{0}; use one of \\\\ \\\" \\' \\n \\r \\t")]
+    Escape(char),
+    #[error("{0} is not a number")]
+    Number(String),
+    #[error("a confidence must be in [0, 1]")]
+    Confidence,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+#[doc(hidden)]
+pub enum Expression {
+    /// At least two, none of them an `And`.
+    And(Vec<Expression>),
+    /// At least two, none of them an `Or`.
+    Or(Vec<Expression>),
+    Not(Box<Expression>),
+    Test(Test),
+}
+
+#[derive(Clone, Debug, PartialEq)]
+#[doc(hidden)]
+pub enum Test {
+    /// The memory has one of these labels; never empty.
+    Label(Vec<String>),
+    /// The property is there.
+    Exists(String),
+    /// The property is a list with this item.
+    Has {
+        key: String,
+        item: Literal,
+    },
+    /// The property equals one of these; never empty.
+    In {
+        key: String,
+        values: Vec<Literal>,
+    },
+    Compare {
+        key: String,
+        comparison: Comparison,
+        value: Literal,
+    },
+    Confidence {
+        comparison: Comparison,
+        value: Unit,
+    },
+    Edge(EdgeTest),
+}
+
+/// The memory has an out-edge of this relation: any, or the one to `to`.
+#[derive(Clone, Debug, PartialEq)]
+#[doc(hidden)]
+pub struct EdgeTest {
+    #[doc(hidden)]
+    pub relation: Relation,
+    #[doc(hidden)]
+    pub to: Option<MemoryId>,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+#[doc(hidden)]
+pub enum Literal {
+    Text(String),
+    Number(f64),
+    /// A number written without a fraction or an exponent that fits in 64 bits.
+    Integer(i128),
+    Boolean(bool),
+    Null,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[doc(hidden)]
+pub enum Comparison {
+    Equal,
+    /// Exactly where `Equal` is false.
+    NotEqual,
+    Less,
+    LessOrEqual,
+    Greater,
+    GreaterOrEqual,
+}
+
+#[cfg(test)]
+mod tests;

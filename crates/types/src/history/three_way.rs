@@ -1,0 +1,259 @@
+//! The three-way merge of one memory, field by field. A pure function of three images and a policy.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use super::MemoryImage;
+use crate::model::{
+    ClientId, Memory, MemoryHash, Value, Values, check_parts_with_values, set_property,
+};
+
+/// One side forgot the memory and the other changed it.
+const EXISTENCE: &str = "existence";
+const CONTENT: &str = "content";
+const CONFIDENCE: &str = "confidence";
+const EXPIRY: &str = "expires_at";
+/// The labels or properties of both sides together exceed a limit.
+const SIZE: &str = "size";
+const PROPERTY: &str = "properties.";
+const ANY: &str = "*";
+
+/// Which side of a conflict wins. The target is "ours", and wins a tie.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Choice {
+    Ours,
+    Theirs,
+    /// The side that wrote the memory last.
+    Newer,
+    /// The side whose value has more bytes; a value is longer than none.
+    Longer,
+}
+
+/// How conflicts are resolved: by the choice for the memory, or else by the first rule that matches.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(doc, non_exhaustive)]
+pub struct Policy {
+    pub by_memory: BTreeMap<MemoryHash, Choice>,
+    pub rules: Vec<(String, Choice)>,
+}
+
+/// A memory on one side of a merge, and its last change there.
+#[derive(Clone, Debug, PartialEq)]
+#[cfg_attr(doc, non_exhaustive)]
+pub struct Side {
+    pub image: Option<MemoryImage>,
+    pub millis: u64,
+    pub writer: Option<ClientId>,
+}
+
+/// A memory that both sides changed in ways that do not combine.
+#[derive(Clone, Debug, PartialEq)]
+#[cfg_attr(doc, non_exhaustive)]
+pub struct MemoryConflict {
+    pub hash: MemoryHash,
+    pub fields: Vec<String>,
+    /// The policy decides all of the fields.
+    pub is_resolved: bool,
+    pub base: Option<MemoryImage>,
+    pub ours: Side,
+    pub theirs: Side,
+}
+
+pub struct Merged {
+    /// Of no use unless `is_resolved`.
+    pub image: Option<MemoryImage>,
+    pub conflicts: Vec<String>,
+    pub is_resolved: bool,
+}
+
+/// Whether a rule can name this.
+#[must_use]
+pub fn check_field_pattern(pattern: &str) -> bool {
+    [EXISTENCE, CONTENT, CONFIDENCE, EXPIRY, SIZE, ANY].contains(&pattern)
+        || pattern.starts_with(PROPERTY)
+}
+
+impl Policy {
+    /// The side that wins as a whole, if the policy decides this field.
+    pub(crate) fn choose<'a>(
+        &self,
+        memory: MemoryHash,
+        field: &str,
+        (ours, theirs): (&'a Side, &'a Side),
+    ) -> Option<&'a Side> {
+        let length = |side: &Side| side.image.as_ref().map(|it| it.memory.content.len());
+        Some(match self.choice(memory, field)? {
+            Choice::Theirs => theirs,
+            Choice::Newer if theirs.millis > ours.millis => theirs,
+            Choice::Longer if length(theirs) > length(ours) => theirs,
+            _ => ours,
+        })
+    }
+
+    fn choice(&self, memory: MemoryHash, field: &str) -> Option<Choice> {
+        let matches = |pattern: &str| {
+            pattern == field
+                || pattern == ANY
+                || pattern.strip_prefix(PROPERTY) == Some(ANY) && field.starts_with(PROPERTY)
+        };
+        let by_rule = self.rules.iter().find(|(pattern, _)| matches(pattern));
+        let chosen = self.by_memory.get(&memory);
+        chosen.or(by_rule.map(|(_, choice)| choice)).copied()
+    }
+}
+
+/// The value that combines both sides' changes; `None` in a conflict.
+fn combined<T: Copy + PartialEq>(base: Option<T>, ours: T, theirs: T) -> Option<T> {
+    if ours == theirs || base == Some(theirs) {
+        Some(ours)
+    } else {
+        (base == Some(ours)).then_some(theirs)
+    }
+}
+
+struct Resolver<'a> {
+    policy: &'a Policy,
+    memory: MemoryHash,
+    theirs_is_newer: bool,
+    conflicts: Vec<String>,
+    is_resolved: bool,
+}
+
+impl Resolver<'_> {
+    fn resolve<T: Copy>(
+        &mut self,
+        field: &str,
+        [ours, theirs]: [T; 2],
+        length: impl Fn(T) -> usize,
+    ) -> T {
+        let choice = self.policy.choice(self.memory, field);
+        self.conflicts.push(field.to_owned());
+        self.is_resolved &= choice.is_some();
+        match choice {
+            Some(Choice::Theirs) => theirs,
+            Some(Choice::Newer) if self.theirs_is_newer => theirs,
+            Some(Choice::Longer) if length(theirs) > length(ours) => theirs,
+            _ => ours,
+        }
+    }
+
+    fn field<T: Copy + PartialEq>(
+        &mut self,
+        field: &str,
+        (base, ours, theirs): (Option<T>, T, T),
+        length: impl Fn(T) -> usize,
+    ) -> T {
+        combined(base, ours, theirs).unwrap_or_else(|| self.resolve(field, [ours, theirs], length))
+    }
+
+    fn fields(
+        &mut self,
+        base: Option<&MemoryImage>,
+        ours: &MemoryImage,
+        theirs: &MemoryImage,
+    ) -> MemoryImage {
+        let (old, one, two) = (base.map(|it| &it.memory), &ours.memory, &theirs.memory);
+        let contents = (old.map(|it| &it.content), &one.content, &two.content);
+        let content = self.field(CONTENT, contents, String::len);
+        // The embedding and the terms follow the content.
+        let takes_theirs = *content != one.content
+            || *content == two.content && base.is_some_and(|base| base.embedding == ours.embedding);
+        let mut merged = if takes_theirs { theirs } else { ours }.clone();
+        let memory = &mut merged.memory;
+
+        let confidences = (old.map(|it| it.confidence), one.confidence, two.confidence);
+        memory.confidence = self.field(CONFIDENCE, confidences, |_| 0);
+        let expiry = old.and_then(|it| it.expires_at_millis);
+        let expiries = (Some(expiry), one.expires_at_millis, two.expires_at_millis);
+        memory.expires_at_millis = self.field(EXPIRY, expiries, |at| usize::from(at.is_some()));
+
+        let was_removed = |label: &String| {
+            old.is_some_and(|old| old.labels.contains(label))
+                && !(one.labels.contains(label) && two.labels.contains(label))
+        };
+        let labels = one.labels.union(&two.labels);
+        memory.labels = labels.filter(|it| !was_removed(it)).cloned().collect();
+
+        let [old, one, two] = [old, Some(one), Some(two)].map(properties_of);
+        (memory.properties, memory.values) = Default::default();
+        for key in BTreeSet::from_iter(one.keys().chain(two.keys())) {
+            let sides = (Some(old.get(key)), one.get(key), two.get(key));
+            let length = |value: Option<&Value>| value.map_or(0, Value::bytes);
+            if let Some(value) = self.field(&format!("{PROPERTY}{key}"), sides, length) {
+                set_property(
+                    &mut memory.properties,
+                    &mut memory.values,
+                    key.clone(),
+                    value.clone(),
+                );
+            }
+        }
+        let (labels, values) = (&memory.labels, &memory.values);
+        if check_parts_with_values(&memory.content, labels, &memory.properties, values).is_err() {
+            return self
+                .resolve(SIZE, [ours, theirs], |it| it.memory.content.len())
+                .clone();
+        }
+        merged
+    }
+}
+
+fn properties_of(memory: Option<&Memory>) -> Values {
+    let Some(memory) = memory else {
+        return Values::new();
+    };
+    let simple = memory.properties.clone().into_iter();
+    let simple = simple.map(|(key, value)| (key, value.into()));
+    simple.chain(memory.values.clone()).collect()
+}
+
+pub fn merge_memory(
+    memory: MemoryHash,
+    base: Option<&MemoryImage>,
+    (ours, theirs): (&Side, &Side),
+    policy: &Policy,
+) -> Merged {
+    let mut resolver = Resolver {
+        policy,
+        memory,
+        theirs_is_newer: theirs.millis > ours.millis,
+        conflicts: Vec::new(),
+        is_resolved: true,
+    };
+    let image = match (ours.image.as_ref(), theirs.image.as_ref()) {
+        (one, two) if MemoryImage::are_same(base, two) || MemoryImage::are_same(one, two) => {
+            one.cloned()
+        }
+        (one, two) if MemoryImage::are_same(base, one) => two.cloned(),
+        (Some(one), Some(two)) => Some(resolver.fields(base, one, two)),
+        (one, two) => {
+            let length = |image: Option<&MemoryImage>| usize::from(image.is_some());
+            resolver.resolve(EXISTENCE, [one, two], length).cloned()
+        }
+    };
+    Merged {
+        image,
+        conflicts: resolver.conflicts,
+        is_resolved: resolver.is_resolved,
+    }
+}
+
+/// The properties of an association never conflict: of two values for one key, the later stays.
+pub fn merge_edge_properties([base, ours, theirs]: [&Values; 3], theirs_is_newer: bool) -> Values {
+    let merged = |key: &String| {
+        let (one, two) = (ours.get(key), theirs.get(key));
+        let later = if theirs_is_newer {
+            two.or(one)
+        } else {
+            one.or(two)
+        };
+        let value = combined(Some(base.get(key)), one, two).unwrap_or(later);
+        Some((key.clone(), value?.clone()))
+    };
+    ours.keys()
+        .chain(theirs.keys())
+        .filter_map(merged)
+        .collect()
+}

@@ -1,0 +1,110 @@
+//! The direction between crates, read from their manifests.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+
+use super::workspace;
+
+/// What a tool may use besides other tools: the client, and what the client is made of.
+const CLIENT: &str = "types proto client seams";
+
+/// Each crate of the product: its directory, and the crates that it may depend on, without `engram-`.
+const CRATES: &[(&str, &[&str])] = &[
+    ("crates/types", &[]),
+    ("crates/embed", &[]),
+    ("crates/seams", &["types"]),
+    ("engram-core", &["types"]),
+    ("engram-proto", &["types"]),
+    ("engram-client", &["types proto"]),
+    ("crates/cluster", &["types proto seams core"]),
+    ("crates/server", &[CLIENT, "core cluster embed"]),
+    ("tools/backup", &[CLIENT]),
+    ("tools/code", &[CLIENT]),
+    ("tools/mcp", &[CLIENT, "code"]),
+    ("tools/cli", &[CLIENT, "backup code mcp"]),
+    ("tools/demo", &[CLIENT, "cli"]),
+    (
+        "engram-node",
+        &[CLIENT, "core cluster server backup cli demo"],
+    ),
+    // It pulls backups with the code of production, under faults.
+    ("simulation", &[CLIENT, "core cluster server backup"]),
+];
+
+fn manifest(directory: &str) -> toml::Table {
+    let text = fs::read_to_string(workspace().join(directory).join("Cargo.toml"));
+    text.expect("a manifest").parse().expect("TOML")
+}
+
+/// The crates of the workspace that a manifest needs outside tests, without `engram-`.
+fn dependencies(manifest: &toml::Table) -> BTreeSet<&str> {
+    let names = manifest["dependencies"].as_table().expect("a table").keys();
+    names.filter_map(|it| it.strip_prefix("engram-")).collect()
+}
+
+#[test]
+fn no_crate_depends_on_one_above_it() {
+    for (directory, allowed) in CRATES {
+        let allowed: BTreeSet<&str> = allowed.iter().flat_map(|it| it.split(' ')).collect();
+        let manifest = manifest(directory);
+        let forbidden = &dependencies(&manifest) - &allowed;
+        assert!(forbidden.is_empty(), "{directory} depends on {forbidden:?}");
+    }
+}
+
+#[test]
+fn every_crate_has_a_rule_and_says_what_it_is() {
+    let rules = BTreeMap::from_iter(CRATES.iter().copied());
+    for parent in ["crates", "tools"] {
+        for entry in fs::read_dir(workspace().join(parent)).expect("a directory") {
+            let entry = entry.expect("an entry");
+            let directory = format!("{parent}/{}", entry.file_name().display());
+            let is_crate = entry.path().join("Cargo.toml").exists();
+            assert_eq!(rules.contains_key(&*directory), is_crate, "{directory}");
+        }
+    }
+    for directory in rules.keys() {
+        let root = fs::read_to_string(workspace().join(directory).join("src/lib.rs")).unwrap();
+        assert!(
+            root.to_lowercase().contains("must hold"),
+            "the doc of {directory} does not say what must hold"
+        );
+    }
+}
+
+/// Asks cargo, which also follows features and the dependencies of other libraries.
+fn compiled_for(package: &str) -> BTreeSet<String> {
+    let mut cargo = std::process::Command::new(env!("CARGO"));
+    cargo.args("tree --frozen --edges normal,build --prefix none --package".split(' '));
+    let output = cargo
+        .arg(package)
+        .current_dir(workspace())
+        .output()
+        .unwrap();
+    assert!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
+    let lines = String::from_utf8(output.stdout).unwrap();
+    let names = lines.lines().filter_map(|it| it.split(' ').next());
+    names.map(str::to_owned).collect()
+}
+
+#[test]
+fn clients_compile_no_engine_and_the_simulation_no_model() {
+    let heavy = [
+        "engram-core",
+        "librocksdb-sys",
+        "engram-embed",
+        "engram-cli",
+    ];
+    let among = |package| {
+        let compiled = compiled_for(package);
+        Vec::from_iter(heavy.into_iter().filter(|it| compiled.contains(*it)))
+    };
+    assert_eq!(among("engram-node"), heavy);
+    assert_eq!(among("engram-client"), [""; 0]);
+    assert_eq!(among("engram-cli"), ["engram-cli"]);
+    assert_eq!(among("engram-simulation"), ["engram-core"]);
+}

@@ -1,0 +1,118 @@
+//! The direction between the folders of a crate, read from its `crate::` and `super::` paths.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::Path;
+
+use super::{rust_files, workspace};
+
+/// The folders of each large crate, from the bottom up. Those joined by `+` may import each other.
+const LAYERS: &[(&str, &str)] = &[
+    (
+        "crates/cluster",
+        "seams memory config telemetry transport staging consensus control bootstrap membership liveness \
+         replica placement routing overlay repair os",
+    ),
+    (
+        "crates/server",
+        "embedding security commands api doors http server local",
+    ),
+];
+
+/// The top-level modules that the product code of the file at `path`, below `src`, names. Re-exports that keep a
+/// path of 0.1 do not count.
+fn imports(path: &str, source: &str) -> BTreeSet<String> {
+    let product = source
+        .split("#[cfg(test)]\nmod tests {")
+        .next()
+        .unwrap_or_default();
+    let lines = product
+        .lines()
+        .filter(|line| !line.ends_with(" of 0.1."))
+        .map(|line| line.split("//").next().unwrap_or_default());
+    let code = lines.collect::<Vec<_>>().join(" ");
+    let depth = path.trim_end_matches("/mod.rs").split('/').count();
+    let code = code.replace(&format!(" {}", "super::".repeat(depth)), " crate::");
+    let mut names = BTreeSet::new();
+    for rest in code.split("crate::").skip(1) {
+        let is_name = |it: char| it.is_ascii_alphanumeric() || it == '_';
+        let first = |path: &str| {
+            path.trim_start()
+                .chars()
+                .take_while(|it| is_name(*it))
+                .collect::<String>()
+        };
+        let Some(list) = rest.strip_prefix('{') else {
+            names.insert(first(rest));
+            continue;
+        };
+        names.insert(first(list));
+        let mut nesting = 0;
+        for (at, character) in list.char_indices() {
+            match character {
+                '{' => nesting += 1,
+                '}' if nesting == 0 => break,
+                '}' => nesting -= 1,
+                ',' if nesting == 0 => drop(names.insert(first(&list[at + 1..]))),
+                _ => {}
+            }
+        }
+    }
+    names
+}
+
+/// The folders above the file's own that it imports.
+fn upward_imports(layers: &str, path: &str, source: &str) -> Vec<String> {
+    let level = |name: &str| {
+        layers
+            .split(' ')
+            .position(|layer| layer.split('+').any(|it| it == name))
+    };
+    let folder = path.split(['/', '.']).next().unwrap();
+    let own = level(folder).unwrap_or_else(|| panic!("add the folder {folder} to LAYERS"));
+    let names = imports(path, source).into_iter();
+    names
+        .filter(|name| level(name).is_some_and(|it| it > own))
+        .collect()
+}
+
+#[test]
+fn an_upward_import_is_found_in_every_form() {
+    let upward = |path, source| upward_imports("low a+b high", path, source);
+    assert_eq!(upward("low/x.rs", "use crate::high::Thing;"), ["high"]);
+    assert_eq!(
+        upward("a/x.rs", "use crate::{b, low::{x, y}, high};"),
+        ["high"]
+    );
+    assert_eq!(upward("low/mod.rs", "use super::a::Thing;"), ["a"]);
+    assert_eq!(upward("low/x.rs", "use super::high; // crate::a"), [""; 0]);
+}
+
+#[test]
+fn no_folder_imports_one_above_it() {
+    let mut found = Vec::new();
+    for (directory, layers) in LAYERS {
+        let root = workspace().join(directory).join("src");
+        let mut files = Vec::new();
+        rust_files(&root, &mut files);
+        for file in files {
+            let path = file
+                .strip_prefix(&root)
+                .ok()
+                .and_then(Path::to_str)
+                .unwrap();
+            let is_test = ["tests", "fakes.rs", "samples.rs"]
+                .iter()
+                .any(|it| path.contains(it));
+            if !is_test && path != "lib.rs" {
+                let upward = upward_imports(layers, path, &fs::read_to_string(&file).unwrap());
+                found.extend(
+                    upward
+                        .iter()
+                        .map(|it| format!("{directory}/src/{path} imports {it}")),
+                );
+            }
+        }
+    }
+    assert!(found.is_empty(), "{found:#?}");
+}

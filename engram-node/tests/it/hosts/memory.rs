@@ -1,0 +1,104 @@
+//! Loads on a node with little memory.
+
+use engram_client::{Client, Error, types as v1};
+
+use crate::hosts::{Node, run};
+
+/// The smallest limit leaves 16 MiB for data.
+async fn small_node(space: &str) -> (Node, Client) {
+    let node = Node::start(&["--memory-limit-bytes", "134217728"]).await;
+    run(&mut node.command(&format!("space create s --replicas 1 {space}")))
+        .await
+        .ok();
+    let client = Client::builder().endpoints([node.address("client").to_owned()]);
+    (node, client.build().unwrap())
+}
+
+async fn bulk_load(client: &Client, id: u8, mebibytes: usize) -> Result<u64, Error> {
+    let mut load = client.space("s").bulk_load([id; 16]).await?;
+    for part in 0..mebibytes {
+        let memory = |row| v1::Memory {
+            id: format!("{part}-{row}"),
+            content: "x".repeat(16 << 10),
+            ..Default::default()
+        };
+        load.send((0..64).map(memory).collect(), Vec::new()).await?;
+    }
+    Ok(load.finish(|_| {}).await?.memories)
+}
+
+#[tokio::test]
+async fn bulk_loads_past_the_budget_are_refused_and_a_small_one_follows() {
+    let (node, client) = small_node("--dimension 2 --partitions 8").await;
+    let loads = futures::future::join_all((1..=3).map(|id| bulk_load(&client, id, 40))).await;
+    let codes: Vec<String> = loads
+        .into_iter()
+        .map(|load| load.unwrap_err().code)
+        .collect();
+    assert!(
+        codes.iter().any(|code| code == "LOAD_TOO_LARGE"),
+        "{codes:?}"
+    );
+    let is_refusal = |code: &String| code == "LOAD_TOO_LARGE" || code == "TOO_MANY_REQUESTS";
+    assert!(codes.iter().all(is_refusal), "{codes:?}");
+    assert_eq!(bulk_load(&client, 4, 1).await.unwrap(), 64);
+    assert!(
+        node.log().contains("store_bytes=33554432"),
+        "{}",
+        node.log()
+    );
+}
+
+#[tokio::test]
+async fn an_import_is_refused_once_the_indexes_fill_the_budget() {
+    let (node, client) =
+        small_node("--dimension 4096 --partitions 4 --m 4 --ef-construction 8").await;
+    let space = client.space("s");
+    let import = async |batch: u32, dimension: u32| {
+        let memory = |row: u32| v1::Memory {
+            id: format!("{batch}-{row}"),
+            embedding: (0..dimension)
+                .map(|i| (1 + (i * row + batch) % 97) as f32)
+                .collect(),
+            ..Default::default()
+        };
+        let mut importer = space.importer();
+        importer
+            .send((0..128).map(memory).collect(), Vec::new())
+            .await?;
+        importer.finish().await
+    };
+    // Each batch has 2 MiB of vectors.
+    let mut refusal = None;
+    for batch in 0..32 {
+        if let Err(error) = import(batch, 4_096).await {
+            refusal = Some((batch, error.code));
+            break;
+        }
+    }
+    let (batch, code) = refusal.expect("an import is refused");
+    assert!(batch > 0 && code == "MEMORY_FULL", "batch {batch}: {code}");
+    assert!(space.get("0-0").await.unwrap().is_some());
+    import(99, 0)
+        .await
+        .expect("memories without embeddings are still taken");
+
+    let record = serde_json::json!({ "id": "more", "embedding": vec![1.0; 4_096] });
+    std::fs::write(node.directory.path().join("m.jsonl"), record.to_string()).unwrap();
+    let mut command = node.command("import s --memories m.jsonl");
+    let ended = run(command.current_dir(node.directory.path())).await;
+    ended.failed(3, "try: give the node more memory");
+    assert!(!ended.stderr.contains("unknown"), "{ended:?}");
+}
+
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn the_limit_is_detected_without_an_option() {
+    let node = Node::start(&[]).await;
+    let limit = engram_node::memory::detect_limit(|path| std::fs::read_to_string(path).ok());
+    let budget = node
+        .metric("engram_memory_data_budget_bytes")
+        .await
+        .unwrap();
+    assert!(budget > 0.0 && budget < limit.unwrap() as f64);
+}

@@ -1,0 +1,34 @@
+//! The tests of the whole product, most of them with real processes. They are one program, because each
+//! program links the whole product. `rig` and `db` start the nodes; every other module is a subject.
+
+#![allow(clippy::disallowed_methods, reason = "tests of real processes")]
+#![allow(clippy::unwrap_used, reason = "helpers of tests")]
+
+mod architecture;
+mod backup;
+mod cli;
+mod cluster;
+mod code;
+mod conformance;
+mod contract;
+#[macro_use]
+mod db;
+mod directions;
+mod edges;
+mod faults;
+mod files;
+mod formats;
+mod history;
+mod hosts;
+mod http;
+mod load;
+mod local;
+mod manual;
+mod moves;
+mod network;
+mod purge;
+mod reembed;
+mod repair;
+mod rig;
+mod sync;
+mod text;

@@ -1,0 +1,113 @@
+//! A document stays one thing, whatever other writes do to its chunks.
+
+use std::fs;
+
+use serde_json::json;
+
+use crate::text::{Project, counts, ids, list, sections};
+
+fn with_long_document() -> (Project, Vec<String>) {
+    let project = Project::new();
+    project.write("a.md", sections("the Canal Trust", 8));
+    project.add(&["a.md"]);
+    let later = ids(&project.list("property.engram.chunk > 0").into());
+    assert!(!later.is_empty());
+    (project, later)
+}
+
+#[test]
+fn a_write_to_one_chunk_of_several_is_refused() {
+    let (project, later) = with_long_document();
+    let before = project.list("");
+    for words in [
+        &["update", "s", "a.md", "--property", "owner=u2"][..],
+        &["update", "s", &later[0], "--content", "other"],
+        &["remember", "s", "redacted", "--id", "a.md"],
+    ] {
+        let output = project.run_with(words, "");
+        let said =
+            String::from_utf8_lossy(&output.stderr) + String::from_utf8_lossy(&output.stdout);
+        assert!(said.contains("CHUNKED_DOCUMENT"), "{words:?}: {said}");
+    }
+    assert_eq!(project.list(""), before);
+}
+
+#[test]
+fn adding_again_repairs_what_was_forgotten_or_edited() {
+    let (project, later) = with_long_document();
+    project.write("b.txt", "the ferry leaves at seven");
+    project.add(&["b.txt"]);
+    project.json(&["forget", "s", &later[0]]);
+    project.json(&["update", "s", "b.txt", "--content", "other"]);
+    assert_eq!(counts(&project.add(&["a.md", "b.txt"])), [2, 0, 0, 0]);
+    assert_eq!(
+        ids(&project.list("property.engram.chunk > 0").into()),
+        later
+    );
+    assert_eq!(
+        ids(&project.hits("s", "ferry", &["--mode", "keyword"])),
+        ["b.txt"]
+    );
+
+    project.json(&[
+        "forget",
+        "s",
+        "--filter",
+        "property.engram.chunk = 0",
+        "--yes",
+    ]);
+    project.write("a.md", "short");
+    project.add(&["a.md"]);
+    assert_eq!(ids(&project.list("").into()), ["a.md"]);
+}
+
+#[test]
+fn names_are_listed_and_counted_only_on_request() {
+    let (project, later) = with_long_document();
+    assert_eq!(
+        project.list("property.owner != 'u1'").len(),
+        later.len() + 1
+    );
+    assert_eq!(
+        project.json(&["count", "s"])["count"],
+        json!(later.len() + 1)
+    );
+    assert!(!project.list("label = 'engram:name'").is_empty());
+}
+
+#[test]
+fn a_purge_reaches_the_partitions_of_earlier_chunks() {
+    let project = Project::new();
+    project.json(&["space", "create", "s", "--keywords", "--partitions", "4"]);
+    project.write("a.md", sections("the Zyxqwvut Fund", 24));
+    project.add(&["a.md"]);
+    project.write("a.md", "short");
+    project.add(&["a.md"]);
+    assert!(crate::text::forgetting::traces(&project) > 0);
+    project.json(&["forget", "s", "a.md", "--purge"]);
+    assert_eq!(crate::text::forgetting::traces(&project), 0);
+}
+
+#[test]
+fn a_file_does_not_replace_another_text_whose_file_is_gone() {
+    let mut project = Project::new();
+    for user in ["u1", "u2"] {
+        project.write(&format!("{user}/notes.txt"), format!("notes of {user}"));
+        project.working = project.at(user);
+        project.add(&["notes.txt"]);
+        fs::remove_file(project.at(&format!("{user}/notes.txt"))).unwrap();
+    }
+    assert_eq!(project.documents().len(), 2);
+}
+
+#[test]
+fn a_long_document_is_reached_through_its_title() {
+    let project = Project::new();
+    let paragraph = |number| format!("{}{number}.\n\n", "water flows past gate ".repeat(40));
+    let text: String = (0..80).map(paragraph).collect();
+    project.write("long.md", format!("# Canal Trust\n\n{text}"));
+    project.write("note.txt", "the ferry belongs to the Canal Trust");
+    project.add(&["long.md", "note.txt"]);
+    let hits = ids(&list(&project.hits("s", "ferry", &[])).into());
+    assert!(hits.iter().any(|id| id.starts_with("long.md")), "{hits:?}");
+}

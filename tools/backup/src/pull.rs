@@ -1,0 +1,219 @@
+//! Pulling partitions out of a cluster: the stream of each, its chunks kept, and begun again when it
+//! breaks. What came before is known by then and is not sent twice.
+//!
+//! What must hold: the chunks of an entry are of one view, in its order, whatever was lost on the way;
+//! all of them are kept before the entry is there.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use engram_client::{Client, Error, ErrorKind, types as v1};
+use v1::back_up_event::Event;
+
+use super::{ChunkEntry, ChunkHash, Chunks, PartitionEntry, RepositoryError};
+use engram_seams::Seams;
+use engram_types::limits::KNOWN_CHUNKS_MAX;
+
+/// How often the stream of one partition may break without having brought a chunk.
+const BARREN_STREAMS_MAX: u32 = 5;
+/// Pause before a stream is begun again.
+const PAUSE: Duration = Duration::from_secs(1);
+
+/// Chunks that were pulled before, with their sizes.
+pub type Known = Vec<(ChunkHash, u64)>;
+
+/// What a run has brought.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Brought {
+    /// Chunks and bytes that were not kept before.
+    pub chunks: u64,
+    pub bytes: u64,
+}
+
+/// Records on their way.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Records {
+    Came(u64),
+    /// They belong to a view that was lost.
+    Void(u64),
+}
+
+/// Why a partition could not be pulled.
+#[derive(Debug, thiserror::Error)]
+pub enum PullError {
+    #[error(transparent)]
+    Client(#[from] Error),
+    #[error(transparent)]
+    Repository(#[from] RepositoryError),
+    #[error("a node sent invalid backup data: {0}")]
+    Unfit(&'static str),
+}
+
+/// What all partitions of one backup share.
+pub struct Pull {
+    pub client: Client,
+    pub chunks: Arc<dyn Chunks>,
+    pub seams: Seams,
+    pub progress: Box<dyn Fn(Records) + Send + Sync>,
+}
+
+impl Pull {
+    /// One partition, whole. Of `known`, what is still kept is not sent again.
+    ///
+    /// # Errors
+    /// See [`PullError`].
+    pub async fn partition(
+        &self,
+        space: &str,
+        partition: u64,
+        known: Known,
+    ) -> Result<(PartitionEntry, Brought), PullError> {
+        self.partition_of_model((space, None), partition, known)
+            .await
+    }
+
+    /// As [`Self::partition`], but fails if the vectors are of another model than the one given, which
+    /// the manifest is going to name.
+    ///
+    /// # Errors
+    /// See [`PullError`].
+    pub async fn partition_of_model(
+        &self,
+        (space, model): (&str, Option<&str>),
+        partition: u64,
+        mut known: Known,
+    ) -> Result<(PartitionEntry, Brought), PullError> {
+        let mut there = Known::new();
+        known.truncate(KNOWN_CHUNKS_MAX);
+        for (hash, bytes) in known {
+            if self.chunks.has_chunk(hash, bytes)? {
+                there.push((hash, bytes));
+            }
+        }
+        let (mut brought, mut barren) = (Brought::default(), 0);
+        loop {
+            let before = brought.chunks;
+            let streamed = self.stream((space, model), partition, &mut there, &mut brought);
+            let error = match streamed.await {
+                Ok(entry) => return Ok((entry, brought)),
+                Err(PullError::Client(error)) => error,
+                Err(error) => return Err(error),
+            };
+            barren = if brought.chunks > before {
+                0
+            } else {
+                barren + 1
+            };
+            let again = error.retryable || error.kind == ErrorKind::Unavailable;
+            if !again || barren == BARREN_STREAMS_MAX {
+                return Err(error.into());
+            }
+            tracing::info!(space, partition, %error, "the backup's stream broke");
+            self.seams.clock.sleep(PAUSE).await;
+        }
+    }
+
+    /// One stream to its end. Chunks that arrive are known from then on.
+    async fn stream(
+        &self,
+        (space, model): (&str, Option<&str>),
+        partition: u64,
+        known: &mut Known,
+        brought: &mut Brought,
+    ) -> Result<PartitionEntry, PullError> {
+        known.truncate(KNOWN_CHUNKS_MAX);
+        let hashes: Vec<u8> = known.iter().flat_map(|(hash, _)| hash.0).collect();
+        let mut stream = self.client.space(space).back_up(partition, hashes).await?;
+        let mut entry: Option<PartitionEntry> = None;
+        while let Some(event) = stream.next().await? {
+            match event.event {
+                Some(Event::Begun(begun)) => {
+                    // A node of release 0.1 names no model.
+                    let named = begun.embedding_model.as_str();
+                    if !named.is_empty() && model.is_some_and(|model| model != named) {
+                        return Err(PullError::Unfit(
+                            "vectors of another model, because the space was re-embedded meanwhile; run the backup again",
+                        ));
+                    }
+                    if let Some(void) = entry.replace(begin(&begun)) {
+                        (self.progress)(Records::Void(void.memories + void.edges));
+                    }
+                }
+                Some(Event::Chunk(chunk)) => {
+                    let unfit = PullError::Unfit("a chunk before the start of the stream");
+                    let entry = entry.as_mut().ok_or(unfit)?;
+                    let kept = self.keep(chunk, known, brought).await?;
+                    (self.progress)(Records::Came(kept.memories + kept.edges));
+                    entry.memories += kept.memories;
+                    entry.edges += kept.edges;
+                    entry.chunks.push(kept);
+                }
+                Some(Event::Done(done)) => {
+                    let mut entry = entry.ok_or(PullError::Unfit(
+                        "an end marker before the start of the stream",
+                    ))?;
+                    if (done.memories, done.edges) != (entry.memories, entry.edges) {
+                        return Err(PullError::Unfit(
+                            "record counts that differ from its totals",
+                        ));
+                    }
+                    entry.edges_without_source = done.edges_without_source;
+                    return Ok(entry);
+                }
+                // An event of a newer server.
+                None => {}
+            }
+        }
+        Err(PullError::Unfit("a stream without an end marker"))
+    }
+
+    async fn keep(
+        &self,
+        chunk: v1::BackupChunk,
+        known: &mut Known,
+        brought: &mut Brought,
+    ) -> Result<ChunkEntry, PullError> {
+        let hash: Result<[u8; 32], _> = chunk.hash.as_ref().try_into();
+        let hash = hash.map_err(|_| PullError::Unfit("a hash of the wrong length"))?;
+        let hash = ChunkHash(hash);
+        let entry = ChunkEntry {
+            hash,
+            bytes: chunk.bytes,
+            memories: chunk.memories,
+            edges: chunk.edges,
+        };
+        if chunk.data.is_empty() {
+            if !known.contains(&(hash, chunk.bytes)) {
+                return Err(PullError::Unfit("a chunk without its data"));
+            }
+            return Ok(entry);
+        }
+        // Such a chunk could be stored, but never read back.
+        if chunk.bytes != chunk.data.len() as u64 || chunk.bytes > super::CHUNK_FILE_BYTES_MAX {
+            return Err(PullError::Unfit("a chunk of an invalid size"));
+        }
+        let (chunks, data) = (Arc::clone(&self.chunks), chunk.data);
+        let bytes = data.len() as u64;
+        let write = move || (ChunkHash::of(&data) == hash).then(|| chunks.put_chunk(hash, &data));
+        let written = self.seams.blocking(write).await;
+        let is_new = written.ok_or(PullError::Unfit("a chunk that does not match its hash"))??;
+        if is_new {
+            brought.chunks += 1;
+            brought.bytes += bytes;
+        }
+        known.insert(0, (hash, bytes));
+        Ok(entry)
+    }
+}
+
+fn begin(begun: &v1::BackUpBegun) -> PartitionEntry {
+    PartitionEntry {
+        partition: begun.partition,
+        sequence: begun.sequence,
+        local_changes: begun.local_changes,
+        memories: 0,
+        edges: 0,
+        edges_without_source: 0,
+        chunks: Vec::new(),
+    }
+}

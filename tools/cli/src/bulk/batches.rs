@@ -1,0 +1,271 @@
+//! From lines to batches, on a thread of its own, so that lines are read and checked while earlier
+//! batches are on their way.
+//!
+//! Used by [`super::load`]. What must hold: a batch holds memories or edges, never both, so that an
+//! item's position in it is that of its line in `origins`; row i of the embeddings belongs to line
+//! i, so a refused line still consumes its row; memory is bounded by [`AHEAD_MAX`] batches; the last
+//! batch says that it is the last, so that a thread that fails is not taken for the end of the source.
+
+use engram_client::types as v1;
+use engram_types::model::Values;
+use tokio::sync::mpsc;
+
+use super::jsonl::BadLine;
+use super::load::{LoadError, OnError, Rows, Source, io_error};
+use super::record::Times;
+use super::records::Record;
+use engram_seams::Seams;
+
+/// Items in one batch: what fits one log entry of a partition.
+const ITEMS_MAX: usize = engram_types::limits::OPS_PER_COMMAND_MAX;
+/// Size of one batch, in bytes of its lines and rows.
+const BYTES_MAX: usize = 1 << 20;
+/// Memories in one batch that the space's embedder has to embed. All batches in flight share it, and
+/// each has a deadline of 30 s.
+const EMBEDDED_ITEMS_MAX: usize = 32;
+/// Batches that are ready before they can be sent.
+pub(super) const AHEAD_MAX: usize = 2;
+
+/// What a line says.
+pub(super) enum Item {
+    Memory(v1::Memory, Times),
+    Edge(v1::ImportEdge, Values, Times),
+}
+
+/// A line by itself.
+pub(super) struct Origin {
+    pub line: u64,
+    pub text: String,
+}
+
+/// Where the items of a batch are from: their lines, all in one text.
+#[derive(Default)]
+pub(super) struct Origins {
+    text: String,
+    /// Number of each line, and where it ends.
+    lines: Vec<(u64, usize)>,
+}
+
+impl Origins {
+    pub fn push(&mut self, number: u64, line: &str) {
+        self.text.push_str(line);
+        self.lines.push((number, self.text.len()));
+    }
+
+    pub fn len(&self) -> usize {
+        self.lines.len()
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.lines.is_empty()
+    }
+
+    /// The line of an item by its position in the batch.
+    pub fn get(&self, position: usize) -> Option<Origin> {
+        let (line, end) = *self.lines.get(position)?;
+        let before = position.checked_sub(1).map(|before| self.lines[before].1);
+        let text = self.text.get(before.unwrap_or(0)..end)?.to_owned();
+        Some(Origin { line, text })
+    }
+}
+
+/// A line that is refused before it is sent.
+pub(super) struct Refused {
+    pub origin: Origin,
+    pub code: String,
+    pub reason: String,
+}
+
+/// Lines collected for one batch, and those among them that cannot be in it.
+#[derive(Default)]
+pub(super) struct Batch {
+    pub memories: Vec<v1::Memory>,
+    pub edges: Vec<v1::ImportEdge>,
+    /// One for each association.
+    pub properties: Vec<Values>,
+    /// One for each item.
+    pub times: Vec<Times>,
+    pub origins: Origins,
+    pub refused: Vec<Refused>,
+    /// Nothing comes after it.
+    pub is_last: bool,
+    /// The source has no records at all.
+    pub is_source_empty: bool,
+    /// Of its lines and rows.
+    pub bytes: usize,
+    /// Memories that bring no embedding.
+    pub without_embedding: usize,
+}
+
+impl Batch {
+    fn add(&mut self, item: Item, number: u64, line: &str) {
+        match item {
+            Item::Memory(memory, times) => {
+                self.bytes += memory.embedding.len() * size_of::<f32>();
+                self.without_embedding += usize::from(memory.embedding.is_empty());
+                self.memories.push(memory);
+                self.times.push(times);
+            }
+            Item::Edge(edge, properties, times) => {
+                self.properties.push(properties);
+                self.edges.push(edge);
+                self.times.push(times);
+            }
+        }
+        self.origins.push(number, line);
+    }
+
+    /// Moves the associations that have a reason to be rejected to `refused`.
+    pub fn refuse_edges(&mut self, code: &str, reason: impl Fn(&v1::ImportEdge) -> Option<String>) {
+        let origins = std::mem::take(&mut self.origins);
+        let edges = std::mem::take(&mut self.edges).into_iter();
+        let edges = edges.zip(std::mem::take(&mut self.properties));
+        let edges = edges.zip(std::mem::take(&mut self.times));
+        let origins = (0..).map_while(|position| origins.get(position));
+        for (((edge, properties), times), origin) in edges.zip(origins) {
+            match reason(&edge) {
+                None => self.add(
+                    Item::Edge(edge, properties, times),
+                    origin.line,
+                    &origin.text,
+                ),
+                Some(reason) => self.refused.push(Refused {
+                    origin,
+                    code: code.to_owned(),
+                    reason,
+                }),
+            }
+        }
+        self.refused.sort_by_key(|refused| refused.origin.line);
+    }
+
+    /// Drops the associations and rejections that come after the first rejection.
+    pub fn stop_at_first_refusal(&mut self) {
+        self.refused.truncate(1);
+        if let Some(first) = self.refused.first() {
+            let lines = &self.origins.lines;
+            let before = lines.partition_point(|(line, _)| *line < first.origin.line);
+            self.origins.lines.truncate(before);
+            self.edges.truncate(before);
+            self.properties.truncate(before);
+            self.times.truncate(before);
+        }
+    }
+
+    fn is_full(&self, embeds: bool) -> bool {
+        self.origins.len() + self.refused.len() >= ITEMS_MAX
+            || self.bytes >= BYTES_MAX
+            || (embeds && self.without_embedding >= EMBEDDED_ITEMS_MAX)
+    }
+}
+
+/// Starts the thread. It ends with the source, with the first error, with the first refused line
+/// where none may be, or when nobody receives any more. `embeds`: the space embeds what brings no
+/// embedding.
+pub(super) fn batches(
+    seams: &Seams,
+    source: Source,
+    rows: Option<Rows>,
+    on_error: OnError,
+    embeds: bool,
+    read: impl Fn(&str, Option<Vec<f32>>) -> Result<Item, BadLine> + Send + 'static,
+) -> mpsc::Receiver<Result<Batch, LoadError>> {
+    let (sender, receiver) = mpsc::channel(AHEAD_MAX);
+    let maker = Maker {
+        file: source.name.clone(),
+        rows,
+        on_error,
+        embeds,
+        read,
+    };
+    seams.tasks.spawn_blocking(Box::new(move || {
+        if let Err(error) = maker.all(source, &sender) {
+            // Who went away does not want to know.
+            drop(sender.blocking_send(Err(error)));
+        }
+    }));
+    receiver
+}
+
+fn changed(file: String) -> LoadError {
+    LoadError::Io {
+        file,
+        error: std::io::Error::other("the file changed while it was being read"),
+    }
+}
+
+struct Maker<R> {
+    file: String,
+    rows: Option<Rows>,
+    on_error: OnError,
+    embeds: bool,
+    read: R,
+}
+
+impl<R: Fn(&str, Option<Vec<f32>>) -> Result<Item, BadLine>> Maker<R> {
+    fn all(
+        mut self,
+        source: Source,
+        sender: &mpsc::Sender<Result<Batch, LoadError>>,
+    ) -> Result<(), LoadError> {
+        let mut records = source.into_records().map_err(io_error(&self.file))?;
+        let mut batch = Batch {
+            is_source_empty: true,
+            ..Batch::default()
+        };
+        while let Some(line) = records.next_record().map_err(io_error(&self.file))? {
+            let row = self.next_row()?;
+            if self.rows.is_some() && row.is_none() {
+                return Err(changed(self.file));
+            }
+            self.take(&mut batch, line, row);
+            batch.is_last = self.on_error == OnError::Stop && !batch.refused.is_empty();
+            let stops = batch.is_last;
+            if (batch.is_full(self.embeds) || stops)
+                && sender
+                    .blocking_send(Ok(std::mem::take(&mut batch)))
+                    .is_err()
+            {
+                return Ok(());
+            }
+            if stops {
+                return Ok(());
+            }
+        }
+        if self.next_row()?.is_some() {
+            // The file grew or shrank since its lines were counted.
+            return Err(changed(self.file));
+        }
+        batch.is_last = true;
+        drop(sender.blocking_send(Ok(batch)));
+        Ok(())
+    }
+
+    fn take(&self, batch: &mut Batch, line: Record<'_>, row: Option<Vec<f32>>) {
+        let text = &*line.text;
+        batch.is_source_empty = false;
+        batch.bytes += text.len();
+        let read = match line.problem {
+            None => (self.read)(text, row).map_err(|bad| (bad.code, bad.reason)),
+            Some(reason) => Err(("MALFORMED_LINE", reason)),
+        };
+        match read {
+            Ok(item) => batch.add(item, line.number, text),
+            Err((code, reason)) => batch.refused.push(Refused {
+                origin: Origin {
+                    line: line.number,
+                    text: text.to_owned(),
+                },
+                code: code.to_owned(),
+                reason,
+            }),
+        }
+    }
+
+    fn next_row(&mut self) -> Result<Option<Vec<f32>>, LoadError> {
+        match &mut self.rows {
+            None => Ok(None),
+            Some(rows) => rows.next(),
+        }
+    }
+}
