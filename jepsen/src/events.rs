@@ -324,6 +324,10 @@ impl Recorder {
         }
     }
 
+    pub fn so_far(&self) -> Result<History> {
+        History::new(self.events.borrow().clone())
+    }
+
     pub fn finish(&self) -> Result<History> {
         History::new(self.events.take())
     }

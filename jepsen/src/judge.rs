@@ -163,7 +163,7 @@ fn check(workload: &dyn Workload, history: &History) -> Verdict {
     }
 }
 
-fn lack_of_progress(workload: &dyn Workload, history: &History) -> Option<String> {
+pub fn lack_of_progress(workload: &dyn Workload, history: &History) -> Option<String> {
     let required = workload.required();
     let succeeded = history.under_load().filter(|it| it.ok().is_some());
     let succeeded = succeeded.filter(|it| it.call.workload == workload.name());

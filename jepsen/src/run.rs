@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 
 use crate::cluster::{Cluster, Parts, SPARE_SLOTS};
 use crate::events::{History, Recorder, Settings};
-use crate::judge::{Judgement, judge};
+use crate::judge::{Judgement, judge, lack_of_progress};
 use crate::links::Streams;
 use crate::nemesis::{self, Need, Nemesis};
 use crate::network::{Isolation, Network};
@@ -25,6 +25,8 @@ use crate::{edn, process, report, shim};
 pub const PROXIES: &str = "proxies";
 pub const NAMESPACES: &str = "namespaces";
 pub const RESULT_FILE: &str = "result.json";
+/// How long the load goes on past its time while a workload has had too little acknowledged.
+const PROGRESS_WAIT_MAX: Duration = Duration::from_secs(120);
 
 /// A signal ended the run.
 #[derive(Debug, thiserror::Error)]
@@ -145,6 +147,22 @@ async fn exercise(cluster: &Cluster, nemeses: &[&Nemesis]) -> Result<()> {
         let harm = async |it: &Nemesis| recorder.note_error(it.name, it.run(cluster, end).await);
         join_all(nemeses.iter().map(|it| harm(it))).await;
         cluster.sleep(end.saturating_sub(recorder.elapsed())).await;
+        // A slow machine may have acknowledged too little between the faults to judge. Then the load goes on
+        // until it has, and one more round of faults puts what was acknowledged at risk.
+        let lacks_progress = || {
+            let lacks = |it: History| {
+                workloads
+                    .iter()
+                    .any(|(workload, _)| lack_of_progress(*workload, &it).is_some())
+            };
+            recorder.so_far().is_ok_and(lacks)
+        };
+        if lacks_progress() {
+            while lacks_progress() && recorder.elapsed() < end + PROGRESS_WAIT_MAX {
+                cluster.sleep(Duration::from_secs(1)).await;
+            }
+            join_all(nemeses.iter().map(|it| harm(it))).await;
+        }
         is_stopped.set(true);
     };
     let load = join_all(workloads.iter().map(|(it, context)| it.run(context)));
