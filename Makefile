@@ -4,7 +4,7 @@
 SHELL := bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help bootstrap build demo test test-cluster test-compat golden references test-s3 test-http test-long test-model test-neon test-split check fix deny simulate simulate-mutants simulate-determinism bench bench-failover bench-idle bench-tenants bench-move bench-etcd bench-import bench-spread bench-spread-cluster bench-index bench-edges bench-gossip demo-data image compose-test
+.PHONY: help bootstrap build demo test test-compat golden references test-s3 test-http test-long test-model test-neon test-split check fix deny simulate simulate-mutants simulate-determinism bench bench-failover bench-idle bench-tenants bench-move bench-etcd bench-import bench-spread bench-spread-cluster bench-index bench-edges bench-gossip demo-data image compose-test
 
 CARGO ?= cargo
 TARGET_DIR := $(or $(CARGO_TARGET_DIR),target)
@@ -16,9 +16,9 @@ unexport RUSTFLAGS CARGO_ENCODED_RUSTFLAGS
 SELECT := --workspace --locked
 TESTS := --tests --examples
 
-# Profile of the binary that goes into an image: dev is what demo and test build.
-PROFILE ?= release
-PROFILE_DIR = $(if $(filter dev,$(PROFILE)),debug,$(PROFILE))
+# What is shipped or measured: the release profile, with RocksDB compiled from source.
+RELEASE := $(TARGET_DIR)/release
+BUILD_RELEASE := scripts/with-source-rocksdb.sh $(CARGO) build $(SELECT) --release
 TAG ?= latest
 
 help: ## this list
@@ -30,9 +30,13 @@ bootstrap: ## install what the build needs and this machine lacks (Debian, Ubunt
 build: bootstrap ## the binary, as demo and test use it
 	@$(CARGO) build $(SELECT) --bin engram --example folded_edges
 
+.PHONY: release
+release: bootstrap ## the optimised binary, target/release/engram, which needs no library of this checkout
+	@$(BUILD_RELEASE) --bin engram
+
 .PHONY: build-all
 build-all: bootstrap
-	@$(CARGO) build $(SELECT) --bins --examples
+	@$(CARGO) build $(SELECT) --bin engram --bin engram-jepsen --bin split --example folded_edges
 
 demo: build ## a cluster of three processes on this machine, real data, a guided tour (ARGS=--keep)
 	@$(TARGET_DIR)/debug/engram demo $(ARGS)
@@ -52,6 +56,19 @@ test: bootstrap ## unit, property, model and cluster tests
 	@$(if $(ARGS),:,$(call conditional_tests,$(TESTS)))
 	@$(if $(ARGS),:,$(MAKE) --no-print-directory test-python)
 
+.PHONY: test-all test-planted test-install
+ALL := test-compat test-planted test-long test-model test-neon test-s3 test-http test-console test-helm test-monitoring \
+  test-split test-install compose-test jepsen jepsen-planted
+test-all: bootstrap ## every test that CI does not run, with a summary; the searches `fuzz`, `simulate-mutants` and `jepsen-long` are apart
+	@scripts/run-checks.sh $(foreach name,$(ALL),"$(MAKE) --no-print-directory $(name)")
+
+test-planted: bootstrap ## the small simulations must find their planted bugs, and a release build must refuse them
+	@$(LONG) -p engram-simulation -p engram-types --features planted -- planted
+	@{ ! $(CARGO) check --locked --release -p engram-types --features planted 2>&1; } | grep 'is for tests'
+
+test-install: bootstrap ## `cargo install --git` of the last commit gives a binary that adds and searches a text
+	@CARGO=$(CARGO) scripts/with-source-rocksdb.sh scripts/test-install.sh
+
 .PHONY: test-python python-stubs dist bench-python
 test-python: build ## the Python package and the MCP server against real nodes (ARGS="-k NAME")
 	@scripts/test-python.sh $(TARGET_DIR)/debug/engram $(ARGS)
@@ -68,27 +85,18 @@ test-long: bootstrap ## tests that take minutes: properties on 100,000 cases, sp
 	@$(LONG) -p engram-core --no-default-features -- --ignored index::tests::product::vectors_of_384
 	@$(LONG) -p engram-simulation --features planted -- --ignored
 
-CLUSTER := --test backup --test cluster --test faults --test moves --test kill --test split --test purge --test load
-test-cluster: bootstrap ## tests with real processes only: kills, pauses, moves, growth, backups; needs the right to mount
-	@if $(CARGO) nextest --version >/dev/null 2>&1; then \
-	  $(CARGO) nextest run $(SELECT) $(CLUSTER) $(ARGS); \
-	else \
-	  $(CARGO) test $(SELECT) $(CLUSTER) $(ARGS) -- --test-threads=1; \
-	fi
-	@$(if $(ARGS),:,$(CARGO) test $(SELECT) --test faults -- --ignored --test-threads=1)
-
 golden: bootstrap ## keep data of this release for the tests of later ones; once, before it is published
-	@$(CARGO) test $(SELECT) --test contract -- --ignored freeze_this_release
+	@$(CARGO) test $(SELECT) --test it -- --ignored freeze_this_release
 
 references: bootstrap ## regenerate docs/reference from the code
-	@ENGRAM_WRITE_REFERENCES=1 $(CARGO) test $(SELECT) --test contract -- reference::the_
+	@ENGRAM_WRITE_REFERENCES=1 $(CARGO) test $(SELECT) --test it -- contract::reference::the_
 
 test-compat: bootstrap ## release 0.1 against this version: its command line, its libraries, a rolling upgrade
-	@CARGO=$(CARGO) scripts/test-compat.sh $(CARGO) test $(SELECT) --test contract -- \
+	@CARGO=$(CARGO) scripts/test-compat.sh $(CARGO) test $(SELECT) --test it -- \
 	  --include-ignored --test-threads=1 released_binary:: $(ARGS)
 
 test-s3: bootstrap ## backups in a bucket of a local server (moto, from PyPI) that speaks S3's protocol
-	@scripts/test-s3.sh $(CARGO) test $(SELECT) -p engram-node --test backup -- --ignored
+	@scripts/test-s3.sh $(CARGO) test $(SELECT) --test it -- --ignored backup::
 
 test-http: build ## schemathesis (from PyPI) against the HTTP/JSON API of a real node (ARGS="--max-examples 200")
 	@scripts/test-http.sh $(TARGET_DIR)/debug/engram $(ARGS)
@@ -101,8 +109,8 @@ test-monitoring: build ## a real Prometheus and a collector watch three nodes: m
 test-console: build ## the web console in Chromium (from Debian) against real nodes (ARGS="-k NAME")
 	@scripts/test-console.sh $(TARGET_DIR)/debug/engram $(ARGS)
 
-bench-console: build ## frame times of the web console with 2,000 memories on screen
-	@scripts/test-console.sh $(TARGET_DIR)/debug/engram -s bench_frames.py
+bench-console: release ## frame times of the web console with 2,000 memories on screen
+	@scripts/test-console.sh $(RELEASE)/engram -s bench_frames.py
 
 .PHONY: test-helm
 test-helm: build ## the Helm chart: lint, schemas, and its rendered pods as real processes; needs root or sudo
@@ -126,15 +134,15 @@ jepsen: build-all ## real clusters under eight kinds of faults, with checkers: j
 	@$(TARGET_DIR)/debug/engram-jepsen run --nemesis $(JEPSEN_SELECTION) --vary --time 25 --output $(JEPSEN_OUTPUT) $(ARGS)
 
 jepsen-long: JEPSEN_JOBS ?= 3
-jepsen-long: bootstrap ## all workloads under each nemesis for 60 s, on 3 and 5 nodes (JEPSEN_JOBS=3)
-	@$(CARGO) build $(SELECT) --bins --examples --profile $(PROFILE)
-	@CARGO=$(CARGO) scripts/test-compat.sh $(TARGET_DIR)/$(PROFILE_DIR)/engram-jepsen run --nemesis all --nodes 3,5 --vary \
+jepsen-long: release ## all workloads under each nemesis for 60 s, on 3 and 5 nodes (JEPSEN_JOBS=3)
+	@$(BUILD_RELEASE) --bin engram-jepsen
+	@CARGO=$(CARGO) scripts/test-compat.sh $(RELEASE)/engram-jepsen run --nemesis all --nodes 3,5 --vary \
 	  --time 60 --jobs $(JEPSEN_JOBS) --output $(JEPSEN_OUTPUT) $(ARGS)
 
 # Its own target directory keeps the binary with planted bugs apart; compiled dependencies are shared.
 jepsen-planted: build-all ## bugs planted in real nodes, each of which a checker must catch
 	@CARGO_BUILD_BUILD_DIR=$(abspath $(TARGET_DIR)) $(CARGO) build $(SELECT) --target-dir $(TARGET_DIR)/planted \
-	  --features engram-simulation/planted --bin engram --example folded_edges
+	  --features engram-node/planted --bin engram --example folded_edges
 	@jepsen/planted.sh $(TARGET_DIR)/debug/engram-jepsen $(TARGET_DIR)/planted/debug/engram $(JEPSEN_OUTPUT)
 
 check: bootstrap ## read-only: formatting, lints, licences and sources of dependencies
@@ -153,14 +161,7 @@ deny: ## licences, bans, sources; advisories where their database can be reached
 	@scripts/deny.sh
 
 # One build serves all three: planted bugs are compiled in, and none is active unless it is named.
-# With SHARED=1 libraries are taken as `make test` has built them: less to build, and seeds take a little longer.
-# The example is there for the features, as above.
-ifdef SHARED
-SIMULATE := $(CARGO) build $(SELECT) --quiet --config simulation/shared.toml --features engram-simulation/planted \
-  --bin simulate --example folded_edges && $(TARGET_DIR)/debug/simulate
-else
 SIMULATE := $(CARGO) run --locked --quiet --profile simulation -p engram-simulation --features planted --
-endif
 JOBS ?= $(shell nproc 2>/dev/null || echo 2)
 
 simulate: SEEDS ?= 200
@@ -169,10 +170,10 @@ simulate: bootstrap ## whole clusters in one process, seed by seed (SEEDS=200 AR
 
 .PHONY: bench-scale
 bench-scale: NODES ?= 3,5,9,16
-bench-scale: bootstrap ## messages and bytes per write, recall and spread in the simulation, and processor time on real nodes (NODES=3,5,9,16)
+bench-scale: release ## messages and bytes per write, recall and spread in the simulation, and processor time on real nodes (NODES=3,5,9,16)
 	@$(SIMULATE) scale --nodes $(NODES) $(ARGS)
-	@$(CARGO) build $(SELECT) --bins --examples --profile $(PROFILE)
-	@$(TARGET_DIR)/$(PROFILE_DIR)/peer --binary $(TARGET_DIR)/$(PROFILE_DIR)/engram --costs $(NODES) --seconds 2
+	@$(BUILD_RELEASE) --bin peer
+	@$(RELEASE)/peer --binary $(RELEASE)/engram --costs $(NODES) --seconds 2
 
 simulate-determinism: SEEDS ?= 10
 simulate-determinism: bootstrap ## the same seed twice must be the same run, event by event (SEEDS=10)
@@ -190,48 +191,48 @@ fuzz: bootstrap ## coverage-guided fuzzing of the parsers: fuzz/README.md (TARGE
 	  --features engram-fuzz/libfuzzer --config profile.dev.package.engram-core.opt-level=1
 	@fuzz/run.sh $(TARGET_DIR)/debug/examples/fuzz $(TARGET_DIR)/fuzz $(FUZZ_SECONDS) $(TARGETS)
 
-bench: bootstrap ## WordNet through three nodes: import, recall, spread (ENGRAM_DATA=directory that holds wordnet/)
-	@$(CARGO) build $(SELECT) --bins --examples --profile $(PROFILE)
-	@scripts/bench-cluster.sh $(TARGET_DIR)/$(PROFILE_DIR) wordnet $(ARGS)
+bench: release ## WordNet through three nodes: import, recall, spread (ENGRAM_DATA=directory that holds wordnet/)
+	@$(BUILD_RELEASE) --bin wordnet
+	@scripts/bench-cluster.sh $(RELEASE) wordnet $(ARGS)
 
-bench-failover: bootstrap ## time without writes after kill -9 of a primary, over 20 kills (ARGS=--kills N)
-	@$(CARGO) build $(SELECT) --bins --examples --profile $(PROFILE)
-	@$(TARGET_DIR)/$(PROFILE_DIR)/failover --binary $(TARGET_DIR)/$(PROFILE_DIR)/engram $(ARGS)
+bench-failover: release ## time without writes after kill -9 of a primary, over 20 kills (ARGS=--kills N)
+	@$(BUILD_RELEASE) --bin failover
+	@$(RELEASE)/failover --binary $(RELEASE)/engram $(ARGS)
 
-bench-idle: bootstrap ## what many spaces cost that nobody uses, and their first writes after a kill (ARGS="--spaces N --partitions N")
-	@$(CARGO) build $(SELECT) --bins --examples --profile $(PROFILE)
-	@$(TARGET_DIR)/$(PROFILE_DIR)/idle --binary $(TARGET_DIR)/$(PROFILE_DIR)/engram $(ARGS)
+bench-idle: release ## what many spaces cost that nobody uses, and their first writes after a kill (ARGS="--spaces N --partitions N")
+	@$(BUILD_RELEASE) --bin idle
+	@$(RELEASE)/idle --binary $(RELEASE)/engram $(ARGS)
 
-bench-tenants: bootstrap ## one tenant's p99 while another sends ten times its rate limit (RATE=calls per second)
-	@$(CARGO) build $(SELECT) --bins --examples --profile $(PROFILE)
-	@$(TARGET_DIR)/$(PROFILE_DIR)/peer --binary $(TARGET_DIR)/$(PROFILE_DIR)/engram --tenants $(or $(RATE),200) $(ARGS)
+bench-tenants: release ## one tenant's p99 while another sends ten times its rate limit (RATE=calls per second)
+	@$(BUILD_RELEASE) --bin peer
+	@$(RELEASE)/peer --binary $(RELEASE)/engram --tenants $(or $(RATE),200) $(ARGS)
 
-bench-move: bootstrap ## a replica with 100,000 memories moves while clients write and read (ARGS="--memories N")
-	@$(CARGO) build $(SELECT) --bins --examples --profile $(PROFILE)
-	@$(TARGET_DIR)/$(PROFILE_DIR)/moves --binary $(TARGET_DIR)/$(PROFILE_DIR)/engram $(ARGS)
+bench-move: release ## a replica with 100,000 memories moves while clients write and read (ARGS="--memories N")
+	@$(BUILD_RELEASE) --bin moves
+	@$(RELEASE)/moves --binary $(RELEASE)/engram $(ARGS)
 
-bench-etcd: bootstrap ## replicated writes beside etcd's, in turns (needs etcd; Debian: etcd-server)
-	@$(CARGO) build $(SELECT) --bins --examples --profile $(PROFILE)
-	@$(TARGET_DIR)/$(PROFILE_DIR)/peer --binary $(TARGET_DIR)/$(PROFILE_DIR)/engram $(ARGS)
+bench-etcd: release ## replicated writes beside etcd's, in turns (needs etcd; Debian: etcd-server)
+	@$(BUILD_RELEASE) --bin peer
+	@$(RELEASE)/peer --binary $(RELEASE)/engram $(ARGS)
 
 .PHONY: bench-history
-bench-history: bootstrap ## watch beside etcd's, forks, reads of branches and tags, diff, merge, the cost to writes (needs etcd and ENGRAM_DATA; ARGS="watch fork")
-	@$(CARGO) build $(SELECT) --bins --examples --profile $(PROFILE)
-	@$(TARGET_DIR)/$(PROFILE_DIR)/history --binary $(TARGET_DIR)/$(PROFILE_DIR)/engram $(ARGS)
+bench-history: release ## watch beside etcd's, forks, reads of branches and tags, diff, merge, the cost to writes (needs etcd and ENGRAM_DATA; ARGS="watch fork")
+	@$(BUILD_RELEASE) --bin history
+	@$(RELEASE)/history --binary $(RELEASE)/engram $(ARGS)
 
 .PHONY: bench-code
-bench-code: bootstrap ## the code graph: indexing, watching, conflicts, embeddings, queries (ARGS="index watch --files 2000")
-	@$(CARGO) build $(SELECT) --bins --examples --profile $(PROFILE)
-	@$(TARGET_DIR)/$(PROFILE_DIR)/code_graph --binary $(TARGET_DIR)/$(PROFILE_DIR)/engram $(ARGS)
+bench-code: release ## the code graph: indexing, watching, conflicts, embeddings, queries (ARGS="index watch --files 2000")
+	@$(BUILD_RELEASE) --bin code_graph
+	@$(RELEASE)/code_graph --binary $(RELEASE)/engram $(ARGS)
 
 .PHONY: bench-sync
-bench-sync: bootstrap ## device sync beside PostgreSQL with pgvector (ARGS="transfer --sizes 1000")
-	@$(CARGO) build $(SELECT) --bins --examples --profile $(PROFILE)
-	@scripts/bench-sync.sh $(TARGET_DIR)/$(PROFILE_DIR) $(ARGS)
+bench-sync: release ## device sync beside PostgreSQL with pgvector (ARGS="transfer --sizes 1000")
+	@$(BUILD_RELEASE) --bin device_sync
+	@scripts/bench-sync.sh $(RELEASE) $(ARGS)
 
-bench-import: bootstrap ## a graph without embeddings from JSONL into one node: target/benchmarks/import.md (ARGS="--memories N --edges N")
-	@$(CARGO) build $(SELECT) --bins --examples --profile $(PROFILE)
-	@scripts/bench_import.py $(TARGET_DIR)/$(PROFILE_DIR) $(ARGS)
+bench-import: release ## a graph without embeddings from JSONL into one node: target/benchmarks/import.md (ARGS="--memories N --edges N")
+	@$(BUILD_RELEASE) --bin graph_lines --bin spread_times
+	@scripts/bench_import.py $(RELEASE) $(ARGS)
 
 bench-spread: bootstrap ## a local spread beside a plain CSR loop, databases and graph libraries: target/benchmarks/spread.md (ENGRAM_WORDNET=directory with its files)
 	@$(CARGO) build --release --locked -p engram-benches --no-default-features --bin spread
@@ -241,59 +242,54 @@ bench-spread: bootstrap ## a local spread beside a plain CSR loop, databases and
 bench-consolidate: bootstrap ## consolidation on WordNet: purity beside k-means, and growth of its time (ENGRAM_DATA=directory that holds wordnet/)
 	@$(CARGO) run --release --locked -p engram-benches --no-default-features --bin consolidate
 
-bench-spread-cluster: bootstrap ## spreads through three real nodes, and one: target/benchmarks/spread-cluster.md (ENGRAM_DATA=directory that holds wordnet/)
-	@$(CARGO) build $(SELECT) --bins --examples --profile $(PROFILE)
-	@scripts/bench_spread_cluster.py $(TARGET_DIR)/$(PROFILE_DIR) $(ARGS)
+bench-spread-cluster: release ## spreads through three real nodes, and one: target/benchmarks/spread-cluster.md (ENGRAM_DATA=directory that holds wordnet/)
+	@$(BUILD_RELEASE) --bin spread_cluster
+	@scripts/bench_spread_cluster.py $(RELEASE) $(ARGS)
 
 bench-index: bootstrap ## the vector index beside hnswlib, usearch, faiss and hnsw_rs (ENGRAM_DATA=directory that holds wordnet/)
 	@scripts/bench-index.sh $(ARGS)
 
-bench-filter: bootstrap ## filtered recall beside pgvector and Qdrant Edge (ENGRAM_DATA=directory that holds wordnet/, ARGS="--scale 10 --no-peers")
-	@$(CARGO) build $(SELECT) --bins --examples --profile $(PROFILE)
-	@scripts/bench-filter.sh $(TARGET_DIR)/$(PROFILE_DIR) $(ARGS)
+bench-filter: release ## filtered recall beside pgvector and Qdrant Edge (ENGRAM_DATA=directory that holds wordnet/, ARGS="--scale 10 --no-peers")
+	@$(BUILD_RELEASE) --bin filter_local
+	@scripts/bench-filter.sh $(RELEASE) $(ARGS)
 
 .PHONY: check-code-precision
 check-code-precision: bootstrap ## resolved calls against jedi, and against rust-analyzer (ARGS="--rust-analyzer PROGRAM")
-	@$(CARGO) build $(SELECT) --example resolved_calls --profile $(PROFILE)
-	@benches/code/precision.sh $(TARGET_DIR)/$(PROFILE_DIR)/examples/resolved_calls $(ARGS)
+	@$(BUILD_RELEASE) --example resolved_calls
+	@benches/code/precision.sh $(RELEASE)/examples/resolved_calls $(ARGS)
 
 .PHONY: bench-embed
 bench-embed: bootstrap ## the built-in embedding model beside Python's onnxruntime (ENGRAM_DATA=directory that holds retrieval/)
-	@$(CARGO) build $(SELECT) --example embed_texts --profile $(PROFILE)
-	@benches/embed/run.sh throughput.py $(TARGET_DIR)/$(PROFILE_DIR)/examples/embed_texts $(ARGS)
+	@$(BUILD_RELEASE) --example embed_texts
+	@benches/embed/run.sh throughput.py $(RELEASE)/examples/embed_texts $(ARGS)
 
-bench-quality: bootstrap ## retrieval quality of every search mode, and BM25 beside bm25s (ENGRAM_DATA=directory that holds retrieval/, ARGS="--keep DIR")
-	@$(CARGO) build $(SELECT) --bins --examples --profile $(PROFILE)
-	@scripts/bench-text.sh quality $(TARGET_DIR)/$(PROFILE_DIR) $(ARGS)
+bench-quality: release ## retrieval quality of every search mode, and BM25 beside bm25s (ENGRAM_DATA=directory that holds retrieval/, ARGS="--keep DIR")
+	@$(BUILD_RELEASE) --bin analyse
+	@scripts/bench-text.sh quality $(RELEASE) $(ARGS)
 
-bench-search: bootstrap ## search beside plain recall on 100,000 passages, and adding a directory again (ENGRAM_DATA=directory that holds retrieval/ and wordnet/)
-	@$(CARGO) build $(SELECT) --bins --examples --profile $(PROFILE)
-	@scripts/bench-text.sh speed $(TARGET_DIR)/$(PROFILE_DIR) $(ARGS)
+bench-search: release ## search beside plain recall on 100,000 passages, and adding a directory again (ENGRAM_DATA=directory that holds retrieval/ and wordnet/)
+	@scripts/bench-text.sh speed $(RELEASE) $(ARGS)
 
-bench-python: bootstrap ## the Python client beside a bare stub and the command line
-	@$(CARGO) build $(SELECT) --bins --examples --profile $(PROFILE)
-	@benches/python/run.sh $(TARGET_DIR)/$(PROFILE_DIR)/engram $(ARGS)
+bench-python: release ## the Python client beside a bare stub and the command line
+	@benches/python/run.sh $(RELEASE)/engram $(ARGS)
 
 bench-edges: bootstrap ## bytes of an association after many observations of it were folded
-	@$(CARGO) run --locked --profile simulation -p engram-benches --no-default-features --bin edges -- $(ARGS)
+	@$(CARGO) run --locked --release -p engram-benches --no-default-features --bin edges -- $(ARGS)
 
 bench-gossip: bootstrap ## clusters of 3 to 300 nodes in virtual time: convergence after a split, bytes of gossip; draws target/benchmarks/gossip.svg
 	@mkdir -p target/benchmarks
-	@$(CARGO) run --locked --profile simulation -p engram-simulation --features planted --bin gossip -- --svg target/benchmarks/gossip.svg $(ARGS)
+	@$(CARGO) run --locked --release -p engram-simulation --bin gossip -- --svg target/benchmarks/gossip.svg $(ARGS)
 
 demo-data: ## draw the demo's sample again (ENGRAM_DATA=directory that holds wordnet/)
 	@scripts/make_demo_data.py \
 	  --wordnet "$${ENGRAM_DATA:?set it to the directory that holds wordnet/}/wordnet" \
-	  --out engram-node/assets/wordnet
+	  --out tools/demo/assets/wordnet
 
-dist: $(if $(BINARY),,bootstrap) ## the Python wheels and a stripped binary archive, in target/dist (PROFILE=release|dev, BINARY=prebuilt)
-	@$(if $(BINARY),:,$(CARGO) build $(SELECT) --bins --examples --profile $(PROFILE))
-	@scripts/dist.sh $(or $(BINARY),$(TARGET_DIR)/$(PROFILE_DIR)/engram) $(TARGET_DIR)/dist
+dist: $(if $(BINARY),,release) ## the Python wheels and a stripped binary archive, in target/dist (BINARY=prebuilt)
+	@scripts/dist.sh $(or $(BINARY),$(RELEASE)/engram) $(TARGET_DIR)/dist
 
-image: bootstrap ## a container image, engram:TAG (PROFILE=release|dev, BASE=image)
-	@$(CARGO) build $(SELECT) --bins --examples --profile $(PROFILE)
-	@deploy/build-image.sh --binary $(TARGET_DIR)/$(PROFILE_DIR)/engram --tag $(TAG)
+image: release ## a container image, engram:TAG (BASE=image)
+	@deploy/build-image.sh --binary $(RELEASE)/engram --tag $(TAG)
 
-compose-test: PROFILE = dev
 compose-test: image ## start the compose cluster, use it, kill a container, check, take it down
 	@TAG=$(TAG) deploy/try-compose.sh

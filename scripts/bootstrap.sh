@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Installs what building Engram needs and this machine lacks, and compiles RocksDB once for all profiles
-# and checkouts. Called by `make demo`, `make test` and .ci/run; a second run finds everything there and
+# Installs what building Engram needs and this machine lacks, and fetches or compiles RocksDB once for all
+# checkouts. Called by `make demo`, `make test` and .ci/run; a second run finds everything there and
 # ends at once.
 #
 # It expects a Debian 12 or newer (or Ubuntu) with Rust, make and git, run as root or with sudo. On
@@ -45,8 +45,11 @@ python3 -c 'import ensurepip' 2>/dev/null || need python3-venv "linters and test
 command -v curl >/dev/null || need curl "the tests of HTTP/JSON call it"
 have_certificates || need ca-certificates "cargo downloads crates over TLS"
 
-# Where that cannot be done, cargo compiles RocksDB itself.
-rocksdb() { exec python3 "$(dirname "$0")/build_rocksdb.py"; }
+# Where neither works, cargo compiles RocksDB itself.
+rocksdb() {
+  "$(dirname "$0")/prebuilt-rocksdb.sh" && exit
+  exec python3 "$(dirname "$0")/build_rocksdb.py"
+}
 
 [[ ${#packages[@]} -eq 0 ]] && rocksdb
 

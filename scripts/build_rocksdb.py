@@ -6,6 +6,7 @@ of that time goes into the same headers. Here neighbouring files are compiled to
 build", which RocksDB supports), from the sources of the very crate that Cargo.lock names, with the
 flags that the crate's own build uses on Linux. The library goes into a cache directory, and
 `.cargo/rocksdb.toml`, which `.cargo/config.toml` includes when it is there, tells the crate where.
+With `--print` the directory is printed instead.
 
 Without it everything works, too: cargo compiles RocksDB itself. So whatever fails here is said, and
 is no error.
@@ -108,14 +109,14 @@ def build(compiler, found, library):
     with tempfile.TemporaryDirectory(dir=library.parent) as scratch:
         work = [(crate / "rocksdb", part) for part in parts(sources, crate / "rocksdb")]
         work.append((crate, ["build_version.cc"]))
-        print(f"bootstrap: compiling RocksDB once for all builds, in {len(work)} parts", flush=True)
+        print(f"bootstrap: compiling RocksDB once for all builds, in {len(work)} parts", file=sys.stderr)
 
         def run(item):
             number, (directory, part) = item
             objects = compile_part(
                 compiler, includes, directory, part, Path(scratch) / f"part{number}.o"
             )
-            print(f"  part {number + 1} of {len(work)} is done", flush=True)
+            print(f"  part {number + 1} of {len(work)} is done", file=sys.stderr)
             return objects
 
         with ThreadPoolExecutor(jobs) as pool:
@@ -140,6 +141,9 @@ def main():
     library = cache / "engram" / f"{crate}-{key}" / "librocksdb.a"
     if not library.exists():
         build(compiler, found, library)
+    if "--print" in sys.argv:
+        print(library.parent)
+        return
     settings = (
         "# Written by scripts/build_rocksdb.py; delete it to have cargo compile RocksDB itself.\n"
         f'[env]\nROCKSDB_LIB_DIR = "{library.parent}"\nROCKSDB_STATIC = "1"\n'
@@ -152,5 +156,6 @@ if __name__ == "__main__":
     try:
         main()
     except (Unable, OSError, subprocess.CalledProcessError) as reason:
-        SETTINGS.unlink(missing_ok=True)
+        if "--print" not in sys.argv:
+            SETTINGS.unlink(missing_ok=True)
         print(f"bootstrap: cargo compiles RocksDB itself: {reason}", file=sys.stderr)

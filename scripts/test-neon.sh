@@ -39,7 +39,7 @@ if [ ${#missing[@]} -gt 0 ] && [ "${INSTALL:-0}" = 1 ]; then
   look
 fi
 if [ ${#missing[@]} -gt 0 ]; then
-  printf 'test-neon: skipped, this machine lacks %s\n' "${missing[@]}"
+  echo "SKIPPED test-neon: this machine lacks ${missing[*]}"
   echo "test-neon: INSTALL=1 make test-neon brings them (Debian, as root)"
   exit 0
 fi
