@@ -181,7 +181,7 @@ fn run_session(page: &str, port_range: Range<u16>) -> String {
     // The reader is in the root of a checkout, where the sample data is.
     let directory = tempfile::tempdir().expect("a directory");
     let at = |name: &str| directory.path().join(name);
-    std::os::unix::fs::symlink(workspace().join("engram-node"), at("engram-node")).expect("a link");
+    std::os::unix::fs::symlink(workspace().join("tools"), at("tools")).expect("a link");
     let binaries = Path::new(env!("CARGO_BIN_EXE_engram"))
         .parent()
         .expect("a directory");
