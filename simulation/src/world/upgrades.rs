@@ -16,7 +16,7 @@ use crate::plan::{Fault, Host, Plan};
 
 /// What every node runs at first in a run with an upgrade.
 pub const FIRST: &str = "0.1.0";
-const NEXT: &str = "0.2.0";
+const NEXT: &str = env!("CARGO_PKG_VERSION");
 /// How often the operator tries to finish the upgrade after the faults.
 const FINISH_EVERY: Duration = Duration::from_secs(1);
 /// How long the operator stays with the node that was asked: longer than that one is cut off.

@@ -262,10 +262,9 @@ fn a_directory_of_release_0_1_filters_at_once_and_takes_new_writes_after_its_upg
     }
     assert_eq!(dir.count("kept", ""), 594);
     let upgraded = dir.json(&["cluster", "upgrade"]);
-    assert_eq!(
-        (&upgraded["before"], &upgraded["after"]),
-        (&json!("0.1"), &json!("0.2"))
-    );
+    assert_eq!(upgraded["before"], "0.1");
+    let after = upgraded["after"].as_str().expect("a release");
+    assert!(env!("CARGO_PKG_VERSION").starts_with(&format!("{after}.")));
     for words in new_writes {
         dir.json(words);
     }

@@ -90,7 +90,7 @@ class _Child:
             code, message, hint = error["code"], error["message"], error["next"]
         except (ValueError, LookupError, TypeError):
             message = (
-                f"{self._binary} did not start as an Engram server of release 0.2: {log[-500:]}"
+                f"{self._binary} did not start as an Engram server (0.2 or later): {log[-500:]}"
             )
             return errors.UnavailableError("NO_BINARY", message, hint=_INSTALL)
         error_class = _ERROR_CLASSES.get(code, errors.UnavailableError)
