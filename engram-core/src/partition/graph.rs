@@ -23,7 +23,7 @@ use super::names::Names;
 use super::view::{PartitionView, ReadError};
 use super::{Partition, Published, read};
 use crate::blocks::{BlockReader, BlockWriter, ensure};
-use crate::edges::EdgeRecord;
+use crate::edges::{EdgeRecord, decayed};
 use crate::keys::{self, KeyRange};
 use crate::spread::{ChangedVertices, OutEdge, Projection, ProjectionBuilder, ProjectionError};
 use crate::storage::{Family, StorageError};
@@ -424,11 +424,6 @@ pub struct InEdge {
     pub relation: Relation,
     /// After decay.
     pub weight: Unit,
-}
-
-fn decayed(weight: Unit, decay: &Decay, now_millis: u64, stamp_millis: u64) -> Unit {
-    let age_millis = now_millis.saturating_sub(stamp_millis);
-    weight.times(crate::edges::decay_factor(decay, age_millis))
 }
 
 impl StoredEdge {

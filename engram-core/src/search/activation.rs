@@ -3,6 +3,9 @@
 //! The first round reads the edges at the seeds and at the names in the query. The second reads
 //! those at the *connectors*: the names and memories next to a seed. A connector divides what it
 //! passes on by weight, so a hub passes little to each. No path returns to its own seed.
+//!
+//! This is a ranking model of its own: it scores single paths in floating point and keeps the strongest,
+//! where a spread adds up integer shares. It uses none of the rules in `spread/rules.rs`.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,17 +1,16 @@
-//! One partition's part of a spread, as plainly as the rules can be written: what arrived in a hop,
-//! and the shares that go out. It is the oracle, and what runs where paths are to be told;
-//! [`super::engine`] must do the same on arrays, and [`super::scanner`] on the store.
+//! One partition's part of a spread, read memory by memory: what arrived in a hop, and the shares that
+//! go out. It runs where paths are to be told, and is the reference for [`super::engine`] on arrays and
+//! [`super::scanner`] on the store.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use super::outcome::HopStats;
 use super::parameters::SpreadParameters;
-use super::split::share;
 use super::wire::{Arrival, Best, TraceEntry};
 use super::{Adjacency, OutEdge};
 use crate::limits::SPREAD_TARGETS_MAX;
-use crate::types::{HashSlot, MemoryHash, Relation, Unit};
+use crate::types::{HashSlot, MemoryHash, Relation};
 
 /// Shares are merged by target when this many have gathered since the last time.
 const MERGE_AT_LEAST: usize = 1 << 16;
@@ -85,11 +84,12 @@ impl Board {
         self.looked_at = 0;
         for arrival in merge(arrivals) {
             let memory = arrival.target;
-            let Some(amount) = self.count(adjacency, parameters, hop, arrival)? else {
+            let counted = self.count(adjacency, parameters, hop, arrival);
+            let Some((amount, last_sent)) = counted.map_err(BoardError::Adjacency)? else {
                 continue;
             };
             stats.active += 1;
-            if hop == parameters.hops || self.is_refractory(memory, hop, parameters) {
+            if !parameters.may_send(hop, last_sent) {
                 continue;
             }
             edges.clear();
@@ -111,33 +111,27 @@ impl Board {
         Ok((stats, outbox.merged()))
     }
 
-    /// Prunes, then threshold, then revisit factor. What remains of the amount is added to the
-    /// memory's total; `None` when nothing does.
+    /// Adds what counts of an arrival to the memory's total. Returns that amount and the last hop in which
+    /// the memory sent; `None` when nothing counts.
     fn count<A: Adjacency>(
         &mut self,
         adjacency: &A,
         parameters: &SpreadParameters,
         hop: u32,
         arrival: Arrival,
-    ) -> Result<Option<u64>, BoardError<A::Error>> {
+    ) -> Result<Option<(u64, Option<u32>)>, A::Error> {
         let Arrival {
             target: memory,
-            mut amount,
+            amount,
             best,
         } = arrival;
         let again = self.entries.contains_key(&memory);
-        if !again && !adjacency.resolve(memory).map_err(BoardError::Adjacency)? {
+        if !again && !adjacency.resolve(memory)? {
             return Ok(None);
         }
-        if amount < parameters.threshold {
+        let Some(amount) = parameters.counted(amount, again) else {
             return Ok(None);
-        }
-        if again {
-            amount = scale(amount, parameters.revisit);
-        }
-        if amount == 0 {
-            return Ok(None);
-        }
+        };
         let entry = self.entries.entry(memory).or_default();
         entry.total = entry.total.saturating_add(amount);
         if parameters.explain {
@@ -148,17 +142,8 @@ impl Board {
                 best,
             });
         }
-        Ok(Some(amount))
+        Ok(Some((amount, entry.last_sent)))
     }
-
-    fn is_refractory(&self, memory: MemoryHash, hop: u32, parameters: &SpreadParameters) -> bool {
-        let last_sent = self.entries.get(&memory).and_then(|entry| entry.last_sent);
-        last_sent.is_some_and(|sent| hop - sent <= parameters.refractory_hops)
-    }
-}
-
-pub(super) fn scale(amount: u64, factor: Unit) -> u64 {
-    ((u128::from(amount) * u128::from(factor.bits())) >> 32) as u64
 }
 
 /// Shares of one memory, into the outbox; gives how many edges carried one.
@@ -169,35 +154,7 @@ fn send(
     parameters: &SpreadParameters,
     outbox: &mut Outbox,
 ) -> u64 {
-    let followed = edges.iter().filter_map(|edge| {
-        Some((
-            edge,
-            parameters.effective_weight(&edge.relation, edge.weight)?,
-        ))
-    });
-    let weighted: Vec<(&OutEdge, Unit)> = followed.collect();
-    let sum: u128 = weighted
-        .iter()
-        .map(|(_, weight)| u128::from(weight.bits()))
-        .sum();
-    let mut shares: Vec<(u64, &OutEdge)> = weighted
-        .into_iter()
-        .map(|(edge, weight)| {
-            let (decay, normalization) = (parameters.decay, parameters.normalization);
-            (share(amount, decay, weight, sum, normalization), edge)
-        })
-        .filter(|(share, _)| *share > 0)
-        .collect();
-    if let Some(limit) = parameters.fan_limit
-        && shares.len() > limit as usize
-    {
-        shares.sort_unstable_by(|(left, a), (right, b)| {
-            right
-                .cmp(left)
-                .then_with(|| (a.to, &a.relation).cmp(&(b.to, &b.relation)))
-        });
-        shares.truncate(limit as usize);
-    }
+    let shares = parameters.shares(amount, edges).unwrap_or_default();
     for (share, edge) in &shares {
         let best = || Best {
             share: *share,

@@ -8,14 +8,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::ledger::{Accounting, Bound, Ledger};
 use super::outcome::{Activated, SpreadOutcome, Trace, add_hops, edges_followed, most_activated};
-use super::parameters::{Normalization, SpreadParameters};
+use super::parameters::SpreadParameters;
 use super::plan::{Place, PlanError, SlotTable, check_plan};
 use super::ranking::{Rank, ranking};
 use super::wire::{
     Control, ParticipantPlan, PartitionPlan, QueryId, Report, ReportEnd, Seed, SpreadMode,
     SpreadStart,
 };
-use crate::types::{EdgeContext, MemoryHash, MemoryId, NodeId, PartitionId, Unit};
+use crate::types::{EdgeContext, MemoryHash, MemoryId, NodeId, PartitionId};
 
 /// Everything that is decided before the first message of an attempt.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -265,7 +265,7 @@ impl Coordinator {
     /// Where nothing is missing the outcome is the oracle's, rounding included.
     fn account(&self, ledger: &Ledger, end: ReportEnd) -> Accounting {
         let parameters = &self.plan.parameters;
-        let mut accounting = ledger.close(parameters.decay, is_linear(parameters));
+        let mut accounting = ledger.close(parameters.decay, parameters.nonlinear_rule().is_none());
         if end == ReportEnd::Complete && accounting.missing.is_empty() {
             accounting.pruned.clear();
             accounting.bound = Some(Bound::default());
@@ -285,15 +285,6 @@ impl Coordinator {
             .find(|end| *end != ReportEnd::Complete)
             .unwrap_or(ReportEnd::Complete))
     }
-}
-
-/// Whether what travels is proportional to what arrives.
-fn is_linear(parameters: &SpreadParameters) -> bool {
-    parameters.normalization == Normalization::Fan
-        && parameters.threshold == 0
-        && parameters.revisit == Unit::ONE
-        && parameters.refractory_hops == 0
-        && parameters.fan_limit.is_none()
 }
 
 /// One start per participant, in the order of the plan.

@@ -286,17 +286,17 @@ impl DirectedSpread {
 
     /// Seeds can repeat and add up, so a single one does not tell whether it is below the threshold.
     fn may_count(&self, arrival: &Arrival) -> bool {
-        self.hop() == 0 || arrival.amount >= self.parameters.threshold
+        self.hop() == 0 || self.counts(arrival)
     }
 
-    /// As [`Self::may_count`], with the seeds of a memory added up.
+    /// Whether it counts as a memory's first arrival, with the seeds of the memory added up.
     fn counts(&self, arrival: &Arrival) -> bool {
         let amount = match self.hop() {
             0 => (self.seeds.iter().filter(|it| it.memory == arrival.target))
                 .fold(0_u64, |sum, seed| sum.saturating_add(seed.amount)),
             _ => arrival.amount,
         };
-        amount >= self.parameters.threshold.max(1)
+        self.parameters.counted(amount, false).is_some()
     }
 
     fn begin_hop(&mut self) -> Result<(), DirectedError> {
@@ -311,7 +311,7 @@ impl DirectedSpread {
 
     fn begin_reading_edges(&mut self) {
         self.set_pending(Step::ReadEdges, |spread, arrival| {
-            spread.hop() < spread.parameters.hops
+            spread.parameters.may_send(spread.hop(), None)
                 && spread.counts(arrival)
                 && spread.graph.id_of(arrival.target).is_some()
                 && !spread.graph.edges.contains_key(&arrival.target)
@@ -384,7 +384,7 @@ impl DirectedSpread {
         self.arrivals = sent;
         if self.arrivals.is_empty() {
             self.step = Step::Done(ReportEnd::Complete);
-        } else if self.board.activated() > self.parameters.activated_max as u64 {
+        } else if self.parameters.is_exhausted(self.board.activated()) {
             self.step = Step::Done(ReportEnd::TooManyActivated { hop });
         } else {
             self.begin_hop()?;

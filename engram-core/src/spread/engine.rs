@@ -1,4 +1,4 @@
-//! One partition's part of a spread over arrays: the rules of [`super::board`], by vertex number.
+//! One partition's part of a spread over arrays: [`super::rules`], by vertex number.
 //!
 //! A hop has two phases. *Counting* goes through the vertices with arrivals and applies filter,
 //! threshold, revisit and refractory rules to each added-up amount. *Sending* splits what the
@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use super::board::{BoardError, Outgoing, scale};
+use super::board::{BoardError, Outgoing};
 use super::crew::Crew;
 use super::outcome::{HopStats, Top, most_activated};
 use super::parameters::{Normalization, SpreadParameters};
@@ -24,7 +24,7 @@ use super::scratch::Scratch;
 use super::split::{QuickSplit, Split};
 use super::wire::Arrival;
 use super::{Adjacency, OutEdge};
-use crate::edges::decay_factor;
+use crate::edges::decayed;
 use crate::kernel::prefetch;
 use crate::limits::SPREAD_TARGETS_MAX;
 use crate::types::{Decay, HashSlot, MemoryHash, SlotRange, Unit};
@@ -63,37 +63,25 @@ struct EdgeRules {
     /// Factor by relation number; `None` is not followed. Empty: all are, with factor 1.
     factors: Vec<Option<Unit>>,
     decays: bool,
-    fan_limit: Option<usize>,
+    /// Weights count as they are stored, and every edge gets its `fan` share.
+    are_plain: bool,
 }
 
 impl EdgeRules {
     fn new(projected: &Projected, parameters: &SpreadParameters) -> Self {
-        let plain = parameters.relations.is_none() && parameters.relation_factors.is_empty();
         let names = projected.graph.relation_names().iter();
         let factor = |relation| parameters.effective_weight(relation, Unit::ONE);
+        let factors = match parameters.ignores_relations() {
+            true => Vec::new(),
+            false => names.map(factor).collect(),
+        };
+        let decays = projected.graph.has_stamps();
         Self {
-            factors: if plain {
-                Vec::new()
-            } else {
-                names.map(factor).collect()
-            },
-            decays: projected.graph.has_stamps(),
-            fan_limit: parameters.fan_limit.map(|limit| limit as usize),
+            are_plain: factors.is_empty() && !decays && parameters.sends_whole_fan(),
+            factors,
+            decays,
         }
     }
-
-    /// Weights count as they are stored, and all shares are sent.
-    fn are_plain(&self) -> bool {
-        self.factors.is_empty() && !self.decays && self.fan_limit.is_none()
-    }
-}
-
-/// An edge with the weight that counts; reused from memory to memory.
-#[derive(Clone, Copy)]
-struct Weighted {
-    to: u32,
-    relation: u32,
-    weight: u64,
 }
 
 /// Where shares go: straight to the next hop, or into buckets by ranges of targets.
@@ -219,7 +207,7 @@ impl Engine {
             if !self.is_as_projected(*vertex) {
                 return None;
             }
-            if hop < parameters.hops {
+            if parameters.may_send(hop, None) {
                 ahead += self.graph().source(*vertex).1.len() as u64;
             }
         }
@@ -336,25 +324,23 @@ impl Engine {
         vertex: u32,
     ) -> Result<u64, BoardError<A::Error>> {
         let place = vertex as usize;
-        let mut amount = self.scratch.next[place];
-        if amount == 0 {
+        let arrived = self.scratch.next[place];
+        if arrived == 0 {
             return Ok(0);
         }
         self.scratch.next[place] = 0;
         let total = self.scratch.total[place];
-        if total == 0 && !self.resolves(adjacency, vertex)? || amount < parameters.threshold {
+        if total == 0 && !self.resolves(adjacency, vertex)? {
             return Ok(0);
         }
-        if total > 0 {
-            amount = scale(amount, parameters.revisit);
-            if amount == 0 {
-                return Ok(0);
-            }
-        } else {
+        let Some(amount) = parameters.counted(arrived, total > 0) else {
+            return Ok(0);
+        };
+        if total == 0 {
             self.scratch.activated.push(vertex);
         }
         self.scratch.total[place] = total.saturating_add(amount);
-        if hop < parameters.hops && !self.is_refractory(vertex, hop, parameters) {
+        if parameters.may_send(hop, self.last_sent(vertex)) {
             if self.is_as_projected(vertex) {
                 // Their edges are needed next: this also brings them nearer.
                 self.scratch.expected += self.graph().source(vertex).1.len() as u64;
@@ -392,12 +378,8 @@ impl Engine {
     }
 
     #[inline]
-    fn is_refractory(&self, vertex: u32, hop: u32, parameters: &SpreadParameters) -> bool {
-        let last_sent = self.scratch.last_sent.get(vertex as usize);
-        match last_sent {
-            None | Some(0) => false,
-            Some(after) => hop + 1 - u32::from(*after) <= parameters.refractory_hops,
-        }
+    fn last_sent(&self, vertex: u32) -> Option<u32> {
+        u32::from(*self.scratch.last_sent.get(vertex as usize)?).checked_sub(1)
     }
 
     /// Sending: splits what `senders` and `others` hold, adds it up at the targets, and gives how many edges
@@ -454,21 +436,13 @@ impl Engine {
             return self.send_with_crew(parameters, hop, senders, expected, crew);
         }
         self.scratch.is_dense = is_dense;
-        let (graph, rules) = (&*self.projected.graph, &self.edge_rules);
-        let age = (&self.projected.decay, self.projected.now_millis);
+        let mut work = Sending::new(&self.projected, &self.edge_rules, parameters);
         let Scratch {
             next,
             touched,
             last_sent,
             ..
         } = &mut self.scratch;
-        let mut work = Sending {
-            graph,
-            rules,
-            age,
-            parameters,
-            weighted: Vec::new(),
-        };
         if is_dense {
             work.all(senders, &mut Unlisted(next), last_sent, hop)
         } else {
@@ -494,20 +468,11 @@ impl Engine {
             .next_power_of_two()
             .max(PIECE_TARGETS_MIN);
         let shift = width.ilog2();
-        let (rules, age) = (
-            &self.edge_rules,
-            (&self.projected.decay, self.projected.now_millis),
-        );
+        let (projected, rules) = (&*self.projected, &self.edge_rules);
         let done: Vec<Mutex<Option<PieceDone>>> = ranges.iter().map(|_| Mutex::default()).collect();
         let keeps_sent = self.scratch.keeps_sent;
         crew.run(ranges.len(), &|piece| {
-            let mut work = Sending {
-                graph,
-                rules,
-                age,
-                parameters,
-                weighted: Vec::new(),
-            };
+            let mut work = Sending::new(projected, rules, parameters);
             let buckets = vec![Vec::new(); vertices.div_ceil(width)];
             let mut sink = Bucketed { buckets, shift };
             let mut sent = Vec::new();
@@ -552,24 +517,7 @@ impl Engine {
 
     /// Shares over edges that were read one by one.
     fn send_read(&mut self, parameters: &SpreadParameters, amount: u64, edges: &[OutEdge]) -> u64 {
-        let weighted = edges.iter().filter_map(|edge| {
-            let weight = parameters.effective_weight(&edge.relation, edge.weight)?;
-            Some((edge, weight.bits()))
-        });
-        let weighted: Vec<(&OutEdge, u64)> = weighted.collect();
-        let sum = weighted.iter().map(|(_, weight)| u128::from(*weight)).sum();
-        let split = Split::new(amount, parameters.decay, sum, parameters.normalization);
-        let shares = weighted
-            .iter()
-            .map(|(edge, weight)| (split.share_of(*weight), *edge));
-        let mut shares: Vec<(u64, &OutEdge)> = shares.filter(|(share, _)| *share > 0).collect();
-        if let Some(limit) = self.edge_rules.fan_limit {
-            shares.sort_unstable_by(|(left, a), (right, b)| {
-                let names = (a.to, &a.relation).cmp(&(b.to, &b.relation));
-                right.cmp(left).then(names)
-            });
-            shares.truncate(limit);
-        }
+        let shares = parameters.shares(amount, edges).unwrap_or_default();
         for (share, edge) in &shares {
             let target = self.number(edge.to);
             if self.slot(target).is_none() {
@@ -663,10 +611,25 @@ struct Sending<'a> {
     /// How weights decay, and the time at which that is read.
     age: (&'a Decay, u64),
     parameters: &'a SpreadParameters,
-    weighted: Vec<Weighted>,
+    /// Weight or share, then target and relation, of each edge; reused from memory to memory.
+    edges: Vec<(u64, (u32, u32))>,
 }
 
-impl Sending<'_> {
+impl<'a> Sending<'a> {
+    fn new(
+        projected: &'a Projected,
+        rules: &'a EdgeRules,
+        parameters: &'a SpreadParameters,
+    ) -> Self {
+        Self {
+            graph: &projected.graph,
+            rules,
+            age: (&projected.decay, projected.now_millis),
+            parameters,
+            edges: Vec::new(),
+        }
+    }
+
     /// Sends for each, and notes in which hop who has sent.
     fn all(
         &mut self,
@@ -690,7 +653,7 @@ impl Sending<'_> {
         mut sent: impl FnMut(u32),
     ) -> u64 {
         let mut followed = 0;
-        let plain = self.rules.are_plain() && self.parameters.normalization == Normalization::Fan;
+        let plain = self.rules.are_plain;
         for (vertex, amount) in senders {
             let carried = if plain {
                 self.plain(*vertex, *amount, sink)
@@ -742,54 +705,28 @@ impl Sending<'_> {
 
     fn by_rules(&mut self, vertex: u32, amount: u64, sink: &mut impl Sink) -> u64 {
         self.weigh(vertex);
-        let sum = self
-            .weighted
-            .iter()
-            .map(|edge| u128::from(edge.weight))
-            .sum();
-        let SpreadParameters {
-            decay,
-            normalization,
-            ..
-        } = *self.parameters;
-        let split = Split::new(amount, decay, sum, normalization);
-        // From here on the shares.
-        for edge in &mut self.weighted {
-            edge.weight = split.share_of(edge.weight);
+        let names = self.graph.relation_names();
+        // The order of vertices is that of their hashes.
+        let tie_break = |(a, a_relation): &(u32, u32), (b, b_relation): &(u32, u32)| {
+            let relations = || names[*a_relation as usize].cmp(&names[*b_relation as usize]);
+            a.cmp(b).then_with(relations)
+        };
+        self.parameters.divide(amount, &mut self.edges, tie_break);
+        for (share, (to, _)) in &self.edges {
+            sink.add(*to, *share);
         }
-        self.weighted.retain(|edge| edge.weight > 0);
-        if let Some(limit) = self.rules.fan_limit
-            && self.weighted.len() > limit
-        {
-            let names = self.graph.relation_names();
-            // The order of vertices is that of their hashes.
-            self.weighted.select_nth_unstable_by(limit, |a, b| {
-                let relations = || names[a.relation as usize].cmp(&names[b.relation as usize]);
-                (b.weight.cmp(&a.weight))
-                    .then(a.to.cmp(&b.to))
-                    .then_with(relations)
-            });
-            self.weighted.truncate(limit);
-        }
-        for edge in &self.weighted {
-            sink.add(edge.to, edge.weight);
-        }
-        self.weighted.len() as u64
+        self.edges.len() as u64
     }
 
     /// The edges that are followed, with the weights that count.
     fn weigh(&mut self, vertex: u32) {
-        self.weighted.clear();
+        self.edges.clear();
         let (_, range) = self.graph.source(vertex);
         let relations = self.graph.relation_numbers(range.clone());
         let edges = self.graph.edges_of(range.clone());
         for ((edge, relation), place) in edges.iter().zip(relations).zip(range) {
             if let Some(weight) = self.weight(*edge, *relation, place) {
-                self.weighted.push(Weighted {
-                    to: edge.to,
-                    relation: *relation,
-                    weight,
-                });
+                self.edges.push((weight, (edge.to, *relation)));
             }
         }
     }
@@ -802,8 +739,7 @@ impl Sending<'_> {
         let mut weight = Unit::from_bits(edge.weight())?;
         if self.rules.decays {
             let (decay, now_millis) = self.age;
-            let age_millis = now_millis.saturating_sub(self.graph.stamp_millis(place));
-            weight = weight.times(decay_factor(decay, age_millis));
+            weight = decayed(weight, decay, now_millis, self.graph.stamp_millis(place));
         }
         Some(weight.times(factor).bits())
     }

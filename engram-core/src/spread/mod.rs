@@ -4,8 +4,8 @@
 //! the graph as arrays. [`Participant`] and [`Coordinator`] are
 //! the `exact` protocol as pure steps (ADR 0005): the node feeds them frames and reports, in any
 //! order and any number of times, and carries what they emit. Integers only, every rounding is
-//! floor, sums commute: both give the same bits on every layout. The rules in full, with their
-//! order, are in docs/internals/protocols/spread.md.
+//! floor, sums commute: both give the same bits on every layout. All of them, and the `async` and
+//! directed spreads, take the rules from `rules.rs`; docs/internals/protocols/spread.md describes them.
 //!
 //! Nothing here does I/O except through [`Adjacency`], which the caller pins to one state of its
 //! partition for the length of the query.
@@ -25,6 +25,7 @@ mod push;
 mod ranking;
 mod reference;
 mod refractory;
+mod rules;
 mod scanner;
 mod scratch;
 mod seen;

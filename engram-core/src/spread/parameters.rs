@@ -1,4 +1,4 @@
-//! The rules of one query, the same for every participant.
+//! The parameters of one query, the same for every participant.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -118,22 +118,6 @@ impl SpreadParameters {
             });
         }
         Ok(())
-    }
-
-    /// The weight that counts for an edge of this relation; `None` when it is not followed.
-    pub(super) fn effective_weight(&self, relation: &Relation, weight: Unit) -> Option<Unit> {
-        if self
-            .relations
-            .as_ref()
-            .is_some_and(|followed| !followed.contains(relation))
-        {
-            return None;
-        }
-        Some(
-            self.relation_factors
-                .get(relation)
-                .map_or(weight, |factor| weight.times(*factor)),
-        )
     }
 }
 

@@ -468,7 +468,7 @@ impl<A: Adjacency> Participant<A> {
             }
             if self.excluded.is_empty() && sum(|frame| frame.emitted) == 0 {
                 self.finish(ReportEnd::Complete, step)?;
-            } else if sum(|frame| frame.activated) > self.start.parameters.activated_max as u64 {
+            } else if (self.start.parameters).is_exhausted(sum(|frame| frame.activated)) {
                 self.finish(ReportEnd::TooManyActivated { hop: hop - 1 }, step)?;
             } else {
                 let arrivals = self.sort_out(frames);

@@ -153,7 +153,7 @@ fn hop_by_hop<A: Adjacency>(
         if sent.outgoing.is_empty() && sent.kept == 0 {
             break;
         }
-        if bench.activated() > parameters.activated_max as u64 {
+        if parameters.is_exhausted(bench.activated()) {
             return Ok((hops, Some(hop)));
         }
         let outgoing = sent.outgoing.into_iter();

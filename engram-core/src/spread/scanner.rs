@@ -1,20 +1,17 @@
-//! One partition's part of a spread over the store: the rules of [`super::board`], for the time
+//! One partition's part of a spread over the store: [`super::rules`], for the time
 //! until the arrays are built.
 //!
 //! A hop reads the edges of all its senders in key order, in pieces that threads share, and adds the
 //! shares up in hash tables. Sums of integers commute, so neither changes a bit. As on arrays, what
 //! stays in the partition is kept here for the next hop.
 
-use std::cmp::Reverse;
-
 use parking_lot::Mutex;
 
-use super::board::{BoardError, Outgoing, scale};
+use super::board::{BoardError, Outgoing};
 use super::crew::Crew;
 use super::engine::Sent;
 use super::outcome::HopStats;
 use super::parameters::SpreadParameters;
-use super::split::Split;
 use super::wire::Arrival;
 use crate::by_hash::ByHash;
 use crate::limits::SPREAD_TARGETS_MAX;
@@ -178,13 +175,9 @@ impl Scanner {
             let memory = same[0].0;
             let arrived = same.iter().fold(0_u64, |sum, it| sum.saturating_add(it.1));
             let entry = find(&mut self.entries[..known], memory);
-            let amount = match entry {
-                Some(_) => scale(arrived, parameters.revisit),
-                None => arrived,
-            };
-            if arrived < parameters.threshold || amount == 0 {
+            let Some(amount) = parameters.counted(arrived, entry.is_some()) else {
                 continue;
-            }
+            };
             let last_sent = entry.as_ref().and_then(|entry| entry.last_sent);
             match entry {
                 Some(entry) => entry.total = entry.total.saturating_add(amount),
@@ -196,8 +189,7 @@ impl Scanner {
                 None => continue,
             }
             active += 1;
-            let is_refractory = |sent: u32| hop - sent <= parameters.refractory_hops;
-            if hop < parameters.hops && !last_sent.is_some_and(is_refractory) {
+            if parameters.may_send(hop, last_sent) {
                 senders.memories.push(memory);
                 senders.amounts.push(amount);
             }
@@ -248,7 +240,11 @@ impl Sums {
         let mut by_table: [Vec<(MemoryHash, Sum)>; TABLES] = std::array::from_fn(|_| Vec::new());
         let (mut own, mut shares) = (Tally::default(), Vec::new());
         for (place, edges) in (piece.first..).zip(&piece.edges) {
-            split(amounts[place], edges, parameters, &mut shares);
+            shares.clear();
+            let weights = edges.iter().map(|edge| edge.weight.bits());
+            shares.extend(weights.zip(0..edges.len()));
+            // Edges are by target and relation, so their places break ties.
+            parameters.divide(amounts[place], &mut shares, usize::cmp);
             own.looked_at += edges.len() as u64 + 1;
             own.followed += shares.len() as u64;
             own.sent.extend((!shares.is_empty()).then_some(place));
@@ -269,27 +265,5 @@ impl Sums {
         tally.followed += own.followed;
         tally.looked_at += own.looked_at;
         tally.sent.append(&mut own.sent);
-    }
-}
-
-/// The shares of one memory with the places of their edges, in place of what `shares` held.
-fn split(
-    amount: u64,
-    edges: &[ScannedEdge],
-    parameters: &SpreadParameters,
-    shares: &mut Vec<(u64, usize)>,
-) {
-    let weights = || edges.iter().map(|edge| edge.weight.bits());
-    let sum = weights().map(u128::from).sum();
-    let split = Split::new(amount, parameters.decay, sum, parameters.normalization);
-    shares.clear();
-    let all = weights().map(|weight| split.share_of(weight)).zip(0..);
-    shares.extend(all.filter(|(share, _)| *share > 0));
-    if let Some(limit) = parameters.fan_limit.map(|limit| limit as usize)
-        && shares.len() > limit
-    {
-        // Edges are by target and relation, which is how ties are broken.
-        shares.select_nth_unstable_by_key(limit, |(share, edge)| (Reverse(*share), *edge));
-        shares.truncate(limit);
     }
 }

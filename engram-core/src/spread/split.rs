@@ -14,13 +14,7 @@ use super::parameters::Normalization;
 use crate::types::Unit;
 
 /// One share, as the rules define it. `sum` is the sum of all followed weights.
-pub(super) fn share(
-    amount: u64,
-    decay: Unit,
-    weight: Unit,
-    sum: u128,
-    normalization: Normalization,
-) -> u64 {
+fn share(amount: u64, decay: Unit, weight: Unit, sum: u128, normalization: Normalization) -> u64 {
     let scaled = u128::from(decay.bits()) * u128::from(weight.bits());
     // Below 2^128: the amount is below 2^64, decay and weight are at most 2^32.
     let product = u128::from(amount) * scaled;

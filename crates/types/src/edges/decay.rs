@@ -55,6 +55,14 @@ const fn times(left: u64, right: u64) -> u64 {
     ((left as u128 * right as u128) >> 64) as u64
 }
 
+/// A weight after decay by the age of its edge's newest contribution, rounded down.
+#[doc(hidden)]
+#[inline]
+#[must_use]
+pub fn decayed(weight: Unit, decay: &Decay, now_millis: u64, stamp_millis: u64) -> Unit {
+    weight.times(decay_factor(decay, now_millis.saturating_sub(stamp_millis)))
+}
+
 /// The factor that scales an edge's weight when its newest contribution is `age_millis` old.
 /// 1.0 at age 0; a time constant of 0 forgets everything that is older than that.
 #[must_use]

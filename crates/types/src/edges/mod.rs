@@ -4,7 +4,7 @@ mod decay;
 mod decimal;
 mod value;
 
-pub use decay::decay_factor;
+pub use decay::{decay_factor, decayed};
 pub use decimal::as_written;
 pub use value::EdgeValue;
 

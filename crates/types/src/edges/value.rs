@@ -1,6 +1,6 @@
 //! The weight of an edge: sums of evidence, then one division.
 
-use super::decay_factor;
+use super::decayed;
 use crate::command::EvidenceSums;
 use crate::model::{Decay, Hlc, Unit};
 
@@ -27,8 +27,7 @@ impl EdgeValue {
     /// 0 when the sum of confidences is 0.
     #[must_use]
     pub fn weight(&self, decay: &Decay, now_millis: u64) -> Unit {
-        let age_millis = now_millis.saturating_sub(self.newest.millis());
-        self.mean().times(decay_factor(decay, age_millis))
+        decayed(self.mean(), decay, now_millis, self.newest.millis())
     }
 
     fn mean(&self) -> Unit {

@@ -32,11 +32,13 @@ impl Unit {
     }
 
     /// From a multiple of 2^-32; `None` above 1.0.
+    #[inline]
     #[must_use]
     pub fn from_bits(bits: u64) -> Option<Self> {
         (bits <= Self::ONE.0).then_some(Self(bits))
     }
 
+    #[inline]
     #[must_use]
     pub fn bits(self) -> u64 {
         self.0
@@ -59,6 +61,7 @@ impl Unit {
     }
 
     /// The product, rounded down.
+    #[inline]
     #[must_use]
     pub fn times(self, other: Self) -> Self {
         Self(((u128::from(self.0) * u128::from(other.0)) >> 32) as u64)

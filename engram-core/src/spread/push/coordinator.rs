@@ -174,7 +174,7 @@ impl PushCoordinator {
                     .push((node, self.control(node, credit, false)));
             }
         }
-        if self.is_exhausted || self.totals.len() > self.plan.parameters.activated_max {
+        if self.is_exhausted || self.plan.parameters.is_exhausted(self.totals.len() as u64) {
             self.is_exhausted = true;
             self.end(&mut directions);
         } else if self.all_credit_is_back() {

@@ -19,8 +19,7 @@ pub use coordinator::{CREDIT_START, PushCoordinator, PushReportError};
 pub use participant::{PushStep, Pusher, PusherError};
 pub use wire::{Push, PushReport, PushSection};
 
-use super::parameters::{Normalization, SpreadParameters};
-use crate::types::Unit;
+use super::parameters::SpreadParameters;
 
 /// Why `async` does not take these rules.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -32,24 +31,9 @@ pub struct NotLinear {
 /// # Errors
 /// The first rule that is not linear, or needs whole hops.
 pub fn check_rules(parameters: &SpreadParameters) -> Result<(), NotLinear> {
-    let not = |rule| Err(NotLinear { rule });
-    if parameters.normalization != Normalization::Fan {
-        return not("spreading without normalization");
+    let paths = parameters.explain.then_some("explaining paths");
+    match parameters.nonlinear_rule().or(paths) {
+        Some(rule) => Err(NotLinear { rule }),
+        None => Ok(()),
     }
-    if parameters.threshold > 0 {
-        return not("a threshold");
-    }
-    if parameters.revisit != Unit::ONE {
-        return not("a revisit factor");
-    }
-    if parameters.refractory_hops > 0 {
-        return not("a refractory period");
-    }
-    if parameters.fan_limit.is_some() {
-        return not("a fan limit");
-    }
-    if parameters.explain {
-        return not("explaining paths");
-    }
-    Ok(())
 }

@@ -4,12 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::super::ledger::{ByRemaining, Cell, Cells, book, book_remaining};
 use super::super::outcome::most_activated;
-use super::super::parameters::SpreadParameters;
 use super::super::participant::Received;
 use super::super::plan::{Place, PlanError, SlotTable};
 use super::super::reference::missing;
 use super::super::seen::Seen;
-use super::super::split::Split;
 use super::super::wire::{Control, SpreadMode, SpreadStart};
 use super::super::{Adjacency, OutEdge};
 use super::check_rules;
@@ -395,43 +393,17 @@ impl<A: Adjacency> Pusher<A> {
         }
         edges.clear();
         local.adjacency.out_edges(memory, edges)?;
-        let Some(sent) = self.split(to, amount, remaining, edges, done) else {
+        let Some(shares) = self.start.parameters.shares(amount, edges) else {
             return Ok(());
         };
+        let mut sent = 0;
+        for (share, edge) in shares {
+            sent += u128::from(share);
+            done.edges_followed += 1;
+            self.route(to, edge, remaining, share, done);
+        }
         book_remaining(&mut done.pruned, remaining, travels.saturating_sub(sent));
         Ok(())
-    }
-
-    /// Sends the shares of one memory and gives their sum; `None` where nothing is followed.
-    fn split(
-        &mut self,
-        from: PartitionId,
-        amount: u64,
-        remaining: u32,
-        edges: &[OutEdge],
-        done: &mut Done,
-    ) -> Option<u128> {
-        let parameters: &SpreadParameters = &self.start.parameters;
-        let weighted = edges.iter().filter_map(|edge| {
-            let weight = parameters.effective_weight(&edge.relation, edge.weight)?;
-            Some((edge, weight.bits()))
-        });
-        let weighted: Vec<(&OutEdge, u64)> = weighted.collect();
-        let sum: u128 = weighted.iter().map(|(_, weight)| u128::from(*weight)).sum();
-        if sum == 0 {
-            return None;
-        }
-        let split = Split::new(amount, parameters.decay, sum, parameters.normalization);
-        let mut sent = 0;
-        for (edge, weight) in weighted {
-            let share = split.share_of(weight);
-            if share > 0 {
-                sent += u128::from(share);
-                done.edges_followed += 1;
-                self.route(from, edge, remaining, share, done);
-            }
-        }
-        Some(sent)
     }
 
     fn route(
@@ -560,12 +532,7 @@ impl<A: Adjacency> Pusher<A> {
             is_exhausted: false,
         };
         let activated: usize = self.partitions.iter().map(|local| local.totals.len()).sum();
-        report.is_exhausted = activated
-            > self
-                .start
-                .parameters
-                .activated_max
-                .min(limits::ACTIVATED_MAX);
+        report.is_exhausted = self.start.parameters.is_exhausted(activated as u64);
         if self.reports == 1 {
             self.introduce(&mut report)?;
         }
