@@ -10,6 +10,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::device_sync::{SyncCommand, SyncOutcome};
+pub use crate::edges::EvidenceSums;
 use crate::history::{Fork, HistoryCommand, HistoryOutcome};
 use crate::model::{
     ClientId, EdgeContext, EdgeKey, Embedding, HashSlot, Hlc, MarkId, MemoryHash, MemoryId,
@@ -515,26 +516,6 @@ pub struct RestoreEdge {
     pub to: MemoryId,
     pub relation: Relation,
     pub evidence: EvidenceSums,
-}
-
-/// The evidence of an edge without its parts: what a reader sees of it, and nothing else.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct EvidenceSums {
-    /// Sum of weight x confidence, in multiples of 2^-32; never above `sum_c`.
-    pub sum_wc: u128,
-    pub sum_c: u128,
-    /// Contributions counted, at least 1.
-    pub count: u64,
-    pub newest: Hlc,
-}
-
-impl EvidenceSums {
-    /// Whether any number of contributions has these sums.
-    #[must_use]
-    pub fn is_possible(&self) -> bool {
-        let most = u128::from(self.count) << 32;
-        self.count > 0 && self.sum_wc <= self.sum_c && self.sum_c <= most
-    }
 }
 
 /// One change to an edge that a replica accepted on its own (ADR 0003).

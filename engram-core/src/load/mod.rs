@@ -23,16 +23,11 @@ use self::rows::{BUCKETS, Bucket, EdgeRow, InRow, MemoryRow, bucket};
 use crate::command::{Expected, Remember};
 use crate::partition;
 use crate::types::{
-    HashSlot, Hlc, Memory, MemoryHash, MemoryId, MemoryIdError, PartitionId, Sequence, SlotRange,
-    Unit,
+    HashSlot, Hlc, Memory, MemoryHash, MemoryId, MemoryIdError, PartitionId, SlotRange, Unit,
 };
 
+pub use crate::partition::load::LOAD_SEQUENCE;
 pub use jobs::{LoadJob, LoadPart, SealedLoad};
-
-/// The sequence of everything that is loaded, and of the partition once it has taken a load. It is
-/// above all that marks alone could bring a partition to, so that no context of an earlier state covers
-/// what was loaded.
-pub const LOAD_SEQUENCE: Sequence = Sequence(1 << 27);
 
 /// One observation of an edge.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

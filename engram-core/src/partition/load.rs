@@ -10,11 +10,15 @@ use super::step::Step;
 use super::{Partition, Published, digest, read};
 use crate::command::{Load, LoadId, OpOutcome, Rejection};
 use crate::keys::{self, KeyRange};
-use crate::load::LOAD_SEQUENCE;
 use crate::planted;
 use crate::split::SplitStage;
 use crate::storage::{Batch, Durability, Family, StorageError, TableRef};
-use crate::types::{Memory, PartitionId};
+use crate::types::{Memory, PartitionId, Sequence};
+
+/// The sequence of everything that is loaded, and of the partition once it has taken a load. It is
+/// above all that marks alone could bring a partition to, so that no context of an earlier state covers
+/// what was loaded.
+pub const LOAD_SEQUENCE: Sequence = Sequence(1 << 27);
 
 /// Whether a partition takes a load.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -33,7 +33,7 @@ mod folding;
 mod graph;
 mod history;
 mod lazy_text;
-mod load;
+pub(crate) mod load;
 mod local;
 mod names;
 mod open;

@@ -9,8 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::memory::ITEM_BYTES;
 use super::{InvalidChange, TICK_MAX, Tick, invalid, require};
-use crate::command::EvidenceSums;
-use crate::edges::check_properties;
+use crate::edges::{EvidenceSums, check_properties};
 use crate::history::{EdgeImage, OwnEvidence};
 use crate::limits::HASH_SLOTS;
 use crate::model::{

@@ -6,7 +6,7 @@ mod value;
 
 pub use decay::{decay_factor, decayed};
 pub use decimal::as_written;
-pub use value::EdgeValue;
+pub use value::{EdgeValue, EvidenceSums};
 
 use crate::limits::{EDGE_PROPERTIES_BYTES_MAX, EDGE_PROPERTIES_MAX};
 use crate::model::{MemoryError, Values, values_bytes};

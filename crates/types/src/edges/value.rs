@@ -1,8 +1,29 @@
 //! The weight of an edge: sums of evidence, then one division.
 
+use serde::{Deserialize, Serialize};
+
 use super::decayed;
-use crate::command::EvidenceSums;
 use crate::model::{Decay, Hlc, Unit};
+
+/// The evidence of an edge without its parts: what a reader sees of it, and nothing else.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EvidenceSums {
+    /// Sum of weight x confidence, in multiples of 2^-32; never above `sum_c`.
+    pub sum_wc: u128,
+    pub sum_c: u128,
+    /// Contributions counted, at least 1.
+    pub count: u64,
+    pub newest: Hlc,
+}
+
+impl EvidenceSums {
+    /// Whether any number of contributions has these sums.
+    #[must_use]
+    pub fn is_possible(&self) -> bool {
+        let most = u128::from(self.count) << 32;
+        self.count > 0 && self.sum_wc <= self.sum_c && self.sum_c <= most
+    }
+}
 
 /// The sums over what is visible of an edge.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

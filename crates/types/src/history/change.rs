@@ -3,8 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::PinId;
-use crate::command::EvidenceSums;
-use crate::edges::EdgeValue;
+use crate::edges::{EdgeValue, EvidenceSums};
 use crate::model::{
     ClientId, EdgeKey, Memory, MemoryHash, MemoryId, Sequence, Values, memory_bytes, values_bytes,
 };

@@ -1,6 +1,6 @@
 //! How the evidence of an association is merged.
 
-use crate::command::EvidenceSums;
+use crate::edges::EvidenceSums;
 
 /// What one side did to an association that the other side has not seen.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
