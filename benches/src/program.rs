@@ -1,5 +1,6 @@
 //! What the programs that measure clusters share: a runtime, and the clock and disks of a real node.
 
+use std::fmt::Debug;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -8,6 +9,8 @@ use engram_core::storage::RocksOptions;
 use engram_node::harness::processes::{Fate, LocalCluster};
 use engram_node::harness::wait::until;
 use engram_node::seams::{Seams, os};
+
+use crate::report::{self, Figure};
 
 /// Longest wait for all nodes to be alive.
 const ALIVE_WAIT: Duration = Duration::from_secs(60);
@@ -26,6 +29,32 @@ pub fn run(measure: impl AsyncFnOnce(&Seams) -> anyhow::Result<()>) -> anyhow::R
         .build()?;
     let seams = os::seams(RocksOptions::default());
     runtime.block_on(Box::pin(measure(&seams)))
+}
+
+/// Measures the parts in turn and prints their figures. A part that fails does not cost those of the others.
+///
+/// # Errors
+/// When a part failed.
+pub async fn measure_parts<P: Copy + Debug>(
+    parts: &[P],
+    seams: &Seams,
+    measure: impl AsyncFn(P) -> anyhow::Result<Vec<Figure>>,
+) -> anyhow::Result<()> {
+    let (mut figures, mut failed) = (Vec::new(), Vec::new());
+    for &part in parts {
+        let began = seams.clock.monotonic();
+        match Box::pin(measure(part)).await {
+            Ok(measured) => figures.extend(measured),
+            Err(error) => {
+                eprintln!("{part:?}: {error:#}");
+                failed.push(part);
+            }
+        }
+        eprintln!("{part:?} took {:.0?}", seams.clock.monotonic() - began);
+    }
+    report::print(&figures)?;
+    anyhow::ensure!(failed.is_empty(), "these parts failed: {failed:?}");
+    Ok(())
 }
 
 /// Nodes in a directory that goes when they do.

@@ -529,6 +529,14 @@ impl Inner {
 pub mod build {
     use super::*;
 
+    pub fn edge() -> EdgeName {
+        EdgeName {
+            from: "a".into(),
+            to: "b".into(),
+            relation: "r".into(),
+        }
+    }
+
     /// `positions` names partition 1.
     pub fn acked(
         client: u32,

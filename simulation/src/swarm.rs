@@ -196,8 +196,13 @@ pub fn plan(seed: u64) -> Plan {
     plan.options.zones = generator(b"zones", seed).random_range(1..=3);
     add_edits(&mut generator(b"edits", seed), &mut plan);
     add_text(&mut generator(b"text", seed), &mut plan);
-    add_history(&mut generator(b"history", seed), &mut plan);
-    add_sync(&mut generator(b"sync", seed), &mut plan);
+    for (label, kind, clients, share) in [
+        ("history", WorkloadKind::History, HISTORY_CLIENTS, HISTORIES),
+        ("sync", WorkloadKind::Sync, SYNC_CLIENTS, SYNCS),
+    ] {
+        let rng = &mut generator(label.as_bytes(), seed);
+        add_on_two_partitions(rng, &mut plan, kind, clients, share);
+    }
     add_splits(&mut generator(b"splits", seed), &mut plan);
     add_corruption(&mut generator(b"corruption", seed), &mut plan);
     plan
@@ -222,13 +227,7 @@ fn add_edits(rng: &mut StdRng, plan: &mut Plan) {
         return;
     }
     let operations = rng.random_range(50..=70);
-    plan.workloads.push(WorkloadPlan {
-        kind: WorkloadKind::Edits,
-        clients: 2,
-        operations,
-        every: plan.safety / operations,
-        local_percent: 0,
-    });
+    add_extra(plan, WorkloadKind::Edits, 2, operations);
     // More replicas than the other spaces have could keep a node from leaving.
     plan.spaces.push(SpacePlan {
         replicas: REPLICAS as u32,
@@ -241,13 +240,7 @@ fn add_text(rng: &mut StdRng, plan: &mut Plan) {
         return;
     }
     let operations = rng.random_range(50..=70);
-    plan.workloads.push(WorkloadPlan {
-        kind: WorkloadKind::Text,
-        clients: 3,
-        operations,
-        every: plan.safety / operations,
-        local_percent: 0,
-    });
+    add_extra(plan, WorkloadKind::Text, 3, operations);
     // Release 0.1 creates no space with an embedder. Both dimensions give the cosine metric.
     let is_upgraded = |event: &FaultEvent| matches!(event.fault, Fault::Upgrade { .. });
     let has_embedder = rng.random_bool(0.5) && !plan.faults.iter().any(is_upgraded);
@@ -258,41 +251,33 @@ fn add_text(rng: &mut StdRng, plan: &mut Plan) {
     });
 }
 
-fn add_history(rng: &mut StdRng, plan: &mut Plan) {
-    if !rng.random_bool(HISTORIES) {
+/// The history or the sync workload, in this share of the seeds.
+fn add_on_two_partitions(
+    rng: &mut StdRng,
+    plan: &mut Plan,
+    kind: WorkloadKind,
+    clients: u32,
+    share: f64,
+) {
+    if !rng.random_bool(share) {
         return;
     }
-    let operations = rng.random_range(50..=60);
-    plan.workloads.push(WorkloadPlan {
-        kind: WorkloadKind::History,
-        clients: HISTORY_CLIENTS,
-        operations,
-        every: plan.safety / operations,
-        local_percent: 0,
-    });
+    add_extra(plan, kind, clients, rng.random_range(50..=60));
     plan.spaces.push(SpacePlan {
         replicas: REPLICAS as u32,
         partitions: 2,
-        ..draw_space(rng, WorkloadKind::History, plan.nodes)
+        ..draw_space(rng, kind, plan.nodes)
     });
 }
 
-fn add_sync(rng: &mut StdRng, plan: &mut Plan) {
-    if !rng.random_bool(SYNCS) {
-        return;
-    }
-    let operations = rng.random_range(50..=60);
+/// One of the [`EXTRA_WORKLOADS`]; the caller adds its space.
+fn add_extra(plan: &mut Plan, kind: WorkloadKind, clients: u32, operations: u32) {
     plan.workloads.push(WorkloadPlan {
-        kind: WorkloadKind::Sync,
-        clients: SYNC_CLIENTS,
+        kind,
+        clients,
         operations,
         every: plan.safety / operations,
         local_percent: 0,
-    });
-    plan.spaces.push(SpacePlan {
-        replicas: REPLICAS as u32,
-        partitions: 2,
-        ..draw_space(rng, WorkloadKind::Sync, plan.nodes)
     });
 }
 
@@ -343,13 +328,12 @@ fn add_loads(rng: &mut StdRng, plan: &mut Plan) {
         return;
     }
     let operations = rng.random_range(20..=40);
-    plan.workloads.push(WorkloadPlan {
-        kind: WorkloadKind::Load,
-        clients: rng.random_range(1..=2),
+    add_extra(
+        plan,
+        WorkloadKind::Load,
+        rng.random_range(1..=2),
         operations,
-        every: plan.safety / operations,
-        local_percent: 0,
-    });
+    );
     plan.spaces
         .push(draw_space(rng, WorkloadKind::Load, plan.nodes));
 }

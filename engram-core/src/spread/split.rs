@@ -171,22 +171,12 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::cases::unit;
 
     fn quick(amount: u64, decay: Unit, weight: u64, sum: u64) -> Option<u64> {
         let split = QuickSplit::new(amount, decay, Reciprocal::of(sum))?;
         let share = split.share_of(weight);
         Some(share.unwrap_or_else(|| split.in_full(weight, u128::from(sum))))
-    }
-
-    fn unit() -> impl Strategy<Value = Unit> {
-        let bits = prop_oneof![
-            Just(0),
-            Just(1),
-            Just(1 << 31),
-            Just(1 << 32),
-            0..=1_u64 << 32
-        ];
-        bits.prop_map(|bits| Unit::from_bits(bits).expect("in range"))
     }
 
     fn amount() -> impl Strategy<Value = u64> {

@@ -361,15 +361,7 @@ mod tests {
     use super::super::evidence::confidence;
     use super::super::trial::judged;
     use super::*;
-    use crate::history::{EdgeName, build};
-
-    fn edge() -> EdgeName {
-        EdgeName {
-            from: "a".into(),
-            to: "b".into(),
-            relation: "r".into(),
-        }
-    }
+    use crate::history::build::{self, edge};
 
     /// A write of `a` at a sequence, with evidence of that number.
     fn wrote(at: u64, number: u32) -> Record {

@@ -212,17 +212,10 @@ mod tests {
     use super::super::evidence::confidence;
     use super::super::trial::judged;
     use super::*;
-    use crate::history::{ClientNumber, EdgeName, Record, build};
+    use crate::history::build::{self, edge};
+    use crate::history::{ClientNumber, Record};
 
     const ONE: u64 = 1 << 32;
-
-    fn edge() -> EdgeName {
-        EdgeName {
-            from: "a".into(),
-            to: "b".into(),
-            relation: "r".into(),
-        }
-    }
 
     fn contribute(at: (u64, u64), number: u32, majority: bool) -> Record {
         let op = Op::Contribute {

@@ -66,15 +66,8 @@ mod tests {
     use super::super::evidence::confidence;
     use super::super::trial::judged;
     use super::*;
-    use crate::history::{Answer, EdgeName, EdgeSeen, Level, Op, Outcome, Record, build};
-
-    fn edge() -> EdgeName {
-        EdgeName {
-            from: "a".into(),
-            to: "b".into(),
-            relation: "r".into(),
-        }
-    }
+    use crate::history::build::{self, edge};
+    use crate::history::{Answer, EdgeSeen, Level, Op, Outcome, Record};
 
     fn contribute(number: u32) -> Op {
         Op::Contribute {

@@ -165,15 +165,7 @@ mod tests {
     use super::super::evidence::confidence;
     use super::super::trial::judged;
     use super::*;
-    use crate::history::{EdgeName, build};
-
-    fn edge() -> EdgeName {
-        EdgeName {
-            from: "a".into(),
-            to: "b".into(),
-            relation: "r".into(),
-        }
-    }
+    use crate::history::build::{self, edge};
 
     fn acked(at: u64, call: HistoryCall, answer: HistoryAnswer) -> Record {
         build::acked(0, (at, at), Op::History(call), Answer::History(answer), at)

@@ -215,21 +215,13 @@ mod tests {
     use super::super::evidence::confidence;
     use super::super::trial::judged;
     use super::*;
-    use crate::history::build;
+    use crate::history::build::{self, edge};
     use crate::sync::{Conflict, DEVICES, Note, Texts, Write};
 
     const DEVICE: &str = DEVICES[0];
     const ID: &str = "note-0";
     /// The first stamp of the audit.
     const AUDIT: u64 = 1_000;
-
-    fn edge() -> EdgeName {
-        EdgeName {
-            from: "a".into(),
-            to: "b".into(),
-            relation: "r".into(),
-        }
-    }
 
     fn texts(texts: &[&str]) -> Texts {
         texts.iter().map(|it| (*it).to_owned()).collect()

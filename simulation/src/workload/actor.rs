@@ -21,7 +21,7 @@ use crate::history::{
     Answer, Certainty, ClientNumber, EdgeName, EdgeSeen, Expected, History, Level, Op, Outcome,
     Positions, Rows, SpreadBound,
 };
-use crate::invariant::{Births, CONTRIBUTIONS_MAX, SPREAD_LIMIT};
+use crate::invariant::{Births, CONTRIBUTIONS_MAX, SPREAD_LIMIT, confidence};
 use crate::world::{ClientClock, ClientContext};
 use copies::Shelf;
 use history::Ambush;
@@ -810,6 +810,17 @@ fn edge_ref(edge: &EdgeName) -> v1::EdgeRef {
         from: edge.from.clone(),
         to: edge.to.clone(),
         relation: edge.relation.clone(),
+    }
+}
+
+/// The numbered observation of an edge, at full weight and kept by a majority.
+fn observation(edge: &EdgeName, number: u32) -> v1::AssociateRequest {
+    v1::AssociateRequest {
+        edge: Some(edge_ref(edge)),
+        weight: Some(1.0),
+        confidence: Some(share(confidence(number))),
+        durability: v1::Durability::Majority.into(),
+        ..Default::default()
     }
 }
 

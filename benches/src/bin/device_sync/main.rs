@@ -10,9 +10,8 @@ mod workload;
 
 use std::path::PathBuf;
 
-use anyhow::ensure;
 use clap::{Parser, ValueEnum, value_parser};
-use engram_benches::{program, report};
+use engram_benches::program;
 use engram_node::seams::Seams;
 
 /// Measures device sync and prints each figure beside its target.
@@ -61,30 +60,15 @@ fn main() -> anyhow::Result<()> {
     program::run(async |seams| measure(&args, seams).await)
 }
 
-/// A part that fails does not cost the figures of the others.
 async fn measure(args: &Args, seams: &Seams) -> anyhow::Result<()> {
-    let (mut figures, mut failed) = (Vec::new(), Vec::new());
     let parts = match args.parts.is_empty() {
         true => Part::value_variants(),
         false => &args.parts,
     };
-    for part in parts {
-        let began = seams.clock.monotonic();
-        let measured = match part {
-            Part::Transfer => Box::pin(transfer::measure(args, seams)).await,
-            Part::Changes => Box::pin(changes::measure(args, seams)).await,
-            Part::Model => Box::pin(model::measure(args, seams)).await,
-        };
-        match measured {
-            Ok(measured) => figures.extend(measured),
-            Err(error) => {
-                eprintln!("{part:?}: {error:#}");
-                failed.push(part);
-            }
-        }
-        eprintln!("{part:?} took {:.0?}", seams.clock.monotonic() - began);
-    }
-    report::print(&figures)?;
-    ensure!(failed.is_empty(), "these parts failed: {failed:?}");
-    Ok(())
+    let measure = async |part| match part {
+        Part::Transfer => Box::pin(transfer::measure(args, seams)).await,
+        Part::Changes => Box::pin(changes::measure(args, seams)).await,
+        Part::Model => Box::pin(model::measure(args, seams)).await,
+    };
+    program::measure_parts(parts, seams, measure).await
 }

@@ -11,7 +11,7 @@ use std::path::PathBuf;
 use anyhow::ensure;
 use clap::{Parser, ValueEnum, value_parser};
 use engram_benches::program::{self, Nodes};
-use engram_benches::report::{self, Figure};
+use engram_benches::report::Figure;
 use engram_node::seams::Seams;
 
 /// Measures history and prints each figure beside its target.
@@ -84,27 +84,12 @@ fn main() -> anyhow::Result<()> {
     program::run(async |seams| measure(&args, seams).await)
 }
 
-/// A part that fails does not cost the figures of the others.
 async fn measure(args: &Args, seams: &Seams) -> anyhow::Result<()> {
-    let (mut figures, mut failed) = (Vec::new(), Vec::new());
     // `Fork` stands for `Merge` too, because they share their spaces.
-    for part in [Part::Watch, Part::Fork, Part::Reads, Part::Writes] {
-        if !(args.wants(part) || part == Part::Fork && args.wants(Part::Merge)) {
-            continue;
-        }
-        let began = seams.clock.monotonic();
-        match Box::pin(on_new_nodes(part, args, seams)).await {
-            Ok(measured) => figures.extend(measured),
-            Err(error) => {
-                eprintln!("{part:?}: {error:#}");
-                failed.push(part);
-            }
-        }
-        eprintln!("{part:?} took {:.0?}", seams.clock.monotonic() - began);
-    }
-    report::print(&figures)?;
-    ensure!(failed.is_empty(), "these parts failed: {failed:?}");
-    Ok(())
+    let mut parts = vec![Part::Watch, Part::Fork, Part::Reads, Part::Writes];
+    parts.retain(|&part| args.wants(part) || part == Part::Fork && args.wants(Part::Merge));
+    let measure = async |part| Box::pin(on_new_nodes(part, args, seams)).await;
+    program::measure_parts(&parts, seams, measure).await
 }
 
 async fn on_new_nodes(part: Part, args: &Args, seams: &Seams) -> anyhow::Result<Vec<Figure>> {

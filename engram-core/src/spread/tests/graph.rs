@@ -5,6 +5,7 @@ use std::cell::Cell;
 use proptest::prelude::*;
 
 use super::super::{Adjacency, Normalization, OutEdge, SpreadParameters};
+use crate::cases::unit;
 use crate::types::{EdgeContext, MemoryHash, MemoryId, Relation, Sequence, SlotRange, Unit};
 
 #[derive(Clone, Debug)]
@@ -130,17 +131,6 @@ impl Adjacency for Part<'_> {
 
 const MEMORIES: usize = 20;
 const RELATIONS: [&str; 3] = ["is", "has", "near"];
-
-fn unit() -> impl Strategy<Value = Unit> {
-    let bits = prop_oneof![
-        Just(0),
-        Just(1),
-        Just(1 << 31),
-        Just(1 << 32),
-        0..=1_u64 << 32
-    ];
-    bits.prop_map(|bits| Unit::from_bits(bits).expect("in range"))
-}
 
 fn edge() -> impl Strategy<Value = Edge> {
     let name = prop::sample::select(RELATIONS.as_slice());

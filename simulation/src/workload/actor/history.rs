@@ -7,9 +7,8 @@ use engram_client::{Client, Error, Outcome as Happened, SpaceClient, WatchStream
 use engram_core::history::{Cursor, Position};
 use rand::RngExt as _;
 
-use super::{Actor, FORWARDED, edge_ref, edge_seen, share, trappings};
+use super::{Actor, FORWARDED, edge_seen, observation, trappings};
 use crate::history::{Answer, Op};
-use crate::invariant::confidence;
 use crate::plan::Host;
 use crate::revision::{Change, EXPIRED, Event, HistoryAnswer, HistoryCall, NOTE, Point, State};
 
@@ -176,14 +175,7 @@ async fn send(client: &Client, space: &str, call: HistoryCall) -> Result<Answere
         }
         HistoryCall::Forget(id) => token = to.forget(&id).await?.token,
         HistoryCall::Observe(edge, number) => {
-            let request = v1::AssociateRequest {
-                edge: Some(edge_ref(&edge)),
-                weight: Some(1.0),
-                confidence: Some(share(confidence(number))),
-                durability: v1::Durability::Majority.into(),
-                ..Default::default()
-            };
-            token = to.associate(request).await?.token;
+            token = to.associate(observation(&edge, number)).await?.token;
         }
         HistoryCall::CreateTag(name) => drop(to.create_tag(&name).await?),
         HistoryCall::DropTag(name) => to.drop_tag(&name).await?,

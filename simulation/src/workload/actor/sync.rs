@@ -2,9 +2,8 @@
 
 use engram_client::{Client, ConflictSide, Error, Registration, SpaceClient, types as v1};
 
-use super::{Actor, EDGES_LIMIT, FORWARDED, edge_ref, edge_seen, share};
+use super::{Actor, EDGES_LIMIT, FORWARDED, edge_ref, edge_seen, observation};
 use crate::history::{Answer, EdgeName, Op};
-use crate::invariant::confidence;
 use crate::sync::{Conflict, Direction, HUB, Note, State, SyncAnswer, SyncCall, Write};
 
 impl Actor {
@@ -40,14 +39,7 @@ async fn send(to: &SpaceClient, hub: &Client, call: SyncCall) -> Result<SyncAnsw
             id, version, write, ..
         } => Box::pin(change(to, id, version, write)).await?,
         SyncCall::Observe(edge, number) => {
-            let request = v1::AssociateRequest {
-                edge: Some(edge_ref(&edge)),
-                weight: Some(1.0),
-                confidence: Some(share(confidence(number))),
-                durability: v1::Durability::Majority.into(),
-                ..Default::default()
-            };
-            to.associate(request).await?;
+            to.associate(observation(&edge, number)).await?;
         }
         SyncCall::Evidence(edge) => return evidence(to, &edge).await,
         SyncCall::Dissociate(edge, _) => {
