@@ -1,11 +1,12 @@
-"""API keys and quotas: the commands, and what the client makes of their refusals."""
+"""API keys and quotas: the methods, the commands, and what the client makes of refusals."""
 
 import json
+from datetime import timedelta
 
 import pytest
 
 import engram_graph as eg
-from nodes import Node, engram
+from nodes import Node, Relay, engram
 from test_mcp_embedder import configure, mock
 
 
@@ -61,3 +62,72 @@ def test_spaces_share_no_embeddings_once_there_is_a_key(cluster, tmp_path):
     assert [cache_hits("a/first"), cache_hits("a/second")] == [0, 1]
     admin("key", "create", "b", "--role=write", "--space=b/*")
     assert cache_hits("b/notes") == 0
+
+
+@pytest.fixture
+def root(cluster):
+    """The address, and a token that manages keys."""
+    address, admin = cluster
+    return address, admin("key", "create", "ops", "--role=admin", "--space=*")["secret"]
+
+
+async def test_the_client_manages_keys(either, root):
+    address, token = root
+    db = await either.connect(address, token=token)
+    day = timedelta(days=1)
+    created = await db.create_key(
+        "app", role="write", spaces="a/*", expires_in=day, rate=500, device_rate=5
+    )
+    at = created.key.created_at
+    assert created.key == eg.ApiKey("app", "write", ["a/*"], 500, 5, at, at + day, None)
+    assert created.secret not in repr(created)
+    app, ops = await db.list_keys()
+    assert app == created.key
+    assert (ops.role, ops.rate, ops.device_rate, ops.expires_at) == ("admin", None, None, None)
+    with pytest.raises(eg.AlreadyExistsError, match="KEY_EXISTS"):
+        await db.create_key("app", role="read", spaces=["b", "c"])
+    for wrong in ({"role": "owner"}, {"spaces": []}, {"rate": 0}, {"expires_in": timedelta()}):
+        with pytest.raises(eg.InvalidError):
+            await db.create_key("other", **{"role": "read", "spaces": "b", **wrong})
+
+    tenant = await either.connect(address, token=created.secret)
+    with pytest.raises(eg.PermissionDeniedError):
+        await tenant.list_keys()
+    assert (await db.revoke_key("app")).revoked_at >= at
+    with pytest.raises(eg.UnauthenticatedError, match="KEY_REVOKED"):
+        await tenant.list_spaces()
+    with pytest.raises(eg.NotFoundError):
+        await db.revoke_key("other")
+
+
+def test_a_lost_answer_does_not_lose_a_keys_secret(root):
+    address, token = root
+    relay = Relay(address)
+    with eg.connect(relay.address, token=token, discover=False, timeout=60) as db:
+        relay.answers_to_lose = 1
+        secret = db.create_key("app", role="read", spaces="a").secret
+        assert relay.answers_to_lose == 0
+    relay.close()
+    with eg.connect(address, token=secret, timeout=60) as db:
+        assert db.list_spaces() == []
+
+
+async def test_the_client_manages_quotas(either, root):
+    db = await either.connect(root[0], token=root[1])
+    await db.set_quota("notes", memories=1)
+    space = await db.space("notes", create=True, dimension=1)
+    assert await db.quota("notes") == eg.Quota(1, None, 0, None)
+    await space.remember(id="first")
+    with pytest.raises(eg.ExhaustedError, match="QUOTA_EXCEEDED"):
+        await space.remember(id="second")
+
+    await db.set_quota("notes", bytes=2**40)
+    quota = await db.quota("notes")
+    assert (quota.memories, quota.bytes, quota.used_memories) == (1, 2**40, 1)
+    assert quota.used_bytes > 0
+    await db.set_quota("notes", memories=None)
+    await space.remember(id="second")
+    assert (await db.quota("notes")).bytes == 2**40
+    for wrong in ({}, {"memories": 0}, {"memories": True}, {"bytes": "1GiB"}, {"bytes": 2**64}):
+        with pytest.raises(eg.InvalidError, match="|".join(wrong) or "give"):
+            await db.set_quota("notes", **wrong)

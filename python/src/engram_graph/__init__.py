@@ -32,6 +32,7 @@ from engram_graph.errors import (
 )
 from engram_graph.files import FileReference, KnownClone
 from engram_graph.sync import Database, DeviceSync, Space, Watch, connect
+from engram_graph.tenancy import ApiKey, CreatedKey, Quota
 from engram_graph.types import (
     Activated,
     Added,
@@ -73,6 +74,7 @@ __all__ = [
     "Activated",
     "Added",
     "AlreadyExistsError",
+    "ApiKey",
     "AsyncDatabase",
     "AsyncDeviceSync",
     "AsyncSpace",
@@ -86,6 +88,7 @@ __all__ = [
     "ConsolidatedGroup",
     "ConsolidationSchedule",
     "Context",
+    "CreatedKey",
     "CursorExpiredError",
     "Database",
     "DeadlineExceededError",
@@ -118,6 +121,7 @@ __all__ = [
     "Path",
     "PermissionDeniedError",
     "PowerLaw",
+    "Quota",
     "Reembedding",
     "RejectedError",
     "Rejection",

@@ -20,6 +20,7 @@ from engram_graph._operations.lookup import Lookup
 from engram_graph._operations.memories import Memories
 from engram_graph._operations.merges import Merges
 from engram_graph._operations.queries import Queries
+from engram_graph._operations.tenancy import Tenancy
 from engram_graph._operations.text import Text
 from engram_graph._proto import engram_pb2 as pb
 from engram_graph.errors import AlreadyExistsError, NotFoundError, invalid
@@ -40,7 +41,7 @@ class AsyncSpace(
     """A named set of memories and the associations between them."""
 
 
-class AsyncDatabase(Files):
+class AsyncDatabase(Files, Tenancy):
     """A connection to a cluster or a directory. Use it from one event loop at a time."""
 
     def __init__(self, client: Client, timeout: float) -> None:

@@ -203,6 +203,12 @@ class Database:
     drop_space = _blocking(AsyncDatabase.drop_space)
     close = _blocking(AsyncDatabase.close)
 
+    create_key = _blocking(AsyncDatabase.create_key)
+    list_keys = _blocking(AsyncDatabase.list_keys)
+    revoke_key = _blocking(AsyncDatabase.revoke_key)
+    quota = _blocking(AsyncDatabase.quota)
+    set_quota = _blocking(AsyncDatabase.set_quota)
+
     file_reference = _blocking(AsyncDatabase.file_reference)
     locate_file = _blocking(AsyncDatabase.locate_file)
     add_clone = _blocking(AsyncDatabase.add_clone)
