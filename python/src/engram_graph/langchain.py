@@ -1,7 +1,7 @@
 """A vector store and a retriever for LangChain. Needs `engram-graph[langchain]`."""
 
 import asyncio
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from itertools import zip_longest
 from typing import Any, Self
 
@@ -17,6 +17,7 @@ from langchain_core.vectorstores import VectorStore
 from langchain_core.vectorstores.utils import maximal_marginal_relevance
 
 from engram_graph._client.ids import new_memory_id
+from engram_graph._metadata import jsonable
 from engram_graph.errors import NotFoundError, invalid
 from engram_graph.sync import Database, Space
 from engram_graph.types import Filter, Hit, Memory, SearchMode
@@ -31,11 +32,17 @@ def _document(id: str, memory: Memory) -> Document:
     return Document(memory.content, id=id, metadata=memory.properties)
 
 
+def _filter(given: Any) -> Any:
+    """Another store's filter object stays as it is, and is refused."""
+    return jsonable(given) if isinstance(given, Mapping) else given
+
+
 class EngramVectorStore(VectorStore):
     """Keeps each document as one memory, with its metadata as properties.
 
     A missing space is created. Without `embedding`, the space's embedder makes the vectors.
     Searches take a `filter`, and their scores are similarities: greater is nearer.
+    Values that JSON lacks, such as dates, are converted alike in metadata and in filters.
     """
 
     def __init__(
@@ -90,8 +97,8 @@ class EngramVectorStore(VectorStore):
         if not contents:
             return []
         memories = [
-            Memory(new_memory_id() if id in (None, "") else id, content, [], metadata or {})
-            for content, id, metadata in zip_longest(contents, ids or (), metadatas or ())
+            Memory(new_memory_id() if id in (None, "") else id, content, [], jsonable(extra or {}))
+            for content, id, extra in zip_longest(contents, ids or (), metadatas or ())
         ]
         vectors = None if self._embedding is None else self._embedding.embed_documents(contents)
         self.space.remember_many(memories, embeddings=vectors)
@@ -102,7 +109,7 @@ class EngramVectorStore(VectorStore):
         if (ids is None) == (filter is None):
             raise invalid("`delete` needs either ids or a filter")
         if ids is None:
-            self.space.forget_where(filter)
+            self.space.forget_where(_filter(filter))
         else:
             for id in [ids] if isinstance(ids, str) else ids:
                 self.space.forget(id)
@@ -117,7 +124,7 @@ class EngramVectorStore(VectorStore):
             raise TypeError(f"unexpected argument {name!r}; metadata is matched by `filter`")
         if k == 0:
             return []
-        filter = options.get("filter")
+        filter = _filter(options.get("filter"))
         if isinstance(query, str):
             if self._embedding is None:
                 return self.space.search(query, mode="vector", limit=k, filter=filter)
@@ -193,7 +200,7 @@ class EngramRetriever(BaseRetriever):
         mode: SearchMode | None = None,
         verbose: bool = False,
     ) -> list[Document]:
-        filters = [it for it in (self.filter, filter) if it]
+        filters = [_filter(it) for it in (self.filter, filter) if it]
         hits = self.space.search(
             query,
             limit=self.k if k is None else k,
