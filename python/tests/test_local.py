@@ -1,7 +1,12 @@
 """Local mode: the server as a child process."""
 
+import contextlib
+import os
+import shutil
+import signal
 import subprocess
 import sys
+import time
 
 import pytest
 
@@ -111,3 +116,115 @@ print(space.count())
 """
     command = [sys.executable, "-c", script, tmp_path]
     assert subprocess.check_output(command, text=True, timeout=120).split() == ["FORKED", "1"]
+
+
+def empty(directory):
+    """Tries again if the server adds a file meanwhile."""
+
+    def is_empty():
+        for path in directory.iterdir():
+            shutil.rmtree(path, ignore_errors=True) if path.is_dir() else path.unlink(True)
+        return not any(directory.iterdir())
+
+    wait_until(is_empty, "the directory is empty")
+
+
+def delete(directory):
+    empty(directory)
+    # The server may already have saved its marks again.
+    with contextlib.suppress(OSError):
+        directory.rmdir()
+
+
+REMOVALS = {
+    "deleted": delete,
+    "emptied": empty,
+    "moved": lambda directory: directory.rename(directory.with_name("moved")),
+}
+
+
+@pytest.mark.parametrize("removal", REMOVALS)
+async def test_a_connection_refuses_calls_once_its_directory_is_gone(either, tmp_path, removal):
+    directory = tmp_path / "db"
+    db = await either.connect(directory)
+    space = await db.space("s", create=True, embedder=None)
+    REMOVALS[removal](directory)
+    for call in (space.add("lost"), space.remember_many([{"id": "lost"}]), space.get("lost")):
+        with pytest.raises(eg.InvalidError, match="DIRECTORY_GONE") as raised:
+            await call
+        assert raised.value.outcome is eg.Outcome.NOT_APPLIED
+    await db.close()
+    assert list(directory.glob("*")) == []
+
+
+@pytest.mark.parametrize("write", ["remember_many", "bulk_load"])
+def test_a_bulk_write_fails_if_its_directory_goes_meanwhile(tmp_path, write):
+    def memories():
+        yield {"id": "first"}
+        delete(tmp_path / "db")
+        yield {"id": "second"}
+
+    with eg.connect(tmp_path / "db", timeout=60) as db:
+        space = db.space("s", create=True, dimension=1)
+        with pytest.raises(eg.InvalidError, match="DIRECTORY_GONE"):
+            getattr(space, write)(memories())
+
+
+@pytest.mark.parametrize("end", ["close", "drop"])
+def test_a_new_database_at_the_same_path_is_left_alone(tmp_path, end):
+    directory = tmp_path / "db"
+    old, guest = eg.connect(directory, timeout=60), eg.connect(directory, timeout=60)
+    old.space("old", create=True, dimension=1)
+    server = str(old._inner._client.local._child.process.pid)
+    delete(directory)
+    with eg.connect(directory, timeout=60) as new, guest:
+        old.close() if end == "close" else (old := None)
+        wait_until(lambda: not is_running(server), "the old server ends")
+        assert (directory / "engram.sock").exists()
+        new.space("new", create=True, dimension=1)
+        with pytest.raises(eg.InvalidError, match="DIRECTORY_GONE"):
+            guest.drop_space("new")
+        with eg.connect(directory, timeout=60) as third:
+            assert [it.name for it in third.list_spaces()] == ["new"]
+
+
+@pytest.mark.parametrize("others", [[], ["notes.txt"]])
+def test_only_the_marks_of_a_deleted_database_are_cleared_away(tmp_path, others):
+    with eg.connect(tmp_path, timeout=60):
+        empty(tmp_path)
+        for name in ["log-marks", *others]:
+            (tmp_path / name).touch()
+        if others:
+            with pytest.raises(eg.InvalidError, match="NOT_A_DATABASE"):
+                eg.connect(tmp_path, timeout=60)
+            assert (tmp_path / "notes.txt").exists()
+        else:
+            with eg.connect(tmp_path, timeout=60) as new:
+                assert new.list_spaces() == []
+
+
+def test_a_process_that_exits_leaves_a_new_database_alone(tmp_path):
+    directory = tmp_path / "db"
+    with other_process(directory) as other:
+        server = other.stdout.readline().strip()
+        # Until the new database exists, so that it saves no marks in the empty directory.
+        os.kill(int(server), signal.SIGSTOP)
+        try:
+            delete(directory)
+            new = eg.connect(directory, timeout=60)
+        finally:
+            os.kill(int(server), signal.SIGCONT)
+        with new:
+            other.stdin.close()
+            wait_until(lambda: not is_running(server), "the old server ends")
+            assert (directory / "engram.sock").exists()
+
+
+async def test_the_timeout_holds_while_a_directory_is_busy(either, tmp_path):
+    holder = await either.connect(tmp_path)
+    (tmp_path / "engram.sock").unlink()
+    began = time.monotonic()
+    with pytest.raises(eg.DeadlineExceededError, match="did not open"):
+        await either.connect(tmp_path, timeout=1)
+    assert time.monotonic() - began < 10
+    assert await holder.list_spaces() == []

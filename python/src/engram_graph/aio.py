@@ -7,7 +7,13 @@ from google.protobuf.message import DecodeError
 
 from engram_graph._client.client import Client, Rpc, Safety
 from engram_graph._client.nonblocking import AsyncTransport
-from engram_graph._client.opening import ConnectOptions, Target, check_keywords, open_client
+from engram_graph._client.opening import (
+    TIMEOUT_SECONDS,
+    ConnectOptions,
+    Target,
+    check_keywords,
+    open_client,
+)
 from engram_graph._convert import enum_number, period_millis, put_decay, retention_millis
 from engram_graph._operations.base import DROP_SPACE, checked_timeout, space_info
 from engram_graph._operations.bulk import Bulk
@@ -26,7 +32,6 @@ from engram_graph._proto import engram_pb2 as pb
 from engram_graph.errors import AlreadyExistsError, NotFoundError, invalid
 from engram_graph.types import SpaceInfo, SpaceSettings
 
-TIMEOUT_SECONDS = 10.0
 MODEL_SECONDS = 1800
 """Creating a space may wait this long for the first download of its model."""
 
@@ -141,8 +146,8 @@ class AsyncDatabase(Files, Tenancy):
 
 
 async def connect_async(
-    target: Target, *, timeout: float = TIMEOUT_SECONDS, **options: Unpack[ConnectOptions]
+    target: Target, *, timeout: float | None = None, **options: Unpack[ConnectOptions]
 ) -> AsyncDatabase:
     """As `connect`, for asyncio."""
-    client = await open_client(target, options, checked_timeout(timeout), AsyncTransport)
-    return AsyncDatabase(client, timeout)
+    seconds = TIMEOUT_SECONDS if timeout is None else checked_timeout(timeout)
+    return AsyncDatabase(await open_client(target, options, timeout, AsyncTransport), seconds)

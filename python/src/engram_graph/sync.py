@@ -7,11 +7,11 @@ from types import TracebackType
 from typing import Any, Concatenate, ParamSpec, Self, TypeVar, Unpack
 
 from engram_graph._client.blocking import BlockingTransport, iterate, run
-from engram_graph._client.opening import ConnectOptions, Target, open_client
+from engram_graph._client.opening import TIMEOUT_SECONDS, ConnectOptions, Target, open_client
 from engram_graph._operations.base import checked_timeout
 from engram_graph._operations.devices import AsyncDeviceSync
 from engram_graph._operations.watch import AsyncWatch
-from engram_graph.aio import TIMEOUT_SECONDS, AsyncDatabase, AsyncSpace
+from engram_graph.aio import AsyncDatabase, AsyncSpace
 from engram_graph.types import Change, Consistency, Filter, Point, SpaceSettings
 
 P = ParamSpec("P")
@@ -236,12 +236,14 @@ class Database:
 
 
 def connect(
-    target: Target, *, timeout: float = TIMEOUT_SECONDS, **options: Unpack[ConnectOptions]
+    target: Target, *, timeout: float | None = None, **options: Unpack[ConnectOptions]
 ) -> Database:
     """Opens a directory, or connects to a cluster.
 
     `target` is a path, an endpoint such as "https://host:7400", or a list of endpoints. `timeout`
-    is the time in seconds that a call may take, retries included.
+    is the time in seconds that this call and each later one may take, retries included. Without
+    it, calls get 10 seconds, and a directory gets the time that it needs to load.
     """
-    client = run(open_client(target, options, checked_timeout(timeout), BlockingTransport))
-    return Database(AsyncDatabase(client, timeout))
+    seconds = TIMEOUT_SECONDS if timeout is None else checked_timeout(timeout)
+    client = run(open_client(target, options, timeout, BlockingTransport))
+    return Database(AsyncDatabase(client, seconds))

@@ -28,6 +28,8 @@ ATTEMPT_SECONDS = 5.0
 BACKOFF_FIRST_SECONDS = 0.015
 BACKOFF_MAX_SECONDS = 0.4
 
+_UNDECIDED = ("CLOSED", "CURSOR_EXPIRED", "DIRECTORY_GONE")
+
 _jitter = random.SystemRandom()
 
 
@@ -69,6 +71,8 @@ class Client:
             # Both processes would issue the same request ids, and writes would count as retries.
             message = "this connection was opened before the process forked"
             raise InvalidError("FORKED", message, hint="connect again in the new process")
+        if self.local is not None:
+            self.local.check()
         return self.endpoints.current
 
     async def call(
@@ -129,7 +133,7 @@ class Retries:
         """Gives the last attempt's error the outcome of the whole call."""
         # These refusals hold for an earlier attempt too. Others say nothing about what it did.
         is_decided = error.code == "VERSION_MISMATCH" or (
-            isinstance(error, InvalidError) and error.code not in ("CLOSED", "CURSOR_EXPIRED")
+            isinstance(error, InvalidError) and error.code not in _UNDECIDED
         )
         if self._safety is Safety.READ:
             error.outcome = Outcome.NOT_APPLIED
@@ -162,4 +166,7 @@ class Retries:
             raise error from None
         self._attempts += 1
         await client.transport.sleep(wait)
-        return hint if self._followed_hint else client.address()
+        try:
+            return hint if self._followed_hint else client.address()
+        except EngramError as cause:
+            raise self.judged(cause) from None

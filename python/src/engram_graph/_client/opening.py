@@ -1,6 +1,7 @@
 """From the arguments of `connect` to a client."""
 
 import os
+import time
 import weakref
 from collections.abc import Callable, Sequence
 from pathlib import Path
@@ -17,6 +18,8 @@ from engram_graph._proto import engram_pb2 as pb
 from engram_graph.errors import InvalidError, UnsupportedError, invalid
 
 Target = str | os.PathLike[str] | Sequence[str]
+
+TIMEOUT_SECONDS = 10.0
 
 _LIST_NODES = Rpc("Cluster/ListNodes", pb.ListNodesResponse, Safety.READ)
 
@@ -48,9 +51,11 @@ def check_keywords(given: object, known: type) -> None:
 async def open_client(
     target: Target,
     options: ConnectOptions,
-    timeout: float,
+    timeout: float | None,
     transport_for: Callable[[ChannelSettings], Transport],
 ) -> Client:
+    """Without a `timeout`, a directory may take as long to load as its size needs."""
+    began = time.monotonic()
     check_keywords(options, ConnectOptions)
     place, metadata = _place_of(target), _authorization(options.get("token"))
     if isinstance(place, Path):
@@ -81,8 +86,9 @@ async def open_client(
 
     try:
         if client.local is not None:
-            await client.local.start(client.transport, options.get("create", True))
-        addresses = await _node_addresses(client, timeout)
+            await client.local.start(client.transport, options.get("create", True), timeout)
+        left = TIMEOUT_SECONDS if timeout is None else timeout - (time.monotonic() - began)
+        addresses = await _node_addresses(client, max(left, 0.001))
     except BaseException:
         await client.close()
         raise

@@ -128,6 +128,8 @@ class Bulk(SpaceBase):
         try:
             with progress_bar(progress, self.name, "rows", None) as advance:
                 for part in chain([first], _load_parts(batches, rejected, advance)):
+                    if self._client.local is not None:
+                        self._client.local.check()
                     is_complete = part.last
                     if not await stream.send(part.SerializeToString(), LOAD_SILENCE_SECONDS):
                         break

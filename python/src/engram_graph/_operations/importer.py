@@ -62,6 +62,8 @@ class Importer:
         deadline = time.monotonic() + self._timeout
         retries = Retries(self._client, Safety.REPEATABLE, deadline)
         while True:
+            if self._client.local is not None:
+                self._client.local.check()
             stream = self._stream or self._client.transport.stream(self._address, "Memories/Import")
             self._stream = stream
             try:
