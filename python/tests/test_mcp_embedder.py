@@ -3,10 +3,14 @@
 import asyncio
 import contextlib
 import json
+import re
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
 
-from mcp_support import call, engram, engram_json, entity, eventually, refusal, stdio
+from mcp import Client, StdioServerParameters
+
+from mcp_support import binary, call, engram, engram_json, entity, eventually, refusal, stdio
 
 MEANINGS = [("boat", "vessel", "barge"), ("tea", "drink", "coffee")]
 
@@ -21,6 +25,7 @@ class Mock(BaseHTTPRequestHandler):
     def do_POST(self):
         if self.server.hangs:
             return self.do_GET()
+        self.server.authorization = self.headers["Authorization"]
         texts = json.loads(self.rfile.read(int(self.headers["Content-Length"])))["input"]
         data = [
             {"index": index, "embedding": [sum(map(text.count, it)) + 0.01 for it in MEANINGS]}
@@ -138,3 +143,18 @@ def test_an_embedder_that_hangs_fails_no_graph_tool_and_no_search(tmp_path):
         engram_json("space", "create", "memory", "--embedder", "mock", "--local", tmp_path)
         provider.hangs = True
         asyncio.run(scenario())
+
+
+async def test_the_guides_configuration_passes_a_providers_key(tmp_path):
+    guide = (Path(__file__).parents[2] / "docs" / "guides" / "mcp.md").read_text()
+    (example,) = map(json.loads, re.findall(r'^\{.*"env".*', guide, re.MULTILINE))
+    ((variable, key),) = example["env"].items()
+    arguments = [str(tmp_path) if word.startswith("~") else word for word in example["args"]]
+    with mock() as provider:
+        settings = f'url = "{provider.url}/v1"\nmodel = "mock"\napi_key_env = "{variable}"\n'
+        (tmp_path / "engram.toml").write_text(f"[embedders.{arguments[-1]}]\n{settings}")
+        server = StdioServerParameters(command=binary(), args=arguments, env=example["env"])
+        async with Client(server, read_timeout_seconds=60) as client:
+            await call(client, "remember", text="The barge leaves.", id="barge")
+            await eventually(lambda: best(client, "boat"))
+        assert provider.authorization == f"Bearer {key}"
