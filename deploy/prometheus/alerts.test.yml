@@ -12,9 +12,34 @@ tests:
         eval_time: 30m
         exp_samples: [{labels: '{alertname="EngramNodeDown",instance="bad"}', value: 1}]
 
+  - name: EngramNodesAbsent
+    interval: 1m
+    input_series:
+      - {series: 'up{job="engram",instance="bad"}', values: 1x20 stale}
+      - {series: 'up{job="other",instance="good"}', values: 1x30}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 24m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{alertname="EngramNodesAbsent"}', value: 1}]
+
+  - name: EngramClusterVanished
+    interval: 1m
+    input_series:
+      - {series: 'up{job="engram",namespace="bad",instance="a"}', values: 1x20 stale}
+      - {series: 'up{job="engram",namespace="good",instance="b"}', values: 1x20 stale}
+      - {series: 'up{job="engram",namespace="good",instance="c"}', values: 1x30}
+    promql_expr_test:
+      - expr: count by (alertname, namespace) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{alertname="EngramClusterVanished",namespace="bad"}', value: 1}]
+
   - name: EngramNodeNotReady
     interval: 1m
     input_series:
+      - &up {series: 'up{job="engram",instance="good"}', values: 1x30}
       - {series: 'engram_ready{job="engram",instance="bad"}', values: 1x20 0x9}
       - {series: 'engram_ready{job="engram",instance="good"}', values: 1x28 0 0}
     promql_expr_test:
@@ -25,6 +50,7 @@ tests:
   - name: EngramPeerUnreachable
     interval: 1m
     input_series:
+      - *up
       - {series: 'engram_membership_nodes_alive{job="engram",instance="bad"}', values: 3x20 2x9}
       - {series: 'engram_membership_nodes_alive{job="engram",instance="good"}', values: 3x30}
       - {series: 'engram_cluster_nodes{job="engram",instance="bad"}', values: 3x30}
@@ -37,6 +63,7 @@ tests:
   - name: EngramNodeRestarting
     interval: 1m
     input_series:
+      - *up
       - {series: 'engram_start_timestamp_seconds{job="engram",instance="bad"}', values: 0x9 600x9 1200x4 1500x5}
       - {series: 'engram_start_timestamp_seconds{job="engram",instance="good"}', values: 0x9 600x20}
     promql_expr_test:
@@ -47,6 +74,7 @@ tests:
   - name: EngramRequestsFailing
     interval: 1m
     input_series:
+      - *up
       - {series: 'engram_requests_total{code="OK",job="engram",instance="bad"}', values: 0+60x30}
       - {series: 'engram_requests_total{code="OK",job="engram",instance="good"}', values: 0+60x30}
       - {series: 'engram_requests_total{code="NO_PRIMARY",job="engram",instance="bad"}', values: 0+6x30}
@@ -60,6 +88,7 @@ tests:
   - name: EngramOverloaded
     interval: 1m
     input_series:
+      - *up
       - {series: 'engram_requests_refused_total{job="engram",instance="bad"}', values: 0+60x30}
       - {series: 'engram_requests_refused_total{job="engram",instance="good"}', values: 0x20 1x9}
       - {series: 'engram_proposals_refused_total{job="engram",instance="bad"}', values: 0+0x30}
@@ -72,6 +101,7 @@ tests:
   - name: EngramConnectionsNearLimit
     interval: 1m
     input_series:
+      - *up
       - {series: 'engram_connections{port="client",job="engram",instance="bad"}', values: 95x30}
       - {series: 'engram_connections{port="client",job="engram",instance="good"}', values: 80x30}
       - {series: 'engram_connections_max{port="client",job="engram",instance="bad"}', values: 100x30}
@@ -84,6 +114,7 @@ tests:
   - name: EngramCertificateExpiring
     interval: 1m
     input_series:
+      - *up
       - {series: 'engram_tls_certificate_expiry_timestamp_seconds{certificate="node",job="engram",instance="bad"}', values: 1000000x30}
       - {series: 'engram_tls_certificate_expiry_timestamp_seconds{certificate="node",job="engram",instance="good"}', values: 2000000x30}
     promql_expr_test:
@@ -94,6 +125,7 @@ tests:
   - name: EngramReplicaStopped
     interval: 1m
     input_series:
+      - *up
       - {series: 'engram_groups_stopped{job="engram",instance="bad"}', values: 0x20 1x9}
       - {series: 'engram_groups_stopped{job="engram",instance="good"}', values: 0+0x30}
     promql_expr_test:
@@ -104,6 +136,7 @@ tests:
   - name: EngramWritesLost
     interval: 1m
     input_series:
+      - *up
       - {series: 'engram_log_tail_lost_total{job="engram",instance="bad"}', values: 1x30}
       - {series: 'engram_log_tail_lost_total{job="engram",instance="good"}', values: 0+0x30}
     promql_expr_test:
@@ -114,6 +147,7 @@ tests:
   - name: EngramDiskLostSyncedData
     interval: 1m
     input_series:
+      - *up
       - {series: 'engram_log_short_total{job="engram",instance="bad"}', values: 1x30}
       - {series: 'engram_log_short_total{job="engram",instance="good"}', values: 1x30}
       - {series: 'engram_log_marks_damaged_total{job="engram",instance="bad"}', values: 0+0x30}
@@ -128,6 +162,7 @@ tests:
   - name: EngramReplicasDiffer
     interval: 1m
     input_series:
+      - *up
       - {series: 'engram_verification_alarms{job="engram",instance="bad"}', values: 0x20 1x9}
       - {series: 'engram_verification_alarms{job="engram",instance="good"}', values: 0+0x30}
     promql_expr_test:
@@ -138,6 +173,7 @@ tests:
   - name: EngramReplicaRebuilt
     interval: 1m
     input_series:
+      - *up
       - {series: 'engram_verification_rebuilds_total{job="engram",instance="bad"}', values: 0x20 1x9}
       - {series: 'engram_verification_rebuilds_total{job="engram",instance="good"}', values: 2x30}
       - {series: 'engram_replicas_repaired_total{job="engram",instance="bad"}', values: 0+0x30}
@@ -150,6 +186,7 @@ tests:
   - name: EngramSnapshotsPostponed
     interval: 1m
     input_series:
+      - *up
       - {series: 'engram_snapshots_put_off_total{job="engram",instance="bad"}', values: 0x20 1x9}
       - {series: 'engram_snapshots_put_off_total{job="engram",instance="good"}', values: 2x30}
     promql_expr_test:
@@ -160,6 +197,7 @@ tests:
   - name: EngramClockWrong
     interval: 1m
     input_series:
+      - *up
       - {series: 'engram_clock_alarms_total{clock="behind",job="engram",instance="bad"}', values: 0+60x30}
       - {series: 'engram_clock_alarms_total{clock="behind",job="engram",instance="good"}', values: 0x29 5}
     promql_expr_test:
@@ -170,6 +208,7 @@ tests:
   - name: EngramAssociationsNotReplicated
     interval: 1m
     input_series:
+      - *up
       - {series: 'engram_overlay_lag_seconds{partition="1",job="engram",instance="bad"}', values: 0+60x30}
       - {series: 'engram_overlay_lag_seconds{partition="1",job="engram",instance="good"}', values: 2x30}
     promql_expr_test:
@@ -180,6 +219,7 @@ tests:
   - name: EngramAssociationsMissing
     interval: 1m
     input_series:
+      - *up
       - {series: 'engram_overlay_unaccounted_deltas{partition="1",job="engram",instance="bad"}', values: 4x30}
       - {series: 'engram_overlay_unaccounted_deltas{partition="1",job="engram",instance="good"}', values: 0x20 1x9}
     promql_expr_test:
@@ -190,6 +230,7 @@ tests:
   - name: EngramDefect
     interval: 1m
     input_series:
+      - *up
       - {series: 'engram_overlay_reused_dots{partition="1",job="engram",instance="bad"}', values: 0+0x30}
       - {series: 'engram_overlay_reused_dots{partition="1",job="engram",instance="good"}', values: 0+0x30}
       - {series: 'engram_overlay_divergences_total{job="engram",instance="bad"}', values: 0x20 1x9}
@@ -204,6 +245,7 @@ tests:
   - name: EngramRequestsSlow
     interval: 1m
     input_series:
+      - *up
       - {series: 'engram_request_duration_seconds_bucket{method="recall",le="1",job="engram",instance="bad"}', values: 0+30x30}
       - {series: 'engram_request_duration_seconds_bucket{method="recall",le="1",job="engram",instance="good"}', values: 0+60x30}
       - {series: 'engram_request_duration_seconds_bucket{method="recall",le="5",job="engram",instance="bad"}', values: 0+60x30}
@@ -218,6 +260,7 @@ tests:
   - name: EngramDiskSlow
     interval: 1m
     input_series:
+      - *up
       - {series: 'engram_log_sync_duration_seconds_bucket{le="0.25",job="engram",instance="bad"}', values: 0+30x30}
       - {series: 'engram_log_sync_duration_seconds_bucket{le="0.25",job="engram",instance="good"}', values: 0+60x30}
       - {series: 'engram_log_sync_duration_seconds_bucket{le="5",job="engram",instance="bad"}', values: 0+60x30}
@@ -232,6 +275,7 @@ tests:
   - name: EngramIndexingBehind
     interval: 1m
     input_series:
+      - *up
       - {series: 'engram_index_writers_held_total{job="engram",instance="bad"}', values: 0+60x30}
       - {series: 'engram_index_writers_held_total{job="engram",instance="good"}', values: 0x20 1x9}
     promql_expr_test:
@@ -242,6 +286,7 @@ tests:
   - name: EngramTracesNotExported
     interval: 1m
     input_series:
+      - *up
       - {series: 'engram_trace_export_failures_total{job="engram",instance="bad"}', values: 0+60x30}
       - {series: 'engram_trace_export_failures_total{job="engram",instance="good"}', values: 0+1x30}
       - {series: 'engram_trace_exports_total{job="engram",instance="bad"}', values: 0+60x30}

@@ -11,6 +11,27 @@ groups:
           summary: '{{ $labels.instance }} cannot be scraped.'
           runbook: Restart it with its data directory. If the machine is lost, see "Replacing a dead node".
 
+      # Service discovery drops a pod without an address, so it has no `up` that could be 0.
+      - alert: EngramNodesAbsent
+        expr: absent(up{job=~".*engram.*"})
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: Prometheus finds no Engram node.
+          runbook: Check whether the pods are pending, and that the name of the scrape job contains engram.
+
+      # The rule above is silent while any other cluster has a node.
+      - alert: EngramClusterVanished
+        expr: |
+          group by (job, namespace, service) (last_over_time(up{job=~".*engram.*"}[1d]))
+          unless group by (job, namespace, service) (up{job=~".*engram.*"})
+          and on () up{job=~".*engram.*"}
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: 'Prometheus no longer finds any node of {{ $labels.job }} {{ $labels.namespace }} {{ $labels.service }}.'
+          runbook: Check whether the pods are pending. If the cluster was removed on purpose, silence this for a day.
+
       - alert: EngramNodeNotReady
         expr: engram_ready == 0
         for: 5m
