@@ -34,5 +34,13 @@ install -m 0755 "$here/healthcheck.sh" "$context/healthcheck.sh"
 # Line tables of a development build would be most of the image.
 strip --strip-debug -o "$context/engram" "$binary"
 chmod 0755 "$context/engram"
-docker build -q --build-arg "BASE=$base" -t "engram:$tag" -f "$here/Dockerfile" "$context" >/dev/null
+image="$(docker build -q --build-arg "BASE=$base" -f "$here/Dockerfile" "$context")"
+# Tagged only once it runs, so that a working image keeps its name.
+if ! docker run --rm --network none "$image" --version >/dev/null; then
+  docker rmi "$image" >/dev/null || true
+  echo "build-image: the binary does not start on $base. Name a base that is as new as the system" \
+    "that built it, such as BASE=debian:trixie-slim or BASE=ubuntu:24.04" >&2
+  exit 1
+fi
+docker tag "$image" "engram:$tag"
 echo "build-image: made engram:$tag on $base"
