@@ -195,6 +195,10 @@ class Pods:
         for system in ["/usr", "/bin", "/lib", "/lib64"]:
             words += ["--ro-bind-try", system, system]
         words += ["--dir", "/opt", "--ro-bind", os.environ["ENGRAM_BINARY"], "/opt/engram"]
+        # A development build loads RocksDB from the user's cache.
+        loaded = subprocess.check_output(["ldd", os.environ["ENGRAM_BINARY"]], text=True)
+        for library in re.findall(r"\s(/(?!usr/|lib/|lib64/)\S+) \(0x", loaded):
+            words += ["--dir", os.path.dirname(library), "--ro-bind", library, library]
         for mount in self.container["volumeMounts"]:
             source = self.directory / f"{mount['name']}-engram-{ordinal}"
             self._prepare_volume(mount["name"], source)
