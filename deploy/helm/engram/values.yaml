@@ -75,7 +75,10 @@ serviceMonitor:
 
 # Time that a node may take to open its store.
 startupSeconds: 600
-# Time that a restarted node gets to catch up before a rolling update stops the next one.
+# false: a change reaches the pods when you run deploy/helm/roll-out.sh.
+# true: Kubernetes restarts them at once, even if that takes the majority away.
+autoRollout: false
+# Time that a restarted pod must be ready before the next one stops. With autoRollout, it needs Kubernetes 1.34.
 minReadySeconds: 30
 # A stopping node finishes requests, hands over its primaries and saves its indexes.
 terminationGracePeriodSeconds: 60
@@ -85,7 +88,7 @@ clusterDomain: cluster.local
 listenHost: 0.0.0.0
 logFormat: json
 
-# Further options as TOML (docs/reference/configuration.md). A change restarts the pods.
+# Further options as TOML (docs/reference/configuration.md). A change needs a rollout.
 config: ""
 extraEnv: []
 extraVolumes: []
@@ -111,4 +114,5 @@ podLabels: {}
 priorityClassName: ""
 nodeSelector: {}
 tolerations: []
+# The chart adds a preference for machines without a pod of this release.
 affinity: {}

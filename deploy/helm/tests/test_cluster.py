@@ -11,6 +11,7 @@ from typing import Any
 
 import pytest
 from chart import SECURE
+from controller import Controller
 from pods import DOMAIN, Pods, ip
 
 # Far above what any step takes.
@@ -237,6 +238,43 @@ def test_scaling_up_and_down(cluster: Cluster) -> None:
     cluster.until_healthy()
     cluster.check_data("first", "second")
     assert (len(cluster.nodes()), cluster.foundings()) == (3, 1)
+
+
+def test_an_update_restarts_a_pod_only_while_the_cluster_is_healthy(cluster: Cluster) -> None:
+    cluster.form()
+    token = cluster.directory / "admin.token"
+    token.write_text(cluster.token)
+    controller = Controller(cluster)
+    cluster.stop(0, signal.SIGKILL)
+    controller.upgrade({**SECURE, "config": "index_tail_max = 2048"})
+    assert controller.restarted == []
+    held = controller.partition
+
+    def refusal(*arguments: str) -> str:
+        status, errors = controller.roll_out("--wait", "2", "engram", *arguments)
+        assert (status, controller.restarted, controller.partition) == (1, [], held)
+        return errors
+
+    assert "not all pods are available" in refusal("--token-file", str(token))
+    cluster.remember(1, "second")
+    cluster.start(0)
+    cluster.until_healthy()
+    # Ready pods are not enough: `cluster health` has to pass.
+    assert "token" in refusal()
+
+    arguments = ["--wait", str(PATIENCE_SECONDS), "--token-file", str(token), "engram"]
+    # The second run finds nothing to do.
+    for _ in range(2):
+        assert controller.roll_out(*arguments) == (0, "")
+        assert (controller.restarted, controller.partition) == ([2, 1, 0], held)
+    cluster.check_data("first", "second")
+
+
+def test_a_forced_update_reaches_pods_that_never_started(cluster: Cluster) -> None:
+    controller = Controller(cluster)
+    controller.upgrade({"insecure": True})
+    assert controller.roll_out("--force", "--wait", str(PATIENCE_SECONDS), "engram") == (0, "")
+    assert (controller.current, controller.partition) == ("new", 1024)
 
 
 def test_a_single_insecure_pod_without_a_zone(cluster: Cluster) -> None:

@@ -102,6 +102,45 @@ def test_scaling_restarts_no_pod_but_a_new_configuration_does() -> None:
     assert template(config="index_tail_max = 2048") != template()
 
 
+def test_an_installation_of_0_2_can_be_upgraded() -> None:
+    """Kubernetes refuses a change of these fields, and another type of update strategy."""
+    spec = find(render(SECURE), "StatefulSet")["spec"]
+    for mutable in ["replicas", "template", "minReadySeconds"]:
+        del spec[mutable]
+    assert spec.pop("updateStrategy")["type"] == "RollingUpdate"
+    labels = {"app.kubernetes.io/name": "engram", "app.kubernetes.io/instance": "engram"}
+    claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "20Gi"}}}
+    assert spec == {
+        "serviceName": "engram-peers",
+        "podManagementPolicy": "Parallel",
+        "selector": {"matchLabels": labels},
+        "volumeClaimTemplates": [{"metadata": {"name": "data"}, "spec": claim}],
+    }
+
+
+# `--reuse-values` from 0.2 leaves the value out, as None does.
+@pytest.mark.parametrize(("auto", "partition"), [(None, 1024), (False, 1024), (True, 0)])
+def test_kubernetes_restarts_pods_only_on_request(auto: bool | None, partition: int) -> None:
+    spec = find(render({**SECURE, "autoRollout": auto}), "StatefulSet")["spec"]
+    assert spec["updateStrategy"]["rollingUpdate"] == {"partition": partition}
+
+
+def test_pods_avoid_each_other_on_machines_without_a_zone() -> None:
+    def spec(affinity: Manifest) -> Manifest:
+        rendered: Manifest = find(render({**SECURE, "affinity": affinity}), "StatefulSet")["spec"]
+        return rendered
+
+    preferred = "preferredDuringSchedulingIgnoredDuringExecution"
+    term = {"topologyKey": "kubernetes.io/hostname", "labelSelector": spec({})["selector"]}
+    ours = {"weight": 100, "podAffinityTerm": term}
+    assert spec({})["template"]["spec"]["affinity"] == {"podAntiAffinity": {preferred: [ours]}}
+
+    theirs = {"weight": 1, "podAffinityTerm": {"topologyKey": "rack"}}
+    given = {"nodeAffinity": {}, "podAntiAffinity": {preferred: [theirs]}}
+    merged = {**given, "podAntiAffinity": {preferred: [theirs, ours]}}
+    assert spec(given)["template"]["spec"]["affinity"] == merged
+
+
 def test_names_fit_their_limits() -> None:
     for manifest in render(SECURE, release="a" * 53):
         assert len(manifest["metadata"]["name"]) <= (63 if manifest["kind"] == "Service" else 52)

@@ -21,6 +21,17 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- end }}
 
+{{/* Adds to the user's affinity. Soft spread constraints skip every machine without a zone label. */}}
+{{- define "engram.affinity" -}}
+{{- $affinity := deepCopy (.Values.affinity | default dict) -}}
+{{- $anti := $affinity.podAntiAffinity | default dict -}}
+{{- $key := "preferredDuringSchedulingIgnoredDuringExecution" -}}
+{{- $selector := dict "matchLabels" (include "engram.selector" . | fromYaml) -}}
+{{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $selector -}}
+{{- $terms := append (get $anti $key | default list) (dict "weight" 100 "podAffinityTerm" $term) -}}
+{{- set $affinity "podAntiAffinity" (set $anti $key $terms) | toYaml -}}
+{{- end }}
+
 {{/* Refuses values that would expose the cluster, or contradict each other. */}}
 {{- define "engram.check" -}}
 {{- if .Values.insecure -}}

@@ -11,6 +11,13 @@ spec:
   serviceName: {{ include "engram.name" . }}-peers
   # No pod becomes ready alone: the first start needs all of them, and a later one a majority.
   podManagementPolicy: Parallel
+  # With that policy the controller restarts a pod while another is down, so a partition above all
+  # ordinals holds updates back for roll-out.sh. OnDelete would too, but an existing StatefulSet
+  # refuses it because of its defaulted rollingUpdate, and `helm --wait` would not wait.
+  updateStrategy:
+    type: RollingUpdate
+    rollingUpdate:
+      partition: {{ if .Values.autoRollout }}0{{ else }}1024{{ end }}
   minReadySeconds: {{ .Values.minReadySeconds }}
   selector:
     matchLabels:
@@ -38,7 +45,9 @@ spec:
             matchLabels:
               {{- include "engram.selector" $ | nindent 14 }}
         {{- end }}
-      {{- range $key, $value := merge (dict "imagePullSecrets" .Values.image.pullSecrets) (pick .Values "affinity" "nodeSelector" "priorityClassName" "tolerations") }}
+      affinity:
+        {{- include "engram.affinity" . | nindent 8 }}
+      {{- range $key, $value := merge (dict "imagePullSecrets" .Values.image.pullSecrets) (pick .Values "nodeSelector" "priorityClassName" "tolerations") }}
       {{- if $value }}
       {{- dict $key $value | toYaml | nindent 6 }}
       {{- end }}
