@@ -1,46 +1,66 @@
 #!/usr/bin/env bash
-# Builds release 0.1 and runs a command with its programs named in the environment:
-#   ENGRAM_RELEASED_BIN      the `engram` binary of 0.1
-#   ENGRAM_RELEASED_PROGRAM  engram-node/tests/it/contract/program, linked with the crates of 0.1
-# Called by `make test-compat`. The first run needs the repository's history; later runs use the cache.
+# Builds each release, unless it is cached, and runs a command with these variables:
+#   ENGRAM_RELEASES      a directory that holds, for each VERSION:
+#     VERSION/engram            the release's binary
+#     VERSION/released_program  engram-node/tests/it/contract/program, linked with the release's crates
+#     VERSION/source            the release's source
+#   ENGRAM_RELEASED_BIN  the binary of the latest release
+# Called by `make test-compat`. The first run needs the repository's history.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-commit=61d9403a8a34a70f76cc041bd1baa1a914a84da4
-home="${XDG_CACHE_HOME:-$HOME/.cache}/engram/releases/$commit"
-source="$home/source"
-shared="$(realpath -m "${CARGO_TARGET_DIR:-target}")"
+# Oldest first.
+releases=(
+  0.1.0:61d9403a8a34a70f76cc041bd1baa1a914a84da4
+  0.2.0:c578cc981155f78b9a4c62443c8a3de9632246f8
+)
+cache="${XDG_CACHE_HOME:-$HOME/.cache}/engram/releases"
+shared="$(realpath -m "${CARGO_BUILD_BUILD_DIR:-${CARGO_TARGET_DIR:-target}}")"
+program=engram-node/tests/it/contract/program
 
-if [[ ! -d "$source" ]]; then
+extract() {
   if ! git cat-file -e "$commit^{commit}" 2>/dev/null; then
-    echo "release 0.1 (commit $commit) is not in this checkout; in a shallow clone, run: git fetch --unshallow" >&2
+    echo "release $version (commit $commit) is not in this checkout; in a shallow clone, run: git fetch --unshallow" >&2
     exit 1
   fi
-  rm -rf "$source.partial"
-  mkdir -p "$source.partial"
-  git archive "$commit" | tar -x -C "$source.partial"
-  mv "$source.partial" "$source"
-fi
+  rm -rf "$home/source.partial"
+  mkdir -p "$home/source.partial"
+  git archive "$commit" | tar -x -C "$home/source.partial"
+  mv "$home/source.partial" "$home/source"
+}
 
-# Cargo goes by modification times, so an unchanged file is left alone.
-update() { cmp -s "$1" "$2" || install -D -m 644 "$1" "$2"; }
-for file in engram-node/tests/it/contract/program/*.rs; do
-  update "$file" "$source/engram-node/examples/released_program/$(basename "$file")"
+# With the current flags, profiles and build directory, cargo reuses the compiled dependencies.
+# The target directory is separate, so a released binary never replaces the current one.
+build() {
+  local copy="$home/build"
+  rm -rf "$copy"
+  cp -a "$home/source" "$copy"
+  rm -rf "$copy/.cargo"
+  cp -a .cargo "$copy/"
+  mkdir -p "$copy/engram-node/examples"
+  cp -r "$program" "$copy/engram-node/examples/released_program"
+  # The profiles are the last tables of a manifest.
+  { sed '/^\[profile/,$d' "$home/source/Cargo.toml" && sed -n '/^\[profile/,$p' Cargo.toml; } >"$copy/Cargo.toml"
+  (
+    cd "$copy"
+    CARGO_BUILD_BUILD_DIR="$shared" CARGO_TARGET_DIR="$copy/target" \
+      "${CARGO:-cargo}" build --workspace --locked --bin engram --example released_program
+  )
+  mv "$copy/target/debug/engram" "$copy/target/debug/examples/released_program" "$home/"
+  rm -rf "$copy"
+}
+
+checksum="$(cat "$program"/*.rs | cksum)"
+for release in "${releases[@]}"; do
+  version="${release%:*}" commit="${release#*:}"
+  home="$cache/$commit"
+  [[ -d $home/source ]] || extract
+  if [[ ! -x $home/engram || ! -x $home/released_program || "$(cat "$home/program.cksum" 2>/dev/null)" != "$checksum" ]]; then
+    build
+    echo "$checksum" >"$home/program.cksum"
+  fi
+  ln -sfn "$commit" "$cache/$version"
 done
-if [[ -f .cargo/rocksdb.toml ]]; then
-  update .cargo/rocksdb.toml "$source/.cargo/rocksdb.toml"
-else
-  rm -f "$source/.cargo/rocksdb.toml"
-fi
 
-# The build directory is shared, so compiled dependencies are reused. The target directory is not,
-# so the binary of 0.1 never replaces the current one.
-(
-  cd "$source"
-  CARGO_BUILD_BUILD_DIR="$shared" CARGO_TARGET_DIR="$home/target" \
-    "${CARGO:-cargo}" build --workspace --locked --keep-going --bin engram --example released_program
-)
-
-export ENGRAM_RELEASED_BIN="$home/target/debug/engram"
-export ENGRAM_RELEASED_PROGRAM="$home/target/debug/examples/released_program"
+export ENGRAM_RELEASES="$cache" ENGRAM_RELEASED_BIN="$home/engram"
 exec "$@"

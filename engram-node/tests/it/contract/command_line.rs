@@ -28,22 +28,46 @@ pub struct CommandLine {
 
 impl CommandLine {
     pub fn new(binary: impl Into<PathBuf>, rig: &Rig) -> Self {
+        Self::at(binary, &rig.cluster, rig.directory.path())
+    }
+
+    pub fn at(binary: impl Into<PathBuf>, cluster: &LocalCluster, directory: &Path) -> Self {
         Self {
             binary: binary.into(),
-            endpoints: rig.cluster.endpoints().join(","),
-            directory: rig.directory.path().to_owned(),
+            endpoints: cluster.endpoints().join(","),
+            directory: directory.to_owned(),
         }
     }
 
     /// Runs `line`, split at spaces, and returns its answer or else its error.
     pub fn expect(&self, exit: i32, line: &str) -> Value {
-        let output = Command::new(&self.binary)
-            .args(line.split_whitespace())
-            .args(["--endpoint", &self.endpoints])
+        let words: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
+        self.expect_words(exit, &words)
+    }
+
+    /// Sends the token in `admin.token`, if there is that file and `words` name no other.
+    pub fn expect_words(&self, exit: i32, words: &[String]) -> Value {
+        let mut command = Command::new(&self.binary);
+        for (name, _) in std::env::vars_os() {
+            if name.to_string_lossy().starts_with("ENGRAM_") {
+                command.env_remove(name);
+            }
+        }
+        if self.directory.join("admin.token").exists() {
+            command.env("ENGRAM_CLIENT_TOKEN_FILE", "admin.token");
+        }
+        let output = command
+            .args(
+                words
+                    .iter()
+                    .map(|it| it.replace("$ENDPOINT", &self.endpoints)),
+            )
             .args(["--output", "json", "--deadline", "60s"])
+            .env("ENGRAM_ENDPOINT", &self.endpoints)
             .current_dir(&self.directory)
             .output()
             .expect("the binary runs");
+        let line = words.join(" ");
         let [answer, errors] =
             [&output.stdout, &output.stderr].map(|it| String::from_utf8_lossy(it));
         let context = format!("{} {line}\n{answer}{errors}", self.binary.display());
@@ -52,7 +76,10 @@ impl CommandLine {
             "" => errors.lines().last().unwrap_or_default(),
             answer => answer,
         };
-        serde_json::from_str(json).unwrap_or_else(|error| panic!("{error}: {context}"))
+        // JSON Lines become an array.
+        let lines = |_| json.lines().map(serde_json::from_str::<Value>).collect();
+        let value = serde_json::from_str::<Value>(json).or_else(lines);
+        value.unwrap_or_else(|error: serde_json::Error| panic!("{error}: {context}"))
     }
 
     pub fn run(&self, line: &str) -> Value {
@@ -60,8 +87,11 @@ impl CommandLine {
     }
 }
 
+/// What `scripts/golden.py` records in place of a value that differs from run to run.
+const VARIES: &str = "<varies>";
+
 /// The first part of `old` that `new` lacks or has with another value. `new` may have more keys.
-/// Keys for which `varies` holds must exist but may differ.
+/// Keys for which `varies` holds, or whose value is [`VARIES`], must exist but may differ.
 pub fn difference(old: &Value, new: &Value, varies: &dyn Fn(&str) -> bool) -> Option<String> {
     match (old, new) {
         (Value::Object(old), Value::Object(new)) => old.iter().find_map(|(key, old)| {
@@ -78,7 +108,7 @@ pub fn difference(old: &Value, new: &Value, varies: &dyn Fn(&str) -> bool) -> Op
                 Some(format!("[{at}]{}", difference(old, new, varies)?))
             })
         }
-        _ => (old != new).then(|| format!(" was {old}, is {new}")),
+        _ => (old != new && *old != VARIES).then(|| format!(" was {old}, is {new}")),
     }
 }
 
@@ -96,4 +126,8 @@ fn a_lost_key_or_changed_value_is_a_difference_and_a_new_key_is_not() {
     let changed = compare(json!([{"id": "a", "score": 0.6, "version": 1}]));
     assert_eq!(changed.as_deref(), Some(".hits[0].score was 0.5, is 0.6"));
     assert!(compare(json!([])).is_some());
+
+    let masked = |new| difference(&json!({ "at": VARIES }), &new, &|_| false);
+    assert_eq!(masked(json!({"at": 7})), None);
+    assert_eq!(masked(json!({})).as_deref(), Some(".at is missing"));
 }

@@ -6,6 +6,7 @@
 //! `engram-core/tests/golden` keeps the records of one partition as text, which shows what a change
 //! of format changed.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 use std::time::Duration;
@@ -16,14 +17,10 @@ use engram_node::config::{Config, RaftOptions, StartArgs};
 use engram_node::harness::wait::until;
 use engram_node::seams::os;
 use engram_node::server::{self, Server};
-use futures::future::join_all;
 
 use crate::contract::{copy, frozen};
 
 const SPACE: &str = "kept";
-const PARTITIONS: u32 = 2;
-/// So many that windows of the index are linked.
-const MEMORIES: usize = 600;
 const LIMIT: Duration = Duration::from_secs(120);
 
 async fn start(directory: &Path, join: Vec<String>) -> Server {
@@ -57,9 +54,23 @@ fn client(server: &Server) -> Client {
     client.expect("a client")
 }
 
+/// The partitions of all spaces and branches, in order. `None` unless their replicas are equal.
+async fn verified(client: &Client) -> Option<Vec<v1::PartitionVerification>> {
+    let mut partitions = BTreeMap::new();
+    for space in client.list_spaces().await.ok()? {
+        let history = client.space(&space.name).describe_history().await.ok()?;
+        let branches = history.branches.into_iter().map(|branch| branch.name);
+        for name in branches.chain([space.name]) {
+            let verified = client.verify(&name, true).await.ok();
+            let verified = verified.filter(|it| it.equal)?.partitions;
+            partitions.extend(verified.into_iter().map(|it| (it.partition, it)));
+        }
+    }
+    Some(partitions.into_values().collect())
+}
+
 /// The state of every partition, a line for each. Not its log, in which each look leaves a mark.
 async fn digests(client: &Client) -> Option<String> {
-    let verified = client.verify(SPACE, true).await.ok()?;
     let line = |partition: &v1::PartitionVerification| {
         let replica = partition.replicas.first()?;
         let hex = |bytes: &[u8]| {
@@ -68,7 +79,7 @@ async fn digests(client: &Client) -> Option<String> {
                 .map(|it| format!("{it:02x}"))
                 .collect::<String>()
         };
-        (replica.error.is_empty() && partition.equal).then(|| {
+        replica.error.is_empty().then(|| {
             format!(
                 "partition {} memories {} edges {} index {}\n",
                 partition.partition,
@@ -78,73 +89,14 @@ async fn digests(client: &Client) -> Option<String> {
             )
         })
     };
-    verified.partitions.iter().map(line).collect()
-}
-
-fn memory(number: usize) -> v1::Memory {
-    let lane = |lane: usize| ((number * 7 + lane * 3) % 101) as f32 - 50.0;
-    v1::Memory {
-        id: format!("memory-{number}"),
-        content: format!("what is kept of {number}"),
-        embedding: (0..4).map(lane).collect(),
-        labels: vec![format!("of-{}", number % 3)],
-        ..Default::default()
-    }
-}
-
-async fn fill(client: &Client) {
-    let space = v1::CreateSpaceRequest {
-        name: SPACE.into(),
-        dimension: 4,
-        partitions: PARTITIONS,
-        replicas: 1,
-        ..Default::default()
-    };
-    client.create_space(space).await.expect("created");
-    let space = client.space(SPACE);
-    let numbers: Vec<usize> = (0..MEMORIES).collect();
-    for some in numbers.chunks(50) {
-        let written = some.iter().map(|number| space.remember(memory(*number)));
-        for written in join_all(written).await {
-            written.expect("remembered");
-        }
-    }
-    for number in 0..60 {
-        let edge = v1::EdgeRef {
-            from: format!("memory-{number}"),
-            to: format!("memory-{}", number * 5 % 60),
-            relation: "leads to".into(),
-        };
-        let local = match number % 4 {
-            0 => v1::Durability::Local,
-            _ => v1::Durability::Unspecified,
-        };
-        let request = v1::AssociateRequest {
-            edge: Some(edge.clone()),
-            weight: Some(f64::from(number) / 60.0),
-            durability: local.into(),
-            ..Default::default()
-        };
-        space.associate(request).await.expect("associated");
-        if number % 10 == 0 {
-            let request = v1::DissociateRequest {
-                edge: Some(edge),
-                ..Default::default()
-            };
-            space.dissociate(request).await.expect("dissociated");
-        }
-    }
-    for number in (0..MEMORIES).step_by(100) {
-        let forgotten = space.forget(&format!("memory-{number}")).await;
-        assert!(forgotten.expect("forgotten").existed);
-    }
+    verified(client).await?.iter().map(line).collect()
 }
 
 /// What the space says, to people.
 async fn ask(client: &Client) {
     let space = client.space(SPACE);
     let kept = space.get("memory-7").await.expect("an answer");
-    assert_eq!(kept.expect("it is there").content, memory(7).content);
+    assert_eq!(kept.expect("it is there").content, "what is kept of 7");
     assert!(space.get("memory-100").await.expect("an answer").is_none());
     let request = v1::RecallRequest {
         query: Some(v1::recall_request::Query::Like("memory-7".into())),
@@ -190,45 +142,25 @@ async fn what_earlier_releases_wrote_is_read() {
         let join = vec![first.addresses().peer.clone()];
         let second = start(directories[1].path(), join.clone()).await;
         let third = start(directories[2].path(), join).await;
-        let altered = until(&*seams.clock, LIMIT, "no nodes to move to", async || {
-            let request = v1::AlterSpaceRequest {
-                name: SPACE.into(),
-                replicas: 3,
-                dry_run: false,
-            };
-            let altered = client.alter_space(request).await.ok()?;
-            altered.blocked.is_empty().then_some(())
-        });
-        altered.await.expect("in time");
+        for space in client.list_spaces().await.expect("the spaces") {
+            let altered = until(&*seams.clock, LIMIT, "no nodes to move to", async || {
+                let request = v1::AlterSpaceRequest {
+                    name: space.name.clone(),
+                    replicas: 3,
+                    dry_run: false,
+                };
+                let altered = client.alter_space(request).await.ok()?;
+                altered.blocked.is_empty().then_some(())
+            });
+            altered.await.expect("in time");
+        }
         let equal = until(&*seams.clock, LIMIT, "not equal", async || {
-            let verified = client.verify(SPACE, true).await.ok()?;
             let whole = |it: &v1::PartitionVerification| it.replicas.len() == 3;
-            (verified.equal && verified.partitions.iter().all(whole)).then_some(())
+            verified(&client).await?.iter().all(whole).then_some(())
         });
         equal.await.expect("in time");
         for server in [third, second, first] {
             server.stop().await;
         }
     }
-}
-
-/// Writes `node` and `digests` of the current version into `release`.
-pub async fn write(release: &Path) {
-    let directory = tempfile::tempdir().expect("a directory");
-    let server = start(directory.path(), Vec::new()).await;
-    fill(&client(&server)).await;
-    server.stop().await;
-    // The store writes tables of its log when it is opened.
-    let server = start(directory.path(), Vec::new()).await;
-    let client = client(&server);
-    let seams = os::seams(RocksOptions::default());
-    let settled = until(&*seams.clock, LIMIT, "no digests", async || {
-        let before = digests(&client).await?;
-        seams.clock.sleep(Duration::from_secs(1)).await;
-        (digests(&client).await? == before).then_some(before)
-    });
-    let settled = settled.await.expect("in time");
-    server.stop().await;
-    copy(directory.path(), &release.join("node"));
-    fs::write(release.join("digests"), settled).expect("written");
 }

@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::contract::{
-    CURRENT_BINARY, archives, copy, data_directory, files_below, interfaces, read, workspace,
-};
+use engram_core::types::Release;
+
+use crate::contract::{VERSION, copy, files_below, interfaces, read, workspace};
 
 const GOLDEN: &str = "engram-node/tests/golden";
 const CHECKSUMS: &str = "engram-node/tests/golden/checksums";
@@ -23,8 +23,8 @@ pub fn releases() -> Vec<PathBuf> {
     let entries = fs::read_dir(workspace().join(GOLDEN)).expect("a directory");
     let paths = entries.map(|entry| entry.expect("an entry").path());
     let mut releases: Vec<PathBuf> = paths.filter(|path| path.is_dir()).collect();
-    releases.sort();
-    assert!(releases.contains(&release("0.1.0")));
+    releases.sort_by_key(|path| path.file_name()?.to_str().and_then(Release::of));
+    assert!(releases.starts_with(&["0.1.0", "0.2.0"].map(release)));
     releases
 }
 
@@ -55,8 +55,7 @@ fn changed(root: &Path) -> BTreeSet<String> {
 
 /// A release stays released even if its directory has been deleted.
 fn is_released(root: &Path, version: &str) -> bool {
-    root.join(GOLDEN).join(version).exists()
-        || read(&root.join(CHECKSUMS)).contains(&format!("{GOLDEN}/{version}/"))
+    read(&root.join(CHECKSUMS)).contains(&format!("{GOLDEN}/{version}/"))
 }
 
 #[test]
@@ -87,23 +86,20 @@ fn a_changed_removed_or_added_file_is_reported_and_a_release_is_not_written_twic
     assert!(!is_released(root, "99.0.0"));
 }
 
-/// `make golden`, once for each release. RocksDB writes the host name into its tables, so run it on
-/// a machine whose name may be published.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+/// The last step of `make golden`, after the scripts have written the release's directory.
+#[test]
 #[ignore = "writes the files of this release into the repository"]
-async fn freeze_this_release() {
-    let version = env!("CARGO_PKG_VERSION");
+fn freeze_this_release() {
     assert!(
-        !is_released(workspace(), version),
-        "{version} is already frozen; raise the version in Cargo.toml first"
+        !is_released(workspace(), VERSION),
+        "{VERSION} is already frozen; raise the version in Cargo.toml first"
     );
+    assert!(release(VERSION).is_dir(), "run `make golden`");
     // The new checksums must not cover up a change to an earlier release.
-    released_files_are_unchanged();
-    let scratch = tempfile::tempdir().expect("a directory");
-    Box::pin(data_directory::write(scratch.path())).await;
-    Box::pin(archives::write(CURRENT_BINARY.as_ref(), scratch.path())).await;
-    interfaces::write(scratch.path());
-    copy(scratch.path(), &release(version));
+    let mut changed = changed(workspace());
+    changed.retain(|path| !path.starts_with(&format!("{GOLDEN}/{VERSION}/")));
+    assert!(changed.is_empty(), "released files changed: {changed:#?}");
+    interfaces::write(&release(VERSION));
     let mut lines: Vec<String> = checksums(workspace()).into_iter().collect();
     lines.sort_by_key(|line| line.split_once("  ").map(|(_, path)| path.to_owned()));
     fs::write(workspace().join(CHECKSUMS), lines.join("\n") + "\n").expect("written");

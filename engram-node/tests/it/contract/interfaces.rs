@@ -112,9 +112,9 @@ fn a_removed_renumbered_or_retyped_part_of_the_api_is_reported() {
     );
 }
 
-/// The methods that the services of release 0.1 have gained.
-fn methods_added_since_0_1(file: &FileDescriptorProto) -> Vec<String> {
-    let released = read(&frozen::release("0.1.0").join("interfaces/grpc.txt"));
+/// The methods that the services of `release` have gained.
+fn methods_added(release: &Path, file: &FileDescriptorProto) -> Vec<String> {
+    let released = read(&release.join("interfaces/grpc.txt"));
     let released: BTreeSet<&str> = released.lines().filter_map(method_of).collect();
     let services: BTreeSet<&str> = released.iter().map(|it| service_of(it)).collect();
     let facts = grpc::facts(file);
@@ -133,19 +133,30 @@ fn service_of(method: &str) -> &str {
 }
 
 #[test]
-fn the_services_of_0_1_gain_no_method() {
-    let mut file = grpc::descriptor();
-    let added = methods_added_since_0_1(&file);
-    assert!(
-        added.is_empty(),
-        "These methods break Rust programs that implement the traits of their services. Move them \
-         to a service that release 0.1 does not have: {added:?}"
-    );
+fn released_services_gain_no_method() {
+    for release in frozen::releases() {
+        let added = methods_added(&release, &grpc::descriptor());
+        assert!(
+            added.is_empty(),
+            "These methods break Rust programs that implement the traits of their services. Move \
+             them to a service that {} does not have: {added:?}",
+            release.display()
+        );
+    }
+}
 
-    let mut services = file.service.iter_mut();
-    let spaces = services.find(|it| it.name() == "Spaces");
-    spaces.expect("a service").method[0].name = Some("Added".into());
-    assert_eq!(methods_added_since_0_1(&file), ["Spaces.Added"]);
+#[test]
+fn a_method_added_to_a_released_service_is_reported() {
+    let after = |version: &str, service: &str| {
+        let mut file = grpc::descriptor();
+        let mut services = file.service.iter_mut();
+        let service = services.find(|it| it.name() == service);
+        service.expect("a service").method[0].name = Some("Added".into());
+        methods_added(&frozen::release(version), &file)
+    };
+    assert_eq!(after("0.1.0", "Spaces"), ["Spaces.Added"]);
+    assert!(after("0.1.0", "Tenancy").is_empty());
+    assert_eq!(after("0.2.0", "Tenancy"), ["Tenancy.Added"]);
 }
 
 #[test]

@@ -1,5 +1,5 @@
 //! What users rely on: compatibility with released versions (docs/reference/compatibility.md), and
-//! reference pages that match the code (docs/reference). One test binary, since each links RocksDB.
+//! reference pages that match the code (docs/reference).
 
 mod archives;
 mod command_line;
@@ -8,6 +8,7 @@ mod frozen;
 mod interfaces;
 mod reference;
 mod released_binary;
+mod sessions;
 mod surface;
 
 mod program {
@@ -19,6 +20,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 const CURRENT_BINARY: &str = env!("CARGO_BIN_EXE_engram");
+const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 fn workspace() -> &'static Path {
     let package = Path::new(env!("CARGO_MANIFEST_DIR"));
@@ -45,16 +47,8 @@ fn files_below(directory: &Path) -> Vec<PathBuf> {
     files
 }
 
-/// Copies a directory without RocksDB's files that describe the machine; a store opens without them.
 fn copy(from: &Path, to: &Path) {
     for file in files_below(from) {
-        let name = file.file_name().expect("a name").to_string_lossy();
-        if ["LOG", "OPTIONS", "LOCK"]
-            .iter()
-            .any(|it| name.starts_with(it))
-        {
-            continue;
-        }
         let target = to.join(&file);
         fs::create_dir_all(target.parent().expect("a parent")).expect("created");
         fs::copy(from.join(&file), target).expect("copied");

@@ -1,4 +1,4 @@
-//! Release 0.1 and the current version together, as real processes.
+//! Each release and the current version together, as real processes.
 //!
 //! The ignored tests need the programs that `scripts/test-compat.sh` builds: run `make test-compat`.
 
@@ -11,22 +11,71 @@ use engram_node::harness::ledger::Ledger;
 
 use crate::contract::archives::{self, Times};
 use crate::contract::command_line::{CommandLine, cluster_of, difference};
-use crate::contract::{CURRENT_BINARY, frozen, program};
+use crate::contract::sessions::{self, Session, Upgrade};
+use crate::contract::{CURRENT_BINARY, VERSION, frozen, program};
 use crate::rig::Rig;
 
-const VERSION: &str = env!("CARGO_PKG_VERSION");
-
-fn built(variable: &str) -> PathBuf {
-    let path = std::env::var_os(variable);
-    path.unwrap_or_else(|| panic!("{variable} is not set: run `make test-compat`"))
-        .into()
+/// A program that `scripts/test-compat.sh` has built from the release.
+fn built(version: &str, program: &str) -> PathBuf {
+    let releases = std::env::var_os("ENGRAM_RELEASES");
+    let releases = releases.expect("ENGRAM_RELEASES is set: run `make test-compat`");
+    Path::new(&releases).join(version).join(program)
 }
 
-fn released_binary() -> PathBuf {
-    let binary = built("ENGRAM_RELEASED_BIN");
+fn released_binary(version: &str) -> PathBuf {
+    let binary = built(version, "engram");
     let output = Command::new(&binary).arg("--version").output();
-    assert_eq!(output.expect("it runs").stdout, b"engram 0.1.0\n");
+    let printed = String::from_utf8(output.expect("it runs").stdout);
+    assert_eq!(printed.expect("text"), format!("engram {version}\n"));
     binary
+}
+
+/// Declares the tests that run once for each release.
+macro_rules! for_release {
+    ($module:ident, $version:literal) => {
+        mod $module {
+            #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+            #[ignore = "needs the release's programs: make test-compat"]
+            async fn its_libraries_use_a_new_cluster_and_their_store_opens() {
+                Box::pin(super::use_released_libraries($version)).await;
+            }
+
+            #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+            #[ignore = "needs the release's programs: make test-compat"]
+            async fn its_command_line_uses_a_new_cluster() {
+                Box::pin(super::use_released_command_line($version)).await;
+            }
+
+            #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+            #[ignore = "needs the release's programs: make test-compat"]
+            async fn three_nodes_are_upgraded_under_load() {
+                Box::pin(super::upgrade_under_load($version)).await;
+            }
+        }
+    };
+}
+
+for_release!(release_0_1, "0.1.0");
+for_release!(release_0_2, "0.2.0");
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the release's programs: make test-compat"]
+async fn the_command_line_and_a_device_of_0_2_use_every_kind_of_space_on_a_new_node() {
+    let (release, binary) = (frozen::release("0.2.0"), released_binary("0.2.0"));
+    for session in [
+        Session::Node,
+        Session::Tenants,
+        Session::Backup,
+        Session::Exports,
+    ] {
+        Box::pin(sessions::repeat(
+            &release,
+            session,
+            Upgrade::Pending,
+            &binary,
+        ))
+        .await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -40,12 +89,10 @@ async fn a_program_written_for_0_1_runs_with_the_current_crates() {
     run.await.expect("it runs");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs release 0.1: make test-compat"]
-async fn a_program_built_with_0_1_uses_a_new_cluster_and_its_store_opens() {
+async fn use_released_libraries(released: &str) {
     let rig = cluster_of(CURRENT_BINARY.as_ref(), 3).await;
     let store = rig.directory.path().join("embedded");
-    let mut command = Command::new(built("ENGRAM_RELEASED_PROGRAM"));
+    let mut command = Command::new(built(released, "released_program"));
     command.arg(&rig.cluster.endpoints()[0]).arg(&store);
     let output = command.output().expect("it runs");
     assert!(
@@ -53,16 +100,14 @@ async fn a_program_built_with_0_1_uses_a_new_cluster_and_its_store_opens() {
         "{}",
         String::from_utf8_lossy(&output.stderr)
     );
-    program::embedded::read(&store).expect("the store of 0.1 opens");
+    program::embedded::read(&store).expect("the released store opens");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs release 0.1: make test-compat"]
-async fn the_command_line_of_0_1_uses_a_new_cluster() {
+async fn use_released_command_line(released: &str) {
     let rig = cluster_of(CURRENT_BINARY.as_ref(), 3).await;
-    let old = CommandLine::new(released_binary(), &rig);
+    let old = CommandLine::new(released_binary(released), &rig);
     let new = CommandLine::new(CURRENT_BINARY, &rig);
-    let release = frozen::release("0.1.0");
+    let release = frozen::release(released);
     archives::fill(&old);
     archives::assert_answers(&old, &release, Times::New);
 
@@ -158,11 +203,28 @@ async fn restart(
     rig.stands(ledger, 3).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs release 0.1: make test-compat"]
-async fn three_nodes_are_upgraded_from_0_1_under_load() {
-    let (old, new) = (released_binary(), Path::new(CURRENT_BINARY));
-    let current = Release::of(VERSION).expect("a version").to_string();
+/// Adds text on a branch of a new space, merges it, splits the space and finds the text.
+fn use_features_of_0_2(engram: &CommandLine, space: &str) {
+    for line in [
+        format!("space create {space} --keywords --replicas 3"),
+        format!("branch create {space} draft"),
+        format!("add {space}@draft inputs/documents.jsonl"),
+        format!("merge {space}@draft --into {space}"),
+        format!("space alter {space} --partitions 2"),
+    ] {
+        engram.run(&line);
+    }
+    let found = engram.run(&format!("search {space} lighthouse --mode keyword"));
+    assert!(found.to_string().contains("has a lighthouse"), "{found}");
+    engram.run(&format!("verify {space} --deep"));
+    engram.run(&format!("branch drop {space} draft --yes"));
+    engram.run(&format!("space drop {space} --yes"));
+}
+
+async fn upgrade_under_load(released: &str) {
+    let (old, new) = (released_binary(released), Path::new(CURRENT_BINARY));
+    let release_of = |version| Release::of(version).expect("a version").to_string();
+    let (previous, current) = (release_of(released), release_of(VERSION));
     let programs = tempfile::tempdir().expect("a directory");
     let link = programs.path().join("engram");
     install(&link, &old);
@@ -182,23 +244,27 @@ async fn three_nodes_are_upgraded_from_0_1_under_load() {
     let steps = [
         (0, new, VERSION),
         (1, new, VERSION),
-        (0, old.as_path(), "0.1.0"),
+        (0, old.as_path(), released),
         (2, new, VERSION),
         (0, new, VERSION),
     ];
     for (step, (index, binary, version)) in steps.into_iter().enumerate() {
         if step > 0 {
-            assert_eq!(engram.expect(1, "cluster upgrade")["after"], "0.1");
+            assert_eq!(engram.expect(1, "cluster upgrade")["after"], previous);
         }
         install(&link, binary);
         Box::pin(restart(&mut rig, &engram, &writers.ledger, index, version)).await;
         let changed = difference(&spread_before, &engram.run(spread), &|_| false);
         assert_eq!(changed, None, "after step {step}");
+        if released != "0.1.0" {
+            use_features_of_0_2(&engram, &format!("step-{step}"));
+        }
     }
 
     let upgraded = engram.run("cluster upgrade");
-    assert_eq!(upgraded["before"], "0.1");
+    assert_eq!(upgraded["before"], previous);
     assert_eq!(upgraded["after"], current);
+    use_features_of_0_2(&engram, "upgraded");
     rig.writes_flow(&writers.ledger).await;
     assert_eq!(readers.stop().await, Vec::<String>::new());
     let ledger = writers.stop().await;
@@ -207,7 +273,7 @@ async fn three_nodes_are_upgraded_from_0_1_under_load() {
     engram.run("verify kept --deep");
     println!("{} acknowledged writes, none lost", ledger.acknowledged());
 
-    // From now on 0.1 refuses the data, and leaves it usable.
+    // From now on the old release refuses the data, and leaves it usable.
     let last = rig.cluster.client_of(2).expect("a client");
     rig.wait("the node did not learn of the upgrade", async || {
         (last.status().await.ok()?.release == current).then_some(())
@@ -219,7 +285,7 @@ async fn three_nodes_are_upgraded_from_0_1_under_load() {
         .cluster
         .restart(2)
         .await
-        .expect_err("0.1 does not start");
+        .expect_err("the old release does not start");
     assert!(
         refused.to_string().contains(&format!("release {current}")),
         "{refused}"

@@ -1,7 +1,7 @@
 //! A program written against release 0.1: `released_program ENDPOINT DIRECTORY`.
 //!
-//! `scripts/test-compat.sh` links this directory with the crates of 0.1. The `contract` tests link
-//! `client.rs` and `embedded.rs` with the current crates. If a change stops either file from
+//! `scripts/test-compat.sh` links this directory with the crates of each release. The `contract` tests
+//! link `client.rs` and `embedded.rs` with the current crates. If a change stops either file from
 //! compiling, it breaks users' programs too: change the library, not these files.
 
 mod client;

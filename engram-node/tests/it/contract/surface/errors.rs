@@ -4,6 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::source::{SourceFile, quoted_words};
 
+/// The engine's errors get their codes in the server.
+const ENGINE: [&str; 2] = ["engram-core/", "crates/types/"];
+const SERVER: [&str; 3] = ["crates/cluster/", "crates/server/", "engram-node/"];
+const COMMANDS: [&str; 2] = ["crates/server/src/commands/", "engram-node/src/cli/"];
 /// Elsewhere an upper-case word without an underscore is a table heading or a placeholder.
 const FILES_OF_CODES: [&str; 3] = ["/status.rs", "/error.rs", "/failure.rs"];
 const VARIABLE_PREFIXES: [&str; 10] = [
@@ -29,11 +33,8 @@ pub struct Reported {
 
 pub fn codes(sources: &[SourceFile]) -> BTreeMap<String, Reported> {
     let mut codes: BTreeMap<String, Reported> = BTreeMap::new();
-    for file in sources
-        .iter()
-        .filter(|it| !it.path.starts_with("engram-core/"))
-    {
-        let is_server = file.path.starts_with("engram-node/") && !file.path.contains("/cli/");
+    for file in sources.iter().filter(|it| !is_below(it, &ENGINE)) {
+        let is_server = is_below(file, &SERVER) && !is_below(file, &COMMANDS);
         for (at, word) in quoted_words(&file.text).filter(|(at, word)| is_code(file, *at, word)) {
             let reported = codes.entry(word.to_owned()).or_default();
             if is_server {
@@ -42,6 +43,10 @@ pub fn codes(sources: &[SourceFile]) -> BTreeMap<String, Reported> {
         }
     }
     codes
+}
+
+fn is_below(file: &SourceFile, directories: &[&str]) -> bool {
+    directories.iter().any(|it| file.path.starts_with(it))
 }
 
 fn is_code(file: &SourceFile, at: usize, word: &str) -> bool {

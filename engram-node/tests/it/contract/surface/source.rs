@@ -3,15 +3,19 @@
 
 use crate::contract::{files_below, read, workspace};
 
-const CRATES: [&str; 8] = [
+const CRATES: [&str; 12] = [
+    "crates/types",
     "engram-core",
     "engram-proto",
+    "crates/cluster",
+    "crates/server",
     "engram-node",
     "engram-client",
-    "engram-seams",
-    "engram-backup",
-    "engram-cli",
-    "engram-embed",
+    "crates/seams",
+    "tools/backup",
+    "tools/cli",
+    "tools/demo",
+    "crates/embed",
 ];
 
 pub struct SourceFile {

@@ -1,0 +1,124 @@
+//! Every kind of space that a release wrote must answer as it did, and stay usable.
+//!
+//! `golden/VERSION/sessions` holds commands with the exit codes and JSON that the release gave on
+//! copies of its own files. `scripts/golden.py` lists the commands. Release 0.1 has no sessions.
+
+use std::path::{Path, PathBuf};
+
+use engram_core::storage::RocksOptions;
+use engram_core::types::Release;
+use engram_node::harness::processes::{Fate, LocalCluster};
+use engram_node::seams::os;
+use serde::Deserialize;
+use serde_json::Value;
+
+use crate::contract::command_line::{CommandLine, difference};
+use crate::contract::{CURRENT_BINARY, VERSION, copy, frozen, read};
+
+#[derive(Deserialize)]
+struct Step {
+    words: Vec<String>,
+    exit: i32,
+    answer: Value,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Session {
+    /// Reads each kind of space in `node`. Then it adds text, merges the branch, syncs `device`,
+    /// splits again, indexes more code and consolidates.
+    Node,
+    /// Uses the keys in `tenants`, up to the quota.
+    Tenants,
+    /// Restores `archives/backup` on an empty node.
+    Backup,
+    /// Imports the other directories of `archives` on an empty node.
+    Exports,
+}
+
+/// Whether `engram cluster upgrade` runs before the session.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Upgrade {
+    Pending,
+    Finished,
+}
+
+/// Repeats a session with the command line of `binary`, against a node of the current version.
+pub async fn repeat(release: &Path, session: Session, upgrade: Upgrade, binary: &Path) {
+    let (name, files) = match session {
+        Session::Node => ("node", release.to_owned()),
+        Session::Tenants => ("tenants", release.join("tenants")),
+        Session::Backup => ("backup", release.to_owned()),
+        Session::Exports => ("exports", release.to_owned()),
+    };
+    let scratch = tempfile::tempdir().expect("a directory");
+    let directory = scratch.path();
+    copy(&files, directory);
+    let token_file = format!("--token-file={}", directory.join("tokens").display());
+    let mut options = vec!["--fold-after-seconds=4294967295"];
+    if session == Session::Tenants {
+        options.extend([token_file.as_str(), "--insecure"]);
+    }
+    let clock = os::seams(RocksOptions::default()).clock;
+    let cluster = LocalCluster::new(CURRENT_BINARY.as_ref(), directory, 1, Fate::Bound, clock);
+    let mut cluster = cluster.with_options(&options);
+    if matches!(session, Session::Node | Session::Tenants) {
+        copy(&files.join("node"), cluster.data_dir(0));
+    }
+    cluster.start().await.expect("the node starts");
+
+    let engram = CommandLine::at(binary, &cluster, directory);
+    engram.run("cluster health --wait");
+    if upgrade == Upgrade::Finished {
+        finish_upgrade(&engram, "cluster upgrade");
+        if session == Session::Node {
+            finish_upgrade(&engram, "cluster upgrade --local device");
+        }
+    }
+    let steps = read(&release.join(format!("sessions/{name}.jsonl")));
+    assert!(!steps.is_empty());
+    for step in steps.lines() {
+        let step: Step = serde_json::from_str(step).expect("a step");
+        let answer = engram.expect_words(step.exit, &step.words);
+        if let Some(difference) = difference(&step.answer, &answer, &|_| false) {
+            let line = step.words.join(" ");
+            panic!("{}: `engram {line}`: {difference}", release.display());
+        }
+    }
+}
+
+/// Repeats `line` until it succeeds: a node registers its new version after it has started.
+fn finish_upgrade(engram: &CommandLine, line: &str) {
+    let current = Release::of(VERSION).expect("a version").to_string();
+    let finished = (0..100).any(|_| engram.run(line)["after"] == current);
+    assert!(finished, "`engram {line}` did not reach {current}");
+}
+
+fn releases() -> Vec<PathBuf> {
+    let mut releases = frozen::releases();
+    releases.retain(|release| *release != frozen::release("0.1.0"));
+    releases
+}
+
+async fn repeat_for_all_releases(session: Session, upgrade: Upgrade) {
+    for release in releases() {
+        Box::pin(repeat(&release, session, upgrade, CURRENT_BINARY.as_ref())).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn every_kind_of_space_is_usable_before_and_after_the_upgrade() {
+    repeat_for_all_releases(Session::Node, Upgrade::Pending).await;
+    repeat_for_all_releases(Session::Node, Upgrade::Finished).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn keys_and_quotas_hold_before_and_after_the_upgrade() {
+    repeat_for_all_releases(Session::Tenants, Upgrade::Pending).await;
+    repeat_for_all_releases(Session::Tenants, Upgrade::Finished).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn every_kind_of_space_is_restored_and_imported() {
+    repeat_for_all_releases(Session::Backup, Upgrade::Pending).await;
+    repeat_for_all_releases(Session::Exports, Upgrade::Pending).await;
+}
