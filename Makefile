@@ -85,15 +85,25 @@ test-long: bootstrap ## tests that take minutes: properties on 100,000 cases, sp
 	@$(LONG) -p engram-core --no-default-features -- --ignored index::tests::product::vectors_of_384
 	@$(LONG) -p engram-simulation --features planted -- --ignored
 
-golden: bootstrap ## keep data of this release for the tests of later ones; once, before it is published
+golden: GOLDEN = engram-node/tests/golden/$(shell sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml)
+golden: build ## keep data and interfaces of this release for the tests of later ones; once, before it is published
+	@scripts/golden.py $(TARGET_DIR)/debug/engram $(GOLDEN)
+	@CARGO=$(CARGO) scripts/check_api.py --freeze $(GOLDEN)/interfaces/rust.txt.xz
 	@$(CARGO) test $(SELECT) --test it -- --ignored freeze_this_release
+
+.PHONY: check-api
+check-api: bootstrap ## the public Rust API against that of each release since 0.2
+	@CARGO=$(CARGO) scripts/test_check_api.py
+	@CARGO=$(CARGO) scripts/check_api.py
 
 references: bootstrap ## regenerate docs/reference from the code
 	@ENGRAM_WRITE_REFERENCES=1 $(CARGO) test $(SELECT) --test it -- contract::reference::the_
 
-test-compat: bootstrap ## release 0.1 against this version: its command line, its libraries, a rolling upgrade
+test-compat: build ## each release against this version: its command line, its libraries, a rolling upgrade, its Python package
 	@CARGO=$(CARGO) scripts/test-compat.sh $(CARGO) test $(SELECT) --test it -- \
 	  --include-ignored --test-threads=1 released_binary:: $(ARGS)
+	@CARGO=$(CARGO) scripts/test-compat.sh $(SHELL) -c \
+	  '"$$ENGRAM_RELEASES/0.2.0/source/scripts/test-python.sh" $(TARGET_DIR)/debug/engram'
 
 test-s3: bootstrap ## backups in a bucket of a local server (moto, from PyPI) that speaks S3's protocol
 	@scripts/test-s3.sh $(CARGO) test $(SELECT) --test it -- --ignored backup::
