@@ -10,10 +10,12 @@ use engram_client::types as v1;
 use engram_types::model::Values;
 use tokio::sync::mpsc;
 
-use super::jsonl::BadLine;
-use super::load::{LoadError, OnError, Rows, Source, io_error};
-use super::record::Times;
-use super::records::Record;
+use super::load::{OnError, Rows};
+use crate::formats::error::{LoadError, io_error};
+use crate::formats::jsonl::BadLine;
+use crate::formats::record::Times;
+use crate::formats::records::Record;
+use crate::formats::source::Source;
 use engram_seams::Seams;
 
 /// Items in one batch: what fits one log entry of a partition.

@@ -19,9 +19,9 @@ use engram_types::limits::MEMORY_ID_BYTES_MAX;
 use engram_types::model::{HashSlot, MemoryId, SlotRange};
 use serde::Serialize;
 
-use super::load::LoadError;
-use super::record::{EdgeRecord, MemoryRecord, read};
-use super::source::{Source, is_same, name_of};
+use crate::formats::error::LoadError;
+use crate::formats::record::{EdgeRecord, MemoryRecord, read};
+use crate::formats::source::{Source, is_same, name_of};
 
 /// How much fuller than the mean a partition may become.
 const BALANCE: f64 = 1.02;
@@ -425,7 +425,7 @@ fn fullest(homes: &[u32], partitions: usize) -> f64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::bulk::jsonl::{EdgeLine, MemoryLine, parse};
+    use crate::formats::jsonl::{EdgeLine, MemoryLine, parse};
 
     /// Groups of memories joined in rings, and one association from each group to the next.
     fn files(directory: &Path, groups: usize, each: usize) -> (PathBuf, PathBuf) {

@@ -6,7 +6,8 @@ use engram_client::{SpaceClient, types as v1};
 use serde::Serialize;
 
 use super::batches::Batch;
-use super::load::{LoadError, OnError};
+use super::load::OnError;
+use crate::formats::error::LoadError;
 
 /// Ids that are cached as existing. Beyond this number the server is asked each time.
 const CACHED_IDS_MAX: usize = 3_500_000;

@@ -12,12 +12,12 @@ use indicatif::ProgressBar;
 
 use super::batches::{Item, batches};
 use super::ends::{Ends, id_key};
-use super::jsonl::{BadLine, Embeddings, bad};
-use super::load::{
-    Findings, Input, LoadError, OnError, Rules, Source, edge, io_error, memory, report, unfinished,
-};
-use super::progress::Progress;
+use super::load::{Findings, Input, OnError, Rules, edge, memory, report, unfinished};
 use super::rejects::Rejects;
+use crate::formats::error::{LoadError, io_error};
+use crate::formats::jsonl::{BadLine, Embeddings, bad};
+use crate::formats::source::Source;
+use crate::terminal::progress::Progress;
 use engram_seams::Seams;
 
 /// How to fill a space.

@@ -14,15 +14,17 @@ use tokio::sync::mpsc;
 use super::batches::{Batch, Item, Origin, Origins, Refused, batches};
 use super::edge_writes::{Replaced, writes};
 use super::ends::{Ends, EndsRule, IdKey, MissingEnds, id_key};
-use super::jsonl::{BadLine, Embeddings, MemoryLine, bad};
-use super::npy::{NpyError, NpyReader};
-use super::progress::Progress;
-use super::record::{EdgeRecord, MemoryRecord, Times, read};
 use super::rejects::{Reject, Rejects};
 use super::repeats::Repeats;
-pub use super::source::Source;
-use super::source::is_same;
 use super::timed::Timed;
+pub use crate::formats::error::LoadError;
+use crate::formats::error::io_error;
+use crate::formats::jsonl::{BadLine, Embeddings, MemoryLine, bad};
+use crate::formats::npy::{NpyError, NpyReader};
+use crate::formats::record::{EdgeRecord, MemoryRecord, Times, read};
+pub use crate::formats::source::Source;
+use crate::formats::source::{is_same, name_of};
+use crate::terminal::progress::Progress;
 use engram_seams::Seams;
 
 /// Batches that may be unanswered, unless the caller says otherwise.
@@ -107,68 +109,6 @@ impl Findings {
     }
 }
 
-/// Why loading ended early. What was acknowledged before stays.
-#[derive(Debug, thiserror::Error)]
-pub enum LoadError {
-    #[error("{file}: {error}")]
-    Io { file: String, error: std::io::Error },
-    #[error("{file}: {error}")]
-    Npy { file: String, error: NpyError },
-    #[error(
-        "{embeddings} has {rows} rows, but {memories} has {lines} lines with a record; each record needs one row"
-    )]
-    RowCount {
-        embeddings: String,
-        rows: usize,
-        memories: String,
-        lines: u64,
-    },
-    #[error("{embeddings} has rows of dimension {actual}, but the space has dimension {expected}")]
-    Dimension {
-        embeddings: String,
-        actual: usize,
-        expected: u32,
-    },
-    #[error("{file}, line {line}: {reason} ({code})")]
-    Stopped {
-        file: String,
-        line: u64,
-        code: String,
-        reason: String,
-    },
-    #[error("{error}")]
-    Client { error: engram_client::Error },
-    /// A bulk load is all or nothing in each partition, and this one has filled some of them.
-    #[error(
-        "{failed} of {partitions} partitions may not have been loaded; the first error: {reason}"
-    )]
-    Partly {
-        load: String,
-        failed: usize,
-        partitions: usize,
-        reason: String,
-    },
-    #[error("{error}")]
-    Interrupted {
-        load: String,
-        error: Box<engram_client::Error>,
-    },
-}
-
-impl From<engram_client::Error> for LoadError {
-    fn from(error: engram_client::Error) -> Self {
-        Self::Client { error }
-    }
-}
-
-pub(crate) fn io_error(file: &str) -> impl Fn(std::io::Error) -> LoadError {
-    let file = file.to_owned();
-    move |error| LoadError::Io {
-        file: file.clone(),
-        error,
-    }
-}
-
 /// The thread that reads a file is gone, and has not said why.
 pub(super) fn unfinished(file: &str) -> LoadError {
     io_error(file)(std::io::Error::other(
@@ -236,7 +176,7 @@ impl Input {
                 let error = std::io::Error::other(
                     "a pipe can be read only once, but it is given for two inputs",
                 );
-                return Err(io_error(&super::source::name_of(path))(error));
+                return Err(io_error(&name_of(path))(error));
             }
         }
         let mut memories = memories.map(Source::open).transpose()?;

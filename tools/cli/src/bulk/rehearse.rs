@@ -4,10 +4,11 @@ use engram_seams::Seams;
 
 use super::batches::batches;
 use super::fill::plain_edge;
-use super::jsonl::Embeddings;
-use super::load::{Input, LoadError, OnError, edge, memory, unfinished};
+use super::load::{Input, OnError, edge, memory, unfinished};
 use super::rejects::Reject;
 use super::repeats::Repeats;
+use crate::formats::error::LoadError;
+use crate::formats::jsonl::Embeddings;
 
 #[derive(Debug, Default)]
 pub(crate) struct Rehearsed {

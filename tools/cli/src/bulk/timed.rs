@@ -13,8 +13,8 @@ use engram_types::model::{Embedding, Hlc, MemoryId, Metric, Relation, Unit, Valu
 use engram_types::vector::normalise;
 
 use super::batches::{Batch, Origin, Origins};
-use super::jsonl::{BadLine, Embeddings, bad};
-use super::record::Times;
+use crate::formats::jsonl::{BadLine, Embeddings, bad};
+use crate::formats::record::Times;
 
 /// An embedding whose squared length is this close to 1 was normalised before, and keeps its bits.
 const UNIT_LENGTH_TOLERANCE: f64 = 1e-5;

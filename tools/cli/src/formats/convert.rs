@@ -7,10 +7,10 @@ use serde_json::{Map, Value};
 
 use super::header::Role;
 use super::mapping::{Field, Mapping};
+use super::records::{Conversion, Kind, Record};
+use super::source::Source;
 use super::table::{Cell, Row, Table};
 use super::values::{self, is_missing, literal, members, shown, typed};
-use crate::bulk::records::{Conversion, Kind, Record};
-use crate::bulk::source::Source;
 
 pub(super) fn converted(name: &str, table: Table, mapping: Mapping) -> Source {
     let (rows, dimension, mapping) = (mapping.rows, mapping.dimension, Arc::new(mapping));

@@ -6,17 +6,17 @@ use std::path::Path;
 use encoding_rs::{Encoding, UTF_8, WINDOWS_1252};
 
 use super::convert::converted;
+use super::decode::{PARQUET_MAGIC, gunzipped, peek, utf8};
+use super::diff_file::is_header;
 use super::mapping::Mapping;
 use super::options::ReadOptions;
 use super::reading::Reading;
+use super::record::read;
+use super::records::Kind;
+use super::source::{Source, temporary_copy};
 use super::stored::{SAMPLE_BYTES_MAX, Stored};
 use super::table::Table;
 use super::{delimited, graphml, parquet};
-use crate::bulk::decode::{PARQUET_MAGIC, gunzipped, peek, utf8};
-use crate::bulk::record::read;
-use crate::bulk::records::Kind;
-use crate::bulk::source::{Source, temporary_copy};
-use crate::history::diff_file::is_header;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Format {

@@ -1,7 +1,7 @@
 //! What the heading of a column says: plain names, and the notations of Neo4j and Gremlin.
 
 use super::options::{Choice, Chosen};
-use crate::bulk::records::Kind;
+use super::records::Kind;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Role {

@@ -4,15 +4,15 @@ use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
 
+use super::decode::invalid;
 use super::detect::Request;
 use super::header::{Column, Role, Type, choose, find, kind_of};
 use super::reading::{ColumnUse, Ends, Reading};
+use super::records::Kind;
 use super::survey::{Contents, Survey};
 use super::table::{Layout, Table};
 use super::values::{Decimal, shown};
-use crate::bulk::decode::invalid;
-use crate::bulk::records::Kind;
-use crate::text::shell_word;
+use crate::terminal::text::shell_word;
 
 /// The relation of associations for which neither the file nor the command line names one.
 const DEFAULT_RELATION: &str = "related";

@@ -1,21 +1,32 @@
-//! The file formats of `engram import` and `engram export` other than JSON.
+//! The file formats of `engram import` and `engram export`. Nothing here talks to a node.
 //!
-//! A reader presents its file as a [`table::Table`]. A first pass over it ([`survey`]) finds what the
+//! A [`source::Source`] yields JSON records ([`jsonl`]), whatever its format. The reader of another
+//! format presents its file as a [`table::Table`]. A first pass over it ([`survey`]) finds what the
 //! columns hold, [`mapping`] decides what they mean, and a second pass ([`convert`]) turns the rows
-//! into the JSON records that [`crate::bulk`] loads. A writer gets its rows from a [`sheet::Sheet`].
+//! into records. A writer gets its rows from a [`sheet::Sheet`].
 //!
 //! [`detect`] chooses the reader, and [`ExportFormat`] the writer.
 
 mod convert;
+pub(crate) mod decode;
 mod delimited;
 mod detect;
+pub(crate) mod diff_file;
+pub(crate) mod error;
 mod graphml;
 mod header;
+pub mod jsonl;
+pub(crate) mod layout;
+pub mod lines;
 mod mapping;
+pub mod npy;
 mod options;
 mod parquet;
 mod reading;
+pub(crate) mod record;
+pub(crate) mod records;
 mod sheet;
+pub(crate) mod source;
 mod stored;
 mod survey;
 mod table;

@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use crate::bulk::records::Kind;
+use super::records::Kind;
 
 #[derive(Debug, Serialize)]
 pub(crate) struct Reading {

@@ -13,8 +13,8 @@ use serde::Serialize;
 use serde_json::{Map, Value};
 
 use super::header::{Role, Type, folded};
+use super::records::Kind;
 use super::values::{boolean, is_direction, is_missing, is_number, members};
-use crate::bulk::records::Kind;
 
 /// Properties that get a column of their own.
 const EXPORTED_COLUMNS_MAX: usize = 512;

@@ -8,7 +8,7 @@ use encoding_rs::Encoding;
 use encoding_rs_io::DecodeReaderBytesBuilder;
 use engram_code::encoding::{Mixed, NotText};
 
-use crate::bulk::decode::{Reader, decompressed, invalid, utf8};
+use super::decode::{Reader, decompressed, invalid, utf8};
 
 /// The beginning of a text, from which its format and dialect are detected.
 pub(super) const SAMPLE_BYTES_MAX: usize = 256 << 10;

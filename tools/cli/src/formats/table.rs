@@ -4,9 +4,9 @@ use std::io;
 
 use serde_json::Value;
 
+use super::decode::invalid;
 use super::header::Column;
-use crate::bulk::decode::invalid;
-use crate::bulk::records::Kind;
+use super::records::Kind;
 
 pub(super) const TABLE_COLUMNS_MAX: usize = 8_192;
 

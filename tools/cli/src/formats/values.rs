@@ -3,7 +3,7 @@
 use serde_json::{Number, Value};
 
 use super::header::Type;
-use crate::bulk::record::check_exact;
+use super::record::check_exact;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub(super) enum Decimal {
@@ -31,7 +31,7 @@ const EXACT_IN_FLOAT: u64 = 1 << 53;
 
 /// A cell in a message.
 pub(super) fn shown(text: &str) -> String {
-    format!("\"{}\"", crate::output::shorten(text, 40))
+    format!("\"{}\"", crate::terminal::output::shorten(text, 40))
 }
 
 /// How spreadsheets, R, pandas and databases write a missing value. Among texts these are texts.

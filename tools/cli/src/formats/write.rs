@@ -7,10 +7,10 @@ use std::path::Path;
 use serde::Serialize;
 
 use super::delimited::Headings;
+use super::layout::{EDGES, EMBEDDINGS, MEMORIES};
+use super::records::Kind;
 use super::sheet::Sheet;
 use super::{delimited, graphml, parquet};
-use crate::bulk::layout::{EDGES, EMBEDDINGS, MEMORIES};
-use crate::bulk::records::Kind;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
 #[non_exhaustive]

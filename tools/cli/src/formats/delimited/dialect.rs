@@ -5,11 +5,11 @@ use std::io;
 
 use engram_code::encoding::unix_lines;
 
-use crate::bulk::decode::invalid;
-use crate::bulk::records::Kind;
+use crate::formats::decode::invalid;
 use crate::formats::detect::Request;
 use crate::formats::header::{Column, can_be, choose, kind_of};
 use crate::formats::options::{Choice, ReadOptions};
+use crate::formats::records::Kind;
 use crate::formats::table::TABLE_COLUMNS_MAX;
 use crate::formats::values::{is_missing, is_number};
 

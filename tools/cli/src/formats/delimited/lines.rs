@@ -6,8 +6,8 @@
 use std::io::{self, Read};
 
 use super::dialect::{Dialect, Shape};
-use crate::bulk::decode::{Reader, invalid};
-use crate::bulk::lines::LINE_BYTES_MAX;
+use crate::formats::decode::{Reader, invalid};
+use crate::formats::lines::LINE_BYTES_MAX;
 
 pub(super) struct Line {
     pub number: u64,

@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::dialect::{Dialect, Shape, detect};
 use super::formula::unescape;
 use super::lines::{Line, Lines};
-use crate::bulk::decode::invalid;
+use crate::formats::decode::invalid;
 use crate::formats::detect::Request;
 use crate::formats::header::{Column, Role, folded};
 use crate::formats::stored::Stored;

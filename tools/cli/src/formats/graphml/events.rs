@@ -7,8 +7,8 @@ use quick_xml::XmlVersion;
 use quick_xml::escape::resolve_xml_entity;
 use quick_xml::events::{BytesStart, Event};
 
-use crate::bulk::decode::{Reader, invalid};
-use crate::bulk::lines::LINE_BYTES_MAX;
+use crate::formats::decode::{Reader, invalid};
+use crate::formats::lines::LINE_BYTES_MAX;
 
 const XML_DEPTH_MAX: usize = 64;
 

@@ -4,10 +4,10 @@ use std::collections::HashMap;
 use std::io;
 
 use super::events::{Element, Events, Item};
-use crate::bulk::decode::invalid;
-use crate::bulk::lines::LINE_BYTES_MAX;
-use crate::bulk::records::Kind;
+use crate::formats::decode::invalid;
 use crate::formats::header::{Column, Role, Type};
+use crate::formats::lines::LINE_BYTES_MAX;
+use crate::formats::records::Kind;
 use crate::formats::stored::Stored;
 use crate::formats::table::{Cell, Layout, Row, Table, check_width};
 use crate::formats::values::{Decimal, shown, typed};

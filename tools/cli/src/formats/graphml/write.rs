@@ -6,7 +6,7 @@ use quick_xml::Writer;
 use quick_xml::events::{BytesDecl, BytesEnd, BytesStart, BytesText, Event};
 use serde_json::Value;
 
-use crate::bulk::decode::invalid;
+use crate::formats::decode::invalid;
 use crate::formats::header::Role;
 use crate::formats::sheet::{Sheet, SheetColumn, labels_text};
 use crate::formats::values::shown;

@@ -12,7 +12,7 @@ use parquet::record::Field;
 use parquet::record::reader::RowIter;
 use serde_json::{Map, Value};
 
-use crate::bulk::decode::{PARQUET_MAGIC, invalid};
+use crate::formats::decode::{PARQUET_MAGIC, invalid};
 use crate::formats::header::Column;
 use crate::formats::stored::Stored;
 use crate::formats::table::{Cell, Layout, Row, Table, check_width};

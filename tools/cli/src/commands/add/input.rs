@@ -1,0 +1,204 @@
+//! One file or pipe, and the documents in it.
+
+use std::io::{self, Read as _};
+use std::path::{Path, PathBuf};
+
+use clap::ValueEnum;
+use engram_client::types as v1;
+use engram_code::encoding::{Mixed, decode};
+
+use super::markdown::Markdown;
+use super::record;
+use crate::formats::decode::{Reader, utf8};
+use crate::formats::error::LoadError;
+use crate::formats::lines::Lines;
+use crate::formats::source::{Source, name_of};
+
+/// Size of a text or Markdown file that `add` reads, in bytes.
+const TEXT_FILE_BYTES_MAX: usize = 8 << 20;
+/// Bytes of the title that `add` takes from a Markdown file.
+const MARKDOWN_TITLE_BYTES_MAX: usize = 1_024;
+/// The property with the front matter of a Markdown file.
+const FRONT_MATTER: &str = "front_matter";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(super) enum Format {
+    /// One document of plain text
+    Text,
+    /// One document, split at its headings
+    Markdown,
+    /// One document per line of JSON
+    Jsonl,
+}
+
+impl Format {
+    pub fn of_extension(path: &Path) -> Option<Self> {
+        let name = path.file_name()?.to_string_lossy().to_ascii_lowercase();
+        match name.trim_end_matches(".gz").rsplit_once('.')?.1 {
+            "txt" => Some(Self::Text),
+            "md" | "markdown" | "mdx" => Some(Self::Markdown),
+            "jsonl" | "ndjson" => Some(Self::Jsonl),
+            _ => None,
+        }
+    }
+}
+
+pub(super) struct Input {
+    /// As the user wrote it, or beneath that.
+    pub path: PathBuf,
+    /// The absolute path without links. Empty for a pipe, and for a file that is given an id.
+    pub origin: String,
+    /// The directory that was named, if the file was found in one.
+    pub directory: Option<String>,
+    /// The value of its property `engram_directory`: `directory`, unless the space has the file already.
+    pub stored_directory: Option<String>,
+    /// The id of a text or Markdown document. Empty: derived from its content.
+    pub id: String,
+    /// `None` until the content has decided it.
+    pub format: Option<Format>,
+    /// A pipe stays open, because it can be read only once.
+    pub pipe: Option<Source>,
+}
+
+/// Why an input cannot be read.
+#[derive(Debug)]
+pub(super) struct Problem {
+    pub line: Option<u64>,
+    pub reason: String,
+}
+
+impl Problem {
+    pub fn new(line: Option<u64>, reason: impl std::fmt::Display) -> Self {
+        let reason = reason.to_string();
+        Self { line, reason }
+    }
+}
+
+impl From<io::Error> for Problem {
+    fn from(error: io::Error) -> Self {
+        Self::new(None, error)
+    }
+}
+
+/// A file and perhaps a line, for messages.
+pub(super) fn place(path: &Path, line: Option<u64>) -> String {
+    match line {
+        Some(line) => format!("{}, line {line}", name_of(path)),
+        None => name_of(path),
+    }
+}
+
+pub(super) fn open(path: &Path) -> Result<Source, Problem> {
+    Source::open(path).map_err(|error| match error {
+        LoadError::Io { error, .. } => error.into(),
+        other => Problem::new(None, other),
+    })
+}
+
+impl Input {
+    pub fn is_records(&self) -> bool {
+        self.format == Some(Format::Jsonl)
+    }
+
+    /// Its documents from the start. `last`: it will not be read again.
+    pub fn documents(&mut self, last: bool) -> Result<Documents<'_>, Problem> {
+        let format = match self.format {
+            Some(format) => format,
+            None => self.detect_format()?,
+        };
+        self.format = Some(format);
+        let bytes = self.bytes(last)?;
+        Ok(match format {
+            Format::Jsonl => Documents::Records(lines(bytes)?),
+            Format::Text | Format::Markdown => {
+                Documents::One(Some(text_document(bytes, format)?.into()))
+            }
+        })
+    }
+
+    fn detect_format(&mut self) -> Result<Format, Problem> {
+        let starts_with_record = |mut lines: Lines<_>| {
+            let first = lines.next_line().ok().flatten();
+            first.is_some_and(|line| line.text.is_ok_and(record::is_record))
+        };
+        Ok(
+            match lines(self.bytes(false)?).is_ok_and(starts_with_record) {
+                true => Format::Jsonl,
+                false => Format::Text,
+            },
+        )
+    }
+
+    fn bytes(&mut self, last: bool) -> Result<Reader<'_>, Problem> {
+        if let Some(pipe) = self.pipe.take_if(|_| last) {
+            return Ok(pipe.into_bytes()?);
+        }
+        Ok(match &mut self.pipe {
+            Some(pipe) => pipe.preview_bytes()?,
+            None => open(&self.path)?.into_bytes()?,
+        })
+    }
+}
+
+pub(super) enum Documents<'a> {
+    One(Option<Box<v1::Document>>),
+    Records(Lines<Mixed<Reader<'a>>>),
+}
+
+impl Documents<'_> {
+    /// The next document, and its line if it is a record.
+    pub fn next(&mut self) -> Result<Option<(v1::Document, Option<u64>)>, Problem> {
+        let line = match self {
+            Self::One(document) => return Ok(document.take().map(|document| (*document, None))),
+            Self::Records(lines) => lines.next_line()?,
+        };
+        let Some(line) = line else { return Ok(None) };
+        let text = line.text.map_err(|error| error.to_string());
+        match text.and_then(record::document) {
+            Ok(document) => Ok(Some((document, Some(line.number)))),
+            Err(reason) => Err(Problem::new(Some(line.number), reason)),
+        }
+    }
+}
+
+fn lines(bytes: Reader<'_>) -> io::Result<Lines<Mixed<Reader<'_>>>> {
+    Ok(Lines::new(Mixed::new(utf8(bytes)?)))
+}
+
+fn text_document(source: Reader<'_>, format: Format) -> Result<v1::Document, Problem> {
+    let too_large = || {
+        let limit = TEXT_FILE_BYTES_MAX >> 20;
+        Problem::new(None, format!("it is larger than {limit} MiB; split it"))
+    };
+    let mut bytes = Vec::new();
+    (source.take(TEXT_FILE_BYTES_MAX as u64 + 1)).read_to_end(&mut bytes)?;
+    if bytes.len() > TEXT_FILE_BYTES_MAX {
+        return Err(too_large());
+    }
+    let mut text = decode(&bytes).map_err(|error| Problem::new(None, error))?;
+    text.truncate(text.trim_end().len());
+    if text.len() > TEXT_FILE_BYTES_MAX {
+        return Err(too_large());
+    }
+    Ok(match format {
+        Format::Markdown => markdown_document(Markdown::parse(&text)),
+        Format::Text | Format::Jsonl => v1::Document {
+            text,
+            ..Default::default()
+        },
+    })
+}
+
+fn markdown_document(mut parsed: Markdown) -> v1::Document {
+    let length = parsed.title.floor_char_boundary(MARKDOWN_TITLE_BYTES_MAX);
+    parsed.title.truncate(length);
+    let matter = Some(parsed.front_matter).filter(|matter| !matter.is_empty());
+    let matter = matter.map(|it| (FRONT_MATTER.to_owned(), serde_json::Value::from(it).into()));
+    v1::Document {
+        title: parsed.title,
+        text: parsed.body,
+        format: v1::DocumentFormat::Markdown.into(),
+        properties: matter.into_iter().collect(),
+        ..Default::default()
+    }
+}

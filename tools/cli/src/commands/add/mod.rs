@@ -1,0 +1,335 @@
+//! `engram add`: finds the inputs, checks them, sends their documents, and removes those that are gone.
+//!
+//! Removals come last and need proof, so a failed run or an unreadable file removes nothing.
+
+mod check;
+mod find;
+mod input;
+mod markdown;
+mod record;
+mod send;
+mod stored;
+mod summary;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::IsTerminal as _;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::Args;
+use clap::builder::NonEmptyStringValueParser;
+use engram_client::{Client, ErrorKind, SpaceClient, types as v1};
+use engram_seams::Seams;
+use serde_json::Value;
+
+use self::check::{Checked, digest, is_blank};
+use self::find::{Finder, Found};
+use self::input::{Format, Input, Problem, place};
+use self::send::Sender;
+use self::stored::{DIRECTORY, Stored};
+use self::summary::Summary;
+use super::space::embedder_name;
+use crate::context::ClientArgs;
+use crate::options::fields::{all_properties, parse_property};
+use crate::terminal::failure::{Exit, Failure};
+use crate::terminal::output::hex;
+use crate::terminal::progress::{Progress, counted};
+use crate::terminal::text::shell_word;
+
+const DEFAULT_EMBEDDER: &str = "builtin";
+const BAR_TICK: Duration = Duration::from_millis(500);
+
+#[derive(Clone, Debug, Args)]
+pub struct AddArgs {
+    /// Name of the space
+    space: String,
+    /// Files and directories; - reads standard input [default: standard input, if it is piped]
+    #[arg(value_name = "PATH")]
+    paths: Vec<PathBuf>,
+    /// Label to attach to every document. Repeatable
+    #[arg(long = "label", value_name = "LABEL")]
+    labels: Vec<String>,
+    /// Property of every document; the key ends at the first '=', and the value is JSON if valid,
+    /// otherwise text. Repeatable
+    #[arg(long = "property", value_name = "KEY=VALUE", value_parser = parse_property)]
+    properties: Vec<(String, Value)>,
+    /// Property with a text value; both are taken exactly as given. Repeatable
+    #[arg(long, num_args = 2, value_names = ["KEY", "TEXT"], allow_hyphen_values = true)]
+    property_text: Vec<String>,
+    /// Property with a JSON value; the key is taken exactly as given. Repeatable
+    #[arg(long, num_args = 2, value_names = ["KEY", "JSON"], allow_hyphen_values = true)]
+    property_json: Vec<String>,
+    /// Title of a single document [default: that of a Markdown file]
+    #[arg(long)]
+    title: Option<String>,
+    /// Id of a single document [default: the file's path, or a hash of standard input]
+    #[arg(long, value_parser = NonEmptyStringValueParser::new())]
+    id: Option<String>,
+    /// Embedder of a new space: builtin, one in the nodes' configuration, or none for a space that is
+    /// searched by keywords [default: builtin]
+    #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
+    embedder: Option<String>,
+    /// Do not link chunks to the names they mention or to each other
+    #[arg(long)]
+    no_links: bool,
+    /// Keep the documents that came from these paths earlier and are gone
+    #[arg(long)]
+    no_remove: bool,
+    /// Format of every input [default: by the file's extension, or by content]
+    #[arg(long, value_enum)]
+    format: Option<Format>,
+}
+
+pub(crate) async fn run(
+    args: &AddArgs,
+    client_args: &ClientArgs,
+    seams: &Seams,
+) -> Result<Exit, Failure> {
+    let began = seams.clock.monotonic();
+    let properties = all_properties(&args.properties, &args.property_text, &args.property_json)?;
+    let mut summary = Summary::default();
+    let finder = Finder::new(client_args.local.as_deref(), args.format, &mut summary)?;
+    let mut found = finder.find(&args.paths_or_stdin()?)?;
+    let checked = Checked::of(&mut found.inputs, &mut summary)?;
+    args.name_single_document(&mut found)?;
+
+    let client = client_args.connect()?;
+    let space = client.space(&args.space);
+    prepare_space(args, &client, seams, &mut summary).await?;
+    let stored = compare(&space, &mut found, &checked, &mut summary).await?;
+    let bar = Progress::Shown.bar("add", Some(checked.documents));
+    bar.enable_steady_tick(BAR_TICK);
+    let adding = Adding {
+        args,
+        properties,
+        sender: Sender::new(&space, args.no_links, bar, &mut summary),
+        added: BTreeSet::new(),
+        read: BTreeSet::new(),
+    };
+    let ended = adding.all(found, &checked, &stored).await;
+    ended.map_err(|failure| summary.interrupted(failure))?;
+    if summary.documents() == 0 {
+        summary.warnings.push("no documents were found".to_owned());
+    }
+    summary.print(
+        &args.space,
+        seams.clock.monotonic() - began,
+        client_args.output,
+    )?;
+    Ok(Exit::Ok)
+}
+
+fn unreadable(path: &Path, problem: &Problem) -> Failure {
+    let message = format!("{}: {}", place(path, problem.line), problem.reason);
+    Failure::usage(message, "engram help add")
+}
+
+impl AddArgs {
+    fn paths_or_stdin(&self) -> Result<Vec<PathBuf>, Failure> {
+        match (self.paths.is_empty(), std::io::stdin().is_terminal()) {
+            (false, _) => Ok(self.paths.clone()),
+            (true, false) => Ok(vec!["-".into()]),
+            (true, true) => {
+                let next = format!("engram add {} PATH", shell_word(&self.space));
+                Err(Failure::usage(
+                    "name a file or a directory, or pipe a text",
+                    next,
+                ))
+            }
+        }
+    }
+
+    /// A file with `--id` gets no origin: a script may add many texts through one temporary file.
+    fn name_single_document(&self, found: &mut Found) -> Result<(), Failure> {
+        if self.id.is_none() && self.title.is_none() {
+            return Ok(());
+        }
+        let has_directory = found.roots.iter().any(|root| root.is_directory);
+        match &mut found.inputs[..] {
+            [input] if !has_directory && !input.is_records() => {
+                if let Some(id) = &self.id {
+                    (input.id, input.origin) = (id.clone(), String::new());
+                    found.roots.clear();
+                }
+                Ok(())
+            }
+            _ => Err(Failure::usage(
+                "--id and --title apply to a single text or Markdown file",
+                "one command for each file, or JSON Lines with \"id\" and \"title\"",
+            )),
+        }
+    }
+}
+
+/// Creates the space, or makes sure that it has a keyword index.
+async fn prepare_space(
+    args: &AddArgs,
+    client: &Client,
+    seams: &Seams,
+    summary: &mut Summary,
+) -> Result<(), Failure> {
+    let wanted = args.embedder.as_deref().map(embedder_name);
+    let space = match client.describe_space(&args.space).await {
+        Err(error) if error.kind == ErrorKind::NotFound => {
+            let request = v1::CreateSpaceRequest {
+                name: args.space.clone(),
+                embedder: wanted.unwrap_or(DEFAULT_EMBEDDER).to_owned(),
+                keywords: true,
+                partitions: 1,
+                if_not_exists: true,
+                ..Default::default()
+            };
+            client.create_space(request).await?;
+            summary.created = true;
+            return Ok(());
+        }
+        described => described?.space.unwrap_or_default(),
+    };
+    let (name, embedder) = (shell_word(&space.name), space.embedder.as_str());
+    let reembed = |embedder| {
+        format!(
+            "engram space reembed {name} --embedder {}",
+            shell_word(embedder)
+        )
+    };
+    match wanted {
+        Some(wanted) if wanted != embedder => {
+            let actual = if embedder.is_empty() { "none" } else { embedder };
+            let message = format!("space {name} exists, and its embedder is {actual}");
+            let next = match wanted {
+                "" => "the same command without --embedder".to_owned(),
+                wanted => reembed(wanted),
+            };
+            return Err(Failure::new(Exit::Refused, message, next));
+        }
+        None if embedder.is_empty() => summary.warnings.push(format!(
+            "space {name} has no embedder, so these documents are found by keywords and links only; to change that: {}",
+            reembed(DEFAULT_EMBEDDER)
+        )),
+        _ => {}
+    }
+    if !space.keywords {
+        super::space::keywords::build(&client.space(&args.space), None, seams).await?;
+    }
+    Ok(())
+}
+
+/// Settles the ids of the files, and warns of what would be replaced unexpectedly.
+async fn compare(
+    space: &SpaceClient,
+    found: &mut Found,
+    checked: &Checked,
+    summary: &mut Summary,
+) -> Result<Stored, Failure> {
+    let stored = Stored::list(space, &found.roots).await?;
+    stored.recognise(found);
+    let moved = stored.avoid_taken_ids(space, &mut found.inputs).await?;
+    if moved > 0 {
+        let count = counted(moved, "file takes", "files take");
+        let warning = format!(
+            "{count} the id of a file that no longer exists at its old path; files that were deleted or changed during the move keep their old documents until you forget them"
+        );
+        summary.warnings.push(warning);
+    }
+    let replaced = stored
+        .replaced_by_records(space, &found.inputs, checked)
+        .await?;
+    if replaced > 0 {
+        let count = counted(replaced, "record replaces", "records replace");
+        let warning = format!("{count} a memory with the same id from another source");
+        summary.warnings.push(warning);
+    }
+    Ok(stored)
+}
+
+/// The second reading of the inputs.
+struct Adding<'a> {
+    args: &'a AddArgs,
+    properties: BTreeMap<String, Value>,
+    sender: Sender<'a>,
+    /// The ids of the documents that were sent.
+    added: BTreeSet<String>,
+    /// The origins that were read to their end.
+    read: BTreeSet<String>,
+}
+
+impl Adding<'_> {
+    async fn all(
+        mut self,
+        mut found: Found,
+        checked: &Checked,
+        stored: &Stored,
+    ) -> Result<(), Failure> {
+        let inputs = found.inputs.iter_mut().zip(&checked.is_usable);
+        for (input, _) in inputs.filter(|(_, is_usable)| **is_usable) {
+            self.add(input).await?;
+        }
+        let gone = match self.args.no_remove {
+            true => Vec::new(),
+            false => stored.gone(&found, &self.added, &self.read),
+        };
+        self.sender.finish(&gone).await
+    }
+
+    async fn add(&mut self, input: &mut Input) -> Result<(), Failure> {
+        let (path, is_named) = (input.path.clone(), input.directory.is_none());
+        let (id, origin) = (input.id.clone(), input.origin.clone());
+        let directory = input.stored_directory.clone();
+        let mut documents = match input.documents(true) {
+            Ok(documents) => documents,
+            Err(problem) if is_named => return Err(unreadable(&path, &problem)),
+            Err(problem) => {
+                self.sender.summary.skip(&path, &problem);
+                return Ok(());
+            }
+        };
+        while let Some((mut document, line)) =
+            documents.next().map_err(|it| unreadable(&path, &it))?
+        {
+            self.apply_options(&mut document);
+            if document.id.is_empty() {
+                let has_id = line.is_none() && !id.is_empty();
+                document.id = if has_id {
+                    id.clone()
+                } else {
+                    hex(&digest(&document))
+                };
+            }
+            document.origin.clone_from(&origin);
+            let directory = directory
+                .as_deref()
+                .map(|it| (DIRECTORY.to_owned(), Value::from(it).into()));
+            document.properties.extend(directory);
+            self.offer(document, &path, line).await?;
+        }
+        self.read.insert(origin);
+        Ok(())
+    }
+
+    fn apply_options(&self, document: &mut v1::Document) {
+        let properties = self.properties.iter();
+        let properties = properties.map(|(key, value)| (key.clone(), value.clone().into()));
+        document.properties.extend(properties);
+        document.labels.extend(self.args.labels.iter().cloned());
+        if let Some(title) = &self.args.title {
+            document.title.clone_from(title);
+        }
+    }
+
+    async fn offer(
+        &mut self,
+        document: v1::Document,
+        path: &Path,
+        line: Option<u64>,
+    ) -> Result<(), Failure> {
+        let reason = if is_blank(&document) {
+            "it has no text".to_owned()
+        } else if !self.added.insert(document.id.clone()) {
+            format!("an earlier document has its id, {:?}", document.id)
+        } else {
+            return self.sender.push(document, place(path, line)).await;
+        };
+        self.sender.summary.skip(path, &Problem::new(line, reason));
+        Ok(())
+    }
+}

@@ -1,0 +1,131 @@
+//! Sends documents in batches, and then the removals.
+
+use engram_client::{Error, ErrorKind, SpaceClient, types as v1};
+use indicatif::ProgressBar;
+
+use super::summary::Summary;
+use crate::terminal::failure::Failure;
+
+/// Documents that `add` sends or removes in one batch.
+const BATCH_DOCUMENTS_MAX: usize = 256;
+/// Bytes at which a batch of `add` is full: some seconds of work for the built-in model.
+const BATCH_BYTES_MAX: usize = 512 << 10;
+
+pub(super) struct Sender<'a> {
+    space: &'a SpaceClient,
+    without_links: bool,
+    bar: ProgressBar,
+    pub summary: &'a mut Summary,
+    documents: Vec<v1::Document>,
+    /// The file and line of each of `documents`.
+    places: Vec<String>,
+    bytes: usize,
+}
+
+impl<'a> Sender<'a> {
+    pub fn new(
+        space: &'a SpaceClient,
+        without_links: bool,
+        bar: ProgressBar,
+        summary: &'a mut Summary,
+    ) -> Self {
+        Self {
+            space,
+            without_links,
+            bar,
+            summary,
+            documents: Vec::new(),
+            places: Vec::new(),
+            bytes: 0,
+        }
+    }
+
+    pub async fn push(&mut self, document: v1::Document, place: String) -> Result<(), Failure> {
+        self.bytes += size(&document);
+        self.documents.push(document);
+        self.places.push(place);
+        if self.documents.len() >= BATCH_DOCUMENTS_MAX || self.bytes >= BATCH_BYTES_MAX {
+            self.flush().await?;
+        }
+        Ok(())
+    }
+
+    /// Sends what is left, and removes `gone` once all of that is stored.
+    pub async fn finish(mut self, gone: &[String]) -> Result<(), Failure> {
+        self.flush().await?;
+        for ids in gone.chunks(BATCH_DOCUMENTS_MAX) {
+            let request = v1::AddRequest {
+                remove: ids.to_vec(),
+                ..Default::default()
+            };
+            self.summary.take(self.space.add(request).await?);
+            self.summary.removed += ids.len() as u64;
+        }
+        self.bar.finish_and_clear();
+        Ok(())
+    }
+
+    async fn flush(&mut self) -> Result<(), Failure> {
+        let (documents, places) = (
+            std::mem::take(&mut self.documents),
+            std::mem::take(&mut self.places),
+        );
+        self.bytes = 0;
+        if documents.is_empty() {
+            return Ok(());
+        }
+        match self.send(documents.clone()).await {
+            Err(error) if error.kind == ErrorKind::Invalid => {}
+            sent => return Ok(sent?),
+        }
+        // The node does not say which document it refuses.
+        for (document, place) in documents.into_iter().zip(places) {
+            self.send(vec![document]).await.map_err(|mut error| {
+                error.message = format!("{place}: {}", error.message);
+                error
+            })?;
+        }
+        Ok(())
+    }
+
+    async fn send(&mut self, documents: Vec<v1::Document>) -> Result<(), Error> {
+        let request = v1::AddRequest {
+            documents,
+            without_links: self.without_links,
+            ..Default::default()
+        };
+        let before = self.summary.documents();
+        let show = |total: &v1::AddResponse| {
+            let done = total.documents.iter().filter(|document| document.done);
+            self.bar.set_position(before + done.count() as u64);
+        };
+        let answer = self.space.add_with_progress(request, show).await?;
+        self.summary.take(answer);
+        Ok(())
+    }
+}
+
+/// Roughly its bytes in a request.
+fn size(document: &v1::Document) -> usize {
+    let triples = document
+        .triples
+        .iter()
+        .flat_map(|it| [&it.subject, &it.predicate, &it.object]);
+    let texts = [
+        &document.id,
+        &document.title,
+        &document.text,
+        &document.origin,
+    ]
+    .into_iter();
+    let texts = texts
+        .chain(&document.labels)
+        .chain(&document.entities)
+        .chain(triples);
+    let property =
+        |(key, value): (&String, &v1::Value)| key.len() + value.to_json().to_string().len();
+    texts
+        .map(String::len)
+        .chain(document.properties.iter().map(property))
+        .sum()
+}

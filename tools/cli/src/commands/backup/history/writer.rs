@@ -1,0 +1,216 @@
+//! Takes a space or a branch from one state of a backup to the next.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use engram_backup::{ChunkEntry, ChunkHash, PartitionEntry, Repository};
+use engram_client::{SpaceClient, types as v1};
+use engram_proto::convert::ChunkBuilder;
+use engram_seams::Seams;
+use engram_types::command::Op;
+use engram_types::history::Cursor;
+use engram_types::model::MemoryId;
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+
+use super::delta::{Delta, edge_of, key_of, memory_of, read};
+use crate::commands::backup::restore::{CHUNKS_IN_FLIGHT, Restored};
+use crate::terminal::failure::{Exit, Failure};
+
+const REMOVALS_IN_FLIGHT: usize = 64;
+/// The nodes' clocks may be this far ahead, and a step may take this long.
+const EXPIRY_MARGIN_MILLIS: u64 = 10 * 60 * 1_000;
+/// How often expired memories are written before a point is pinned without some of them.
+const EXPIRED_ATTEMPTS: usize = 5;
+const IDS_PER_GET: usize = 256;
+
+pub struct Writer<'a> {
+    pub repository: &'a dyn Repository,
+    pub seams: &'a Seams,
+    /// In a space with text, forgetting a memory also forgets its chunks and its unused names.
+    pub has_text: bool,
+    pub bar: indicatif::ProgressBar,
+    pub restored: Restored,
+    /// The memories that have an expiry, in each chunk that was searched for them.
+    pub expiries: BTreeMap<ChunkHash, Vec<(MemoryId, u64)>>,
+}
+
+fn chunks(state: &[PartitionEntry]) -> impl Iterator<Item = &ChunkEntry> {
+    state.iter().flat_map(|partition| &partition.chunks)
+}
+
+impl Writer<'_> {
+    /// Can be repeated after an interruption.
+    pub async fn advance(
+        &mut self,
+        line: &SpaceClient,
+        before: Option<&[PartitionEntry]>,
+        after: &[PartitionEntry],
+    ) -> Result<(), Failure> {
+        let Some(before) = before else {
+            return self.send(line, chunks(after), |_| true).await;
+        };
+        let delta = Delta::between(self.repository, before, after)?;
+        remove(line, &delta).await?;
+        if self.has_text && !delta.forgotten.is_empty() {
+            return self.send(line, chunks(after), |_| true).await;
+        }
+        let changed = chunks(after).filter(|chunk| delta.chunks.contains(&chunk.hash));
+        let is_written = |op: &Op| key_of(op).is_some_and(|key| delta.written.contains(&key));
+        self.send(line, changed, is_written).await
+    }
+
+    /// The line as it is now, which is `state`, with the time that the point had.
+    ///
+    /// A point shows the memories that have expired since its time. The cluster removes those soon
+    /// after they are written, so they are written last, and looked for at the cursor.
+    pub async fn point(
+        &mut self,
+        line: &SpaceClient,
+        state: &[PartitionEntry],
+        millis: u64,
+    ) -> Result<SpaceClient, Failure> {
+        let (expired, mut attempts) = (self.expired(state, millis)?, 0);
+        loop {
+            let mut cursor = Cursor::parse(&line.cursor().await?).ok_or_else(|| {
+                Failure::new(
+                    Exit::Refused,
+                    "the cluster's cursors have an unknown format",
+                    "",
+                )
+            })?;
+            cursor.millis = millis;
+            let point = line.as_of(&cursor.to_string());
+            let missing = missing(&point, &expired).await?;
+            // Before the first attempt, a memory may have been written after its out-edges.
+            if expired.is_empty() || (attempts > 0 && missing == 0) || attempts == EXPIRED_ATTEMPTS
+            {
+                self.restored.expired += missing;
+                return Ok(point);
+            }
+            attempts += 1;
+            let is_memory = |op: &Op| memory_of(op).is_some_and(|it| expired.contains(&it.id));
+            let with_memories = chunks(state).filter(|chunk| chunk.memories > 0);
+            let memories = self.select(with_memories, is_memory)?;
+            let is_edge = |op: &Op| edge_of(op).is_some_and(|it| expired.contains(&it.from));
+            let edges = self.select(chunks(state).filter(|chunk| chunk.edges > 0), is_edge)?;
+            // Writing over an expired memory removes its out-edges, so they follow it.
+            self.import(line, memories.into_iter().map(Ok)).await?;
+            self.import(line, edges.into_iter().map(Ok)).await?;
+        }
+    }
+
+    /// The memories of a state that were visible at `millis`, and that the cluster may remove by now.
+    fn expired(
+        &mut self,
+        state: &[PartitionEntry],
+        millis: u64,
+    ) -> Result<BTreeSet<MemoryId>, Failure> {
+        let horizon = self.seams.clock.wall_millis() + EXPIRY_MARGIN_MILLIS;
+        let mut expired = BTreeSet::new();
+        for chunk in chunks(state).filter(|chunk| chunk.memories > 0) {
+            if !self.expiries.contains_key(&chunk.hash) {
+                let ops = read(self.repository, chunk)?;
+                let memories = ops.iter().filter_map(memory_of);
+                let expiries =
+                    memories.filter_map(|it| Some((it.id.clone(), it.expires_at_millis?)));
+                self.expiries.insert(chunk.hash, expiries.collect());
+            }
+            let due = self.expiries[&chunk.hash].iter();
+            let due = due.filter(|(_, at)| millis < *at && *at <= horizon);
+            expired.extend(due.map(|(id, _)| id.clone()));
+        }
+        Ok(expired)
+    }
+
+    fn select<'c>(
+        &self,
+        chunks: impl Iterator<Item = &'c ChunkEntry>,
+        keep: impl Fn(&Op) -> bool,
+    ) -> Result<Vec<ChunkBuilder>, Failure> {
+        chunks
+            .map(|chunk| part(self.repository, chunk, &keep))
+            .collect()
+    }
+
+    async fn send<'c>(
+        &mut self,
+        line: &SpaceClient,
+        chunks: impl Iterator<Item = &'c ChunkEntry>,
+        keep: impl Fn(&Op) -> bool,
+    ) -> Result<(), Failure> {
+        let repository = self.repository;
+        let parts = chunks.map(|chunk| part(repository, chunk, &keep));
+        self.import(line, parts).await
+    }
+
+    async fn import(
+        &mut self,
+        line: &SpaceClient,
+        parts: impl Iterator<Item = Result<ChunkBuilder, Failure>>,
+    ) -> Result<(), Failure> {
+        let mut importer = line.importer().in_flight(CHUNKS_IN_FLIGHT);
+        let mut expected = self.restored.answered();
+        for part in parts {
+            let part = part?;
+            if part.records() > 0 {
+                expected += part.records() as u64;
+                let reports = importer.send_chunk(part.finish()).await?;
+                self.restored.take(&self.bar, reports);
+            }
+        }
+        self.restored.take(&self.bar, importer.finish().await?);
+        self.restored.check_answered(expected)
+    }
+}
+
+/// Some records of a chunk, as a chunk.
+fn part(
+    repository: &dyn Repository,
+    chunk: &ChunkEntry,
+    keep: impl Fn(&Op) -> bool,
+) -> Result<ChunkBuilder, Failure> {
+    let mut part = ChunkBuilder::default();
+    for op in read(repository, chunk)?.iter().filter(|op| keep(op)) {
+        part.push(op);
+    }
+    Ok(part)
+}
+
+async fn remove(line: &SpaceClient, delta: &Delta) -> Result<(), Failure> {
+    let dissociate = async |edge: &v1::EdgeRef| {
+        let request = v1::DissociateRequest {
+            edge: Some(edge.clone()),
+            ..Default::default()
+        };
+        // The log would not have the removal yet, and would refuse the new version.
+        match line.dissociate(request).await?.durability() {
+            v1::Durability::Local => {
+                let message = "a partition has lost its majority";
+                Err(Failure::new(Exit::Unavailable, message, ""))
+            }
+            _ => Ok(()),
+        }
+    };
+    let edges = stream::iter(&delta.dissociated).map(Ok);
+    edges
+        .try_for_each_concurrent(REMOVALS_IN_FLIGHT, dissociate)
+        .await?;
+    let forget = async |id: &MemoryId| line.forget(id.as_str()).await.map(drop);
+    let memories = stream::iter(&delta.forgotten).map(Ok);
+    Ok(memories
+        .try_for_each_concurrent(REMOVALS_IN_FLIGHT, forget)
+        .await?)
+}
+
+/// How many of the memories a point does not show.
+async fn missing(point: &SpaceClient, ids: &BTreeSet<MemoryId>) -> Result<u64, Failure> {
+    let ids = Vec::from_iter(ids.iter().map(|id| id.as_str().to_owned()));
+    let mut found = 0;
+    for ids in ids.chunks(IDS_PER_GET) {
+        let request = v1::GetRequest {
+            ids: ids.to_vec(),
+            ..Default::default()
+        };
+        found += point.get_with(request).await?.memories.len();
+    }
+    Ok(ids.len().saturating_sub(found) as u64)
+}

@@ -1,0 +1,423 @@
+//! `engram backup create|list|verify|remove`, `engram restore`.
+//!
+//! The client pulls the chunks of each partition and writes the repository where it runs: nodes need
+//! no access to it, and no path is ever sent to a node. Formats are in [`engram_backup`].
+
+mod create;
+mod history;
+mod restore;
+mod session;
+mod source;
+
+use std::collections::BTreeSet;
+
+use clap::{Args, Subcommand};
+use engram_proto::convert::decode_chunk;
+use engram_types::command::Op;
+use serde_json::{Value, json};
+
+pub use restore::{RestoreArgs, restore};
+
+use self::session::with_credentials;
+use crate::context::ClientArgs;
+use crate::terminal::failure::{Exit, Failure};
+use crate::terminal::output::table;
+use crate::terminal::progress::{Progress, thousands};
+use engram_backup::{
+    BackupId, ChunkEntry, Manifest, Place, Repository, RepositoryError, SpaceEntry,
+};
+use engram_seams::Seams;
+use engram_types::limits::CHUNK_RECORDS_MAX;
+
+#[derive(Clone, Debug, Args)]
+pub struct BackupArgs {
+    #[command(subcommand)]
+    pub command: BackupCommand,
+}
+
+#[derive(Clone, Debug, Subcommand)]
+pub enum BackupCommand {
+    /// Back up spaces incrementally, each partition as a consistent snapshot
+    Create(create::CreateArgs),
+    /// List the backups of a repository
+    List(RepositoryArgs),
+    /// Read every chunk of a backup and check its integrity
+    Verify {
+        #[command(flatten)]
+        repository: RepositoryArgs,
+        /// Name of the backup [default: all backups]
+        #[arg(value_name = "ID")]
+        id: Option<String>,
+        /// Delete damaged chunks, so that the next backup fetches them again
+        #[arg(long)]
+        remove_damaged: bool,
+    },
+    /// Delete a backup, and the chunks that no other backup needs
+    Remove {
+        #[command(flatten)]
+        repository: RepositoryArgs,
+        /// Name of the backup
+        #[arg(value_name = "ID")]
+        id: String,
+    },
+    /// Remove locks that killed commands left in a bucket; no other command may be running
+    Unlock(RepositoryArgs),
+}
+
+#[derive(Clone, Debug, Args)]
+pub struct RepositoryArgs {
+    /// Backup repository: a directory or s3://BUCKET/PREFIX
+    #[arg(value_name = "PLACE")]
+    pub place: Place,
+}
+
+impl From<RepositoryError> for Failure {
+    fn from(error: RepositoryError) -> Self {
+        use RepositoryError as E;
+        let (exit, next) = match &error {
+            E::Io { .. } => (Exit::Usage, ""),
+            E::NotARepository { .. } => (
+                Exit::Usage,
+                "check the location; a new repository needs an empty or nonexistent one",
+            ),
+            E::NoSuchPlace { .. } => (Exit::Usage, "engram backup --help"),
+            E::Store { .. } => (
+                Exit::Unavailable,
+                "check the credentials (AWS_PROFILE or AWS_ACCESS_KEY_ID), AWS_REGION and AWS_ENDPOINT_URL",
+            ),
+            E::NoBackup { .. } => (Exit::Refused, "engram backup list PLACE"),
+            E::BackupExists { .. } => (Exit::Refused, "choose another --id, or retry in a second"),
+            E::Locked { .. } => (Exit::Refused, "retry when the other command has finished"),
+            E::LockedSince { .. } => (
+                Exit::Refused,
+                "retry when it has finished; if it was killed, run engram backup unlock PLACE",
+            ),
+            E::Newer { .. } => (Exit::Refused, "upgrade engram"),
+            E::Unsafe { .. } | E::TooLarge { .. } => (
+                Exit::Refused,
+                "use an intact copy of the repository that contains only regular files",
+            ),
+            E::NoChunk { .. } | E::DamagedChunk { .. } | E::Manifest { .. } => {
+                (Exit::Refused, "engram backup verify PLACE")
+            }
+        };
+        Self::new(exit, error.to_string(), next)
+    }
+}
+
+pub async fn run(
+    args: &BackupArgs,
+    client_args: &ClientArgs,
+    seams: &Seams,
+) -> Result<Exit, Failure> {
+    let place = match &args.command {
+        BackupCommand::Create(create) => &create.repository.place,
+        BackupCommand::List(repository)
+        | BackupCommand::Verify { repository, .. }
+        | BackupCommand::Remove { repository, .. }
+        | BackupCommand::Unlock(repository) => &repository.place,
+    };
+    session::run(place, client_args, seams, async |interrupt| {
+        let open = || place.open_until(seams, interrupt);
+        match &args.command {
+            BackupCommand::Create(create) => {
+                create::run(create, client_args, seams, interrupt).await
+            }
+            BackupCommand::List(_) => list(&*open()?, client_args),
+            BackupCommand::Verify {
+                id, remove_damaged, ..
+            } => verify(&*open()?, id.as_deref(), *remove_damaged, client_args),
+            BackupCommand::Remove { id, .. } => remove(&*open()?, id, client_args),
+            BackupCommand::Unlock(_) => unlock(&*open()?, client_args),
+        }
+    })
+    .await
+}
+
+fn backup_id(text: &str) -> Result<BackupId, Failure> {
+    BackupId::new(text).ok_or_else(|| {
+        let message = format!("{text:?} is not a valid backup name");
+        Failure::usage(message, "engram backup list PLACE")
+    })
+}
+
+/// A manifest, or why it cannot be read.
+type Listed = (BackupId, Result<Manifest, RepositoryError>);
+
+/// All manifests, the newest last.
+fn manifests(repository: &dyn Repository) -> Result<Vec<Listed>, Failure> {
+    let ids = repository.backups()?.into_iter();
+    ids.map(|id| match repository.manifest(&id) {
+        // An unreachable store says nothing about the manifest.
+        Err(error @ RepositoryError::Store { .. }) => Err(error.into()),
+        manifest => Ok((id, manifest)),
+    })
+    .collect()
+}
+
+fn list(repository: &dyn Repository, client_args: &ClientArgs) -> Result<Exit, Failure> {
+    let _lock = repository.lock_for_reading()?;
+    let mut seen = BTreeSet::new();
+    let (mut values, mut rows) = (Vec::new(), Vec::new());
+    for (id, manifest) in manifests(repository)? {
+        let manifest = match manifest {
+            Ok(manifest) => manifest,
+            Err(error) => {
+                values.push(json!({ "id": id.as_str(), "error": error.to_string() }));
+                rows.push(vec![id.to_string(), error.to_string()]);
+                continue;
+            }
+        };
+        let bytes: u64 = manifest.chunks().map(|chunk| chunk.bytes).sum();
+        let new: u64 = manifest
+            .chunks()
+            .filter(|chunk| seen.insert(chunk.hash))
+            .map(|chunk| chunk.bytes)
+            .sum();
+        let names: Vec<&str> = manifest
+            .spaces
+            .iter()
+            .map(|space| space.name.as_str())
+            .collect();
+        let memories: u64 = manifest.spaces.iter().map(SpaceEntry::memories).sum();
+        let edges: u64 = manifest.spaces.iter().map(SpaceEntry::edges).sum();
+        rows.push(vec![
+            id.to_string(),
+            names.join(",") + &history_note(&manifest.spaces),
+            thousands(memories),
+            thousands(edges),
+            thousands(bytes),
+            thousands(new),
+        ]);
+        let mut value = manifest_json(&manifest);
+        value["bytes"] = json!(bytes);
+        value["new_bytes"] = json!(new);
+        values.push(value);
+    }
+    let value = with_credentials(json!({ "backups": values }), repository);
+    client_args.output.print(&value, || {
+        if rows.is_empty() {
+            return "no backups yet; try: engram backup create PLACE".to_owned();
+        }
+        let headings = [
+            "ID",
+            "SPACES",
+            ">MEMORIES",
+            ">ASSOCIATIONS",
+            ">BYTES",
+            ">NEW",
+        ];
+        table(&headings, rows)
+    })?;
+    Ok(Exit::Ok)
+}
+
+/// Follows the spaces of a backup in a table or a sentence; empty without tags and branches.
+fn history_note(spaces: &[SpaceEntry]) -> String {
+    let branches = spaces.iter().flat_map(|space| &space.branches);
+    let own: usize = spaces.iter().map(|space| space.tags.len()).sum();
+    let of_branches: usize = branches.clone().map(|branch| branch.tags.len()).sum();
+    match (own + of_branches, branches.count()) {
+        (0, 0) => String::new(),
+        (tags, branches) => format!(" ({tags} tags, {branches} branches)"),
+    }
+}
+
+fn manifest_json(manifest: &Manifest) -> Value {
+    let partition = |part: &engram_backup::PartitionEntry| {
+        json!({
+            "partition": part.partition,
+            "sequence": part.sequence,
+            "memories": part.memories,
+            "edges": part.edges,
+            "local_changes": part.local_changes,
+            "edges_without_source": part.edges_without_source,
+        })
+    };
+    let space = |space: &SpaceEntry| {
+        let mut value = json!({
+            "name": space.name,
+            "memories": space.memories(),
+            "edges": space.edges(),
+            "partitions": space.partitions.iter().map(partition).collect::<Vec<_>>(),
+        });
+        if space.has_tags_or_branches() {
+            value["history"] = history::names_json(space, &space.name);
+        }
+        value
+    };
+    json!({
+        "id": manifest.id.as_str(),
+        "cluster": manifest.cluster,
+        "version": manifest.version,
+        "started_millis": manifest.started_millis,
+        "finished_millis": manifest.finished_millis,
+        "spaces": manifest.spaces.iter().map(space).collect::<Vec<_>>(),
+    })
+}
+
+/// Reads a chunk and checks that it holds what the manifest says. Its records, in order.
+fn checked_chunk(
+    repository: &dyn Repository,
+    entry: &ChunkEntry,
+) -> Result<(Vec<u8>, Vec<Op>), ChunkDamage> {
+    let bytes = repository.chunk(entry.hash)?;
+    if bytes.len() as u64 != entry.bytes {
+        return Err(ChunkDamage::Content(
+            "its size differs from the manifest".to_owned(),
+        ));
+    }
+    let ops = decode_chunk(&bytes, CHUNK_RECORDS_MAX)
+        .map_err(|error| ChunkDamage::Content(error.to_string()))?;
+    let memories = ops
+        .iter()
+        .filter(|op| matches!(op, Op::RestoreMemory(_) | Op::RestoreText(..)))
+        .count() as u64;
+    let edges = ops.len() as u64 - memories;
+    if (memories, edges) != (entry.memories, entry.edges) {
+        return Err(ChunkDamage::Content(
+            "its record counts differ from the manifest".to_owned(),
+        ));
+    }
+    Ok((bytes, ops))
+}
+
+/// What is wrong with a chunk.
+#[derive(Debug, thiserror::Error)]
+enum ChunkDamage {
+    #[error(transparent)]
+    Repository(#[from] RepositoryError),
+    #[error("{0}")]
+    Content(String),
+}
+
+impl ChunkDamage {
+    /// Separates a failure of the store, which says nothing about the chunk.
+    fn unless_unreachable(self) -> Result<Self, RepositoryError> {
+        match self {
+            Self::Repository(error @ RepositoryError::Store { .. }) => Err(error),
+            damage => Ok(damage),
+        }
+    }
+
+    /// Whether the chunk's file is what is wrong, so that another copy would help.
+    fn is_of_the_file(&self) -> bool {
+        matches!(
+            self,
+            Self::Repository(
+                RepositoryError::DamagedChunk { .. } | RepositoryError::TooLarge { .. }
+            )
+        )
+    }
+}
+
+fn verify(
+    repository: &dyn Repository,
+    id: Option<&str>,
+    remove_damaged: bool,
+    client_args: &ClientArgs,
+) -> Result<Exit, Failure> {
+    let _lock = match remove_damaged {
+        true => repository.lock_for_writing()?,
+        false => repository.lock_for_reading()?,
+    };
+    let wanted = id.map(backup_id).transpose()?;
+    let found = match &wanted {
+        Some(id) => vec![(id.clone(), Ok(repository.manifest(id)?))],
+        None => manifests(repository)?,
+    };
+    let mut damage: Vec<(String, String)> = Vec::new();
+    let mut chunks: Vec<&ChunkEntry> = Vec::new();
+    for (id, manifest) in &found {
+        match manifest {
+            Ok(manifest) => chunks.extend(manifest.chunks()),
+            Err(error) => damage.push((format!("backup {id}"), error.to_string())),
+        }
+    }
+    chunks.sort_by_key(|chunk| chunk.hash);
+    chunks.dedup();
+    let bar = Progress::Shown.bar("verify", Some(chunks.len() as u64));
+    let mut bytes = 0;
+    for entry in &chunks {
+        bar.inc(1);
+        bytes += entry.bytes;
+        if let Err(error) = checked_chunk(repository, entry) {
+            let error = error.unless_unreachable()?;
+            let removed = remove_damaged && error.is_of_the_file();
+            if removed {
+                repository.remove_chunk(entry.hash)?;
+            }
+            let what = if removed { " (removed)" } else { "" };
+            damage.push((format!("chunk {}", entry.hash), format!("{error}{what}")));
+        }
+    }
+    bar.finish_and_clear();
+    let listed = damage
+        .iter()
+        .map(|(what, why)| json!({ "what": what, "why": why }));
+    let value = json!({
+        "backups": found.len(),
+        "chunks": chunks.len(),
+        "bytes": bytes,
+        "damage": listed.collect::<Vec<_>>(),
+    });
+    let value = with_credentials(value, repository);
+    client_args.output.print(&value, || {
+        let (count, all) = (chunks.len() as u64, thousands(bytes));
+        let mut lines = vec![format!(
+            "{} backups, {} chunks, {all} bytes: {}",
+            found.len(),
+            thousands(count),
+            if damage.is_empty() {
+                "intact"
+            } else {
+                "DAMAGED"
+            }
+        )];
+        lines.extend(damage.iter().map(|(what, why)| format!("{what}: {why}")));
+        lines.join("\n")
+    })?;
+    Ok(match damage.is_empty() {
+        true => Exit::Ok,
+        false => Exit::Negative,
+    })
+}
+
+fn unlock(repository: &dyn Repository, client_args: &ClientArgs) -> Result<Exit, Failure> {
+    let ended = repository.unlock()?;
+    let value = with_credentials(json!({ "locks_removed": ended }), repository);
+    client_args
+        .output
+        .print(&value, || format!("removed {} locks", thousands(ended)))?;
+    Ok(Exit::Ok)
+}
+
+fn remove(
+    repository: &dyn Repository,
+    id: &str,
+    client_args: &ClientArgs,
+) -> Result<Exit, Failure> {
+    let _lock = repository.lock_for_writing()?;
+    let id = backup_id(id)?;
+    let mut needed = BTreeSet::new();
+    for (other, manifest) in manifests(repository)? {
+        if other != id {
+            // One that cannot be read may need any chunk: nothing is removed then.
+            needed.extend(manifest?.chunks().map(|chunk| chunk.hash));
+        }
+    }
+    repository.remove_manifest(&id)?;
+    let mut removed = 0_u64;
+    for hash in repository.chunks()? {
+        if !needed.contains(&hash) {
+            repository.remove_chunk(hash)?;
+            removed += 1;
+        }
+    }
+    let value = json!({ "removed": id.as_str(), "chunks_removed": removed });
+    let value = with_credentials(value, repository);
+    client_args.output.print(&value, || {
+        format!("removed backup {id} and {} chunks", thousands(removed))
+    })?;
+    Ok(Exit::Ok)
+}

@@ -1,0 +1,466 @@
+//! `engram restore`: spaces of a backup, created anew with as many partitions as are wanted. Every
+//! chunk is read and checked before anything is changed; each record goes to the partition that owns
+//! its slot now.
+
+use clap::Args;
+use engram_client::{BatchReport, Client, types as v1};
+use serde_json::{Value, json};
+use v1::decay::Law;
+
+use super::history::{Plan, Rebuild};
+use super::{RepositoryArgs, backup_id, checked_chunk, session, with_credentials};
+use crate::context::ClientArgs;
+use crate::terminal::failure::{Exit, Failure, MEMORY_FULL};
+use crate::terminal::output::table;
+use crate::terminal::progress::{Progress, rate, thousands};
+use engram_backup::{DecayEntry, Manifest, Repository, SpaceEntry};
+use engram_seams::Seams;
+
+/// Chunks that may be unanswered.
+pub(super) const CHUNKS_IN_FLIGHT: usize = 4;
+/// Refused records that are told one by one.
+const REJECTS_SHOWN: usize = 10;
+
+#[derive(Clone, Debug, Args)]
+pub struct RestoreArgs {
+    #[command(flatten)]
+    pub repository: RepositoryArgs,
+    /// Name of the backup [default: the newest]
+    #[arg(long, value_name = "ID")]
+    pub id: Option<String>,
+    /// Space to restore; may be repeated [default: all spaces in the backup]
+    #[arg(long = "space", value_name = "NAME")]
+    pub spaces: Vec<String>,
+    /// Restore under this name; requires exactly one --space
+    #[arg(long = "as", value_name = "NAME", requires = "spaces")]
+    pub new_name: Option<String>,
+    /// Number of partitions [default: as in the backup]
+    #[arg(long)]
+    pub partitions: Option<u32>,
+    /// Number of replicas of each partition [default: as in the backup]
+    #[arg(long)]
+    pub replicas: Option<u32>,
+    /// Resume an interrupted restore of the same --id; existing records are kept
+    #[arg(long, requires = "id")]
+    pub resume: bool,
+    /// Check the backup and show what would be restored, without changing anything
+    #[arg(long)]
+    pub dry_run: bool,
+}
+
+/// What became of one space.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Restored {
+    pub name: String,
+    /// With tags and branches, these count each version that was written.
+    pub memories: u64,
+    pub edges: u64,
+    /// Records that were there already.
+    pub present: u64,
+    pub rejected: u64,
+    pub first_rejects: Vec<String>,
+    /// Expired memories that the cluster removed before their tag or fork was created.
+    pub expired: u64,
+    /// See [`Plan::describe`].
+    pub history: Option<(Value, Vec<String>)>,
+    pub seconds: f64,
+}
+
+pub async fn restore(
+    args: &RestoreArgs,
+    client_args: &ClientArgs,
+    seams: &Seams,
+) -> Result<Exit, Failure> {
+    let place = &args.repository.place;
+    session::run(place, client_args, seams, async |interrupt| {
+        let repository = place.open_until(seams, interrupt)?;
+        restore_from(&*repository, args, client_args, seams).await
+    })
+    .await
+}
+
+async fn restore_from(
+    repository: &dyn Repository,
+    args: &RestoreArgs,
+    client_args: &ClientArgs,
+    seams: &Seams,
+) -> Result<Exit, Failure> {
+    let _lock = repository.lock_for_reading()?;
+    let manifest = manifest(args, repository)?;
+    let spaces = chosen(args, &manifest)?;
+    let creations = spaces
+        .iter()
+        .map(|space| creation(args, space))
+        .collect::<Result<Vec<_>, _>>()?;
+    refuse_repeated(&creations)?;
+    check(repository, &spaces)?;
+    let plans = spaces.iter().map(|space| {
+        let plan = || Plan::new(repository, space);
+        space.has_tags_or_branches().then(plan).transpose()
+    });
+    let plans = plans.collect::<Result<Vec<_>, _>>()?;
+    if args.dry_run {
+        let planned = (&spaces[..], &plans[..]);
+        return dry_run(repository, &manifest, planned, &creations, client_args);
+    }
+    let client = client_args.connect()?;
+    refuse_existing(args, &client, &creations).await?;
+    let mut restored = Vec::new();
+    for ((space, plan), creation) in spaces.iter().zip(&plans).zip(creations) {
+        let name = creation.name.clone();
+        client.create_space(creation).await?;
+        let filled = match plan {
+            None => fill(&client, repository, space, &name, seams).await,
+            Some(plan) => {
+                let rebuild = Rebuild::begin(&client, &manifest, plan, &name).await?;
+                let rebuilt = Box::pin(rebuild.run(repository, seams)).await;
+                rebuilt.map_err(|failure| interrupted(failure, &name))
+            }
+        };
+        restored.push(filled.map_err(|failure| {
+            let resume = format!("repeat the command with --id {} --resume", manifest.id);
+            let next = match failure.code.as_str() {
+                MEMORY_FULL => format!("{}; then {resume}", failure.next),
+                _ => resume,
+            };
+            Failure { next, ..failure }
+        })?);
+    }
+    report(repository, &manifest, &restored, client_args)?;
+    let refused = restored.iter().any(|it| it.rejected + it.expired > 0);
+    Ok(if refused { Exit::Negative } else { Exit::Ok })
+}
+
+fn manifest(args: &RestoreArgs, repository: &dyn Repository) -> Result<Manifest, Failure> {
+    if let Some(text) = &args.id {
+        return Ok(repository.manifest(&backup_id(text)?)?);
+    }
+    // By its time: names need not follow it. One that cannot be read may be the newest.
+    let manifests = repository.backups()?;
+    let manifests = manifests.iter().map(|id| repository.manifest(id));
+    let manifests = manifests.collect::<Result<Vec<Manifest>, _>>()?;
+    let newest = manifests.into_iter().max_by_key(|it| it.started_millis);
+    newest.ok_or_else(|| {
+        Failure::new(
+            Exit::Refused,
+            "the repository contains no backups",
+            "engram backup create PLACE",
+        )
+    })
+}
+
+fn chosen<'a>(args: &RestoreArgs, manifest: &'a Manifest) -> Result<Vec<&'a SpaceEntry>, Failure> {
+    if args.new_name.is_some() && args.spaces.len() != 1 {
+        let message = "--as requires exactly one --space";
+        return Err(Failure::usage(message, "engram restore --help"));
+    }
+    if args.spaces.is_empty() {
+        return Ok(manifest.spaces.iter().collect());
+    }
+    let find = |name: &String| {
+        manifest.space(name).ok_or_else(|| {
+            let message = format!("backup {} has no space {name:?}", manifest.id);
+            Failure::new(Exit::Refused, message, "engram backup list PLACE -o json")
+        })
+    };
+    args.spaces.iter().map(find).collect()
+}
+
+/// The space as it is to be created.
+fn creation(args: &RestoreArgs, space: &SpaceEntry) -> Result<v1::CreateSpaceRequest, Failure> {
+    let unknown = |what: &str, name: &str| {
+        let message = format!(
+            "space {}: this version does not support the {what} {name:?}",
+            space.name
+        );
+        Failure::new(Exit::Refused, message, "upgrade engram")
+    };
+    let metric = match space.metric.as_str() {
+        "cosine" => v1::Metric::Cosine,
+        "dot" => v1::Metric::Dot,
+        "l2" => v1::Metric::L2,
+        other => return Err(unknown("metric", other)),
+    };
+    let quantization = match space.quantization.as_str() {
+        "none" => v1::Quantization::Unspecified,
+        "int8" => v1::Quantization::Int8,
+        "int8-on-disk" => v1::Quantization::Int8OnDisk,
+        other => return Err(unknown("quantization", other)),
+    };
+    let law = space.decay.as_ref().map(|decay| match *decay {
+        DecayEntry::Exponential { half_life_millis } => {
+            Law::Exponential(v1::decay::Exponential { half_life_millis })
+        }
+        DecayEntry::PowerLaw {
+            scale_millis,
+            exponent,
+        } => Law::PowerLaw(v1::decay::PowerLaw {
+            scale_millis,
+            exponent,
+        }),
+    });
+    Ok(v1::CreateSpaceRequest {
+        // The backup of one branch or tag has the name of that revision.
+        name: (args.new_name.clone()).unwrap_or_else(|| space.name.replace(['@', ':', '+'], "-")),
+        dimension: space.dimension,
+        metric: metric.into(),
+        partitions: args.partitions.unwrap_or(space.partitions.len() as u32),
+        replicas: args.replicas.unwrap_or(space.replicas),
+        m: space.m,
+        ef_construction: space.ef_construction,
+        embedding_model: space.embedding_model.clone(),
+        embedder: space.embedder.clone(),
+        keywords: space.keywords,
+        history_millis: space.history_millis,
+        refractory_millis: space.refractory_millis.unwrap_or(0),
+        decay: law.map(|law| v1::Decay { law: Some(law) }),
+        if_not_exists: args.resume,
+        quantization: quantization.into(),
+        local_fallback: match space.refuses_local_fallback {
+            true => v1::LocalFallback::Refused.into(),
+            false => v1::LocalFallback::Allowed.into(),
+        },
+    })
+}
+
+/// Reads every chunk: what is damaged is found before anything is changed.
+fn check(repository: &dyn Repository, spaces: &[&SpaceEntry]) -> Result<(), Failure> {
+    let total = spaces
+        .iter()
+        .map(|space| space.all_chunks().count() as u64)
+        .sum();
+    let bar = Progress::Shown.bar("check", Some(total));
+    for chunk in spaces.iter().flat_map(|space| space.all_chunks()) {
+        if let Err(error) = checked_chunk(repository, chunk) {
+            let error = error.unless_unreachable()?;
+            let message = format!("chunk {}: {error}; nothing was restored", chunk.hash);
+            let next = "engram backup verify PLACE, or choose another --id";
+            return Err(Failure::new(Exit::Refused, message, next));
+        }
+        bar.inc(1);
+    }
+    bar.finish_and_clear();
+    Ok(())
+}
+
+fn refuse_repeated(creations: &[v1::CreateSpaceRequest]) -> Result<(), Failure> {
+    let mut names = std::collections::BTreeSet::new();
+    match creations.iter().find(|it| !names.insert(&it.name)) {
+        None => Ok(()),
+        Some(creation) => {
+            let message = format!("two spaces would be restored as {:?}", creation.name);
+            let next = "restore each with --space NAME --as NEW-NAME";
+            Err(Failure::new(Exit::Refused, message, next))
+        }
+    }
+}
+
+async fn refuse_existing(
+    args: &RestoreArgs,
+    client: &Client,
+    creations: &[v1::CreateSpaceRequest],
+) -> Result<(), Failure> {
+    if args.resume {
+        return Ok(());
+    }
+    let there = client.list_spaces().await?;
+    let clash = creations
+        .iter()
+        .find(|creation| there.iter().any(|space| space.name == creation.name));
+    match clash {
+        None => Ok(()),
+        Some(creation) => {
+            let name = &creation.name;
+            let message = format!("space {name:?} already exists; nothing was restored");
+            let next = format!(
+                "--space {name} --as NEW-NAME; --id ID --resume to continue an interrupted restore; \
+                 or engram space drop {name} --yes"
+            );
+            Err(Failure::new(Exit::Refused, message, next))
+        }
+    }
+}
+
+/// Whoever calls it says what to try after a failure.
+async fn fill(
+    client: &Client,
+    repository: &dyn Repository,
+    space: &SpaceEntry,
+    name: &str,
+    seams: &Seams,
+) -> Result<Restored, Failure> {
+    let began = seams.clock.monotonic();
+    let total = space.memories() + space.edges();
+    let bar = Progress::Shown.bar("restore", Some(total));
+    let mut restored = Restored::of(name);
+    let mut importer = client.space(name).importer().in_flight(CHUNKS_IN_FLIGHT);
+    for entry in space.chunks() {
+        let bytes = repository.chunk(entry.hash)?;
+        let sent = importer.send_chunk(bytes).await;
+        restored.take(&bar, sent.map_err(|error| interrupted(error, name))?);
+    }
+    let rest = importer.finish().await;
+    restored.take(&bar, rest.map_err(|error| interrupted(error, name))?);
+    bar.finish_and_clear();
+    restored.seconds = (seams.clock.monotonic() - began).as_secs_f64();
+    restored.check_answered(total)?;
+    Ok(restored)
+}
+
+fn interrupted(error: impl Into<Failure>, name: &str) -> Failure {
+    let mut failure: Failure = error.into();
+    failure.message = format!(
+        "{}; space {name} is only partially restored",
+        failure.message
+    );
+    failure
+}
+
+impl Restored {
+    pub fn of(name: &str) -> Self {
+        Self {
+            name: name.to_owned(),
+            ..Self::default()
+        }
+    }
+
+    pub fn answered(&self) -> u64 {
+        self.memories + self.edges + self.present + self.rejected
+    }
+
+    pub fn check_answered(&self, total: u64) -> Result<(), Failure> {
+        let answered = self.answered();
+        if answered != total {
+            let message = format!("the cluster acknowledged only {answered} of {total} records");
+            return Err(Failure::new(Exit::Unavailable, message, ""));
+        }
+        Ok(())
+    }
+
+    pub fn take(&mut self, bar: &indicatif::ProgressBar, reports: Vec<BatchReport>) {
+        for report in reports {
+            let rejected = report.rejected.len() as u64;
+            bar.inc(report.memories + report.edges + report.present + rejected);
+            self.memories += report.memories;
+            self.edges += report.edges;
+            self.present += report.present;
+            self.rejected += rejected;
+            let room = REJECTS_SHOWN.saturating_sub(self.first_rejects.len());
+            let shown = report.rejected.iter().take(room);
+            self.first_rejects
+                .extend(shown.map(|reject| format!("{}: {}", reject.code, reject.reason)));
+        }
+    }
+
+    fn json(&self) -> Value {
+        let mut value = json!({
+            "space": self.name,
+            "memories": self.memories,
+            "edges": self.edges,
+            "present": self.present,
+            "rejected": self.rejected,
+            "first_rejects": self.first_rejects,
+            "seconds": self.seconds,
+        });
+        if let Some((history, _)) = &self.history {
+            value["history"] = history.clone();
+            value["history"]["expired"] = json!(self.expired);
+        }
+        value
+    }
+}
+
+fn dry_run(
+    repository: &dyn Repository,
+    manifest: &Manifest,
+    (spaces, plans): (&[&SpaceEntry], &[Option<Plan<'_>>]),
+    creations: &[v1::CreateSpaceRequest],
+    client_args: &ClientArgs,
+) -> Result<Exit, Failure> {
+    let pairs = || spaces.iter().zip(creations);
+    let mut notes = String::new();
+    let planned = pairs().zip(plans).map(|((space, creation), plan)| {
+        let mut value = json!({
+            "space": creation.name,
+            "memories": space.memories(),
+            "edges": space.edges(),
+            "partitions": creation.partitions,
+            "replicas": creation.replicas,
+        });
+        if let Some((history, lines)) = plan.as_ref().map(|it| it.describe(&creation.name)) {
+            value["history"] = history;
+            notes += &format!("\n\n{}:\n  {}", creation.name, lines.join("\n  "));
+        }
+        value
+    });
+    let value = json!({ "id": manifest.id.as_str(), "would_restore": planned.collect::<Vec<_>>() });
+    let value = with_credentials(value, repository);
+    client_args.output.print(&value, || {
+        let rows = pairs().map(|(space, creation)| {
+            vec![
+                creation.name.clone(),
+                thousands(space.memories()),
+                thousands(space.edges()),
+                creation.partitions.to_string(),
+                creation.replicas.to_string(),
+            ]
+        });
+        let headings = [
+            "SPACE",
+            ">MEMORIES",
+            ">ASSOCIATIONS",
+            ">PARTITIONS",
+            ">REPLICAS",
+        ];
+        format!(
+            "backup {} is intact; it would restore:\n\n{}{notes}",
+            manifest.id,
+            table(&headings, rows)
+        )
+    })?;
+    Ok(Exit::Ok)
+}
+
+fn report(
+    repository: &dyn Repository,
+    manifest: &Manifest,
+    restored: &[Restored],
+    client_args: &ClientArgs,
+) -> Result<(), Failure> {
+    let value = json!({
+        "id": manifest.id.as_str(),
+        "restored": restored.iter().map(Restored::json).collect::<Vec<_>>(),
+    });
+    let value = with_credentials(value, repository);
+    client_args.output.print(&value, || {
+        let mut lines = vec![format!("from backup {}", manifest.id)];
+        for space in restored {
+            let time = std::time::Duration::from_secs_f64(space.seconds);
+            lines.push(format!(
+                "{}: {} memories and {} associations in {:.1} s ({})",
+                space.name,
+                thousands(space.memories),
+                thousands(space.edges),
+                space.seconds,
+                rate(space.memories + space.edges, time),
+            ));
+            let history = space.history.iter().flat_map(|(_, lines)| lines);
+            lines.extend(history.map(|line| format!("  {line}")));
+            if space.expired > 0 {
+                let expired = thousands(space.expired);
+                lines.push(format!(
+                    "  {expired} memories that have expired since are MISSING from tags or forks"
+                ));
+            }
+            if space.present > 0 {
+                let present = thousands(space.present);
+                lines.push(format!("  {present} already existed and were kept"));
+            }
+            if space.rejected > 0 {
+                lines.push(format!("  {} were REFUSED:", thousands(space.rejected)));
+                lines.extend(space.first_rejects.iter().map(|why| format!("  {why}")));
+            }
+        }
+        lines.join("\n")
+    })
+}

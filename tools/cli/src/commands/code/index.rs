@@ -1,0 +1,278 @@
+//! `engram code index`.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use clap::builder::NonEmptyStringValueParser;
+use engram_code::index::{
+    CacheLocation, IndexError, IndexOptions, Indexer, Report, Skipped, Stage, Watcher,
+};
+use engram_seams::{Seams, signals};
+use indicatif::ProgressBar;
+use serde_json::json;
+
+use crate::commands::space::embedder_name;
+use crate::context::ClientArgs;
+use crate::terminal::failure::{Exit, Failure};
+use crate::terminal::output::{Output, note};
+use crate::terminal::progress::{Progress, counted, thousands};
+use crate::terminal::text::{escape, shell_word};
+
+/// Skipped files that the summary names. The JSON has all.
+const SKIPS_SHOWN: usize = 10;
+const COMMIT_DIGITS_SHOWN: usize = 12;
+
+#[derive(Clone, Debug, Args)]
+pub(super) struct IndexArgs {
+    /// The root of the source tree
+    #[arg(default_value = ".")]
+    path: PathBuf,
+    /// Name of the space; SPACE@BRANCH writes to that branch, whatever git says
+    #[arg(long, value_parser = NonEmptyStringValueParser::new())]
+    space: String,
+    /// Keep running, and index each change as it is saved. With --output json, each run is one line
+    #[arg(long)]
+    watch: bool,
+    /// Embedder of a new space: builtin, one in the nodes' configuration, or none [default: builtin]
+    #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
+    embedder: Option<String>,
+    /// Create a space that is searched by keywords only; the same as --embedder none
+    #[arg(long, conflicts_with = "embedder")]
+    no_embeddings: bool,
+    /// The git branch that the tree stands for, such as in a detached checkout [default: that of HEAD]
+    #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
+    branch: Option<String>,
+    /// The git branch that the space itself holds [default: the one that it holds, or else the
+    /// default branch of origin, main or master]
+    #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
+    default_branch: Option<String>,
+    /// Treat the tree as if it were in no git repository
+    #[arg(long)]
+    no_git: bool,
+    /// Parse every file and compare it with the space, to repair what was changed there by hand
+    #[arg(long)]
+    full: bool,
+    /// Where to keep the local cache [default: in the git directory, or else in ~/.cache/engram/code]
+    #[arg(long, value_name = "DIR")]
+    cache_dir: Option<PathBuf>,
+    /// Neither read nor write the local cache
+    #[arg(long, conflicts_with = "cache_dir")]
+    no_cache: bool,
+}
+
+impl IndexArgs {
+    fn options(&self) -> IndexOptions {
+        let mut options = IndexOptions::new(&self.path, &self.space);
+        let embedder = self.embedder.as_deref().map(embedder_name);
+        options.embedder = embedder
+            .or(self.no_embeddings.then_some(""))
+            .map(str::to_owned);
+        options.branch.clone_from(&self.branch);
+        options.default_branch.clone_from(&self.default_branch);
+        options.git = !self.no_git;
+        options.full = self.full;
+        options.cache = match &self.cache_dir {
+            Some(directory) => CacheLocation::Directory(directory.clone()),
+            None if self.no_cache => CacheLocation::None,
+            None => CacheLocation::Default,
+        };
+        options
+    }
+}
+
+pub(super) async fn run(
+    args: &IndexArgs,
+    client_args: &ClientArgs,
+    seams: &Seams,
+) -> Result<Exit, Failure> {
+    if args.space.contains(':') {
+        return Err(Failure::usage(
+            "a past state cannot be written",
+            "--space SPACE or --space SPACE@BRANCH",
+        ));
+    }
+    let (client, output) = (client_args.connect()?, client_args.output);
+    let indexer = Indexer::open(&client, seams, args.options())
+        .await
+        .map_err(failure)?;
+    let bar = Progress::Shown.bar("parse", Some(0));
+    let mut indexer = indexer.on_progress(show_progress(bar.clone()));
+    if args.watch {
+        return watch(Watcher::new(indexer).map_err(failure)?, &bar, output).await;
+    }
+    let ended = indexer.run().await;
+    bar.finish_and_clear();
+    let report = ended.map_err(failure)?;
+    report
+        .warnings
+        .iter()
+        .for_each(|warning| output.warn(warning));
+    output.print(&json!(report), || summary(&report).join("\n"))?;
+    Ok(Exit::Ok)
+}
+
+fn show_progress(bar: ProgressBar) -> impl Fn(engram_code::index::Progress) {
+    move |progress| {
+        if !bar.is_finished() {
+            bar.set_prefix(if progress.stage == Stage::Parsing {
+                "parse"
+            } else {
+                "write"
+            });
+            bar.set_length(progress.total);
+            bar.set_position(progress.done);
+        }
+    }
+}
+
+/// An error ends the watch if the first run has it, or if waiting cannot cure it.
+async fn watch(mut watcher: Watcher, bar: &ProgressBar, output: Output) -> Result<Exit, Failure> {
+    let mut interrupt = std::pin::pin!(signals()?);
+    let (mut last, mut last_error) = (None::<Report>, String::new());
+    let ended = loop {
+        let next = tokio::select! {
+            biased;
+            () = &mut interrupt => break Ok(Exit::Ok),
+            next = watcher.next() => next,
+        };
+        bar.finish_and_clear();
+        match next {
+            Ok(report) => {
+                if !print_news(&report, last.as_ref(), output)? {
+                    break Ok(Exit::Ok);
+                }
+                (last, last_error) = (Some(report), String::new());
+            }
+            Err(error) if last.is_none() || !error.is_transient() => break Err(failure(error)),
+            Err(error) if error.to_string() == last_error => {}
+            Err(error) => {
+                last_error = error.to_string();
+                output.warn(&format!("{last_error}; trying again"));
+            }
+        }
+    };
+    bar.finish_and_clear();
+    watcher
+        .close()
+        .await
+        .inspect(|warning| output.warn(warning));
+    ended
+}
+
+/// Prints a run of a watch, unless it changed nothing. False once nothing reads the output.
+fn print_news(report: &Report, last: Option<&Report>, output: Output) -> Result<bool, Failure> {
+    let is_new = |warning: &&String| last.is_none_or(|last| !last.warnings.contains(warning));
+    report
+        .warnings
+        .iter()
+        .filter(is_new)
+        .for_each(|warning| output.warn(warning));
+    let is_same = |last: &Report| {
+        (&last.space, &last.state.commit, &last.skipped)
+            == (&report.space, &report.state.commit, &report.skipped)
+    };
+    if !report.has_changes() && last.is_some_and(is_same) {
+        return Ok(true);
+    }
+    let lines = match (output, last) {
+        (Output::Json, _) => vec![json!(report).to_string()],
+        (_, Some(last)) if last.space == report.space => {
+            let skipped = report.skipped.iter().filter(|it| {
+                last.skipped
+                    .binary_search_by(|old| old.path.cmp(&it.path))
+                    .is_err()
+            });
+            skipped.map(skip_line).chain([changes(report)]).collect()
+        }
+        _ => summary(report),
+    };
+    let is_read = output.stream(&lines)?;
+    if last.is_none() && output != Output::Json {
+        note("watching for changes; Ctrl-C ends");
+    }
+    Ok(is_read)
+}
+
+fn summary(report: &Report) -> Vec<String> {
+    let (space, state) = (&report.space, &report.state);
+    let mut lines = Vec::from_iter(report.created.then(|| format!("created {space}")));
+    lines.extend(report.skipped.iter().take(SKIPS_SHOWN).map(skip_line));
+    if let Some(more @ 1..) = report.skipped.len().checked_sub(SKIPS_SHOWN) {
+        lines.push(format!("skipped {more} more; --output json lists all"));
+    }
+    let (files, symbols) = (
+        counted(state.files, "file", "files"),
+        counted(state.symbols, "symbol", "symbols"),
+    );
+    let commit = state.commit.as_ref().map_or_else(String::new, |commit| {
+        let changes = if state.dirty {
+            " with uncommitted changes"
+        } else {
+            ""
+        };
+        format!(", from commit {commit:.COMMIT_DIGITS_SHOWN$}{changes}")
+    });
+    lines.push(format!("{space}: {files}, {symbols}{commit}"));
+    if report.files_partial > 0 {
+        let files = counted(report.files_partial, "file is", "files are");
+        let (space, filter) = (shell_word(space), "'property.partial = true'");
+        lines.push(format!(
+            "{files} indexed in part, as with syntax errors: engram list {space} --filter {filter}"
+        ));
+    }
+    lines.push(changes(report));
+    lines
+}
+
+fn skip_line(skipped: &Skipped) -> String {
+    format!(
+        "skipped {}: {}",
+        escape(&skipped.path),
+        escape(&skipped.reason)
+    )
+}
+
+fn changes(report: &Report) -> String {
+    let [added, updated, removed] = [report.added, report.updated, report.removed].map(thousands);
+    let mut line = format!(
+        "{} parsed; memories: {added} added, {updated} updated, {removed} removed, in {:.2} s",
+        counted(report.files_parsed, "file", "files"),
+        report.millis as f64 / 1e3
+    );
+    if report.moved > 0 {
+        line += &format!(
+            "; what you added to {} moved to the new id",
+            thousands(report.moved)
+        );
+    }
+    if report.kept > 0 {
+        line += &format!(
+            "; {} kept as code:removed for what you added",
+            thousands(report.kept)
+        );
+    }
+    line
+}
+
+fn failure(error: IndexError) -> Failure {
+    let message = error.to_string();
+    let (exit, next) = match error {
+        IndexError::Client(cause) => return cause.into(),
+        IndexError::Root { .. } => (Exit::Usage, "name the directory of a source tree"),
+        IndexError::TooManyFiles(_) => (
+            Exit::Usage,
+            "name a subdirectory, or exclude files in .ignore",
+        ),
+        IndexError::Git(_) => (Exit::Usage, "repair git, or pass --no-git"),
+        IndexError::OtherEmbedder { .. } => (
+            Exit::Refused,
+            "the same command without --embedder and --no-embeddings",
+        ),
+        IndexError::Watch(_) => (
+            Exit::Usage,
+            "raise the system's limit (fs.inotify.max_user_watches), or exclude directories in .ignore",
+        ),
+        _ => (Exit::Unavailable, "the same command again"),
+    };
+    Failure::new(exit, message, next)
+}

@@ -1,0 +1,236 @@
+//! `engram consolidate`.
+
+use std::collections::HashMap;
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use engram_client::types as v1;
+use engram_seams::time::timestamp;
+use serde_json::{Value, json};
+
+use crate::context::ClientArgs;
+use crate::options::period::{parse_millis, parse_period, shown};
+use crate::terminal::failure::{Exit, Failure};
+use crate::terminal::output::{shorten, table};
+use crate::terminal::text::escape;
+
+/// Groups and forgotten episodes that the table shows. JSON has all.
+const SHOWN: usize = 20;
+const EXCERPT_CHARACTERS: usize = 60;
+const RULES: [&str; 6] = [
+    "filter",
+    "within",
+    "similarity",
+    "min_size",
+    "forget_older_than",
+    "forget_weaker_than",
+];
+
+#[derive(Clone, Debug, Args)]
+pub struct ConsolidateArgs {
+    /// Name of the space
+    space: String,
+    /// Consolidate only the memories that match this filter
+    #[arg(long, value_name = "EXPR")]
+    filter: Option<String>,
+    /// Group only episodes with the same value of this property, such as a user's id
+    #[arg(long, value_name = "PROPERTY", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    within: Option<String>,
+    /// Least mean cosine between the episodes of two groups that merge [default: 0.7]
+    #[arg(long, value_name = "COSINE")]
+    similarity: Option<f64>,
+    /// Fewest episodes of a new semantic memory [default: 2]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(2..))]
+    min_size: Option<u32>,
+    /// Forget the consolidated episodes that are weakly associated and this old, for example 30d
+    #[arg(long, value_name = "TIME", value_parser = parse_millis)]
+    forget_older_than: Option<u64>,
+    /// An association of at least this weight keeps an episode [default: 0.5]
+    #[arg(long, value_name = "WEIGHT", requires = "forget_older_than")]
+    forget_weaker_than: Option<f64>,
+    /// JSON file with an object from the ids of semantic memories to their contents
+    #[arg(long, value_name = "FILE")]
+    summaries: Option<PathBuf>,
+    /// Show what would be grouped and forgotten, and change nothing
+    #[arg(long)]
+    dry_run: bool,
+    /// Make these options the space's schedule instead of running once: a duration such as 24h, or off
+    #[arg(long, value_name = "TIME", value_parser = parse_period, conflicts_with_all = ["dry_run", "summaries"])]
+    every: Option<u64>,
+    /// Show the space's schedule and the outcome of its last run
+    #[arg(long, conflicts_with_all = RULES, conflicts_with_all = ["dry_run", "summaries", "every"])]
+    show_schedule: bool,
+}
+
+pub(crate) async fn run(args: &ConsolidateArgs, client_args: &ClientArgs) -> Result<Exit, Failure> {
+    let rules = v1::ConsolidationRules {
+        filter: args.filter.clone().unwrap_or_default(),
+        within: args.within.clone().unwrap_or_default(),
+        similarity: args.similarity,
+        min_size: args.min_size.unwrap_or(0),
+        forget_older_than_millis: args.forget_older_than,
+        forget_weaker_than: args.forget_weaker_than,
+    };
+    let summaries = args.summaries.as_deref().map(read_summaries).transpose()?;
+    let space = client_args.connect()?.space(&args.space);
+    if args.show_schedule || args.every.is_some() {
+        let schedule = match args.every {
+            Some(millis) => space.set_consolidation_schedule(millis, rules).await?,
+            None => space.consolidation_schedule().await?,
+        };
+        let text = || schedule_text(&schedule);
+        client_args.output.print(&schedule_json(&schedule), text)?;
+        return Ok(Exit::Ok);
+    }
+    let request = v1::ConsolidateRequest {
+        rules: Some(rules),
+        dry_run: args.dry_run,
+        summaries: summaries.unwrap_or_default(),
+        ..Default::default()
+    };
+    let (mut groups, mut forgotten) = (Vec::new(), Vec::new());
+    let collect = |event: v1::ConsolidateEvent| {
+        groups.extend(event.groups);
+        forgotten.extend(event.forgotten);
+    };
+    let report = space.consolidate(request, collect).await?;
+    for id in &report.unused_summaries {
+        let message = format!("the summary of {id} was not used: no such semantic memory");
+        client_args.output.warn(&message);
+    }
+    let value = json!({
+        "dry_run": args.dry_run,
+        "episodes": report.episodes,
+        "skipped": report.skipped,
+        "created": report.created,
+        "extended": report.extended,
+        "consolidated": report.consolidated,
+        "summarized": report.summarized,
+        "unused_summaries": report.unused_summaries,
+        "groups": Vec::from_iter(groups.iter().map(group_json)),
+        "forgotten": forgotten,
+    });
+    let text = || report_text(args, &report, &groups, &forgotten);
+    client_args.output.print(&value, text)?;
+    Ok(Exit::Ok)
+}
+
+fn read_summaries(path: &Path) -> Result<HashMap<String, String>, Failure> {
+    let bytes = std::fs::read(path).map_err(|error| error.to_string());
+    let parsed =
+        bytes.and_then(|it| serde_json::from_slice(&it).map_err(|error| error.to_string()));
+    parsed.map_err(|cause| {
+        let message = format!("cannot read the summaries in {}: {cause}", path.display());
+        Failure::usage(message, r#"a file such as {"semantic:ID": "the summary"}"#)
+    })
+}
+
+fn group_json(group: &v1::ConsolidatedGroup) -> Value {
+    json!({
+        "id": group.id,
+        "created": group.created,
+        "episodes": group.episodes,
+        "support": group.support,
+        "excerpt": group.excerpt,
+    })
+}
+
+fn report_text(
+    args: &ConsolidateArgs,
+    report: &v1::ConsolidationReport,
+    groups: &[v1::ConsolidatedGroup],
+    forgotten: &[String],
+) -> String {
+    let mut lines = Vec::new();
+    let mut largest = Vec::from_iter(groups);
+    largest.sort_by_key(|group| std::cmp::Reverse(group.support));
+    let rows = largest.iter().take(SHOWN).map(|group| {
+        let (added, support) = (group.episodes.len(), group.support);
+        let excerpt = shorten(&group.excerpt, EXCERPT_CHARACTERS);
+        vec![
+            group.id.clone(),
+            added.to_string(),
+            support.to_string(),
+            excerpt,
+        ]
+    });
+    if !groups.is_empty() {
+        lines.push(table(&["ID", ">ADDED", ">SUPPORT", "CONTENT"], rows) + "\n");
+    }
+    lines.push(format!(
+        "{} of {} episodes consolidated into {} new and {} existing semantic memories",
+        report.consolidated, report.episodes, report.created, report.extended
+    ));
+    if report.skipped > 0 {
+        lines.push(format!(
+            "{} memories skipped: no embedding, an expiry, too long, or without the property of --within",
+            report.skipped
+        ));
+    }
+    if args.summaries.is_some() {
+        lines.push(format!("summaries stored: {}", report.summarized));
+    }
+    if args.forget_older_than.is_some() {
+        lines.push(format!("episodes forgotten: {}", report.forgotten));
+        lines.extend(
+            forgotten
+                .iter()
+                .take(SHOWN)
+                .map(|id| format!("  {}", escape(id))),
+        );
+    }
+    if groups.len().max(forgotten.len()) > SHOWN {
+        lines.push(format!("only {SHOWN} are listed; --output json lists all"));
+    }
+    if args.dry_run {
+        lines.push("dry run: nothing was changed".to_owned());
+    }
+    lines.join("\n")
+}
+
+fn schedule_json(schedule: &v1::ConsolidationSchedule) -> Value {
+    let rules = schedule.rules.as_ref().map(|rules| {
+        json!({
+            "filter": rules.filter,
+            "within": rules.within,
+            "similarity": rules.similarity,
+            "min_size": rules.min_size,
+            "forget_older_than_millis": rules.forget_older_than_millis,
+            "forget_weaker_than": rules.forget_weaker_than,
+        })
+    });
+    json!({
+        "every_millis": schedule.every_millis,
+        "rules": rules,
+        "last_run_millis": Some(schedule.last_run_millis).filter(|millis| *millis > 0),
+        "failure": Some(&schedule.failure).filter(|failure| !failure.is_empty()),
+    })
+}
+
+fn schedule_text(schedule: &v1::ConsolidationSchedule) -> String {
+    let Some(rules) = &schedule.rules else {
+        return "no consolidation is scheduled".to_owned();
+    };
+    let mut lines = vec![format!(
+        "consolidation every {}: similarity {}, groups of {} or more",
+        shown(schedule.every_millis),
+        rules.similarity(),
+        rules.min_size
+    )];
+    for (name, text) in [("filter", &rules.filter), ("within", &rules.within)] {
+        lines.extend((!text.is_empty()).then(|| format!("{name}: {}", escape(text))));
+    }
+    lines.extend(rules.forget_older_than_millis.map(|millis| {
+        let (age, weight) = (shown(millis), rules.forget_weaker_than());
+        format!("forgets episodes older than {age} whose associations are weaker than {weight}")
+    }));
+    let ended = timestamp(schedule.last_run_millis.unsigned_abs());
+    lines.push(
+        match (schedule.last_run_millis, schedule.failure.as_str()) {
+            (0, _) => "no run has ended yet".to_owned(),
+            (_, "") => format!("the last run ended at {ended}"),
+            (_, failure) => format!("the last run failed at {ended}: {}", escape(failure)),
+        },
+    );
+    lines.join("\n")
+}

@@ -1,0 +1,125 @@
+//! `--history` of `engram space create|alter`, and what `engram space describe` says about history.
+
+use std::time::Duration;
+
+use engram_client::{Client, SpaceClient, types as v1};
+use engram_seams::time::timestamp;
+use serde_json::{Value, json};
+
+use super::pins::{branch_json, tag_json};
+use crate::context::ClientArgs;
+use crate::terminal::failure::{Exit, Failure};
+use crate::terminal::progress::thousands;
+use crate::terminal::text::escape;
+
+/// How the API writes `forever`.
+const FOREVER: i64 = -1;
+/// `space describe` is also used while partitions are down, and must not wait long for them.
+const DESCRIBE_LIMIT: Duration = Duration::from_secs(5);
+
+/// The retention in milliseconds, as the API takes it.
+pub(crate) fn parse(text: &str) -> Result<i64, String> {
+    match text {
+        "off" => Ok(0),
+        "forever" => Ok(FOREVER),
+        _ => (humantime::parse_duration(text).ok())
+            .and_then(|time| i64::try_from(time.as_millis()).ok())
+            .filter(|millis| *millis >= 1_000)
+            .ok_or_else(|| "expected a duration of at least 1s such as 24h, forever or off".into()),
+    }
+}
+
+fn shown(millis: i64) -> String {
+    match millis {
+        0 => "off".to_owned(),
+        ..0 => "kept for ever".to_owned(),
+        _ if millis % 86_400_000 == 0 => format!("kept for {}d", millis / 86_400_000),
+        _ => {
+            let time = Duration::from_millis(millis.unsigned_abs());
+            format!("kept for {}", humantime::format_duration(time))
+        }
+    }
+}
+
+pub(crate) async fn alter(
+    space: &SpaceClient,
+    millis: i64,
+    client_args: &ClientArgs,
+) -> Result<Exit, Failure> {
+    space.set_retention(millis).await?;
+    let value = json!({ "space": space.name(), "history_millis": millis });
+    let text = || format!("the history of {} is {}", space.name(), shown(millis));
+    client_args.output.print(&value, text)?;
+    Ok(Exit::Ok)
+}
+
+/// The JSON and the lines about a space's history. The JSON is null if it is off.
+pub(crate) async fn describe(
+    client: &Client,
+    space: &v1::Space,
+    is_confirmed: bool,
+    client_args: &ClientArgs,
+) -> (Value, String) {
+    let head = format!("history: {}", shown(space.history_millis));
+    if space.history_millis == 0 {
+        return (Value::Null, head);
+    }
+    let client = client.with_deadline(client_args.deadline.min(DESCRIBE_LIMIT));
+    let described = match is_confirmed {
+        true => (client.space(&space.name).describe_history().await).map_err(|it| it.to_string()),
+        false => Err("no majority answers".to_owned()),
+    };
+    match described {
+        Ok(history) => (history_json(&history), head + &details(&history)),
+        Err(cause) => (
+            json!({ "retention_millis": space.history_millis, "error": cause }),
+            format!("{head}; its size is unknown: {}", escape(&cause)),
+        ),
+    }
+}
+
+fn history_json(history: &v1::DescribeHistoryResponse) -> Value {
+    json!({
+        "retention_millis": history.retention_millis,
+        "changes": history.changes,
+        "bytes": history.bytes,
+        "oldest_millis": Some(history.oldest_millis).filter(|millis| *millis > 0),
+        "tags": Value::from_iter(history.tags.iter().map(tag_json)),
+        "branches": Value::from_iter(history.branches.iter().map(branch_json)),
+        "branch": history.branch.as_ref().map(branch_json),
+        "merging_from": Some(&history.merging_from).filter(|name| !name.is_empty()),
+    })
+}
+
+fn details(history: &v1::DescribeHistoryResponse) -> String {
+    let time = |millis: i64| timestamp(millis.unsigned_abs());
+    let mut text = format!(
+        "; {} changes, {:.1} MiB on each replica",
+        thousands(history.changes),
+        history.bytes as f64 / f64::from(1 << 20),
+    );
+    if history.oldest_millis > 0 {
+        text += &format!("; readable since {}", time(history.oldest_millis));
+    }
+    let tags = history.tags.iter().map(|it| (it.millis, "tag", &it.name));
+    let branches = history.branches.iter();
+    let branches = branches.map(|it| (it.millis, "branch", &it.name));
+    if let Some((millis, kind, name)) = tags.chain(branches).min() {
+        text += &format!(
+            "\npinned since {} by {kind} {} (tags: {}, branches: {})",
+            time(millis),
+            escape(name),
+            history.tags.len(),
+            history.branches.len(),
+        );
+    }
+    if let Some(branch) = &history.branch {
+        let (parent, time) = (escape(&branch.parent), time(branch.millis));
+        text += &format!("\na branch of {parent} as of {time}");
+    }
+    if !history.merging_from.is_empty() {
+        let source = escape(&history.merging_from);
+        text += &format!("\nchanges from {source} are being applied");
+    }
+    text
+}

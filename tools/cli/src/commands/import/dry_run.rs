@@ -1,0 +1,129 @@
+//! `engram import --dry-run`: shows how the files are understood, and contacts no node.
+
+use engram_seams::Seams;
+use serde_json::{Value, json};
+
+use super::ImportArgs;
+use super::inputs::Inputs;
+use super::summary::add_repeats;
+use crate::bulk::rehearse::{Rehearsal, Rehearsed};
+use crate::bulk::repeats::Repeats;
+use crate::context::ClientArgs;
+use crate::formats::Reading;
+use crate::formats::jsonl::Embeddings;
+use crate::formats::records::Kind;
+use crate::options::vector::metric_of;
+use crate::terminal::failure::{Exit, Failure};
+use crate::terminal::output::{shorten, table};
+use crate::terminal::progress::counted;
+use crate::terminal::text::escape;
+
+const RECORD_CHARACTERS: usize = 300;
+
+pub(super) async fn run(
+    args: &ImportArgs,
+    mut inputs: Inputs,
+    client_args: &ClientArgs,
+    seams: &Seams,
+) -> Result<Exit, Failure> {
+    let warnings = inputs.warnings();
+    // If the data does not tell, its records say why below.
+    let dimension = args
+        .dimension
+        .unwrap_or_else(|| inputs.dimension().unwrap_or(0));
+    let space = (inputs.exported).unwrap_or_else(|| args.shape.request(&args.space, dimension));
+    let mut rehearsal = Rehearsal {
+        seams,
+        embeddings: Embeddings {
+            dimension: space.dimension,
+            metric: metric_of(space.metric()),
+        },
+        is_bulk: args.bulk,
+        repeats: Repeats::default(),
+    };
+    let (mut files, mut lines) = (Vec::new(), Vec::new());
+    let (mut memories, mut edges, mut rejected) = (0, 0, 0);
+    for (input, reading) in inputs.all.into_iter().zip(&inputs.readings) {
+        let creates_ends = input.edges.as_ref().is_some_and(|it| it.creates_ends);
+        let rehearsed = rehearsal.of(input).await?;
+        match reading.kind {
+            Kind::Memories => memories += rehearsed.accepted,
+            Kind::Edges => edges += rehearsed.accepted,
+        }
+        rejected += rehearsed.rejected;
+        lines.push(described(reading, &rehearsed, creates_ends));
+        let mut file = json!(reading);
+        file["records"] = json!(rehearsed.accepted);
+        file["rejected"] = json!(rehearsed.rejected);
+        file["creates_ends"] = json!(creates_ends);
+        file["first_record"] = json!(rehearsed.first.and_then(|it| it.parse::<Value>().ok()));
+        file["first_rejected"] = json!(rehearsed.first_reject);
+        files.push(file);
+    }
+    let mut value = json!({
+        "dry_run": true,
+        "space": args.space,
+        "dimension": space.dimension,
+        "memories": memories,
+        "edges": edges,
+        "rejected": rejected,
+        "files": files,
+        "warnings": warnings,
+    });
+    if args.from.is_none() {
+        add_repeats(&rehearsal.repeats, &mut value, &mut lines);
+    }
+    lines.push(format!(
+        "{} and {} would be imported, and {} refused; nothing was written",
+        counted(memories, "memory", "memories"),
+        counted(edges, "association", "associations"),
+        counted(rejected, "line", "lines"),
+    ));
+    client_args.output.print(&value, || lines.join("\n"))?;
+    Ok(if rejected == 0 {
+        Exit::Ok
+    } else {
+        Exit::Negative
+    })
+}
+
+fn described(reading: &Reading, rehearsed: &Rehearsed, creates_ends: bool) -> String {
+    let (count, name) = match reading.kind {
+        Kind::Memories => (counted(rehearsed.accepted, "memory", "memories"), "label"),
+        Kind::Edges => (
+            counted(rehearsed.accepted, "association", "associations"),
+            "default relation",
+        ),
+    };
+    let mut facts = vec![count];
+    facts.extend(
+        reading
+            .name
+            .as_ref()
+            .map(|it| format!("{name} \"{}\"", escape(it))),
+    );
+    facts.extend(creates_ends.then(|| "missing ends are created".to_owned()));
+    let mut lines = vec![facts.join(", ")];
+    if !reading.columns.is_empty() {
+        let rows = reading
+            .columns
+            .iter()
+            .map(|it| vec![it.column.clone(), it.used_as.clone()]);
+        lines.push(table(&["column", "use"], rows));
+    }
+    lines.extend(
+        rehearsed
+            .first
+            .as_ref()
+            .map(|it| format!("first: {}", shorten(it, RECORD_CHARACTERS))),
+    );
+    lines.extend(rehearsed.first_reject.as_ref().map(|first| {
+        let (count, line) = (rehearsed.rejected, first.line);
+        format!(
+            "{count} refused, first line {line}: {}",
+            escape(&first.reason)
+        )
+    }));
+    let body = lines.join("\n").replace('\n', "\n  ");
+    format!("{}: {}\n  {body}\n", escape(&reading.file), reading.format)
+}

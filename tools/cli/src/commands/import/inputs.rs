@@ -1,0 +1,345 @@
+//! Opens the files that an import names, or those of an export.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use engram_client::types as v1;
+
+use super::ImportArgs;
+use crate::bulk::load::{Input, Rows};
+use crate::formats::error::io_error;
+use crate::formats::layout::{self, Manifest};
+use crate::formats::record::{MemoryRecord, read};
+use crate::formats::records::Kind;
+use crate::formats::source::{Source, identity, name_of};
+use crate::formats::{self, Opened, Reading, Request};
+use crate::terminal::failure::Failure;
+use crate::terminal::text::shell_word;
+
+/// The records of an import.
+#[derive(Default)]
+pub(super) struct Inputs {
+    /// Each has one source of records.
+    pub all: Vec<Input>,
+    /// One for each input.
+    pub readings: Vec<Reading>,
+    /// With `--from`, the request that creates a copy of the exported space.
+    pub exported: Option<v1::CreateSpaceRequest>,
+    /// Instead of records, the only file is a diff.
+    pub diff: Option<Box<Source>>,
+}
+
+/// A file on the command line.
+pub(super) struct Named {
+    pub path: PathBuf,
+    kind: Option<Kind>,
+    /// Its label or relation.
+    name: Option<String>,
+    embeddings: Option<PathBuf>,
+}
+
+impl Named {
+    /// Splits `NAME=FILE`, unless a file has the whole argument as its name.
+    fn parse(argument: &Path, kind: Option<Kind>) -> Self {
+        let parts = argument.to_str().and_then(|it| it.split_once('='));
+        let is_name = |name: &str| !name.is_empty() && !name.contains('/');
+        let parts = parts.filter(|(name, _)| is_name(name) && !argument.exists());
+        Self {
+            path: parts
+                .map_or(argument, |(_, path)| Path::new(path))
+                .to_owned(),
+            kind,
+            name: parts.map(|(name, _)| name.to_owned()),
+            embeddings: None,
+        }
+    }
+
+    pub fn all(args: &ImportArgs) -> Vec<Self> {
+        let memories = args.memories.iter().map(|it| Self {
+            embeddings: args.embeddings.clone(),
+            ..Self::parse(it, Some(Kind::Memories))
+        });
+        let edges = args
+            .edges
+            .iter()
+            .map(|it| Self::parse(it, Some(Kind::Edges)));
+        let others = args.files.iter().map(|it| Self::parse(it, None));
+        memories.chain(edges).chain(others).collect()
+    }
+}
+
+impl Inputs {
+    pub fn open(args: &ImportArgs) -> Result<Self, Failure> {
+        let mut inputs = Self::default();
+        let files = match &args.from {
+            Some(directory) => {
+                let (files, request) = files_of_export(args, directory)?;
+                inputs.exported = Some(request);
+                files
+            }
+            None => Named::all(args),
+        };
+        check_combination(args, &files)?;
+        let sources = files.iter().map(|file| Source::open(&file.path));
+        for (file, source) in files.iter().zip(sources.collect::<Result<Vec<_>, _>>()?) {
+            inputs.add(args, file, source)?;
+        }
+        if let Some(column) = args.reading.unused_column(&inputs.readings) {
+            let message = format!("no table has the column {column:?} that --column names");
+            return Err(Failure::usage(
+                message,
+                "--dry-run without it, which lists the columns",
+            ));
+        }
+        let is_json = |input: &Input| {
+            input
+                .edges
+                .as_ref()
+                .is_some_and(|it| it.conversion().is_none())
+        };
+        if args.reading.is_undirected() && inputs.all.iter().any(is_json) {
+            let message = "--undirected does not apply to JSON";
+            return Err(Failure::usage(message, "a record for each direction"));
+        }
+        let has_memories = inputs.has(Kind::Memories);
+        let may_create = !args.require_ends && args.from.is_none();
+        for (input, reading) in inputs.all.iter_mut().zip(&inputs.readings) {
+            if let Some(edges) = &mut input.edges {
+                edges.creates_ends =
+                    args.create_ends || (may_create && reading.is_edge_list(has_memories));
+            }
+        }
+        Ok(inputs)
+    }
+
+    fn add(&mut self, args: &ImportArgs, file: &Named, source: Source) -> Result<(), Failure> {
+        // Looking into a pipe waits for its writer, which may still be filling an earlier one. JSON
+        // memories and their rows stay streamed, so the --edges after them are taken for JSON too.
+        let is_streamed = |input: &Input| {
+            input.memories.as_ref().is_some_and(Source::is_pipe)
+                || input.embeddings.is_some()
+                    && args.embeddings.as_ref().is_some_and(|it| !it.is_file())
+        };
+        let is_json =
+            source.is_pipe() && file.kind == Some(Kind::Edges) && self.all.iter().any(is_streamed);
+        if source.is_pipe() && !is_json {
+            let earlier = self
+                .all
+                .iter_mut()
+                .flat_map(|it| [&mut it.memories, &mut it.edges]);
+            for pipe in earlier.flatten().filter(|it| it.is_pipe()) {
+                pipe.count()?;
+            }
+        }
+        let request = Request {
+            path: &file.path,
+            kind: file.kind,
+            name: file.name.as_deref(),
+            is_json,
+            options: &args.reading,
+        };
+        let parts = match formats::open(source, request).map_err(io_error(&name_of(&file.path)))? {
+            Opened::Records(parts) => parts,
+            Opened::Diff(source) if file.name.is_none() && Named::all(args).len() == 1 => {
+                self.diff = Some(source);
+                Vec::new()
+            }
+            Opened::Diff(source) => {
+                let message = format!("{} is a diff, which is imported by itself", source.name);
+                return Err(Failure::usage(message, "engram import SPACE FILE"));
+            }
+        };
+        for (mut source, reading) in parts {
+            let mut input = Input::default();
+            if let Some(path) = &file.embeddings {
+                // The count is needed anyway. Taking it now serves a writer that fills one pipe after the other.
+                source.count()?;
+                input.embeddings = Some(Rows::open(path)?);
+            }
+            match reading.kind {
+                Kind::Memories => input.memories = Some(source),
+                Kind::Edges => input.edges = Some(source),
+            }
+            self.all.push(input);
+            self.readings.push(reading);
+        }
+        Ok(())
+    }
+
+    pub fn has(&self, kind: Kind) -> bool {
+        self.readings.iter().any(|reading| reading.kind == kind)
+    }
+
+    /// What may not have been read as its owner means it.
+    pub fn warnings(&self) -> Vec<String> {
+        let of_file = |it: &Reading| {
+            Vec::from_iter(
+                it.warnings
+                    .iter()
+                    .map(|text| format!("{}: {text}", it.file)),
+            )
+        };
+        let mut warnings: Vec<String> = self.readings.iter().flat_map(of_file).collect();
+        let unnamed: Vec<&Reading> = self
+            .readings
+            .iter()
+            .filter(|it| it.lacks_relation)
+            .collect();
+        if let [one, other, ..] = unnamed[..] {
+            warnings.push(format!(
+                "{} and {} name no relation, so their associations get the same one; RELATION=FILE \
+                 keeps them apart",
+                one.file, other.file
+            ));
+        }
+        warnings
+    }
+
+    /// The dimension of the first embedding, or 0.
+    pub fn dimension(&mut self) -> Result<u32, Failure> {
+        let (mut doubt, mut is_known) = (None, false);
+        for input in &mut self.all {
+            let found = match (&input.embeddings, &mut input.memories) {
+                (Some(rows), _) => Ok(rows.dimension() as u32),
+                (None, Some(source)) => dimension_of_first(source),
+                (None, None) => continue,
+            };
+            match found {
+                Ok(0) => is_known = true,
+                Ok(dimension) => return Ok(dimension),
+                Err(failure) => doubt = doubt.or(Some(failure)),
+            }
+        }
+        doubt.filter(|_| !is_known).map_or(Ok(0), Err)
+    }
+}
+
+fn check_combination(args: &ImportArgs, files: &[Named]) -> Result<(), Failure> {
+    if args.embeddings.is_some() && args.memories.len() > 1 {
+        let message = "--embeddings belongs to one --memories, but several are given";
+        return Err(Failure::usage(message, "one import for each .npy file"));
+    }
+    if args.colocate.is_some() && files.len() > 2 {
+        let message = "--colocate takes one --memories, one --edges and no other file";
+        return Err(Failure::usage(message, "engram help import"));
+    }
+    let records = files.iter().map(|file| (&file.path, file.kind));
+    let mut seen = BTreeMap::new();
+    for (path, kind) in records.chain(args.embeddings.iter().map(|path| (path, None))) {
+        let Some(earlier) = identity(path).and_then(|it| seen.insert(it, kind)) else {
+            continue;
+        };
+        // GraphML can be given once for each kind of record.
+        let reason = match earlier.zip(kind) {
+            _ if !path.is_file() => "a pipe can be read only once, but it is given for two inputs",
+            Some((earlier, kind)) if earlier != kind => continue,
+            _ => "it is given twice",
+        };
+        return Err(io_error(&name_of(path))(std::io::Error::other(reason)).into());
+    }
+    Ok(())
+}
+
+/// The files of an export, and the request that creates a copy of its space.
+fn files_of_export(
+    args: &ImportArgs,
+    directory: &Path,
+) -> Result<(Vec<Named>, v1::CreateSpaceRequest), Failure> {
+    let path = |name: &str| directory.join(name);
+    let Some(manifest) = Manifest::read(directory)? else {
+        let word = |name: &str| shell_word(&path(name).to_string_lossy()).into_owned();
+        return Err(Failure::usage(
+            format!("{} does not exist", path(layout::MANIFEST).display()),
+            format!(
+                "for an export of Engram 0.1, which has no settings: --memories {} --embeddings {} --edges {}",
+                word(layout::MEMORIES),
+                word(layout::EMBEDDINGS),
+                word(layout::EDGES),
+            ),
+        ));
+    };
+    let unusable = |reason: String| {
+        let message = format!("{}: {reason}", path(layout::MANIFEST).display());
+        Failure::usage(message, "the release of engram that wrote the export")
+    };
+    let mut request = manifest.settings.request(&args.space).map_err(unusable)?;
+    if args.shape.replicas != 0 {
+        request.replicas = args.shape.replicas;
+    }
+    let mut files = Vec::new();
+    for name in manifest.files.iter().filter(|it| *it != layout::EMBEDDINGS) {
+        // Only known names, so that a manifest cannot point outside its directory.
+        let optional = [layout::BARE_MEMORIES, layout::DANGLING_EDGES];
+        if !optional.contains(&name.as_str()) && !formats::ExportFormat::has_file(name) {
+            return Err(unusable(format!("unknown file {name:?}")));
+        }
+        let kinds = [("memories", Kind::Memories), ("edges", Kind::Edges)];
+        let has_rows = name == layout::MEMORIES && request.dimension > 0;
+        files.push(Named {
+            path: path(name),
+            kind: kinds
+                .into_iter()
+                .find(|(start, _)| name.starts_with(start))
+                .map(|it| it.1),
+            name: None,
+            embeddings: has_rows.then(|| path(layout::EMBEDDINGS)),
+        });
+    }
+    Ok((files, request))
+}
+
+fn unknown_dimension(cause: &str) -> Failure {
+    let message = format!("cannot infer the embedding dimension: {cause}");
+    Failure::usage(message, "--dimension N")
+}
+
+/// The dimension of the first embedding, or 0. If there is none, a record that cannot be read may hide
+/// it, and is reported as the cause.
+fn dimension_of_first(source: &mut Source) -> Result<u32, Failure> {
+    let file = source.name.clone();
+    if let Some(conversion) = source.conversion().filter(|_| !source.is_known_empty()) {
+        return Ok(conversion.dimension);
+    }
+    let mut records = source.preview().map_err(io_error(&file))?;
+    let (mut malformed, mut is_empty) = (None, true);
+    while let Some(record) = records.next_record().map_err(io_error(&file))? {
+        is_empty = false;
+        let memory = match record.problem {
+            Some(reason) => Err(reason),
+            None => read::<MemoryRecord>(&record.text).map_err(|bad| bad.reason),
+        };
+        match memory {
+            Ok(memory) if memory.embedding.is_empty() => {}
+            Ok(memory) => return Ok(memory.embedding.len() as u32),
+            Err(reason) => {
+                malformed.get_or_insert((record.number, reason));
+            }
+        }
+    }
+    Err(match malformed {
+        Some((line, reason)) => Failure::usage(
+            format!("{file}, line {line}: {reason}"),
+            "correct the line; `engram help import` describes the format",
+        ),
+        None if is_empty => unknown_dimension(&format!("{file} is empty")),
+        None => return Ok(0),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_dimension_is_that_of_the_first_embedding() {
+        let dimension = |text: &'static str| {
+            dimension_of_first(&mut Source::embedded("m.jsonl", text.as_bytes())).ok()
+        };
+        assert_eq!(
+            dimension("nonsense\n{\"id\":\"a\"}\n{\"id\":\"b\",\"embedding\":[1,2,3]}\n"),
+            Some(3)
+        );
+        assert_eq!(dimension("{\"id\":\"a\"}\n"), Some(0));
+        assert_eq!(dimension("nonsense\n"), None);
+    }
+}

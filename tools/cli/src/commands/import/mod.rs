@@ -1,0 +1,273 @@
+//! `engram import`.
+
+mod apply;
+mod dry_run;
+mod inputs;
+mod summary;
+
+use std::path::PathBuf;
+
+use clap::Args;
+use engram_client::{Client, types as v1};
+use engram_seams::Seams;
+use engram_types::model::SlotRange;
+use serde_json::json;
+
+use self::inputs::{Inputs, Named};
+use self::summary::{Counts, report, warn_of_unsearched};
+use super::space::ShapeArgs;
+use crate::bulk::colocate::{Colocated, colocate_sources};
+use crate::bulk::ends::EndsRule;
+use crate::bulk::fill::Filler;
+use crate::bulk::load::{IN_FLIGHT_DEFAULT, Input, Loader, OnError, Rules};
+use crate::bulk::rejects::Rejects;
+use crate::context::ClientArgs;
+use crate::formats::ReadOptions;
+use crate::formats::jsonl::Embeddings;
+use crate::formats::records::Kind;
+use crate::formats::source::{Source, is_same};
+use crate::options::vector::metric_of;
+use crate::terminal::failure::{Exit, Failure};
+use crate::terminal::progress::Progress;
+
+#[derive(Clone, Debug, Args)]
+pub struct ImportArgs {
+    /// Name of the space
+    pub space: String,
+    /// Files of memories or associations, in any order; - reads standard input. NAME labels the
+    /// file's memories, or is the relation of its associations that name none
+    #[arg(value_name = "[NAME=]FILE")]
+    pub files: Vec<PathBuf>,
+    /// A file that holds memories
+    #[arg(long, value_name = "[LABEL=]FILE", required_unless_present_any = ["files", "edges", "from"])]
+    pub memories: Vec<PathBuf>,
+    /// Embeddings, one row for each memory
+    #[arg(long, value_name = "FILE.npy", requires = "memories")]
+    pub embeddings: Option<PathBuf>,
+    /// A file that holds associations
+    #[arg(long, value_name = "[RELATION=]FILE")]
+    pub edges: Vec<PathBuf>,
+    /// Import a directory that `engram export` wrote. Implies --keep-times; with --create, the
+    /// space gets the exported settings, of which --replicas can be overridden
+    #[arg(long, value_name = "DIR", conflicts_with_all = [
+        "memories", "embeddings", "edges", "colocate", "bulk", "dimension", "metric", "partitions",
+        "embedding_model", "files",
+    ])]
+    pub from: Option<PathBuf>,
+    /// Store each record's created_millis and updated_millis instead of the current time. Records
+    /// that already exist are left unchanged
+    #[arg(long, conflicts_with = "bulk")]
+    pub keep_times: bool,
+    /// Replace the evidence and properties of each listed association instead of adding to them,
+    /// so that the import can be repeated. Several lines for one association still add up
+    #[arg(long, conflicts_with_all = ["bulk", "keep_times", "from"])]
+    pub replace: bool,
+    /// Reject an association unless both of its memories exist or are in this import
+    #[arg(long)]
+    pub require_ends: bool,
+    /// Create an empty memory for each end of an association that does not exist [default: only
+    /// for edge lists]
+    #[arg(long, conflicts_with = "require_ends")]
+    pub create_ends: bool,
+    /// Show how the files are understood and check their records, without contacting a node
+    #[arg(long)]
+    pub dry_run: bool,
+    /// Place associated memories in the same partition by renaming their ids to {tag}id. The
+    /// rewritten files and the mapping of ids are written to this directory
+    #[arg(long, value_name = "DIR", requires = "memories", requires = "edges")]
+    pub colocate: Option<PathBuf>,
+    /// Bypass the Raft log, which is faster. Requires a space that has never been written to, and
+    /// memories without embeddings
+    #[arg(long, conflicts_with_all = ["embeddings", "in_flight"])]
+    pub bulk: bool,
+    /// Resume the interrupted bulk load with this id, using the same files
+    #[arg(long, value_name = "UUID", requires = "bulk")]
+    pub load: Option<uuid::Uuid>,
+    /// What to do when a record is rejected
+    #[arg(long, value_enum, default_value_t)]
+    pub on_error: OnError,
+    /// File to write rejected records to [default: SPACE-rejected.jsonl]
+    #[arg(long, value_name = "FILE")]
+    pub report: Option<PathBuf>,
+    /// Maximum number of unacknowledged batches
+    #[arg(long, value_name = "BATCHES", default_value_t = IN_FLIGHT_DEFAULT)]
+    pub in_flight: usize,
+    /// Create the space if it does not exist
+    #[arg(long)]
+    pub create: bool,
+    /// Embedding dimension, with --create [default: taken from the data]
+    #[arg(long, requires = "create")]
+    pub dimension: Option<u32>,
+    #[command(flatten)]
+    pub shape: ShapeArgs,
+    #[command(flatten)]
+    pub reading: ReadOptions,
+}
+
+pub async fn run(
+    args: &ImportArgs,
+    client_args: &ClientArgs,
+    seams: &Seams,
+) -> Result<Exit, Failure> {
+    let mut rejects = Rejects::new(report_path(args)?);
+    let mut inputs = Inputs::open(args)?;
+    if let Some(diff) = inputs.diff.take() {
+        return Box::pin(apply::run(*diff, args, client_args)).await;
+    }
+    // A bulk load stores nothing unless all of its input can be read.
+    if !args.bulk {
+        inputs.all.iter_mut().try_for_each(Input::check)?;
+    }
+    let warnings = inputs.warnings();
+    for warning in &warnings {
+        client_args.output.warn(warning);
+    }
+    if args.dry_run {
+        return dry_run::run(args, inputs, client_args, seams).await;
+    }
+    let kinds = [Kind::Memories, Kind::Edges].map(|kind| inputs.has(kind));
+    let client = client_args.connect()?;
+    if args.create {
+        create(args, &client, &mut inputs).await?;
+    }
+    let described = client.describe_space(&args.space).await?;
+    let space = described.space.unwrap_or_default();
+    let colocated = colocated(args, &described.partitions, &mut inputs.all)?;
+    let embeddings = Embeddings {
+        dimension: space.dimension,
+        metric: metric_of(space.metric()),
+    };
+    let rules = Rules {
+        missing_ends: match (args.require_ends, inputs.has(Kind::Edges)) {
+            (_, false) => EndsRule::Ignore,
+            (true, true) => EndsRule::Reject,
+            (false, true) => EndsRule::Count,
+        },
+        keep_times: args.keep_times || args.from.is_some(),
+        replace: args.replace,
+        embedding_model: space.embedding_model,
+        has_embedder: !space.embedder.is_empty(),
+    };
+    let (mut counts, findings) = if args.bulk {
+        let filler = Filler {
+            space: client.space(&args.space),
+            embeddings,
+            on_error: args.on_error,
+            progress: Progress::Shown,
+            seams: seams.clone(),
+            load: args
+                .load
+                .map_or_else(|| seams.random_id(), uuid::Uuid::into_bytes),
+        };
+        let (filled, findings) = filler.fill_with(inputs.all, &rules, &mut rejects).await?;
+        (Counts::of_bulk_load(&filled), findings)
+    } else {
+        let loader = Loader {
+            space: client.space(&args.space),
+            embeddings,
+            on_error: args.on_error,
+            in_flight: args.in_flight,
+            progress: Progress::Shown,
+            seams: seams.clone(),
+        };
+        let (loaded, findings) = loader.load_all(inputs.all, &rules, &mut rejects).await?;
+        (Counts::of_import(kinds, &loaded, &findings), findings)
+    };
+    counts.json["warnings"] = json!(warnings);
+    if space.keywords {
+        // Records with timestamps, and those of a bulk load, are indexed in the background.
+        super::space::keywords::build(&client.space(&args.space), None, seams).await?;
+    }
+    warn_of_unsearched(args, client_args, &findings);
+    // An empty input is often a failed command before the pipe. An export may well have one.
+    for file in findings.empty_files.iter().filter(|_| args.from.is_none()) {
+        client_args.output.warn(&format!("{file} has no records"));
+    }
+    report(
+        args,
+        client_args,
+        counts,
+        &findings,
+        &rejects,
+        colocated.as_ref(),
+    )?;
+    Ok(match rejects.count() + findings.present {
+        0 => Exit::Ok,
+        _ => Exit::Negative,
+    })
+}
+
+fn report_path(args: &ImportArgs) -> Result<PathBuf, Failure> {
+    let default = || PathBuf::from(format!("{}-rejected.jsonl", args.space.replace('/', "_")));
+    let path = args.report.clone().unwrap_or_else(default);
+    let files = Named::all(args).into_iter().map(|file| file.path);
+    let mut inputs = files.chain(args.embeddings.clone());
+    if path.is_file() && inputs.any(|input| is_same(&input, &path)) {
+        let message = format!(
+            "{} is an input; the report would overwrite it",
+            path.display()
+        );
+        return Err(Failure::usage(message, "another --report FILE"));
+    }
+    Ok(path)
+}
+
+/// With `--colocate`, rewrites the memories and associations of `inputs` for these partitions.
+fn colocated(
+    args: &ImportArgs,
+    partitions: &[v1::Partition],
+    inputs: &mut [Input],
+) -> Result<Option<Colocated>, Failure> {
+    let files = Named::all(args);
+    let (Some(directory), [memories, edges], [first, second]) =
+        (&args.colocate, &files[..], inputs)
+    else {
+        return Ok(None);
+    };
+    let Some(sources) = first.memories.take().zip(second.edges.take()) else {
+        return Ok(None);
+    };
+    let range = |partition: &v1::Partition| {
+        let start = u16::try_from(partition.slot_start).ok()?;
+        let end = u16::try_from(partition.slot_end).ok()?;
+        Some(SlotRange { start, end })
+    };
+    let ranges: Option<Vec<SlotRange>> = partitions.iter().map(range).collect();
+    let ranges = ranges.filter(|ranges| !ranges.is_empty());
+    let ranges = ranges.ok_or_else(|| {
+        Failure::usage(
+            "the cluster did not report the partitions of the space",
+            "engram cluster partitions",
+        )
+    })?;
+    let creates_ends = sources.1.creates_ends;
+    let written = colocate_sources((&memories.path, &edges.path), sources, &ranges, directory);
+    let written = written.map_err(|error| Failure::usage(error.to_string(), ""))?;
+    first.memories = Some(Source::open(&written.memories)?);
+    second
+        .edges
+        .insert(Source::open(&written.edges)?)
+        .creates_ends = creates_ends;
+    Ok(Some(written))
+}
+
+async fn create(args: &ImportArgs, client: &Client, inputs: &mut Inputs) -> Result<(), Failure> {
+    if let Some(request) = inputs.exported.take() {
+        let replicas = request.replicas;
+        if let Err(error) = client.create_space(request).await {
+            let mut failure = Failure::from(error);
+            if failure.code == "TOO_FEW_NODES" {
+                failure.next = format!("--replicas N, with fewer than the {replicas} requested");
+            }
+            return Err(failure);
+        }
+        return Ok(());
+    }
+    let dimension = args.dimension.map_or_else(|| inputs.dimension(), Ok)?;
+    let request = v1::CreateSpaceRequest {
+        if_not_exists: true,
+        ..args.shape.request(&args.space, dimension)
+    };
+    client.create_space(request).await?;
+    Ok(())
+}

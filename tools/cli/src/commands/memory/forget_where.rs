@@ -1,0 +1,108 @@
+//! `engram forget --filter`.
+
+use clap::Args;
+use engram_client::{Outcome, SpaceClient, types as v1};
+use serde_json::json;
+
+use super::ForgetArgs;
+use crate::commands::list::memory_table;
+use crate::context::ClientArgs;
+use crate::terminal::failure::{Exit, Failure};
+
+/// Matches that a dry run shows.
+const SAMPLE: u32 = 10;
+
+#[derive(Clone, Debug, Default, Args)]
+#[non_exhaustive]
+pub struct FilterArgs {
+    /// Remove all memories that match this filter, instead of one by id; requires --yes or --dry-run
+    #[arg(long, value_name = "EXPR", conflicts_with_all = ["id", "expected_version"],
+          value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    pub filter: Option<String>,
+    /// Confirm the removal of all that match
+    #[arg(long, requires = "filter", conflicts_with = "id")]
+    pub yes: bool,
+    /// Show what matches, and remove nothing
+    #[arg(long, requires = "filter", conflicts_with = "id")]
+    pub dry_run: bool,
+}
+
+pub(super) async fn run(
+    args: &ForgetArgs,
+    filter: &str,
+    client_args: &ClientArgs,
+) -> Result<Exit, Failure> {
+    let FilterArgs { yes, dry_run, .. } = args.by_filter;
+    if !yes && !dry_run {
+        let message = "forgetting by filter cannot be undone, so it must be confirmed";
+        return Err(Failure::usage(
+            message,
+            "--dry-run to see what matches, then --yes",
+        ));
+    }
+    let space = client_args.connect()?.space(&args.space);
+    if dry_run {
+        return preview(&space, filter, client_args).await;
+    }
+    let request = v1::ForgetWhereRequest {
+        filter: filter.to_owned(),
+        purge: args.purge,
+        detach: args.detach,
+        ..Default::default()
+    };
+    let (mut forgotten, mut detached) = (0, 0);
+    loop {
+        let answer = space.forget_where(request.clone()).await.map_err(|mut error| {
+            let has_progress = forgotten + detached > 0;
+            if has_progress {
+                error.outcome = Outcome::Unknown;
+            }
+            let mut failure = Failure::from(error);
+            if has_progress {
+                let done = format!("{forgotten} memories and {detached} incoming associations were removed before this error");
+                failure.message = format!("{done}: {}", failure.message);
+                "the same command again, which removes the rest".clone_into(&mut failure.next);
+            }
+            failure
+        })?;
+        forgotten += answer.forgotten;
+        detached += answer.detached;
+        if answer.complete {
+            break;
+        }
+    }
+    let value = json!({ "forgotten": forgotten, "detached": detached, "purging": args.purge && forgotten > 0 });
+    client_args.output.print(&value, || match detached {
+        0 => format!("memories forgotten: {forgotten}"),
+        _ => format!("memories forgotten: {forgotten}\nincoming associations removed: {detached}"),
+    })?;
+    Ok(Exit::Ok)
+}
+
+async fn preview(
+    space: &SpaceClient,
+    filter: &str,
+    client_args: &ClientArgs,
+) -> Result<Exit, Failure> {
+    let count = v1::CountRequest {
+        filter: filter.to_owned(),
+        ..Default::default()
+    };
+    let sample = v1::ListRequest {
+        filter: filter.to_owned(),
+        limit: SAMPLE,
+        ..Default::default()
+    };
+    let count = space.count(count).await?.count;
+    let sample = space.list(sample).await?.memories;
+    let ids: Vec<&String> = sample.iter().map(|memory| &memory.id).collect();
+    let value = json!({ "dry_run": true, "matched": count, "forgotten": 0, "sample": ids });
+    let text = || {
+        format!(
+            "{}\nmemories that would be forgotten: {count}",
+            memory_table(&sample)
+        )
+    };
+    client_args.output.print(&value, text)?;
+    Ok(Exit::Ok)
+}

@@ -1,0 +1,87 @@
+//! `engram quota`.
+
+use clap::Args;
+use engram_client::types as v1;
+use serde_json::json;
+
+use crate::context::ClientArgs;
+use crate::terminal::failure::{Exit, Failure};
+use crate::terminal::output::table;
+
+#[derive(Clone, Debug, Args)]
+pub struct QuotaArgs {
+    /// Name of the space; its branches count towards its quota
+    space: String,
+    /// Set the limit on memories, or remove it with "none"
+    #[arg(long, value_name = "N", value_parser = parse_count)]
+    memories: Option<u64>,
+    /// Set the limit on the size of memories and associations, such as 500MB or 2GiB, or "none"
+    #[arg(long, value_name = "SIZE", value_parser = parse_size)]
+    bytes: Option<u64>,
+}
+
+/// 0 is no limit.
+fn parse_count(text: &str) -> Result<u64, String> {
+    match (text, text.parse::<u64>()) {
+        ("none", _) => Ok(0),
+        (_, Ok(count @ 1..)) => Ok(count),
+        _ => Err("expected a whole number of at least 1, or none".into()),
+    }
+}
+
+fn parse_size(text: &str) -> Result<u64, String> {
+    const UNITS: [(&str, u64); 8] = [
+        ("kB", 1_000),
+        ("MB", 1_000_000),
+        ("GB", 1_000_000_000),
+        ("TB", 1_000_000_000_000),
+        ("KiB", 1 << 10),
+        ("MiB", 1 << 20),
+        ("GiB", 1 << 30),
+        ("TiB", 1 << 40),
+    ];
+    let split = |(unit, bytes): (&str, u64)| Some((text.strip_suffix(unit)?, bytes));
+    let (count, unit) = UNITS.into_iter().find_map(split).unwrap_or((text, 1));
+    let bytes = parse_count(count).ok().and_then(|it| it.checked_mul(unit));
+    bytes.ok_or_else(|| {
+        "expected a whole number of bytes, a size such as 500MB or 2GiB, or none".into()
+    })
+}
+
+pub(crate) async fn run(args: &QuotaArgs, client_args: &ClientArgs) -> Result<Exit, Failure> {
+    let client = client_args.connect()?;
+    let (quota, measured) = if args.memories.is_some() || args.bytes.is_some() {
+        let request = v1::SetQuotaRequest {
+            space: args.space.clone(),
+            memories: args.memories,
+            bytes: args.bytes,
+        };
+        let quota = client.set_quota(request).await?;
+        // The change is made, even if the space does not exist or cannot be measured now.
+        (quota, client.quota(&args.space).await.ok())
+    } else {
+        let measured = client.quota(&args.space).await?;
+        (measured.quota.unwrap_or_default(), Some(measured))
+    };
+    let limit = |number: u64| (number > 0).then_some(number);
+    let memories = (measured.map(|it| it.used_memories), limit(quota.memories));
+    let bytes = (measured.and_then(|it| it.used_bytes), limit(quota.bytes));
+    let value = json!({
+        "space": args.space,
+        "memories": { "used": memories.0, "limit": memories.1 },
+        "bytes": { "used": bytes.0, "limit": bytes.1 },
+    });
+    let row = |name: &str, (used, limit): (Option<u64>, Option<u64>)| {
+        let shown = |number: Option<u64>, absent: &str| {
+            number.map_or(absent.to_owned(), |it| it.to_string())
+        };
+        vec![name.to_owned(), shown(used, "-"), shown(limit, "none")]
+    };
+    client_args.output.print(&value, || {
+        table(
+            &["RESOURCE", ">USED", ">LIMIT"],
+            [row("memories", memories), row("bytes", bytes)],
+        )
+    })?;
+    Ok(Exit::Ok)
+}

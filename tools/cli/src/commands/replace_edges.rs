@@ -1,0 +1,81 @@
+//! `engram replace-edges`.
+
+use clap::Args;
+use engram_client::types as v1;
+use serde_json::json;
+
+use crate::context::ClientArgs;
+use crate::options::compound::number;
+use crate::terminal::failure::{Exit, Failure};
+use crate::terminal::text::escape;
+
+#[derive(Clone, Debug, Args)]
+#[non_exhaustive]
+pub struct ReplaceEdgesArgs {
+    /// Name of the space
+    pub space: String,
+    /// Id of the memory whose outgoing associations are replaced
+    pub id: String,
+    /// Remove the associations with this source, and give it to the new ones
+    #[arg(long, value_name = "TEXT")]
+    pub source: String,
+    /// New association of weight 1. Repeatable
+    #[arg(long, num_args = 2, value_names = ["RELATION", "ID"], allow_hyphen_values = true)]
+    pub edge_to: Vec<String>,
+    /// As --edge-to, with a weight in [0, 1]. Repeatable
+    #[arg(long, num_args = 3, value_names = ["RELATION", "ID", "WEIGHT"], allow_hyphen_values = true)]
+    pub weighted_edge: Vec<String>,
+}
+
+impl ReplaceEdgesArgs {
+    fn edges(&self) -> Result<Vec<v1::SourcedEdge>, Failure> {
+        let edge = |relation: &String, to: &String, weight| v1::SourcedEdge {
+            to: to.clone(),
+            relation: relation.clone(),
+            weight,
+            ..Default::default()
+        };
+        let mut edges = Vec::new();
+        for [relation, to] in self.edge_to.as_chunks().0 {
+            edges.push(edge(relation, to, None));
+        }
+        for [relation, to, weight] in self.weighted_edge.as_chunks().0 {
+            edges.push(edge(relation, to, Some(number("--weighted-edge", weight)?)));
+        }
+        Ok(edges)
+    }
+}
+
+pub(super) async fn run(
+    args: &ReplaceEdgesArgs,
+    client_args: &ClientArgs,
+) -> Result<Exit, Failure> {
+    let edges = args.edges()?;
+    let request = v1::ReplaceEdgesRequest {
+        from: args.id.clone(),
+        source: args.source.clone(),
+        edges: edges.clone(),
+        ..Default::default()
+    };
+    let space = client_args.connect()?.space(&args.space);
+    let answer = space.replace_edges(request).await?;
+    let skipped = answer.skipped.iter();
+    let skipped: Vec<_> = skipped.filter_map(|at| edges.get(*at as usize)).collect();
+    let (written, removed) = (edges.len() - skipped.len(), answer.removed);
+    let name = |edge: &&v1::SourcedEdge| json!({ "to": edge.to, "relation": edge.relation });
+    let value = json!({
+        "from": args.id, "source": args.source, "written": written, "removed": removed,
+        "skipped": skipped.iter().map(name).collect::<Vec<_>>(),
+    });
+    client_args.output.print(&value, || {
+        let mut lines = vec![format!(
+            "associations written: {written}, removed: {removed}"
+        )];
+        lines.extend(skipped.iter().map(|edge| {
+            let (relation, to) = (escape(&edge.relation), escape(&edge.to));
+            format!("left unchanged, because it has another source or none: -{relation}-> {to}")
+        }));
+        lines.join("\n")
+    })?;
+    Ok(Exit::Ok)
+}

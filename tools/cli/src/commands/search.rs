@@ -1,0 +1,264 @@
+//! `engram search|context`.
+
+use clap::{Args, ValueEnum};
+use engram_client::types as v1;
+use engram_types::text::document::PROPERTY;
+use serde_json::{Value, json};
+
+use super::walk::{step_json, steps_text};
+use crate::context::ClientArgs;
+use crate::options::point::AsOfArgs;
+use crate::options::reads::consistency;
+use crate::options::vector::VectorFile;
+use crate::terminal::failure::{Exit, Failure};
+use crate::terminal::output::{Output, decimal, memory_json, shorten, verbatim};
+use crate::terminal::text::escape;
+
+/// Characters of a hit's content that are shown.
+const EXCERPT_CHARACTERS: usize = 240;
+/// Characters in one line of an excerpt, unless a word is longer.
+const LINE_CHARACTERS: usize = 88;
+const EPISODES_SHOWN: usize = 8;
+const INDENT: &str = "\n    ";
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
+enum ModeArg {
+    /// By the similarity of embeddings
+    Vector,
+    /// By BM25
+    Keyword,
+    /// By both
+    Fused,
+    /// By both, and by the associations of the best hits
+    #[default]
+    Graph,
+}
+
+impl From<ModeArg> for v1::SearchMode {
+    fn from(mode: ModeArg) -> Self {
+        match mode {
+            ModeArg::Vector => Self::Vector,
+            ModeArg::Keyword => Self::Keyword,
+            ModeArg::Fused => Self::Fused,
+            ModeArg::Graph => Self::Graph,
+        }
+    }
+}
+
+// What `search` and `context` share. (A doc comment would become the help of its users.)
+#[derive(Clone, Debug, Args)]
+struct QuestionArgs {
+    /// Name of the space
+    space: String,
+    /// The question, in words
+    question: String,
+    /// How memories are found and ranked
+    #[arg(long, value_enum, default_value_t)]
+    mode: ModeArg,
+    /// Find, and follow associations through, only memories that match this filter, for example
+    /// 'property.owner = "u1"'
+    #[arg(long, value_name = "EXPR")]
+    filter: Option<String>,
+    /// File containing the question's embedding, used instead of the space's embedder: a JSON array
+    /// of numbers, or a .npy file with one row
+    #[arg(long, value_name = "FILE")]
+    vector_file: Option<VectorFile>,
+    /// Read from any replica; the result may be out of date
+    #[arg(long)]
+    stale: bool,
+    #[command(flatten)]
+    past: AsOfArgs,
+}
+
+#[derive(Clone, Debug, Args)]
+pub struct SearchArgs {
+    #[command(flatten)]
+    question: QuestionArgs,
+    /// Maximum number of results
+    #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..))]
+    limit: u32,
+    /// Show each result's vector score, keyword score and activation, and the path that led to it
+    #[arg(long)]
+    explain: bool,
+}
+
+#[derive(Clone, Debug, Args)]
+pub struct ContextArgs {
+    #[command(flatten)]
+    question: QuestionArgs,
+    /// Maximum number of tokens, counted with o200k_base
+    #[arg(long, value_name = "N", default_value_t = 2_000, value_parser = clap::value_parser!(u32).range(1..))]
+    tokens: u32,
+}
+
+impl QuestionArgs {
+    fn vector(&self) -> Result<Vec<f32>, Failure> {
+        let file = self.vector_file.as_ref();
+        file.map_or(Ok(Vec::new()), VectorFile::read)
+    }
+}
+
+pub(crate) async fn search(args: &SearchArgs, client_args: &ClientArgs) -> Result<Exit, Failure> {
+    let asked = &args.question;
+    let request = v1::SearchRequest {
+        query: asked.question.clone(),
+        mode: v1::SearchMode::from(asked.mode).into(),
+        limit: args.limit,
+        filter: asked.filter.clone().unwrap_or_default(),
+        explain: args.explain,
+        with_content: true,
+        vector: asked.vector()?,
+        consistency: consistency(asked.stale),
+        ..Default::default()
+    };
+    let space = asked.past.space(&client_args.connect()?, &asked.space)?;
+    let answer = space.search(request).await?;
+    if answer.truncated {
+        let message = "the question exceeds the model's limit; only its beginning was embedded";
+        client_args.output.warn(message);
+    }
+    let value = json!({
+        "hits": answer.hits.iter().map(hit_json).collect::<Vec<_>>(),
+        "truncated": answer.truncated,
+    });
+    client_args
+        .output
+        .print(&value, || hits_text(&answer.hits))?;
+    Ok(Exit::Ok)
+}
+
+pub(crate) async fn context(args: &ContextArgs, client_args: &ClientArgs) -> Result<Exit, Failure> {
+    let asked = &args.question;
+    let request = v1::ContextRequest {
+        query: asked.question.clone(),
+        tokens: args.tokens,
+        mode: v1::SearchMode::from(asked.mode).into(),
+        filter: asked.filter.clone().unwrap_or_default(),
+        vector: asked.vector()?,
+        consistency: consistency(asked.stale),
+        ..Default::default()
+    };
+    let space = asked.past.space(&client_args.connect()?, &asked.space)?;
+    let answer = space.context(request).await?;
+    if answer.passages.is_empty() {
+        client_args
+            .output
+            .warn("nothing was found that fits the budget");
+    }
+    let passage = |passage: &v1::ContextPassage| json!({ "id": passage.id, "score": passage.score, "truncated": passage.truncated });
+    let value = json!({
+        "text": answer.text,
+        "tokens": answer.tokens,
+        "passages": answer.passages.iter().map(passage).collect::<Vec<_>>(),
+    });
+    match client_args.output {
+        Output::Json => client_args.output.print(&value, String::new)?,
+        // A final newline or an escape could take a token beyond the budget.
+        Output::Table | Output::Dot => verbatim(&answer.text)?,
+    }
+    Ok(Exit::Ok)
+}
+
+fn hit_json(hit: &v1::SearchHit) -> Value {
+    let memory = hit.memory.as_ref().map(memory_json);
+    let mut value = json!({ "id": hit.id, "score": hit.score, "memory": memory });
+    if let Some(why) = &hit.explanation {
+        value["explanation"] = json!({
+            "vector": why.vector,
+            "keyword": why.keyword,
+            "relevance": why.relevance,
+            "activation": why.activation,
+            "path": why.path.iter().map(step_json).collect::<Vec<_>>(),
+        });
+        if why.support > 0 {
+            value["explanation"]["episodes"] = json!(why.episodes);
+            value["explanation"]["support"] = json!(why.support);
+        }
+    }
+    value
+}
+
+/// Hits for people: rank, id and score, then an excerpt and the explanation.
+#[must_use]
+pub fn hits_text(hits: &[v1::SearchHit]) -> String {
+    if hits.is_empty() {
+        return "nothing found".to_owned();
+    }
+    let texts = (1..).zip(hits).map(|(rank, hit)| hit_text(rank, hit));
+    texts.collect::<Vec<_>>().join("\n\n")
+}
+
+fn hit_text(rank: usize, hit: &v1::SearchHit) -> String {
+    let place = hit.memory.as_ref().map(place).unwrap_or_default();
+    let (id, score) = (escape(&hit.id), decimal(hit.score));
+    let mut lines = vec![format!("{rank:>2}. {id}  (score {score}{place})")];
+    lines.extend(hit.memory.iter().flat_map(|it| excerpt(&it.content)));
+    if let Some(why) = &hit.explanation {
+        let legs = [
+            ("vector", why.vector),
+            ("keyword", why.keyword),
+            ("relevance", Some(why.relevance)),
+            ("activation", Some(why.activation)),
+        ];
+        let leg = |(name, score): (&str, Option<f64>)| Some(format!("{name} {}", decimal(score?)));
+        let legs: Vec<String> = legs.into_iter().filter_map(leg).collect();
+        lines.push(format!("scores: {}", legs.join(", ")));
+        lines.extend((!why.path.is_empty()).then(|| format!("path: {}", steps_text(&why.path))));
+        lines.extend((why.support > 0).then(|| episodes_text(why)));
+    }
+    lines.join(INDENT)
+}
+
+/// The episodes of a semantic memory.
+fn episodes_text(why: &v1::SearchExplanation) -> String {
+    let listed = why.episodes.iter().take(EPISODES_SHOWN);
+    let mut parts = Vec::from_iter(listed.map(|id| escape(id).to_string()));
+    let more = why.episodes.len() - parts.len();
+    let forgotten = (why.support as usize).saturating_sub(why.episodes.len());
+    parts.extend((more > 0).then(|| format!("{more} more")));
+    parts.extend((forgotten > 0).then(|| format!("{forgotten} forgotten")));
+    format!("episodes: {}", parts.join(", "))
+}
+
+/// Where a chunk other than the first is in its document.
+fn place(memory: &v1::Memory) -> String {
+    let properties = memory.json_properties();
+    let Some(marks) = properties.get(PROPERTY).filter(|marks| marks["chunk"] != 0) else {
+        return String::new();
+    };
+    let line = marks["line"].as_u64().map(|line| format!(", line {line}"));
+    let heading = marks["heading"].as_str();
+    let heading = heading.map(|heading| format!(", {}", shorten(heading, LINE_CHARACTERS / 2)));
+    line.into_iter().chain(heading).collect()
+}
+
+/// The beginning of a text, in short lines.
+fn excerpt(content: &str) -> Vec<String> {
+    let lines = content
+        .lines()
+        .map(|line| Vec::from_iter(line.split_whitespace()).join(" "));
+    let lines: Vec<String> = lines.filter(|line| !line.is_empty()).collect();
+    let mut wrapped: Vec<String> = Vec::new();
+    for word in shorten(&lines.join(" ¦ "), EXCERPT_CHARACTERS).split_whitespace() {
+        let fits = |line: &&mut String| line.chars().chain(word.chars()).count() < LINE_CHARACTERS;
+        match wrapped.last_mut().filter(fits) {
+            Some(line) => line.extend([" ", word]),
+            None => wrapped.push(word.to_owned()),
+        }
+    }
+    wrapped
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_excerpt_is_short_wrapped_and_harmless() {
+        assert_eq!(excerpt("A\n\n b\tc\u{1b}[2J"), [r"A ¦ b c\u{1b}[2J"]);
+        let lines = excerpt(&"harbour ".repeat(100));
+        assert_eq!(lines.len(), 3);
+        assert!(lines.iter().all(|line| line.len() <= LINE_CHARACTERS));
+        assert!(lines[2].ends_with('…'));
+    }
+}

@@ -1,0 +1,189 @@
+//! The directory that `engram export` writes and `engram import --from` reads.
+
+use std::io::Read as _;
+use std::path::Path;
+
+use engram_client::types as v1;
+use serde::{Deserialize, Serialize};
+use v1::decay::{Exponential, Law, PowerLaw};
+
+use super::decode::{invalid, utf8};
+use super::error::{LoadError, io_error};
+use crate::terminal::output::{metric_name, quantization_name};
+
+pub const MEMORIES: &str = "memories.jsonl";
+pub const EMBEDDINGS: &str = "embeddings.f32.npy";
+/// Memories without an embedding have no row, so they cannot share a file with the others.
+pub const BARE_MEMORIES: &str = "memories-without-embedding.jsonl";
+pub const EDGES: &str = "edges.jsonl";
+/// Associations whose target does not exist. No read shows them, but they take their share of a
+/// spread, and they reappear when the target is stored.
+pub const DANGLING_EDGES: &str = "edges-without-target.jsonl";
+/// Release 0.1 did not write this file.
+pub const MANIFEST: &str = "space.json";
+
+const SPACE_FILE_BYTES_MAX: u64 = 1 << 20;
+
+/// An unknown field is an error: it may be a setting that the copy would lose.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Manifest {
+    /// False until the export has written everything.
+    pub complete: bool,
+    /// Names of the data files, so that a lost one is noticed.
+    pub files: Vec<String>,
+    pub settings: Settings,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Settings {
+    dimension: u32,
+    metric: String,
+    partitions: u32,
+    replicas: u32,
+    m: u32,
+    ef_construction: u32,
+    quantization: String,
+    embedding_model: String,
+    decay: Option<Decay>,
+    refuse_local_fallback: bool,
+    /// This and `keywords` are written only for a space that has them, so that earlier programs
+    /// read the other exports.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    embedder: String,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    keywords: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    refractory_millis: Option<u64>,
+}
+
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+enum Decay {
+    Exponential { half_life_millis: u64 },
+    PowerLaw { scale_millis: u64, exponent: f64 },
+}
+
+impl Manifest {
+    /// `None` for an export of release 0.1.
+    pub fn read(directory: &Path) -> Result<Option<Self>, LoadError> {
+        let path = directory.join(MANIFEST);
+        let read = || -> std::io::Result<Option<Self>> {
+            if !path.try_exists()? {
+                return Ok(None);
+            }
+            let mut text = Vec::new();
+            let file = utf8(Box::new(std::fs::File::open(&path)?))?;
+            file.take(SPACE_FILE_BYTES_MAX).read_to_end(&mut text)?;
+            let manifest: Self = serde_json::from_slice(&text)?;
+            if !manifest.complete {
+                return Err(invalid("the export did not finish; export the space again"));
+            }
+            Ok(Some(manifest))
+        };
+        read().map_err(io_error(&path.display().to_string()))
+    }
+
+    pub fn write(&self, directory: &Path) -> std::io::Result<()> {
+        std::fs::write(
+            directory.join(MANIFEST),
+            serde_json::to_string_pretty(self)? + "\n",
+        )
+    }
+}
+
+impl Settings {
+    pub fn of(space: &v1::Space) -> Self {
+        // No `..`: a new setting must not compile until it is exported.
+        let v1::Space {
+            id: _,
+            name: _,
+            dimension,
+            metric: _,
+            partitions,
+            replicas,
+            m,
+            ef_construction,
+            embedding_model,
+            decay,
+            quantization: _,
+            local_fallback: _,
+            embedder,
+            keywords,
+            // An export holds one state and no history, so its copy starts with the default.
+            history_millis: _,
+            refractory_millis,
+        } = space.clone();
+        Self {
+            dimension,
+            metric: metric_name(space.metric()).to_owned(),
+            partitions,
+            replicas,
+            m,
+            ef_construction,
+            quantization: quantization_name(space.quantization()).to_owned(),
+            embedding_model,
+            decay: decay.and_then(|decay| decay.law).map(|law| match law {
+                Law::Exponential(Exponential { half_life_millis }) => {
+                    Decay::Exponential { half_life_millis }
+                }
+                Law::PowerLaw(PowerLaw {
+                    scale_millis,
+                    exponent,
+                }) => Decay::PowerLaw {
+                    scale_millis,
+                    exponent,
+                },
+            }),
+            refuse_local_fallback: space.local_fallback() == v1::LocalFallback::Refused,
+            embedder,
+            keywords,
+            refractory_millis: (refractory_millis > 0).then_some(refractory_millis),
+        }
+    }
+
+    /// The request that creates a space with these settings.
+    pub fn request(&self, name: &str) -> Result<v1::CreateSpaceRequest, String> {
+        let mut metrics = [v1::Metric::Cosine, v1::Metric::Dot, v1::Metric::L2].into_iter();
+        let metric = metrics.find(|it| metric_name(*it) == self.metric);
+        let metric = metric.ok_or_else(|| format!("unknown metric {:?}", self.metric))?;
+        let quantization = (0..)
+            .map_while(|number| v1::Quantization::try_from(number).ok())
+            .find(|it| quantization_name(*it) == self.quantization)
+            .ok_or_else(|| format!("unknown quantization {:?}", self.quantization))?;
+        let law = self.decay.map(|decay| match decay {
+            Decay::Exponential { half_life_millis } => {
+                Law::Exponential(Exponential { half_life_millis })
+            }
+            Decay::PowerLaw {
+                scale_millis,
+                exponent,
+            } => Law::PowerLaw(PowerLaw {
+                scale_millis,
+                exponent,
+            }),
+        });
+        Ok(v1::CreateSpaceRequest {
+            name: name.to_owned(),
+            dimension: self.dimension,
+            metric: metric.into(),
+            partitions: self.partitions,
+            replicas: self.replicas,
+            m: self.m,
+            ef_construction: self.ef_construction,
+            embedding_model: self.embedding_model.clone(),
+            decay: law.map(|law| v1::Decay { law: Some(law) }),
+            embedder: self.embedder.clone(),
+            keywords: self.keywords,
+            history_millis: None,
+            refractory_millis: self.refractory_millis.unwrap_or(0),
+            if_not_exists: true,
+            quantization: quantization.into(),
+            local_fallback: match self.refuse_local_fallback {
+                true => v1::LocalFallback::Refused.into(),
+                false => v1::LocalFallback::Allowed.into(),
+            },
+        })
+    }
+}
