@@ -1,53 +1,53 @@
-//! `--local DIR`: runs a client command on a directory instead of a cluster.
+//! Opens the directory of `--local` for the client commands.
 
-use std::path::Path;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
 
-use clap::ArgMatches;
-use engram_cli::context::{ClientArgs, Connector};
-use engram_cli::{ClientCommand, DatabaseUse};
-use engram_cluster::seams::Seams;
-use engram_server::local::{OpenError, OpenOptions};
+use engram_cli::context::{ConsoleFiles, Database, DatabaseUse};
+use engram_client::ClientBuilder;
+use engram_seams::{BoxFuture, Stream};
+use engram_server::doors::http::console_file;
+use engram_server::local::{Local, OpenError, OpenOptions};
 
 use super::failure::{Exit, Failure};
 use super::start::no_start;
 use super::text::shell_word;
 
-/// Chooses between `--local` and `--endpoint`: a flag beats the environment, which beats the default.
-pub fn choose_target(client: &mut ClientArgs, matches: &ArgMatches) -> Result<(), Failure> {
-    let (local, endpoint) = (
-        matches.value_source("local"),
-        matches.value_source("endpoint"),
-    );
-    if local.is_some() && local == endpoint {
-        let message = "--local (ENGRAM_LOCAL) and --endpoint (ENGRAM_ENDPOINT) are both set";
-        return Err(Failure::usage(
-            message,
-            "the same command with only one of them",
-        ));
-    }
-    if local < endpoint {
-        client.local = None;
-    }
-    Ok(())
+pub fn open(
+    path: PathBuf,
+    usage: DatabaseUse,
+    wait: Duration,
+) -> BoxFuture<Result<Arc<dyn Database>, Failure>> {
+    let options = OpenOptions::default().create(usage == DatabaseUse::Create);
+    Box::pin(async move {
+        match options.wait(wait).open(&path).await {
+            Ok(local) => Ok(Arc::new(Directory(local)) as Arc<dyn Database>),
+            Err(error) => Err(failure(&error, &path)),
+        }
+    })
 }
 
-/// Runs the command, on its directory if it names one.
-pub async fn run(command: &mut ClientCommand, seams: &Seams) -> Result<Exit, Failure> {
-    let (args, usage) = (command.client(), command.database_use());
-    let Some(path) = args.local.as_ref().filter(|_| usage != DatabaseUse::None) else {
-        return command.run(seams).await;
-    };
-    let options = OpenOptions::default()
-        .create(usage == DatabaseUse::Create)
-        .wait(args.deadline);
-    let local = options
-        .open(path)
-        .await
-        .map_err(|error| failure(&error, path))?;
-    command.client_mut().connector = Some(Connector::new(local.client_builder()));
-    let ended = command.run(seams).await;
-    local.close().await;
-    ended
+struct Directory(Local);
+
+impl Database for Directory {
+    fn client_builder(&self) -> ClientBuilder {
+        self.0.client_builder()
+    }
+
+    fn connect(&self) -> BoxFuture<io::Result<Box<dyn Stream>>> {
+        let local = self.0.clone();
+        Box::pin(async move { local.connect_stream().await.map_err(io::Error::other) })
+    }
+
+    fn console_files(&self) -> ConsoleFiles {
+        console_file
+    }
+
+    fn close(&self) -> BoxFuture<()> {
+        Box::pin(self.0.clone().close())
+    }
 }
 
 pub(super) fn failure(error: &OpenError, path: &Path) -> Failure {

@@ -1,11 +1,14 @@
-//! The command line against real nodes: missing ends, ids that contain separators, control
-//! characters, and the notice of a wait.
+//! The command line: its definition and, against real nodes, missing ends, ids that contain
+//! separators, control characters, and the notice of a wait.
 
 use std::io::{BufRead as _, BufReader};
 use std::net::TcpListener;
 use std::process::{Command, Stdio};
 
+use clap::FromArgMatches as _;
+use engram_cli::ClientCommand;
 use engram_client::{Ends, EndsPolicy, types as v1};
+use engram_node::cli::definition;
 use engram_node::cli::text::{escape, escape_json, is_control, shell_word};
 use serde_json::{Value, json};
 
@@ -412,4 +415,92 @@ fn a_node_that_accepts_and_never_answers_is_waited_for_aloud() {
     assert!(child.try_wait().expect("it runs").is_none());
     child.kill().expect("killed");
     child.wait().expect("it ends");
+}
+
+#[test]
+fn the_command_line_is_consistent() {
+    definition().debug_assert();
+}
+
+#[test]
+fn every_command_says_what_it_does() {
+    for command in definition().get_subcommands() {
+        let about = command
+            .get_about()
+            .map(ToString::to_string)
+            .unwrap_or_default();
+        assert!(
+            !about.is_empty() && !about.contains("ClientArgs"),
+            "{}",
+            command.get_name()
+        );
+    }
+}
+
+#[test]
+fn options_are_found_where_people_put_them() {
+    let parse = |line: &str| {
+        let matches = definition().try_get_matches_from(line.split_whitespace())?;
+        ClientCommand::from_arg_matches(&matches)
+    };
+    for line in [
+        "engram space --endpoint a:1 list",
+        "engram space list --endpoint a:1,b:2 -o json",
+        "engram recall s --like dog --limit 3",
+        "engram recall s --like dog --spread --hops 2 --nearest 5 --activation-weight 0.3",
+        "engram spread s --like dog --nearest 20 --similarity-weight 0.2 --explain",
+        "engram spread s --seed dog=0.5 --seed cat --explain -o dot",
+        "engram import s --memories m.jsonl --embeddings e.npy --create --partitions 3",
+        "engram import s --edges e.jsonl --on-error stop",
+        "engram import s --memories m.jsonl --edges e.jsonl --colocate out",
+        "engram neighbors s dog --hops 2 --direction both --relation is",
+        "engram path s dog cat --by strength --max-hops 4 -o dot",
+        "engram component s dog --limit 50 --stale",
+        "engram help exit-codes",
+        "engram cluster drain 2 --dry-run -o json",
+        "engram cluster decommission 2 --on-interrupt cancel --wait-limit 5m",
+        "engram cluster rebalance --dry-run",
+        "engram cluster move 7 --from 1 --to 4 --no-wait",
+        "engram cluster transfer 7 --to 2",
+        "engram cluster maintenance on 2",
+        "engram cluster health --wait",
+        "engram cluster cancel 3 4",
+        "engram space alter words --replicas 3",
+        "engram backup create D --space a --space b --parallel 2",
+        "engram backup list D -o json",
+        "engram backup verify D 20260101T000000Z --remove-damaged",
+        "engram backup remove D 20260101T000000Z",
+        "engram restore D --id x --space a --as b --partitions 4 --replicas 1",
+        "engram restore D --resume --id x",
+        #[cfg(feature = "object-store")]
+        "engram backup create s3://bucket/x",
+    ] {
+        let parsed = parse(line);
+        let help = |error: &clap::Error| error.kind() == clap::error::ErrorKind::DisplayHelp;
+        assert!(
+            parsed.is_ok() || parsed.as_ref().is_err_and(help),
+            "{line}: {parsed:?}"
+        );
+    }
+    for line in [
+        "engram",
+        "engram recall s",
+        "engram recall s --like a --vector-file f",
+        "engram recall s --like a --hops 2",
+        "engram spread s --like a --vector-file f",
+        "engram spread s",
+        "engram import s",
+        "engram import s --edges e.jsonl --embeddings e.npy",
+        "engram import s --edges e.jsonl --colocate out",
+        "engram get s",
+        "engram path s dog",
+        "engram neighbors s dog --hops 0",
+        "engram get s a --deadline 10",
+        "engram backup create s3:///x",
+        "engram restore file:///etc",
+        "engram restore D --as b",
+        "engram restore D --resume",
+    ] {
+        assert!(parse(line).is_err(), "{line}");
+    }
 }

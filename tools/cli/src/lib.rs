@@ -1,6 +1,8 @@
 //! The commands of `engram` that are only clients, and the file formats of import and export.
 //!
-//! `engram-node` parses a [`ClientCommand`] and runs it. The demo and the benchmarks use the loader.
+//! `engram-node` parses a [`ClientCommand`] and runs it, and hands in how to open the directory of
+//! `--local`. The demo and the benchmarks use the loader.
+//!
 //! A folder imports only from those before it: `terminal`, `formats`, `bulk`, `context`, `options`,
 //! `commands`. A new command is a file in `commands`, and a row in that folder's table.
 //!
@@ -18,8 +20,8 @@ mod options;
 mod terminal;
 
 pub use commands::{
-    ClientCommand, backup, cluster, edge, export, history, import, memory, recall, search, space,
-    spread, sync, walk,
+    ClientCommand, Running, backup, cluster, edge, export, history, import, memory, recall, search,
+    space, spread, sync, walk,
 };
 pub use context::DatabaseUse;
 pub use options::{ends, vector};

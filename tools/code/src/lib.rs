@@ -1,7 +1,11 @@
 //! The code graph: files, symbols and documents as memories, and references as associations.
 //!
-//! This crate is a client of Engram. [`languages`] turns the text of one file into facts, and
-//! [`resolve`] turns the facts of a project into references. Neither does any I/O.
+//! `engram code` and the MCP server call it. [`languages`] turns the text of one file into facts,
+//! [`resolve`] turns the facts of a project into references, [`index`] stores them, and [`query`]
+//! answers questions.
+//!
+//! What must hold: it reaches a node only through `engram-client`, and [`languages`] and [`resolve`]
+//! do no I/O.
 
 pub mod encoding;
 pub mod git;

@@ -4,7 +4,7 @@
 //! `engram-node` runs it. Tests, benchmarks and the fault harness start their clusters with its `harness`. It reaches
 //! the nodes only as a client.
 //!
-//! Exit code 0 only if everything held: each acknowledged write found again and all replicas equal.
+//! What must hold: the exit code is 0 only if each acknowledged write was found again and all replicas are equal.
 
 pub mod harness;
 mod question;

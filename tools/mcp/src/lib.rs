@@ -1,8 +1,10 @@
 //! The Model Context Protocol server of Engram. The guide is docs/guides/mcp.md.
 //!
-//! It is an ordinary client of a cluster or a local directory and keeps no data of its own, so any
-//! number of servers can share a space. `tools` is the table of tools, `graph` stores the entities
+//! `engram mcp` in `engram-cli` runs it. `tools` is the table of tools, `graph` stores the entities
 //! and relations of the reference memory server, and `stdio` and `http` are the transports.
+//!
+//! What must hold: it is an ordinary client of a cluster or a local directory and keeps no data of
+//! its own, so any number of servers can share a space. Standard output belongs to the protocol.
 #![warn(clippy::print_stdout, clippy::print_stderr)]
 
 mod error;

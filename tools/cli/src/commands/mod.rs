@@ -1,10 +1,11 @@
-//! The table of client commands. A new command is one row.
+//! The client commands. A new one is a file in this folder, and here its `mod` line and its row.
 
 mod add;
 pub mod backup;
 mod bench;
 pub mod cluster;
 mod code;
+mod console;
 mod consolidate;
 pub mod edge;
 pub mod export;
@@ -13,6 +14,7 @@ pub mod history;
 pub mod import;
 mod key;
 mod list;
+mod mcp;
 pub mod memory;
 mod quota;
 mod reaches;
@@ -25,15 +27,26 @@ pub mod sync;
 mod update;
 pub mod walk;
 
-use clap::Subcommand;
+use clap::parser::ValueSource;
+use clap::{ArgMatches, Subcommand};
 use engram_seams::Seams;
+use futures::future::LocalBoxFuture;
 
-use crate::context::{ClientArgs, DatabaseUse, WithClient};
+use crate::context::{ClientArgs, DatabaseUse, Open, WithClient};
 use crate::terminal::failure::{Exit, Failure};
 use crate::terminal::output::Output;
 
+/// An `async fn` is compiled in the crate that polls it. Behind this type it is compiled only here.
+#[doc(hidden)]
+pub type Running<'a> = LocalBoxFuture<'a, Result<Exit, Failure>>;
+
+/// A row is the help text, the arguments and the call that runs the command. Two parts are optional:
+/// `database`, unless the command needs an existing one, and `accepts_dot` for `--output dot`.
 macro_rules! commands {
-    (|$args:ident, $client:ident, $seams:ident| $($(#[$help:meta])* $name:ident($type:ty) => $run:expr,)*) => {
+    (|$args:ident, $client:ident, $seams:ident, $open:ident| $(
+        $(#[$help:meta])* $name:ident($type:ty) => $run:expr
+        $(, database: $database:expr)? $(, accepts_dot: $dot:literal)?;
+    )*) => {
         #[derive(Debug, Subcommand)]
         #[non_exhaustive]
         pub enum ClientCommand {
@@ -55,10 +68,26 @@ macro_rules! commands {
                 }
             }
 
-            async fn dispatch(&self, $seams: &Seams) -> Result<Exit, Failure> {
+            #[must_use]
+            #[allow(unused_variables, reason = "not every row looks at its arguments")]
+            pub fn database_use(&self) -> DatabaseUse {
+                match self {
+                    $($(Self::$name(WithClient { args: $args, .. }) => $database,)?)*
+                    _ => DatabaseUse::Existing,
+                }
+            }
+
+            fn accepts_dot(&self) -> bool {
+                match self {
+                    $($(Self::$name(_) => $dot,)?)*
+                    _ => false,
+                }
+            }
+
+            fn dispatch<'a>(&'a self, $seams: &'a Seams, $open: Option<Open>) -> Running<'a> {
                 let $client = self.client();
                 match self {
-                    $(Self::$name(WithClient { args: $args, .. }) => Box::pin($run).await,)*
+                    $(Self::$name(WithClient { args: $args, .. }) => Box::pin($run),)*
                 }
             }
         }
@@ -66,7 +95,7 @@ macro_rules! commands {
 }
 
 commands! {
-    |args, client, seams|
+    |args, client, seams, open|
     /// Chunk, embed and link text files, directories and JSON Lines
     ///
     /// Creates the space if it does not exist. Adding a path again writes only what changed, and removes
@@ -76,20 +105,23 @@ commands! {
     /// "entities": [..], "triples": [[subject, predicate, object], ..]}. Only "text" is required; other
     /// keys become properties.
     Add(add::AddArgs) => add::run(args, client, seams),
+        database: DatabaseUse::Create;
     /// Find the memories that answer a question in words
-    Search(search::SearchArgs) => search::search(args, client),
+    Search(search::SearchArgs) => search::search(args, client);
     /// Print the passages that answer a question, within a token budget
-    Context(search::ContextArgs) => search::context(args, client),
+    Context(search::ContextArgs) => search::context(args, client);
     /// Group similar episodes into semantic memories, once or on a schedule
     ///
     /// A semantic memory has the centroid of its episodes, the most central text, and an association
     /// instance_of from each. A second run changes nothing, and one that was interrupted can be repeated.
     /// Episodes are kept unless --forget-older-than is given.
-    Consolidate(consolidate::ConsolidateArgs) => consolidate::run(args, client),
+    Consolidate(consolidate::ConsolidateArgs) => consolidate::run(args, client);
     /// Index source code, and ask about its symbols and calls
     Code(code::CodeArgs) => code::run(args, client, seams),
+        database: args.database_use();
     /// Create, list, describe, alter and drop spaces
     Space(space::SpaceArgs) => space::run(args, client, seams),
+        database: args.database_use();
     /// Load memories and associations into a space
     ///
     /// Files are JSON, CSV or TSV (with plain, Neo4j or Gremlin headers), edge lists, GraphML or
@@ -103,120 +135,150 @@ commands! {
     /// input may be a pipe, - for standard input, or compressed with gzip.
     /// A file of `engram diff` is applied as a whole, and can be applied again.
     Import(import::ImportArgs) => import::run(args, client, seams),
+        database: args.database_use();
     /// Export a space to a directory that `engram import` can read
-    Export(export::ExportArgs) => export::run(args, client, seams),
+    Export(export::ExportArgs) => export::run(args, client, seams);
     /// Back up spaces to a directory; list, check and remove backups
     Backup(backup::BackupArgs) => backup::run(args, client, seams),
+        database: args.database_use();
     /// Create spaces from a backup
     Restore(backup::RestoreArgs) => backup::restore(args, client, seams),
+        database: args.database_use();
     /// Store a memory
-    Remember(memory::RememberArgs) => memory::remember(args, client),
+    Remember(memory::RememberArgs) => memory::remember(args, client);
     /// Show memories by id
-    Get(memory::GetArgs) => memory::get(args, client),
+    Get(memory::GetArgs) => memory::get(args, client);
     /// Change the named fields of a memory and keep the rest
-    Update(update::UpdateArgs) => update::run(args, client),
+    Update(update::UpdateArgs) => update::run(args, client);
     /// List the memories that match a filter
-    List(list::ListArgs) => list::list(args, client),
+    List(list::ListArgs) => list::list(args, client);
     /// Count the memories that match a filter
-    Count(list::CountArgs) => list::count(args, client),
+    Count(list::CountArgs) => list::count(args, client);
     /// Remove a memory, or all that match a filter, with their outgoing associations
-    Forget(memory::ForgetArgs) => memory::forget(args, client),
+    Forget(memory::ForgetArgs) => memory::forget(args, client);
     /// Associate one memory with another
-    Associate(edge::AssociateArgs) => edge::associate(args, client),
+    Associate(edge::AssociateArgs) => edge::associate(args, client);
     /// Add evidence of weight 1 to an association
-    Strengthen(edge::StrengthenArgs) => edge::strengthen(args, client),
+    Strengthen(edge::StrengthenArgs) => edge::strengthen(args, client);
     /// Remove an association
-    Dissociate(edge::EdgeArgs) => edge::dissociate(args, client),
+    Dissociate(edge::EdgeArgs) => edge::dissociate(args, client);
     /// Atomically replace those outgoing associations of a memory that have a given source
     ///
     /// Associations with another source, or none, are never changed. Without new associations, the
     /// command only removes.
-    ReplaceEdges(replace_edges::ReplaceEdgesArgs) => replace_edges::run(args, client),
+    ReplaceEdges(replace_edges::ReplaceEdgesArgs) => replace_edges::run(args, client);
     /// Show a memory's associations, or the memories within a number of hops
-    Neighbors(edge::NeighborsArgs) => edge::neighbors(args, client),
+    Neighbors(edge::NeighborsArgs) => edge::neighbors(args, client);
     /// Find the shortest or the strongest path between two memories
     Path(walk::PathArgs) => walk::path(args, client),
+        accepts_dot: true;
     /// Say whether any path of associations leads from one memory to another
-    Reaches(reaches::ReachesArgs) => reaches::run(args, client),
+    Reaches(reaches::ReachesArgs) => reaches::run(args, client);
     /// Show the connected component of a memory
-    Component(walk::ComponentArgs) => walk::component(args, client),
+    Component(walk::ComponentArgs) => walk::component(args, client);
     /// Find the memories nearest to a vector or to another memory
-    Recall(recall::RecallArgs) => recall::run(args, client),
+    Recall(recall::RecallArgs) => recall::run(args, client);
     /// Spread activation along associations
     Spread(spread::SpreadArgs) => spread::run(args, client),
+        accepts_dot: true;
     /// Print the changes of a space as they happen
     ///
     /// The watch resumes by itself after a node fails. With --output json, each change is one line, and
     /// a line of kind "cursor" follows the changes that it covers.
-    Watch(history::watch::WatchArgs) => history::watch::run(args, client),
+    Watch(history::watch::WatchArgs) => history::watch::run(args, client);
     /// Show the changes of a memory, the newest first
-    History(history::versions::HistoryArgs) => history::versions::run(args, client),
+    History(history::versions::HistoryArgs) => history::versions::run(args, client);
     /// Create, list and drop tags, which name a state of a space
-    Tag(history::pins::TagArgs) => history::pins::tag(args, client),
+    Tag(history::pins::TagArgs) => history::pins::tag(args, client);
     /// Create, list and drop branches; every command takes SPACE@BRANCH as its space
-    Branch(history::pins::BranchArgs) => history::pins::branch(args, client),
+    Branch(history::pins::BranchArgs) => history::pins::branch(args, client);
     /// Show what differs between two states of a space and its branches
-    Diff(history::diff::DiffArgs) => history::diff::run(args, client),
+    Diff(history::diff::DiffArgs) => history::diff::run(args, client);
     /// Merge a branch into its parent, or a parent into its branch
     ///
     /// While conflicts are open, nothing is changed and the exit code is 1. The target is "ours".
-    Merge(history::merge::MergeArgs) => history::merge::merge(args, client),
+    Merge(history::merge::MergeArgs) => history::merge::merge(args, client);
     /// Undo all changes since a point, as new changes
-    Revert(history::merge::RevertArgs) => history::merge::revert(args, client),
+    Revert(history::merge::RevertArgs) => history::merge::revert(args, client);
     /// Work offline in a directory, and sync it with a cluster
     ///
     /// --local names this device's directory, and --endpoint the cluster. A sync that leaves conflicts open
     /// ends with exit code 1.
     Sync(sync::SyncArgs) => sync::run(args, client),
+        database: args.database_use();
     /// Find the file that a memory refers to, in this machine's git clones
     File(file::FileArgs) => file::run(args, client),
+        database: args.database_use();
     /// Measure throughput and latency with synthetic data in a scratch space
     ///
     /// Creates a space under a random name, loads it, waits for its index, runs a mix of operations, and
     /// drops the space, also after Ctrl-C. The load competes with the cluster's other work. The exit code
     /// is 1 if an operation failed or --rate was not reached.
     Bench(bench::BenchArgs) => bench::run(args, client, seams),
+        database: DatabaseUse::Create;
     /// Create, list and revoke API keys, which give access to some spaces
-    Key(key::KeyArgs) => key::run(args, client, seams),
+    Key(key::KeyArgs) => key::run(args, client, seams);
     /// Show or set the limits on the size of a space
-    Quota(quota::QuotaArgs) => quota::run(args, client),
+    Quota(quota::QuotaArgs) => quota::run(args, client);
     /// Inspect and manage nodes and partitions
-    Cluster(cluster::ClusterArgs) => cluster::run(args, client, seams),
+    Cluster(cluster::ClusterArgs) => cluster::run(args, client, seams);
     /// Compare the digests of every replica of a space and its branches
-    Verify(cluster::VerifyArgs) => cluster::verify(args, client),
+    Verify(cluster::VerifyArgs) => cluster::verify(args, client);
+    /// Serve memory to an agent over the Model Context Protocol
+    ///
+    /// Offers the nine tools of the reference memory server, and remember, search, context, related and
+    /// forget. It speaks on standard input and output unless --http is given, and creates its space if
+    /// that is missing.
+    Mcp(mcp::McpArgs) => mcp::run(args, client, open),
+        // It opens the directory itself, after it has checked its arguments.
+        database: DatabaseUse::None, accepts_dot: true;
+    /// Open the web console
+    ///
+    /// For a cluster, this opens the console that its nodes serve, which asks for a key if it needs one. With
+    /// --local, it serves the console on a loopback port until Ctrl-C, under a link with a secret.
+    Console(console::ConsoleArgs) => console::run(args, client, seams),
+        accepts_dot: true;
 }
 
 impl ClientCommand {
-    #[must_use]
-    pub fn database_use(&self) -> DatabaseUse {
-        match self {
-            Self::Space(with) if matches!(with.args.command, space::SpaceCommand::Create(_)) => {
-                DatabaseUse::Create
-            }
-            Self::Sync(with) => with.args.database_use(),
-            Self::File(with) => with.args.database_use(),
-            Self::Add(_) | Self::Bench(_) => DatabaseUse::Create,
-            Self::Code(with) if with.args.creates_space() => DatabaseUse::Create,
-            Self::Import(with) if with.args.dry_run => DatabaseUse::None,
-            Self::Import(with) if with.args.create => DatabaseUse::Create,
-            Self::Restore(with) if !with.args.dry_run => DatabaseUse::Create,
-            Self::Backup(with)
-                if !matches!(with.args.command, backup::BackupCommand::Create(_)) =>
-            {
-                DatabaseUse::None
-            }
-            _ => DatabaseUse::Existing,
-        }
-    }
-
     /// # Errors
     /// The failure that the command ends with; the caller prints it.
     pub async fn run(&self, seams: &Seams) -> Result<Exit, Failure> {
-        // Before anything is sent: a change would be made, and nothing said of it.
-        if self.client().output == Output::Dot && !matches!(self, Self::Spread(_) | Self::Path(_)) {
+        self.check_output()?;
+        self.dispatch(seams, None).await
+    }
+
+    /// Runs the command that was parsed from `matches`, on its directory if it names one.
+    #[doc(hidden)]
+    pub fn run_parsed<'a>(
+        &'a mut self,
+        matches: &'a ArgMatches,
+        seams: &'a Seams,
+        open: Open,
+    ) -> Running<'a> {
+        Box::pin(async move {
+            // A sync uses both the directory and the cluster.
+            if let Self::Sync(sync) = self {
+                let source = matches.value_source("endpoint");
+                sync.client.has_endpoint_flag = source == Some(ValueSource::CommandLine);
+            } else {
+                self.client_mut().choose_target(matches)?;
+            }
+            self.check_output()?;
+            let usage = self.database_use();
+            self.client_mut().open_local(usage, open).await?;
+            let ended = self.dispatch(seams, Some(open)).await;
+            self.client().close_local().await;
+            ended
+        })
+    }
+
+    /// Before anything is sent: a change would be made, and nothing said of it.
+    fn check_output(&self) -> Result<(), Failure> {
+        if self.client().output == Output::Dot && !self.accepts_dot() {
             let message = "--output dot is supported only by spread and path";
             return Err(Failure::usage(message, "--output table or --output json"));
         }
-        self.dispatch(seams).await
+        Ok(())
     }
 }

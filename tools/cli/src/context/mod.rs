@@ -1,13 +1,16 @@
 //! What every command that talks to a cluster needs: where it is, who asks, and how to print.
 
+mod local;
 mod waiting;
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
 use engram_client::{Client, ClientBuilder, TlsOptions};
 
+pub use self::local::{ConsoleFiles, Database, DatabaseUse, Open};
 use crate::terminal::failure::Failure;
 use crate::terminal::output::Output;
 use crate::terminal::text::escape;
@@ -92,24 +95,21 @@ pub struct ClientArgs {
     pub output: Output,
 }
 
-/// What a command needs of the directory that `--local` names.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum DatabaseUse {
-    None,
-    Existing,
-    /// The command creates a space, so it may create the database too.
-    Create,
-}
-
 /// Makes the clients of an open directory.
 #[derive(Clone)]
-pub struct Connector(Box<ClientBuilder>);
+pub struct Connector {
+    builder: Box<ClientBuilder>,
+    /// The directory, if this crate has opened it.
+    database: Option<Arc<dyn Database>>,
+}
 
 impl Connector {
     #[must_use]
     pub fn new(builder: ClientBuilder) -> Self {
-        Self(Box::new(builder))
+        Self {
+            builder: Box::new(builder),
+            database: None,
+        }
     }
 }
 
@@ -133,12 +133,9 @@ impl ClientArgs {
     /// The client, without a word on the network yet.
     pub fn connect(&self) -> Result<Client, Failure> {
         let builder = match (&self.connector, &self.local) {
-            (Some(Connector(builder)), _) => (**builder).clone(),
+            (Some(connector), _) => (*connector.builder).clone(),
             (None, None) => Client::builder().endpoints(self.endpoint.iter().cloned()),
-            (None, Some(_)) => {
-                let message = "this program has no local mode";
-                return Err(Failure::usage(message, "--endpoint HOST:PORT"));
-            }
+            (None, Some(_)) => return Err(local::unsupported()),
         };
         let mut builder = builder.deadline(self.deadline);
         if let Some(token) = self.token()? {

@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 pub use restore::{RestoreArgs, restore};
 
 use self::session::with_credentials;
-use crate::context::ClientArgs;
+use crate::context::{ClientArgs, DatabaseUse};
 use crate::terminal::failure::{Exit, Failure};
 use crate::terminal::output::table;
 use crate::terminal::progress::{Progress, thousands};
@@ -102,6 +102,15 @@ impl From<RepositoryError> for Failure {
             }
         };
         Self::new(exit, error.to_string(), next)
+    }
+}
+
+impl BackupArgs {
+    pub(super) fn database_use(&self) -> DatabaseUse {
+        match self.command {
+            BackupCommand::Create(_) => DatabaseUse::Existing,
+            _ => DatabaseUse::None,
+        }
     }
 }
 

@@ -9,7 +9,7 @@ use v1::decay::Law;
 
 use super::history::{Plan, Rebuild};
 use super::{RepositoryArgs, backup_id, checked_chunk, session, with_credentials};
-use crate::context::ClientArgs;
+use crate::context::{ClientArgs, DatabaseUse};
 use crate::terminal::failure::{Exit, Failure, MEMORY_FULL};
 use crate::terminal::output::table;
 use crate::terminal::progress::{Progress, rate, thousands};
@@ -64,6 +64,15 @@ pub(super) struct Restored {
     /// See [`Plan::describe`].
     pub history: Option<(Value, Vec<String>)>,
     pub seconds: f64,
+}
+
+impl RestoreArgs {
+    pub(crate) fn database_use(&self) -> DatabaseUse {
+        match self.dry_run {
+            true => DatabaseUse::Existing,
+            false => DatabaseUse::Create,
+        }
+    }
 }
 
 pub async fn restore(

@@ -8,7 +8,7 @@ mod questions;
 use clap::{Args, Subcommand};
 use engram_seams::Seams;
 
-use crate::context::ClientArgs;
+use crate::context::{ClientArgs, DatabaseUse};
 use crate::terminal::failure::{Exit, Failure};
 
 #[derive(Clone, Debug, Args)]
@@ -31,8 +31,11 @@ enum CodeCommand {
 }
 
 impl CodeArgs {
-    pub(crate) fn creates_space(&self) -> bool {
-        matches!(self.command, CodeCommand::Index(_))
+    pub(crate) fn database_use(&self) -> DatabaseUse {
+        match self.command {
+            CodeCommand::Index(_) => DatabaseUse::Create,
+            CodeCommand::Question(_) => DatabaseUse::Existing,
+        }
     }
 }
 

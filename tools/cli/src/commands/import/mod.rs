@@ -21,7 +21,7 @@ use crate::bulk::ends::EndsRule;
 use crate::bulk::fill::Filler;
 use crate::bulk::load::{IN_FLIGHT_DEFAULT, Input, Loader, OnError, Rules};
 use crate::bulk::rejects::Rejects;
-use crate::context::ClientArgs;
+use crate::context::{ClientArgs, DatabaseUse};
 use crate::formats::ReadOptions;
 use crate::formats::jsonl::Embeddings;
 use crate::formats::records::Kind;
@@ -102,6 +102,16 @@ pub struct ImportArgs {
     pub shape: ShapeArgs,
     #[command(flatten)]
     pub reading: ReadOptions,
+}
+
+impl ImportArgs {
+    pub(super) fn database_use(&self) -> DatabaseUse {
+        match (self.dry_run, self.create) {
+            (true, _) => DatabaseUse::None,
+            (false, true) => DatabaseUse::Create,
+            (false, false) => DatabaseUse::Existing,
+        }
+    }
 }
 
 pub async fn run(

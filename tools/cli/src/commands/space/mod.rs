@@ -14,7 +14,7 @@ use self::reembed::ReembedArgs;
 use super::cluster::operate::Operator;
 use super::cluster::watch::WaitArgs;
 use super::history::retention;
-use crate::context::{ClientArgs, parse_half_life};
+use crate::context::{ClientArgs, DatabaseUse, parse_half_life};
 use crate::options::period::{parse_period, shown};
 use crate::terminal::failure::{Exit, Failure};
 use crate::terminal::output::{
@@ -185,6 +185,15 @@ pub struct CreateArgs {
     /// Succeed if the space already exists with the same configuration
     #[arg(long)]
     pub if_not_exists: bool,
+}
+
+impl SpaceArgs {
+    pub(super) fn database_use(&self) -> DatabaseUse {
+        match self.command {
+            SpaceCommand::Create(_) => DatabaseUse::Create,
+            _ => DatabaseUse::Existing,
+        }
+    }
 }
 
 pub async fn run(

@@ -3,19 +3,17 @@
 mod browser;
 mod relay;
 
-use std::path::Path;
-
-use clap::{ArgMatches, Args};
-use engram_cli::context::{ClientArgs, Connector, WithClient};
+use clap::Args;
 use engram_client::ErrorKind;
-use engram_cluster::seams::{Seams, signals};
-use engram_server::doors::http::CONSOLE_PATH;
-use engram_server::local::{Local, OpenOptions};
+use engram_seams::{Seams, signals};
 
 use self::relay::Relay;
-use super::failure::{Exit, Failure};
-use super::local;
-use super::output::{self, Output};
+use crate::context::ClientArgs;
+use crate::terminal::failure::{Exit, Failure};
+use crate::terminal::output::{self, Output};
+
+/// The route under which a node serves the console.
+const CONSOLE_PATH: &str = "/console/";
 
 #[derive(Clone, Debug, Args)]
 pub struct ConsoleArgs {
@@ -27,18 +25,14 @@ pub struct ConsoleArgs {
     port: Option<u16>,
 }
 
-pub async fn run(
-    command: WithClient<ConsoleArgs>,
-    matches: Option<&ArgMatches>,
+pub(super) async fn run(
+    args: &ConsoleArgs,
+    client: &ClientArgs,
     seams: &Seams,
 ) -> Result<Exit, Failure> {
-    let WithClient { args, mut client } = command;
-    if let Some(matches) = matches {
-        local::choose_target(&mut client, matches)?;
-    }
-    match client.local.clone() {
-        Some(path) => Box::pin(open_directory(&args, client, &path, seams)).await,
-        None => Box::pin(open_cluster(&args, &client)).await,
+    match client.local {
+        Some(_) => Box::pin(serve(args, client, seams)).await,
+        None => Box::pin(open_cluster(args, client)).await,
     }
 }
 
@@ -74,28 +68,9 @@ async fn first_answering(client: &ClientArgs) -> Result<&str, Failure> {
     Err(failure)
 }
 
-async fn open_directory(
-    args: &ConsoleArgs,
-    mut client: ClientArgs,
-    path: &Path,
-    seams: &Seams,
-) -> Result<Exit, Failure> {
-    let options = OpenOptions::default().create(false).wait(client.deadline);
-    let opened = options.open(path).await;
-    let database = opened.map_err(|error| local::failure(&error, path))?;
-    client.connector = Some(Connector::new(database.client_builder()));
-    let ended = Box::pin(serve(args, &client, database.clone(), seams)).await;
-    database.close().await;
-    ended
-}
-
 /// Serves until SIGTERM or SIGINT.
-async fn serve(
-    args: &ConsoleArgs,
-    client: &ClientArgs,
-    database: Local,
-    seams: &Seams,
-) -> Result<Exit, Failure> {
+async fn serve(args: &ConsoleArgs, client: &ClientArgs, seams: &Seams) -> Result<Exit, Failure> {
+    let database = client.database()?.clone();
     // The page cannot ask for a token that the directory's node wants, so that fails here.
     client.connect()?.list_spaces().await?;
     let shutdown = signals()?;

@@ -5,15 +5,15 @@ use std::io::{IsTerminal as _, Read as _};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
-use clap::{ArgMatches, Args};
-use engram_cli::context::{ClientArgs, Connector, WithClient};
+use clap::Args;
 use engram_mcp::limits::{FILE_BYTES_MAX, PAGE_BYTES_DEFAULT, PAGE_BYTES_MAX, PAGE_BYTES_MIN};
 use engram_mcp::{Error, HttpListener, HttpOptions, MemoryFile, Options, Server};
-use engram_server::local::OpenOptions;
-use engram_server::server::signals;
+use engram_seams::signals;
 
-use super::failure::{Exit, Failure};
-use super::{local, output, text};
+use super::space::embedder_name;
+use crate::context::{ClientArgs, DatabaseUse, Open};
+use crate::terminal::failure::{Exit, Failure};
+use crate::terminal::{output, text};
 
 #[derive(Clone, Debug, Args)]
 pub struct McpArgs {
@@ -60,32 +60,30 @@ pub struct McpArgs {
 }
 
 /// Serves until standard input ends, or until SIGTERM or SIGINT.
-pub async fn run(
-    command: WithClient<McpArgs>,
-    matches: Option<&ArgMatches>,
+pub(super) async fn run(
+    args: &McpArgs,
+    client: &ClientArgs,
+    open: Option<Open>,
 ) -> Result<Exit, Failure> {
-    let WithClient { args, mut client } = command;
-    if let Some(matches) = matches {
-        local::choose_target(&mut client, matches)?;
-    }
     // Mistakes in the arguments come first, before a directory or a space is created.
     let files = args.import.iter().map(|path| read_file(path));
     let files = files.collect::<Result<Vec<_>, _>>()?;
     let listener = match args.http {
-        Some(address) => Some(listen(&args, address).await?),
+        Some(address) => Some(listen(args, address).await?),
         None => None,
     };
-    let Some(path) = client.local.as_deref().map(expand_home) else {
-        return Box::pin(serve(&args, &client, files, listener)).await;
+    let Some(open) = open else {
+        return Box::pin(serve(args, client, files, listener)).await;
     };
-    let options = OpenOptions::default()
-        .create(!args.read_only)
-        .wait(client.deadline);
-    let opened = options.open(&path).await;
-    let database = opened.map_err(|error| local::failure(&error, &path))?;
-    client.connector = Some(Connector::new(database.client_builder()));
-    let ended = Box::pin(serve(&args, &client, files, listener)).await;
-    database.close().await;
+    let mut client = client.clone();
+    client.local = client.local.as_deref().map(expand_home);
+    let usage = match args.read_only {
+        true => DatabaseUse::Existing,
+        false => DatabaseUse::Create,
+    };
+    client.open_local(usage, open).await?;
+    let ended = Box::pin(serve(args, &client, files, listener)).await;
+    client.close_local().await;
     ended
 }
 
@@ -97,10 +95,10 @@ async fn serve(
 ) -> Result<Exit, Failure> {
     let mut options = Options::default();
     options.space.clone_from(&args.space);
-    options.embedder = args.embedder.as_deref().map(|name| match name {
-        "none" => String::new(),
-        name => name.to_owned(),
-    });
+    options.embedder = args
+        .embedder
+        .as_deref()
+        .map(|it| embedder_name(it).to_owned());
     options.read_only = args.read_only;
     options.page_bytes = args.page_bytes;
     options.code_space.clone_from(&args.code);

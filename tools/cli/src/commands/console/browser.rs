@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 
 use tempfile::NamedTempFile;
 
-use crate::cli::output::Output;
+use crate::terminal::output::Output;
 
 const OPENER: &str = if cfg!(target_os = "macos") {
     "open"

@@ -11,17 +11,17 @@ use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::response::{IntoResponse as _, Response};
 use axum::{Json, Router};
-use engram_cluster::seams::Seams;
-use engram_server::doors::http::{CONSOLE_PATH, console_file};
-use engram_server::local::Local;
+use engram_seams::Seams;
 use http::header::{AUTHORIZATION, WWW_AUTHENTICATE};
 use http::{HeaderValue, StatusCode};
 use hyper_util::rt::TokioIo;
 use serde_json::json;
 use tokio::net::TcpListener;
 
-use crate::cli::failure::Failure;
-use crate::cli::output::hex;
+use super::CONSOLE_PATH;
+use crate::context::Database;
+use crate::terminal::failure::Failure;
+use crate::terminal::output::hex;
 
 pub struct Relay {
     listener: TcpListener,
@@ -30,7 +30,7 @@ pub struct Relay {
 }
 
 struct Upstream {
-    database: Local,
+    database: Arc<dyn Database>,
     /// Hash of the `Authorization` header that admits a call. Hashes are compared in constant time.
     expected: blake3::Hash,
     /// The user's own token, which the node gets in place of the secret.
@@ -41,7 +41,7 @@ struct Upstream {
 impl Relay {
     pub async fn bind(
         port: u16,
-        database: Local,
+        database: Arc<dyn Database>,
         token: Option<&str>,
         seams: &Seams,
     ) -> Result<Self, Failure> {
@@ -83,6 +83,7 @@ impl Relay {
 }
 
 async fn answer(State(upstream): State<Arc<Upstream>>, request: Request) -> Response {
+    let console_file = upstream.database.console_files();
     if let Some(file) = console_file(request.method(), request.uri().path()) {
         return file.map(Body::new);
     }
@@ -119,11 +120,7 @@ impl Upstream {
                 .headers_mut()
                 .insert(AUTHORIZATION, authorization.clone());
         }
-        let stream = self
-            .database
-            .connect_stream()
-            .await
-            .map_err(io::Error::other)?;
+        let stream = self.database.connect().await?;
         let handshake = hyper::client::conn::http1::handshake::<_, Body>(TokioIo::new(stream));
         let (mut sender, connection) = handshake.await.map_err(io::Error::other)?;
         // A failed connection shows in the reply or in its body.
