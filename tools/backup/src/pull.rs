@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engram_client::{Client, Error, ErrorKind, types as v1};
+use futures::future::BoxFuture;
 use v1::back_up_event::Event;
 
 use super::{ChunkEntry, ChunkHash, Chunks, PartitionEntry, RepositoryError};
@@ -77,40 +78,42 @@ impl Pull {
     ///
     /// # Errors
     /// See [`PullError`].
-    pub async fn partition_of_model(
-        &self,
-        (space, model): (&str, Option<&str>),
+    pub fn partition_of_model<'a>(
+        &'a self,
+        (space, model): (&'a str, Option<&'a str>),
         partition: u64,
         mut known: Known,
-    ) -> Result<(PartitionEntry, Brought), PullError> {
-        let mut there = Known::new();
-        known.truncate(KNOWN_CHUNKS_MAX);
-        for (hash, bytes) in known {
-            if self.chunks.has_chunk(hash, bytes)? {
-                there.push((hash, bytes));
+    ) -> BoxFuture<'a, Result<(PartitionEntry, Brought), PullError>> {
+        Box::pin(async move {
+            let mut there = Known::new();
+            known.truncate(KNOWN_CHUNKS_MAX);
+            for (hash, bytes) in known {
+                if self.chunks.has_chunk(hash, bytes)? {
+                    there.push((hash, bytes));
+                }
             }
-        }
-        let (mut brought, mut barren) = (Brought::default(), 0);
-        loop {
-            let before = brought.chunks;
-            let streamed = self.stream((space, model), partition, &mut there, &mut brought);
-            let error = match streamed.await {
-                Ok(entry) => return Ok((entry, brought)),
-                Err(PullError::Client(error)) => error,
-                Err(error) => return Err(error),
-            };
-            barren = if brought.chunks > before {
-                0
-            } else {
-                barren + 1
-            };
-            let again = error.retryable || error.kind == ErrorKind::Unavailable;
-            if !again || barren == BARREN_STREAMS_MAX {
-                return Err(error.into());
+            let (mut brought, mut barren) = (Brought::default(), 0);
+            loop {
+                let before = brought.chunks;
+                let streamed = self.stream((space, model), partition, &mut there, &mut brought);
+                let error = match streamed.await {
+                    Ok(entry) => return Ok((entry, brought)),
+                    Err(PullError::Client(error)) => error,
+                    Err(error) => return Err(error),
+                };
+                barren = if brought.chunks > before {
+                    0
+                } else {
+                    barren + 1
+                };
+                let again = error.retryable || error.kind == ErrorKind::Unavailable;
+                if !again || barren == BARREN_STREAMS_MAX {
+                    return Err(error.into());
+                }
+                tracing::info!(space, partition, %error, "the backup's stream broke");
+                self.seams.clock.sleep(PAUSE).await;
             }
-            tracing::info!(space, partition, %error, "the backup's stream broke");
-            self.seams.clock.sleep(PAUSE).await;
-        }
+        })
     }
 
     /// One stream to its end. Chunks that arrive are known from then on.

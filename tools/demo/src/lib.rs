@@ -19,6 +19,7 @@ use self::tour::Tour;
 use crate::harness::processes::{Fate, LocalCluster, ProcessError};
 use crate::harness::wait::Late;
 pub use crate::harness::{ledger, processes, wait}; // The paths of 0.1.
+use engram_cli::Running;
 use engram_cli::failure::{Exit, Failure};
 use engram_cli::output::{hex, line, note};
 use engram_cli::text::shell_word;
@@ -37,7 +38,11 @@ pub struct DemoArgs {
     pub data: Option<PathBuf>,
 }
 
-pub async fn run(args: &DemoArgs, seams: &Seams) -> Result<Exit, Failure> {
+pub fn run<'a>(args: &'a DemoArgs, seams: &'a Seams) -> Running<'a> {
+    Box::pin(demo(args, seams))
+}
+
+async fn demo(args: &DemoArgs, seams: &Seams) -> Result<Exit, Failure> {
     let directory = Directory::make(args, seams)?;
     let binary = std::env::current_exe()?;
     let fate = if args.keep { Fate::Free } else { Fate::Bound };

@@ -4,6 +4,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use engram_client::Client;
+use futures::FutureExt as _;
+use futures::future::BoxFuture;
+use tokio::sync::oneshot;
 
 use crate::error::Error;
 use crate::graph::{Graph, Imported, MemoryFile};
@@ -64,28 +67,35 @@ impl Server {
     ///
     /// # Errors
     /// If the database does not answer, or the space does not suit the options.
-    pub async fn open(client: Client, mut options: Options) -> Result<Self, Error> {
-        options.page_bytes = options.page_bytes.clamp(PAGE_BYTES_MIN, PAGE_BYTES_MAX);
-        let name = options.space.as_deref().unwrap_or(DEFAULT_SPACE);
-        let setup = Setup::begin(&client, name, &options).await?;
-        let graph = Graph::new(client.space(name));
-        let context = Arc::new(Context {
-            client,
-            graph,
-            options,
-        });
-        Ok(Self { context, setup })
+    pub fn open(client: Client, mut options: Options) -> BoxFuture<'static, Result<Self, Error>> {
+        Box::pin(async move {
+            options.page_bytes = options.page_bytes.clamp(PAGE_BYTES_MIN, PAGE_BYTES_MAX);
+            let name = options.space.as_deref().unwrap_or(DEFAULT_SPACE);
+            let setup = Setup::begin(&client, name, &options).await?;
+            let graph = Graph::new(client.space(name));
+            let context = Arc::new(Context {
+                client,
+                graph,
+                options,
+            });
+            Ok(Self { context, setup })
+        })
     }
 
     /// Adds what the graph lacks of a file. `None` if the same records were imported before.
     ///
     /// # Errors
     /// If the server is read-only or a write fails. A repetition completes the import.
-    pub async fn import(&self, file: &MemoryFile) -> Result<Option<Imported>, Error> {
-        if self.context.options.read_only {
-            return Err(Error::Invalid("a read-only server cannot import".into()));
-        }
-        self.context.graph.import(file).await
+    pub fn import<'a>(
+        &'a self,
+        file: &'a MemoryFile,
+    ) -> BoxFuture<'a, Result<Option<Imported>, Error>> {
+        Box::pin(async move {
+            if self.context.options.read_only {
+                return Err(Error::Invalid("a read-only server cannot import".into()));
+            }
+            self.context.graph.import(file).await
+        })
     }
 
     /// Serves one client on standard input and output, until the input ends or `shutdown` completes.
@@ -93,8 +103,7 @@ impl Server {
     /// # Errors
     /// If the client does not speak MCP.
     pub async fn serve_stdio(&self, shutdown: impl Future<Output = ()>) -> Result<(), Error> {
-        let handler = Handler::new(Arc::clone(&self.context)).with_subscriptions();
-        self.with_upkeep(stdio::serve(handler, shutdown)).await
+        self.serve(None, shutdown).await
     }
 
     /// Serves streamable HTTP until `shutdown` completes.
@@ -106,8 +115,36 @@ impl Server {
         listener: HttpListener,
         shutdown: impl Future<Output = ()>,
     ) -> Result<(), Error> {
+        self.serve(Some(listener), shutdown).await
+    }
+
+    /// The only part that is compiled in the caller's crate.
+    async fn serve(
+        &self,
+        listener: Option<HttpListener>,
+        shutdown: impl Future<Output = ()>,
+    ) -> Result<(), Error> {
+        let (stop, stopped) = oneshot::channel();
+        let mut serving = self.transport(listener, stopped);
+        tokio::select! {
+            ended = &mut serving => return ended,
+            () = shutdown => drop(stop),
+        }
+        serving.await
+    }
+
+    fn transport(
+        &self,
+        listener: Option<HttpListener>,
+        stopped: oneshot::Receiver<()>,
+    ) -> BoxFuture<'_, Result<(), Error>> {
         let handler = Handler::new(Arc::clone(&self.context));
-        self.with_upkeep(listener.serve(handler, shutdown)).await
+        let shutdown = stopped.map(drop);
+        let serving = match listener {
+            Some(listener) => listener.serve(handler, shutdown).boxed(),
+            None => stdio::serve(handler.with_subscriptions(), shutdown).boxed(),
+        };
+        self.with_upkeep(serving).boxed()
     }
 
     /// Upkeep stops wherever it is when serving ends: the next start resumes it.
@@ -125,7 +162,7 @@ impl Server {
             std::future::pending().await
         };
         tokio::select! {
-            ended = Box::pin(serving) => ended,
+            ended = serving => ended,
             never = Box::pin(upkeep) => never,
         }
     }

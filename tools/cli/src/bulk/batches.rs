@@ -178,7 +178,7 @@ pub(super) fn batches(
         rows,
         on_error,
         embeds,
-        read,
+        read: Box::new(read),
     };
     seams.tasks.spawn_blocking(Box::new(move || {
         if let Err(error) = maker.all(source, &sender) {
@@ -196,15 +196,17 @@ fn changed(file: String) -> LoadError {
     }
 }
 
-struct Maker<R> {
+type ReadItem = dyn Fn(&str, Option<Vec<f32>>) -> Result<Item, BadLine> + Send;
+
+struct Maker {
     file: String,
     rows: Option<Rows>,
     on_error: OnError,
     embeds: bool,
-    read: R,
+    read: Box<ReadItem>,
 }
 
-impl<R: Fn(&str, Option<Vec<f32>>) -> Result<Item, BadLine>> Maker<R> {
+impl Maker {
     fn all(
         mut self,
         source: Source,

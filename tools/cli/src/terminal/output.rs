@@ -27,10 +27,7 @@ impl Output {
     /// Prints `value` as JSON, or what `table` makes of the answer.
     pub fn print(self, value: &Value, table: impl FnOnce() -> String) -> Result<(), Failure> {
         match self {
-            Self::Json => {
-                let json = serde_json::to_string_pretty(value).unwrap_or_default();
-                Ok(write_json(stdout().lock(), &json)?)
-            }
+            Self::Json => print_json(value),
             // Commands that draw do it themselves; others do not get here with it.
             Self::Table | Self::Dot => line(&table()),
         }
@@ -84,6 +81,11 @@ pub fn note(text: &str) {
     drop(write(stderr().lock(), &escape_lines(text)));
 }
 
+fn print_json(value: &Value) -> Result<(), Failure> {
+    let json = serde_json::to_string_pretty(value).unwrap_or_default();
+    Ok(write_json(stdout().lock(), &json)?)
+}
+
 fn write_json(out: impl Write + IsTerminal, json: &str) -> io::Result<()> {
     match out.is_terminal() {
         true => write(out, &escape_json(json)),
@@ -106,6 +108,10 @@ fn write_all(mut out: impl Write, text: std::fmt::Arguments<'_>) -> io::Result<(
 /// A table with a line of headings. Headings that begin with '>' are of right-aligned columns.
 #[must_use]
 pub fn table(headings: &[&str], rows: impl IntoIterator<Item = Vec<String>>) -> String {
+    table_of(headings, &mut rows.into_iter())
+}
+
+fn table_of(headings: &[&str], rows: &mut dyn Iterator<Item = Vec<String>>) -> String {
     let mut table = Table::new();
     table.load_style(comfy_table::presets::NOTHING);
     table.set_header(

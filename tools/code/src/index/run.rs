@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use futures::{StreamExt as _, TryStreamExt as _};
 use parking_lot::Mutex;
 
@@ -38,35 +39,37 @@ struct Baseline {
 }
 
 impl Indexer {
-    pub(super) async fn update(&mut self, mut scope: Scope) -> Result<Report, IndexError> {
-        let (began, mut attempts, mut created) = (self.seams.clock.monotonic(), 0, false);
-        loop {
-            attempts += 1;
-            let target = self.current_target(&mut scope).await?;
-            created |= target.is_new;
-            match Box::pin(self.attempt(&target, scope)).await {
-                Ok(Some(report)) => {
-                    let millis = (self.seams.clock.monotonic() - began).as_millis() as u64;
-                    self.target = Some(Target {
-                        is_new: false,
-                        ..target.clone()
-                    });
-                    return Ok(Report {
-                        space: target.name,
-                        created,
-                        millis,
-                        ..report
-                    });
+    pub(super) fn update(&mut self, mut scope: Scope) -> BoxFuture<'_, Result<Report, IndexError>> {
+        Box::pin(async move {
+            let (began, mut attempts, mut created) = (self.seams.clock.monotonic(), 0, false);
+            loop {
+                attempts += 1;
+                let target = self.current_target(&mut scope).await?;
+                created |= target.is_new;
+                match Box::pin(self.attempt(&target, scope)).await {
+                    Ok(Some(report)) => {
+                        let millis = (self.seams.clock.monotonic() - began).as_millis() as u64;
+                        self.target = Some(Target {
+                            is_new: false,
+                            ..target.clone()
+                        });
+                        return Ok(Report {
+                            space: target.name,
+                            created,
+                            millis,
+                            ..report
+                        });
+                    }
+                    Ok(None) if attempts == ATTEMPTS_MAX => {
+                        return Err(IndexError::Concurrent(target.name));
+                    }
+                    Ok(None) => {}
+                    Err(IndexError::BranchChanged) if attempts < ATTEMPTS_MAX => {}
+                    Err(error) => return Err(error),
                 }
-                Ok(None) if attempts == ATTEMPTS_MAX => {
-                    return Err(IndexError::Concurrent(target.name));
-                }
-                Ok(None) => {}
-                Err(IndexError::BranchChanged) if attempts < ATTEMPTS_MAX => {}
-                Err(error) => return Err(error),
+                scope = Scope::All;
             }
-            scope = Scope::All;
-        }
+        })
     }
 
     /// A new target widens the scope to the whole tree.

@@ -2,6 +2,7 @@
 
 use engram_client::types::Edge;
 use engram_client::types::neighbors_request::Direction;
+use futures::future::BoxFuture;
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -89,19 +90,25 @@ impl CodeGraph {
     ///
     /// # Errors
     /// See [`Error`].
-    pub async fn callers(&self, symbol: &str, limit: usize) -> Result<Callers, Error> {
-        within("the limit", limit, 1, CALLS_MAX)?;
-        let (index, symbol) = self.lookup(symbol).await?;
-        let possible = self.possible_callers(std::slice::from_ref(&symbol), limit);
-        let ((callers, truncated), (unresolved, unresolved_truncated)) =
-            futures::try_join!(self.calls_to(&symbol, limit), possible)?;
-        Ok(Callers {
-            index,
-            symbol,
-            callers,
-            truncated,
-            unresolved,
-            unresolved_truncated,
+    pub fn callers<'a>(
+        &'a self,
+        symbol: &'a str,
+        limit: usize,
+    ) -> BoxFuture<'a, Result<Callers, Error>> {
+        Box::pin(async move {
+            within("the limit", limit, 1, CALLS_MAX)?;
+            let (index, symbol) = self.lookup(symbol).await?;
+            let possible = self.possible_callers(std::slice::from_ref(&symbol), limit);
+            let ((callers, truncated), (unresolved, unresolved_truncated)) =
+                futures::try_join!(self.calls_to(&symbol, limit), possible)?;
+            Ok(Callers {
+                index,
+                symbol,
+                callers,
+                truncated,
+                unresolved,
+                unresolved_truncated,
+            })
         })
     }
 
@@ -109,21 +116,27 @@ impl CodeGraph {
     ///
     /// # Errors
     /// See [`Error`].
-    pub async fn callees(&self, symbol: &str, limit: usize) -> Result<Callees, Error> {
-        within("the limit", limit, 1, CALLS_MAX)?;
-        let (index, symbol) = self.lookup(symbol).await?;
-        let (callees, truncated) = self.calls_from(&symbol, limit).await?;
-        let (unresolved, external) = (
-            symbol.details.unresolved.clone(),
-            symbol.details.external.clone(),
-        );
-        Ok(Callees {
-            index,
-            symbol,
-            callees,
-            truncated,
-            unresolved,
-            external,
+    pub fn callees<'a>(
+        &'a self,
+        symbol: &'a str,
+        limit: usize,
+    ) -> BoxFuture<'a, Result<Callees, Error>> {
+        Box::pin(async move {
+            within("the limit", limit, 1, CALLS_MAX)?;
+            let (index, symbol) = self.lookup(symbol).await?;
+            let (callees, truncated) = self.calls_from(&symbol, limit).await?;
+            let (unresolved, external) = (
+                symbol.details.unresolved.clone(),
+                symbol.details.external.clone(),
+            );
+            Ok(Callees {
+                index,
+                symbol,
+                callees,
+                truncated,
+                unresolved,
+                external,
+            })
         })
     }
 

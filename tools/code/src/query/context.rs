@@ -2,6 +2,7 @@
 
 use std::collections::HashSet;
 
+use futures::future::BoxFuture;
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -146,37 +147,40 @@ impl CodeGraph {
     ///
     /// # Errors
     /// See [`Error`].
-    pub async fn context(&self, question: &str, tokens: usize) -> Result<Context, Error> {
-        within("the number of tokens", tokens, 1, TOKENS_MAX)?;
-        let found = Box::pin(self.find(
-            question,
-            (tokens / TOKENS_PER_HIT).clamp(HITS_MIN, HITS_MAX),
-        ))
-        .await?;
-        let mut reads = Vec::new();
-        for hit in found.hits.iter().take(EXPANDED_PASSAGES) {
-            reads.push(Box::pin(self.neighbour_lines(&hit.item)));
-        }
-        let neighbours = together(reads).await?;
-
-        let mut packer = Packer {
-            left: tokens,
-            packed: Vec::new(),
-        };
-        let (mut share, mut seen) = (tokens / NEIGHBOUR_SHARE, HashSet::new());
-        for (rank, hit) in found.hits.iter().enumerate() {
-            if !hit.content.is_empty() && seen.insert(&hit.content) && packer.add(hit) {
-                let lines = neighbours.get(rank).map_or(&[][..], Vec::as_slice);
-                packer.extend(packer.packed.len() - 1, lines, &mut share);
+    pub fn context<'a>(
+        &'a self,
+        question: &'a str,
+        tokens: usize,
+    ) -> BoxFuture<'a, Result<Context, Error>> {
+        Box::pin(async move {
+            within("the number of tokens", tokens, 1, TOKENS_MAX)?;
+            let limit = (tokens / TOKENS_PER_HIT).clamp(HITS_MIN, HITS_MAX);
+            let found = self.find(question, limit).await?;
+            let mut reads = Vec::new();
+            for hit in found.hits.iter().take(EXPANDED_PASSAGES) {
+                reads.push(Box::pin(self.neighbour_lines(&hit.item)));
             }
-        }
-        let (text, passages) = packer.finish(tokens);
-        Ok(Context {
-            index: found.index,
-            tokens: count(&text),
-            text,
-            passages,
-            warning: found.warning,
+            let neighbours = together(reads).await?;
+
+            let mut packer = Packer {
+                left: tokens,
+                packed: Vec::new(),
+            };
+            let (mut share, mut seen) = (tokens / NEIGHBOUR_SHARE, HashSet::new());
+            for (rank, hit) in found.hits.iter().enumerate() {
+                if !hit.content.is_empty() && seen.insert(&hit.content) && packer.add(hit) {
+                    let lines = neighbours.get(rank).map_or(&[][..], Vec::as_slice);
+                    packer.extend(packer.packed.len() - 1, lines, &mut share);
+                }
+            }
+            let (text, passages) = packer.finish(tokens);
+            Ok(Context {
+                index: found.index,
+                tokens: count(&text),
+                text,
+                passages,
+                warning: found.warning,
+            })
         })
     }
 

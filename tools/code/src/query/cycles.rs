@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 
 use engram_client::types::{Edge, ExportRequest};
+use futures::future::BoxFuture;
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -198,38 +199,40 @@ impl CodeGraph {
     ///
     /// # Errors
     /// See [`Error`].
-    pub async fn cycles(&self, options: &CycleOptions) -> Result<Cycles, Error> {
-        within("the limit", options.limit, 1, CYCLES_MAX)?;
-        within("the least confidence", options.min_confidence, 0.0, 1.0)?;
-        let index = self.index().await?;
-        let relation = if options.calls {
-            relation::CALLS
-        } else {
-            relation::IMPORTS
-        };
-        let sorted = Sorted::new(self.references(relation, options).await?);
-        let mut components = cyclic_components(&sorted.graph);
-        components.sort_by_key(|members| (std::cmp::Reverse(members.len()), members[0]));
+    pub fn cycles<'a>(&'a self, options: &'a CycleOptions) -> BoxFuture<'a, Result<Cycles, Error>> {
+        Box::pin(async move {
+            within("the limit", options.limit, 1, CYCLES_MAX)?;
+            within("the least confidence", options.min_confidence, 0.0, 1.0)?;
+            let index = self.index().await?;
+            let relation = if options.calls {
+                relation::CALLS
+            } else {
+                relation::IMPORTS
+            };
+            let sorted = Sorted::new(self.references(relation, options).await?);
+            let mut components = cyclic_components(&sorted.graph);
+            components.sort_by_key(|members| (std::cmp::Reverse(members.len()), members[0]));
 
-        let mut sources = Vec::new();
-        let shown = components.iter().take(options.limit);
-        let mut cycles =
-            Vec::from_iter(shown.map(|component| sorted.cycle(component, &mut sources)));
-        let items = self.items(sources.clone()).await?;
-        for (step, source) in cycles
-            .iter_mut()
-            .flat_map(|cycle| &mut cycle.steps)
-            .zip(&sources)
-        {
-            let offset_and_source = step.line.zip(items.get(source));
-            step.line =
-                offset_and_source.map(|(offset, source)| source.start_line.saturating_add(offset));
-        }
-        Ok(Cycles {
-            index,
-            relation: relation.to_owned(),
-            cycles,
-            total: components.len(),
+            let mut sources = Vec::new();
+            let shown = components.iter().take(options.limit);
+            let mut cycles =
+                Vec::from_iter(shown.map(|component| sorted.cycle(component, &mut sources)));
+            let items = self.items(sources.clone()).await?;
+            for (step, source) in cycles
+                .iter_mut()
+                .flat_map(|cycle| &mut cycle.steps)
+                .zip(&sources)
+            {
+                let offset_and_source = step.line.zip(items.get(source));
+                step.line = offset_and_source
+                    .map(|(offset, source)| source.start_line.saturating_add(offset));
+            }
+            Ok(Cycles {
+                index,
+                relation: relation.to_owned(),
+                cycles,
+                total: components.len(),
+            })
         })
     }
 

@@ -1,6 +1,7 @@
 //! Search among the files, symbols and documents.
 
 use engram_client::types::{Memory, SearchMode, SearchRequest};
+use futures::future::BoxFuture;
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -46,42 +47,48 @@ impl CodeGraph {
     ///
     /// # Errors
     /// See [`Error`].
-    pub async fn find(&self, question: &str, limit: usize) -> Result<Found, Error> {
-        within("the limit", limit, 1, HITS_MAX)?;
-        let question = question.trim();
-        // First, so that a space without an index fails for that reason.
-        let index = self.index().await?;
-        let (named, (searched, warning)) = futures::try_join!(
-            self.exactly_named(question),
-            self.search_or_keywords(question, limit)
-        )?;
-        let hit = |(memory, score): (Memory, f64), exact| Hit {
-            item: Item::new(&memory),
-            exact,
-            score,
-            content: memory.content,
-        };
-        let score_of = |memory: &Memory| {
-            searched
-                .iter()
-                .find(|it| it.0.id == memory.id)
-                .map_or(0.0, |it| it.1)
-        };
-        let mut hits = Vec::from_iter(named.into_iter().map(|memory| {
-            let score = score_of(&memory);
-            hit((memory, score), true)
-        }));
-        hits.sort_by(|a, b| b.score.total_cmp(&a.score));
-        for found in searched {
-            if hits.iter().all(|it| it.item.id != found.0.id) {
-                hits.push(hit(found, false));
+    pub fn find<'a>(
+        &'a self,
+        question: &'a str,
+        limit: usize,
+    ) -> BoxFuture<'a, Result<Found, Error>> {
+        Box::pin(async move {
+            within("the limit", limit, 1, HITS_MAX)?;
+            let question = question.trim();
+            // First, so that a space without an index fails for that reason.
+            let index = self.index().await?;
+            let (named, (searched, warning)) = futures::try_join!(
+                self.exactly_named(question),
+                self.search_or_keywords(question, limit)
+            )?;
+            let hit = |(memory, score): (Memory, f64), exact| Hit {
+                item: Item::new(&memory),
+                exact,
+                score,
+                content: memory.content,
+            };
+            let score_of = |memory: &Memory| {
+                searched
+                    .iter()
+                    .find(|it| it.0.id == memory.id)
+                    .map_or(0.0, |it| it.1)
+            };
+            let mut hits = Vec::from_iter(named.into_iter().map(|memory| {
+                let score = score_of(&memory);
+                hit((memory, score), true)
+            }));
+            hits.sort_by(|a, b| b.score.total_cmp(&a.score));
+            for found in searched {
+                if hits.iter().all(|it| it.item.id != found.0.id) {
+                    hits.push(hit(found, false));
+                }
             }
-        }
-        hits.truncate(limit);
-        Ok(Found {
-            index,
-            hits,
-            warning,
+            hits.truncate(limit);
+            Ok(Found {
+                index,
+                hits,
+                warning,
+            })
         })
     }
 

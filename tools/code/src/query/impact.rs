@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use engram_client::types::NeighborhoodRequest;
+use futures::future::BoxFuture;
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -113,14 +114,20 @@ impl CodeGraph {
     ///
     /// # Errors
     /// See [`Error`].
-    pub async fn impact(&self, symbol: &str, options: &ImpactOptions) -> Result<Impact, Error> {
-        options.check()?;
-        let (index, symbol) = self.lookup(symbol).await?;
-        let seeds = self.with_members(&symbol).await?;
-        let impact = self.impact_from(index, &seeds, Vec::new(), options).await?;
-        Ok(Impact {
-            symbol: Some(symbol),
-            ..impact
+    pub fn impact<'a>(
+        &'a self,
+        symbol: &'a str,
+        options: &'a ImpactOptions,
+    ) -> BoxFuture<'a, Result<Impact, Error>> {
+        Box::pin(async move {
+            options.check()?;
+            let (index, symbol) = self.lookup(symbol).await?;
+            let seeds = self.with_members(&symbol).await?;
+            let impact = self.impact_from(index, &seeds, Vec::new(), options).await?;
+            Ok(Impact {
+                symbol: Some(symbol),
+                ..impact
+            })
         })
     }
 
@@ -134,37 +141,40 @@ impl CodeGraph {
         clippy::disallowed_methods,
         reason = "git and the parser block, and no simulation runs them"
     )]
-    pub async fn impact_of_diff(
-        &self,
-        directory: &Path,
-        against: &str,
-        options: &ImpactOptions,
-    ) -> Result<Impact, Error> {
-        options.check()?;
-        let mut index = self.index().await?;
-        let is_file = format!("exists(property.{})", property::FILE_HASH);
-        let (sample, _) = self.list(&is_file, SAMPLE_FILES).await?;
-        let sample = Vec::from_iter(sample.iter().map(|memory| Item::new(memory).path));
-        let (directory, against) = (directory.to_owned(), against.to_owned());
-        let tree =
-            tokio::task::spawn_blocking(move || worktree::changes(&directory, &against, &sample));
-        let tree = tree
-            .await
-            .map_err(|error| Error::Invalid(format!("cannot read the working tree: {error}")))??;
+    pub fn impact_of_diff<'a>(
+        &'a self,
+        directory: &'a Path,
+        against: &'a str,
+        options: &'a ImpactOptions,
+    ) -> BoxFuture<'a, Result<Impact, Error>> {
+        Box::pin(async move {
+            options.check()?;
+            let mut index = self.index().await?;
+            let is_file = format!("exists(property.{})", property::FILE_HASH);
+            let (sample, _) = self.list(&is_file, SAMPLE_FILES).await?;
+            let sample = Vec::from_iter(sample.iter().map(|memory| Item::new(memory).path));
+            let (directory, against) = (directory.to_owned(), against.to_owned());
+            let tree = tokio::task::spawn_blocking(move || {
+                worktree::changes(&directory, &against, &sample)
+            });
+            let tree = tree.await.map_err(|error| {
+                Error::Invalid(format!("cannot read the working tree: {error}"))
+            })??;
 
-        let mut graph = self.clone();
-        if let Some(branch) = tree
-            .branch
-            .as_deref()
-            .filter(|_| !self.space.name().contains(['@', ':']))
-        {
-            match self.branch(branch).await {
-                Ok(own) => (index, graph) = (own.index().await?, own),
-                Err(Error::UnknownBranch { .. }) => {}
-                Err(error) => return Err(error),
+            let mut graph = self.clone();
+            if let Some(branch) = tree
+                .branch
+                .as_deref()
+                .filter(|_| !self.space.name().contains(['@', ':']))
+            {
+                match self.branch(branch).await {
+                    Ok(own) => (index, graph) = (own.index().await?, own),
+                    Err(Error::UnknownBranch { .. }) => {}
+                    Err(error) => return Err(error),
+                }
             }
-        }
-        Box::pin(graph.impact_of_changes(index, tree, options)).await
+            Box::pin(graph.impact_of_changes(index, tree, options)).await
+        })
     }
 
     async fn impact_of_changes(

@@ -16,7 +16,7 @@ use futures::future::BoxFuture;
 use rmcp::model::{CallToolResult, ContentBlock, JsonObject, ToolAnnotations};
 use schemars::generate::SchemaSettings;
 use schemars::transform::RecursiveTransform;
-use schemars::{JsonSchema, Schema};
+use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -99,6 +99,25 @@ struct About {
     description: &'static str,
 }
 
+/// Makes the schema of one type.
+type SchemaOf = fn(&mut SchemaGenerator) -> Schema;
+
+impl About {
+    fn definition(&self, arguments: SchemaOf, reply: SchemaOf) -> rmcp::model::Tool {
+        let annotations = ToolAnnotations::new()
+            .read_only(self.effect == Effect::Reads)
+            .destructive(self.effect == Effect::Destroys)
+            .idempotent(true)
+            .open_world(false);
+        let settings = SchemaSettings::draft2020_12();
+        let input = schema(arguments, settings.clone());
+        rmcp::model::Tool::new(self.name, self.description, input)
+            .with_title(self.title)
+            .with_raw_output_schema(schema(reply, settings.for_serialize()))
+            .with_annotations(annotations)
+    }
+}
+
 /// The result of a tool. It is sent as structured content, and as text for clients that ignore that.
 trait Reply: Serialize + JsonSchema {
     fn text(&self) -> String {
@@ -121,17 +140,6 @@ impl Tool {
         R: Reply,
         F: Future<Output = Result<R, Error>> + Send + 'static,
     {
-        let annotations = ToolAnnotations::new()
-            .read_only(about.effect == Effect::Reads)
-            .destructive(about.effect == Effect::Destroys)
-            .idempotent(true)
-            .open_world(false);
-        let settings = SchemaSettings::draft2020_12();
-        let input = schema::<A>(settings.clone());
-        let definition = rmcp::model::Tool::new(about.name, about.description, input)
-            .with_title(about.title)
-            .with_raw_output_schema(schema::<R>(settings.for_serialize()))
-            .with_annotations(annotations);
         let run = move |context: Arc<Context>, arguments: JsonObject| -> Running {
             Box::pin(async move {
                 let reply = run(context, parse(arguments)?).await?;
@@ -141,7 +149,10 @@ impl Tool {
             })
         };
         Self {
-            definition,
+            definition: about.definition(
+                SchemaGenerator::root_schema_for::<A>,
+                SchemaGenerator::root_schema_for::<R>,
+            ),
             effect: about.effect,
             run: Box::new(run),
         }
@@ -176,14 +187,13 @@ fn parse<A: DeserializeOwned>(mut arguments: JsonObject) -> Result<A, Error> {
 }
 
 /// A schema without references and Rust's number formats, which some clients reject.
-fn schema<T: JsonSchema>(mut settings: SchemaSettings) -> Arc<JsonObject> {
+fn schema(of: SchemaOf, mut settings: SchemaSettings) -> Arc<JsonObject> {
     settings.inline_subschemas = true;
     settings.meta_schema = None;
     let plain = RecursiveTransform(|schema: &mut Schema| {
         schema.remove("format");
     });
-    let generator = settings.with_transform(plain).into_generator();
-    let mut schema = generator.into_root_schema_for::<T>();
+    let mut schema = of(&mut settings.with_transform(plain).into_generator());
     schema.remove("title");
     Arc::new(std::mem::take(schema.ensure_object()))
 }

@@ -8,6 +8,7 @@ mod tiers;
 
 use std::path::PathBuf;
 
+use futures::future::BoxFuture;
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -135,40 +136,43 @@ impl Conflicts {
     ///
     /// # Errors
     /// If a read fails. The call can be repeated.
-    pub async fn next_tier(&mut self) -> Result<Option<Tier>, Error> {
-        let (kind, (mut conflicts, is_cut)) = match self.tiers_done {
-            0 => (
-                ConflictKind::SameSymbol,
-                (tiers::same_symbols(&self.a, &self.b), false),
-            ),
-            1 => (
-                ConflictKind::BrokenUse,
-                Box::pin(tiers::broken_uses(&self.a, &self.b)).await?,
-            ),
-            2 => (
-                ConflictKind::OverlappingImpact,
-                Box::pin(tiers::overlaps(&self.a, &self.b)).await?,
-            ),
-            _ => return Ok(None),
-        };
-        self.tiers_done += 1;
-        conflicts.sort_by(|x, y| {
-            let place = |it: &Conflict| it.a.steps.len() + it.b.steps.len();
-            let by_ids = || (&x.symbol.id, &x.a.id, &x.b.id).cmp(&(&y.symbol.id, &y.a.id, &y.b.id));
-            y.confidence
-                .total_cmp(&x.confidence)
-                .then(place(x).cmp(&place(y)))
-                .then_with(by_ids)
-        });
-        conflicts.retain(|it| self.reported.insert((it.a.id.clone(), it.b.id.clone())));
-        let truncated = is_cut || conflicts.len() > self.limit;
-        conflicts.truncate(self.limit);
-        Ok(Some(Tier {
-            tier: self.tiers_done,
-            kind,
-            conflicts,
-            truncated,
-        }))
+    pub fn next_tier(&mut self) -> BoxFuture<'_, Result<Option<Tier>, Error>> {
+        Box::pin(async move {
+            let (kind, (mut conflicts, is_cut)) = match self.tiers_done {
+                0 => (
+                    ConflictKind::SameSymbol,
+                    (tiers::same_symbols(&self.a, &self.b), false),
+                ),
+                1 => (
+                    ConflictKind::BrokenUse,
+                    Box::pin(tiers::broken_uses(&self.a, &self.b)).await?,
+                ),
+                2 => (
+                    ConflictKind::OverlappingImpact,
+                    Box::pin(tiers::overlaps(&self.a, &self.b)).await?,
+                ),
+                _ => return Ok(None),
+            };
+            self.tiers_done += 1;
+            conflicts.sort_by(|x, y| {
+                let place = |it: &Conflict| it.a.steps.len() + it.b.steps.len();
+                let by_ids =
+                    || (&x.symbol.id, &x.a.id, &x.b.id).cmp(&(&y.symbol.id, &y.a.id, &y.b.id));
+                y.confidence
+                    .total_cmp(&x.confidence)
+                    .then(place(x).cmp(&place(y)))
+                    .then_with(by_ids)
+            });
+            conflicts.retain(|it| self.reported.insert((it.a.id.clone(), it.b.id.clone())));
+            let truncated = is_cut || conflicts.len() > self.limit;
+            conflicts.truncate(self.limit);
+            Ok(Some(Tier {
+                tier: self.tiers_done,
+                kind,
+                conflicts,
+                truncated,
+            }))
+        })
     }
 }
 
@@ -177,26 +181,29 @@ impl CodeGraph {
     ///
     /// # Errors
     /// See [`Error`].
-    pub async fn conflicts(
-        &self,
-        a: &str,
-        b: &str,
-        options: &ConflictOptions,
-    ) -> Result<Conflicts, Error> {
-        within("the limit", options.limit, 1, CONFLICTS_MAX)?;
-        let family = self.family().await?;
-        let spaces = [family.space_of(a)?, family.space_of(b)?];
-        let sides = Box::pin(self.sides(&family, &spaces, options)).await?;
-        let [a, b] = [&sides.a, &sides.b].map(|side| Self::new(&self.client, &side.space));
-        let [a, b] = [a, b].map(|graph| Box::pin(Branch::read(graph, sides.base.space.clone())));
-        let (a, b) = futures::try_join!(a, b)?;
-        Ok(Conflicts {
-            sides,
-            a,
-            b,
-            limit: options.limit,
-            tiers_done: 0,
-            reported: Default::default(),
+    pub fn conflicts<'a>(
+        &'a self,
+        a: &'a str,
+        b: &'a str,
+        options: &'a ConflictOptions,
+    ) -> BoxFuture<'a, Result<Conflicts, Error>> {
+        Box::pin(async move {
+            within("the limit", options.limit, 1, CONFLICTS_MAX)?;
+            let family = self.family().await?;
+            let spaces = [family.space_of(a)?, family.space_of(b)?];
+            let sides = Box::pin(self.sides(&family, &spaces, options)).await?;
+            let [a, b] = [&sides.a, &sides.b].map(|side| Self::new(&self.client, &side.space));
+            let [a, b] =
+                [a, b].map(|graph| Box::pin(Branch::read(graph, sides.base.space.clone())));
+            let (a, b) = futures::try_join!(a, b)?;
+            Ok(Conflicts {
+                sides,
+                a,
+                b,
+                limit: options.limit,
+                tiers_done: 0,
+                reported: Default::default(),
+            })
         })
     }
 
