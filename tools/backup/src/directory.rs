@@ -70,10 +70,7 @@ impl Directory {
     /// # Errors
     /// When it is a directory of something else, or cannot be made.
     pub fn open_or_create(path: &Path) -> Result<Self, RepositoryError> {
-        let io = |source| RepositoryError::Io {
-            path: path.to_owned(),
-            source,
-        };
+        let io = |source| io_error(path, source);
         match Self::open(path) {
             Err(RepositoryError::NotARepository { .. }) => {}
             Err(RepositoryError::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound => {
@@ -177,10 +174,7 @@ impl Directory {
         }
         let mut content = Vec::with_capacity(bytes as usize);
         let read = file.take(bytes_max + 1).read_to_end(&mut content);
-        read.map_err(|source| RepositoryError::Io {
-            path: path.to_owned(),
-            source,
-        })?;
+        read.map_err(|source| io_error(path, source))?;
         // It may have grown since.
         if content.len() as u64 > bytes_max {
             return Err(too_large(content.len() as u64));
@@ -206,10 +200,7 @@ impl Directory {
             Errno::LOOP => unsafe_file("a symbolic link"),
             errno => io_error(path, errno),
         })?);
-        let metadata = file.metadata().map_err(|source| RepositoryError::Io {
-            path: path.to_owned(),
-            source,
-        })?;
+        let metadata = file.metadata().map_err(|source| io_error(path, source))?;
         if !metadata.is_file() {
             return Err(unsafe_file("not a regular file"));
         }
@@ -291,10 +282,10 @@ fn mode(bits: u32) -> Mode {
     Mode::from_raw_mode(bits)
 }
 
-fn io_error(path: &Path, errno: Errno) -> RepositoryError {
+fn io_error(path: &Path, source: impl Into<io::Error>) -> RepositoryError {
     RepositoryError::Io {
         path: path.to_owned(),
-        source: errno.into(),
+        source: source.into(),
     }
 }
 

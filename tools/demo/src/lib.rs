@@ -23,7 +23,7 @@ use engram_cli::Running;
 use engram_cli::failure::{Exit, Failure};
 use engram_cli::output::{hex, line, note};
 use engram_cli::text::shell_word;
-use engram_seams::Seams;
+use engram_seams::{Seams, signals};
 
 #[derive(Clone, Debug, Args)]
 pub struct DemoArgs {
@@ -43,6 +43,7 @@ pub fn run<'a>(args: &'a DemoArgs, seams: &'a Seams) -> Running<'a> {
 }
 
 async fn demo(args: &DemoArgs, seams: &Seams) -> Result<Exit, Failure> {
+    let interrupted = signals()?;
     let directory = Directory::make(args, seams)?;
     let binary = std::env::current_exe()?;
     let fate = if args.keep { Fate::Free } else { Fate::Bound };
@@ -52,7 +53,10 @@ async fn demo(args: &DemoArgs, seams: &Seams) -> Result<Exit, Failure> {
     // Whichever ends first, dropping the tour ends the processes.
     let ended = tokio::select! {
         ended = Box::pin(tour.run(&directory.path)) => ended,
-        signal = interrupted() => Err(signal),
+        () = interrupted => {
+            let message = "interrupted; all nodes are stopped";
+            Err(Failure::new(Exit::Unavailable, message, "engram demo"))
+        }
     };
     match ended {
         Ok(()) if args.keep => {
@@ -82,28 +86,6 @@ async fn demo(args: &DemoArgs, seams: &Seams) -> Result<Exit, Failure> {
             Err(failure)
         }
     }
-}
-
-/// The failure to report when the user ends the demo.
-async fn interrupted() -> Failure {
-    use tokio::signal::unix::{SignalKind, signal};
-    let ctrl_c = tokio::signal::ctrl_c();
-    let terminated = async {
-        match signal(SignalKind::terminate()) {
-            Ok(mut terminated) => drop(terminated.recv().await),
-            // No handler: the signal ends this process, and the kernel the nodes.
-            Err(_) => std::future::pending().await,
-        }
-    };
-    tokio::select! {
-        _ = ctrl_c => {}
-        () = terminated => {}
-    }
-    Failure::new(
-        Exit::Unavailable,
-        "interrupted; all nodes are stopped",
-        "engram demo",
-    )
 }
 
 /// Where the nodes' data lies.

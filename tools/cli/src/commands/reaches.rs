@@ -48,9 +48,5 @@ pub(crate) async fn run(args: &ReachesArgs, client_args: &ClientArgs) -> Result<
             (false, missing) => format!("no such memory: {}", escape(&missing)),
         }
     })?;
-    Ok(if answer.reaches {
-        Exit::Ok
-    } else {
-        Exit::Negative
-    })
+    Ok(Exit::answer(answer.reaches))
 }

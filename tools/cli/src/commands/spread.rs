@@ -326,11 +326,7 @@ pub fn show(
         Output::Dot => line(&dot(answer))?,
         output => output.print(&json(answer), || text(answer, explain))?,
     }
-    Ok(if answer.missing_seeds.is_empty() {
-        Exit::Ok
-    } else {
-        Exit::Negative
-    })
+    Ok(Exit::answer(answer.missing_seeds.is_empty()))
 }
 
 fn json(answer: &v1::SpreadResult) -> Value {

@@ -119,11 +119,7 @@ pub async fn path(args: &PathArgs, client_args: &ClientArgs) -> Result<Exit, Fai
         Output::Dot => line(&dot(&answer))?,
         output => output.print(&path_json(&answer), || path_text(args, &answer))?,
     }
-    Ok(if answer.steps.is_empty() {
-        Exit::Negative
-    } else {
-        Exit::Ok
-    })
+    Ok(Exit::answer(!answer.steps.is_empty()))
 }
 
 pub(crate) fn step_json(step: &v1::WalkStep) -> Value {
@@ -233,11 +229,7 @@ pub async fn around(asked: Around<'_>, client_args: &ClientArgs) -> Result<Exit,
         "edges_read": answer.edges_read,
     });
     client_args.output.print(&value, || around_text(&answer))?;
-    Ok(if answer.missing.is_empty() {
-        Exit::Ok
-    } else {
-        Exit::Negative
-    })
+    Ok(Exit::answer(answer.missing.is_empty()))
 }
 
 fn around_text(answer: &v1::NeighborhoodResponse) -> String {

@@ -20,6 +20,13 @@ pub enum Exit {
     Refused = 4,
 }
 
+impl Exit {
+    /// The end of a command whose answer is yes or no.
+    pub(crate) fn answer(is_yes: bool) -> Self {
+        if is_yes { Self::Ok } else { Self::Negative }
+    }
+}
+
 /// Shown by `engram help exit-codes`.
 pub const EXIT_CODES: &str = "\
 Exit codes:

@@ -9,6 +9,7 @@ use engram_code::query::{
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::retrieve::{default_hits, default_tokens};
 use super::{About, Context, Effect, Reply, Tool, json_bytes};
 use crate::error::Error;
 
@@ -89,16 +90,8 @@ async fn fitting<R: Serialize, F: Future<Output = Result<R, query::Error>>>(
     }
 }
 
-fn default_hits() -> usize {
-    10
-}
-
 fn default_limit() -> usize {
     50
-}
-
-fn default_tokens() -> usize {
-    2_000
 }
 
 fn default_depth() -> u32 {

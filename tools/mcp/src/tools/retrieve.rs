@@ -93,7 +93,7 @@ struct Search {
     space: String,
 }
 
-fn default_hits() -> usize {
+pub(super) fn default_hits() -> usize {
     10
 }
 
@@ -176,7 +176,7 @@ struct Question {
     space: String,
 }
 
-fn default_tokens() -> usize {
+pub(super) fn default_tokens() -> usize {
     2_000
 }
 

@@ -386,10 +386,7 @@ fn verify(
         lines.extend(damage.iter().map(|(what, why)| format!("{what}: {why}")));
         lines.join("\n")
     })?;
-    Ok(match damage.is_empty() {
-        true => Exit::Ok,
-        false => Exit::Negative,
-    })
+    Ok(Exit::answer(damage.is_empty()))
 }
 
 fn unlock(repository: &dyn Repository, client_args: &ClientArgs) -> Result<Exit, Failure> {

@@ -137,7 +137,7 @@ async fn restore_from(
     }
     report(repository, &manifest, &restored, client_args)?;
     let refused = restored.iter().any(|it| it.rejected + it.expired > 0);
-    Ok(if refused { Exit::Negative } else { Exit::Ok })
+    Ok(Exit::answer(!refused))
 }
 
 fn manifest(args: &RestoreArgs, repository: &dyn Repository) -> Result<Manifest, Failure> {

@@ -35,10 +35,7 @@ pub struct Report<'a> {
 impl Report<'_> {
     pub fn exit(&self) -> Exit {
         let measurement = &self.measurement;
-        match measurement.total.failed() > 0 || measurement.reached_target() == Some(false) {
-            true => Exit::Negative,
-            false => Exit::Ok,
-        }
+        Exit::answer(measurement.total.failed() == 0 && measurement.reached_target() != Some(false))
     }
 
     pub fn json(&self) -> Value {

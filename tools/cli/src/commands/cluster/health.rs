@@ -63,10 +63,7 @@ pub async fn health(
             }
             false => format!("NOT healthy:\n  {}", reasons.join("\n  ")),
         }; verdict + &warnings })?;
-    Ok(match reasons.is_empty() {
-        true => Exit::Ok,
-        false => Exit::Negative,
-    })
+    Ok(Exit::answer(reasons.is_empty()))
 }
 
 /// Why the cluster is not healthy, and warnings.
@@ -162,7 +159,7 @@ pub async fn probe(
     let well = probes.iter().all(|it| it.error.is_empty());
     let value = json!({ "ok": well, "partitions": list.collect::<Vec<_>>() });
     client_args.output.print(&value, || probe_table(&probes))?;
-    Ok(if well { Exit::Ok } else { Exit::Negative })
+    Ok(Exit::answer(well))
 }
 
 fn probe_table(probes: &[v1::PartitionProbe]) -> String {

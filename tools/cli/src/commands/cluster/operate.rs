@@ -105,11 +105,7 @@ impl Operator<'_> {
             self.args
                 .output
                 .print(&value, || state_plan_text(node, command, &answer))?;
-            return Ok(match (answer.blocked.is_empty(), args.dry_run) {
-                (true, _) => Exit::Ok,
-                (false, true) => Exit::Negative,
-                (false, false) => Exit::Refused,
-            });
+            return Ok(exit_of_plan(answer.blocked.is_empty(), args.dry_run));
         }
         let mut groups: BTreeSet<u64> = answer.moves.iter().map(|it| it.group).collect();
         let mut wait = self.wait(&args.wait, &answer.moves, Some(groups.clone()));
@@ -118,15 +114,14 @@ impl Operator<'_> {
             wait.work = Work::Primaries { node, count };
         }
         let mut keeps_control = false;
-        let waited = match args.wait.no_wait {
-            true => Waited::Left,
-            false if state == v1::NodeState::Leaving => {
+        let waited = match state {
+            v1::NodeState::Leaving => {
                 wait.until(interrupt, async |client, _| {
                     Ok(departure(&client.nodes().await?, node))
                 })
                 .await?
             }
-            false => {
+            _ => {
                 wait.until(interrupt, async |client, _| {
                     let nodes = client.nodes().await?;
                     let partitions = client.partitions(None).await?;
@@ -176,21 +171,16 @@ impl Operator<'_> {
         }
         let groups: BTreeSet<u64> = answer.moves.iter().map(|it| it.group).collect();
         let waiting = self.wait(wait, &answer.moves, Some(groups.clone()));
-        let waited = match wait.no_wait {
-            true => Waited::Left,
-            false => {
-                waiting
-                    .until(interrupt, async |client, moves| {
-                        if !moves.is_empty() {
-                            return Ok(None);
-                        }
-                        let nodes = client.nodes().await?;
-                        let partitions = client.partitions(None).await?;
-                        Ok(rebalancing(&nodes, &partitions, &answer))
-                    })
-                    .await?
-            }
-        };
+        let waited = waiting
+            .until(interrupt, async |client, moves| {
+                if !moves.is_empty() {
+                    return Ok(None);
+                }
+                let nodes = client.nodes().await?;
+                let partitions = client.partitions(None).await?;
+                Ok(rebalancing(&nodes, &partitions, &answer))
+            })
+            .await?;
         let done = format!(
             "{} replicas moved, {} primaries transferred",
             answer.started,
@@ -225,23 +215,18 @@ impl Operator<'_> {
             std::slice::from_ref(&planned),
             Some(groups.clone()),
         );
-        let waited = match args.wait.no_wait {
-            true => Waited::Left,
-            false => {
-                waiting
-                    .until(interrupt, async |client, moves| {
-                        if !moves.is_empty() {
-                            return Ok(None);
-                        }
-                        let partitions = client.partitions(None).await?;
-                        Ok(Some(match has_arrived(&partitions, &planned) {
-                            true => Waited::Done,
-                            false => Waited::CalledOff,
-                        }))
-                    })
-                    .await?
-            }
-        };
+        let waited = waiting
+            .until(interrupt, async |client, moves| {
+                if !moves.is_empty() {
+                    return Ok(None);
+                }
+                let partitions = client.partitions(None).await?;
+                Ok(Some(match has_arrived(&partitions, &planned) {
+                    true => Waited::Done,
+                    false => Waited::CalledOff,
+                }))
+            })
+            .await?;
         let (partition, to) = (args.partition, args.to);
         let done = format!("the replica of partition {partition} is now on node {to}");
         self.end(waited, args.wait.no_wait, &done, Undo::moves(groups))
@@ -261,18 +246,13 @@ impl Operator<'_> {
         let interrupt = signals()?;
         self.client.transfer_primary(request).await?;
         let waiting = self.wait(wait, &[], None);
-        let waited = match wait.no_wait {
-            true => Waited::Left,
-            false => {
-                waiting
-                    .until(interrupt, async |client, _| {
-                        let partitions = client.partitions(None).await?;
-                        let led = |it: &v1::Partition| it.id == partition && it.primary == to;
-                        Ok(partitions.iter().any(led).then_some(Waited::Done))
-                    })
-                    .await?
-            }
-        };
+        let waited = waiting
+            .until(interrupt, async |client, _| {
+                let partitions = client.partitions(None).await?;
+                let led = |it: &v1::Partition| it.id == partition && it.primary == to;
+                Ok(partitions.iter().any(led).then_some(Waited::Done))
+            })
+            .await?;
         let done = format!("node {to} is now the primary of partition {partition}");
         let undo = Undo {
             before: Before::Primaries(Vec::from_iter(preferred)),
@@ -322,34 +302,25 @@ impl Operator<'_> {
                 lines.extend(answer.moves.iter().map(planned_line));
                 lines.join("\n")
             })?;
-            return Ok(match (answer.blocked.is_empty(), dry_run) {
-                (true, _) => Exit::Ok,
-                (false, true) => Exit::Negative,
-                (false, false) => Exit::Refused,
-            });
+            return Ok(exit_of_plan(answer.blocked.is_empty(), dry_run));
         }
         let waiting = self.wait(wait, &answer.moves, None);
-        let waited = match wait.no_wait {
-            true => Waited::Left,
-            false => {
-                waiting
-                    .until(interrupt, async |client, _| {
-                        // Groups that are shared with other spaces may keep more replicas: it is done when
-                        // nothing would be moved any more.
-                        let request = v1::AlterSpaceRequest {
-                            name: name.to_owned(),
-                            replicas,
-                            dry_run: true,
-                        };
-                        let left = client.alter_space(request).await?;
-                        let moves = client.moves().await?;
-                        let ours = |it: &v1::Move| it.partitions.iter().any(|of| of.space == name);
-                        let is_planned = left.moves.is_empty() && left.blocked.is_empty();
-                        Ok((is_planned && !moves.iter().any(ours)).then_some(Waited::Done))
-                    })
-                    .await?
-            }
-        };
+        let waited = waiting
+            .until(interrupt, async |client, _| {
+                // Groups that are shared with other spaces may keep more replicas: it is done when
+                // nothing would be moved any more.
+                let request = v1::AlterSpaceRequest {
+                    name: name.to_owned(),
+                    replicas,
+                    dry_run: true,
+                };
+                let left = client.alter_space(request).await?;
+                let moves = client.moves().await?;
+                let ours = |it: &v1::Move| it.partitions.iter().any(|of| of.space == name);
+                let is_planned = left.moves.is_empty() && left.blocked.is_empty();
+                Ok((is_planned && !moves.iter().any(ours)).then_some(Waited::Done))
+            })
+            .await?;
         let done = format!("{name} has {replicas} replicas");
         let groups = answer.moves.iter().map(|it| it.group).collect();
         let before = Before::Replicas(name.to_owned(), before);
@@ -388,7 +359,7 @@ impl Operator<'_> {
         let (state, text, exit) = match waited {
             Waited::Done => ("done", done.to_owned(), Exit::Ok),
             Waited::Left | Waited::Late => {
-                let exit = if no_wait { Exit::Ok } else { Exit::Negative };
+                let exit = Exit::answer(no_wait);
                 ("running", undo.advice(), exit)
             }
             Waited::CalledOff => {
@@ -478,6 +449,14 @@ fn has_arrived(partitions: &[v1::Partition], planned: &v1::PlannedMove) -> bool 
 
 fn is_on(partition: &v1::Partition, node: u64) -> bool {
     partition.replicas.iter().any(|it| it.node == node)
+}
+
+/// The end of an operation that was not started.
+fn exit_of_plan(is_possible: bool, dry_run: bool) -> Exit {
+    match is_possible || dry_run {
+        true => Exit::answer(is_possible),
+        false => Exit::Refused,
+    }
 }
 
 fn names_json(names: &[v1::PartitionName]) -> Value {

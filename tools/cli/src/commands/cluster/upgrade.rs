@@ -36,10 +36,7 @@ pub async fn upgrade(client: &Client, args: &ClientArgs, dry_run: bool) -> Resul
                 format!("the cluster is now at release {after}: no node can be downgraded to {before}")
             }
         })?;
-    Ok(match is_stuck {
-        true => Exit::Negative,
-        false => Exit::Ok,
-    })
+    Ok(Exit::answer(!is_stuck))
 }
 
 /// Nodes that run an older release than some other one.

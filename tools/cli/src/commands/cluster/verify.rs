@@ -45,7 +45,7 @@ pub async fn verify(args: &VerifyArgs, client_args: &ClientArgs) -> Result<Exit,
     value["equal"] = equal.into();
     value["branches"] = values.into();
     client_args.output.print(&value, || texts.join("\n\n"))?;
-    Ok(if equal { Exit::Ok } else { Exit::Negative })
+    Ok(Exit::answer(equal))
 }
 
 fn verify_json(answer: &v1::VerifyResponse) -> Value {

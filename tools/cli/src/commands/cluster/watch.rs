@@ -84,6 +84,9 @@ impl Wait<'_> {
         interrupt: impl Future<Output = ()>,
         mut ended: impl AsyncFnMut(&Client, &[v1::Move]) -> Result<Option<Waited>, engram_client::Error>,
     ) -> Result<Waited, Failure> {
+        if self.args.no_wait {
+            return Ok(Waited::Left);
+        }
         let bar = match self.work {
             Work::Bytes(0) | Work::Primaries { count: 0, .. } => ProgressBar::hidden(),
             Work::Bytes(bytes) => Progress::Shown.bar("moving", Some(bytes)),

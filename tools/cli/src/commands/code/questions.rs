@@ -241,11 +241,7 @@ async fn cycles(args: &CyclesArgs, client_args: &ClientArgs) -> Result<Exit, Fai
         (args.calls, args.limit, args.min_confidence);
     let cycles = args.graph.open(client_args).await?.cycles(&options).await?;
     print(client_args.output, &cycles, &cycles.index, answers::cycles)?;
-    Ok(if cycles.total == 0 {
-        Exit::Ok
-    } else {
-        Exit::Negative
-    })
+    Ok(Exit::answer(cycles.total == 0))
 }
 
 async fn compare(args: &ConflictsArgs, client_args: &ClientArgs) -> Result<Exit, Failure> {

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use super::pins::{branch_json, tag_json};
 use crate::context::ClientArgs;
+use crate::options::period;
 use crate::terminal::failure::{Exit, Failure};
 use crate::terminal::progress::thousands;
 use crate::terminal::text::escape;
@@ -33,11 +34,7 @@ fn shown(millis: i64) -> String {
     match millis {
         0 => "off".to_owned(),
         ..0 => "kept for ever".to_owned(),
-        _ if millis % 86_400_000 == 0 => format!("kept for {}d", millis / 86_400_000),
-        _ => {
-            let time = Duration::from_millis(millis.unsigned_abs());
-            format!("kept for {}", humantime::format_duration(time))
-        }
+        _ => format!("kept for {}", period::shown(millis.unsigned_abs())),
     }
 }
 

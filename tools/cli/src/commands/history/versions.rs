@@ -52,8 +52,5 @@ pub(crate) async fn run(args: &HistoryArgs, client_args: &ClientArgs) -> Result<
             (false, _) => text + "\nthere are older changes; try: a higher --limit",
         }
     })?;
-    Ok(match changes.is_empty() {
-        true => Exit::Negative,
-        false => Exit::Ok,
-    })
+    Ok(Exit::answer(!changes.is_empty()))
 }

@@ -80,11 +80,7 @@ pub(super) async fn run(
         counted(rejected, "line", "lines"),
     ));
     client_args.output.print(&value, || lines.join("\n"))?;
-    Ok(if rejected == 0 {
-        Exit::Ok
-    } else {
-        Exit::Negative
-    })
+    Ok(Exit::answer(rejected == 0))
 }
 
 fn described(reading: &Reading, rehearsed: &Rehearsed, creates_ends: bool) -> String {

@@ -201,10 +201,7 @@ pub async fn run(
         &rejects,
         colocated.as_ref(),
     )?;
-    Ok(match rejects.count() + findings.present {
-        0 => Exit::Ok,
-        _ => Exit::Negative,
-    })
+    Ok(Exit::answer(rejects.count() + findings.present == 0))
 }
 
 fn report_path(args: &ImportArgs) -> Result<PathBuf, Failure> {

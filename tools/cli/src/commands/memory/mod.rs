@@ -265,11 +265,7 @@ pub async fn get(args: &GetArgs, client_args: &ClientArgs) -> Result<Exit, Failu
         "missing": answer.missing,
     });
     client_args.output.print(&value, || get_text(&answer))?;
-    Ok(if answer.missing.is_empty() {
-        Exit::Ok
-    } else {
-        Exit::Negative
-    })
+    Ok(Exit::answer(answer.missing.is_empty()))
 }
 
 fn get_text(answer: &v1::GetResponse) -> String {
@@ -342,11 +338,9 @@ pub async fn forget(args: &ForgetArgs, client_args: &ClientArgs) -> Result<Exit,
             false => forgot,
         }
     })?;
-    Ok(if existed || detached.is_some_and(|count| count > 0) {
-        Exit::Ok
-    } else {
-        Exit::Negative
-    })
+    Ok(Exit::answer(
+        existed || detached.is_some_and(|count| count > 0),
+    ))
 }
 
 /// Memories as rows.

@@ -120,10 +120,7 @@ pub(super) async fn run(args: &ResolveArgs, client: &ClientArgs) -> Result<Exit,
         });
         parts.join("\n\n")
     })?;
-    Ok(match status.conflicts {
-        0 => Exit::Ok,
-        _ => Exit::Negative,
-    })
+    Ok(Exit::answer(status.conflicts == 0))
 }
 
 fn conflict_json(conflict: &SyncConflict) -> Value {

@@ -69,10 +69,7 @@ pub(super) async fn transfer(
     client.output.print(&report_json(&report), || {
         summary(&report, direction, space).join("\n")
     })?;
-    Ok(match report.conflicts {
-        0 => Exit::Ok,
-        _ => Exit::Negative,
-    })
+    Ok(Exit::answer(report.conflicts == 0))
 }
 
 fn interrupted(error: Error) -> Failure {
