@@ -9,7 +9,7 @@ pub mod start;
 use std::process::ExitCode;
 
 use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
-use engram_cli::ClientCommand;
+use engram_cli::{ClientCommand, Group, with_groups};
 pub use engram_cli::{
     backup, bulk, cluster, context, edge, ends, export, failure, import, memory, output, recall,
     space, spread, text, vector, walk,
@@ -36,38 +36,44 @@ struct Cli {
 #[allow(clippy::large_enum_variant, reason = "a process has one")]
 enum Command {
     /// Start a local cluster and run a guided tour
+    #[command(display_order = Group::Start as usize)]
     Demo(DemoArgs),
+    #[command(flatten)]
+    Client(Box<ClientCommand>),
     /// Run a node
+    #[command(display_order = Group::Start as usize)]
     Start(StartArgs),
     /// Salvage the data directory of a node that does not start
     ///
     /// Without --apply this is a dry run: it reports the damage and what a repair would lose. With --apply
     /// the original files are kept in the data directory. Stop the node first. A replica that may have lost
     /// log entries does not vote until the other replicas have restored them.
+    #[command(display_order = Group::Operations as usize)]
     Repair(repair::RepairArgs),
-    #[command(flatten)]
-    Client(Box<ClientCommand>),
     /// Serve a directory on its socket until standard input closes
     #[command(hide = true)]
     Hold(hold::HoldArgs),
     /// Create TLS certificates for a cluster
+    #[command(display_order = Group::Access as usize)]
     Cert(cert::CertArgs),
     /// Create bearer tokens for clients
+    #[command(display_order = Group::Access as usize)]
     Token(token::TokenArgs),
     /// Print a completion script for a shell
+    #[command(display_order = Group::Shell as usize)]
     Completions {
         /// Shell to generate the script for
         shell: clap_complete::Shell,
     },
     /// Explain the exit codes
-    #[command(long_about = EXIT_CODES)]
+    #[command(long_about = EXIT_CODES, display_order = Group::Shell as usize)]
     ExitCodes,
 }
 
 /// The definition of all commands and options, for references and compatibility checks.
 #[must_use]
 pub fn definition() -> clap::Command {
-    Cli::command()
+    with_groups(Cli::command())
 }
 
 /// Runs the command line of this process.
@@ -109,6 +115,8 @@ pub fn main() -> ExitCode {
 /// Prints help or a usage error. clap quotes the offending value as it is, so a command line with
 /// control characters is parsed again in escaped form.
 fn usage_error(error: clap::Error) -> ExitCode {
+    // Only now is the help laid out, so that a command that parses does not wait for it.
+    let error = definition().try_get_matches().err().unwrap_or(error);
     let lossy = |text: std::ffi::OsString| text.to_string_lossy().into_owned();
     let words: Vec<String> = std::env::args_os().map(lossy).collect();
     let settings = std::env::vars_os()
@@ -119,7 +127,10 @@ fn usage_error(error: clap::Error) -> ExitCode {
         error.exit();
     }
     let escaped = words.iter().map(|word| text::escape(word).into_owned());
-    let error = Cli::try_parse_from(escaped).err().unwrap_or(error);
+    let error = definition()
+        .try_get_matches_from(escaped)
+        .err()
+        .unwrap_or(error);
     output::note(error.render().to_string().trim_end());
     ExitCode::from(Exit::Usage as u8)
 }

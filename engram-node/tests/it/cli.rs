@@ -504,3 +504,28 @@ fn options_are_found_where_people_put_them() {
         assert!(parse(line).is_err(), "{line}");
     }
 }
+
+#[test]
+fn the_help_lists_every_command_in_a_group_and_six_first() {
+    for word in ["--help", "-h", "help"] {
+        let help = run("127.0.0.1:1", &[word]).out;
+        let listed = |text: &str| -> Vec<String> {
+            let rows = text.lines().filter_map(|line| line.strip_prefix("  "));
+            let rows = rows.filter(|row| row.starts_with(char::is_lowercase));
+            rows.filter_map(|row| Some(row.split_once("  ")?.0.to_owned()))
+                .collect()
+        };
+        let first = help.split("\n\n").find(|it| !listed(it).is_empty());
+        let first = first.expect("a group");
+        assert!(first.starts_with("Start here:\n"), "{help}");
+        assert_eq!(listed(first).join(" "), "demo add search context mcp start");
+
+        let listed = listed(&help);
+        for command in definition().get_subcommands() {
+            let name = command.get_name();
+            let times = listed.iter().filter(|it| *it == name).count();
+            let expected = usize::from(!command.is_hide_set());
+            assert_eq!(times, expected, "{name} needs a `Group`:\n{help}");
+        }
+    }
+}

@@ -25,4 +25,5 @@ pub use commands::{
 };
 pub use context::DatabaseUse;
 pub use options::{ends, vector};
+pub use terminal::help::{Group, with_groups};
 pub use terminal::{failure, output, text};
