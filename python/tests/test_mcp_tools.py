@@ -75,6 +75,7 @@ async def use_text(client):
     }
     stored = await call(client, "remember", **note)
     assert await call(client, "remember", **note) == stored | {"unchanged": True}
+    assert await call(client, "add", **note) == stored | {"unchanged": True}
 
     hit = (await call(client, "search", query="who approved the budget?"))["hits"][0]
     assert (hit["id"], hit["content"]) == (stored["id"], note["text"])

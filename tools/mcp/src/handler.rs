@@ -109,7 +109,7 @@ impl ServerHandler for Handler {
         call: CallToolRequestParams,
         request: RequestContext<RoleServer>,
     ) -> Result<CallToolResponse, ErrorData> {
-        let Some(tool) = self.tools.iter().find(|it| it.definition.name == call.name) else {
+        let Some(tool) = tools::find(&self.tools, &call.name) else {
             let server = match self.context.options.read_only {
                 true => "this read-only server",
                 false => "this server",

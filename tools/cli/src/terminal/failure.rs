@@ -75,10 +75,13 @@ impl Failure {
     /// For scripts that asked for JSON.
     #[must_use]
     pub fn json(&self) -> serde_json::Value {
+        let outcome = self.outcome.map(|outcome| outcome.to_string());
         serde_json::json!({ "error": {
             "code": self.code,
             "message": self.message,
-            "outcome": self.outcome.map(|outcome| outcome.to_string()),
+            "outcome": outcome,
+            // As HTTP spells it.
+            "outcome_code": outcome.as_ref().map(|it| it.replace(' ', "_")),
             "next": self.next,
         }})
     }
@@ -198,6 +201,24 @@ mod tests {
         assert_eq!(
             exit_of(&error(ErrorKind::Unavailable, Outcome::NotApplied)),
             Exit::Unavailable
+        );
+    }
+
+    #[test]
+    fn an_outcome_is_also_spelled_as_over_http() {
+        for (outcome, words, code) in [
+            (Outcome::NotApplied, "not applied", "not_applied"),
+            (Outcome::Applied, "applied", "applied"),
+            (Outcome::Unknown, "unknown", "unknown"),
+        ] {
+            let json = Failure::from(error(ErrorKind::Invalid, outcome)).json();
+            assert_eq!(json["error"]["outcome"], words);
+            assert_eq!(json["error"]["outcome_code"], code);
+        }
+        let json = Failure::usage("x", "").json();
+        assert_eq!(
+            json["error"].get("outcome_code"),
+            Some(&serde_json::Value::Null)
         );
     }
 

@@ -47,6 +47,16 @@ pub(crate) fn table(options: &Options) -> Vec<Tool> {
     tools
 }
 
+/// The tool that a call names. An alias is not listed, so that a model sees each tool once.
+pub(crate) fn find<'a>(tools: &'a [Tool], name: &str) -> Option<&'a Tool> {
+    let name = match name {
+        // The word of the command line and of the client libraries.
+        "add" => "remember",
+        name => name,
+    };
+    tools.iter().find(|it| it.definition.name == name)
+}
+
 /// What every tool works with.
 pub(crate) struct Context {
     pub client: Client,
@@ -232,6 +242,21 @@ mod tests {
         };
         let reading = "read_graph search_nodes open_nodes search context related";
         assert_eq!(names(&options).join(" "), reading);
+    }
+
+    #[test]
+    fn add_is_remember_and_as_little_allowed_to_a_reader() {
+        let found = |name, read_only| {
+            let options = Options {
+                read_only,
+                ..Options::default()
+            };
+            find(&table(&options), name).map(|it| it.definition.name.to_string())
+        };
+        for name in ["add", "remember"] {
+            assert_eq!(found(name, false).as_deref(), Some("remember"));
+            assert_eq!(found(name, true), None);
+        }
     }
 
     #[test]
