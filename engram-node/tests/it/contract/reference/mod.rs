@@ -4,6 +4,7 @@
 //! hand-written tables of errors, limits and metrics, the cells that the code decides are filled in.
 
 mod grpc;
+mod limits;
 mod options;
 mod tables;
 
@@ -125,7 +126,7 @@ fn the_errors_page_is_current() {
 
 #[test]
 fn the_limits_page_is_current() {
-    check("limits.md", |old| tables::limits(old, &source::files()));
+    check("limits.md", |old| limits::page(old, &source::files()));
 }
 
 #[test]
@@ -145,7 +146,7 @@ fn an_undocumented_addition_is_reported_with_the_row_to_add() {
     });
     for (page, expected) in [
         (
-            tables::limits(&committed("limits.md"), &sources),
+            limits::page(&committed("limits.md"), &sources),
             "| `NEW_BYTES_MAX` | 3 MiB |",
         ),
         (

@@ -2,21 +2,21 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{MARKER, Page, row};
+use super::{Page, row};
 use crate::contract::surface;
 use crate::contract::surface::source::SourceFile;
 
 /// What the code says about one row.
-struct Entry {
+pub struct Entry {
     /// The cells that follow the name.
-    derived: Vec<String>,
+    pub derived: Vec<String>,
     /// Placeholders for the remaining cells, which a person writes.
-    written: &'static [&'static str],
-    is_required: bool,
+    pub written: &'static [&'static str],
+    pub is_required: bool,
 }
 
 /// Fills in the derived cells of the rows that start with a name in backticks, and returns the names.
-fn fill(old: &str, entries: &BTreeMap<String, Entry>) -> (Page, BTreeSet<String>) {
+pub fn fill(old: &str, entries: &BTreeMap<String, Entry>) -> (Page, BTreeSet<String>) {
     let (mut page, mut listed) = (Page::default(), BTreeSet::new());
     let complete = |name: &str, entry: &Entry, written: &[&str]| {
         let mut cells = vec![format!("`{name}`")];
@@ -31,7 +31,7 @@ fn fill(old: &str, entries: &BTreeMap<String, Entry>) -> (Page, BTreeSet<String>
             match entries.get(name) {
                 None => page.problems.push(format!(
                     "The code has no `{name}`: remove or rename its row. (A limit whose name several \
-                     files use is written `FILE: NAME`.)"
+                     files use is written `TOPIC: NAME`.)"
                 )),
                 Some(entry) => match cells.get(entry.derived.len()..) {
                     Some(written)
@@ -90,44 +90,4 @@ pub fn metrics(old: &str, sources: &[SourceFile]) -> Page {
     };
     let metrics = surface::metrics::all(sources).into_iter();
     fill(old, &metrics.map(|(name, it)| (name, entry(&it))).collect()).0
-}
-
-/// Constants in a `limits.rs` need a row. Others may have one, and are otherwise listed at the end.
-pub fn limits(old: &str, sources: &[SourceFile]) -> Page {
-    let limits = surface::limits::all(sources);
-    // A name that several files use is qualified by its file.
-    let key = |file: &str, name: &str| {
-        let is_shared = limits.keys().filter(|(_, it)| it == name).count() > 1;
-        if is_shared && file != "engram-core/src/limits.rs" {
-            format!("{file}: {name}")
-        } else {
-            name.to_owned()
-        }
-    };
-    let entries = limits.iter().map(|((file, name), value)| {
-        let entry = Entry {
-            derived: vec![value.clone()],
-            written: &["WHAT IT LIMITS"],
-            is_required: file.ends_with("/limits.rs"),
-        };
-        (key(file, name), entry)
-    });
-    let written = Page::below_marker(old).text;
-    let (mut page, listed) = fill(&written, &entries.collect());
-    assert!(page.text.ends_with(MARKER));
-
-    let mut internal: BTreeMap<&str, Vec<String>> = BTreeMap::new();
-    for ((file, name), value) in &limits {
-        if !listed.contains(&key(file, name)) {
-            internal
-                .entry(file)
-                .or_default()
-                .push(format!("`{name}` {value}"));
-        }
-    }
-    let rows = internal
-        .iter()
-        .map(|(file, bounds)| [(*file).to_owned(), bounds.join("; ")]);
-    page.table(["file", "bounds"], &rows.collect::<Vec<_>>());
-    page
 }

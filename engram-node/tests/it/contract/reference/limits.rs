@@ -1,0 +1,119 @@
+//! The page of limits. Constants in a `limits.rs` need a hand-written row. Others may have one, and are
+//! otherwise listed at the end, by topic.
+
+use std::collections::BTreeMap;
+
+use super::Page;
+use super::tables::{Entry, fill};
+use crate::contract::surface::limits::{self, SHARED_FILE};
+use crate::contract::surface::source::SourceFile;
+
+/// A file belongs to the first topic of which its path holds a piece.
+const TOPICS: &[(&str, &[&str])] = &[
+    (
+        "Command line",
+        &["tools/cli/", "tools/demo/", "engram-node/"],
+    ),
+    ("Backups", &["tools/backup/"]),
+    ("MCP server", &["tools/mcp/"]),
+    ("Code graph", &["tools/code/"]),
+    ("Rust client", &["engram-client/"]),
+    ("Embedding", &["embed/", "/embedding", "/reembed"]),
+    (
+        "Text and search",
+        &["/text", "/search/", "/api/search", "/add/", "/names"],
+    ),
+    ("Spreading activation", &["/spread"]),
+    ("Vector index", &["/index/"]),
+    ("History", &["/history/"]),
+    ("Sync", &["sync/"]),
+    ("Security", &["/security/", "/access/"]),
+    (
+        "Client connections",
+        &["/doors/", "/src/server/", "/local/"],
+    ),
+    ("Requests", &["/api/"]),
+    ("Routing", &["/routing/"]),
+    ("Replication", &["/consensus/", "/replica/"]),
+    ("Writes with local durability", &["/overlay/"]),
+    (
+        "Cluster management",
+        &["/control/", "/membership/", "/placement/"],
+    ),
+    ("Network between nodes", &["/transport/"]),
+    ("Storage", &["engram-core/", "crates/types/"]),
+    ("Settings and resources of a node", &[""]),
+];
+
+/// The position in [`TOPICS`].
+fn topic(file: &str) -> usize {
+    let mut pieces = TOPICS.iter().map(|(_, pieces)| pieces);
+    let found = pieces.position(|pieces| pieces.iter().any(|it| file.contains(it)));
+    found.expect("the last topic takes every file")
+}
+
+/// The name of a file's module, in words.
+fn part(file: &str) -> String {
+    let module = file.trim_end_matches(".rs").trim_end_matches("/mod");
+    module
+        .rsplit('/')
+        .next()
+        .unwrap_or(module)
+        .replace('_', " ")
+}
+
+pub fn page(old: &str, sources: &[SourceFile]) -> Page {
+    let limits = limits::all(sources);
+    let (mut entries, mut rows, mut problems) = (BTreeMap::new(), Vec::new(), Vec::new());
+    for ((file, name), value) in &limits {
+        let others = limits.keys().filter(|(at, it)| it == name && at != file);
+        let others: Vec<usize> = others.map(|(at, _)| topic(at)).collect();
+        // Namesakes are told apart by their topics and, within one, by their parts.
+        let (topic, mut label) = (topic(file), name.clone());
+        if others.contains(&topic) && file != SHARED_FILE {
+            label = format!("{name} ({})", part(file));
+        }
+        let key = match others.is_empty() || file == SHARED_FILE {
+            true => name.clone(),
+            false => format!("{}: {label}", TOPICS[topic].0),
+        };
+        if value.is_none() {
+            problems.push(format!(
+                "{name} in {file} cannot be evaluated: simplify it, or extend surface/limits.rs."
+            ));
+        }
+        let value = value.clone().unwrap_or_default();
+        rows.push((topic, key.clone(), [format!("`{label}`"), value.clone()]));
+        let entry = Entry {
+            derived: vec![value],
+            written: &["WHAT IT LIMITS"],
+            is_required: file.ends_with("/limits.rs"),
+        };
+        entries.insert(key, entry);
+    }
+    let (mut page, listed) = fill(&Page::below_marker(old).text, &entries);
+    page.problems.extend(problems);
+
+    rows.retain(|(_, key, _)| !listed.contains(key));
+    for (position, (heading, _)) in TOPICS.iter().enumerate() {
+        let rows = rows.iter().filter(|(topic, ..)| *topic == position);
+        let mut rows: Vec<[String; 2]> = rows.map(|(.., cells)| cells.clone()).collect();
+        rows.sort();
+        if !rows.is_empty() {
+            page.paragraph(&format!("### {heading}"));
+            page.table(["bound", "value"], &rows);
+        }
+    }
+    page
+}
+
+#[test]
+fn the_page_shows_neither_code_nor_paths() {
+    let sources = crate::contract::surface::source::files();
+    let text = page(&super::committed("limits.md"), &sources).text;
+    assert!(text.contains("| `SYNC_PAGE_ITEMS_MAX` | 1,024 |"));
+    assert!(text.contains("\n### Replication\n"));
+    for line in text.lines() {
+        assert!(!line.contains("::") && !line.contains("src/"), "{line}");
+    }
+}
