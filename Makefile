@@ -56,6 +56,10 @@ test: bootstrap ## unit, property, model and cluster tests
 	@$(if $(ARGS),:,$(call conditional_tests,$(TESTS)))
 	@$(if $(ARGS),:,$(MAKE) --no-print-directory test-python)
 
+.PHONY: test-cluster
+test-cluster: bootstrap ## of those, only the tests of the whole product, most with real processes
+	@$(CARGO) test $(SELECT) --test it -- --test-threads=1 $(ARGS)
+
 .PHONY: test-all test-planted test-install
 ALL := test-compat test-planted test-long test-model test-neon test-s3 test-http test-console test-helm test-monitoring \
   test-split test-install compose-test jepsen jepsen-planted

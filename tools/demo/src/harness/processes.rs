@@ -21,7 +21,7 @@ use super::wait::{Late, until};
 const READY_LIMIT: Duration = Duration::from_secs(30);
 /// Bytes of a node's log that an error shows.
 const LOG_TAIL_BYTES: usize = 2_000;
-/// Set by `make test-cluster`: nothing may be skipped then.
+/// If it is set, nothing may be skipped.
 const TEST_ALL: &str = "ENGRAM_TEST_ALL";
 /// How a process ends that was asked to.
 const ENDED_WELL: &str = "exit status: 0";
