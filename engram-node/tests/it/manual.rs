@@ -231,7 +231,6 @@ fn run_session(page: &str, port_range: Range<u16>) -> String {
 #[test]
 fn the_first_session_of_the_readme_runs() {
     let output = run_session("README.md", 21_000..23_000);
-    // Recall prints the content of the memory that is nearest to `coffee`.
     assert!(output.contains("tea with Grace"), "{output}");
 }
 
@@ -248,6 +247,18 @@ fn the_text_session_runs() {
     let output = run_session("docs/guides/text.md", 29_000..30_000);
     for part in ["3 added", "path: ", "[meeting.md]"] {
         assert!(output.contains(part), "{part} is not in {output}");
+    }
+}
+
+#[test]
+fn the_sessions_in_local_mode_run() {
+    for (page, part) in [
+        ("docs/tutorials/data-model.md", "Write the report"),
+        ("docs/guides/local-mode.md", "tea at four"),
+        ("docs/guides/code-queries.md", "api.py:order"),
+    ] {
+        let output = run_session(page, 32_000..32_500);
+        assert!(output.contains(part), "{page}: {part} is not in {output}");
     }
 }
 
