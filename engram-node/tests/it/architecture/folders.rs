@@ -9,6 +9,15 @@ use super::{rust_files, workspace};
 /// The folders of each large crate, from the bottom up. Those joined by `+` may import each other.
 const LAYERS: &[(&str, &str)] = &[
     (
+        "crates/types",
+        "planted storage vector limits record model edges filter neighbors split text history device_sync command",
+    ),
+    (
+        "engram-core",
+        "cases by_hash sync storage edges reach walk kernel keys search blocks index consolidate spread partition \
+         load embedded",
+    ),
+    (
         "crates/cluster",
         "seams memory config telemetry transport staging consensus control bootstrap membership liveness \
          replica placement routing overlay repair os",
