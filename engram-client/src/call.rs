@@ -7,6 +7,7 @@ use engram_proto::v1;
 use engram_proto::v1::call::Request as Asked;
 use engram_proto::v1::call_answer::Answer as Answered;
 use engram_proto::v1::cluster_client::ClusterClient;
+use engram_proto::v1::edits_client::EditsClient;
 use engram_proto::v1::memories_client::MemoriesClient;
 use engram_proto::v1::spaces_client::SpacesClient;
 use tonic::transport::Channel;
@@ -100,6 +101,49 @@ impl<'a> Call<'a> {
             ..self
         }
     }
+}
+
+/// Sends a read of a space with the session's token, and adds the token of the answer to the session.
+macro_rules! send_read {
+    ($space:ident, $request:ident, $call:expr, $service:ident.$method:ident) => {{
+        $request.space.clone_from(&$space.name);
+        $request.token = $space.session_for($request.token, $request.consistency);
+        let sent = $space.client.call(
+            $call,
+            |_| $request.clone(),
+            |channel, request| async move { $service(channel).$method(request).await },
+        );
+        let answer = sent.await?;
+        $space.client.absorb(answer.token.as_ref());
+        Ok(answer)
+    }};
+}
+
+/// Sends a write to a space with one request id for all attempts, and adds the token of the answer to the session.
+macro_rules! send_write {
+    ($space:ident, $request:ident, $call:expr, $service:ident.$method:ident) => {{
+        let call = $call;
+        let ticket = $space.client.ticket(call.what).await?;
+        $request.space.clone_from(&$space.name);
+        let sent = $space.client.call(
+            call,
+            |retried| {
+                let mut request = $request.clone();
+                request.request = Some(ticket.id(retried));
+                request
+            },
+            |channel, request| async move { $service(channel).$method(request).await },
+        );
+        let answer = sent.await?;
+        $space.client.absorb(answer.token.as_ref());
+        Ok(answer)
+    }};
+}
+
+pub(crate) use {send_read, send_write};
+
+pub(crate) fn edits(channel: Channel) -> EditsClient<Channel> {
+    EditsClient::new(channel)
 }
 
 pub(crate) fn memories(channel: Channel) -> MemoriesClient<Channel> {

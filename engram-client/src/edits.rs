@@ -1,9 +1,8 @@
 //! Changing a part of a memory, and forgetting by filter.
 
 use engram_proto::v1;
-use engram_proto::v1::edits_client::EditsClient;
 
-use crate::call::{Call, Route};
+use crate::call::{Call, Route, edits, send_write};
 use crate::error::Error;
 use crate::memories::SpaceClient;
 
@@ -17,24 +16,12 @@ impl SpaceClient {
         &self,
         mut request: v1::UpdateRequest,
     ) -> Result<v1::UpdateResponse, Error> {
-        let ticket = self.client.ticket("update").await?;
-        request.space.clone_from(&self.name);
         let route = Route::Memory {
             space: &self.name,
             id: &request.id,
         };
-        let answer = (self.client)
-            .call(
-                Call::write("update", route),
-                |retried| v1::UpdateRequest {
-                    request: Some(ticket.id(retried)),
-                    ..request.clone()
-                },
-                |channel, request| async move { EditsClient::new(channel).update(request).await },
-            )
-            .await?;
-        self.client.absorb(answer.token.as_ref());
-        Ok(answer)
+        let call = Call::write("update", route);
+        send_write!(self, request, call, edits.update)
     }
 
     /// As [`Self::update`] for a batch, in its order. The answer lists the items that were refused.
@@ -45,23 +32,8 @@ impl SpaceClient {
         &self,
         mut request: v1::UpdateManyRequest,
     ) -> Result<v1::ImportAck, Error> {
-        let ticket = self.client.ticket("update many").await?;
-        request.space.clone_from(&self.name);
-        let answer =
-            (self.client)
-                .call(
-                    Call::write("update many", Route::Any).large(),
-                    |retried| v1::UpdateManyRequest {
-                        request: Some(ticket.id(retried)),
-                        ..request.clone()
-                    },
-                    |channel, request| async move {
-                        EditsClient::new(channel).update_many(request).await
-                    },
-                )
-                .await?;
-        self.client.absorb(answer.token.as_ref());
-        Ok(answer)
+        let call = Call::write("update many", Route::Any).large();
+        send_write!(self, request, call, edits.update_many)
     }
 
     /// Removes memories that pass a filter, as many as fit into one call. Repeat it until the answer
@@ -74,16 +46,13 @@ impl SpaceClient {
         mut request: v1::ForgetWhereRequest,
     ) -> Result<v1::ForgetWhereResponse, Error> {
         request.space.clone_from(&self.name);
-        let answer =
-            (self.client)
-                .call(
-                    Call::write("forget by filter", Route::Any).large(),
-                    |_| request.clone(),
-                    |channel, request| async move {
-                        EditsClient::new(channel).forget_where(request).await
-                    },
-                )
-                .await?;
+        let answer = (self.client)
+            .call(
+                Call::write("forget by filter", Route::Any).large(),
+                |_| request.clone(),
+                |channel, request| async move { edits(channel).forget_where(request).await },
+            )
+            .await?;
         self.client.absorb(answer.token.as_ref());
         Ok(answer)
     }

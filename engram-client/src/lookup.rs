@@ -5,7 +5,7 @@ use engram_proto::v1::lookup_client::LookupClient;
 use tonic::transport::Channel;
 
 use crate::MESSAGE_BYTES_MAX;
-use crate::call::{Call, Route};
+use crate::call::{Call, Route, send_read};
 use crate::error::Error;
 use crate::memories::SpaceClient;
 
@@ -20,17 +20,8 @@ impl SpaceClient {
     /// # Errors
     /// See [`Error`].
     pub async fn list(&self, mut request: v1::ListRequest) -> Result<v1::ListResponse, Error> {
-        request.space.clone_from(&self.name);
-        request.token = self.session_for(request.token, request.consistency);
-        let answer = (self.client)
-            .call(
-                Call::read("list", Route::Any).large(),
-                |_| request.clone(),
-                |channel, request| async move { lookup(channel).list(request).await },
-            )
-            .await?;
-        self.client.absorb(answer.token.as_ref());
-        Ok(answer)
+        let call = Call::read("list", Route::Any).large();
+        send_read!(self, request, call, lookup.list)
     }
 
     /// Whether any path of associations leads from one memory to another.
@@ -41,17 +32,8 @@ impl SpaceClient {
         &self,
         mut request: v1::ReachesRequest,
     ) -> Result<v1::ReachesResponse, Error> {
-        request.space.clone_from(&self.name);
-        request.token = self.session_for(request.token, request.consistency);
-        let answer = (self.client)
-            .call(
-                Call::read("reaches", Route::Any).large(),
-                |_| request.clone(),
-                |channel, request| async move { lookup(channel).reaches(request).await },
-            )
-            .await?;
-        self.client.absorb(answer.token.as_ref());
-        Ok(answer)
+        let call = Call::read("reaches", Route::Any).large();
+        send_read!(self, request, call, lookup.reaches)
     }
 
     /// How many memories pass a filter.
@@ -59,16 +41,7 @@ impl SpaceClient {
     /// # Errors
     /// See [`Error`].
     pub async fn count(&self, mut request: v1::CountRequest) -> Result<v1::CountResponse, Error> {
-        request.space.clone_from(&self.name);
-        request.token = self.session_for(request.token, request.consistency);
-        let answer = (self.client)
-            .call(
-                Call::read("count", Route::Any).large(),
-                |_| request.clone(),
-                |channel, request| async move { lookup(channel).count(request).await },
-            )
-            .await?;
-        self.client.absorb(answer.token.as_ref());
-        Ok(answer)
+        let call = Call::read("count", Route::Any).large();
+        send_read!(self, request, call, lookup.count)
     }
 }

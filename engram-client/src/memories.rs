@@ -5,7 +5,7 @@ use engram_proto::v1::call::Request as Asked;
 use engram_proto::v1::call_answer::Answer as Answered;
 use engram_types::planted;
 
-use crate::call::{Call, Route, memories};
+use crate::call::{Call, Route, memories, send_read};
 use crate::client::Client;
 use crate::error::Error;
 
@@ -210,8 +210,6 @@ impl SpaceClient {
         mut request: v1::NeighborsRequest,
     ) -> Result<v1::NeighborsResponse, Error> {
         use v1::neighbors_request::Direction;
-        request.space.clone_from(&self.name);
-        request.token = self.session_for(request.token, request.consistency);
         // Out-edges live with the memory; in-edges with their sources, anywhere.
         let route = match request.direction() {
             Direction::Unspecified | Direction::Out => Route::Memory {
@@ -221,16 +219,7 @@ impl SpaceClient {
             Direction::In | Direction::Both => Route::Any,
         };
         let call = Call::read("neighbors", route);
-        let answer = self
-            .client
-            .call(
-                call,
-                |_| request.clone(),
-                |channel, request| async move { memories(channel).neighbors(request).await },
-            )
-            .await?;
-        self.client.absorb(answer.token.as_ref());
-        Ok(answer)
+        send_read!(self, request, call, memories.neighbors)
     }
 
     /// The memories within some hops of others; without a number of hops, their component.
@@ -241,19 +230,8 @@ impl SpaceClient {
         &self,
         mut request: v1::NeighborhoodRequest,
     ) -> Result<v1::NeighborhoodResponse, Error> {
-        request.space.clone_from(&self.name);
-        request.token = self.session_for(request.token, request.consistency);
         let call = Call::read("neighborhood", Route::Any).large();
-        let answer = self
-            .client
-            .call(
-                call,
-                |_| request.clone(),
-                |channel, request| async move { memories(channel).neighborhood(request).await },
-            )
-            .await?;
-        self.client.absorb(answer.token.as_ref());
-        Ok(answer)
+        send_read!(self, request, call, memories.neighborhood)
     }
 
     /// The shortest or the strongest path between two memories.
@@ -264,19 +242,8 @@ impl SpaceClient {
         &self,
         mut request: v1::FindPathRequest,
     ) -> Result<v1::FindPathResponse, Error> {
-        request.space.clone_from(&self.name);
-        request.token = self.session_for(request.token, request.consistency);
         let call = Call::read("find_path", Route::Any).large();
-        let answer = self
-            .client
-            .call(
-                call,
-                |_| request.clone(),
-                |channel, request| async move { memories(channel).find_path(request).await },
-            )
-            .await?;
-        self.client.absorb(answer.token.as_ref());
-        Ok(answer)
+        send_read!(self, request, call, memories.find_path)
     }
 
     /// The memories nearest to a vector or to another memory.

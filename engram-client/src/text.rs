@@ -7,7 +7,7 @@ use engram_proto::v1::text_client::TextClient;
 use tonic::transport::Channel;
 
 use crate::MESSAGE_BYTES_MAX;
-use crate::call::{Call, Patience, Route};
+use crate::call::{Call, Patience, Route, send_read};
 use crate::error::{Error, ErrorKind, Outcome};
 use crate::memories::SpaceClient;
 use crate::session::Session;
@@ -95,17 +95,8 @@ impl SpaceClient {
         &self,
         mut request: v1::SearchRequest,
     ) -> Result<v1::SearchResponse, Error> {
-        request.space.clone_from(&self.name);
-        request.token = self.session_for(request.token, request.consistency);
-        let answer = (self.client)
-            .call(
-                Call::read("search", Route::Any).large(),
-                |_| request.clone(),
-                |channel, request| async move { text(channel).search(request).await },
-            )
-            .await?;
-        self.client.absorb(answer.token.as_ref());
-        Ok(answer)
+        let call = Call::read("search", Route::Any).large();
+        send_read!(self, request, call, text.search)
     }
 
     /// The results of a search as one text that fits a token budget.
@@ -116,17 +107,8 @@ impl SpaceClient {
         &self,
         mut request: v1::ContextRequest,
     ) -> Result<v1::ContextResponse, Error> {
-        request.space.clone_from(&self.name);
-        request.token = self.session_for(request.token, request.consistency);
-        let answer = (self.client)
-            .call(
-                Call::read("context", Route::Any).large(),
-                |_| request.clone(),
-                |channel, request| async move { text(channel).context(request).await },
-            )
-            .await?;
-        self.client.absorb(answer.token.as_ref());
-        Ok(answer)
+        let call = Call::read("context", Route::Any).large();
+        send_read!(self, request, call, text.context)
     }
 
     /// Gives the space a keyword index, which is built in the background. Repeat the call until

@@ -15,7 +15,7 @@ use crate::history::{Fork, HistoryCommand, HistoryOutcome};
 use crate::model::{
     ClientId, EdgeContext, EdgeKey, Embedding, HashSlot, Hlc, MarkId, MemoryHash, MemoryId,
     OverlayDot, PropertyValue, Relation, Release, RequestId, Sequence, SlotRange, SpaceConfig,
-    Unit, Values,
+    Unit, Values, values_bytes,
 };
 use crate::split::{SplitCommand, SplitOutcome};
 use crate::storage::TableRef;
@@ -323,6 +323,78 @@ impl Op {
     #[must_use]
     pub fn has_embedding(&self) -> bool {
         self.embedding_model().is_some()
+    }
+
+    /// About how many bytes it takes in the log.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn estimated_bytes(&self) -> usize {
+        const FIXED: usize = 64;
+        let memory = |memory: &Remember| {
+            let embedding = memory
+                .embedding
+                .as_ref()
+                .map_or(0, |row| row.components().len() * 4);
+            let labels: usize = memory.labels.iter().map(|label| label.len() + 4).sum();
+            let properties = memory.properties.iter();
+            let simple = properties.map(|(key, value)| key.len() + value.bytes() + 16);
+            // A value that counts one byte takes up to six in the log.
+            let properties = simple.sum::<usize>() + 6 * values_bytes(&memory.values);
+            FIXED
+                + memory.id.as_str().len()
+                + memory.content.len()
+                + embedding
+                + labels
+                + properties
+        };
+        match self {
+            Self::Remember(remember) => memory(remember),
+            Self::RestoreMemory(restore) => memory(&restore.memory),
+            Self::RememberText(remember, text) => memory(remember) + text.terms.as_bytes().len(),
+            Self::RestoreText(restore, text) => {
+                memory(&restore.memory) + text.terms.as_bytes().len()
+            }
+            Self::IndexText(index) => {
+                FIXED + index.id.as_str().len() + index.text.terms.as_bytes().len()
+            }
+            Self::ReplaceEdges(replace) => {
+                let edge = |(edge, properties): &(OutEdge, _)| {
+                    FIXED + edge.to.as_str().len() + 6 * values_bytes(properties)
+                };
+                FIXED + replace.from.as_str().len() + replace.edges.iter().map(edge).sum::<usize>()
+            }
+            Self::Update(update) => {
+                let names = [
+                    &update.add_labels,
+                    &update.remove_labels,
+                    &update.unset_properties,
+                ];
+                let names: usize = names.into_iter().flatten().map(|it| it.len() + 4).sum();
+                let content = update.content.as_ref().map_or(0, String::len);
+                let terms = update
+                    .text
+                    .as_ref()
+                    .map_or(0, |it| it.terms.as_bytes().len());
+                let embedding = update.embedding.iter().flatten();
+                let embedding: usize = embedding.map(|it| it.components().len() * 4).sum();
+                let properties = 6 * values_bytes(&update.set_properties);
+                FIXED + update.id.as_str().len() + names + content + terms + embedding + properties
+            }
+            Self::Associate(edge) => FIXED + edge.from.as_str().len() + edge.to.as_str().len(),
+            Self::RestoreEdge(edge) => {
+                2 * FIXED + edge.from.as_str().len() + edge.to.as_str().len()
+            }
+            Self::RestoreEdgeWithProperties(RestoreEdge { from, to, .. }, properties)
+            | Self::PutEdge(PutEdge {
+                from,
+                edge: OutEdge { to, .. },
+                properties,
+                ..
+            }) => {
+                2 * FIXED + from.as_str().len() + to.as_str().len() + 6 * values_bytes(properties)
+            }
+            Self::Forget(_) | Self::Dissociate(_) | Self::Expire(_) | Self::Detach(_) => FIXED,
+        }
     }
 }
 

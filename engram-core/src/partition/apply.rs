@@ -10,9 +10,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use super::apply_memory::{
-    apply_forget, apply_remember, apply_update, expire, index_text, restore_memory,
-};
+use super::apply_op::apply_op;
 use super::attributes::{Attributes, MemoryChange};
 use super::history::History;
 use super::load::Loading;
@@ -21,7 +19,6 @@ use super::record::{MarkRecord, PurgeRecord, RequestRecord, StateRecord, VectorR
 use super::reembed::ReembedRecord;
 use super::requests::{Admission, TableChange};
 use super::step::Step;
-use super::step_edges::Evidence;
 use super::text_index::TextChange;
 use super::{Applier, Newest, Partition, Published, digest};
 use crate::command::{Applied, Op, OpOutcome, OverlayDelta, PartitionCommand, Rejection, Write};
@@ -32,7 +29,7 @@ use crate::keys;
 use crate::limits;
 use crate::planted;
 use crate::storage::{Batch, Draft, Durability, Family, Reader, StorageError};
-use crate::types::{EdgeContext, MarkId, MemoryHash, OverlayDot, PartitionId, Sequence, Values};
+use crate::types::{EdgeContext, MarkId, MemoryHash, OverlayDot, PartitionId, Sequence};
 
 /// Why a command was not applied. All of these stop the replica: the log holds what this program
 /// or this disk cannot follow.
@@ -566,50 +563,6 @@ impl RequestRecord {
         let place = self.outcomes.partition_point(|(noted, _)| *noted < index);
         self.outcomes.insert(place, (index, outcome));
     }
-}
-
-fn apply_op(
-    step: &mut Step<'_>,
-    write: &Write,
-    index: u32,
-    op: &Op,
-) -> Result<OpOutcome, StorageError> {
-    if !step.state.slots.contains(op.home()) {
-        return Ok(OpOutcome::Rejected(Rejection::NotInPartition));
-    }
-    let evidence = Evidence {
-        write,
-        request: write.request_id(match planted!("one-observation-a-request") {
-            true => 0,
-            false => index,
-        }),
-    };
-    let outcome = match op {
-        Op::Remember(remember) => apply_remember(step, evidence, remember, None)?,
-        Op::RememberText(remember, text) => apply_remember(step, evidence, remember, Some(text))?,
-        Op::IndexText(index) => Ok(index_text(step, index)?),
-        Op::Forget(forget) => apply_forget(step, evidence, forget)?,
-        Op::Associate(associate) => step
-            .associate(associate, evidence)?
-            .map(|()| OpOutcome::EdgeChanged),
-        Op::Dissociate(dissociate) => step
-            .dissociate(dissociate, evidence)?
-            .map(|()| OpOutcome::EdgeChanged),
-        Op::RestoreMemory(restore) => restore_memory(step, evidence, restore, None)?,
-        Op::RestoreText(restore, text) => restore_memory(step, evidence, restore, Some(text))?,
-        Op::Update(update) => apply_update(step, evidence, update)?,
-        Op::Expire(id) => Ok(OpOutcome::Forgotten {
-            existed: expire(step, evidence, id)?,
-        }),
-        Op::RestoreEdge(restore) => step.restore_edge_with(restore, &Values::new())?,
-        Op::RestoreEdgeWithProperties(restore, properties) => {
-            step.restore_edge_with(restore, properties)?
-        }
-        Op::PutEdge(put) => step.put_edge(put, evidence)?,
-        Op::ReplaceEdges(replace) => step.replace_edges(replace, evidence)?,
-        Op::Detach(detach) => Ok(step.detach(detach)?),
-    };
-    Ok(outcome.unwrap_or_else(OpOutcome::Rejected))
 }
 
 fn apply_adopt(step: &mut Step<'_>, deltas: &[OverlayDelta]) -> Result<(), StorageError> {

@@ -20,7 +20,7 @@
 
 mod adjacency;
 mod apply;
-mod apply_memory;
+mod apply_op;
 mod attributes;
 mod backup;
 mod cache;

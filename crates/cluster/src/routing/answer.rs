@@ -1,28 +1,21 @@
-//! What a read query asks of one partition, and its answer. Blocking; the same code answers local
-//! and forwarded reads.
-
-use std::collections::BTreeSet;
+//! One partition's answers to the queries that have no [`Reader`](super::Reader), because they concern the replica or
+//! need more of routing. Blocking; the same code answers local and forwarded reads.
 
 use engram_core::edges::Conflict;
 use engram_core::filter::Filter;
 use engram_core::partition::{
-    Direction, EdgeAges, FoundEdge, FoundMemory, LoadState, NeighborsQuery, NumberedConflict,
-    Partition, PartitionView, ReadError, RecallQuery, Recalled,
+    FoundEdge, FoundMemory, LoadState, NumberedConflict, Partition, PartitionView,
 };
 use engram_core::planted;
 use engram_core::storage::StorageError;
-use engram_core::types::{EdgeKey, MemoryHash, MemoryId, PartitionId, Relation};
-use engram_proto::convert::{
-    ask_from_peer, decay_from_api, expanded_to_peer, memory_to_api, values_to_api,
-};
+use engram_core::types::{EdgeKey, MemoryHash, MemoryId, PartitionId};
+use engram_proto::convert::{memory_to_api, values_to_api};
 use engram_proto::peer::read_query::Query;
 use engram_proto::peer::served::Answer;
 use engram_proto::{peer, v1};
 use prost::Message as _;
 
 use super::refusal::Refusal;
-use super::selections;
-use super::{MESSAGE_BYTES_MAX, REPLY_TOO_LARGE};
 
 /// Memories, or edges, in one page of an export.
 const EXPORT_PAGE_ITEMS_MAX: usize = planted::bound(4_096, 7);
@@ -33,10 +26,6 @@ const EXPORT_PAGE_BYTES_MAX: usize = 4 << 20;
 pub fn execute(partition: &Partition, query: &peer::ReadQuery) -> Result<peer::Served, Refusal> {
     let invalid = || Refusal::Invalid("unknown query type".into());
     let answer = match query.query.as_ref().ok_or_else(invalid)? {
-        Query::Get(query) => Answer::Get(get(&partition.view(), query)?),
-        Query::Exists(query) => Answer::Exists(exists(&partition.view(), query)?),
-        Query::Neighbors(query) => Answer::Neighbors(neighbors(&partition.view(), query)?),
-        Query::Recall(query) => Answer::Recall(recall(query, |asked| partition.recall(asked))?),
         Query::Status(query) => {
             let mut answer = status(partition);
             if query.measures_records {
@@ -48,46 +37,12 @@ pub fn execute(partition: &Partition, query: &peer::ReadQuery) -> Result<peer::S
         Query::Mark(query) => Answer::Mark(super::digests::answer(partition, *query)?),
         Query::Export(query) => Answer::Export(export(&partition.view(), query)?),
         Query::Conflicts(query) => Answer::Conflicts(conflicts(&partition.view(), *query)?),
-        Query::Compare(query) => Answer::Compare(compare(&partition.view(), query)?),
-        Query::Expand(query) => Answer::Expand(expand(partition, query)?),
-        Query::List(query) => Answer::List(selections::list(partition, query)?),
-        Query::Count(query) => Answer::Count(selections::count(partition, query)?),
-        Query::Text(query) => Answer::Text(super::text::answer(partition, query)?),
         Query::History(query) => Answer::History(super::history::answer(partition, query)?),
         Query::Sync(question) => Answer::Sync(super::sync::answer(partition, question)?),
-        Query::Reach(query) => Answer::Reach(reach(partition, query)?),
-        // Asked of the node's firing times.
-        Query::Claim(_) => return Err(invalid()),
-        // Asked of the pinned views.
-        Query::BackUpOpen(_) | Query::BackUpPage(_) => return Err(invalid()),
+        // `Here` answers the rest, itself or with a `Reader`.
+        _ => return Err(invalid()),
     };
     Ok(served(partition, answer))
-}
-
-/// The answer of [`execute`], if it can be given without blocking and within `steps`; see
-/// [`Partition::recall_within`].
-pub fn execute_within(
-    partition: &Partition,
-    query: &peer::ReadQuery,
-    steps: usize,
-) -> Option<peer::Served> {
-    if let Some(Query::Text(query)) = &query.query {
-        let answer = super::text::answer_within(partition, query, steps)?;
-        return Some(served(partition, Answer::Text(answer)));
-    }
-    if let Some(Query::Reach(query)) = &query.query {
-        let answer = (!query.wants_page).then(|| reach(partition, query).ok())??;
-        return Some(served(partition, Answer::Reach(answer)));
-    }
-    let Some(Query::Recall(query)) = &query.query else {
-        return None;
-    };
-    let answer = recall(query, |asked| {
-        partition
-            .recall_within(asked, steps)
-            .ok_or(ReadError::CalledOff)
-    });
-    Some(served(partition, Answer::Recall(answer.ok()?)))
 }
 
 /// An answer and a position that covers all that it shows: it is taken after the read.
@@ -98,93 +53,15 @@ pub fn served(partition: &Partition, answer: Answer) -> peer::Served {
     }
 }
 
-pub(super) fn refuse(error: ReadError) -> Refusal {
-    match error {
-        ReadError::Storage(error) => Refusal::Storage(error.to_string()),
-        ReadError::CalledOff => Refusal::Storage(error.to_string()),
-        ReadError::WrongDimension { .. }
-        | ReadError::NotFinite { .. }
-        | ReadError::TooLarge { .. } => Refusal::Invalid(error.to_string()),
-    }
-}
-
-fn id(id: &str) -> Result<MemoryId, Refusal> {
-    MemoryId::new(id).map_err(|error| Refusal::Invalid(error.to_string()))
-}
-
-fn ids(ids: &[String]) -> Result<Vec<MemoryId>, Refusal> {
-    ids.iter().map(|text| id(text)).collect()
-}
-
-fn relations(names: &[String]) -> Result<BTreeSet<Relation>, Refusal> {
-    let relation = |name: &String| {
-        Relation::new(name)
-            .ok_or_else(|| Refusal::Invalid(format!("{name:?} is not a valid relation")))
-    };
-    names.iter().map(relation).collect()
-}
-
-fn get(view: &PartitionView, query: &peer::GetQuery) -> Result<peer::GetAnswer, Refusal> {
-    // One at a time: all of them together can be a gigabyte.
-    let (mut memories, mut bytes) = (Vec::new(), 0);
-    for id in ids(&query.ids)? {
-        let found = view.get(&[id], query.with_embedding).map_err(refuse)?;
-        for memory in found.memories.into_iter().flatten().map(api_memory) {
-            bytes += memory.encoded_len();
-            memories.push(memory);
-        }
-        if bytes > MESSAGE_BYTES_MAX {
-            return Err(Refusal::Invalid(REPLY_TOO_LARGE.into()));
-        }
-    }
-    Ok(peer::GetAnswer { memories })
-}
-
 fn api_memory(found: FoundMemory) -> v1::Memory {
     memory_to_api(&found.memory, found.embedding)
 }
 
-fn exists(view: &PartitionView, query: &peer::ExistsQuery) -> Result<peer::ExistsAnswer, Refusal> {
-    let found = view.get(&ids(&query.ids)?, false).map_err(refuse)?;
-    Ok(peer::ExistsAnswer {
-        exists: found.memories.iter().map(Option::is_some).collect(),
-    })
-}
-
-fn neighbors(
-    view: &PartitionView,
-    query: &peer::NeighborsQuery,
-) -> Result<peer::NeighborsAnswer, Refusal> {
-    let (id, relations) = (id(&query.id)?, relations(&query.relations)?);
-    let asked = NeighborsQuery {
-        id: &id,
-        direction: if query.incoming {
-            Direction::In
-        } else {
-            Direction::Out
-        },
-        relations: &relations,
-        now_millis: query.now_millis,
-        limit: query.limit as usize,
-    };
-    let found = view.neighbors(&asked).map_err(refuse)?;
-    let (mut edges, mut bytes) = (Vec::new(), 0);
-    for edge in &found.edges {
-        let edge = api_edge(view, edge)?;
-        bytes += edge.encoded_len();
-        if bytes > MESSAGE_BYTES_MAX {
-            return Err(Refusal::Invalid(REPLY_TOO_LARGE.into()));
-        }
-        edges.push(edge);
-    }
-    Ok(peer::NeighborsAnswer {
-        edges,
-        truncated: found.left_out > 0,
-    })
-}
-
 /// With the stored numbers, by which the coordinator orders the edges of several partitions.
-fn api_edge(view: &PartitionView, edge: &FoundEdge) -> Result<v1::Edge, Refusal> {
+///
+/// # Errors
+/// When its properties cannot be read.
+pub fn api_edge(view: &PartitionView, edge: &FoundEdge) -> Result<v1::Edge, Refusal> {
     Ok(v1::Edge {
         from: edge.from.as_str().to_owned(),
         to: edge.to.as_str().to_owned(),
@@ -192,89 +69,19 @@ fn api_edge(view: &PartitionView, edge: &FoundEdge) -> Result<v1::Edge, Refusal>
         weight: edge.weight.to_f64(),
         evidence: edge.confidence,
         updated_millis: edge.newest.millis() as i64,
-        properties: values_to_api(&view.edge_properties(edge).map_err(refuse)?),
+        properties: values_to_api(&view.edge_properties(edge)?),
         stored_weight: None,
         stored_evidence: None,
     })
 }
 
-fn recall(
-    query: &peer::RecallQuery,
-    search: impl FnOnce(&RecallQuery<'_>) -> Result<Recalled, ReadError>,
-) -> Result<peer::RecallAnswer, Refusal> {
-    let filter = filter(&query.filter)?;
-    let without = (!query.without.is_empty())
-        .then(|| id(&query.without))
-        .transpose()?;
-    let asked = RecallQuery {
-        vector: &query.vector,
-        limit: query.limit as usize,
-        effort: query.effort as usize,
-        filter: filter
-            .as_ref()
-            .filter(|_| !planted!("recall-without-filter")),
-        exclude: without.as_ref(),
-    };
-    let recalled = search(&asked).map_err(refuse)?;
-    let hits = recalled.hits.into_iter().map(|hit| peer::RecallHit {
-        id: hit.memory.id.as_str().to_owned(),
-        distance: hit.distance,
-        confidence: hit.memory.confidence.to_f64(),
-        memory: query.with_content.then(|| memory_to_api(&hit.memory, None)),
-    });
-    Ok(peer::RecallAnswer {
-        hits: hits.collect(),
-    })
-}
-
-fn expand(partition: &Partition, query: &peer::ExpandQuery) -> Result<peer::ExpandAnswer, Refusal> {
-    let ask = ask_from_peer(query, partition.id());
-    let ask = ask.map_err(|error| Refusal::Invalid(error.to_string()))?;
-    let relations = relations(&query.relations)?;
-    let relations = (!relations.is_empty()).then_some(relations);
-    let decay = query.decay.map(|decay| decay_from_api(Some(decay)));
-    let ages = EdgeAges {
-        now_millis: query.now_millis,
-        decay: (decay.transpose()).map_err(|error| Refusal::Invalid(error.to_string()))?,
-    };
-    let adjacency = partition.adjacency(filter(&query.filter)?, relations, ages);
-    let expanded = adjacency.expand(&ask).map_err(refuse)?;
-    Ok(expanded_to_peer(&ask, &expanded))
-}
-
-fn reach(partition: &Partition, query: &peer::ReachQuery) -> Result<peer::ReachAnswer, Refusal> {
-    let mut answer = peer::ReachAnswer::default();
-    if query.wants_page {
-        let after = query.after[..].try_into().ok().map(MemoryHash);
-        let relations = Some(relations(&query.relations)?).filter(|it| !it.is_empty());
-        let page = partition.graph_page(after, relations).map_err(refuse)?;
-        answer.page = engram_proto::convert::encode_record(&page);
-    }
-    answer.has_expired = partition.hides_expired();
-    Ok(answer)
-}
-
-pub(super) fn filter(text: &str) -> Result<Option<Filter>, Refusal> {
+/// `None` for the empty text.
+///
+/// # Errors
+/// When the text is not a filter.
+pub fn parse_filter(text: &str) -> Result<Option<Filter>, Refusal> {
     let filter = (!text.is_empty()).then(|| Filter::parse(text)).transpose();
     filter.map_err(|error| Refusal::Invalid(error.to_string()))
-}
-
-fn compare(
-    view: &PartitionView,
-    query: &peer::CompareQuery,
-) -> Result<peer::CompareAnswer, Refusal> {
-    let found = view.compare(&query.vector, &ids(&query.ids)?);
-    let found = found.map_err(refuse)?.into_iter().flatten();
-    let memories = found.map(|compared| peer::ComparedMemory {
-        id: compared.memory.id.as_str().to_owned(),
-        distance: compared.distance,
-        memory: query
-            .with_content
-            .then(|| memory_to_api(&compared.memory, None)),
-    });
-    Ok(peer::CompareAnswer {
-        memories: memories.collect(),
-    })
 }
 
 fn status(partition: &Partition) -> peer::StatusAnswer {
@@ -423,8 +230,7 @@ fn export(view: &PartitionView, query: &peer::ExportQuery) -> Result<peer::Expor
     let mut answer = peer::ExportAnswer::default();
     let next = match Cursor::decode(query)? {
         Cursor::Memories(after) => {
-            let page = view.export_memories(after, EXPORT_PAGE_ITEMS_MAX, bytes_max);
-            let page = page.map_err(refuse)?;
+            let page = view.export_memories(after, EXPORT_PAGE_ITEMS_MAX, bytes_max)?;
             answer.memories = page.memories.into_iter().map(api_memory).collect();
             if !query.embeddings {
                 answer
@@ -439,9 +245,11 @@ fn export(view: &PartitionView, query: &peer::ExportQuery) -> Result<peer::Expor
             }
         }
         Cursor::Edges(after) => {
-            let page = view
-                .export_edges_with(after.as_ref(), EXPORT_PAGE_ITEMS_MAX, query.dangling_edges)
-                .map_err(refuse)?;
+            let page = view.export_edges_with(
+                after.as_ref(),
+                EXPORT_PAGE_ITEMS_MAX,
+                query.dangling_edges,
+            )?;
             let (mut next, mut bytes) = (page.next, 0);
             for found in &page.edges {
                 let edge = api_edge(view, found)?;

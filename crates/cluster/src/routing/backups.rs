@@ -19,7 +19,6 @@ use engram_proto::{peer, v1};
 use parking_lot::Mutex;
 
 use super::STREAMED_BYTES_MAX;
-use super::answer::refuse;
 use super::refusal::Refusal;
 use crate::config::BackupCuts;
 use crate::seams::Seams;
@@ -243,37 +242,35 @@ fn page_of(
     };
     let mut answer = peer::BackUpPageAnswer::default();
     let (mut open, mut next, mut data, mut read) = (Open::default(), None, 0, 0);
-    let ended = view
-        .back_up(after.as_ref(), &mut |key, record| {
-            let op = match record {
-                BackupRecord::Kept(op) => op,
-                BackupRecord::WithoutSource => {
-                    answer.edges_without_source += 1;
-                    next = Some(key);
-                    return true;
-                }
-            };
-            // Ends the open chunk; false when the page is full.
-            let mut cut = |open: &mut Open| {
-                read += open.builder.bytes();
-                let chunk = std::mem::take(open).finish(known);
-                data += chunk.data.len();
-                answer.chunks.push(chunk);
-                data < cuts.page_bytes && read < cuts.page_bytes * PAGE_READ_FACTOR
-            };
-            let is_last = loop {
-                match open.push(&key, &op, cuts.chunk_bytes_mean) {
-                    Some(is_last) => break is_last,
-                    // An empty chunk takes any record.
-                    None if cut(&mut open) => {}
-                    // The next page begins with this record.
-                    None => return false,
-                }
-            };
-            next = Some(key);
-            !is_last || cut(&mut open)
-        })
-        .map_err(refuse)?;
+    let ended = view.back_up(after.as_ref(), &mut |key, record| {
+        let op = match record {
+            BackupRecord::Kept(op) => op,
+            BackupRecord::WithoutSource => {
+                answer.edges_without_source += 1;
+                next = Some(key);
+                return true;
+            }
+        };
+        // Ends the open chunk; false when the page is full.
+        let mut cut = |open: &mut Open| {
+            read += open.builder.bytes();
+            let chunk = std::mem::take(open).finish(known);
+            data += chunk.data.len();
+            answer.chunks.push(chunk);
+            data < cuts.page_bytes && read < cuts.page_bytes * PAGE_READ_FACTOR
+        };
+        let is_last = loop {
+            match open.push(&key, &op, cuts.chunk_bytes_mean) {
+                Some(is_last) => break is_last,
+                // An empty chunk takes any record.
+                None if cut(&mut open) => {}
+                // The next page begins with this record.
+                None => return false,
+            }
+        };
+        next = Some(key);
+        !is_last || cut(&mut open)
+    })?;
     if ended {
         if open.builder.records() > 0 {
             answer.chunks.push(open.finish(known));

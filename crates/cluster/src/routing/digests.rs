@@ -9,14 +9,13 @@ use engram_proto::peer::read_query::Query;
 use engram_proto::peer::served::Answer;
 use engram_proto::peer::{MarkAnswer, MarkDigests, MarkQuery, Served};
 
-use super::answer::refuse;
 use super::refusal::Refusal;
 use crate::replica::Findings;
 
 pub(super) fn answer(partition: &Partition, query: MarkQuery) -> Result<MarkAnswer, Refusal> {
     let marked = match query.newest {
         true => Some(partition.newest_digests()),
-        false => partition.marked(MarkId(query.mark)).map_err(refuse)?,
+        false => partition.marked(MarkId(query.mark))?,
     };
     let digests = marked.and_then(|marked| {
         Some(MarkDigests {

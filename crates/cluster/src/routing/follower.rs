@@ -185,6 +185,13 @@ impl Router {
         join_all(still_led).await
     }
 
+    /// Whether the answer follows from the partition's state, which replicas share. The rest is known to
+    /// the leader alone, or goes on where it began.
+    fn is_of_state(&self, query: &ReadQuery) -> bool {
+        self.here().reader_of(query).is_some()
+            || matches!(query.query, Some(Query::History(_) | Query::Sync(_)))
+    }
+
     /// A linearizable read under a leader: by the replica here if it can answer, else by the leader.
     pub(super) async fn read_under(
         &self,
@@ -194,7 +201,7 @@ impl Router {
         wait: Duration,
     ) -> Result<Read, Refusal> {
         let can_answer = leader != self.local()
-            && is_of_state(query)
+            && self.is_of_state(query)
             && self.here().partition(place.id).is_some();
         if can_answer {
             let question = Question {
@@ -244,37 +251,6 @@ fn position(answer: Option<ConfirmedGroup>) -> Result<u64, Refusal> {
         Some(confirmed_group::Answer::Position(position)) => Ok(position),
         Some(confirmed_group::Answer::NotServed(refusal)) => Err(refusal.into()),
         None => Err(Refusal::Behind),
-    }
-}
-
-/// Whether the answer follows from the partition's state, which replicas share. The rest is known to
-/// the leader alone, or goes on where it began.
-fn is_of_state(query: &ReadQuery) -> bool {
-    match &query.query {
-        Some(
-            Query::Get(_)
-            | Query::Exists(_)
-            | Query::Neighbors(_)
-            | Query::Recall(_)
-            | Query::List(_)
-            | Query::Count(_)
-            | Query::History(_)
-            | Query::Sync(_)
-            | Query::Reach(_)
-            | Query::Text(_)
-            | Query::Compare(_)
-            | Query::Expand(_),
-        ) => true,
-        Some(
-            Query::Status(_)
-            | Query::Mark(_)
-            | Query::Export(_)
-            | Query::Conflicts(_)
-            | Query::Claim(_)
-            | Query::BackUpOpen(_)
-            | Query::BackUpPage(_),
-        )
-        | None => false,
     }
 }
 

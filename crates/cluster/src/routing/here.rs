@@ -26,6 +26,7 @@ use super::answer;
 use super::backups::Backups;
 use super::digests;
 use super::ports::{Groups, Locals};
+use super::reader::Reader;
 use super::reads::ReadAt;
 use super::refusal::Refusal;
 use super::splits::SPLITTING;
@@ -49,6 +50,7 @@ type RemovalsOnTheWay = BTreeMap<PartitionId, BTreeMap<Sequence, u32>>;
 #[derive(Clone)]
 pub struct Here {
     inner: Arc<Inner>,
+    readers: &'static [Reader],
 }
 
 struct Inner {
@@ -92,7 +94,20 @@ impl Here {
                 accepted: Arc::default(),
                 firings: Mutex::default(),
             }),
+            readers: &[],
         }
+    }
+
+    /// Adds the reads that the server defines.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_readers(self, readers: &'static [Reader]) -> Self {
+        Self { readers, ..self }
+    }
+
+    pub(super) fn reader_of(&self, query: &ReadQuery) -> Option<&'static Reader> {
+        let query = query.query.as_ref()?;
+        self.readers.iter().find(|reader| (reader.accepts)(query))
     }
 
     #[must_use]
@@ -397,22 +412,30 @@ impl Here {
             None => replica,
         };
         self.hide_expired(&replica);
-        let (reader, backups) = (Arc::clone(&replica), self.inner.backups.clone());
+        let (state, backups) = (Arc::clone(&replica), self.inner.backups.clone());
         if let Some(Query::BackUpOpen(query)) = &query.query {
-            let opened = backups.open(&reader, query)?;
-            return Ok(answer::served(&reader, Answer::BackUpOpen(opened)));
+            let opened = backups.open(&state, query)?;
+            return Ok(answer::served(&state, Answer::BackUpOpen(opened)));
         }
         let for_digests = digests::query_of(query.query.as_ref());
-        let inline = answer::execute_within(&replica, &query, self.inline_steps(partition));
-        let execute = move || match &query.query {
-            Some(Query::BackUpPage(page)) => {
-                let page = backups.page(&reader, page)?;
-                Ok(answer::served(&reader, Answer::BackUpPage(page)))
+        let reader = self.reader_of(&query);
+        let inline = reader
+            .zip(query.query.as_ref())
+            .and_then(|(reader, query)| {
+                (reader.answer_within)(&replica, query, self.inline_steps(partition))
+            });
+        let execute = move || match (reader, &query.query) {
+            (Some(reader), Some(query)) => {
+                Ok(answer::served(&state, (reader.answer)(&state, query)?))
             }
-            _ => answer::execute(&reader, &query),
+            (_, Some(Query::BackUpPage(page))) => {
+                let page = backups.page(&state, page)?;
+                Ok(answer::served(&state, Answer::BackUpPage(page)))
+            }
+            _ => answer::execute(&state, &query),
         };
         let mut served = match inline {
-            Some(served) => served,
+            Some(answer) => answer::served(&replica, answer),
             None => self.inner.seams.blocking(execute).await?,
         };
         if replica.is_retired() {
@@ -438,7 +461,7 @@ impl Here {
 
     /// Lets the memories of a spread fire, and answers with those that may not.
     async fn claim(&self, claim: &[u8]) -> Result<Answer, Refusal> {
-        let claim = decode_record(claim).map_err(|it| Refusal::Invalid(it.to_string()))?;
+        let claim = decode_record(claim)?;
         let (now, inner) = (self.next_stamp().await?, Arc::clone(&self.inner));
         let claiming = move || inner.firings.lock().claim(&claim, now);
         let (refractory, evicted) = self.inner.seams.blocking(claiming).await;

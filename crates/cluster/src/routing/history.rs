@@ -103,7 +103,7 @@ pub(super) fn answer(
     partition: &Partition,
     query: &HistoryQuery,
 ) -> Result<HistoryAnswer, Refusal> {
-    let question = decode_record(&query.question).map_err(|it| Refusal::Invalid(it.to_string()))?;
+    let question = decode_record(&query.question)?;
     Ok(match question {
         HistoryQuestion::Status => record(&partition.history_status()),
         HistoryQuestion::SequenceAt { millis } => record(&partition.sequence_at(millis)?),
@@ -112,7 +112,7 @@ pub(super) fn answer(
             filter,
             with_embedding,
         } => {
-            let (filter, mut query) = (answer::filter(&filter)?, ChangeQuery::default());
+            let (filter, mut query) = (answer::parse_filter(&filter)?, ChangeQuery::default());
             (query.after, query.filter, query.with_embedding) =
                 (after, filter.as_ref(), with_embedding);
             let passes = |memory: &Memory| query.filter.is_none_or(|filter| filter.matches(memory));
@@ -143,7 +143,7 @@ pub(super) fn answer(
         HistoryQuestion::Plan(spec, from) => plan(partition.plan_merge(&spec, from)?),
         HistoryQuestion::OwnChanges(spec, from) => plan(partition.own_changes(&spec, from)?),
         HistoryQuestion::FormerMemories { filter, after } => {
-            let filter = answer::filter(&filter)?;
+            let filter = answer::parse_filter(&filter)?;
             let filter = filter.ok_or_else(|| Refusal::Invalid("the filter is missing".into()))?;
             let found = partition.former_memories(&filter, after);
             record(&found.map_err(HistoryError::from)?)

@@ -23,16 +23,15 @@ mod history;
 mod ports;
 mod purging;
 mod pursuit;
+mod reader;
 mod reads;
 mod refusal;
-mod selections;
 mod server;
 mod splits;
 mod stamps;
 mod sync;
 #[cfg(test)]
 mod tests;
-mod text;
 mod writes;
 
 use std::collections::HashMap;
@@ -47,6 +46,8 @@ use crate::control::ClusterMap;
 use crate::seams::Seams;
 
 pub use accepted::Accepted;
+#[doc(hidden)]
+pub use answer::{api_edge, parse_filter};
 pub use backups::{CHUNK_RECORDS_MAX, KNOWN_CHUNKS_MAX};
 pub use deadline::{Deadline, Pauses};
 pub use dialer::{Dialer, link_error};
@@ -54,6 +55,8 @@ pub use here::Here;
 pub use history::{HISTORY_EXPIRED, HISTORY_OFF, HistoryQuestion};
 pub use ports::{Groups, LinkError, Links, Locals, Remote};
 pub use purging::Purging;
+#[doc(hidden)]
+pub use reader::Reader;
 pub use reads::{Read, ReadAt, ReadError};
 pub use refusal::Refusal;
 pub use server::ForwardService;

@@ -1,6 +1,8 @@
 //! Why a node did not serve a request that reached it, and its form on the wire.
 
+use engram_core::partition::ReadError;
 use engram_core::types::NodeId;
+use engram_proto::convert::DecodeError;
 use engram_proto::peer::NotServed;
 use engram_proto::peer::not_served::Reason;
 
@@ -97,6 +99,24 @@ impl From<NotServed> for Refusal {
             Ok(Reason::Storage) => Self::Storage(detail),
             Ok(Reason::Unknown | Reason::Unspecified) | Err(_) => Self::Unknown(detail),
         }
+    }
+}
+
+impl From<ReadError> for Refusal {
+    fn from(error: ReadError) -> Self {
+        match error {
+            ReadError::Storage(error) => Self::Storage(error.to_string()),
+            ReadError::CalledOff => Self::Storage(error.to_string()),
+            ReadError::WrongDimension { .. }
+            | ReadError::NotFinite { .. }
+            | ReadError::TooLarge { .. } => Self::Invalid(error.to_string()),
+        }
+    }
+}
+
+impl From<DecodeError> for Refusal {
+    fn from(error: DecodeError) -> Self {
+        Self::Invalid(error.to_string())
     }
 }
 

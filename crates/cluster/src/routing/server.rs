@@ -94,7 +94,7 @@ impl ForwardService {
         let write = request
             .write
             .ok_or_else(|| Refusal::Invalid("the request has no write".into()))?;
-        let write = Write::try_from(write).map_err(|error| Refusal::Invalid(error.to_string()))?;
+        let write = Write::try_from(write)?;
         let wait = self.in_time(WAIT_MAX, request.expires.as_ref())?;
         let partition = PartitionId(request.partition);
         self.here.accept_local(partition, &write, wait).await

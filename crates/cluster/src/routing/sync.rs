@@ -5,20 +5,20 @@ use engram_core::device_sync::SyncQuestion;
 use engram_core::partition::Partition;
 use engram_proto::convert::{decode_record, encode_record};
 
-use super::answer::filter;
+use super::answer::parse_filter;
 use super::refusal::Refusal;
 
 pub(super) fn answer(partition: &Partition, question: &[u8]) -> Result<Bytes, Refusal> {
-    let question = decode_record(question).map_err(|it| Refusal::Invalid(it.to_string()))?;
+    let question = decode_record(question)?;
     let answer = match question {
         SyncQuestion::Devices(only) => partition.devices(only).map(|it| encode_record(&it)),
         SyncQuestion::Pull(pull, place, shares) => {
-            let filter = filter(&pull.filter)?;
+            let filter = parse_filter(&pull.filter)?;
             let page = partition.pull((filter.as_ref(), &pull.own_pushes), place, shares);
             page.map(|it| encode_record(&it))
         }
         SyncQuestion::Fetch(asked, shares) => {
-            let filter = filter(&asked.filter)?;
+            let filter = parse_filter(&asked.filter)?;
             let page = partition.fetch(filter.as_ref(), asked, shares);
             page.map(|it| encode_record(&it))
         }

@@ -38,6 +38,12 @@ const PLACE: PartitionRecord = PartitionRecord {
 /// What leaders say that a read must show.
 const POSITION: u64 = 7;
 
+const GET: Reader = Reader {
+    accepts: |query| matches!(query, Query::Get(_)),
+    answer: |_, _| Ok(served::Answer::Get(GetAnswer::default())),
+    answer_within: |_, _, _| None,
+};
+
 /// What a node does with the requests it gets, in order; the last one for ever.
 #[derive(Clone)]
 enum Act {
@@ -213,7 +219,8 @@ fn rig_of(
         Arc::clone(&groups),
         Arc::new(held),
         BackupCuts::default(),
-    );
+    )
+    .with_readers(&[GET]);
     let script = Arc::new(Script::default());
     *script.acts.lock() = acts.into_iter().collect();
     let remote = Arc::clone(&script) as Arc<dyn Remote>;

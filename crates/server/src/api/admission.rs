@@ -9,10 +9,13 @@ use engram_cluster::seams::Seams;
 use engram_cluster::telemetry;
 use engram_core::types::ClientId;
 use engram_proto::v1;
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tonic::{Request, Response, Status};
+use tonic::{Request, Status};
 
+use super::access::rules::Need;
+use super::access::{Principal, Receipt};
 use super::failure::Failure;
 use super::history::{HistoryFailure, POINT_SEPARATOR};
 use super::input::Requester;
@@ -37,6 +40,50 @@ pub struct Admitted {
     /// When it came, in the node's monotonic time.
     at: Duration,
     _permit: OwnedSemaphorePermit,
+}
+
+/// A call that was authorized and admitted.
+pub(crate) struct Call<'a> {
+    services: &'a Services,
+    operation: &'static str,
+    receipt: Receipt,
+    admitted: Admitted,
+}
+
+impl Call<'_> {
+    pub fn deadline(&self) -> Deadline {
+        self.admitted.deadline
+    }
+
+    /// Ends the call, which is counted, timed and audited.
+    pub fn finish<T>(self, result: Result<T, Failure>) -> Result<T, Status> {
+        match result {
+            Ok(reply) => {
+                self.succeed();
+                Ok(reply)
+            }
+            Err(failure) => Err(self.fail(&failure)),
+        }
+    }
+
+    fn succeed(self) {
+        self.measure("OK");
+        self.receipt.finish(None);
+    }
+
+    fn fail(self, failure: &Failure) -> Status {
+        self.measure(status::code(failure));
+        let status = self.services.status(failure);
+        self.receipt.finish(Some(&status));
+        status
+    }
+
+    fn measure(&self, code: &'static str) {
+        let now = self.services.router().seams().clock.monotonic();
+        let (method, took) = (self.operation, now.saturating_sub(self.admitted.at));
+        metrics::counter!("engram_requests_total", "method" => method, "code" => code).increment(1);
+        metrics::histogram!("engram_request_seconds", "method" => method).record(took);
+    }
 }
 
 impl Services {
@@ -85,25 +132,32 @@ impl Services {
         })
     }
 
-    /// The end of a call, counted and timed.
-    pub(crate) fn answer<T>(
+    /// Authorizes and admits a call. Boxed, so that each operation's future does not compile it again.
+    pub(crate) fn begin<'s: 'a, 'a>(
+        &'s self,
+        head: &'a Request<()>,
+        need: Need<'a>,
+    ) -> BoxFuture<'a, Result<Call<'s>, Status>> {
+        Box::pin(async move {
+            let operation = need.operation;
+            let receipt = self.authorize(&Principal::of(head), need).await?;
+            self.begin_authorized(operation, receipt, given_wait(head))
+        })
+    }
+
+    pub(crate) fn begin_authorized(
         &self,
-        method: &'static str,
-        admitted: &Admitted,
-        result: Result<T, Failure>,
-    ) -> Result<Response<T>, Status> {
-        let took = self
-            .router()
-            .seams()
-            .clock
-            .monotonic()
-            .saturating_sub(admitted.at);
-        let code = result.as_ref().err().map_or("OK", status::code);
-        metrics::counter!("engram_requests_total", "method" => method, "code" => code).increment(1);
-        metrics::histogram!("engram_request_seconds", "method" => method).record(took);
-        result
-            .map(Response::new)
-            .map_err(|failure| self.status(&failure))
+        operation: &'static str,
+        receipt: Receipt,
+        wait: Option<Duration>,
+    ) -> Result<Call<'_>, Status> {
+        let admitted = self.admit_for(wait);
+        Ok(Call {
+            services: self,
+            operation,
+            receipt,
+            admitted: admitted.map_err(|failure| self.status(&failure))?,
+        })
     }
 
     pub(crate) fn status(&self, failure: &Failure) -> Status {

@@ -124,11 +124,11 @@ impl Walk {
 
     async fn open(&self) -> Result<(View, v1::BackUpBegun), Failure> {
         let services = &self.services;
-        let reading = Reading {
-            space: &self.space,
-            freshness: &Freshness::Linearizable,
-            deadline: services.router().deadline(OPEN_WAIT),
-        };
+        let reading = Reading::new(
+            &self.space,
+            &Freshness::Linearizable,
+            services.router().deadline(OPEN_WAIT),
+        );
         let known = self.known.clone();
         let query = Query::BackUpOpen(BackUpOpenQuery { known });
         let (_, read) = services.ask(&reading, self.place, query).await?;

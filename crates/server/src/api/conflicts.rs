@@ -30,11 +30,7 @@ impl Services {
         };
         input::at_most("the limit", "conflicts", limit as usize, CONFLICTS_MAX)?;
         let space = self.space(&request.space, deadline).await?;
-        let reading = Reading {
-            space: &space,
-            freshness: &Freshness::Linearizable,
-            deadline,
-        };
+        let reading = Reading::new(&space, &Freshness::Linearizable, deadline);
         let asked = space.partitions.iter().map(|place| {
             let query = Query::Conflicts(ConflictsQuery { limit });
             self.ask(&reading, *place, query)

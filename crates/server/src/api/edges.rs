@@ -18,14 +18,6 @@ use super::writes::{Written, home_of, only_outcome, unfit, write_of};
 /// Share of a call's time that the attempt at a majority may take; the rest is for one replica.
 const MAJORITY_SHARE: (u32, u32) = (4, 5);
 
-/// A change of one edge, whatever call it came by.
-struct EdgeCall {
-    space: String,
-    request: Option<v1::RequestId>,
-    op: Op,
-    durability: i32,
-}
-
 impl Services {
     pub(crate) async fn associate(
         &self,
@@ -34,23 +26,9 @@ impl Services {
     ) -> Result<v1::EdgeChangeResponse, Failure> {
         let edge = request.edge.as_ref();
         let op = input::associate(edge, request.weight, request.confidence)?;
-        let v1::AssociateRequest {
-            space,
-            request,
-            durability,
-            ..
-        } = request;
-        let op = Op::Associate(op);
-        self.change_edge(
-            EdgeCall {
-                space,
-                request,
-                op,
-                durability,
-            },
-            deadline,
-        )
-        .await
+        let (id, durability) = (request.request, request.durability);
+        self.change_edge(&request.space, id, Op::Associate(op), durability, deadline)
+            .await
     }
 
     /// A contribution of weight 1.
@@ -60,23 +38,9 @@ impl Services {
         deadline: Deadline,
     ) -> Result<v1::EdgeChangeResponse, Failure> {
         let op = input::associate(request.edge.as_ref(), None, request.confidence)?;
-        let v1::StrengthenRequest {
-            space,
-            request,
-            durability,
-            ..
-        } = request;
-        let op = Op::Associate(op);
-        self.change_edge(
-            EdgeCall {
-                space,
-                request,
-                op,
-                durability,
-            },
-            deadline,
-        )
-        .await
+        let (id, durability) = (request.request, request.durability);
+        self.change_edge(&request.space, id, Op::Associate(op), durability, deadline)
+            .await
     }
 
     pub(crate) async fn dissociate(
@@ -85,30 +49,20 @@ impl Services {
         deadline: Deadline,
     ) -> Result<v1::EdgeChangeResponse, Failure> {
         let op = Op::Dissociate(input::dissociate(request.edge.as_ref())?);
-        let v1::DissociateRequest {
-            space,
-            request,
-            durability,
-            ..
-        } = request;
-        self.change_edge(
-            EdgeCall {
-                space,
-                request,
-                op,
-                durability,
-            },
-            deadline,
-        )
-        .await
+        let (id, durability) = (request.request, request.durability);
+        self.change_edge(&request.space, id, op, durability, deadline)
+            .await
     }
 
     async fn change_edge(
         &self,
-        call: EdgeCall,
+        space: &str,
+        request: Option<v1::RequestId>,
+        op: Op,
+        durability: i32,
         deadline: Deadline,
     ) -> Result<v1::EdgeChangeResponse, Failure> {
-        let local_only = match Durability::try_from(call.durability) {
+        let local_only = match Durability::try_from(durability) {
             Ok(Durability::Unspecified | Durability::Majority) => false,
             Ok(Durability::Local) => true,
             Err(_) => {
@@ -116,10 +70,10 @@ impl Services {
                 return Err(InputError::Decode(error).into());
             }
         };
-        let space = self.space(&call.space, deadline).await?;
-        let requester = self.requester(call.request.as_ref())?;
-        let place = home_of(&space, &call.op);
-        let write = write_of(requester, vec![(0, call.op)]);
+        let space = self.space(space, deadline).await?;
+        let requester = self.requester(request.as_ref())?;
+        let place = home_of(&space, &op);
+        let write = write_of(requester, vec![(0, op)]);
         if local_only {
             return Ok(self.accept_locally(place, &write, deadline).await?);
         }

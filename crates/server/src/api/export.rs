@@ -102,11 +102,7 @@ impl Services {
         query: ExportQuery,
     ) -> Result<(v1::ExportBatch, Bytes), Failure> {
         let deadline = self.router().deadline(BATCH_WAIT);
-        let reading = Reading {
-            space,
-            freshness: &Freshness::Linearizable,
-            deadline,
-        };
+        let reading = Reading::new(space, &Freshness::Linearizable, deadline);
         let has_dangling_edges = query.dangling_edges;
         let (_, read) = self.ask(&reading, place, Query::Export(query)).await?;
         let Answer::Export(ExportAnswer {

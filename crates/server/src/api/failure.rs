@@ -8,10 +8,7 @@ use engram_cluster::placement::planner::PlanError;
 use engram_cluster::routing::{LocalWriteError, MODEL_CHANGING, ReadError, WriteError};
 use engram_core::command::Rejection;
 use engram_core::filter::FilterError;
-use engram_core::limits::{
-    EDGE_PROPERTIES_BYTES_MAX, EDGE_PROPERTIES_MAX, LABELS_MAX, PROPERTIES_BYTES_MAX,
-    PROPERTIES_MAX, SWITCH_BYTES_MAX,
-};
+use engram_core::limits::{EDGE_PROPERTIES_BYTES_MAX, EDGE_PROPERTIES_MAX, SWITCH_BYTES_MAX};
 use engram_core::load::LoadRefusal;
 use engram_core::spread::{NotLinear, SpreadParametersError};
 use engram_core::types::{
@@ -188,14 +185,12 @@ pub enum InputError {
     RefractoryAsync,
     #[error(transparent)]
     Value(#[from] ValueError),
-    #[error("the update both sets and unsets the {0}")]
-    SetAndUnset(&'static str),
-    #[error(
-        "the update would leave more than {LABELS_MAX} labels, {PROPERTIES_MAX} properties or {PROPERTIES_BYTES_MAX} bytes of properties"
-    )]
-    UpdateOverLimit,
-    #[error("an item of the batch names a space or a request id; give these only for the batch")]
-    ItemWithOwnRequest,
+    /// For a mistake that only one operation knows, and that needs no code of its own.
+    #[error("{0}")]
+    Invalid(String),
+    /// The same for a limit.
+    #[error("{0}")]
+    OverLimit(String),
     #[error(
         "the association would have more than {EDGE_PROPERTIES_MAX} properties or {EDGE_PROPERTIES_BYTES_MAX} bytes of properties"
     )]
@@ -206,8 +201,6 @@ pub enum InputError {
     OtherSource { to: String, relation: String },
     #[error("{0} is reserved for Engram; use another one")]
     Reserved(String),
-    #[error("the document {0:?} is listed twice")]
-    DocumentTwice(String),
     #[error("a bulk load stores no embeddings, and this space embeds every memory")]
     BulkLoadWithEmbedder,
     #[error("page_token is not the next_page_token of a listing")]

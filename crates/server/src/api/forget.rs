@@ -54,11 +54,7 @@ impl Services {
             purge,
             deadline,
         });
-        let reading = Reading {
-            space: &space,
-            freshness: &Freshness::Linearizable,
-            deadline,
-        };
+        let reading = Reading::new(&space, &Freshness::Linearizable, deadline);
         let targets = Box::pin(self.targets_of(&reading, &[forget.id.hash()])).await?;
         if purge && forget.expected == Expected::Anything {
             // Also before: a repetition cannot find the names of a memory that is gone.
@@ -169,11 +165,7 @@ impl Services {
         forget: Forget,
     ) -> Result<Option<v1::ForgetAndDetachResponse>, Failure> {
         let (space, deadline) = (detaching.space, detaching.deadline);
-        let reading = Reading {
-            space,
-            freshness: &Freshness::Linearizable,
-            deadline,
-        };
+        let reading = Reading::new(space, &Freshness::Linearizable, deadline);
         let mut positions = Positions::default();
         let id = [forget.id.as_str().to_owned()];
         if !self

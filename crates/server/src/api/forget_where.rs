@@ -51,11 +51,7 @@ impl Services {
             filter,
             ..request
         };
-        let reading = Reading {
-            space: &space,
-            freshness: &Freshness::Linearizable,
-            deadline,
-        };
+        let reading = Reading::new(&space, &Freshness::Linearizable, deadline);
         let mut progress = Progress::default();
         let complete = match self.forget_pages(&reading, &request, &mut progress).await {
             Ok(complete) => complete,

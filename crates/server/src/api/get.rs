@@ -2,18 +2,18 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use engram_cluster::routing::Deadline;
-use engram_proto::peer::GetQuery;
-use engram_proto::peer::read_query::Query;
-use engram_proto::peer::served::Answer;
+use engram_cluster::routing::{Deadline, Refusal};
+use engram_core::partition::Partition;
+use engram_proto::convert::memory_to_api;
+use engram_proto::peer::{GetAnswer, GetQuery};
 use engram_proto::v1::{self};
-use futures::future::try_join_all;
 use prost::Message as _;
 
 use super::Services;
 use super::failure::Failure;
 use super::input;
-use super::reads::{Reading, by_partition, unfit};
+use super::partition_read::{PartitionRead, check_size, memory_ids};
+use super::reads::{Reading, by_partition};
 use super::token::{Freshness, Positions};
 
 /// Ids of one get.
@@ -28,11 +28,7 @@ impl Services {
         input::at_most("ids", "ids", request.ids.len(), GET_IDS_MAX)?;
         let freshness = Freshness::of(request.consistency, request.token)?;
         let space = self.space_for(&request.space, &freshness, deadline).await?;
-        let reading = Reading {
-            space: &space,
-            freshness: &freshness,
-            deadline,
-        };
+        let reading = Reading::new(&space, &freshness, deadline);
         let mut positions = Positions::default();
         let found = self.stored(
             &reading,
@@ -70,26 +66,43 @@ impl Services {
     ) -> Result<HashMap<String, v1::Memory>, Failure> {
         let distinct: BTreeSet<String> = ids.iter().cloned().collect();
         let by_place = by_partition(reading.space, &Vec::from_iter(distinct))?;
-        let asked = by_place.into_values().map(|(place, ids)| {
-            let query = GetQuery {
-                ids,
-                with_embedding,
-            };
-            self.ask(reading, place, Query::Get(query))
-        });
-        let mut found = HashMap::new();
-        for (partition, read) in try_join_all(asked).await? {
-            positions.note(partition, &read.position);
-            let Answer::Get(answer) = read.answer else {
-                return Err(unfit("a get"));
-            };
-            found.extend(
-                answer
-                    .memories
-                    .into_iter()
-                    .map(|memory| (memory.id.clone(), memory)),
-            );
+        let query = |ids| GetQuery {
+            ids,
+            with_embedding,
+        };
+        let reads = Vec::from_iter(
+            by_place
+                .into_values()
+                .map(|(place, ids)| (place, query(ids))),
+        );
+        let answers = self.read_each(reading, reads, positions).await?;
+        let found = answers.into_iter().flat_map(|answer| answer.memories);
+        Ok(found.map(|memory| (memory.id.clone(), memory)).collect())
+    }
+}
+
+impl PartitionRead for GetQuery {
+    fn answer(&self, partition: &Partition) -> Result<GetAnswer, Refusal> {
+        let view = partition.view();
+        // One at a time: all of them together can be a gigabyte.
+        let (mut memories, mut bytes) = (Vec::new(), 0);
+        for id in memory_ids(&self.ids)? {
+            for found in view
+                .get(&[id], self.with_embedding)?
+                .memories
+                .into_iter()
+                .flatten()
+            {
+                let memory = memory_to_api(&found.memory, found.embedding);
+                bytes += memory.encoded_len();
+                memories.push(memory);
+            }
+            check_size(bytes)?;
         }
-        Ok(found)
+        Ok(GetAnswer { memories })
+    }
+
+    fn uses_vectors(&self) -> bool {
+        self.with_embedding
     }
 }

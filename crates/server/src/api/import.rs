@@ -4,12 +4,10 @@ use std::collections::BTreeMap;
 
 use engram_cluster::control::{PartitionRecord, SpaceRecord};
 use engram_cluster::routing::Deadline;
-use engram_core::command::{
-    Associate, Expected, Op, OpOutcome, OutEdge, PutEdge, Rejection, Remember, RestoreEdge,
-};
+use engram_core::command::{Associate, Expected, Op, OpOutcome, Rejection};
 use engram_core::limits::OPS_PER_COMMAND_MAX;
 use engram_core::planted;
-use engram_core::types::{PartitionId, Release, values_bytes};
+use engram_core::types::{PartitionId, Release};
 use engram_proto::v1;
 use futures::StreamExt as _;
 use futures::future::try_join_all;
@@ -315,7 +313,7 @@ fn sort(
 
 /// The records of a chunk come as memories, then edges.
 fn sort_chunk(space: &SpaceRecord, ops: Vec<Op>) -> Sorted {
-    let is_memory = |op: &&Op| matches!(op, Op::RestoreMemory(_) | Op::RestoreText(..));
+    let is_memory = |op: &&Op| op.memory().is_some();
     let mut sorted = Sorted {
         memories: ops.iter().take_while(is_memory).count() as u32,
         ..Sorted::default()
@@ -346,7 +344,7 @@ fn cut(ops: Vec<(u32, Op)>) -> Vec<Vec<(u32, Op)>> {
     let mut parts: Vec<Vec<(u32, Op)>> = Vec::new();
     let mut bytes = 0;
     for (index, op) in ops {
-        let size = estimated_bytes(&op);
+        let size = op.estimated_bytes();
         let fits = |part: &Vec<_>| {
             bytes + size <= COMMAND_BYTES_TARGET && part.len() < OPS_PER_COMMAND_MAX
         };
@@ -362,64 +360,6 @@ fn cut(ops: Vec<(u32, Op)>) -> Vec<Vec<(u32, Op)>> {
         }
     }
     parts
-}
-
-fn estimated_bytes(op: &Op) -> usize {
-    const FIXED: usize = 64;
-    let memory = |memory: &Remember| {
-        let embedding = memory
-            .embedding
-            .as_ref()
-            .map_or(0, |row| row.components().len() * 4);
-        let labels: usize = memory.labels.iter().map(|label| label.len() + 4).sum();
-        let properties = memory.properties.iter();
-        let properties: usize = properties
-            .map(|(key, value)| key.len() + value.bytes() + 16)
-            .sum::<usize>()
-            // A value that counts one byte takes up to six in the log.
-            + 6 * values_bytes(&memory.values);
-        FIXED + memory.id.as_str().len() + memory.content.len() + embedding + labels + properties
-    };
-    match op {
-        Op::Remember(remember) => memory(remember),
-        Op::RestoreMemory(restore) => memory(&restore.memory),
-        Op::RememberText(remember, text) => memory(remember) + text.terms.as_bytes().len(),
-        Op::RestoreText(restore, text) => memory(&restore.memory) + text.terms.as_bytes().len(),
-        Op::IndexText(index) => FIXED + index.id.as_str().len() + index.text.terms.as_bytes().len(),
-        Op::ReplaceEdges(replace) => {
-            let edge = |(edge, properties): &(OutEdge, _)| {
-                FIXED + edge.to.as_str().len() + 6 * values_bytes(properties)
-            };
-            FIXED + replace.from.as_str().len() + replace.edges.iter().map(edge).sum::<usize>()
-        }
-        Op::Update(update) => {
-            let names = [
-                &update.add_labels,
-                &update.remove_labels,
-                &update.unset_properties,
-            ];
-            let names: usize = names.into_iter().flatten().map(|it| it.len() + 4).sum();
-            let content = update.content.as_ref().map_or(0, String::len);
-            let terms = update
-                .text
-                .as_ref()
-                .map_or(0, |it| it.terms.as_bytes().len());
-            let embedding = update.embedding.iter().flatten();
-            let embedding: usize = embedding.map(|it| it.components().len() * 4).sum();
-            let properties = 6 * values_bytes(&update.set_properties);
-            FIXED + update.id.as_str().len() + names + content + terms + embedding + properties
-        }
-        Op::Associate(edge) => FIXED + edge.from.as_str().len() + edge.to.as_str().len(),
-        Op::RestoreEdge(edge) => 2 * FIXED + edge.from.as_str().len() + edge.to.as_str().len(),
-        Op::RestoreEdgeWithProperties(RestoreEdge { from, to, .. }, properties)
-        | Op::PutEdge(PutEdge {
-            from,
-            edge: OutEdge { to, .. },
-            properties,
-            ..
-        }) => 2 * FIXED + from.as_str().len() + to.as_str().len() + 6 * values_bytes(properties),
-        Op::Forget(_) | Op::Dissociate(_) | Op::Expire(_) | Op::Detach(_) => FIXED,
-    }
 }
 
 #[cfg(test)]

@@ -46,11 +46,7 @@ impl Services {
             self.wait_for_map(deadline, |map| map.index >= reply.index)
                 .await;
         }
-        let reading = Reading {
-            space: &space,
-            freshness: &Freshness::Linearizable,
-            deadline,
-        };
+        let reading = Reading::new(&space, &Freshness::Linearizable, deadline);
         let (terms, mut positions) = (Terms::default(), Positions::default());
         let statistics = self.term_statistics(&reading, &terms, &mut positions);
         let pending = statistics.await.map(|statistics| statistics.pending);

@@ -3,12 +3,12 @@
 //! Pages follow the hashes of the ids across all partitions, and a page token is the last hash. So
 //! a token does not depend on the layout, on a replica, or on what was written since.
 
-use engram_cluster::routing::Deadline;
+use engram_cluster::routing::{Deadline, Refusal, parse_filter};
 use engram_core::history::Cursor;
 use engram_core::limits::LIST_LIMIT_MAX;
-use engram_core::types::{MemoryHash, MemoryId, PartitionId, Sequence};
-use engram_proto::peer::read_query::Query;
-use engram_proto::peer::served::Answer;
+use engram_core::partition::Partition;
+use engram_core::types::{MemoryHash, MemoryId, PartitionId, Release, Sequence};
+use engram_proto::convert::{fixed, memory_to_api};
 use engram_proto::peer::{ListAnswer, ListQuery};
 use engram_proto::v1;
 use prost::Message as _;
@@ -17,6 +17,7 @@ use super::Services;
 use super::failure::{Failure, InputError};
 use super::input;
 use super::names::without_names;
+use super::partition_read::{FanOut, Part, PartitionRead};
 use super::reads::{Reading, unfit};
 use super::token::{Freshness, Positions};
 
@@ -62,11 +63,7 @@ impl Services {
             },
             with_embedding: request.with_embedding,
         };
-        let reading = Reading {
-            space: &space,
-            freshness: &freshness,
-            deadline,
-        };
+        let reading = Reading::new(&space, &freshness, deadline);
         let mut positions = Positions::default();
         let page = self.page(&reading, &query, &mut positions).await?;
         let cursor = match &space.as_of {
@@ -90,30 +87,48 @@ impl Services {
         query: &PageQuery<'_>,
         positions: &mut Positions,
     ) -> Result<Page, Failure> {
-        self.require_upgraded_nodes("listing")?;
+        self.require_nodes_of(Release::SECOND, "listing")?;
         let after = query.after.map(|after| after.0.to_vec());
         // Twice its share, since hashes do not fall evenly.
         let bytes_max = 2 * LIST_PAGE_BYTES_MAX / reading.space.partitions.len().max(2);
-        let asked = Query::List(ListQuery {
+        let asked = ListQuery {
             filter: query.filter.to_owned(),
             after: after.unwrap_or_default().into(),
             limit: query.limit as u32,
             bytes_max: bytes_max as u32,
             with_embedding: query.with_embedding,
-        });
-        let (mut parts, mut sequences) = (Vec::new(), Vec::new());
-        for (partition, read) in self.ask_all(reading, &asked).await {
-            let read = read?;
-            positions.note(partition, &read.position);
-            let Answer::List(answer) = read.answer else {
-                return Err(unfit("a listing"));
-            };
-            sequences.push((partition, Sequence(answer.sequence)));
-            parts.push(answer);
-        }
+        };
+        self.gather(reading, asked, positions).await
+    }
+}
+
+impl PartitionRead for ListQuery {
+    fn answer(&self, partition: &Partition) -> Result<ListAnswer, Refusal> {
+        let after = (!self.after.is_empty()).then(|| fixed("after", &self.after).map(MemoryHash));
+        let (limit, bytes_max) = (self.limit as usize, self.bytes_max as usize);
+        let selection = partition.select(parse_filter(&self.filter)?);
+        let listed = selection.list(after.transpose()?, limit, bytes_max, self.with_embedding)?;
+        let memories = listed.memories.into_iter();
+        Ok(ListAnswer {
+            memories: memories
+                .map(|found| memory_to_api(&found.memory, found.embedding))
+                .collect(),
+            has_more: listed.has_more,
+            sequence: listed.sequence.0,
+        })
+    }
+}
+
+impl FanOut for ListQuery {
+    type Merged = Page;
+
+    fn merge(&self, parts: Vec<Part<Self>>) -> Result<Page, Failure> {
+        let sequence = |part: &Part<Self>| (part.partition, Sequence(part.answer.sequence));
+        let sequences = parts.iter().map(sequence).collect();
+        let answers = parts.into_iter().map(|part| part.answer).collect();
         Ok(Page {
             sequences,
-            ..merged(parts, query.limit)?
+            ..merged(answers, self.limit as usize)?
         })
     }
 }

@@ -1,6 +1,6 @@
-//! The operations of `engram.v1`, one file each. Every door reaches this code.
+//! The operations of `engram.v1`, one file each, and the lists of them. Every door reaches this code.
 //!
-//! A call is admitted ([`admission`]), its input checked ([`input`]), carried out through [`Router`],
+//! A call is admitted ([`admission`]), its input checked ([`input`]), carried out through the router,
 //! and its failure given a code in one place ([`status`]). Operations hold no state of the data:
 //! everything they answer comes from partitions and the cluster map.
 //!
@@ -10,6 +10,7 @@
 pub(crate) mod access;
 mod add;
 mod admission;
+pub mod auth;
 mod backup;
 mod cluster;
 mod conflicts;
@@ -35,6 +36,7 @@ mod load;
 mod missing;
 mod names;
 mod neighbors;
+mod partition_read;
 mod peers;
 mod placement;
 mod probe;
@@ -48,12 +50,14 @@ mod remember;
 mod replace_edges;
 pub(crate) mod replies;
 mod search;
+mod services;
 mod spaces;
 mod split;
 mod spread;
 pub(crate) mod status;
 mod survey;
 mod sync;
+mod text_answers;
 mod text_reads;
 mod text_writes;
 mod token;
@@ -65,34 +69,20 @@ mod walk;
 mod writes;
 
 use std::pin::Pin;
-use std::sync::Arc;
 use std::time::Duration;
 
-use engram_cluster::config::BackupCuts;
-use engram_cluster::consensus::Consensus;
-use engram_cluster::control::plane::ControlPlane;
-use engram_cluster::liveness::{Clocks, Heartbeats};
-use engram_cluster::membership::{LivenessView, Membership};
-use engram_cluster::overlay::{Handover, OverlayService};
-use engram_cluster::placement::mover::Overlays;
-use engram_cluster::replica::Replicas;
-use engram_cluster::routing::{Dialer, Groups, Here, Links, Router};
-use engram_cluster::seams::Seams;
-use engram_cluster::staging::Staging;
-use engram_cluster::telemetry::Telemetry;
-use engram_cluster::transport::{Pace, Peers};
-use engram_core::types::NodeId;
+use engram_cluster::routing::Reader;
+use engram_proto::peer;
 use futures::Stream;
-use tokio::sync::Semaphore;
-use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
-use crate::embedding::Embedders;
+use self::partition_read::reader;
 
 pub use access::Access;
 pub(crate) use admission::parse_timeout;
 pub use controls::{ControlFailure, Controls};
 pub use peers::peer_services;
+pub use services::{Parts, Services};
 pub(crate) use status::request_timed_out;
 
 /// How long a call may take that names no deadline.
@@ -105,192 +95,178 @@ pub const REQUESTS_IN_FLIGHT_MAX: usize = 1_024;
 /// A stream of answers.
 pub(crate) type Answers<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
-/// Everything the services work with. Cheap to clone.
-#[derive(Clone)]
-pub struct Services {
-    inner: Arc<Inner>,
-}
+/// The reads that this node's partitions answer.
+const READERS: &[Reader] = &[
+    reader::<peer::CompareQuery>(),
+    reader::<peer::CountQuery>(),
+    reader::<peer::ExistsQuery>(),
+    reader::<peer::ExpandQuery>(),
+    reader::<peer::GetQuery>(),
+    reader::<peer::ListQuery>(),
+    reader::<peer::NeighborsQuery>(),
+    reader::<peer::ReachQuery>(),
+    reader::<peer::RecallQuery>(),
+    reader::<peer::TextQuery>(),
+];
 
-struct Inner {
-    access: Access,
-    router: Router,
-    controls: Arc<dyn Controls>,
-    membership: Membership,
-    beats: Heartbeats,
-    links: Arc<dyn Links>,
-    overlay: OverlayService,
-    requests: Arc<Semaphore>,
-    own: admission::OwnRequests,
-    loads: Semaphore,
-    watches: Arc<Semaphore>,
-    feeds: history::Feeds,
-    consolidations: consolidate::Consolidations,
-    reach_indexes: reach::Indexes,
-    room: Arc<load::Room>,
-    staging: Staging,
-    /// What bulk transfers to other nodes keep to.
-    pace: Pace,
-    spreads: spread::Registry,
-    clocks: Arc<dyn Clocks>,
-    embedders: Arc<dyn Embedders>,
-    telemetry: Telemetry,
-    stops: CancellationToken,
-}
-
-/// The parts of a node that the services are made of.
-pub struct Parts {
-    pub seams: Seams,
-    pub node: NodeId,
-    pub consensus: Consensus,
-    pub replicas: Arc<Replicas>,
-    pub peers: Peers,
-    pub plane: ControlPlane,
-    pub membership: Membership,
-    pub beats: Heartbeats,
-    /// See [`engram_cluster::config::Config::spread_attempt_wait`].
-    pub spread_attempt_wait: Duration,
-    pub backup_cuts: BackupCuts,
-    /// See [`engram_cluster::config::Config::fold_after`].
-    pub fold_after: Duration,
-    pub memory: engram_cluster::memory::MemoryBudget,
-    pub embedders: Arc<dyn Embedders>,
-    pub telemetry: Telemetry,
-    pub access: Access,
-    /// Cancelled when the node takes no new calls.
-    pub stops: CancellationToken,
-}
-
-impl Services {
-    /// The services of a node. [`Self::start`] starts what runs beside the calls.
-    #[must_use]
-    pub fn assemble(parts: Parts) -> Self {
-        let Parts {
-            seams,
-            node,
-            consensus,
-            replicas,
-            peers,
-            plane,
-            membership,
-            beats,
-            spread_attempt_wait,
-            backup_cuts,
-            fold_after,
-            memory,
-            embedders,
-            telemetry,
-            access,
-            stops,
-        } = parts;
-        let clocks: Arc<dyn Clocks> = Arc::new(beats.clone());
-        let pace = consensus.pace();
-        let groups: Arc<dyn Groups> = Arc::new(consensus);
-        let links: Arc<dyn Links> = Arc::new(peers);
-        let remote = Arc::new(Dialer::new(
-            seams.clone(),
-            Arc::clone(&links),
-            Arc::clone(&clocks),
-        ));
-        let staging = replicas.staging().clone();
-        let room = Arc::new(load::Room::new(memory, Arc::clone(&replicas)));
-        let here = Here::new(
-            seams.clone(),
-            node,
-            plane.watch(),
-            Arc::clone(&groups),
-            replicas,
-            backup_cuts,
-        );
-        let router = Router::new(seams, plane.watch(), groups, remote, here);
-        let spreads =
-            spread::Registry::new(router.clone(), Arc::clone(&links), spread_attempt_wait);
-        let overlay = OverlayService::new(router.clone(), plane.cluster().0, fold_after);
-        Self {
-            inner: Arc::new(Inner {
-                access,
-                router,
-                controls: Arc::new(plane),
-                membership,
-                beats,
-                links,
-                overlay,
-                requests: Arc::new(Semaphore::new(REQUESTS_IN_FLIGHT_MAX)),
-                own: admission::OwnRequests::default(),
-                loads: Semaphore::new(load::LOADS_MAX),
-                watches: Arc::new(Semaphore::new(history::WATCHES_MAX)),
-                feeds: history::Feeds::default(),
-                consolidations: consolidate::Consolidations::default(),
-                reach_indexes: reach::Indexes::default(),
-                room,
-                staging,
-                pace,
-                spreads,
-                clocks,
-                embedders,
-                telemetry,
-                stops,
-            }),
+/// The table of all operations (ADR 0037). It passes itself to the macro `$consumer`: the gRPC door makes its
+/// services from it, [`auth`] the role of each method, and [`access::rules`] the rule of each request.
+///
+/// ```text
+/// module::{Service, Server} with LIMITS {
+///     Method: ROLE, MODE handler(it: Request) -> Response = RULE;
+/// }
+/// ```
+///
+/// - `LIMITS` are the server's message sizes that are raised to `MESSAGE_BYTES_MAX`.
+/// - `ROLE` is checked on the headers. `RULE` is checked on the message, and can only ask for more.
+/// - `handler` is a method of [`Services`]. Metrics and the audit log use its name.
+/// - `MODE` is `once`; `repeatable`, if the node may repeat the call after a split; `large`, which also checks
+///   the size of the reply; `listing`, whose handler is told the caller; or `custom`, which the door serves and
+///   authorizes by hand. Only `custom` compiles without a rule.
+macro_rules! operations {
+    ($consumer:ident) => { $consumer! {
+        memories_server::{Memories, MemoriesServer} with max_decoding_message_size, max_encoding_message_size {
+            Remember: Write, once remember(it: RememberRequest) -> RememberResponse = adds(&it.space, 1, it);
+            Get: Read, large get(it: GetRequest) -> GetResponse = reads(&it.space);
+            Forget: Write, once forget(it: ForgetRequest) -> ForgetResponse = changes(&it.space);
+            Associate: Write, once associate(it: AssociateRequest) -> EdgeChangeResponse = adds(&it.space, 0, it);
+            Strengthen: Write, once strengthen(it: StrengthenRequest) -> EdgeChangeResponse = adds(&it.space, 0, it);
+            Dissociate: Write, once dissociate(it: DissociateRequest) -> EdgeChangeResponse = changes(&it.space);
+            Pipeline: Read, custom pipeline(_: Streaming<Calls>) -> Answers<CallAnswers> as PipelineStream;
+            Neighbors: Read, large neighbors(it: NeighborsRequest) -> NeighborsResponse = reads(&it.space);
+            Neighborhood: Read, large neighborhood(it: NeighborhoodRequest) -> NeighborhoodResponse = reads(&it.space);
+            FindPath: Read, large find_path(it: FindPathRequest) -> FindPathResponse = reads(&it.space);
+            Recall: Read, large recall(it: RecallRequest) -> RecallResponse = reads(&it.space);
+            Spread: Read, custom spread(it: SpreadRequest) -> Answers<SpreadEvent> as SpreadStream
+                = changes(&it.space).unless(it.reinforcement.is_none());
+            Import: Write, custom import(_: Streaming<ImportBatch>) -> Answers<ImportAck> as ImportStream;
+            BulkLoad: Write, custom bulk_load(_: Streaming<BulkLoadPart>) -> Answers<BulkLoadProgress> as BulkLoadStream;
+            Export: Read, custom export(it: ExportRequest) -> Answers<ExportBatch> as ExportStream = reads(&it.space);
+            BackUp: Admin, once back_up(it: BackUpRequest) -> Answers<BackUpEvent> as BackUpStream = reads(&it.space);
         }
-    }
 
-    /// Requests to partitions, wherever their leaders are.
-    #[must_use]
-    pub fn router(&self) -> &Router {
-        &self.inner.router
-    }
+        lookup_server::{Lookup, LookupServer} with max_encoding_message_size {
+            List: Read, large list(it: ListRequest) -> ListResponse = reads(&it.space);
+            Count: Read, repeatable count(it: CountRequest) -> CountResponse = reads(&it.space);
+            Reaches: Read, repeatable reaches(it: ReachesRequest) -> ReachesResponse = reads(&it.space);
+            Missing: Read, repeatable missing(it: MissingRequest) -> MissingResponse = reads(&it.space);
+        }
 
-    /// The models and providers of this node.
-    #[must_use]
-    pub fn embedders(&self) -> &dyn Embedders {
-        self.inner.embedders.as_ref()
-    }
+        edits_server::{Edits, EditsServer} {
+            Update: Write, once update(it: UpdateRequest) -> UpdateResponse = adds(&it.space, 0, it);
+            ForgetWhere: Write, once forget_where(it: ForgetWhereRequest) -> ForgetWhereResponse = changes(&it.space);
+            ForgetAndDetach: Write, once forget_and_detach(it: ForgetRequest) -> ForgetAndDetachResponse = changes(&it.space);
+            PutEdge: Write, once put_edge(it: PutEdgeRequest) -> EdgeChangeResponse = adds(&it.space, 0, it);
+            UpdateMany: Write, once update_many(it: UpdateManyRequest) -> ImportAck = adds(&it.space, 0, it);
+            ImportEdges: Write, once import_edges(it: ImportEdgesRequest) -> ImportAck = adds(&it.space, 0, it);
+            ReplaceEdges: Write, once replace_edges(it: ReplaceEdgesRequest) -> ReplaceEdgesResponse
+                = match it.edges.is_empty() {
+                    true => changes(&it.space),
+                    false => adds(&it.space, 0, it),
+                };
+        }
 
-    pub(crate) fn telemetry(&self) -> &Telemetry {
-        &self.inner.telemetry
-    }
+        text_server::{Text, TextServer} with max_decoding_message_size, max_encoding_message_size {
+            Add: Write, once add(it: AddRequest) -> AddResponse
+                = match it.documents.len() {
+                    0 => changes(&it.space),
+                    documents => adds(&it.space, documents, it),
+                };
+            Search: Read, large search(it: SearchRequest) -> SearchResponse = reads(&it.space);
+            Context: Read, large context(it: ContextRequest) -> ContextResponse = reads(&it.space);
+            IndexKeywords: Admin, once index_keywords(it: IndexKeywordsRequest) -> IndexKeywordsResponse = administers(&it.space);
+            Reembed: Admin, once reembed(it: ReembedRequest) -> ReembedResponse
+                = administers(&it.space).unless(it.embedder.is_empty() && !it.cancel);
+        }
 
-    /// Who lives, as far as new replicas are concerned.
-    fn hosts(&self) -> LivenessView {
-        self.inner
-            .beats
-            .without_failed(self.inner.membership.view())
-    }
+        history_server::{History, HistoryServer} with max_encoding_message_size {
+            Watch: Read, repeatable watch(it: WatchRequest) -> Answers<WatchResponse> as WatchStream = reads(&it.space);
+            GetCursor: Read, repeatable get_cursor(it: GetCursorRequest) -> GetCursorResponse = reads(&it.revision);
+            ListVersions: Read, repeatable list_versions(it: ListVersionsRequest) -> ListVersionsResponse = reads(&it.space);
+            DescribeHistory: Read, repeatable describe_history(it: DescribeHistoryRequest) -> DescribeHistoryResponse
+                = reads(&it.space);
+            SetRetention: Admin, once set_retention(it: SetRetentionRequest) -> SetRetentionResponse
+                = administers(&it.space).about(format!("{} ms", it.retention_millis));
+            CreateTag: Write, once create_tag(it: CreateTagRequest) -> Tag = changes(&it.revision);
+            DropTag: Admin, once drop_tag(it: DropTagRequest) -> DropTagResponse
+                = administers(&it.space).about(format!("tag {}", quoted(&it.name)));
+            CreateBranch: Write, once create_branch(it: CreateBranchRequest) -> Branch = adds(&it.revision, 1, it);
+            Diff: Read, repeatable diff(it: DiffRequest) -> Answers<DiffBatch> as DiffStream = reads(&it.base).and(&it.target);
+            Merge: Write, once merge(it: MergeRequest) -> MergeResponse
+                = adds(&it.target, 1, it).and(&it.source).unless(it.dry_run);
+            Revert: Write, once revert(it: RevertRequest) -> MergeResponse = adds(&it.revision, 1, it).unless(it.dry_run);
+        }
 
-    /// Cancelled when the node takes no new calls: streams that live on have to end.
-    #[must_use]
-    pub fn stops(&self) -> &CancellationToken {
-        &self.inner.stops
-    }
+        sync_server::{Sync, SyncServer} with max_decoding_message_size, max_encoding_message_size {
+            ListDevices: Read, repeatable list_devices(it: ListDevicesRequest) -> ListDevicesResponse = reads(&it.space);
+            RetireDevice: Admin, repeatable retire_device(it: RetireDeviceRequest) -> RetireDeviceResponse
+                = administers(&it.space).about(format!("device {}", quoted(&it.device)));
+            CheckIn: Write, repeatable check_in(it: SyncRequest) -> SyncResponse = changes(&it.space).by(device_after_model(it));
+            Push: Write, repeatable push(it: SyncRequest) -> SyncResponse
+                = Need::new(Reach::Space(&it.space), Effect::Write(Growth::Push(&it.record))).by(device_after_model(it));
+            Pull: Read, repeatable pull(it: SyncRequest) -> SyncResponse = reads(&it.space).by(start_of(it));
+            ReadDevice: Admin, once read_device(it: SyncRequest) -> SyncResponse = reads(&it.space);
+            WriteDevice: Admin, once write_device(it: SyncRequest) -> SyncResponse = adds(&it.space, 1, it);
+        }
 
-    /// What placement brings to other replicas.
-    #[must_use]
-    pub fn overlays(&self) -> Arc<dyn Overlays> {
-        let Inner { overlay, links, .. } = &*self.inner;
-        Arc::new(Handover::new(overlay, Arc::clone(links)))
-    }
+        splits_server::{Splits, SplitsServer} {
+            SplitSpace: Admin, repeatable split_space(it: SplitSpaceRequest) -> SplitProgress
+                = administers(&it.name).about(format!("partitions {}", it.partitions)).unless(it.dry_run);
+            GetSplit: Read, once get_split(it: GetSplitRequest) -> SplitProgress = reads(&it.name);
+        }
 
-    /// Starts what runs beside the calls: the exchange, adoption and folding of edge changes, the
-    /// expiry sweep, the keyword backfill, changes of model, splits, and the upkeep of history.
-    pub fn start(&self) {
-        let Inner {
-            overlay,
-            links,
-            membership,
-            ..
-        } = &*self.inner;
-        engram_cluster::overlay::start(overlay, Arc::clone(links), membership.clone());
-        self.start_access();
-        let sweep = self.clone().sweep_expired();
-        self.router().seams().spawn("expiry", sweep);
-        let backfill = self.clone().backfill_keywords();
-        self.router().seams().spawn("keyword-backfill", backfill);
-        let reembeds = self.clone().drive_reembeds();
-        self.router().seams().spawn("reembeds", reembeds);
-        let upkeep = self.clone().keep_histories();
-        self.router().seams().spawn("history", upkeep);
-        let splits = self.clone().keep_splits();
-        self.router().seams().spawn("splits", splits);
-        let schedules = self.clone().run_schedules();
-        self.router().seams().spawn("schedules", schedules);
-    }
+        consolidation_server::{Consolidation, ConsolidationServer} with max_decoding_message_size, max_encoding_message_size {
+            Consolidate: Write, once consolidate(it: ConsolidateRequest) -> Answers<ConsolidateEvent> as ConsolidateStream
+                = adds(&it.space, 1, it).unless(it.dry_run);
+            SetSchedule: Admin, once set_schedule(it: SetScheduleRequest) -> ConsolidationSchedule
+                = administers(&it.space).about(format!("every {} ms", it.every_millis));
+            SetRefractoryPeriod: Admin, once set_refractory_period(it: SetRefractoryPeriodRequest) -> Space
+                = administers(&it.space).about(format!("{} ms", it.refractory_millis));
+            GetSchedule: Read, once get_schedule(it: GetScheduleRequest) -> ConsolidationSchedule = reads(&it.space);
+        }
+
+        tenancy_server::{Tenancy, TenancyServer} {
+            CreateKey: Admin, once create_key(it: CreateKeyRequest) -> CreateKeyResponse = administers_cluster(describe_key(it));
+            ListKeys: Admin, once list_keys(_: ListKeysRequest) -> ListKeysResponse = Need::new(Reach::Cluster, Effect::Read);
+            RevokeKey: Admin, once revoke_key(it: RevokeKeyRequest) -> ApiKey
+                = administers_cluster(format!("key {}", quoted(&it.name)));
+            SetQuota: Admin, once set_quota(it: SetQuotaRequest) -> Quota = administers_cluster(describe_quota(it));
+            GetQuota: Read, repeatable get_quota(it: GetQuotaRequest) -> GetQuotaResponse = reads(&it.space);
+        }
+
+        spaces_server::{Spaces, SpacesServer} {
+            CreateSpace: Admin, once create_space(it: CreateSpaceRequest) -> Space = administers(&it.name);
+            ListSpaces: Read, custom list_spaces(_: ListSpacesRequest) -> ListSpacesResponse = lists();
+            DescribeSpace: Read, once describe_space(it: DescribeSpaceRequest) -> DescribeSpaceResponse = reads(&it.name);
+            DropSpace: Admin, once drop_space(it: DropSpaceRequest) -> DropSpaceResponse = administers(&it.name);
+            // It moves Raft groups, which small spaces share.
+            AlterSpace: Admin, once alter_space(it: AlterSpaceRequest) -> AlterSpaceResponse
+                = administers_cluster(format!("space {}, replicas {}", quoted(&it.name), it.replicas)).unless(it.dry_run);
+        }
+
+        cluster_server::{Cluster, ClusterServer} with max_encoding_message_size {
+            Status: Read, custom status(_: StatusRequest) -> StatusResponse;
+            ListNodes: Read, listing list_nodes(_: ListNodesRequest) -> ListNodesResponse = lists();
+            ListPartitions: Read, listing list_partitions(it: ListPartitionsRequest) -> ListPartitionsResponse
+                = reads(&it.space).or_if_unnamed(Reach::Listing);
+            ListConflicts: Read, large list_conflicts(it: ListConflictsRequest) -> ListConflictsResponse = reads(&it.space);
+            Verify: Read, repeatable verify(it: VerifyRequest) -> VerifyResponse = reads(&it.space);
+            SetNodeState: Admin, once set_node_state(it: SetNodeStateRequest) -> SetNodeStateResponse
+                = administers_cluster(format!("node {}, {}", it.node, it.state().as_str_name())).unless(it.dry_run);
+            Rebalance: Admin, once rebalance(it: RebalanceRequest) -> RebalanceResponse
+                = administers_cluster(String::new()).unless(it.dry_run);
+            MoveReplica: Admin, once move_replica(it: MoveReplicaRequest) -> MoveReplicaResponse
+                = administers_cluster(format!("partition {}, from node {} to node {}", it.partition, it.from, it.to)).unless(it.dry_run);
+            TransferPrimary: Admin, once transfer_primary(it: TransferPrimaryRequest) -> TransferPrimaryResponse
+                = administers_cluster(format!("partition {}, to node {}", it.partition, it.to));
+            ListMoves: Read, listing list_moves(_: ListMovesRequest) -> ListMovesResponse = lists();
+            CancelMoves: Admin, once cancel_moves(_: CancelMovesRequest) -> CancelMovesResponse
+                = administers_cluster(String::new());
+            FinishUpgrade: Admin, once finish_upgrade(it: FinishUpgradeRequest) -> FinishUpgradeResponse
+                = administers_cluster(String::new()).unless(it.dry_run);
+            Probe: Write, once probe(it: ProbeRequest) -> ProbeResponse = changes(&it.space).or_if_unnamed(Reach::Cluster);
+        }
+    } };
 }
+pub(crate) use operations;

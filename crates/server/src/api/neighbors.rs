@@ -2,19 +2,19 @@
 
 use std::collections::BTreeSet;
 
-use engram_cluster::routing::Deadline;
+use engram_cluster::routing::{Deadline, Refusal, api_edge};
+use engram_core::partition::{self, Partition};
 use engram_core::planted;
 use engram_proto::convert::DecodeError;
-use engram_proto::peer::read_query::Query;
-use engram_proto::peer::served::Answer;
 use engram_proto::peer::{NeighborsAnswer, NeighborsQuery};
 use engram_proto::v1::{self, neighbors_request::Direction};
-use futures::future::try_join_all;
+use prost::Message as _;
 
 use super::Services;
 use super::failure::{Failure, InputError};
 use super::input;
-use super::reads::{Reading, unfit};
+use super::partition_read::{PartitionRead, check_size, relations};
+use super::reads::Reading;
 use super::token::{Freshness, Positions};
 
 /// Edges of one answer about neighbours, and what it gives without a limit.
@@ -47,11 +47,7 @@ impl Services {
         };
         let freshness = Freshness::of(request.consistency, request.token)?;
         let space = self.space_for(&request.space, &freshness, deadline).await?;
-        let reading = Reading {
-            space: &space,
-            freshness: &freshness,
-            deadline,
-        };
+        let reading = Reading::new(&space, &freshness, deadline);
         let query = NeighborsQuery {
             id: request.id,
             incoming: false,
@@ -139,22 +135,14 @@ impl Services {
             let places = reading.space.partitions.iter().take(most);
             asked.extend(places.map(|place| (*place, incoming.clone())));
         }
-        let asked = asked
-            .into_iter()
-            .map(|(place, query)| self.ask(reading, place, Query::Neighbors(query)));
         let (mut edges, mut left_out): (Vec<v1::Edge>, Option<f64>) = (Vec::new(), None);
-        for (partition, read) in try_join_all(asked).await? {
-            positions.note(partition, &read.position);
-            let Answer::Neighbors(NeighborsAnswer {
-                edges: some,
-                truncated,
-            }) = read.answer
-            else {
-                return Err(unfit("a neighbors query"));
-            };
-            let last = some.last().filter(|_| truncated).map(|edge| edge.weight);
-            left_out = left_out.into_iter().chain(last).reduce(f64::max);
-            edges.extend(some);
+        for answer in self.read_each(reading, asked, positions).await? {
+            let last = answer.edges.last().filter(|_| answer.truncated);
+            left_out = left_out
+                .into_iter()
+                .chain(last.map(|edge| edge.weight))
+                .reduce(f64::max);
+            edges.extend(answer.edges);
         }
         // A memory's edge to itself comes by both directions.
         let mut seen = BTreeSet::new();
@@ -176,4 +164,31 @@ fn strongest_first(one: &v1::Edge, other: &v1::Edge) -> std::cmp::Ordering {
         .weight
         .total_cmp(&one.weight)
         .then_with(|| name_of(one).cmp(&name_of(other)))
+}
+
+impl PartitionRead for NeighborsQuery {
+    fn answer(&self, partition: &Partition) -> Result<NeighborsAnswer, Refusal> {
+        let view = partition.view();
+        let found = view.neighbors(&partition::NeighborsQuery {
+            id: &input::memory_id("the memory's id", &self.id)?,
+            direction: match self.incoming {
+                true => partition::Direction::In,
+                false => partition::Direction::Out,
+            },
+            relations: &relations(&self.relations)?,
+            now_millis: self.now_millis,
+            limit: self.limit as usize,
+        })?;
+        let (mut edges, mut bytes) = (Vec::new(), 0);
+        for edge in &found.edges {
+            let edge = api_edge(&view, edge)?;
+            bytes += edge.encoded_len();
+            check_size(bytes)?;
+            edges.push(edge);
+        }
+        Ok(NeighborsAnswer {
+            edges,
+            truncated: found.left_out > 0,
+        })
+    }
 }

@@ -9,18 +9,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engram_cluster::control::SpaceRecord;
-use engram_cluster::routing::Deadline;
+use engram_cluster::routing::{Deadline, Refusal};
 use engram_core::limits::{REACH_BYTES_MAX, REACH_ITEMS_MAX, SPREAD_RELATIONS_MAX};
+use engram_core::partition::Partition;
 use engram_core::reach::{GraphPage, ReachIndex};
-use engram_core::types::{EdgeContext, MemoryId, PartitionId};
-use engram_proto::convert::decode_record;
-use engram_proto::peer::ReachQuery;
-use engram_proto::peer::read_query::Query;
-use engram_proto::peer::served::Answer;
+use engram_core::types::{EdgeContext, MemoryHash, MemoryId, PartitionId};
+use engram_proto::convert::{decode_record, encode_record};
+use engram_proto::peer::{ReachAnswer, ReachQuery};
 use engram_proto::v1;
 use parking_lot::Mutex;
 
 use super::failure::Failure;
+use super::partition_read::{PartitionRead, relations};
 use super::reads::{Reading, unfit};
 use super::token::{Freshness, Positions};
 use super::{Services, WAIT_DEFAULT, input};
@@ -110,11 +110,7 @@ impl Services {
         (request.relations.iter()).try_for_each(|name| input::relation(name).map(drop))?;
         let freshness = Freshness::of(request.consistency, request.token)?;
         let space = self.space_for(&request.space, &freshness, deadline).await?;
-        let reading = Reading {
-            space: &space,
-            freshness: &freshness,
-            deadline,
-        };
+        let reading = Reading::new(&space, &freshness, deadline);
         let key = self.current_key(&reading, &request.relations).await?;
         if let Some(key) = &key {
             if let Some(index) = self.inner.reach_indexes.get(key) {
@@ -152,15 +148,9 @@ impl Services {
         relations: &[String],
     ) -> Result<Option<Key>, Failure> {
         let mut positions = Vec::new();
-        for (partition, read) in self
-            .ask_all(reading, &Query::Reach(ReachQuery::default()))
-            .await
-        {
+        for (partition, read) in self.read_all(reading, ReachQuery::default()).await {
             let read = read?;
-            let Answer::Reach(answer) = read.answer else {
-                return Err(unfit("a question about reachability"));
-            };
-            if answer.has_expired {
+            if read.answer.has_expired {
                 return Ok(None);
             }
             positions.push((partition, read.position));
@@ -264,24 +254,14 @@ impl Services {
                 ..ReachQuery::default()
             };
             loop {
-                let reading = Reading {
-                    space,
-                    freshness: &freshness,
-                    deadline: self.router().deadline(WAIT_DEFAULT),
-                };
+                let reading = Reading::new(space, &freshness, self.router().deadline(WAIT_DEFAULT));
                 // The replica had reached the position before the read, and is still at it afterwards.
-                let (_, read) = self
-                    .ask(&reading, *place, Query::Reach(query.clone()))
-                    .await?;
-                let page: Option<GraphPage> = match read.answer {
-                    Answer::Reach(answer) if answer.has_expired || read.position != *position => {
-                        None
-                    }
-                    Answer::Reach(answer) => {
-                        decode_record(&answer.page).map_err(|_| unfit("a page of the graph"))?
-                    }
-                    _ => return Err(unfit("a page of the graph")),
-                };
+                let read = self.read_one(&reading, *place, query.clone()).await?;
+                if read.answer.has_expired || read.position != *position {
+                    return Ok(None);
+                }
+                let page: Option<GraphPage> =
+                    decode_record(&read.answer.page).map_err(|_| unfit("a page of the graph"))?;
                 items += page
                     .as_ref()
                     .map_or(0, |it| it.memories.len() + it.edges.len());
@@ -297,5 +277,22 @@ impl Services {
             }
         }
         Ok(Some(pages))
+    }
+}
+
+impl PartitionRead for ReachQuery {
+    fn answer(&self, partition: &Partition) -> Result<ReachAnswer, Refusal> {
+        let mut answer = ReachAnswer::default();
+        if self.wants_page {
+            let after = self.after[..].try_into().ok().map(MemoryHash);
+            let relations = Some(relations(&self.relations)?).filter(|it| !it.is_empty());
+            answer.page = encode_record(&partition.graph_page(after, relations)?);
+        }
+        answer.has_expired = partition.hides_expired();
+        Ok(answer)
+    }
+
+    fn answer_within(&self, partition: &Partition, _steps: usize) -> Option<ReachAnswer> {
+        (!self.wants_page).then(|| self.answer(partition).ok())?
     }
 }

@@ -1,18 +1,18 @@
 //! What all reads share: asking the partitions of a space.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use engram_cluster::control::{PartitionRecord, SpaceRecord};
 use engram_cluster::routing::{Deadline, REPLY_TOO_LARGE, Read, ReadAt, ReadError};
 use engram_core::types::PartitionId;
 use engram_proto::peer::read_query::Query;
-use engram_proto::peer::served::Answer;
-use engram_proto::peer::{AsOf, ExistsQuery, Question, ReadQuery, text_query};
+use engram_proto::peer::{AsOf, ReadQuery};
 use futures::future::{join_all, try_join_all};
 
 use super::Services;
 use super::failure::{Failure, InputError};
 use super::input;
+use super::partition_read::{FanOut, Part, PartitionRead};
 use super::token::{Freshness, Positions};
 
 /// One call's reads: its space, freshness and deadline, and the positions it met.
@@ -22,7 +22,15 @@ pub(super) struct Reading<'a> {
     pub deadline: Deadline,
 }
 
-impl Reading<'_> {
+impl<'a> Reading<'a> {
+    pub fn new(space: &'a SpaceRecord, freshness: &'a Freshness, deadline: Deadline) -> Self {
+        Self {
+            space,
+            freshness,
+            deadline,
+        }
+    }
+
     /// How fresh the answer of a partition has to be.
     pub fn at(&self, place: PartitionRecord) -> ReadAt {
         self.freshness.at(self.space.lineage(place))
@@ -41,17 +49,87 @@ impl Reading<'_> {
 }
 
 impl Services {
-    /// Asks one partition.
+    /// Asks all partitions the same, and merges their answers. It fails if any of them does.
+    pub(super) async fn gather<R: FanOut>(
+        &self,
+        reading: &Reading<'_>,
+        read: R,
+        positions: &mut Positions,
+    ) -> Result<R::Merged, Failure> {
+        let mut parts = Vec::new();
+        for (partition, part) in self.read_all(reading, read.clone()).await {
+            let part = part?;
+            positions.note(partition, &part.position);
+            parts.push(part);
+        }
+        read.merge(parts)
+    }
+
+    /// Asks all partitions the same, and returns the result of each.
+    pub(super) async fn read_all<R: PartitionRead>(
+        &self,
+        reading: &Reading<'_>,
+        read: R,
+    ) -> Vec<(PartitionId, Result<Part<R>, Failure>)> {
+        let uses_vectors = read.uses_vectors();
+        let reads = self
+            .send_all(reading, &read.into_query(), uses_vectors)
+            .await;
+        let part =
+            |(id, read): (_, Result<Read, Failure>)| (id, read.and_then(|it| Part::of(id, it)));
+        reads.into_iter().map(part).collect()
+    }
+
+    /// Asks each of some partitions its own query. The answers are in the same order.
+    pub(super) async fn read_each<R: PartitionRead>(
+        &self,
+        reading: &Reading<'_>,
+        reads: Vec<(PartitionRecord, R)>,
+        positions: &mut Positions,
+    ) -> Result<Vec<R::Partial>, Failure> {
+        let mut asked = Vec::with_capacity(reads.len());
+        for (place, read) in reads {
+            asked.push(self.read_one(reading, place, read));
+        }
+        let mut answers = Vec::with_capacity(asked.len());
+        for part in try_join_all(asked).await? {
+            positions.note(part.partition, &part.position);
+            answers.push(part.answer);
+        }
+        Ok(answers)
+    }
+
+    pub(super) async fn read_one<R: PartitionRead>(
+        &self,
+        reading: &Reading<'_>,
+        place: PartitionRecord,
+        read: R,
+    ) -> Result<Part<R>, Failure> {
+        let uses_vectors = read.uses_vectors();
+        let sent = self.send(reading, place, read.into_query(), uses_vectors);
+        Part::of(place.id, sent.await?)
+    }
+
+    /// Asks one partition a query that routing answers itself.
     pub(super) async fn ask(
         &self,
         reading: &Reading<'_>,
         place: PartitionRecord,
         query: Query,
     ) -> Result<(PartitionId, Read), Failure> {
-        let query = read_query(reading.space, place.id, query);
+        Ok((place.id, self.send(reading, place, query, false).await?))
+    }
+
+    async fn send(
+        &self,
+        reading: &Reading<'_>,
+        place: PartitionRecord,
+        query: Query,
+        uses_vectors: bool,
+    ) -> Result<Read, Failure> {
+        let query = read_query(reading.space, place.id, query, uses_vectors);
         let at = reading.at(place);
-        let read = self
-            .router()
+        self.router()
             .read(place, &query, &at, reading.deadline)
             .await
             .map_err(|error| match error {
@@ -59,15 +137,15 @@ impl Services {
                     Failure::ReplyTooLarge { applied: false }
                 }
                 error => Failure::Read(error),
-            })?;
-        Ok((place.id, read))
+            })
     }
 
-    /// Asks all partitions the same. Those that have a replica here are confirmed together.
-    pub(super) async fn ask_all(
+    /// Partitions that have a replica here are confirmed together.
+    async fn send_all(
         &self,
         reading: &Reading<'_>,
         query: &Query,
+        uses_vectors: bool,
     ) -> Vec<(PartitionId, Result<Read, Failure>)> {
         let (router, places) = (self.router(), &reading.space.partitions);
         let at = |partition| reading.at_id(partition);
@@ -78,13 +156,15 @@ impl Services {
                 // It has seen enough; one that has begun anew since has not.
                 let (at, local) = (ReadAt::Session(seen.clone()), router.local());
                 let wait = reading.deadline.left(router.seams());
-                let query = read_query(reading.space, place.id, query.clone());
+                let query = read_query(reading.space, place.id, query.clone(), uses_vectors);
                 if let Ok(read) = router.read_at(local, place.id, &query, &at, wait).await {
                     return (place.id, Ok(read));
                 }
             }
-            let read = self.ask(reading, *place, query).await;
-            (place.id, read.map(|(_, read)| read))
+            (
+                place.id,
+                self.send(reading, *place, query, uses_vectors).await,
+            )
         });
         let mut reads = join_all(asked).await;
         let failure = reads.iter().find_map(|(_, read)| read.as_ref().err());
@@ -96,58 +176,16 @@ impl Services {
         }
         reads
     }
-
-    /// Which of these ids have a memory.
-    pub(super) async fn existing(
-        &self,
-        reading: &Reading<'_>,
-        ids: impl IntoIterator<Item = String>,
-        positions: &mut Positions,
-    ) -> Result<BTreeSet<String>, Failure> {
-        let ids: Vec<String> = ids
-            .into_iter()
-            .collect::<BTreeSet<_>>()
-            .into_iter()
-            .collect();
-        let asked =
-            by_partition(reading.space, &ids)?
-                .into_values()
-                .map(|(place, ids)| async move {
-                    let query = Query::Exists(ExistsQuery { ids: ids.clone() });
-                    Ok::<_, Failure>((ids, self.ask(reading, place, query).await?))
-                });
-        let mut existing = BTreeSet::new();
-        for (ids, (partition, read)) in try_join_all(asked).await? {
-            positions.note(partition, &read.position);
-            let Answer::Exists(answer) = read.answer else {
-                return Err(unfit("an existence check"));
-            };
-            let there = ids
-                .into_iter()
-                .zip(answer.exists)
-                .filter(|(_, exists)| *exists);
-            existing.extend(there.map(|(id, _)| id));
-        }
-        Ok(existing)
-    }
 }
 
 /// A query that brings or fetches vectors names their model, since a partition may have switched to
 /// another one than this node's map shows, or not yet.
-fn read_query(space: &SpaceRecord, partition: PartitionId, query: Query) -> ReadQuery {
-    let has_vector =
-        |question: &Option<Question>| question.as_ref().is_some_and(|it| !it.vector.is_empty());
-    let uses_vectors = match &query {
-        Query::Recall(_) => true,
-        Query::Compare(compare) => !compare.vector.is_empty(),
-        Query::Get(get) => get.with_embedding,
-        Query::Text(text) => match &text.query {
-            Some(text_query::Query::Candidates(query)) => has_vector(&query.question),
-            Some(text_query::Query::Scores(query)) => has_vector(&query.question),
-            _ => false,
-        },
-        _ => false,
-    };
+fn read_query(
+    space: &SpaceRecord,
+    partition: PartitionId,
+    query: Query,
+    uses_vectors: bool,
+) -> ReadQuery {
     ReadQuery {
         model: uses_vectors.then(|| space.config.embedding_model.clone()),
         query: Some(query),

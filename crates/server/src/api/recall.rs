@@ -1,19 +1,21 @@
 //! Recall: all partitions are asked at once, their answers merged by distance.
 
 use engram_cluster::control::SpaceRecord;
-use engram_cluster::routing::Deadline;
+use engram_cluster::routing::{Deadline, Refusal, parse_filter};
 use engram_core::limits;
+use engram_core::partition::{self, Partition, ReadError, Recalled};
+use engram_core::planted;
 use engram_core::types::{Metric, SpaceConfig};
-use engram_proto::peer::read_query::Query;
-use engram_proto::peer::served::Answer;
-use engram_proto::peer::{GetQuery, RecallHit, RecallQuery};
+use engram_proto::convert::memory_to_api;
+use engram_proto::peer::{GetQuery, RecallAnswer, RecallHit, RecallQuery};
 use engram_proto::v1;
 use engram_proto::v1::recall_request::Query as Like;
 
 use super::Services;
 use super::failure::{Failure, InputError};
 use super::input;
-use super::reads::{Reading, unfit};
+use super::partition_read::{FanOut, Part, PartitionRead};
+use super::reads::Reading;
 use super::reembed::require_model;
 use super::token::{Freshness, Positions};
 
@@ -47,11 +49,7 @@ impl Services {
         input::filter(&request.filter)?;
         let freshness = Freshness::of(request.consistency, request.token)?;
         let space = self.space_for(&request.space, &freshness, deadline).await?;
-        let reading = Reading {
-            space: &space,
-            freshness: &freshness,
-            deadline,
-        };
+        let reading = Reading::new(&space, &freshness, deadline);
         let mut positions = Positions::default();
         let model = &request.embedding_model;
         let (vector, without) = match request.query {
@@ -67,7 +65,7 @@ impl Services {
             without,
             with_content: request.with_content,
         };
-        let hits = self.nearest(&reading, query, &mut positions).await?;
+        let hits = self.gather(&reading, query, &mut positions).await?;
         let by_confidence = request.scale_by_confidence;
         let hits = scored(&space.config, hits, by_confidence);
         Ok(v1::RecallResponse {
@@ -90,11 +88,10 @@ impl Services {
             ids: vec![id.to_owned()],
             with_embedding: true,
         };
-        let (partition, read) = self.ask(reading, place, Query::Get(query)).await?;
-        positions.note(partition, &read.position);
-        let Answer::Get(answer) = read.answer else {
-            return Err(unfit("a get"));
-        };
+        let Part {
+            position, answer, ..
+        } = self.read_one(reading, place, query).await?;
+        positions.note(place.id, &position);
         let memory = answer.memories.into_iter().next();
         let memory = memory.ok_or_else(|| Failure::UnknownMemory { id: id.to_owned() })?;
         if memory.embedding.is_empty() {
@@ -102,26 +99,62 @@ impl Services {
         }
         Ok(memory.embedding)
     }
+}
 
-    /// The nearest of all partitions, nearest first.
-    pub(super) async fn nearest(
-        &self,
-        reading: &Reading<'_>,
-        query: RecallQuery,
-        positions: &mut Positions,
-    ) -> Result<Vec<RecallHit>, Failure> {
-        let limit = query.limit as usize;
-        let mut hits = Vec::new();
-        for (partition, read) in self.ask_all(reading, &Query::Recall(query)).await {
-            let read = read?;
-            positions.note(partition, &read.position);
-            let Answer::Recall(answer) = read.answer else {
-                return Err(unfit("a recall"));
-            };
-            hits.extend(answer.hits);
-        }
-        Ok(merged(hits, limit))
+impl PartitionRead for RecallQuery {
+    fn answer(&self, partition: &Partition) -> Result<RecallAnswer, Refusal> {
+        search(self, |query| partition.recall(query))
     }
+
+    fn answer_within(&self, partition: &Partition, steps: usize) -> Option<RecallAnswer> {
+        search(self, |query| {
+            partition
+                .recall_within(query, steps)
+                .ok_or(ReadError::CalledOff)
+        })
+        .ok()
+    }
+
+    fn uses_vectors(&self) -> bool {
+        true
+    }
+}
+
+impl FanOut for RecallQuery {
+    type Merged = Vec<RecallHit>;
+
+    fn merge(&self, parts: Vec<Part<Self>>) -> Result<Vec<RecallHit>, Failure> {
+        let hits = parts.into_iter().flat_map(|part| part.answer.hits);
+        Ok(merged(hits.collect(), self.limit as usize))
+    }
+}
+
+fn search(
+    query: &RecallQuery,
+    recall: impl FnOnce(&partition::RecallQuery<'_>) -> Result<Recalled, ReadError>,
+) -> Result<RecallAnswer, Refusal> {
+    let filter = parse_filter(&query.filter)?;
+    let without = (!query.without.is_empty())
+        .then(|| input::memory_id("the id", &query.without))
+        .transpose()?;
+    let recalled = recall(&partition::RecallQuery {
+        vector: &query.vector,
+        limit: query.limit as usize,
+        effort: query.effort as usize,
+        filter: filter
+            .as_ref()
+            .filter(|_| !planted!("recall-without-filter")),
+        exclude: without.as_ref(),
+    })?;
+    let hits = recalled.hits.into_iter().map(|hit| RecallHit {
+        id: hit.memory.id.as_str().to_owned(),
+        distance: hit.distance,
+        confidence: hit.memory.confidence.to_f64(),
+        memory: query.with_content.then(|| memory_to_api(&hit.memory, None)),
+    });
+    Ok(RecallAnswer {
+        hits: hits.collect(),
+    })
 }
 
 pub(super) fn nothing_to_be_near_to() -> InputError {

@@ -15,15 +15,15 @@ impl Services {
         }
     }
 
-    /// For reads that a node of 0.1 cannot answer. They store nothing, so the upgrade need not be
+    /// For reads that a node older than `release` cannot answer. They store nothing, so the upgrade need not be
     /// finished.
-    pub(super) fn require_upgraded_nodes(&self, what: &'static str) -> Result<(), InputError> {
+    pub(super) fn require_nodes_of(
+        &self,
+        release: Release,
+        what: &'static str,
+    ) -> Result<(), InputError> {
         let map = self.router().map();
-        match map
-            .nodes
-            .values()
-            .all(|node| node.release() >= Release::SECOND)
-        {
+        match map.nodes.values().all(|node| node.release() >= release) {
             true => Ok(()),
             false => Err(InputError::UpgradePending(what)),
         }

@@ -66,11 +66,7 @@ impl Services {
         let (vector, truncated) = self
             .question_vector(&space, &request, mode, deadline)
             .await?;
-        let reading = Reading {
-            space: &space,
-            freshness: &freshness,
-            deadline,
-        };
+        let reading = Reading::new(&space, &freshness, deadline);
         let mut positions = Positions::default();
         let text = if mode.has_keyword_leg() {
             request.query.as_str()

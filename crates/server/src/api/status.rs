@@ -291,11 +291,8 @@ fn judge_input(input: &InputError) -> Verdict {
             "EMBEDDING_IN_BULK_LOAD",
             WITHOUT_BULK,
         ),
-        InputError::SetAndUnset(_)
-        | InputError::Reserved(_)
-        | InputError::DocumentTwice(_)
-        | InputError::ItemWithOwnRequest => invalid("INVALID_REQUEST"),
-        InputError::UpdateOverLimit | InputError::EdgeOverLimit => invalid("TOO_LARGE"),
+        InputError::Invalid(_) | InputError::Reserved(_) => invalid("INVALID_REQUEST"),
+        InputError::OverLimit(_) | InputError::EdgeOverLimit => invalid("TOO_LARGE"),
         InputError::ModelUnnamed(_) => refused(
             Code::InvalidArgument,
             "WRONG_MODEL",

@@ -10,9 +10,8 @@ use engram_core::text::{Statistics, Terms};
 use engram_core::types::MemoryHash;
 use engram_core::walk::Heading;
 use engram_proto::convert::{hashes_to_peer, join_surroundings};
-use engram_proto::peer::served::Answer;
 use engram_proto::peer::text_query::Query;
-use engram_proto::peer::{self, TextAnswer, TextQuery, read_query};
+use engram_proto::peer::{self, TextAnswer, TextQuery};
 
 use super::Services;
 use super::failure::Failure;
@@ -50,20 +49,9 @@ impl Services {
         query: Query,
         positions: &mut Positions,
     ) -> Result<Vec<TextAnswer>, Failure> {
-        let query = read_query::Query::Text(TextQuery {
-            filter: filter.to_owned(),
-            query: Some(query),
-        });
-        let mut answers = Vec::new();
-        for (partition, read) in self.ask_all(reading, &query).await {
-            let read = read?;
-            positions.note(partition, &read.position);
-            let Answer::Text(answer) = read.answer else {
-                return Err(unfit("a text query"));
-            };
-            answers.push(answer);
-        }
-        Ok(answers)
+        let (filter, query) = (filter.to_owned(), Some(query));
+        self.gather(reading, TextQuery { filter, query }, positions)
+            .await
     }
 
     /// The statistics of the whole space.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use engram_cluster::routing::Deadline;
 use engram_core::command::{Op, OpOutcome, Rejection, Update};
-use engram_core::limits::{LABELS_MAX, PROPERTIES_MAX};
+use engram_core::limits::{LABELS_MAX, PROPERTIES_BYTES_MAX, PROPERTIES_MAX};
 use engram_core::types::{SpaceConfig, check_parts_with_values};
 use engram_proto::convert::values_from_api;
 use engram_proto::v1;
@@ -56,7 +56,8 @@ impl Services {
         let (mut updates, mut refused) = (Vec::new(), BTreeMap::new());
         for (index, item) in (0_u32..).zip(request.updates) {
             if !item.space.is_empty() || item.request.is_some() {
-                return Err(InputError::ItemWithOwnRequest.into());
+                let why = "an item of the batch names a space or a request id; give these only for the batch";
+                return Err(InputError::Invalid(why.into()).into());
             }
             let checked = update_of(&space.config, item).and_then(|update| {
                 if sets_embedding(&update) {
@@ -123,7 +124,7 @@ fn sets_embedding(update: &Update) -> bool {
 fn refusal(outcome: OpOutcome, id: String) -> Failure {
     match outcome {
         OpOutcome::NoSuchMemory => Failure::UnknownMemory { id },
-        OpOutcome::OverLimit => InputError::UpdateOverLimit.into(),
+        OpOutcome::OverLimit => over_limit().into(),
         OpOutcome::Rejected(rejection) => rejection.into(),
         other => unfit(&other),
     }
@@ -173,7 +174,7 @@ fn set_or_unset<T>(
     unset: bool,
 ) -> Result<Option<Option<T>>, InputError> {
     match (set, unset) {
-        (Some(_), true) => Err(InputError::SetAndUnset(field)),
+        (Some(_), true) => Err(set_and_unset(field)),
         (None, false) => Ok(None),
         (set, _) => Ok(Some(set)),
     }
@@ -186,4 +187,14 @@ fn names(
 ) -> Result<BTreeSet<String>, InputError> {
     input::at_most(field, "items", names.len(), max)?;
     Ok(names.into_iter().collect())
+}
+
+pub(super) fn set_and_unset(field: &str) -> InputError {
+    InputError::Invalid(format!("the update both sets and unsets the {field}"))
+}
+
+pub(super) fn over_limit() -> InputError {
+    InputError::OverLimit(format!(
+        "the update would leave more than {LABELS_MAX} labels, {PROPERTIES_MAX} properties or {PROPERTIES_BYTES_MAX} bytes of properties"
+    ))
 }

@@ -183,11 +183,7 @@ impl Services {
         deadline: Deadline,
     ) -> Vec<(VectorKey, Vec<f32>)> {
         let wait = (deadline.left(self.router().seams()) / 8).min(CACHE_WAIT);
-        let reading = Reading {
-            space,
-            freshness: &Freshness::Stale,
-            deadline: self.router().deadline(wait),
-        };
+        let reading = Reading::new(space, &Freshness::Stale, self.router().deadline(wait));
         let keys = keys.iter().flat_map(|key| key.0).collect();
         let (query, mut positions) = (Query::Cached(CachedQuery { keys }), Positions::default());
         let answers = self.ask_text(&reading, "", query, &mut positions).await;

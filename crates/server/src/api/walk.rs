@@ -4,18 +4,19 @@
 use std::collections::BTreeMap;
 
 use engram_cluster::control::SpaceRecord;
-use engram_cluster::routing::Deadline;
+use engram_cluster::routing::{Deadline, Refusal, parse_filter};
 use engram_core::limits::SEEDS_MAX;
+use engram_core::partition::{EdgeAges, Partition};
 use engram_core::planted;
 use engram_core::types::{Decay, MemoryHash, MemoryId};
 use engram_core::walk::{
     Ask, Expanded, Goal, Homes, PathBy, Start, Walk, WalkDirection, WalkEnd, WalkError,
     WalkOutcome, WalkParameters, WalkStep,
 };
-use engram_proto::convert::{DecodeError, decay_to_api, expanded_from_peer};
-use engram_proto::peer::ExpandQuery;
-use engram_proto::peer::read_query::Query;
-use engram_proto::peer::served::Answer;
+use engram_proto::convert::{
+    DecodeError, ask_from_peer, decay_from_api, decay_to_api, expanded_from_peer, expanded_to_peer,
+};
+use engram_proto::peer::{ExpandAnswer, ExpandQuery};
 use engram_proto::v1::find_path_request::By;
 use engram_proto::v1::{self, neighbors_request::Direction};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
@@ -23,7 +24,8 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use super::Services;
 use super::failure::{Failure, InputError};
 use super::input;
-use super::reads::{Reading, unfit};
+use super::partition_read::{PartitionRead, relations};
+use super::reads::Reading;
 use super::token::{Freshness, Positions};
 
 /// Memories of one answer, and what it gives without a limit.
@@ -72,11 +74,7 @@ impl Services {
         let rules = self.rules(request.relations, request.filter, request.now_millis)?;
         let freshness = Freshness::of(request.consistency, request.token)?;
         let space = self.space_for(&request.space, &freshness, deadline).await?;
-        let reading = Reading {
-            space: &space,
-            freshness: &freshness,
-            deadline,
-        };
+        let reading = Reading::new(&space, &freshness, deadline);
         let ids = request.ids.iter().map(|id| input::memory_id("an id", id));
         let ids: Vec<MemoryId> = ids.collect::<Result<_, _>>()?;
         let (outcome, positions) = self
@@ -129,11 +127,7 @@ impl Services {
         let rules = self.rules(request.relations, request.filter, request.now_millis)?;
         let freshness = Freshness::of(request.consistency, request.token)?;
         let space = self.space_for(&request.space, &freshness, deadline).await?;
-        let reading = Reading {
-            space: &space,
-            freshness: &freshness,
-            deadline,
-        };
+        let reading = Reading::new(&space, &freshness, deadline);
         let goal = Goal::Path { to: start(&to), by };
         let ids = [from, to];
         let (outcome, positions) = self
@@ -274,13 +268,10 @@ impl Services {
             },
             ..*reading
         };
-        let (partition, read) = self.ask(&reading, *place, Query::Expand(query)).await?;
-        let Answer::Expand(answer) = read.answer else {
-            return Err(unfit("a round of a walk"));
-        };
+        let read = self.read_one(&reading, *place, query).await?;
         let mut positions = Positions::default();
-        positions.note(partition, &read.position);
-        let expanded = expanded_from_peer(ask, &answer);
+        positions.note(place.id, &read.position);
+        let expanded = expanded_from_peer(ask, &read.answer);
         let expanded = expanded.map_err(|error| Failure::Internal(error.to_string()))?;
         Ok((expanded, positions))
     }
@@ -354,3 +345,16 @@ fn api_step(step: WalkStep) -> v1::WalkStep {
 }
 
 const _: () = assert!(MEMBERS_MAX <= WALK_MEMORIES_MAX);
+
+impl PartitionRead for ExpandQuery {
+    fn answer(&self, partition: &Partition) -> Result<ExpandAnswer, Refusal> {
+        let ask = ask_from_peer(self, partition.id())?;
+        let relations = Some(relations(&self.relations)?).filter(|it| !it.is_empty());
+        let ages = EdgeAges {
+            now_millis: self.now_millis,
+            decay: self.decay.map(|it| decay_from_api(Some(it))).transpose()?,
+        };
+        let adjacency = partition.adjacency(parse_filter(&self.filter)?, relations, ages);
+        Ok(expanded_to_peer(&ask, &adjacency.expand(&ask)?))
+    }
+}

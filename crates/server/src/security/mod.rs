@@ -14,7 +14,6 @@
 //! must hold: what a file here says is checked when it is loaded, so that a mistake is named at
 //! start and not at the first connection; secrets appear in no log and no error.
 
-pub mod auth;
 pub(crate) mod expiry;
 pub mod exposure;
 mod handshake;
@@ -32,12 +31,13 @@ use std::sync::Arc;
 
 use tonic::transport::{ClientTlsConfig, ServerTlsConfig};
 
-pub use auth::{Authenticator, Caller, require_role};
 pub use exposure::{ExposureError, Protection, TokensAlone, check_exposure, check_tokens};
 pub use peers::PeerGuard;
 pub(crate) use renewal::LiveTls;
 pub use tls::TlsFiles;
 pub use tokens::{Role, Tokens};
+
+pub use crate::api::auth::{self, Authenticator, Caller, require_role}; // The paths of 0.1.
 
 use engram_cluster::seams::{Disk, Seams};
 use tls::TlsMaterial;
@@ -100,7 +100,7 @@ pub struct SecurityOptions {
 #[derive(Clone, Debug)]
 pub struct Security {
     tls: Option<TlsMaterial>,
-    tokens: Option<Arc<Tokens>>,
+    pub(crate) tokens: Option<Arc<Tokens>>,
     cluster_key: Option<ClusterSecret>,
     insecure: bool,
 }
@@ -171,12 +171,6 @@ impl Security {
     #[must_use]
     pub fn client_server(&self) -> Option<ServerTlsConfig> {
         self.tls.as_ref().map(TlsMaterial::client_server)
-    }
-
-    /// The layer in front of the client port's services.
-    #[must_use]
-    pub fn authenticator(&self) -> Authenticator {
-        Authenticator::new(self.tokens.clone())
     }
 
     /// The layer in front of the peer port's services, of a node of `cluster`.

@@ -18,22 +18,8 @@ use super::assembly::{Core, Parts};
 use super::grpc::{self, Stops};
 use super::watchers::{self, NodeHealth};
 use crate::api::{Services, peer_services};
-use crate::doors::grpc::client_services;
+use crate::doors::grpc::{API_SERVICES, client_services};
 
-/// Services of the public API. Reflection lists them, and the health service reports on each.
-pub(super) const API_SERVICES: [&str; 11] = [
-    "engram.v1.Memories",
-    "engram.v1.Lookup",
-    "engram.v1.Edits",
-    "engram.v1.Text",
-    "engram.v1.History",
-    "engram.v1.Sync",
-    "engram.v1.Splits",
-    "engram.v1.Consolidation",
-    "engram.v1.Tenancy",
-    "engram.v1.Spaces",
-    "engram.v1.Cluster",
-];
 /// The standard services that reflection lists as well.
 const STANDARD_SERVICES: [&str; 3] = [
     "grpc.health.v1.Health",
@@ -131,7 +117,7 @@ fn reflection() -> Result<Routes, ServerError> {
             .register_encoded_file_descriptor_set(
                 tonic_reflection::pb::v1alpha::FILE_DESCRIPTOR_SET,
             );
-        let services = API_SERVICES.into_iter().chain(STANDARD_SERVICES);
+        let services = API_SERVICES.iter().copied().chain(STANDARD_SERVICES);
         services.fold(builder, |builder, service| {
             builder.with_service_name(service)
         })

@@ -284,7 +284,7 @@ pub async fn report_health(
 ) {
     let report = async |status| {
         reporter.set_service_status("", status).await;
-        for service in super::serving::API_SERVICES {
+        for service in crate::doors::grpc::API_SERVICES {
             reporter.set_service_status(service, status).await;
         }
     };

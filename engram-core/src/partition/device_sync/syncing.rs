@@ -10,7 +10,7 @@ use crate::device_sync::{SharedEdge, Tick};
 use crate::edges::{EdgeRecord, EdgeState, FoldMark, Properties};
 use crate::history::{EdgeImage, MemoryImage};
 use crate::keys::{self, KeyRange};
-use crate::partition::apply_memory::replace_vector;
+use crate::partition::apply_op::replace_vector;
 use crate::partition::history::edge_image;
 use crate::partition::record::MemoryRecord;
 use crate::partition::step::{Step, replace};

@@ -12,7 +12,7 @@ use crate::history::{
     Subject,
 };
 use crate::keys;
-use crate::partition::apply_memory::replace_vector;
+use crate::partition::apply_op::replace_vector;
 use crate::partition::record::MemoryRecord;
 use crate::partition::step::Step;
 use crate::planted;

@@ -1,9 +1,9 @@
-//! The edge writes that log order decides, in a log entry.
+//! Edges in a log entry.
 
-use engram_types::command::{Detach, OutEdge, PutEdge, ReplaceEdges};
-use engram_types::model::{HashSlot, MemoryHash, Values};
+use engram_types::command::{Detach, EvidenceSums, OutEdge, PutEdge, ReplaceEdges, RestoreEdge};
+use engram_types::model::{HashSlot, Hlc, MemoryHash, Values};
 
-use super::{memory_id, required};
+use super::{memory_id, relation, required, unit};
 use crate::convert::{DecodeError, fixed, values_from_api, values_to_api};
 use crate::log as wire;
 
@@ -27,6 +27,19 @@ impl From<&OutEdge> for wire::OutEdge {
             weight: edge.weight.bits(),
             confidence: edge.confidence.bits(),
         }
+    }
+}
+
+impl TryFrom<wire::OutEdge> for OutEdge {
+    type Error = DecodeError;
+
+    fn try_from(message: wire::OutEdge) -> Result<Self, DecodeError> {
+        Ok(Self {
+            to: memory_id("to", message.to)?,
+            relation: relation(message.relation)?,
+            weight: unit("weight", message.weight)?,
+            confidence: unit("confidence", message.confidence)?,
+        })
     }
 }
 
@@ -103,6 +116,47 @@ impl TryFrom<wire::Detach> for Detach {
             slot: HashSlot(slot),
             targets: targets.collect::<Result<_, _>>()?,
             purge: message.purge,
+        })
+    }
+}
+
+impl From<&RestoreEdge> for wire::RestoreEdge {
+    fn from(restore: &RestoreEdge) -> Self {
+        let evidence = &restore.evidence;
+        Self {
+            from: restore.from.as_str().to_owned(),
+            to: restore.to.as_str().to_owned(),
+            relation: restore.relation.as_str().to_owned(),
+            sum_wc: evidence.sum_wc.to_le_bytes().to_vec().into(),
+            sum_c: evidence.sum_c.to_le_bytes().to_vec().into(),
+            count: evidence.count,
+            newest: evidence.newest.0,
+        }
+    }
+}
+
+impl TryFrom<wire::RestoreEdge> for RestoreEdge {
+    type Error = DecodeError;
+
+    fn try_from(message: wire::RestoreEdge) -> Result<Self, DecodeError> {
+        let sum = |what, bytes: &[u8]| fixed(what, bytes).map(u128::from_le_bytes);
+        let evidence = EvidenceSums {
+            sum_wc: sum("sum_wc", &message.sum_wc)?,
+            sum_c: sum("sum_c", &message.sum_c)?,
+            count: message.count,
+            newest: Hlc(message.newest),
+        };
+        if !evidence.is_possible() {
+            return Err(DecodeError::OutOfRange {
+                what: "the evidence of a restored edge",
+                actual: evidence.count,
+            });
+        }
+        Ok(Self {
+            from: memory_id("from", message.from)?,
+            to: memory_id("to", message.to)?,
+            relation: relation(message.relation)?,
+            evidence,
         })
     }
 }

@@ -4,7 +4,16 @@ use proptest::collection::{btree_map, btree_set, vec};
 use proptest::option;
 use proptest::prelude::*;
 
-use engram_types::command::{Load, LoadId, Reembed, ReembedPhase, StagedVector};
+use engram_types::command::{
+    Associate, Dissociate, EdgeChange, Expected, Forget, Load, LoadId, Op, OpOutcome, OutEdge,
+    OverlayDelta, Reembed, ReembedPhase, Rejection, Remember, StagedVector, Write,
+};
+use engram_types::limits::HASH_SLOTS;
+use engram_types::model::{
+    ActorId, Decay, EdgeContext, EdgeKey, Embedding, Hlc, IndexParameters, MarkId, MemoryHash,
+    Metric, OverlayContext, OverlayDot, PropertyValue, Quantization, RequestId, Sequence,
+    SlotRange, SpaceConfig, SpaceId,
+};
 use engram_types::storage::{Family, TableName, TableRef};
 use engram_types::text::VectorKey;
 

@@ -162,12 +162,11 @@ struct Pending {
 }
 
 impl Receipt {
-    /// Records how the call ended, and passes that on.
-    pub fn finish<T>(mut self, result: Result<T, Status>) -> Result<T, Status> {
+    /// Records how the call ended.
+    pub fn finish(mut self, failure: Option<&Status>) {
         if let Some(pending) = &mut self.0 {
-            pending.entry.result = result.as_ref().map_or_else(code_of, |_| "ok".to_owned());
+            pending.entry.result = failure.map_or_else(|| "ok".to_owned(), code_of);
         }
-        result
     }
 
     /// For a message of a stream, whose result comes later.

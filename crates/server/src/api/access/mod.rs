@@ -36,9 +36,9 @@ pub(crate) use self::principal::Principal;
 use self::quotas::Meters;
 use self::rules::{Effect, Need, Reach};
 use super::Services;
+use super::auth::{Authenticator, bearer_token, method_name, required_role};
 use super::failure::Failure;
-use crate::security::auth::{bearer_token, method_name, required_role};
-use crate::security::{Authenticator, Role};
+use crate::security::Role;
 use engram_cluster::config::AuditConfig;
 use engram_cluster::control::tenancy::{Key, KeyHash};
 

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use engram_cluster::control::tenancy::Key;
 
 use super::AccessFailure;
-use crate::security::{Caller, Role};
+use crate::api::auth::Caller;
+use crate::security::Role;
 
 /// Travels in the extensions of a request.
 #[derive(Clone, Debug)]

@@ -1,18 +1,19 @@
 //! What each operation touches, by the name of its method in [`Services`](crate::api::Services).
 //!
-//! The gRPC door calls the rule of that name for every request, so an operation without a rule does not
-//! compile. The role of a method is in `security::auth`; the effect here can only ask for more.
+//! The rules are written in the table of operations, in the terms defined here. The gRPC door calls the rule
+//! for every request, so an operation without one does not compile.
 
 use engram_core::device_sync::{DeviceId, Model};
-use engram_proto::v1;
+use engram_proto::v1::*;
 use prost::Message;
 
 use super::quoted;
+use crate::api::operations;
 use crate::security::Role;
 
 /// What one request needs.
 pub(crate) struct Need<'a> {
-    pub(super) operation: &'static str,
+    pub operation: &'static str,
     pub(super) reach: Reach<'a>,
     pub(super) effect: Effect<'a>,
     pub(super) device: Option<DeviceId>,
@@ -107,6 +108,10 @@ impl<'a> Need<'a> {
         }
     }
 
+    fn named(self, operation: &'static str) -> Self {
+        Self { operation, ..self }
+    }
+
     fn by(self, device: Option<DeviceId>) -> Self {
         Self { device, ..self }
     }
@@ -146,16 +151,16 @@ fn administers_cluster(detail: String) -> Need<'static> {
 }
 
 /// The first fields of a sync record. If they do not decode, the operation refuses the whole.
-fn start_of<T: serde::de::DeserializeOwned>(request: &v1::SyncRequest) -> Option<T> {
+fn start_of<T: serde::de::DeserializeOwned>(request: &SyncRequest) -> Option<T> {
     let (_version, fields) = request.record.split_first()?;
     Some(postcard::take_from_bytes::<T>(fields).ok()?.0)
 }
 
-fn device_after_model(request: &v1::SyncRequest) -> Option<DeviceId> {
+fn device_after_model(request: &SyncRequest) -> Option<DeviceId> {
     start_of::<(Model, DeviceId)>(request).map(|(_, device)| device)
 }
 
-fn describe_key(key: &v1::CreateKeyRequest) -> String {
+fn describe_key(key: &CreateKeyRequest) -> String {
     let spaces = key.spaces.iter().take(super::keys::KEY_PATTERNS_MAX);
     format!(
         "key {}, {}, spaces {}, rate {}, device rate {}, lifetime {} ms",
@@ -168,7 +173,7 @@ fn describe_key(key: &v1::CreateKeyRequest) -> String {
     )
 }
 
-fn describe_quota(quota: &v1::SetQuotaRequest) -> String {
+fn describe_quota(quota: &SetQuotaRequest) -> String {
     let limit = |it: Option<u64>| it.map_or("unchanged".to_owned(), |it| it.to_string());
     let (memories, bytes) = (limit(quota.memories), limit(quota.bytes));
     format!(
@@ -178,121 +183,38 @@ fn describe_quota(quota: &v1::SetQuotaRequest) -> String {
 }
 
 macro_rules! rules {
-    ($($operation:ident($request:tt: $type:ident) => $need:expr;)*) => {$(
-        pub(crate) fn $operation($request: &v1::$type) -> Need<'_> {
-            Need { operation: stringify!($operation), ..$need }
+    ($(
+        $module:ident::{$service:ident, $server:ident} $(with $($limit:ident),+)? {$(
+            $method:ident: $role:ident, $mode:ident $handler:ident($it:tt: $request:ty)
+                -> $response:ty $(as $stream:ident)? $(= $rule:expr)?;
+        )*}
+    )*) => {$($($(
+        pub(crate) fn $handler($it: &$request) -> Need<'_> {
+            $rule.named(stringify!($handler))
         }
-    )*};
+    )?)*)*};
 }
 
-rules! {
-    remember(it: RememberRequest) => adds(&it.space, 1, it);
-    get(it: GetRequest) => reads(&it.space);
-    forget(it: ForgetRequest) => changes(&it.space);
-    associate(it: AssociateRequest) => adds(&it.space, 0, it);
-    strengthen(it: StrengthenRequest) => adds(&it.space, 0, it);
-    dissociate(it: DissociateRequest) => changes(&it.space);
-    neighbors(it: NeighborsRequest) => reads(&it.space);
-    neighborhood(it: NeighborhoodRequest) => reads(&it.space);
-    find_path(it: FindPathRequest) => reads(&it.space);
-    recall(it: RecallRequest) => reads(&it.space);
-    spread(it: SpreadRequest) => changes(&it.space).unless(it.reinforcement.is_none());
-    import(it: ImportBatch) => adds(&it.space, it.memories.len() + usize::from(!it.chunk.is_empty()), it);
-    export(it: ExportRequest) => reads(&it.space);
-    back_up(it: BackUpRequest) => reads(&it.space);
+operations!(rules);
 
-    list(it: ListRequest) => reads(&it.space);
-    count(it: CountRequest) => reads(&it.space);
-    missing(it: MissingRequest) => reads(&it.space);
-    reaches(it: ReachesRequest) => reads(&it.space);
+pub(crate) fn cluster_status(_: &StatusRequest) -> Need<'_> {
+    lists().named("cluster_status")
+}
 
-    update(it: UpdateRequest) => adds(&it.space, 0, it);
-    update_many(it: UpdateManyRequest) => adds(&it.space, 0, it);
-    forget_where(it: ForgetWhereRequest) => changes(&it.space);
-    forget_and_detach(it: ForgetRequest) => changes(&it.space);
-    put_edge(it: PutEdgeRequest) => adds(&it.space, 0, it);
-    import_edges(it: ImportEdgesRequest) => adds(&it.space, 0, it);
-    replace_edges(it: ReplaceEdgesRequest) => match it.edges.is_empty() {
-        true => changes(&it.space),
-        false => adds(&it.space, 0, it),
-    };
-
-    add(it: AddRequest) => match it.documents.len() {
-        0 => changes(&it.space),
-        documents => adds(&it.space, documents, it),
-    };
-    search(it: SearchRequest) => reads(&it.space);
-    context(it: ContextRequest) => reads(&it.space);
-    index_keywords(it: IndexKeywordsRequest) => administers(&it.space);
-    reembed(it: ReembedRequest) => administers(&it.space).unless(it.embedder.is_empty() && !it.cancel);
-
-    consolidate(it: ConsolidateRequest) => adds(&it.space, 1, it).unless(it.dry_run);
-    set_schedule(it: SetScheduleRequest) => administers(&it.space).about(format!("every {} ms", it.every_millis));
-    get_schedule(it: GetScheduleRequest) => reads(&it.space);
-    set_refractory_period(it: SetRefractoryPeriodRequest) => administers(&it.space).about(format!("{} ms", it.refractory_millis));
-
-    watch(it: WatchRequest) => reads(&it.space);
-    get_cursor(it: GetCursorRequest) => reads(&it.revision);
-    list_versions(it: ListVersionsRequest) => reads(&it.space);
-    describe_history(it: DescribeHistoryRequest) => reads(&it.space);
-    set_retention(it: SetRetentionRequest) => administers(&it.space).about(format!("{} ms", it.retention_millis));
-    create_tag(it: CreateTagRequest) => changes(&it.revision);
-    drop_tag(it: DropTagRequest) => administers(&it.space).about(format!("tag {}", quoted(&it.name)));
-    create_branch(it: CreateBranchRequest) => adds(&it.revision, 1, it);
-    diff(it: DiffRequest) => reads(&it.base).and(&it.target);
-    merge(it: MergeRequest) => adds(&it.target, 1, it).and(&it.source).unless(it.dry_run);
-    revert(it: RevertRequest) => adds(&it.revision, 1, it).unless(it.dry_run);
-
-    list_devices(it: ListDevicesRequest) => reads(&it.space);
-    retire_device(it: RetireDeviceRequest) => administers(&it.space).about(format!("device {}", quoted(&it.device)));
-    check_in(it: SyncRequest) => changes(&it.space).by(device_after_model(it));
-    push(it: SyncRequest) => Need::new(Reach::Space(&it.space), Effect::Write(Growth::Push(&it.record))).by(device_after_model(it));
-    pull(it: SyncRequest) => reads(&it.space).by(start_of(it));
-    read_device(it: SyncRequest) => reads(&it.space);
-    write_device(it: SyncRequest) => adds(&it.space, 1, it);
-
-    create_space(it: CreateSpaceRequest) => administers(&it.name);
-    list_spaces(_: ListSpacesRequest) => lists();
-    describe_space(it: DescribeSpaceRequest) => reads(&it.name);
-    drop_space(it: DropSpaceRequest) => administers(&it.name);
-    // It moves Raft groups, which small spaces share.
-    alter_space(it: AlterSpaceRequest) => administers_cluster(format!("space {}, replicas {}", quoted(&it.name), it.replicas)).unless(it.dry_run);
-    split_space(it: SplitSpaceRequest) => administers(&it.name).about(format!("partitions {}", it.partitions)).unless(it.dry_run);
-    get_split(it: GetSplitRequest) => reads(&it.name);
-
-    cluster_status(_: StatusRequest) => lists();
-    list_nodes(_: ListNodesRequest) => lists();
-    list_partitions(it: ListPartitionsRequest) => reads(&it.space).or_if_unnamed(Reach::Listing);
-    list_moves(_: ListMovesRequest) => lists();
-    list_conflicts(it: ListConflictsRequest) => reads(&it.space);
-    verify(it: VerifyRequest) => reads(&it.space);
-    probe(it: ProbeRequest) => changes(&it.space).or_if_unnamed(Reach::Cluster);
-    set_node_state(it: SetNodeStateRequest) => administers_cluster(format!("node {}, {}", it.node, it.state().as_str_name())).unless(it.dry_run);
-    rebalance(it: RebalanceRequest) => administers_cluster(String::new()).unless(it.dry_run);
-    move_replica(it: MoveReplicaRequest) => administers_cluster(format!("partition {}, from node {} to node {}", it.partition, it.from, it.to)).unless(it.dry_run);
-    transfer_primary(it: TransferPrimaryRequest) => administers_cluster(format!("partition {}, to node {}", it.partition, it.to));
-    cancel_moves(_: CancelMovesRequest) => administers_cluster(String::new());
-    finish_upgrade(it: FinishUpgradeRequest) => administers_cluster(String::new()).unless(it.dry_run);
-
-    create_key(it: CreateKeyRequest) => administers_cluster(describe_key(it));
-    list_keys(_: ListKeysRequest) => Need::new(Reach::Cluster, Effect::Read);
-    revoke_key(it: RevokeKeyRequest) => administers_cluster(format!("key {}", quoted(&it.name)));
-    set_quota(it: SetQuotaRequest) => administers_cluster(describe_quota(it));
-    get_quota(it: GetQuotaRequest) => reads(&it.space);
+pub(super) fn import(batch: &ImportBatch) -> Need<'_> {
+    let memories = batch.memories.len() + usize::from(!batch.chunk.is_empty());
+    adds(&batch.space, memories, batch).named("import")
 }
 
 /// A load stores nothing before its last part, so each part is checked with the totals so far.
 pub(super) fn bulk_load(space: &str, memories: u64, bytes: u64) -> Need<'_> {
     let effect = Effect::Write(Growth::Load { memories, bytes });
-    Need {
-        operation: "bulk_load",
-        ..Need::new(Reach::Space(space), effect)
-    }
+    Need::new(Reach::Space(space), effect).named("bulk_load")
 }
 
 /// The rule of a call on a pipeline.
-pub(crate) fn pipelined(call: &v1::call::Request) -> Need<'_> {
-    use v1::call::Request;
+pub(crate) fn pipelined(call: &call::Request) -> Need<'_> {
+    use call::Request;
     match call {
         Request::Remember(it) => remember(it),
         Request::Forget(it) => forget(it),

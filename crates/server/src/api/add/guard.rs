@@ -39,11 +39,7 @@ impl Services {
         if space.text.is_none() {
             return Ok(refused);
         }
-        let reading = Reading {
-            space,
-            freshness: &Freshness::Linearizable,
-            deadline,
-        };
+        let reading = Reading::new(space, &Freshness::Linearizable, deadline);
         let mut positions = Positions::default();
         for (first, writes) in (0..)
             .step_by(MEMORIES_PER_READ)

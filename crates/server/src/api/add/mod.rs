@@ -12,6 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use engram_core::command::Op;
 use engram_core::limits::LIST_LIMIT_MAX;
 use engram_core::types::{MemoryId, Value, Values};
+use engram_proto::peer::CountQuery;
 use engram_proto::v1;
 
 use self::document::{CHUNK_DIGEST, COPIED_PROPERTIES_BYTES_MAX, Document, PlannedChunk, mark};
@@ -83,11 +84,7 @@ impl Services {
         if space.as_of.is_some() {
             return Err(HistoryFailure::PastIsReadOnly(request.space).into());
         }
-        let reading = &Reading {
-            space: &space,
-            freshness: &Freshness::Linearizable,
-            deadline,
-        };
+        let reading = &Reading::new(&space, &Freshness::Linearizable, deadline);
         let check = move || checked(request);
         let (documents, removals) = self.router().seams().blocking(check).await?;
         if space.embedder().is_some() && !documents.is_empty() {
@@ -193,7 +190,10 @@ impl Services {
             // One of them may have been forgotten since.
             Some(chunks) if chunks > 1 => {
                 let filter = chunks_of(document.id.as_str());
-                let stored = self.count_matches(reading, filter, positions).await?.count;
+                let stored = self
+                    .gather(reading, CountQuery { filter }, positions)
+                    .await?
+                    .count;
                 Ok((stored == chunks).then_some(chunks))
             }
             chunks => Ok(chunks),
@@ -289,7 +289,10 @@ fn checked(request: v1::AddRequest) -> Result<(Vec<Document>, Vec<MemoryId>), In
     let mut seen = BTreeSet::new();
     let mut ids = documents.iter().map(|it| &it.id).chain(&removals);
     match ids.find(|id| !seen.insert(*id)) {
-        Some(twice) => Err(InputError::DocumentTwice(twice.to_string())),
+        Some(twice) => Err(InputError::Invalid(format!(
+            "the document {:?} is listed twice",
+            twice.to_string()
+        ))),
         None => Ok((documents, removals)),
     }
 }

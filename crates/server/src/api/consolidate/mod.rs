@@ -83,11 +83,7 @@ struct Step {
 
 impl Step {
     fn reading(&self) -> Reading<'_> {
-        Reading {
-            space: &self.space,
-            freshness: &Freshness::Linearizable,
-            deadline: self.deadline,
-        }
+        Reading::new(&self.space, &Freshness::Linearizable, self.deadline)
     }
 }
 

@@ -13,6 +13,7 @@ use engram_cluster::control::SpaceRecord;
 use engram_core::command::{Op, OpOutcome, Rejection};
 use engram_core::consolidate::{Member, SEMANTIC_PREFIX, derived_from};
 use engram_core::types::MemoryId;
+use engram_proto::peer::CountQuery;
 use engram_proto::v1;
 
 use super::settle::applied;
@@ -56,7 +57,13 @@ impl Services {
         }
         // The flag is not in backups and exports, and another node may have just set it.
         let mut positions = Positions::default();
-        let count = self.count_matches(reading, semantic_filter(), &mut positions);
+        let count = self.gather(
+            reading,
+            CountQuery {
+                filter: semantic_filter(),
+            },
+            &mut positions,
+        );
         if count.await?.count == 0 && !reading.space.extensions.was_consolidated {
             return Ok(false);
         }

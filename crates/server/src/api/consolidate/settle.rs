@@ -17,6 +17,7 @@ use super::survey::Stored;
 use super::{Run, Step, interrupted};
 use crate::api::failure::{Failure, InputError};
 use crate::api::input;
+use crate::api::update;
 use crate::api::writes::unfit;
 
 /// Records that one step stages.
@@ -190,7 +191,7 @@ pub(super) fn applied(outcome: OpOutcome) -> Result<(), Failure> {
             Err(conflict())
         }
         OpOutcome::Rejected(rejection) => Err(rejection.into()),
-        OpOutcome::OverLimit => Err(InputError::UpdateOverLimit.into()),
+        OpOutcome::OverLimit => Err(update::over_limit().into()),
         other => Err(unfit(&other)),
     }
 }

@@ -87,11 +87,7 @@ impl Source {
             true => Freshness::Linearizable,
             false => Freshness::Session(Positions::written(self.place.id, from.sequence)),
         };
-        let reading = Reading {
-            space: &self.space,
-            freshness: &freshness,
-            deadline: router.deadline(WAIT_DEFAULT),
-        };
+        let reading = Reading::new(&self.space, &freshness, router.deadline(WAIT_DEFAULT));
         let question = HistoryQuestion::Changes {
             after: from,
             filter: self.key.1.clone(),

@@ -65,11 +65,7 @@ fn history_of(space: &SpaceRecord) -> Result<&SpaceHistory, HistoryFailure> {
 }
 
 pub(super) fn linearizable(space: &SpaceRecord, deadline: Deadline) -> Reading<'_> {
-    Reading {
-        space,
-        freshness: &Freshness::Linearizable,
-        deadline,
-    }
+    Reading::new(space, &Freshness::Linearizable, deadline)
 }
 
 impl Services {

@@ -109,11 +109,7 @@ impl Services {
         if space.embedder().is_some() {
             return Err(InputError::BulkLoadWithEmbedder.into());
         }
-        let reading = &Reading {
-            space: &space,
-            freshness: &Freshness::Linearizable,
-            deadline,
-        };
+        let reading = &Reading::new(&space, &Freshness::Linearizable, deadline);
         let states = space.partitions.iter().map(|place| async move {
             let (_, read) = self
                 .ask(reading, *place, Query::Status(StatusQuery::default()))

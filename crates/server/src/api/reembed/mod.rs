@@ -7,8 +7,6 @@ use engram_cluster::control::{ControlCommand, PartitionRecord, ReembedTarget, Sp
 use engram_cluster::routing::{Deadline, ReadError};
 use engram_core::command::{Op, ReembedPhase};
 use engram_core::limits::{DIMENSION_MAX, SWITCH_BYTES_MAX};
-use engram_proto::peer::read_query::Query;
-use engram_proto::peer::served::Answer;
 use engram_proto::peer::{TextQuery, UnstagedAnswer, UnstagedQuery, text_query};
 use engram_proto::v1;
 use futures::future::{join_all, try_join_all};
@@ -18,6 +16,7 @@ use super::failure::{Failure, InputError};
 use super::reads::{Reading, unfit};
 use super::spaces::in_range;
 use super::token::Freshness;
+use super::update::set_and_unset;
 
 /// What a switch would do to one partition.
 #[derive(Clone, Copy, Default)]
@@ -74,7 +73,7 @@ impl Services {
         let space = self.space(&request.space, deadline).await?;
         let id = space.config.space;
         let command = match (request.cancel, request.embedder.is_empty()) {
-            (true, false) => return Err(InputError::SetAndUnset("embedder").into()),
+            (true, false) => return Err(set_and_unset("embedder").into()),
             (true, true) => ControlCommand::CancelReembed { space: id },
             (false, false) => ControlCommand::StartReembed {
                 space: id,
@@ -160,20 +159,15 @@ impl Services {
         query: UnstagedQuery,
         deadline: Deadline,
     ) -> Result<UnstagedAnswer, Failure> {
-        let reading = Reading {
-            space,
-            freshness: &Freshness::Linearizable,
-            deadline,
-        };
-        let query = Query::Text(TextQuery {
+        let reading = Reading::new(space, &Freshness::Linearizable, deadline);
+        let query = TextQuery {
             filter: String::new(),
             query: Some(text_query::Query::Unstaged(query)),
-        });
-        match self.ask(&reading, place, query).await?.1.answer {
-            Answer::Text(answer) => answer.unstaged,
-            _ => None,
-        }
-        .ok_or_else(|| unfit("a search for contents to embed"))
+        };
+        let answer = self.read_one(&reading, place, query).await?.answer;
+        answer
+            .unstaged
+            .ok_or_else(|| unfit("a search for contents to embed"))
     }
 
     async fn reembed_progress(

@@ -99,11 +99,7 @@ struct Asked {
 
 impl Asked {
     fn reading(&self) -> Reading<'_> {
-        Reading {
-            space: &self.space,
-            freshness: &self.freshness,
-            deadline: self.deadline,
-        }
+        Reading::new(&self.space, &self.freshness, self.deadline)
     }
 }
 
@@ -179,11 +175,8 @@ impl Services {
         query.require_complete |= claim.is_some();
         let hybrid = match request.nearest {
             Some(nearest) => {
-                let reading = Reading {
-                    space: &space,
-                    freshness: &freshness,
-                    deadline: self.search_deadline(&query, deadline),
-                };
+                let reading =
+                    Reading::new(&space, &freshness, self.search_deadline(&query, deadline));
                 Some(self.begin_nearest(nearest, &mut query, &reading).await?)
             }
             None => None,
@@ -402,11 +395,11 @@ impl Services {
         } else {
             left
         };
-        let reading = Reading {
-            space: &asked.space,
-            freshness: &asked.freshness,
-            deadline: self.router().deadline(route_wait).min(asked.deadline),
-        };
+        let reading = Reading::new(
+            &asked.space,
+            &asked.freshness,
+            self.router().deadline(route_wait).min(asked.deadline),
+        );
         let route = self
             .route(&reading, allows_loss)
             .await

@@ -5,6 +5,7 @@
 //! no partial answers: a partition that cannot be read fails the query.
 
 use engram_core::spread::{Claim, DirectedError, DirectedOutcome, DirectedSpread};
+use engram_core::types::Release;
 
 use super::super::Services;
 use super::super::failure::Failure;
@@ -25,7 +26,10 @@ impl Services {
     ) -> Result<(DirectedOutcome, u64), Failure> {
         let parameters = query.parameters.clone();
         if parameters.edge_decay.is_some() {
-            self.require_upgraded_nodes("a decay for one spread in direction `in` or `both`")?;
+            self.require_nodes_of(
+                Release::SECOND,
+                "a decay for one spread in direction `in` or `both`",
+            )?;
         }
         let relations = parameters.relations.iter().flatten();
         let rules = Rules {

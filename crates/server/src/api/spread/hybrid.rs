@@ -10,12 +10,13 @@
 
 use std::collections::HashMap;
 
+use engram_cluster::routing::Refusal;
 use engram_core::limits::{RECALL_LIMIT_MAX, SEARCH_EFFORT_MAX, SEEDS_MAX};
+use engram_core::partition::Partition;
 use engram_core::spread::ONE;
 use engram_core::types::Metric;
-use engram_proto::peer::read_query::Query as Read;
-use engram_proto::peer::served::Answer;
-use engram_proto::peer::{CompareQuery, ComparedMemory, RecallQuery};
+use engram_proto::convert::memory_to_api;
+use engram_proto::peer::{CompareAnswer, CompareQuery, ComparedMemory, RecallQuery};
 use engram_proto::v1;
 use engram_proto::v1::nearest_seeds::Query as Near;
 use futures::future::join_all;
@@ -23,7 +24,8 @@ use futures::future::join_all;
 use super::super::Services;
 use super::super::failure::{Failure, InputError};
 use super::super::input;
-use super::super::reads::{Reading, by_partition, unfit};
+use super::super::partition_read::{PartitionRead, memory_ids};
+use super::super::reads::{Reading, by_partition};
 use super::super::recall::{compared_with, merged, nothing_to_be_near_to, score};
 use super::super::token::Positions;
 use super::parameters::{LIMIT_MAX, Query};
@@ -192,16 +194,13 @@ impl Services {
             without,
             with_content: false,
         };
-        let searched = self.ask_all(reading, &Read::Recall(search)).await;
+        let searched = self.read_all(reading, search).await;
         let (mut hits, mut unsearched, mut failed) = (Vec::new(), Vec::new(), None);
         for (partition, read) in searched {
             match read {
                 Ok(read) => {
                     positions.note(partition, &read.position);
-                    let Answer::Recall(answer) = read.answer else {
-                        return Err(unfit("a recall"));
-                    };
-                    hits.extend(answer.hits);
+                    hits.extend(read.answer.hits);
                 }
                 // The vector is of no use to any partition that switches, so there is no partial answer.
                 Err(failure) if failure.is_model_changing() => return Err(failure),
@@ -307,13 +306,13 @@ impl Services {
                 ids,
                 ..asked.clone()
             };
-            self.ask(reading, place, Read::Compare(asked))
+            self.read_one(reading, place, asked)
         });
         let mut compared = HashMap::new();
         for read in join_all(reads).await {
             let read = match read {
-                Ok((partition, read)) => {
-                    positions.note(partition, &read.position);
+                Ok(read) => {
+                    positions.note(read.partition, &read.position);
                     read
                 }
                 // Its partition is not lost, so leaving the content out would be a wrong answer.
@@ -321,13 +320,31 @@ impl Services {
                 Err(failure) if query.require_complete => return Err(failure),
                 Err(_) => continue,
             };
-            let Answer::Compare(answer) = read.answer else {
-                return Err(unfit("a comparison"));
-            };
-            let memories = answer.memories.into_iter();
+            let memories = read.answer.memories.into_iter();
             compared.extend(memories.map(|memory| (memory.id.clone(), memory)));
         }
         Ok(compared)
+    }
+}
+
+impl PartitionRead for CompareQuery {
+    fn answer(&self, partition: &Partition) -> Result<CompareAnswer, Refusal> {
+        let ids = memory_ids(&self.ids)?;
+        let found = partition.view().compare(&self.vector, &ids)?;
+        let memories = found.into_iter().flatten().map(|compared| ComparedMemory {
+            id: compared.memory.id.as_str().to_owned(),
+            distance: compared.distance,
+            memory: self
+                .with_content
+                .then(|| memory_to_api(&compared.memory, None)),
+        });
+        Ok(CompareAnswer {
+            memories: memories.collect(),
+        })
+    }
+
+    fn uses_vectors(&self) -> bool {
+        !self.vector.is_empty()
     }
 }
 

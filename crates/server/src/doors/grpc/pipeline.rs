@@ -213,33 +213,28 @@ impl Services {
             Status::unimplemented("this node does not support this call on a pipeline")
         })?;
         let need = rules::pipelined(&request);
+        let operation = need.operation;
         let receipt = self.authorize_pipelined(principal, need).await?;
         let wait = (wait_millis > 0).then(|| Duration::from_millis(wait_millis.into()));
-        let admitted = self
-            .admit_for(wait)
-            .map_err(|failure| self.status(&failure))?;
+        let call = self.begin_authorized(operation, receipt, wait)?;
+        let deadline = call.deadline();
         macro_rules! answer {
-            ($method:ident, $request:expr, $answer:ident) => {
-                answer!($method, Box::pin(self.$method($request, admitted.deadline)) => $answer)
-            };
-            ($method:ident, $call:expr => $answer:ident) => {{
-                let result = $call.await;
-                let result = result.and_then(|reply| {
+            ($work:expr => $answer:ident) => {{
+                let result = Box::pin($work).await.and_then(|reply| {
                     replies::check(reply.encoded_len() + FRAMING_BYTES_MAX, false).map(|()| reply)
                 });
-                let answer = receipt.finish(self.answer(stringify!($method), &admitted, result))?;
-                Answered::$answer(answer.into_inner())
+                Answered::$answer(call.finish(result)?)
             }};
         }
         Ok(match request {
-            Asked::Remember(request) => answer!(remember, request, Remembered),
-            Asked::Forget(request) => answer!(forget, request, Forgotten),
-            Asked::Associate(request) => answer!(associate, request, Changed),
-            Asked::Strengthen(request) => answer!(strengthen, request, Changed),
-            Asked::Dissociate(request) => answer!(dissociate, request, Changed),
+            Asked::Remember(request) => answer!(self.remember(request, deadline) => Remembered),
+            Asked::Forget(request) => answer!(self.forget(request, deadline) => Forgotten),
+            Asked::Associate(request) => answer!(self.associate(request, deadline) => Changed),
+            Asked::Strengthen(request) => answer!(self.strengthen(request, deadline) => Changed),
+            Asked::Dissociate(request) => answer!(self.dissociate(request, deadline) => Changed),
             Asked::Get(request) => {
-                let get = || Box::pin(self.get(request.clone(), admitted.deadline));
-                answer!(get, self.across_splits(get) => Got)
+                let get = || Box::pin(self.get(request.clone(), deadline));
+                answer!(self.across_splits(get) => Got)
             }
         })
     }

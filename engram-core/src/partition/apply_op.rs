@@ -1,13 +1,13 @@
-//! What the operations of a write do to memories: remember, update, restore, forget and expire.
+//! What each operation of a write does. Those on edges are steps of `step_edges` and `replace_edges`.
 //!
-//! Each first removes its memory if that has expired by the stamp of the write, so that no outcome
-//! depends on whether the sweep came earlier.
+//! An operation on a memory first removes it if it has expired by the stamp of the write, so that no
+//! outcome depends on whether the sweep came earlier.
 
 use super::record::MemoryRecord;
 use super::step::Step;
 use super::step_edges::Evidence;
 use crate::command::{
-    Expected, Forget, IndexText, OpOutcome, Rejection, Remember, RestoreMemory, Update,
+    Expected, Forget, IndexText, Op, OpOutcome, Rejection, Remember, RestoreMemory, Update, Write,
 };
 use crate::index::VectorId;
 use crate::kernel;
@@ -15,8 +15,52 @@ use crate::planted;
 use crate::storage::StorageError;
 use crate::text::MemoryText;
 use crate::types::{
-    Embedding, Memory, MemoryHash, MemoryId, Metric, check_parts_with_values, set_property,
+    Embedding, Memory, MemoryHash, MemoryId, Metric, Values, check_parts_with_values, set_property,
 };
+
+pub(super) fn apply_op(
+    step: &mut Step<'_>,
+    write: &Write,
+    index: u32,
+    op: &Op,
+) -> Result<OpOutcome, StorageError> {
+    if !step.state.slots.contains(op.home()) {
+        return Ok(OpOutcome::Rejected(Rejection::NotInPartition));
+    }
+    let evidence = Evidence {
+        write,
+        request: write.request_id(match planted!("one-observation-a-request") {
+            true => 0,
+            false => index,
+        }),
+    };
+    let outcome = match op {
+        Op::Remember(remember) => apply_remember(step, evidence, remember, None)?,
+        Op::RememberText(remember, text) => apply_remember(step, evidence, remember, Some(text))?,
+        Op::IndexText(index) => Ok(index_text(step, index)?),
+        Op::Forget(forget) => apply_forget(step, evidence, forget)?,
+        Op::Associate(associate) => step
+            .associate(associate, evidence)?
+            .map(|()| OpOutcome::EdgeChanged),
+        Op::Dissociate(dissociate) => step
+            .dissociate(dissociate, evidence)?
+            .map(|()| OpOutcome::EdgeChanged),
+        Op::RestoreMemory(restore) => restore_memory(step, evidence, restore, None)?,
+        Op::RestoreText(restore, text) => restore_memory(step, evidence, restore, Some(text))?,
+        Op::Update(update) => apply_update(step, evidence, update)?,
+        Op::Expire(id) => Ok(OpOutcome::Forgotten {
+            existed: expire(step, evidence, id)?,
+        }),
+        Op::RestoreEdge(restore) => step.restore_edge_with(restore, &Values::new())?,
+        Op::RestoreEdgeWithProperties(restore, properties) => {
+            step.restore_edge_with(restore, properties)?
+        }
+        Op::PutEdge(put) => step.put_edge(put, evidence)?,
+        Op::ReplaceEdges(replace) => step.replace_edges(replace, evidence)?,
+        Op::Detach(detach) => Ok(step.detach(detach)?),
+    };
+    Ok(outcome.unwrap_or_else(OpOutcome::Rejected))
+}
 
 fn check_expected(expected: Expected, found: Option<&MemoryRecord>) -> Result<(), Rejection> {
     let version = found.map(|record| record.memory.version);
@@ -116,7 +160,7 @@ pub(super) fn replace_vector(
     })
 }
 
-pub(super) fn apply_remember(
+fn apply_remember(
     step: &mut Step<'_>,
     evidence: Evidence<'_>,
     remember: &Remember,
@@ -176,7 +220,7 @@ pub(super) fn apply_remember(
     Ok(Ok(OpOutcome::Remembered { version, created }))
 }
 
-pub(super) fn restore_memory(
+fn restore_memory(
     step: &mut Step<'_>,
     evidence: Evidence<'_>,
     restore: &RestoreMemory,
@@ -219,7 +263,7 @@ pub(super) fn restore_memory(
     Ok(Ok(OpOutcome::Restored { fresh: true }))
 }
 
-pub(super) fn apply_forget(
+fn apply_forget(
     step: &mut Step<'_>,
     evidence: Evidence<'_>,
     forget: &Forget,
@@ -252,7 +296,7 @@ pub(super) fn apply_forget(
 }
 
 /// Removes the memory if it has expired, with the out-edges that the log has; says whether it did.
-pub(super) fn expire(
+fn expire(
     step: &mut Step<'_>,
     evidence: Evidence<'_>,
     id: &MemoryId,
@@ -280,7 +324,7 @@ pub(super) fn expire(
     Ok(true)
 }
 
-pub(super) fn apply_update(
+fn apply_update(
     step: &mut Step<'_>,
     evidence: Evidence<'_>,
     update: &Update,
@@ -332,10 +376,7 @@ fn updated_text(before: Option<MemoryText>, update: &Update) -> Option<MemoryTex
     Some(text)
 }
 
-pub(super) fn index_text(
-    step: &mut Step<'_>,
-    index: &IndexText,
-) -> Result<OpOutcome, StorageError> {
+fn index_text(step: &mut Step<'_>, index: &IndexText) -> Result<OpOutcome, StorageError> {
     let hash = index.id.hash();
     let is_own = !step.history.settings.inherits(index.version);
     let is_meant =

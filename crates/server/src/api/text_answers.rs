@@ -1,71 +1,86 @@
 //! One partition's answers for text search and the embedding cache. Blocking.
 
 use bytes::Bytes;
+use engram_cluster::routing::{Refusal, parse_filter};
 use engram_core::filter::Filter;
 use engram_core::partition::{Partition, RecallQuery, Scored};
 use engram_core::search::EdgeAsk;
 use engram_core::text::{Term, VectorKey, document};
 use engram_core::types::MemoryHash;
 use engram_proto::convert::{DecodeError, keywords_from_peer, memory_to_api, sixteens};
-use engram_proto::peer::{self, TextAnswer, text_query::Query};
+use engram_proto::peer::{self, TextAnswer, TextQuery, text_query::Query};
 
-use super::answer::{filter, refuse};
-use super::refusal::Refusal;
+use super::failure::Failure;
+use super::partition_read::{FanOut, Part, PartitionRead};
 
 /// Bytes of content after which a page of contents to embed takes no further one.
 const UNSTAGED_BYTES_MAX: usize = 1 << 20;
 /// Steps of about a nanosecond to look up one term.
 const TERM_STEPS: usize = 200;
 
-pub(super) fn answer(
-    partition: &Partition,
-    query: &peer::TextQuery,
-) -> Result<TextAnswer, Refusal> {
-    let filter = filter(&query.filter)?;
-    // A branch without its index caches no vectors, and its parent has most of them.
-    if !matches!(query.query, Some(Query::Cached(_))) {
-        partition.prepare_text().map_err(refuse)?;
-    }
-    let mut answer = TextAnswer::default();
-    match (query.query.as_ref()).ok_or_else(|| Refusal::Invalid("unknown text query".into()))? {
-        Query::Statistics(query) => {
-            let terms = Vec::from_iter(query.terms.iter().copied().map(Term));
-            answer.statistics = Some((&partition.keyword_statistics(&terms)).into());
+impl PartitionRead for TextQuery {
+    fn answer(&self, partition: &Partition) -> Result<TextAnswer, Refusal> {
+        let filter = parse_filter(&self.filter)?;
+        // A branch without its index caches no vectors, and its parent has most of them.
+        if !matches!(self.query, Some(Query::Cached(_))) {
+            partition.prepare_text()?;
         }
-        Query::Candidates(query) => return candidates(partition, query, filter),
-        Query::Surroundings(query) => answer.surroundings = surroundings(partition, query, filter)?,
-        Query::Scores(query) => return scores(partition, query, filter.as_ref()),
-        Query::Unstaged(query) => answer.unstaged = Some(unstaged(partition, query)?),
-        Query::Cached(query) => {
-            let keys = sixteens("keys", &query.keys).map_err(invalid)?;
-            let found = partition.cached_vectors(&Vec::from_iter(keys.map(VectorKey)));
-            let cached = |(key, vector): (VectorKey, _)| peer::CachedVector {
-                key: Bytes::copy_from_slice(&key.0),
-                vector,
-            };
-            answer.cached = found.map_err(refuse)?.into_iter().map(cached).collect();
+        let mut answer = TextAnswer::default();
+        match (self.query.as_ref()).ok_or_else(|| Refusal::Invalid("unknown text query".into()))? {
+            Query::Statistics(query) => {
+                let terms = Vec::from_iter(query.terms.iter().copied().map(Term));
+                answer.statistics = Some((&partition.keyword_statistics(&terms)).into());
+            }
+            Query::Candidates(query) => return candidates(partition, query, filter),
+            Query::Surroundings(query) => {
+                answer.surroundings = surroundings(partition, query, filter)?
+            }
+            Query::Scores(query) => return scores(partition, query, filter.as_ref()),
+            Query::Unstaged(query) => answer.unstaged = Some(unstaged(partition, query)?),
+            Query::Cached(query) => {
+                let keys = sixteens("keys", &query.keys)?;
+                let found = partition.cached_vectors(&Vec::from_iter(keys.map(VectorKey)));
+                let cached = |(key, vector): (VectorKey, _)| peer::CachedVector {
+                    key: Bytes::copy_from_slice(&key.0),
+                    vector,
+                };
+                answer.cached = found?.into_iter().map(cached).collect();
+            }
         }
+        Ok(answer)
     }
-    Ok(answer)
+
+    fn answer_within(&self, partition: &Partition, steps: usize) -> Option<TextAnswer> {
+        let Some(Query::Statistics(query)) = &self.query else {
+            return None;
+        };
+        if (query.terms.len() + 1) * TERM_STEPS > steps {
+            return None;
+        }
+        let terms = Vec::from_iter(query.terms.iter().copied().map(Term));
+        Some(TextAnswer {
+            statistics: Some((&partition.try_keyword_statistics(&terms)?).into()),
+            ..TextAnswer::default()
+        })
+    }
+
+    fn uses_vectors(&self) -> bool {
+        let question = match &self.query {
+            Some(Query::Candidates(query)) => query.question.as_ref(),
+            Some(Query::Scores(query)) => query.question.as_ref(),
+            _ => None,
+        };
+        question.is_some_and(|it| !it.vector.is_empty())
+    }
 }
 
-/// The answer of [`answer`], if it can be given without blocking and within `steps`.
-pub(super) fn answer_within(
-    partition: &Partition,
-    query: &peer::TextQuery,
-    steps: usize,
-) -> Option<TextAnswer> {
-    let Some(Query::Statistics(query)) = &query.query else {
-        return None;
-    };
-    if (query.terms.len() + 1) * TERM_STEPS > steps {
-        return None;
+/// Each kind of text query has its own merge, in its caller.
+impl FanOut for TextQuery {
+    type Merged = Vec<TextAnswer>;
+
+    fn merge(&self, parts: Vec<Part<Self>>) -> Result<Vec<TextAnswer>, Failure> {
+        Ok(parts.into_iter().map(|part| part.answer).collect())
     }
-    let terms = Vec::from_iter(query.terms.iter().copied().map(Term));
-    Some(TextAnswer {
-        statistics: Some((&partition.try_keyword_statistics(&terms)?).into()),
-        ..TextAnswer::default()
-    })
 }
 
 fn surroundings(
@@ -84,7 +99,7 @@ fn surroundings(
         let asks = Vec::from_iter(vertices.into_iter().zip(&query.edges_max).map(ask));
         partition.surroundings_without_hubs(&asks, filter, query.now_millis)
     };
-    Ok(found.map_err(refuse)?.iter().map(Into::into).collect())
+    Ok(found?.iter().map(Into::into).collect())
 }
 
 fn candidates(
@@ -101,13 +116,13 @@ fn candidates(
     if !question.vector.is_empty() {
         let mut nearest = RecallQuery::new(&question.vector, limit);
         nearest.filter = filter.as_ref();
-        let hits = partition.nearest(&nearest).map_err(refuse)?.into_iter();
+        let hits = partition.nearest(&nearest)?.into_iter();
         let hits = hits.map(|(memory, distance)| (memory, f64::from(distance)));
         answer.nearest = hits.map(candidate).collect();
     }
     if !question.terms.is_empty() {
         let hits = partition.keyword_hits(&keywords_from_peer(question), limit, filter);
-        answer.matching = hits.map_err(refuse)?.into_iter().map(candidate).collect();
+        answer.matching = hits?.into_iter().map(candidate).collect();
     }
     Ok(answer)
 }
@@ -127,9 +142,9 @@ fn scores(
         hit_id: document::hit_id(&scored.memory).unwrap_or_default(),
         memory: (query.with_content).then(|| memory_to_api(&scored.memory, None)),
     };
-    let ids = partition.ids_of(&hashes(&query.named)?).map_err(refuse)?;
+    let ids = partition.ids_of(&hashes(&query.named)?)?;
     Ok(TextAnswer {
-        scored: scored.map_err(refuse)?.into_iter().map(message).collect(),
+        scored: scored?.into_iter().map(message).collect(),
         ids: ids.iter().map(ToString::to_string).collect(),
         ..TextAnswer::default()
     })
@@ -140,9 +155,7 @@ fn unstaged(
     query: &peer::UnstagedQuery,
 ) -> Result<peer::UnstagedAnswer, Refusal> {
     let after = hashes(&query.after)?.pop();
-    let page = partition
-        .unstaged(after, query.limit as usize, UNSTAGED_BYTES_MAX)
-        .map_err(refuse)?;
+    let page = partition.unstaged(after, query.limit as usize, UNSTAGED_BYTES_MAX)?;
     let bytes = |hash: MemoryHash| Bytes::copy_from_slice(&hash.0);
     let content = |(hash, content)| peer::UnstagedContent {
         memory: bytes(hash),
@@ -159,15 +172,10 @@ fn unstaged(
 }
 
 fn question(question: Option<&peer::Question>) -> Result<&peer::Question, Refusal> {
-    question.ok_or_else(|| invalid(DecodeError::Missing("the question")))
+    question.ok_or_else(|| DecodeError::Missing("the question").into())
 }
 
 fn hashes(bytes: &[u8]) -> Result<Vec<MemoryHash>, Refusal> {
-    let hashes = sixteens("hashes", bytes).map_err(invalid)?;
+    let hashes = sixteens("hashes", bytes)?;
     Ok(hashes.map(MemoryHash).collect())
-}
-
-#[expect(clippy::needless_pass_by_value, reason = "it is passed to map_err")]
-fn invalid(error: DecodeError) -> Refusal {
-    Refusal::Invalid(error.to_string())
 }

@@ -3,7 +3,7 @@
 //! A node asks through `api::access`, which adds API keys. The layer here serves programs that build
 //! their own tonic servers.
 //!
-//! Every method needs a role; [`METHODS`] has them all (a test compares it with the protocol).
+//! Every method needs a role; the table of operations has them all (a test compares it with the protocol).
 //! Health and reflection are open, so that probes and tools need no token. A method that is not in
 //! the table needs `admin`: a forgotten line refuses instead of admitting.
 
@@ -18,90 +18,24 @@ use tonic::body::Body;
 use tonic::{Code, Status};
 use tower::{Layer, Service};
 
-use super::tokens::{Role, Tokens};
+use super::operations;
+use crate::security::{Role, Security, Tokens};
 
-/// The role that each method of the public API needs.
-const METHODS: &[(&str, Role)] = &[
-    ("/engram.v1.Memories/Remember", Role::Write),
-    ("/engram.v1.Memories/Get", Role::Read),
-    ("/engram.v1.Memories/Forget", Role::Write),
-    ("/engram.v1.Memories/Associate", Role::Write),
-    ("/engram.v1.Memories/Strengthen", Role::Write),
-    ("/engram.v1.Memories/Dissociate", Role::Write),
-    ("/engram.v1.Memories/Pipeline", Role::Read),
-    ("/engram.v1.Memories/Neighbors", Role::Read),
-    ("/engram.v1.Memories/Neighborhood", Role::Read),
-    ("/engram.v1.Memories/FindPath", Role::Read),
-    ("/engram.v1.Memories/Recall", Role::Read),
-    ("/engram.v1.Memories/Spread", Role::Read),
-    ("/engram.v1.Memories/Import", Role::Write),
-    ("/engram.v1.Memories/BulkLoad", Role::Write),
-    ("/engram.v1.Memories/Export", Role::Read),
-    ("/engram.v1.Memories/BackUp", Role::Admin),
-    ("/engram.v1.Lookup/Missing", Role::Read),
-    ("/engram.v1.Lookup/List", Role::Read),
-    ("/engram.v1.Lookup/Count", Role::Read),
-    ("/engram.v1.Lookup/Reaches", Role::Read),
-    ("/engram.v1.Text/Add", Role::Write),
-    ("/engram.v1.Text/Search", Role::Read),
-    ("/engram.v1.Text/Context", Role::Read),
-    ("/engram.v1.Text/IndexKeywords", Role::Admin),
-    ("/engram.v1.Text/Reembed", Role::Admin),
-    ("/engram.v1.Consolidation/Consolidate", Role::Write),
-    ("/engram.v1.Consolidation/SetSchedule", Role::Admin),
-    ("/engram.v1.Consolidation/GetSchedule", Role::Read),
-    ("/engram.v1.History/Watch", Role::Read),
-    ("/engram.v1.History/GetCursor", Role::Read),
-    ("/engram.v1.History/ListVersions", Role::Read),
-    ("/engram.v1.History/DescribeHistory", Role::Read),
-    ("/engram.v1.History/Diff", Role::Read),
-    ("/engram.v1.History/SetRetention", Role::Admin),
-    ("/engram.v1.History/CreateTag", Role::Write),
-    ("/engram.v1.History/DropTag", Role::Admin),
-    ("/engram.v1.History/CreateBranch", Role::Write),
-    ("/engram.v1.History/Merge", Role::Write),
-    ("/engram.v1.History/Revert", Role::Write),
-    ("/engram.v1.Sync/ListDevices", Role::Read),
-    ("/engram.v1.Sync/RetireDevice", Role::Admin),
-    ("/engram.v1.Sync/CheckIn", Role::Write),
-    ("/engram.v1.Sync/Push", Role::Write),
-    ("/engram.v1.Sync/Pull", Role::Read),
-    ("/engram.v1.Sync/ReadDevice", Role::Admin),
-    ("/engram.v1.Sync/WriteDevice", Role::Admin),
-    ("/engram.v1.Edits/Update", Role::Write),
-    ("/engram.v1.Edits/ForgetWhere", Role::Write),
-    ("/engram.v1.Edits/ForgetAndDetach", Role::Write),
-    ("/engram.v1.Edits/PutEdge", Role::Write),
-    ("/engram.v1.Edits/UpdateMany", Role::Write),
-    ("/engram.v1.Edits/ImportEdges", Role::Write),
-    ("/engram.v1.Edits/ReplaceEdges", Role::Write),
-    ("/engram.v1.Spaces/CreateSpace", Role::Admin),
-    ("/engram.v1.Spaces/ListSpaces", Role::Read),
-    ("/engram.v1.Spaces/DescribeSpace", Role::Read),
-    ("/engram.v1.Spaces/DropSpace", Role::Admin),
-    ("/engram.v1.Spaces/AlterSpace", Role::Admin),
-    ("/engram.v1.Splits/SplitSpace", Role::Admin),
-    ("/engram.v1.Splits/GetSplit", Role::Read),
-    ("/engram.v1.Consolidation/SetRefractoryPeriod", Role::Admin),
-    ("/engram.v1.Cluster/Status", Role::Read),
-    ("/engram.v1.Cluster/ListNodes", Role::Read),
-    ("/engram.v1.Cluster/ListPartitions", Role::Read),
-    ("/engram.v1.Cluster/Verify", Role::Read),
-    ("/engram.v1.Cluster/ListConflicts", Role::Read),
-    ("/engram.v1.Cluster/SetNodeState", Role::Admin),
-    ("/engram.v1.Cluster/Rebalance", Role::Admin),
-    ("/engram.v1.Cluster/MoveReplica", Role::Admin),
-    ("/engram.v1.Cluster/TransferPrimary", Role::Admin),
-    ("/engram.v1.Cluster/ListMoves", Role::Read),
-    ("/engram.v1.Cluster/CancelMoves", Role::Admin),
-    ("/engram.v1.Cluster/FinishUpgrade", Role::Admin),
-    ("/engram.v1.Cluster/Probe", Role::Write),
-    ("/engram.v1.Tenancy/CreateKey", Role::Admin),
-    ("/engram.v1.Tenancy/ListKeys", Role::Admin),
-    ("/engram.v1.Tenancy/RevokeKey", Role::Admin),
-    ("/engram.v1.Tenancy/SetQuota", Role::Admin),
-    ("/engram.v1.Tenancy/GetQuota", Role::Read),
-];
+macro_rules! methods {
+    ($(
+        $module:ident::{$service:ident, $server:ident} $(with $($limit:ident),+)? {$(
+            $method:ident: $role:ident, $mode:ident $handler:ident($it:tt: $request:ty)
+                -> $response:ty $(as $stream:ident)? $(= $rule:expr)?;
+        )*}
+    )*) => {
+        /// The role that each method of the public API needs.
+        const METHODS: &[(&str, Role)] = &[$($(
+            (concat!("/engram.v1.", stringify!($service), "/", stringify!($method)), Role::$role),
+        )*)*];
+    };
+}
+
+operations!(methods);
 
 /// Services that anyone who reaches the port may call.
 const OPEN: &[&str] = &[
@@ -121,6 +55,14 @@ pub struct Caller {
 #[derive(Clone, Debug)]
 pub struct Authenticator {
     tokens: Option<Arc<Tokens>>,
+}
+
+impl Security {
+    /// The layer in front of the client port's services.
+    #[must_use]
+    pub fn authenticator(&self) -> Authenticator {
+        Authenticator::new(self.tokens.clone())
+    }
 }
 
 impl Authenticator {
@@ -323,8 +265,8 @@ mod tests {
     use http::{HeaderMap, HeaderValue};
     use prost_types::FileDescriptorSet;
 
-    use super::super::tokens;
     use super::*;
+    use crate::security::tokens;
 
     fn headers(authorization: &str) -> HeaderMap {
         let value = HeaderValue::from_str(authorization).unwrap();

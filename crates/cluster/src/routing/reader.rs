@@ -1,0 +1,17 @@
+//! What routing knows of a read that the server defines (ADR 0037).
+
+use engram_core::partition::Partition;
+use engram_proto::peer::read_query::Query;
+use engram_proto::peer::served::Answer;
+
+use super::refusal::Refusal;
+
+/// Answers one kind of query. The answer must follow from the partition's replicated state alone, because any
+/// replica that is fresh enough may give it.
+pub struct Reader {
+    pub accepts: fn(&Query) -> bool,
+    /// May block.
+    pub answer: fn(&Partition, &Query) -> Result<Answer, Refusal>,
+    /// The same answer, if it can be given without blocking and in so many steps of about a nanosecond.
+    pub answer_within: fn(&Partition, &Query, usize) -> Option<Answer>,
+}
