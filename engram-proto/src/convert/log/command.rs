@@ -113,7 +113,7 @@ fn create(config: &SpaceConfig, slots: SlotRange) -> wire::Create {
     }
 }
 
-fn slot_range(start: u32, end: u32) -> Result<SlotRange, DecodeError> {
+pub(super) fn slot_range(start: u32, end: u32) -> Result<SlotRange, DecodeError> {
     let bound = |what, slot: u32| match u16::try_from(slot) {
         Ok(slot) if slot <= HASH_SLOTS => Ok(slot),
         _ => Err(DecodeError::OutOfRange {

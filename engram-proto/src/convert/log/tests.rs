@@ -17,6 +17,7 @@ use engram_types::model::{
 use engram_types::storage::{Family, TableName, TableRef};
 use engram_types::text::VectorKey;
 
+use super::command::slot_range;
 use super::*;
 
 fn arb_id() -> impl Strategy<Value = MemoryId> {
