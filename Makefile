@@ -61,7 +61,7 @@ test-cluster: bootstrap ## of those, only the tests of the whole product, most w
 	@$(CARGO) test $(SELECT) --test it -- --test-threads=1 $(ARGS)
 
 .PHONY: test-all test-planted test-install
-ALL := test-compat test-planted test-long test-model test-neon test-s3 test-http test-console test-helm test-monitoring \
+ALL := check-api test-compat test-planted test-long test-model test-neon test-s3 test-http test-console test-helm test-monitoring \
   test-split test-install compose-test jepsen jepsen-planted
 test-all: bootstrap ## every test that CI does not run, with a summary; the searches `fuzz`, `simulate-mutants` and `jepsen-long` are apart
 	@scripts/run-checks.sh $(foreach name,$(ALL),"$(MAKE) --no-print-directory $(name)")

@@ -9,6 +9,10 @@ use super::{rust_files, workspace};
 /// The folders of each large crate, from the bottom up. Those joined by `+` may import each other.
 const LAYERS: &[(&str, &str)] = &[
     (
+        "tools/cli",
+        "terminal formats bulk context options commands",
+    ),
+    (
         "crates/types",
         "planted storage vector limits record model edges filter neighbors split text history device_sync command",
     ),
