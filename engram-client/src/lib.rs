@@ -18,6 +18,9 @@
 //! the client fails over between endpoints. Requests and responses are the messages of the `engram.v1`
 //! API ([`types`]); the client fills in their `space`, `request` and `token` fields. It needs a tokio
 //! runtime. The guide is docs/guides/rust-client.md.
+//!
+//! Users' programs and Engram's tools call it. What must hold: it compiles neither the engine nor the server, and a
+//! write whose outcome is unknown is reported as unknown.
 
 mod builder;
 mod call;
