@@ -137,7 +137,9 @@ pub fn require_role<T>(request: &tonic::Request<T>, needed: Role) -> Result<(), 
 }
 
 /// The role that `path` needs; `None` when it is open.
-pub(crate) fn required_role(path: &str) -> Option<Role> {
+#[doc(hidden)]
+#[must_use]
+pub fn required_role(path: &str) -> Option<Role> {
     if OPEN.iter().any(|service| path.starts_with(service)) {
         return None;
     }

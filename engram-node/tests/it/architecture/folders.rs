@@ -35,10 +35,7 @@ const LAYERS: &[(&str, &str)] = &[
 /// The top-level modules that the product code of the file at `path`, below `src`, names. Re-exports that keep a
 /// path of 0.1 do not count.
 fn imports(path: &str, source: &str) -> BTreeSet<String> {
-    let product = source
-        .split("#[cfg(test)]\nmod tests {")
-        .next()
-        .unwrap_or_default();
+    let product = source.split("\nmod tests {").next().unwrap_or_default();
     let lines = product
         .lines()
         .filter(|line| !line.ends_with(" of 0.1."))

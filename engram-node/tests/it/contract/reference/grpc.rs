@@ -6,7 +6,6 @@ use super::{Page, one_line};
 use crate::contract::surface::grpc::{
     Declared, enums, messages, modifier, short_name, stream, type_name,
 };
-use crate::contract::surface::source::SourceFile;
 
 // Field numbers in descriptor.proto.
 const FILE_SERVICES: i32 = 6;
@@ -61,16 +60,15 @@ fn field_type(message: &DescriptorProto, field: &FieldDescriptorProto) -> String
     }
 }
 
-/// The role in the server's table of methods. A method that is not listed there needs `admin`.
-fn role(sources: &[SourceFile], service: &str, method: &str) -> String {
-    let entry = format!("\"/engram.v1.{service}/{method}\", Role::");
-    let listed = sources
-        .iter()
-        .find_map(|file| file.text.split_once(&entry)?.1.split_once(')'));
-    listed.map_or("admin", |(role, _)| role).to_lowercase()
+/// The role that the server asks for.
+fn role(service: &str, method: &str) -> String {
+    let role = engram_node::api::auth::required_role(&format!("/engram.v1.{service}/{method}"));
+    role.expect("no method of the API is open")
+        .name()
+        .to_owned()
 }
 
-pub fn page(old: &str, file: &FileDescriptorProto, sources: &[SourceFile]) -> Page {
+pub fn page(old: &str, file: &FileDescriptorProto) -> Page {
     let mut page = Page::below_marker(old);
     for (index, service) in (0..).zip(&file.service) {
         let path = [FILE_SERVICES, index];
@@ -84,7 +82,7 @@ pub fn page(old: &str, file: &FileDescriptorProto, sources: &[SourceFile]) -> Pa
                     + &link(short_name(method.input_type())),
                 stream(method.server_streaming()).to_owned()
                     + &link(short_name(method.output_type())),
-                role(sources, service.name(), method.name()),
+                role(service.name(), method.name()),
                 meaning,
             ]);
         }

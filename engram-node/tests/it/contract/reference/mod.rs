@@ -93,11 +93,7 @@ fn check(name: &str, update: impl FnOnce(&str) -> Page) {
 #[test]
 fn the_grpc_page_is_current() {
     check("grpc.md", |old| {
-        grpc::page(
-            old,
-            &crate::contract::surface::grpc::descriptor(),
-            &source::files(),
-        )
+        grpc::page(old, &crate::contract::surface::grpc::descriptor())
     });
 }
 
@@ -167,6 +163,6 @@ fn an_undocumented_addition_is_reported_with_the_row_to_add() {
 
     let mut file = crate::contract::surface::grpc::descriptor();
     file.source_code_info = None;
-    let problems = grpc::page(MARKER, &file, &sources).problems;
+    let problems = grpc::page(MARKER, &file).problems;
     assert!(problems.iter().any(|it| it.contains("Seed.id")));
 }
