@@ -58,12 +58,12 @@ impl From<&Statistics> for peer::TermStatistics {
 
 impl From<peer::TermStatistics> for Statistics {
     fn from(message: peer::TermStatistics) -> Self {
-        let mut statistics = Self::default();
-        statistics.documents = message.documents;
-        statistics.length = message.length;
-        statistics.frequencies = message.frequencies;
-        statistics.pending = message.pending;
-        statistics
+        Self {
+            documents: message.documents,
+            length: message.length,
+            frequencies: message.frequencies,
+            pending: message.pending,
+        }
     }
 }
 

@@ -1,4 +1,5 @@
 //! Stand-ins for the rest of a node, for tests of routing and of the services.
+#![allow(clippy::unwrap_used, reason = "helpers of tests")]
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -257,8 +257,10 @@ impl Services {
     async fn fetch_page(&self, reading: &Reading<'_>, asked: Fetch) -> Result<Page, Failure> {
         check_filter(&asked.filter)?;
         check_items(asked.len())?;
-        let mut empty = Fetch::default();
-        empty.filter = asked.filter;
+        let empty = Fetch {
+            filter: asked.filter,
+            ..Fetch::default()
+        };
         let mut shares = Shares::new(reading.space, empty);
         for memory in asked.memories {
             shares.of(memory.1)?.memories.push(memory);
