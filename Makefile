@@ -91,7 +91,7 @@ test-long: bootstrap ## tests that take minutes: properties on 100,000 cases, sp
 
 golden: GOLDEN = engram-node/tests/golden/$(shell sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml)
 golden: build ## keep data and interfaces of this release for the tests of later ones; once, before it is published
-	@scripts/golden.py $(TARGET_DIR)/debug/engram $(GOLDEN)
+	@scripts/freeze_release.py $(TARGET_DIR)/debug/engram $(GOLDEN)
 	@CARGO=$(CARGO) scripts/check_api.py --freeze $(GOLDEN)/interfaces/rust.txt.xz
 	@$(CARGO) test $(SELECT) --test it -- --ignored freeze_this_release
 

@@ -87,7 +87,7 @@ impl CommandLine {
     }
 }
 
-/// What `scripts/golden.py` records in place of a value that differs from run to run.
+/// What `scripts/freeze_release.py` records in place of a value that differs from run to run.
 const VARIES: &str = "<varies>";
 
 /// The first part of `old` that `new` lacks or has with another value. `new` may have more keys.

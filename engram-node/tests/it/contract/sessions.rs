@@ -1,7 +1,7 @@
 //! Every kind of space that a release wrote must answer as it did, and stay usable.
 //!
 //! `golden/VERSION/sessions` holds commands with the exit codes and JSON that the release gave on
-//! copies of its own files. `scripts/golden.py` lists the commands. Release 0.1 has no sessions.
+//! copies of its own files. `scripts/freeze_release.py` lists the commands. Release 0.1 has no sessions.
 
 use std::path::{Path, PathBuf};
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Usage: golden.py ENGRAM_BINARY DIRECTORY
+"""Usage: freeze_release.py ENGRAM_BINARY DIRECTORY
 
 Has the binary write the golden files of its release into a new directory. Called by `make golden`;
 engram-node/tests/it/contract opens the files with every later version.
