@@ -55,15 +55,15 @@ fn a_rust_module_and_its_parts_are_no_cycle_but_two_siblings_are() {
         ),
         (
             "src/a.rs",
-            "mod part;\nuse crate::code::Root;\nuse part::Part;\npub struct A;\n",
+            "mod part;\nuse crate::Root;\nuse part::Part;\npub struct A;\n",
         ),
         ("src/a/part.rs", "use super::A;\npub struct Part;\n"),
-        ("src/ab.rs", "use crate::code::a::A;\npub struct B;\n"),
+        ("src/ab.rs", "use crate::a::A;\npub struct B;\n"),
     ]);
     assert_eq!(repo.json(&["code", "cycles", "repo"])["total"], 0);
     repo.commit(&[(
         "src/a/part.rs",
-        "use super::A;\nuse crate::code::ab::B;\npub struct Part;\n",
+        "use super::A;\nuse crate::ab::B;\npub struct Part;\n",
     )]);
     let found = repo.values(&["code", "cycles", "repo"], 1).remove(0);
     assert_eq!(
