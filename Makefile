@@ -176,6 +176,10 @@ deny: ## licences, bans, sources; advisories where their database can be reached
 
 # One build serves all three: planted bugs are compiled in, and none is active unless it is named.
 SIMULATE := $(CARGO) run --locked --quiet --profile simulation -p engram-simulation --features planted --
+# BUILD=dev runs what `make test` has compiled: slower seeds, no planted bugs, and no second build of the product.
+ifeq ($(BUILD),dev)
+SIMULATE := $(CARGO) build $(SELECT) --quiet --bin simulate --example folded_edges && $(TARGET_DIR)/debug/simulate
+endif
 JOBS ?= $(shell nproc 2>/dev/null || echo 2)
 
 simulate: SEEDS ?= 200

@@ -9,6 +9,7 @@ const SAFE_SQUARES: std::ops::Range<f32> = 1e-30..1e30;
 
 /// lane i += lane i + 32, then 16, 8, 4, 2, 1.
 #[doc(hidden)]
+#[inline]
 #[must_use]
 pub fn halve(mut lanes: [f32; LANES]) -> f32 {
     let mut width = LANES / 2;
@@ -22,6 +23,8 @@ pub fn halve(mut lanes: [f32; LANES]) -> f32 {
 }
 
 /// The dot product of two vectors that are padded with zeros to a multiple of [`LANES`].
+// Inlined, so that the portable kernel is optimised with the engine, which this crate is not in development builds.
+#[inline]
 #[must_use]
 pub fn dot(a: &[f32], b: &[f32]) -> f32 {
     let mut lanes = [0.0; LANES];
