@@ -143,12 +143,22 @@ impl<'t> Go<'_, 't> {
     fn call(&mut self, node: Node<'t>) -> Option<ExprId> {
         let function = node.get(Field::Function)?;
         let callee = self.visit(function);
-        self.value(node.get(Field::Arguments));
+        let mut arguments = node.inside(Field::Arguments);
+        // `new` takes a type, or a value that it points to.
+        let pointee = arguments.next().filter(|it| {
+            function.text() == "new"
+                && matches!(it.kind(), Kind::CallExpression | Kind::CompositeLiteral)
+                && arguments.next().is_none()
+        });
+        let value = self.value(pointee.or_else(|| node.get(Field::Arguments)));
         let name = match function.kind() {
             Kind::Identifier => function,
             _ => function.get(Field::Field)?,
         };
         let result = self.b.call(callee, name);
+        if pointee.is_some() {
+            return Some(value);
+        }
         if matches!(function.text(), "new" | "make") {
             return Some(self.declared(node.inside(Field::Arguments).next()));
         }

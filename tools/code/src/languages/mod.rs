@@ -11,6 +11,7 @@ mod kinds;
 mod language;
 mod manifests;
 mod markdown;
+mod masks;
 mod prose;
 mod python;
 mod rust;
@@ -26,7 +27,7 @@ use syntax::{Node, Tree};
 
 /// Changes whenever extraction or resolution gives another result for the same files, or the
 /// serialised form of [`FileFacts`] changes. Caches of either are valid for one version.
-pub const VERSION: u32 = 2;
+pub const VERSION: u32 = 3;
 
 /// A longer text is not parsed. Its facts are empty and marked as truncated.
 pub const MAX_TEXT_BYTES: usize = 32 << 20;

@@ -8,8 +8,8 @@ use std::sync::OnceLock;
 
 use tree_sitter::{ParseOptions, ParseState, Parser};
 
-use super::Language;
 use super::kinds::{Field, Kind};
+use super::{Language, masks};
 
 /// Nodes below this depth are left out.
 pub(super) const MAX_SYNTAX_DEPTH: usize = 256;
@@ -17,6 +17,8 @@ pub(super) const MAX_SYNTAX_DEPTH: usize = 256;
 /// byte. Error recovery can take far more, and is stopped at one report for this many bytes.
 const BYTES_PER_REPORT: usize = 2;
 const FREE_REPORTS: usize = 1000;
+/// How often a text is masked and parsed again. One error can hide the next.
+const MASKING_ROUNDS: usize = 3;
 
 struct Grammar {
     language: tree_sitter::Language,
@@ -66,7 +68,7 @@ impl Grammar {
         }
     }
 
-    fn parse(&self, text: &str) -> Option<tree_sitter::Tree> {
+    fn parse(&self, text: &[u8]) -> Option<tree_sitter::Tree> {
         thread_local!(static PARSER: RefCell<Parser> = RefCell::new(Parser::new()));
         let mut reports = FREE_REPORTS + text.len() / BYTES_PER_REPORT;
         let mut progress = |_: &ParseState| {
@@ -81,17 +83,56 @@ impl Grammar {
             // This also discards the state of a parse that was stopped.
             parser.set_language(&self.language).ok()?;
             parser.parse_with_options(
-                &mut |at, _| text.as_bytes().get(at..).unwrap_or_default(),
+                &mut |at, _| text.get(at..).unwrap_or_default(),
                 None,
                 Some(ParseOptions::new().progress_callback(&mut progress)),
             )
         })
     }
+
+    /// The tree with the fewest errors, of the text as it is and with masks.
+    fn parse_masked(&self, language: Language, text: &str) -> Option<tree_sitter::Tree> {
+        let mut best = self.parse(text.as_bytes())?;
+        let mut errors = errors_of(&best);
+        if errors.is_empty() {
+            return Some(best);
+        }
+        let extent = |errors: &[Range<usize>]| errors.iter().map(|it| it.len() + 1).sum::<usize>();
+        let (mut least, mut masked) = (extent(&errors), text.as_bytes().to_vec());
+        for _ in 0..MASKING_ROUNDS {
+            let is_changed = !errors.is_empty() && masks::apply(language, &mut masked, &errors);
+            let Some(tree) = is_changed.then(|| self.parse(&masked)).flatten() else {
+                break;
+            };
+            errors = errors_of(&tree);
+            if extent(&errors) < least {
+                (best, least) = (tree, extent(&errors));
+            }
+        }
+        Some(best)
+    }
+}
+
+/// Where the parser skipped or missed something, in order.
+fn errors_of(tree: &tree_sitter::Tree) -> Vec<Range<usize>> {
+    let (mut errors, mut cursor) = (Vec::new(), tree.walk());
+    let mut open = vec![tree.root_node()];
+    while let Some(node) = open.pop() {
+        let count = open.len();
+        if node.has_error() && !node.is_error() {
+            open.extend(node.children(&mut cursor).filter(|it| it.has_error()));
+            open[count..].reverse();
+        }
+        if node.has_error() && open.len() == count {
+            errors.push(node.byte_range());
+        }
+    }
+    errors
 }
 
 pub(super) fn parse_only(language: Language, text: &str) {
     if let Some(grammar) = Grammar::of(language) {
-        grammar.parse(text);
+        grammar.parse(text.as_bytes());
     }
 }
 
@@ -116,7 +157,7 @@ impl<'t> Tree<'t> {
     /// `None` if the language has no grammar, or the parser exceeded its budget.
     pub fn parse(language: Language, text: &'t str) -> Option<Self> {
         let grammar = Grammar::of(language)?;
-        let parsed = grammar.parse(text)?;
+        let parsed = grammar.parse_masked(language, text)?;
         let has_errors = parsed.root_node().has_error();
         let mut tree = Self {
             text,

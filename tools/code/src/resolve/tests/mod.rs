@@ -7,6 +7,7 @@ mod documents;
 mod go;
 mod incremental;
 mod limits;
+mod newer_syntax;
 mod python;
 mod rust;
 mod script;
