@@ -2,7 +2,9 @@
 //!
 //! All calls block. Arguments never pass through a shell.
 
+use std::collections::{HashMap, HashSet};
 use std::ffi::OsStr;
+use std::io::{Seek as _, Write as _};
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
@@ -15,6 +17,9 @@ const LOCATION_VARIABLES: [&str; 5] = [
     "GIT_COMMON_DIR",
     "GIT_PREFIX",
 ];
+
+/// The mode that git gives a submodule.
+pub(crate) const SUBMODULE_MODE: &str = "160000";
 
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -32,6 +37,15 @@ pub struct Repository {
     git_dir: PathBuf,
 }
 
+/// An entry of git's index that is no file of the working tree, or need not be one.
+#[derive(Debug)]
+pub(crate) struct Entry {
+    pub path: String,
+    /// The commit of a submodule, or else the blob of a file outside a sparse checkout.
+    pub object: String,
+    pub is_submodule: bool,
+}
+
 impl Repository {
     /// `None` if `directory` is in no working tree, or is ignored by the one around it. Git is not
     /// needed for a directory without `.git` in or above it.
@@ -42,8 +56,6 @@ impl Repository {
         let directory = directory
             .canonicalize()
             .unwrap_or_else(|_| directory.to_owned());
-        let is_top =
-            |parent: &Path| parent.join(".git").is_file() || parent.join(".git/HEAD").exists();
         let Some(top) = directory.ancestors().find(|parent| is_top(parent)) else {
             return Ok(None);
         };
@@ -59,6 +71,15 @@ impl Repository {
                 .line(&["check-ignore", "--quiet", "."])?
                 .is_some();
         Ok((!is_ignored).then_some(repository))
+    }
+
+    /// The repository whose top directory is at `path`. `None`: a submodule is not checked out.
+    pub(crate) fn nested(&self, path: &str) -> Result<Option<Self>, GitError> {
+        let directory = self.directory.join(path);
+        match directory.symlink_metadata().is_ok_and(|it| it.is_dir()) && is_top(&directory) {
+            true => Self::open(&directory),
+            false => Ok(None),
+        }
     }
 
     /// The administrative directory of this worktree.
@@ -128,11 +149,81 @@ impl Repository {
     /// # Errors
     /// When git cannot be started, or exits with anything but 0.
     pub fn output(&self, args: &[&str]) -> Result<Vec<u8>, GitError> {
-        let output = self.run(args)?;
-        match output.status.success() {
-            true => Ok(output.stdout),
-            false => Err(failed(args, &output)),
+        printed(args, self.run(args, Stdio::null())?)
+    }
+
+    /// The submodules below the directory, and the files that a sparse checkout leaves out.
+    pub(crate) fn entries(&self) -> Result<Vec<Entry>, GitError> {
+        let listed = self.output(&["ls-files", "-z", "-t", "--stage"])?;
+        let entry = |line: &[u8]| {
+            let (head, path) = str::from_utf8(line).ok()?.split_once('\t')?;
+            let mut words = head.split(' ');
+            let (tag, mode, object) = (words.next()?, words.next()?, words.next()?);
+            let is_submodule = mode == SUBMODULE_MODE;
+            (is_submodule || tag == "S" && mode.starts_with("100")).then(|| Entry {
+                path: path.to_owned(),
+                object: object.to_owned(),
+                is_submodule,
+            })
+        };
+        Ok(listed.split(|byte| *byte == 0).filter_map(entry).collect())
+    }
+
+    /// The sizes of those blobs that are on this machine. A partial clone fetches none.
+    pub(crate) fn sizes(&self, blobs: &[&str]) -> Result<HashMap<String, u64>, GitError> {
+        let list = [
+            "rev-list",
+            "--objects",
+            "--missing=allow-any",
+            "--ignore-missing",
+            "--stdin",
+        ];
+        let present = self.batch(&list, blobs)?;
+        let present = String::from_utf8_lossy(&present);
+        let present = Vec::from_iter(present.split_whitespace());
+        let format = "--batch-check=%(objectname) %(objectsize)";
+        let sizes = self.batch(&["cat-file", format], &present)?;
+        let size = |line: &str| {
+            let (blob, size) = line.split_once(' ')?;
+            Some((blob.to_owned(), size.parse().ok()?))
+        };
+        let sizes = String::from_utf8_lossy(&sizes);
+        Ok(sizes.lines().filter_map(size).collect())
+    }
+
+    /// The contents of blobs, whose sizes the caller has checked.
+    pub(crate) fn contents(&self, blobs: &[&str]) -> Result<HashMap<String, Vec<u8>>, GitError> {
+        let blobs = Vec::from_iter(blobs.iter().copied().collect::<HashSet<_>>());
+        let printed = self.batch(&["cat-file", "--batch=%(objectsize)"], &blobs)?;
+        let mut rest = printed.as_slice();
+        let mut next = || {
+            let (size, after) = rest.split_at(memchr::memchr(b'\n', rest)?);
+            let size = str::from_utf8(size).ok()?.parse().ok()?;
+            let (content, after) = after[1..].split_at_checked(size)?;
+            rest = after.get(1..)?;
+            Some(content.to_vec())
+        };
+        let content = |blob: &&str| match next() {
+            Some(content) => Ok(((*blob).to_owned(), content)),
+            None => Err(GitError::Failed {
+                command: "cat-file".to_owned(),
+                message: format!("the object {blob} is missing"),
+            }),
+        };
+        blobs.iter().map(content).collect()
+    }
+
+    /// Runs a command that reads one object on each line. A pipe would fill before git's output is read.
+    fn batch(&self, args: &[&str], objects: &[&str]) -> Result<Vec<u8>, GitError> {
+        if objects.is_empty() {
+            return Ok(Vec::new());
         }
+        let input = tempfile::tempfile().and_then(|mut file| {
+            file.write_all((objects.join("\n") + "\n").as_bytes())?;
+            file.rewind().map(|()| file)
+        });
+        let input = input.map_err(GitError::Start)?;
+        printed(args, self.run(args, input.into())?)
     }
 
     fn symbolic(&self, name: &str, prefix: &str) -> Result<Option<String>, GitError> {
@@ -142,7 +233,7 @@ impl Repository {
 
     /// The answer of a command that exits with 1 for "none".
     fn line(&self, args: &[&str]) -> Result<Option<String>, GitError> {
-        let output = self.run(args)?;
+        let output = self.run(args, Stdio::null())?;
         match output.status.code() {
             Some(0) => Ok(Some(
                 String::from_utf8_lossy(output.stdout.trim_ascii_end()).into_owned(),
@@ -152,7 +243,7 @@ impl Repository {
         }
     }
 
-    fn run(&self, args: &[&str]) -> Result<Output, GitError> {
+    fn run(&self, args: &[&str], input: Stdio) -> Result<Output, GitError> {
         let mut command = Command::new("git");
         // No lock that could fail the user's own commands, and no monitor program.
         command.args([
@@ -160,15 +251,25 @@ impl Repository {
             "--no-optional-locks",
             "-c",
             "core.fsmonitor=false",
+            "-c",
+            "diff.autoRefreshIndex=false",
         ]);
         for name in LOCATION_VARIABLES {
             command.env_remove(name);
         }
-        command
-            .args(args)
-            .current_dir(&self.directory)
-            .stdin(Stdio::null());
+        command.args(args).current_dir(&self.directory).stdin(input);
         command.output().map_err(GitError::Start)
+    }
+}
+
+fn is_top(directory: &Path) -> bool {
+    directory.join(".git").is_file() || directory.join(".git/HEAD").exists()
+}
+
+fn printed(args: &[&str], output: Output) -> Result<Vec<u8>, GitError> {
+    match output.status.success() {
+        true => Ok(output.stdout),
+        false => Err(failed(args, &output)),
     }
 }
 

@@ -2,6 +2,7 @@
 
 mod authored;
 mod branches;
+mod checkouts;
 mod indexing;
 mod questions;
 mod tree;

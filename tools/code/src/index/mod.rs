@@ -1,13 +1,14 @@
 //! Keeps a space equal to a source tree.
 //!
-//! A run reads the files that changed (`scan`, `source`, `tree`), turns them and the files that
-//! depend on them into records (`record`), compares these with what the space holds (`stored`,
+//! A run reads the files that changed (`scan`, `absent`, `source`, `tree`), turns them and the files
+//! that depend on them into records (`record`), compares these with what the space holds (`stored`,
 //! `plan`), and writes the difference (`write`, `removal`).
 //!
 //! The space is the truth. The local cache describes it only while the space's
 //! [`IndexState`](crate::schema::IndexState) is complete and names the run that wrote the cache.
 //! Otherwise the run exports the space, and compares every record.
 
+mod absent;
 mod authored;
 mod cache;
 mod plan;

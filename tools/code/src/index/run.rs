@@ -9,9 +9,10 @@ use futures::future::BoxFuture;
 use futures::{StreamExt as _, TryStreamExt as _};
 use parking_lot::Mutex;
 
+use super::absent::{self, Absent};
 use super::plan::{Outcome, Plan};
 use super::record::Digests;
-use super::scan::Scope;
+use super::scan::{Scan, Scope};
 use super::state::StateWriter;
 use super::stored::{Exported, Stored, StoredFile};
 use super::target::Target;
@@ -107,11 +108,12 @@ impl Indexer {
             return Ok(None);
         }
         let Written {
-            report,
+            mut report,
             refused,
             unwritten,
             ..
         } = std::mem::take(&mut *writer.written.lock());
+        report.warnings.extend(absent::warning(&changes.kept));
         // A run that looks at a few files tries the refused ones only if they are among them.
         stored
             .refused
@@ -205,14 +207,29 @@ impl Indexer {
         ))
     }
 
+    /// The files that are read from git count as found.
+    async fn scan(&self, scope: &Scope, stored: &Stored) -> Result<(Scan, Absent), IndexError> {
+        let (scanner, scanned) = (self.scanner.clone(), scope.clone());
+        let mut scan = self.seams.blocking(move || scanner.scan(&scanned)).await?;
+        let missing = absent::missing(stored, scope, &scan);
+        if missing.is_empty() {
+            return Ok((scan, Absent::default()));
+        }
+        let root = self.options.root.clone();
+        let find = move |repository: &Repository| Absent::find(repository, &root, &missing);
+        let absent = self.git(find).await?;
+        let blobs = absent.blobs.iter();
+        (scan.files).extend(blobs.map(|(path, (_, stamp))| (path.clone(), *stamp)));
+        Ok((scan, absent))
+    }
+
     async fn read_tree(
         &mut self,
         scope: &Scope,
         baseline: &Baseline,
         now_millis: u64,
     ) -> Result<Changes, IndexError> {
-        let (scanner, scanned) = (self.scanner.clone(), scope.clone());
-        let scan = self.seams.blocking(move || scanner.scan(&scanned)).await?;
+        let (scan, absent) = self.scan(scope, &baseline.stored).await?;
         let candidates = scan.files.iter().filter_map(|(path, stamp)| {
             let known = self.tree.files.get(path);
             let needs_text = match baseline.is_exported {
@@ -224,6 +241,7 @@ impl Indexer {
                 path: path.clone(),
                 stamp: *stamp,
                 needs_text,
+                blob: absent.blobs.get(path).map(|(blob, _)| blob.clone()),
             })
         });
         let jobs = jobs_of(candidates, BYTES_PER_PARSING_JOB, |it| {
@@ -231,13 +249,11 @@ impl Indexer {
         });
         let total = jobs.iter().map(Vec::len).sum::<usize>() as u64;
         let (tree, root) = (Arc::clone(&self.tree), self.options.root.clone());
-        let read = move |job: Vec<Candidate>| {
-            let readings = Vec::from_iter(job.iter().map(|candidate| tree.read(&root, candidate)));
-            job.into_iter().zip(readings)
-        };
+        let repository = self.repository.clone();
+        let read = move |job| tree.read_all(&root, repository.as_ref(), job);
         let (mut results, mut readings) = (in_parallel(&self.seams, jobs, read), Vec::new());
         while let Some(result) = results.next().await {
-            readings.extend(result);
+            readings.extend(result?);
             (self.on_progress)(Progress {
                 stage: Stage::Parsing,
                 done: readings.len() as u64,
@@ -254,7 +270,14 @@ impl Indexer {
         };
         let changes;
         (changes, self.tree) = self.seams.blocking(apply).await;
-        Ok(changes)
+        let tree = Arc::make_mut(&mut self.tree);
+        tree.has_absent_files = !absent.blobs.is_empty()
+            || !absent.kept.is_empty()
+            || tree.has_absent_files && !changes.is_whole;
+        Ok(Changes {
+            kept: absent.kept,
+            ..changes
+        })
     }
 
     /// Returns what the space then holds.
@@ -275,33 +298,25 @@ impl Indexer {
                 .map_or(0, |file| file.texts.len() as u64)
         };
         let jobs = |paths: Vec<String>| jobs_of(paths, RECORDS_PER_PLAN, size);
-        let (jobs, gone_files): (_, Vec<String>) = if is_exported {
-            let live: HashSet<String> = self
-                .tree
-                .files
-                .keys()
-                .map(|path| schema::file_id(path))
-                .collect();
-            let gone = stored.files.keys().filter(|id| !live.contains(*id));
-            (
-                jobs(self.tree.files.keys().cloned().collect()),
-                gone.cloned().collect(),
-            )
+        let jobs = if is_exported {
+            jobs(self.tree.files.keys().cloned().collect())
         } else {
             // What was saved is not held up by the files that depend on it.
             let both = [
                 jobs(changes.parsed.iter().cloned().collect()),
                 jobs(changes.affected.clone()),
             ];
-            (
-                both.into_iter().flatten().collect(),
-                changes
-                    .removed
-                    .iter()
-                    .map(|path| schema::file_id(path))
-                    .collect(),
-            )
+            both.into_iter().flatten().collect()
         };
+        let id = |path: &String| schema::file_id(path);
+        let mut gone_files: Vec<String> = if changes.is_whole {
+            let live: HashSet<String> = self.tree.files.keys().map(id).collect();
+            let gone = stored.files.keys().filter(|id| !live.contains(*id));
+            gone.cloned().collect()
+        } else {
+            changes.removed.iter().map(id).collect()
+        };
+        gone_files.retain(|id| !changes.kept.contains(id));
         let stored = Arc::new(stored);
         let outcomes = self.write_plans(writer, &stored, jobs).await?;
         let (mut stored, tree) = (Arc::unwrap_or_clone(stored), Arc::make_mut(&mut self.tree));

@@ -42,6 +42,16 @@ impl Stamp {
         }
     }
 
+    /// Of a file that is read from git.
+    pub(super) fn of_blob(blob: &str, bytes: u64) -> Self {
+        Self {
+            bytes,
+            inode: seahash::hash(blob.as_bytes()),
+            modified: (0, 0),
+            changed: (0, 0),
+        }
+    }
+
     /// Whether any change after `now_millis` gives another stamp.
     pub fn is_settled(&self, now_millis: u64) -> bool {
         let latest = u64::try_from(self.changed.0 + 1)

@@ -48,11 +48,19 @@ pub(crate) struct Text {
     pub content: Option<String>,
 }
 
-/// Reads and decodes a file. The error is the reason to skip it.
-pub(super) fn read(root: &Path, path: &str, stamp: Stamp) -> Result<String, String> {
+/// Reads and decodes a file, or decodes its `blob` from git. The error is the reason to skip it.
+pub(super) fn read(
+    root: &Path,
+    path: &str,
+    stamp: Stamp,
+    blob: Option<&[u8]>,
+) -> Result<String, String> {
     let too_large = || format!("it is larger than {} MiB", FILE_BYTES_MAX >> 20);
     if stamp.bytes > FILE_BYTES_MAX {
         return Err(too_large());
+    }
+    if let Some(blob) = blob {
+        return decode(blob).map_err(|error| error.to_string());
     }
     let mut bytes = Vec::with_capacity(stamp.bytes as usize + 1);
     std::fs::File::open(root.join(path))

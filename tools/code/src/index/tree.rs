@@ -5,7 +5,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::scan::{Scan, Scope, Stamp};
-use super::source::{self, SourceFile};
+use super::source::{self, FILE_BYTES_MAX, SourceFile};
+use crate::git::{GitError, Repository};
 use crate::resolve::{Key, Project};
 use crate::schema::hash_text;
 
@@ -17,6 +18,8 @@ pub(super) struct Tree {
     pub skipped: BTreeMap<String, String>,
     /// Those that the last walk entered.
     pub directories: Vec<PathBuf>,
+    /// Some files are not checked out, so a commit can change them without an event.
+    pub has_absent_files: bool,
 }
 
 /// A file that may have changed.
@@ -25,6 +28,8 @@ pub(super) struct Candidate {
     pub stamp: Stamp,
     /// Parse it even if its hash is known, because the space lacks one of its texts.
     pub needs_text: bool,
+    /// Where git has its text, if it is not checked out.
+    pub blob: Option<String>,
 }
 
 /// What reading a [`Candidate`] showed.
@@ -42,6 +47,10 @@ pub(super) struct Changes {
     /// Unchanged files with a reference that may resolve differently now.
     pub affected: Vec<String>,
     pub has_new_stamps: bool,
+    /// The ids of files that the space keeps although the tree lacks them.
+    pub kept: BTreeSet<String>,
+    /// The whole tree was looked at.
+    pub is_whole: bool,
 }
 
 impl Tree {
@@ -57,13 +66,34 @@ impl Tree {
         }
     }
 
-    pub fn read(&self, root: &Path, candidate: &Candidate) -> Reading {
+    pub fn read_all(
+        &self,
+        root: &Path,
+        repository: Option<&Repository>,
+        candidates: Vec<Candidate>,
+    ) -> Result<Vec<(Candidate, Reading)>, GitError> {
+        let small = candidates
+            .iter()
+            .filter(|it| it.stamp.bytes <= FILE_BYTES_MAX);
+        let blobs = Vec::from_iter(small.filter_map(|it| it.blob.as_deref()));
+        let blobs = repository.map(|it| it.contents(&blobs)).transpose()?;
+        let blobs = blobs.unwrap_or_default();
+        let read = |candidate: Candidate| {
+            let blob = candidate.blob.as_ref().and_then(|it| blobs.get(it));
+            let reading = self.read(root, &candidate, blob.map(Vec::as_slice));
+            (candidate, reading)
+        };
+        Ok(candidates.into_iter().map(read).collect())
+    }
+
+    fn read(&self, root: &Path, candidate: &Candidate, blob: Option<&[u8]>) -> Reading {
         let Candidate {
             path,
             stamp,
             needs_text,
+            ..
         } = candidate;
-        let text = match source::read(root, path, *stamp) {
+        let text = match source::read(root, path, *stamp, blob) {
             Ok(text) => text,
             Err(reason) => return Reading::Skipped(reason),
         };
@@ -84,6 +114,7 @@ impl Tree {
     ) -> Changes {
         let mut changes = Changes {
             removed: self.missing_from(scope, &scan),
+            is_whole: matches!(scope, Scope::All),
             ..Changes::default()
         };
         match scope {

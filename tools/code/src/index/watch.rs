@@ -139,7 +139,8 @@ impl Watcher {
             }
             let pending = std::mem::take(&mut *self.inbox.pending.lock());
             let has_directories = self.forget_directories(&pending.entries);
-            if self.next != Next::Events || pending.all || has_directories {
+            let is_unseen = pending.git && self.indexer.tree.has_absent_files;
+            if self.next != Next::Events || pending.all || has_directories || is_unseen {
                 return Scope::All;
             }
             if pending.git || !pending.files.is_empty() {

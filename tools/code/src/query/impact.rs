@@ -11,7 +11,7 @@ use serde::Serialize;
 use super::error::within;
 use super::limits::{DEPENDENTS_MAX, DEPTH_MAX, SEEDS_MAX, UNRESOLVED_MAX};
 use super::reach::{Arrival, Rules};
-use super::reads::equals;
+use super::reads::{equals, quoted};
 use super::worktree::{self, TreeChanges};
 use super::{Change, ChangeKind, CodeGraph, Error, Index, Item, Step, Unresolved};
 use crate::languages::SymbolKind;
@@ -187,7 +187,16 @@ impl CodeGraph {
         let unreadable = tree
             .unreadable
             .iter()
-            .map(|path| equals(property::PATH, path));
+            .map(|path| match path.strip_suffix('/') {
+                // `0` follows `/`.
+                Some(directory) => format!(
+                    "(property.{key} > {} and property.{key} < {})",
+                    quoted(path),
+                    quoted(&format!("{directory}0")),
+                    key = property::PATH
+                ),
+                None => equals(property::PATH, path),
+            });
         let (inside, has_more) = self.list_any(unreadable.collect(), SEEDS_MAX).await?;
         seeds.extend(inside);
         if has_more || seeds.len() > SEEDS_MAX {

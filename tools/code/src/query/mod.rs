@@ -15,6 +15,7 @@
 //! reads, which are one snapshot only if the space names a point, as `repo:v1` does.
 
 mod calls;
+mod changed_files;
 mod components;
 mod conflicts;
 mod context;

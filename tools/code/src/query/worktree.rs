@@ -6,12 +6,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
+use super::changed_files::{ChangedFiles, Place};
 use super::item::Details;
-use super::limits::DIFF_FILES_MAX;
 use super::{Change, Error, Item};
 use crate::encoding::decode;
 use crate::git::Repository;
-use crate::index::{FILE_BYTES_MAX, SourceFile, ignore_rules};
+use crate::index::{FILE_BYTES_MAX, SourceFile};
 use crate::languages::{Language, Symbol};
 use crate::schema;
 
@@ -23,6 +23,7 @@ pub(super) struct TreeChanges {
     pub changes: Vec<Change>,
     /// The path of each changed file, and the hash of its text unless it was deleted or cannot be indexed.
     pub hashes: Vec<(String, Option<String>)>,
+    /// A path that ends in `/` stands for all files below it.
     pub unreadable: Vec<String>,
 }
 
@@ -68,12 +69,10 @@ pub(super) fn changes(
         branch: repository.branch()?,
         ..TreeChanges::default()
     };
-    for (path, is_new) in changed_paths(&root, &repository, &tree.merge_base)? {
-        let old = match is_new {
-            true => Some(Version::default()),
-            false => committed(&repository, &tree.merge_base, &path),
-        };
-        let new = on_disk(&root, &path);
+    let changed = ChangedFiles::since(&root, &repository, &tree.merge_base)?;
+    tree.unreadable = changed.closed;
+    for (path, (old, new)) in changed.files {
+        let (old, new) = (version(&root, &path, &old), version(&root, &path, &new));
         let hash = new.as_ref().and_then(|it| it.hash.clone());
         tree.hashes.push((path.clone(), hash));
         match old.zip(new) {
@@ -98,12 +97,15 @@ impl TreeChanges {
     }
 }
 
-/// Paths in the index start at the indexed directory: this one, or one above it in the repository.
+/// Paths in the index start at the indexed directory: this one, or one above it in the repository or in
+/// one around that.
 fn indexed_root(directory: &Path, indexed: &[String]) -> Result<PathBuf, Error> {
     let invalid =
         |why: &dyn std::fmt::Display| Error::Invalid(format!("{}: {why}", directory.display()));
     let start = directory.canonicalize().map_err(|error| invalid(&error))?;
-    let Some(top) = start.ancestors().position(|it| it.join(".git").exists()) else {
+    let tops = start.ancestors().enumerate();
+    let tops = Vec::from_iter(tops.filter(|(_, it)| it.join(".git").exists()));
+    let Some(((nearest, _), (outermost, _))) = tops.first().zip(tops.last()) else {
         return Err(invalid(
             &"it is not in a git working tree; name the indexed directory",
         ));
@@ -114,12 +116,9 @@ fn indexed_root(directory: &Path, indexed: &[String]) -> Result<PathBuf, Error> 
             .filter(|path| root.join(path).is_file())
             .count()
     };
-    match start
-        .ancestors()
-        .take(top + 1)
-        .max_by_key(|root| found(root))
-    {
-        Some(root) if indexed.is_empty() || found(root) > 0 => Ok(root.to_owned()),
+    let roots = start.ancestors().enumerate().take(outermost + 1);
+    match roots.max_by_key(|(height, root)| (found(root), height <= nearest)) {
+        Some((_, root)) if indexed.is_empty() || found(root) > 0 => Ok(root.to_owned()),
         _ => Err(invalid(&format!(
             "it has no file {:?}, as the index has; name the indexed directory",
             indexed[0]
@@ -127,58 +126,19 @@ fn indexed_root(directory: &Path, indexed: &[String]) -> Result<PathBuf, Error> 
     }
 }
 
-/// The source files that differ from a commit, each with whether the commit lacks it.
-fn changed_paths(
-    root: &Path,
-    repository: &Repository,
-    base: &str,
-) -> Result<BTreeMap<String, bool>, Error> {
-    let names = |args: &[&str]| {
-        let output = repository.output(args)?;
-        let names = output
-            .split(|byte| *byte == 0)
-            .filter_map(|name| str::from_utf8(name).ok());
-        let is_source = |path: &&str| Language::of_path(path).is_some_and(|it| !it.is_manifest());
-        Ok::<_, Error>(Vec::from_iter(names.filter(is_source).map(String::from)))
-    };
-    let differing = |filter| {
-        names(&[
-            "diff",
-            "--name-only",
-            "-z",
-            "--no-renames",
-            "--no-ext-diff",
-            "--relative",
-            filter,
-            base,
-            "--",
-        ])
-    };
-    let untracked = names(&["ls-files", "-z", "--others", "--exclude-standard"])?;
-    let new = untracked
-        .into_iter()
-        .chain(differing("--diff-filter=A")?)
-        .map(|path| (path, true));
-    let old = differing("--diff-filter=a")?
-        .into_iter()
-        .map(|path| (path, false));
-    // Git also reports hidden files, those of `.ignore`, and ignored ones that it tracks.
-    let mut is_ignored = ignore_rules(root, true);
-    let paths = BTreeMap::from_iter(new.chain(old).filter(|(path, _)| !is_ignored(path)));
-    match paths.len() {
-        0..=DIFF_FILES_MAX => Ok(paths),
-        count => Err(Error::Invalid(format!(
-            "{count} source files changed, and the limit is {DIFF_FILES_MAX}; compare with a nearer revision"
-        ))),
+/// `None` if the indexer would skip this version.
+fn version(root: &Path, path: &str, place: &Place) -> Option<Version> {
+    match place {
+        Place::Nowhere => Some(Version::default()),
+        Place::Disk => on_disk(root, path),
+        Place::Git(repository, blob) => committed(repository, blob, path),
     }
 }
 
-fn committed(repository: &Repository, commit: &str, path: &str) -> Option<Version> {
-    let object = format!("{commit}:./{path}");
-    let size = repository.output(&["cat-file", "-s", &object]).ok()?;
+fn committed(repository: &Repository, blob: &str, path: &str) -> Option<Version> {
+    let size = repository.output(&["cat-file", "-s", blob]).ok()?;
     let size: u64 = str::from_utf8(size.trim_ascii()).ok()?.parse().ok()?;
-    let bytes =
-        (size <= FILE_BYTES_MAX).then(|| repository.output(&["cat-file", "blob", &object]))?;
+    let bytes = (size <= FILE_BYTES_MAX).then(|| repository.output(&["cat-file", "blob", blob]))?;
     parse(path, &bytes.ok()?)
 }
 

@@ -5,6 +5,7 @@ mod conflicts;
 mod cycles;
 mod impact;
 mod search;
+mod worktrees;
 
 use std::fs;
 use std::path::PathBuf;
