@@ -3,9 +3,11 @@
 //! The SDK queues finished spans for a thread of its own and drops them when the queue is full, so a call never
 //! waits for the collector.
 
+use std::io::Read as _;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use anyhow::{Context as _, bail, ensure};
 use async_trait::async_trait;
 use bytes::Bytes;
 use engram_core::types::NodeId;
@@ -24,7 +26,10 @@ use super::trace_parent::TraceParent;
 
 /// Applies when neither `--trace-one-in` nor `OTEL_TRACES_SAMPLER` is set.
 const TRACE_ONE_IN_DEFAULT: u32 = 100;
+/// Applies unless `OTEL_EXPORTER_OTLP_TIMEOUT` is set.
 const EXPORT_WAIT: Duration = Duration::from_secs(10);
+/// A file of certificates, or a key.
+const PEM_BYTES_MAX: u64 = 4 << 20;
 /// How long a stopping node waits for its last export, while it closes its store.
 const STOP_WAIT: Duration = Duration::from_millis(200);
 
@@ -151,6 +156,57 @@ impl Span for Recording {
     }
 }
 
+/// The name and the value of an exporter's variable. Its form for traces precedes the general one.
+fn variable(general: &str) -> Option<(String, String)> {
+    let of_traces = general.replace("_OTLP_", "_OTLP_TRACES_");
+    [of_traces, general.to_owned()]
+        .into_iter()
+        .find_map(|name| {
+            let value = std::env::var(&name).ok().filter(|it| !it.is_empty())?;
+            Some((name, value))
+        })
+}
+
+/// The content of the file that a variable names, and the variable as an error quotes it.
+fn pem_file(general: &str) -> anyhow::Result<Option<(Vec<u8>, String)>> {
+    let Some((name, path)) = variable(general) else {
+        return Ok(None);
+    };
+    let (mut pem, origin) = (Vec::new(), format!("{name}={path}"));
+    std::fs::File::open(path)
+        .and_then(|file| file.take(PEM_BYTES_MAX + 1).read_to_end(&mut pem))
+        .with_context(|| format!("cannot read {origin}"))?;
+    ensure!(
+        pem.len() as u64 <= PEM_BYTES_MAX,
+        "{origin} is larger than {PEM_BYTES_MAX} bytes; name a PEM file"
+    );
+    Ok(Some((pem, origin)))
+}
+
+/// Applies the standard variables for TLS, which the SDK leaves to the HTTP client.
+fn with_tls(mut builder: reqwest::ClientBuilder) -> anyhow::Result<reqwest::ClientBuilder> {
+    if let Some((pem, origin)) = pem_file("OTEL_EXPORTER_OTLP_CERTIFICATE")? {
+        let roots = reqwest::Certificate::from_pem_bundle(&pem).unwrap_or_default();
+        ensure!(!roots.is_empty(), "{origin} holds no certificate in PEM");
+        builder = builder.tls_certs_only(roots);
+    }
+    let certificate = pem_file("OTEL_EXPORTER_OTLP_CLIENT_CERTIFICATE")?;
+    match (certificate, pem_file("OTEL_EXPORTER_OTLP_CLIENT_KEY")?) {
+        (None, None) => Ok(builder),
+        (Some((certificate, first)), Some((key, second))) => {
+            let identity = reqwest::Identity::from_pem(&[certificate, key].join(&b'\n'));
+            let identity = identity.with_context(|| {
+                format!(
+                    "{first} and {second} must hold a certificate and its unencrypted key in PEM"
+                )
+            })?;
+            Ok(builder.identity(identity))
+        }
+        (Some((_, origin)), None) => bail!("{origin} needs OTEL_EXPORTER_OTLP_CLIENT_KEY"),
+        (None, Some((_, origin))) => bail!("{origin} needs OTEL_EXPORTER_OTLP_CLIENT_CERTIFICATE"),
+    }
+}
+
 /// Contacts only the configured address: it uses no proxy and follows no redirect.
 #[derive(Debug)]
 struct Collector {
@@ -159,19 +215,22 @@ struct Collector {
 }
 
 impl Collector {
-    fn new(url: &http::Uri) -> reqwest::Result<Self> {
+    fn new(url: &http::Uri) -> anyhow::Result<Self> {
         // Fails only if a provider is installed already.
         drop(rustls::crypto::ring::default_provider().install_default());
-        let mut builder = reqwest::Client::builder()
+        let millis = variable("OTEL_EXPORTER_OTLP_TIMEOUT").and_then(|(_, it)| it.parse().ok());
+        let wait = millis.filter(|it| *it > 0).map(Duration::from_millis);
+        let builder = reqwest::Client::builder()
             .no_proxy()
             .redirect(reqwest::redirect::Policy::none())
-            .timeout(EXPORT_WAIT)
+            .timeout(wait.unwrap_or(EXPORT_WAIT))
             // A connection would not outlive the runtime of its export.
             .pool_max_idle_per_host(0);
-        if url.scheme_str() == Some("http") {
+        let builder = match url.scheme_str() {
             // Works on a system without CA certificates.
-            builder = builder.tls_certs_only([]);
-        }
+            Some("http") => builder.tls_certs_only([]),
+            _ => with_tls(builder)?,
+        };
         Ok(Self {
             client: builder.build()?,
             is_failing: AtomicBool::new(false),
