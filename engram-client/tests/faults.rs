@@ -340,6 +340,28 @@ async fn a_refusal_is_final_and_typed() {
 }
 
 #[tokio::test]
+async fn a_rate_limit_is_reported_when_its_pause_leaves_too_little_time() {
+    let fake = Fake::default();
+    let detail = v1::ErrorDetail {
+        code: "RATE_LIMITED".into(),
+        outcome: v1::error_detail::Outcome::NotApplied.into(),
+        retryable: true,
+        ..Default::default()
+    };
+    let details = engram_proto::errors::encode(&detail, Duration::from_millis(4_901));
+    let refusal = Status::with_details(Code::ResourceExhausted, "slow down", details.into());
+    fake.0.lock().answers.push_back(refusal);
+    let client = client(&[serve(fake.clone()).await]).with_deadline(Duration::from_secs(5));
+    let space = client.space("s");
+    let error = space.remember(memory("a")).await.expect_err("refused");
+    assert_eq!(
+        (error.code.as_str(), error.outcome),
+        ("RATE_LIMITED", Outcome::NotApplied)
+    );
+    assert_eq!(fake.0.lock().requests.len(), 1);
+}
+
+#[tokio::test]
 async fn a_hint_is_followed() {
     let (first, second) = (Fake::default(), Fake::default());
     let other = serve(second.clone()).await;

@@ -280,3 +280,28 @@ async fn no_vector_is_lost_or_mixed_in_unasked() {
         .expect("remembered");
     rig.equal(1).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_batch_of_updates_refuses_only_the_vector_that_names_no_model() {
+    let (rig, _large, _config) = filled(1).await;
+    answer(&reembed(&rig, &["--embedder", "small"]).await);
+    let unnamed = v1::UpdateRequest {
+        id: "m0".into(),
+        embedding: vec![1.0; SMALL],
+        ..Default::default()
+    };
+    let label = v1::UpdateRequest {
+        id: "m1".into(),
+        add_labels: vec!["seen".into()],
+        ..Default::default()
+    };
+    let request = v1::UpdateManyRequest {
+        updates: vec![unnamed, label],
+        ..Default::default()
+    };
+    let space = space(&rig);
+    let ack = space.update_many(request).await.expect("an answer");
+    let rejected = Vec::from_iter(ack.rejected.iter().map(|it| (it.position, &*it.code)));
+    assert_eq!((ack.memories, rejected), (1, vec![(0, "WRONG_MODEL")]));
+    assert_embedded(&space, SMALL).await;
+}

@@ -316,3 +316,20 @@ async fn too_many_calls_in_one_message_end_their_stream_and_nothing_else() {
     drop(client);
     server.stop().await;
 }
+
+#[tokio::test]
+async fn a_node_that_may_only_join_says_which_address_it_advertises() {
+    let seams = os::seams(RocksOptions::default());
+    let peers =
+        engram_cluster::transport::Peers::new(seams.clone(), None, Default::default(), None);
+    let node = engram_cluster::control::samples::node(2);
+    let (status, mut said) = tokio::sync::watch::channel(String::new());
+    let joining =
+        engram_cluster::bootstrap::join_or_found(&seams, &peers, &[], &node, None, &status);
+    tokio::select! {
+        _ = Box::pin(joining) => panic!("there is nobody to join"),
+        changed = said.changed() => changed.expect("a status"),
+    }
+    let expected = format!("this node advertises {}", node.peer_address);
+    assert!(said.borrow().contains(&expected));
+}

@@ -156,6 +156,22 @@ async fn an_association_that_coincides_with_a_derived_one_stays() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_association_whose_target_is_missing_is_not_overwritten() {
+    let tree = Tree::new(&SMALL).await;
+    tree.index().await;
+    associate(&tree, "app.py:main", "CALLS", "auth.py:Auth").await;
+    // A read of the associations of `main` leaves this one out from here on.
+    tree.repo().forget("auth.py:Auth").await.unwrap();
+    tree.write("app.py", APP.replace("check", "Auth"));
+    assert!(!tree.index().await.compared_all);
+    let graph = tree.graph("repo").await;
+    assert_eq!(
+        graph["app.py:main CALLS auth.py:Auth"]["properties"]["why"],
+        "seen"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn another_memory_with_the_id_of_a_file_is_left_alone() {
     let tree = Tree::new(&[]).await;
     tree.index().await;

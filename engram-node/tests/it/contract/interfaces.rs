@@ -159,6 +159,30 @@ fn a_method_added_to_a_released_service_is_reported() {
     assert_eq!(after("0.2.0", "Tenancy"), ["Tenancy.Added"]);
 }
 
+/// Programs write these as struct literals in full: all messages of 0.2, and `ErrorDetail` of 0.1.
+#[test]
+fn released_messages_gain_no_field() {
+    let facts = grpc::facts(&grpc::descriptor());
+    for release in frozen::releases() {
+        let released = read(&release.join("interfaces/grpc.txt"));
+        let released: BTreeSet<&str> = released.lines().collect();
+        let is_closed = |fact: &str| {
+            let field = fact.strip_prefix("field ")?.split_once(" = ")?.0;
+            let message = field.rsplit_once('.')?.0;
+            let is_promised = message == "ErrorDetail" || release != frozen::release("0.1.0");
+            Some(is_promised && released.contains(format!("message {message}").as_str()))
+        };
+        let added = facts.iter().filter(|it| !released.contains(it.as_str()));
+        let added = Vec::from_iter(added.filter(|it| is_closed(it) == Some(true)));
+        assert!(
+            added.is_empty(),
+            "These fields break Rust programs that were written for {}. Put them in a new \
+             message: {added:?}",
+            release.display()
+        );
+    }
+}
+
 #[test]
 fn a_changed_flag_variable_value_or_position_is_reported() {
     let reports = |command: &str, id: &str, change: fn(clap::Arg) -> clap::Arg, expected: &str| {

@@ -82,12 +82,27 @@ async fn an_import_is_refused_once_the_indexes_fill_the_budget() {
     import(99, 0)
         .await
         .expect("memories without embeddings are still taken");
+    let update = async |embedding: Vec<f32>| {
+        let request = v1::UpdateManyRequest {
+            updates: vec![v1::UpdateRequest {
+                id: "99-0".into(),
+                add_labels: vec!["seen".into()],
+                embedding,
+                ..Default::default()
+            }],
+            ..Default::default()
+        };
+        space.update_many(request).await
+    };
+    let refused = update(vec![1.0; 4_096]).await.unwrap_err();
+    assert_eq!(refused.code, "MEMORY_FULL");
+    assert_eq!(update(Vec::new()).await.unwrap().memories, 1);
 
     let record = serde_json::json!({ "id": "more", "embedding": vec![1.0; 4_096] });
     std::fs::write(node.directory.path().join("m.jsonl"), record.to_string()).unwrap();
     let mut command = node.command("import s --memories m.jsonl");
     let ended = run(command.current_dir(node.directory.path())).await;
-    ended.failed(3, "try: give the node more memory");
+    ended.failed(4, "try: give the node more memory");
     assert!(!ended.stderr.contains("unknown"), "{ended:?}");
 }
 

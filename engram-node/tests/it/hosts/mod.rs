@@ -2,8 +2,12 @@
 
 mod buckets;
 mod certificates;
+mod founding;
 mod memory;
+mod stopping;
 mod store;
+mod traces;
+mod updates;
 
 use std::path::Path;
 use std::process::Stdio;
@@ -91,7 +95,7 @@ fn start(data: &Path, options: &[&str]) -> Command {
     command
 }
 
-async fn http_get(address: &str, path: &str) -> String {
+pub async fn http_get(address: &str, path: &str) -> String {
     let mut stream = tokio::net::TcpStream::connect(address).await.unwrap();
     let request = format!("GET {path} HTTP/1.1\r\nHost: test\r\nConnection: close\r\n\r\n");
     stream.write_all(request.as_bytes()).await.unwrap();

@@ -1,6 +1,9 @@
+use engram_core::history::Cursor;
+use engram_core::limits::PINS_PER_SPACE_MAX;
 use proptest::prelude::*;
 
 use super::*;
+use crate::control::history::{HistoryChange, Pinned};
 use crate::control::map::{MoveId, MoveRecord, NodeState};
 use crate::control::samples;
 
@@ -285,6 +288,34 @@ fn a_name_is_free_when_every_group_has_dropped_its_partition() {
     }
     create(&mut map, &wanted).expect("created again");
     assert_eq!(map.space("words").expect("there").config.space.0, 2);
+}
+
+#[test]
+fn nested_branches_count_towards_the_branches_of_their_space() {
+    let mut map = three_nodes();
+    let space = samples::space("words", &[&[1, 2, 3]]);
+    let command = ControlCommand::CreateSpaceWithHistory(space, None, 1_000);
+    apply(&mut map, &command).outcome.expect("created");
+    let mut branch = |parent: SpaceId, number: usize| {
+        let change = |change| ControlCommand::ChangeHistory(parent, change);
+        let reserve = change(HistoryChange::Reserve { now_millis: 0 });
+        apply(&mut map, &reserve).outcome.expect("reserved");
+        let history = map.spaces[&parent].history.as_ref().expect("a history");
+        let pinned = Pinned {
+            pin: *history.reserved.keys().next().expect("a pin"),
+            cursor: Cursor::new(0, []),
+        };
+        let create = change(HistoryChange::CreateBranch(format!("b{number}"), pinned));
+        apply(&mut map, &create).outcome
+    };
+    // The space and its first branch get half each, so neither runs out of pins.
+    for number in 0..PINS_PER_SPACE_MAX {
+        branch(SpaceId(1 + number as u64 % 2), number).expect("below the limit");
+    }
+    assert!(matches!(
+        branch(SpaceId(2), PINS_PER_SPACE_MAX),
+        Err(ControlRefusal::Limit { .. })
+    ));
 }
 
 #[test]

@@ -1,6 +1,9 @@
 //! API keys, rate limits, quotas and the audit log, on real nodes.
 
+mod embedders;
 mod every_operation;
+mod fairness;
+mod imports;
 mod limits;
 mod mcp;
 mod revocation;
@@ -29,7 +32,7 @@ struct Tenants {
     cluster: LocalCluster,
     root: Client,
     seams: Seams,
-    _directory: tempfile::TempDir,
+    directory: tempfile::TempDir,
 }
 
 fn memory(id: &str, content: &str) -> v1::Memory {
@@ -76,7 +79,7 @@ impl Tenants {
             cluster,
             root,
             seams,
-            _directory: directory,
+            directory,
         };
         let all_alive =
             async || (this.root.status().await.ok()?.nodes_alive == nodes as u32).then_some(());

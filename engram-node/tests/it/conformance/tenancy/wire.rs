@@ -1,7 +1,7 @@
 //! Calls of any method by its path, over gRPC and HTTP, without the client's retries.
 
 use bytes::{Buf as _, BufMut as _, Bytes};
-use futures::{StreamExt as _, stream};
+use futures::{Stream, StreamExt as _, stream};
 use serde_json::Value;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
@@ -49,16 +49,24 @@ impl Decoder for Raw {
 
 /// Sends `messages`, and then ends the request or leaves it open.
 pub async fn grpc(
-    (address, path): (&str, &str),
+    target: (&str, &str),
     secret: Option<&str>,
     messages: Vec<Vec<u8>>,
     stays_open: bool,
 ) -> Result<Streaming<Bytes>, Status> {
+    let rest = stream::pending().take(usize::from(stays_open));
+    send(target, secret, stream::iter(messages).chain(rest)).await
+}
+
+pub async fn send(
+    (address, path): (&str, &str),
+    secret: Option<&str>,
+    messages: impl Stream<Item = Vec<u8>> + Send + 'static,
+) -> Result<Streaming<Bytes>, Status> {
     let endpoint = Channel::from_shared(format!("http://{address}")).expect("an address");
     let mut client = tonic::client::Grpc::new(endpoint.connect().await.expect("a connection"));
     client.ready().await.expect("ready");
-    let rest = stream::pending().take(usize::from(stays_open));
-    let mut request = tonic::Request::new(stream::iter(messages).chain(rest));
+    let mut request = tonic::Request::new(messages);
     if let Some(secret) = secret {
         let value = format!("Bearer {secret}").parse().expect("ASCII");
         request.metadata_mut().insert("authorization", value);
