@@ -2,6 +2,7 @@
 
 use engram_cluster::routing::Deadline;
 use engram_core::search::Shingles;
+use engram_core::text::Excerpts;
 use engram_proto::v1;
 
 use super::Services;
@@ -15,19 +16,38 @@ const CONTEXT_TOKENS_DEFAULT: usize = 2_000;
 const CONTEXT_TOKENS_MAX: usize = 1_000_000;
 /// A context searches for one hit per so many tokens of its budget, and ten more.
 const TOKENS_PER_HIT: usize = 50;
+/// A hit with more than one in so many tokens of the budget is long, and may be cut. That many are also kept for
+/// the hits after the best one.
+const LONG_SHARE: usize = 4;
+/// The search for an excerpt starts at this size, which hardly any text exceeds.
+const BYTES_PER_TOKEN: usize = 12;
 
 /// A hit as it appears in the context.
 struct Block {
     passage: v1::ContextPassage,
-    text: String,
+    content: String,
 }
 
-fn header(id: &str) -> String {
-    format!("[{id}]\n")
+impl Block {
+    fn text_with(&self, content: &str) -> String {
+        format!("[{}]\n{content}", self.passage.id)
+    }
+
+    fn text(&self) -> String {
+        self.text_with(&self.content)
+    }
+}
+
+/// The tokens of a block with the separator after it.
+#[derive(Clone, Copy)]
+struct Size {
+    whole: usize,
+    /// With only the parts that match, if it is long and has some.
+    matches: Option<usize>,
 }
 
 fn joined(blocks: &[Block]) -> String {
-    Vec::from_iter(blocks.iter().map(|block| block.text.as_str())).join("\n\n")
+    Vec::from_iter(blocks.iter().map(Block::text)).join("\n\n")
 }
 
 impl Services {
@@ -43,7 +63,7 @@ impl Services {
         input::at_most("tokens", "tokens", budget, CONTEXT_TOKENS_MAX)?;
         let search = v1::SearchRequest {
             space: request.space,
-            query: request.query,
+            query: request.query.clone(),
             mode: request.mode,
             limit: (10 + budget / TOKENS_PER_HIT).min(SEARCH_LIMIT_MAX) as u32,
             filter: request.filter,
@@ -59,7 +79,7 @@ impl Services {
             .seams()
             .blocking(|| distinct(found.hits))
             .await;
-        let mut blocks = self.fitting(blocks, budget, deadline).await?;
+        let mut blocks = Box::pin(self.fitting(blocks, &request.query, budget, deadline)).await?;
         // Tokens can merge or split where blocks meet, so only the count of the whole text is binding.
         loop {
             let text = joined(&blocks);
@@ -85,33 +105,128 @@ impl Services {
             .await
     }
 
-    /// The best blocks that fit. If the very best does not, its beginning is all of the context.
+    /// The best blocks that fit, whole or cut to what matches the question.
     async fn fitting(
         &self,
-        mut blocks: Vec<Block>,
+        blocks: Vec<Block>,
+        question: &str,
         budget: usize,
         deadline: Deadline,
     ) -> Result<Vec<Block>, Failure> {
-        let texts = blocks.iter().map(|block| block.text.clone()).collect();
-        let sizes = self.tokens(texts, deadline).await?;
-        if sizes.first().is_some_and(|size| *size > budget) {
-            let mut best = blocks.swap_remove(0);
-            best.text = self
-                .before(deadline, self.embedders().truncate(best.text, budget))
-                .await?;
-            best.passage.truncated = true;
-            let has_content = best.text.len() > header(&best.passage.id).len();
-            return Ok(Vec::from_iter(has_content.then_some(best)));
+        let texts = blocks.iter().map(Block::text).collect();
+        let whole = self.tokens(texts, deadline).await?;
+        if whole.iter().map(|size| size + 1).sum::<usize>() <= budget + 1 {
+            return Ok(blocks);
         }
-        // Each block but the last is followed by a separator of one token.
-        let (mut left, mut sizes) = (budget + 1, sizes.into_iter());
-        blocks.retain(|_| {
-            let rest = sizes.next().and_then(|size| left.checked_sub(size + 1));
-            left = rest.unwrap_or(left);
-            rest.is_some()
-        });
-        Ok(blocks)
+        let is_long = Vec::from_iter(whole.iter().map(|size| *size > budget / LONG_SHARE));
+        let asked = question.to_owned();
+        let ranking = move || {
+            let ranked = |(block, is_long): (&Block, bool)| {
+                is_long.then(|| Excerpts::new(&block.content, &asked))
+            };
+            let excerpts = Vec::from_iter(blocks.iter().zip(is_long).map(ranked));
+            (blocks, excerpts)
+        };
+        let (blocks, excerpts) = self.router().seams().blocking(ranking).await;
+        let matches = Vec::from_iter(excerpts.iter().map(|excerpts| {
+            let matching = excerpts.as_ref().filter(|it| it.has_match());
+            // At four bytes a token, this is an eighth of the budget.
+            matching.map(|it| it.matches(budget / 2))
+        }));
+        let texts = blocks.iter().zip(&matches);
+        let texts = texts.map(|(block, it)| block.text_with(it.as_deref().unwrap_or_default()));
+        let texts = Vec::from_iter(texts);
+        let counted = self.tokens(texts, deadline).await?;
+        let sizes = Vec::from_iter((0..blocks.len()).map(|at| Size {
+            whole: whole[at] + 1,
+            matches: matches[at].as_ref().map(|_| counted[at].min(whole[at]) + 1),
+        }));
+        // The last block has no separator.
+        let shares = shares(&sizes, budget + 1);
+        let mut kept = Vec::new();
+        for (at, (mut block, matches)) in blocks.into_iter().zip(matches).enumerate() {
+            let (size, share) = (sizes[at], shares[at]);
+            if share < size.whole {
+                block.passage.truncated = true;
+                let mut content = String::new();
+                if let Some(excerpts) = &excerpts[at]
+                    && share > 0
+                    && size.matches != Some(share)
+                {
+                    content = self.excerpt(&block, excerpts, share - 1, deadline).await?;
+                }
+                let matches = matches.filter(|_| size.matches.is_some_and(|it| it <= share));
+                block.content = (matches.filter(|it| it.len() > content.len())).unwrap_or(content);
+            }
+            kept.extend((!block.content.is_empty()).then_some(block));
+        }
+        Ok(kept)
     }
+
+    /// A part of its content with which the block has at most `tokens`. It is empty if there is none.
+    async fn excerpt(
+        &self,
+        block: &Block,
+        excerpts: &Excerpts,
+        tokens: usize,
+        deadline: Deadline,
+    ) -> Result<String, Failure> {
+        let mut bytes = tokens * BYTES_PER_TOKEN;
+        loop {
+            let content = excerpts.within(bytes);
+            let counted = self
+                .tokens(vec![block.text_with(&content)], deadline)
+                .await?;
+            let size: usize = counted.iter().sum();
+            if size <= tokens || content.is_empty() {
+                return Ok(content);
+            }
+            // Only half of the excess goes, because what remains may have fewer tokens for its size.
+            let excess = content.len() * (size - tokens) / size;
+            bytes = content.len() - (excess / 2).max(content.len().div_ceil(32));
+        }
+    }
+}
+
+/// Divides a budget among blocks, of which the best comes first. A block that is left out gets 0.
+fn shares(sizes: &[Size], budget: usize) -> Vec<usize> {
+    let (mut shares, mut left) = (vec![0; sizes.len()], budget);
+    // However long the better hits are, what matched in the next ones has room.
+    let mut reserve = budget / LONG_SHARE;
+    for (at, size) in sizes.iter().enumerate() {
+        let is_short = size.whole <= budget / LONG_SHARE;
+        let least = size
+            .matches
+            .unwrap_or(if is_short { size.whole } else { 0 });
+        if at > 0 {
+            if least > reserve.min(left) {
+                break;
+            }
+            reserve -= least;
+        }
+        shares[at] = least.min(left);
+        left -= shares[at];
+    }
+    for (at, (size, share)) in sizes.iter().zip(&mut shares).enumerate() {
+        let room = left + *share;
+        *share = match size.matches {
+            _ if size.whole <= room => size.whole,
+            _ if at == 0 => (*share).max(room.div_ceil(2)),
+            Some(matches) if matches <= room => matches,
+            _ => 0,
+        };
+        left = room - *share;
+    }
+    // The rest goes to the text around the matches.
+    for (size, share) in sizes
+        .iter()
+        .zip(&mut shares)
+        .filter(|(_, share)| **share > 0)
+    {
+        let more = left.min(size.whole - *share);
+        (*share, left) = (*share + more, left - more);
+    }
+    shares
 }
 
 /// The hits that have content and repeat no better one.
@@ -126,7 +241,7 @@ fn distinct(hits: Vec<v1::SearchHit>) -> Vec<Block> {
         }
         kept.push(shingles);
         Some(Block {
-            text: header(&hit.id) + content,
+            content: content.to_owned(),
             passage: v1::ContextPassage {
                 id: hit.id,
                 score: hit.score,
@@ -135,4 +250,37 @@ fn distinct(hits: Vec<v1::SearchHit>) -> Vec<Block> {
         })
     };
     hits.into_iter().filter_map(block).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The sizes are those of the whole block and of its matches, where 0 stands for none.
+    fn of(sizes: &[(usize, usize)], budget: usize) -> Vec<usize> {
+        let size = |&(whole, matches): &(usize, usize)| Size {
+            whole,
+            matches: (matches > 0).then_some(matches),
+        };
+        shares(&Vec::from_iter(sizes.iter().map(size)), budget)
+    }
+
+    #[test]
+    fn short_hits_are_whole_or_left_out() {
+        let sizes = [(25, 0), (25, 0), (20, 0), (20, 0), (25, 0), (8, 0)];
+        assert_eq!(of(&sizes, 100), [25, 25, 20, 20, 0, 8]);
+    }
+
+    #[test]
+    fn what_matched_has_room_whatever_is_before_it() {
+        assert_eq!(of(&[(10, 0), (900, 15)], 100), [10, 90]);
+        assert_eq!(of(&[(99, 10), (900, 15)], 100), [85, 15]);
+        assert_eq!(of(&[(900, 10), (900, 30), (10, 0)], 100), [60, 30, 10]);
+    }
+
+    #[test]
+    fn only_the_best_hit_is_cut_without_a_match() {
+        assert_eq!(of(&[(900, 0), (900, 0)], 100), [100, 0]);
+        assert_eq!(of(&[(900, 500), (10, 0)], 100), [100, 0]);
+    }
 }

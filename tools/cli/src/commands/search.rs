@@ -2,6 +2,7 @@
 
 use clap::{Args, ValueEnum};
 use engram_client::types as v1;
+use engram_types::text::Excerpts;
 use engram_types::text::document::PROPERTY;
 use serde_json::{Value, json};
 
@@ -123,7 +124,7 @@ pub(crate) async fn search(args: &SearchArgs, client_args: &ClientArgs) -> Resul
     });
     client_args
         .output
-        .print(&value, || hits_text(&answer.hits))?;
+        .print(&value, || matches_text(&answer.hits, &asked.question))?;
     Ok(Exit::Ok)
 }
 
@@ -181,18 +182,28 @@ fn hit_json(hit: &v1::SearchHit) -> Value {
 /// Hits for people: rank, id and score, then an excerpt and the explanation.
 #[must_use]
 pub fn hits_text(hits: &[v1::SearchHit]) -> String {
+    matches_text(hits, "")
+}
+
+fn matches_text(hits: &[v1::SearchHit], question: &str) -> String {
     if hits.is_empty() {
         return "nothing found".to_owned();
     }
-    let texts = (1..).zip(hits).map(|(rank, hit)| hit_text(rank, hit));
+    let texts = (1..)
+        .zip(hits)
+        .map(|(rank, hit)| hit_text(rank, hit, question));
     texts.collect::<Vec<_>>().join("\n\n")
 }
 
-fn hit_text(rank: usize, hit: &v1::SearchHit) -> String {
+fn hit_text(rank: usize, hit: &v1::SearchHit, question: &str) -> String {
     let place = hit.memory.as_ref().map(place).unwrap_or_default();
     let (id, score) = (escape(&hit.id), decimal(hit.score));
     let mut lines = vec![format!("{rank:>2}. {id}  (score {score}{place})")];
-    lines.extend(hit.memory.iter().flat_map(|it| excerpt(&it.content)));
+    lines.extend(
+        hit.memory
+            .iter()
+            .flat_map(|it| excerpt(&it.content, question)),
+    );
     if let Some(why) = &hit.explanation {
         let legs = [
             ("vector", why.vector),
@@ -232,14 +243,23 @@ fn place(memory: &v1::Memory) -> String {
     line.into_iter().chain(heading).collect()
 }
 
-/// The beginning of a text, in short lines.
-fn excerpt(content: &str) -> Vec<String> {
-    let lines = content
+fn on_one_line(text: &str) -> String {
+    let lines = text
         .lines()
         .map(|line| Vec::from_iter(line.split_whitespace()).join(" "));
-    let lines: Vec<String> = lines.filter(|line| !line.is_empty()).collect();
+    Vec::from_iter(lines.filter(|line| !line.is_empty())).join(" ¦ ")
+}
+
+/// What matches the question in a text, or else its beginning, in short lines.
+fn excerpt(content: &str, question: &str) -> Vec<String> {
+    let excerpts = Excerpts::new(content, question);
+    let is_short = |text: &str| on_one_line(text).chars().count() <= EXCERPT_CHARACTERS;
+    let shown = match excerpts.has_match() && !is_short(content) {
+        true => on_one_line(&excerpts.fitting(EXCERPT_CHARACTERS * size_of::<char>(), is_short)),
+        false => on_one_line(content),
+    };
     let mut wrapped: Vec<String> = Vec::new();
-    for word in shorten(&lines.join(" ¦ "), EXCERPT_CHARACTERS).split_whitespace() {
+    for word in shorten(&shown, EXCERPT_CHARACTERS).split_whitespace() {
         let fits = |line: &&mut String| line.chars().chain(word.chars()).count() < LINE_CHARACTERS;
         match wrapped.last_mut().filter(fits) {
             Some(line) => line.extend([" ", word]),
@@ -255,10 +275,17 @@ mod tests {
 
     #[test]
     fn an_excerpt_is_short_wrapped_and_harmless() {
-        assert_eq!(excerpt("A\n\n b\tc\u{1b}[2J"), [r"A ¦ b c\u{1b}[2J"]);
-        let lines = excerpt(&"harbour ".repeat(100));
+        assert_eq!(excerpt("A\n\n b\tc\u{1b}[2J", "b"), [r"A ¦ b c\u{1b}[2J"]);
+        let lines = excerpt(&"harbour ".repeat(100), "");
         assert_eq!(lines.len(), 3);
         assert!(lines.iter().all(|line| line.len() <= LINE_CHARACTERS));
         assert!(lines[2].ends_with('…'));
+    }
+
+    #[test]
+    fn an_excerpt_shows_what_matched() {
+        let content = "- Walked the dog\n".repeat(200) + "- Is allergic to walnuts";
+        let shown = excerpt(&content, "walnuts").join(" ");
+        assert!(shown.ends_with("¦ - Is allergic to walnuts"), "{shown}");
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::HashSet;
 
+use engram_types::text::Excerpts;
 use futures::future::BoxFuture;
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -22,6 +23,8 @@ const NEIGHBOUR_SHARE: usize = 4;
 /// The tokenizer's time is not linear in the length of a word, so lines are cut here.
 const LINE_BYTES: usize = 2_000;
 const CUT: &str = "…\n";
+/// The search for an excerpt starts at this size, which hardly any code exceeds.
+const BYTES_PER_TOKEN: usize = 12;
 
 /// The answer of [`CodeGraph::context`].
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
@@ -55,19 +58,20 @@ fn clipped(line: &str) -> &str {
     &line[..line.floor_char_boundary(LINE_BYTES)]
 }
 
-/// The lines of a passage. Each ends in a newline.
-fn lines_of(hit: &Hit) -> Vec<String> {
+/// The heading of a passage, and its other lines. Each ends in a newline.
+fn lines_of(hit: &Hit, question: &str) -> (String, String) {
     let item = &hit.item;
     // A member's text begins with its qualified name, which the heading has too.
     let name_line = format!("{}\n", item.details.qualified);
     let content = hit.content.strip_prefix(&name_line).unwrap_or(&hit.content);
     let heading = format!("[{}] {}", item.location(), item.details.qualified);
-    let lines = [heading.trim_end()]
-        .into_iter()
-        .chain(content.trim_end().lines());
-    let mut lines = Vec::from_iter(lines.map(|line| format!("{}\n", clipped(line))));
-    lines.extend(item.details.is_clipped.then(|| CUT.to_owned()));
-    lines
+    let line = |line: &str| match line.len() <= LINE_BYTES {
+        true => format!("{line}\n"),
+        false => Excerpts::new(line, question).within(LINE_BYTES) + "\n",
+    };
+    let mut lines: String = content.trim_end().lines().map(line).collect();
+    lines.extend(item.details.is_clipped.then_some(CUT));
+    (format!("{}\n", clipped(heading.trim_end())), lines)
 }
 
 fn neighbour_line(role: &str, call: &Call) -> String {
@@ -83,29 +87,32 @@ struct Packer {
 }
 
 impl Packer {
-    /// Only the best passage is cut to fit.
-    fn add(&mut self, hit: &Hit) -> bool {
-        let lines = lines_of(hit);
-        let size = |lines: &[String]| count(&lines.concat()) + 1;
-        let mut kept = lines.len();
-        if size(&lines) > self.left {
+    /// Only the best passage is cut to fit. It keeps the lines that match the question.
+    fn add(&mut self, hit: &Hit, question: &str) -> bool {
+        let (heading, lines) = lines_of(hit, question);
+        let fits = |text: &str| count(text) < self.left;
+        let mut text = format!("{heading}{lines}");
+        let is_cut = !fits(&text);
+        if is_cut {
             if !self.packed.is_empty() {
                 return false;
             }
-            let lengths = Vec::from_iter(1..lines.len());
-            kept =
-                lengths.partition_point(|length| size(&lines[..*length]) + count(CUT) <= self.left);
-            if kept == 0 {
+            let passage = |excerpt: &str| match excerpt {
+                "" => format!("{heading}{CUT}"),
+                excerpt => format!("{heading}{excerpt}\n"),
+            };
+            let excerpts = Excerpts::by_lines(lines.trim_end(), question);
+            text = passage(&excerpts.fitting(self.left * BYTES_PER_TOKEN, |it| fits(&passage(it))));
+            if !fits(&text) {
                 return false;
             }
         }
-        let text = lines[..kept].concat() + if kept < lines.len() { CUT } else { "" };
         self.left = self.left.saturating_sub(count(&text) + 1);
         let has_long_line = hit.content.lines().any(|line| line.len() > LINE_BYTES);
         let passage = Passage {
             id: hit.item.id.clone(),
             location: hit.item.location(),
-            truncated: kept < lines.len() || has_long_line || hit.item.details.is_clipped,
+            truncated: is_cut || has_long_line || hit.item.details.is_clipped,
         };
         self.packed.push((passage, text));
         true
@@ -168,7 +175,8 @@ impl CodeGraph {
             };
             let (mut share, mut seen) = (tokens / NEIGHBOUR_SHARE, HashSet::new());
             for (rank, hit) in found.hits.iter().enumerate() {
-                if !hit.content.is_empty() && seen.insert(&hit.content) && packer.add(hit) {
+                if !hit.content.is_empty() && seen.insert(&hit.content) && packer.add(hit, question)
+                {
                     let lines = neighbours.get(rank).map_or(&[][..], Vec::as_slice);
                     packer.extend(packer.packed.len() - 1, lines, &mut share);
                 }

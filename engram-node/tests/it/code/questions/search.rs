@@ -49,6 +49,19 @@ fn context_cites_locations_and_neighbours_within_any_budget() {
     assert_eq!(context(2), "");
 }
 
+#[test]
+fn context_cuts_a_long_function_to_the_lines_that_match() {
+    let repo = Repo::new(&LANGUAGES);
+    let steps = "    total = total + 1\n".repeat(40);
+    let source = format!("def long(total):\n{steps}    return total * walnuts\n");
+    repo.commit(&[("py/long.py", &source)]);
+    let answer = repo.json(&["code", "context", "repo", "walnuts", "--tokens", "40"]);
+    assert!(
+        text(&answer["text"]).contains("return total * walnuts"),
+        "{answer}"
+    );
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn an_embedder_adds_meaning_and_its_failure_leaves_keywords() {
     let tree = Tree::with_embedder(&SMALL, |text| match text {
