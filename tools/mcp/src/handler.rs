@@ -58,6 +58,15 @@ impl Handler {
         }
     }
 
+    async fn wait_for_import(&self) -> Result<(), ErrorData> {
+        let cause =
+            "the server's import did not finish; see its standard error, and start it again";
+        match self.context.gate.opens().await {
+            true => Ok(()),
+            false => Err(ErrorData::internal_error(cause, None)),
+        }
+    }
+
     fn set_subscribed(&self, uri: &str, is_subscribed: bool) -> Result<(), ErrorData> {
         let Some(subscriptions) = &self.subscriptions else {
             return Err(ErrorData::method_not_found::<SubscribeRequestMethod>());
@@ -117,6 +126,7 @@ impl ServerHandler for Handler {
             let message = format!("{server} has no tool {:?}; see tools/list", call.name);
             return Err(ErrorData::invalid_params(message, None));
         };
+        self.wait_for_import().await?;
         let _running = self.calls.acquire().await;
         let arguments = call.arguments.unwrap_or_default();
         let result = tool.call(Arc::clone(&self.context), arguments).await;
@@ -146,6 +156,7 @@ impl ServerHandler for Handler {
         _: RequestContext<RoleServer>,
     ) -> Result<ReadResourceResponse, ErrorData> {
         require_graph(&read.uri)?;
+        self.wait_for_import().await?;
         let _running = self.calls.acquire().await;
         let page = self.context.read_graph(Selection::All, "").await;
         let page = page.map_err(|error| ErrorData::internal_error(error.to_string(), None))?;

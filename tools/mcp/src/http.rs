@@ -8,20 +8,30 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::Json;
 use axum::Router;
+use axum::body::Body;
 use axum::extract::Request;
-use axum::response::IntoResponse as _;
+use axum::response::{IntoResponse as _, Response};
+use futures::{StreamExt as _, stream};
 use http::header::{AUTHORIZATION, WWW_AUTHENTICATE};
+use http::request::Parts;
 use http::uri::Authority;
 use http::{HeaderMap, StatusCode};
+use rmcp::ErrorData;
+use rmcp::model::ErrorCode;
 use rmcp::transport::streamable_http_server::session::never::NeverSessionManager;
 use rmcp::transport::{StreamableHttpServerConfig, StreamableHttpService};
+use serde_json::Value;
 use tokio::net::TcpListener;
 use tokio::sync::oneshot;
 
 use crate::error::Error;
 use crate::handler::Handler;
-use crate::limits::REQUEST_BYTES_MAX;
+use crate::limits::{CALLS_MAX, REFUSED_BODY_BYTES_MAX};
+use crate::message::{Frame, Item, refusal};
+
+type Service = StreamableHttpService<Handler, NeverSessionManager>;
 
 const PATH: &str = "/mcp";
 const LOOPBACK_HOSTS: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
@@ -135,7 +145,8 @@ fn router(handler: Handler, options: HttpOptions) -> Router {
         .with_allowed_hosts(hosts)
         .with_allowed_origins(options.origins)
         .enforce_origin_validation()
-        .with_max_request_body_bytes(REQUEST_BYTES_MAX);
+        // `Frame` has applied the limit, and a message can grow when it is written again.
+        .with_max_request_body_bytes(usize::MAX);
     let sessions = Arc::new(NeverSessionManager::default());
     let service = StreamableHttpService::new(move || Ok(handler.clone()), sessions, config);
     let token = options.token.map(|token| blake3::hash(token.as_bytes()));
@@ -147,12 +158,93 @@ fn router(handler: Handler, options: HttpOptions) -> Router {
                 let text = "send the server's token in the header Authorization: Bearer TOKEN\n";
                 return (StatusCode::UNAUTHORIZED, challenge, text).into_response();
             }
-            Box::pin(service.handle(request)).await.into_response()
+            Box::pin(respond(&service, request)).await
         }
     };
     Router::new()
         .route(PATH, axum::routing::any(answer))
         .fallback(|| async { (StatusCode::NOT_FOUND, format!("the endpoint is {PATH}\n")) })
+}
+
+async fn respond(service: &Service, request: Request) -> Response {
+    let (head, body) = request.into_parts();
+    // rmcp checks the method and the headers before it misses the body.
+    let checked = handle(service, &head, String::new()).await;
+    if checked.status() != StatusCode::BAD_REQUEST {
+        return checked;
+    }
+    let frame = read(body).await;
+    let is_too_large = frame.is_too_large();
+    let mut received = frame.finish();
+    let refused = match is_too_large {
+        true => StatusCode::PAYLOAD_TOO_LARGE,
+        false => StatusCode::BAD_REQUEST,
+    };
+    if received.is_batch {
+        let answers = received
+            .items
+            .into_iter()
+            .map(|item| answer_in_batch(service, &head, item));
+        let answers = stream::iter(Vec::from_iter(answers)).buffered(CALLS_MAX);
+        let answers: Vec<Option<Value>> = answers.collect().await;
+        let answers = Vec::from_iter(answers.into_iter().flatten());
+        return match is_too_large {
+            true => (refused, Json(answers)).into_response(),
+            false if answers.is_empty() => StatusCode::ACCEPTED.into_response(),
+            false => Json(answers).into_response(),
+        };
+    }
+    match received.items.pop() {
+        Some(Item::Message(message)) => handle(service, &head, message.json.to_string()).await,
+        Some(Item::Refusal(answer)) if answer["error"]["code"] == ErrorCode::INVALID_PARAMS.0 => {
+            Json(answer).into_response()
+        }
+        Some(Item::Refusal(answer)) => (refused, Json(answer)).into_response(),
+        None => {
+            let error = ErrorData::invalid_request("send a request or a valid notification", None);
+            (refused, Json(refusal(&Value::Null, &error))).into_response()
+        }
+    }
+}
+
+async fn read(body: Body) -> Frame {
+    let (mut parts, mut frame, mut bytes) = (body.into_data_stream(), Frame::default(), 0);
+    while bytes <= REFUSED_BODY_BYTES_MAX {
+        let Some(Ok(part)) = parts.next().await else {
+            break;
+        };
+        frame.push(&part);
+        bytes += part.len();
+    }
+    frame
+}
+
+async fn handle(service: &Service, head: &Parts, body: String) -> Response {
+    let request = Request::from_parts(head.clone(), Body::from(body));
+    Box::pin(service.handle(request)).await.into_response()
+}
+
+/// `None` for a notification.
+async fn answer_in_batch(service: &Service, head: &Parts, item: Item) -> Option<Value> {
+    let json = match item {
+        Item::Message(message) => message.json,
+        Item::Refusal(answer) => return Some(answer),
+    };
+    let body = handle(service, head, json.to_string()).await.into_body();
+    let id = json.get("id")?;
+    let body = axum::body::to_bytes(body, usize::MAX)
+        .await
+        .unwrap_or_default();
+    let answer = serde_json::from_slice::<Value>(&body).ok();
+    // rmcp refuses some headers in plain text.
+    Some(
+        answer
+            .filter(|it| it.get("id").is_some())
+            .unwrap_or_else(|| {
+                let cause = String::from_utf8_lossy(&body).into_owned();
+                refusal(id, &ErrorData::invalid_request(cause, None))
+            }),
+    )
 }
 
 /// Hashes are compared in constant time.

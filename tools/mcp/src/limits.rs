@@ -2,8 +2,17 @@
 
 /// One message from a client, on either transport.
 pub const REQUEST_BYTES_MAX: usize = 4 << 20;
-/// The text of one page of an answer, unless the options say otherwise.
-pub const PAGE_BYTES_DEFAULT: usize = 64 << 10;
+/// Messages in one batch.
+pub const BATCH_MESSAGES_MAX: usize = 1_000;
+/// What is read of an HTTP body that is too large, in search of its id.
+pub const REFUSED_BODY_BYTES_MAX: usize = 64 << 20;
+/// Requests that are answered one by one if their batch cannot be read.
+pub const REFUSED_IDS_MAX: usize = 65_536;
+/// The id, with its key, of a request that cannot be read. The answer to a longer one has the id null.
+pub const REFUSED_ID_BYTES_MAX: usize = 256;
+/// The text of one page of an answer, unless the options say otherwise. Clients cut a result of
+/// about 10,000 tokens before their model sees it.
+pub const PAGE_BYTES_DEFAULT: usize = 24 << 10;
 /// The smallest page that can be configured.
 pub const PAGE_BYTES_MIN: usize = 4 << 10;
 /// The largest page that can be configured.

@@ -11,6 +11,7 @@ use tokio::sync::oneshot;
 use crate::error::Error;
 use crate::graph::{Graph, Imported, MemoryFile};
 use crate::handler::Handler;
+use crate::hold::{Gate, Hold};
 use crate::http::HttpListener;
 use crate::limits::{PAGE_BYTES_DEFAULT, PAGE_BYTES_MAX, PAGE_BYTES_MIN};
 use crate::space::Setup;
@@ -77,6 +78,7 @@ impl Server {
                 client,
                 graph,
                 options,
+                gate: Gate::default(),
             });
             Ok(Self { context, setup })
         })
@@ -96,6 +98,12 @@ impl Server {
             }
             self.context.graph.import(file).await
         })
+    }
+
+    /// Makes tool calls and reads of the resource wait, so that [`Self::import`] can run while the
+    /// server answers the handshake. Use one hold at a time.
+    pub fn hold_calls(&self) -> Hold {
+        self.context.gate.hold()
     }
 
     /// Serves one client on standard input and output, until the input ends or `shutdown` completes.
@@ -153,9 +161,10 @@ impl Server {
             client,
             graph,
             options,
+            gate,
         } = &*self.context;
         let upkeep = async {
-            if !options.read_only {
+            if !options.read_only && gate.opens().await {
                 self.setup.finish(client, options.warn).await;
                 graph.index_deferred_entities(options.warn).await;
             }

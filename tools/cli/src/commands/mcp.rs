@@ -9,6 +9,7 @@ use clap::Args;
 use engram_mcp::limits::{FILE_BYTES_MAX, PAGE_BYTES_DEFAULT, PAGE_BYTES_MAX, PAGE_BYTES_MIN};
 use engram_mcp::{Error, HttpListener, HttpOptions, MemoryFile, Options, Server};
 use engram_seams::signals;
+use tokio::sync::oneshot;
 
 use super::space::embedder_name;
 use crate::context::{ClientArgs, DatabaseUse, Open};
@@ -108,12 +109,41 @@ async fn serve(
     options.warn = warn;
     let server = Server::open(client.connect()?, options).await;
     let server = server.map_err(failure)?;
-    for (path, file) in args.import.iter().zip(files) {
-        import(&server, path, &file).await?;
-    }
-    // Until here a signal ends the process at once, and the next start completes an import.
-    let shutdown = signals()?;
-    let ended = match listener {
+    // A client gives the handshake a few seconds, so only the calls wait for the import.
+    let (signal, interruption, hold) = (signals()?, signals()?, server.hold_calls());
+    let (fail, failed) = oneshot::channel::<()>();
+    let importing = async {
+        let imported = tokio::select! {
+            biased;
+            imported = import_all(&server, &args.import, files) => imported,
+            () = interruption => {
+                let message = "the import was interrupted; the next start completes it";
+                Err(Failure::new(Exit::Unavailable, message, ""))
+            }
+        };
+        match imported {
+            Ok(()) => hold.release(),
+            Err(_) => drop((hold, fail.send(()))),
+        }
+        imported
+    };
+    let shutdown = async {
+        tokio::select! {
+            () = signal => {}
+            Ok(()) = failed => {}
+        }
+    };
+    let (ended, imported) = tokio::join!(biased; transport(&server, listener, shutdown), importing);
+    imported?;
+    ended.map(|()| Exit::Ok).map_err(failure)
+}
+
+async fn transport(
+    server: &Server,
+    listener: Option<HttpListener>,
+    shutdown: impl Future<Output = ()>,
+) -> Result<(), Error> {
+    match listener {
         Some(listener) => {
             output::note(&format!("Serving MCP at {}", listener.url()));
             server.serve_http(listener, shutdown).await
@@ -124,8 +154,18 @@ async fn serve(
             }
             server.serve_stdio(shutdown).await
         }
-    };
-    ended.map(|()| Exit::Ok).map_err(failure)
+    }
+}
+
+async fn import_all(
+    server: &Server,
+    paths: &[PathBuf],
+    files: Vec<MemoryFile>,
+) -> Result<(), Failure> {
+    for (path, file) in paths.iter().zip(files) {
+        import(server, path, &file).await?;
+    }
+    Ok(())
 }
 
 async fn import(server: &Server, path: &Path, file: &MemoryFile) -> Result<(), Failure> {

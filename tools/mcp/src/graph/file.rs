@@ -8,6 +8,7 @@ use serde_json::{Map, Value};
 
 use super::records::{Entity, Relation};
 use crate::error::Error;
+use crate::surrogates;
 
 /// Problems that are described. Further ones are only counted.
 const WARNINGS_SHOWN: usize = 20;
@@ -28,7 +29,7 @@ impl MemoryFile {
     /// If the text has something in it but no record, or an entity exceeds a limit.
     pub fn parse(text: &str) -> Result<Self, Error> {
         let mut reader = Reader::default();
-        reader.read(text);
+        reader.read(&surrogates::repaired(text));
         let mut file = reader.file;
         if file.skipped > 0 && file.entities.is_empty() && file.relations.is_empty() {
             return Err(Error::Invalid(format!(
@@ -213,6 +214,12 @@ mod tests {
     fn records(text: &str) -> Value {
         let file = MemoryFile::parse(text).unwrap();
         json!({"entities": file.entities, "relations": file.relations})
+    }
+
+    #[test]
+    fn half_an_emoji_does_not_cost_the_entity() {
+        let entities = records(&LOCK.replace(r#"["a"]"#, r#"["a \ud83d"]"#))["entities"].take();
+        assert_eq!(entities[0]["observations"], json!(["a \u{fffd}"]));
     }
 
     #[test]

@@ -88,7 +88,15 @@ impl Graph {
                 let matching = |memory: &Memory| {
                     Entity::from_memory(memory).filter(|it| contains(&it.record, &query))
                 };
-                self.list(&every_entity, matching).await?
+                let mut found = self.list(&every_entity, matching).await?;
+                // What matched belongs on the entity's first page.
+                for Stored { record, .. } in &mut found {
+                    if page::is_divided(record, page_bytes) {
+                        let is_other = |text: &String| !text.to_lowercase().contains(&query);
+                        record.observations.sort_by_cached_key(is_other);
+                    }
+                }
+                found
             }
             Selection::Named(names) => self.entities(names).await?.into_values().collect(),
         };

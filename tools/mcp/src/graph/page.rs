@@ -100,6 +100,11 @@ pub(super) fn cut(
     page
 }
 
+/// Whether [`cut`] divides the entity among pages of this size.
+pub(super) fn is_divided(entity: &Entity, bytes: usize) -> bool {
+    observations_within(entity, bytes.saturating_sub(PAGE_OVERHEAD)) < entity.observations.len()
+}
+
 /// Everything from `start` on, in order.
 fn items(
     entities: Vec<Stored<Entity>>,

@@ -3,15 +3,18 @@
 //! A tool is an async function from its arguments to its reply. Their types give its schemas, and
 //! the doc comments of their fields are what the model reads.
 
+mod arguments;
 mod code;
 mod reference;
 mod retrieve;
 mod store;
 mod view;
 
+use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
 use engram_client::{Client, SpaceClient};
+use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use rmcp::model::{CallToolResult, ContentBlock, JsonObject, ToolAnnotations};
 use schemars::generate::SchemaSettings;
@@ -23,6 +26,7 @@ use serde_json::Value;
 
 use crate::error::Error;
 use crate::graph::{Graph, Page, Selection};
+use crate::hold::Gate;
 use crate::server::Options;
 
 /// The argument by which a call chooses its space.
@@ -63,6 +67,7 @@ pub(crate) struct Context {
     /// The graph in the server's own space.
     pub graph: Graph,
     pub options: Options,
+    pub gate: Gate,
 }
 
 impl Context {
@@ -139,8 +144,10 @@ type Running = BoxFuture<'static, Result<CallToolResult, Error>>;
 
 pub(crate) struct Tool {
     pub definition: rmcp::model::Tool,
+    /// Of its arguments, also those that the definition does not list.
+    schema: Value,
     effect: Effect,
-    run: Box<dyn Fn(Arc<Context>, JsonObject) -> Running + Send + Sync>,
+    run: Box<dyn Fn(Arc<Context>, Value) -> Running + Send + Sync>,
 }
 
 impl Tool {
@@ -150,7 +157,7 @@ impl Tool {
         R: Reply,
         F: Future<Output = Result<R, Error>> + Send + 'static,
     {
-        let run = move |context: Arc<Context>, arguments: JsonObject| -> Running {
+        let run = move |context: Arc<Context>, arguments: Value| -> Running {
             Box::pin(async move {
                 let reply = run(context, parse(arguments)?).await?;
                 let mut result = CallToolResult::success(vec![ContentBlock::text(reply.text())]);
@@ -158,11 +165,13 @@ impl Tool {
                 Ok(result)
             })
         };
+        let definition = about.definition(
+            SchemaGenerator::root_schema_for::<A>,
+            SchemaGenerator::root_schema_for::<R>,
+        );
         Self {
-            definition: about.definition(
-                SchemaGenerator::root_schema_for::<A>,
-                SchemaGenerator::root_schema_for::<R>,
-            ),
+            schema: Value::Object(JsonObject::clone(&definition.input_schema)),
+            definition,
             effect: about.effect,
             run: Box::new(run),
         }
@@ -175,8 +184,15 @@ impl Tool {
     /// A failure is a result too, so that the model can read it and correct its call.
     pub async fn call(&self, context: Arc<Context>, arguments: JsonObject) -> CallToolResult {
         let page_bytes = context.options.page_bytes;
-        (self.run)(context, arguments)
-            .await
+        let running = async {
+            let arguments = arguments::conformed(arguments, &self.schema)?;
+            (self.run)(context, arguments).await
+        };
+        // rmcp would leave a call that panics without an answer.
+        let ended = AssertUnwindSafe(running).catch_unwind().await;
+        let bug = "the call failed because of a bug; report it with the server's standard error";
+        ended
+            .unwrap_or_else(|_| Err(Error::Invalid(bug.to_owned())))
             .unwrap_or_else(|error| {
                 // An error may quote an argument of any size.
                 let mut text = error.to_string();
@@ -186,10 +202,8 @@ impl Tool {
     }
 }
 
-/// Models often send null for an argument that they mean to leave out.
-fn parse<A: DeserializeOwned>(mut arguments: JsonObject) -> Result<A, Error> {
-    arguments.retain(|_, value| !value.is_null());
-    serde_json::from_value(Value::Object(arguments)).map_err(|error| {
+fn parse<A: DeserializeOwned>(arguments: Value) -> Result<A, Error> {
+    serde_json::from_value(arguments).map_err(|error| {
         Error::Invalid(format!(
             "the arguments do not match the tool's input schema: {error}"
         ))

@@ -138,6 +138,7 @@ async fn search(context: Arc<Context>, given: Search) -> Result<Hits, Error> {
         memory: View::new(
             hit.id.clone(),
             hit.memory.as_ref().unwrap_or(&none),
+            &given.query,
             page_bytes,
         ),
         score: (hit.score * 1e4).round() / 1e4,
@@ -155,7 +156,7 @@ const CONTEXT: About = About {
     title: "Gather context",
     effect: Effect::Reads,
     description: "Get what memory holds on a question as one text within a token budget: the best \
-        passages without near-duplicates, each under a line [ID] to cite. Use it before you answer \
+        passages without duplicates, each under a line [ID] to cite. Use it before you answer \
         or start a task. Use search to see single hits with their labels and properties.",
 };
 
@@ -205,9 +206,6 @@ impl Reply for Passages {
 }
 
 async fn pack_context(context: Arc<Context>, given: Question) -> Result<Passages, Error> {
-    if given.tokens == 0 {
-        return Err(Error::Invalid("tokens must be at least 1".to_owned()));
-    }
     let space = context.space(&given.space).await?;
     let tokens_max = (context.options.page_bytes / BYTES_PER_TOKEN).min(CONTEXT_TOKENS);
     let (answer, warning) = with_fallback(Mode::Graph, |mode| {
@@ -329,10 +327,10 @@ async fn related(context: Arc<Context>, given: Origin) -> Result<Neighbourhood, 
             relation: edge.relation.clone(),
             direction,
             weight: edge.weight,
-            memory: View::new(id.clone(), memory, page_bytes),
+            memory: View::new(id.clone(), memory, "", page_bytes),
         }
     }));
-    let memory = View::new(origin.id.clone(), &origin, page_bytes);
+    let memory = View::new(origin.id.clone(), &origin, "", page_bytes);
     let room = (page_bytes - PAGE_OVERHEAD).saturating_sub(json_bytes(&memory));
     let next_cursor = window.fit(&mut related, room, answer.edges.len());
     let warning = answer.truncated.then(|| {

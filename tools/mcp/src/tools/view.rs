@@ -1,6 +1,7 @@
 //! Memories as Engram's own tools show them, and lists of them in pages.
 
 use engram_client::types::Memory;
+use engram_types::text::Excerpts;
 use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::{Map, Value};
@@ -25,14 +26,15 @@ pub(super) struct View {
     properties: Map<String, Value>,
     /// The time of the last change, in milliseconds since 1970.
     updated_millis: i64,
-    /// The memory is too large: its content is cut, or its labels and properties are left out.
+    /// The memory is too large: its content has only some parts, or its labels and properties are left out.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     truncated: bool,
 }
 
 impl View {
     /// At most a third of a page, so that a page always has room for a memory and a neighbour.
-    pub fn new(id: String, memory: &Memory, page_bytes: usize) -> Self {
+    /// A content that is too long keeps what matches the query.
+    pub fn new(id: String, memory: &Memory, query: &str, page_bytes: usize) -> Self {
         let bytes = page_bytes / 3;
         let mut properties = memory.json_properties();
         properties.retain(|key, _| !HIDDEN_PROPERTIES.contains(&key.as_str()));
@@ -53,23 +55,10 @@ impl View {
             (view.labels, view.properties) = Default::default();
         }
         let room = bytes.saturating_sub(json_bytes(&view));
-        json_prefix(&memory.content, room).clone_into(&mut view.content);
+        let fits = |excerpt: &str| json_bytes(&excerpt) <= room + json_bytes(&"");
+        view.content = Excerpts::new(&memory.content, query).fitting(room, fits);
         view
     }
-}
-
-/// A beginning of `text` that takes at most `bytes` between the quotes of a JSON string.
-fn json_prefix(text: &str, bytes: usize) -> &str {
-    let mut used = 0;
-    let end = text.char_indices().find(|&(_, character)| {
-        used += match character {
-            '"' | '\\' | '\n' | '\r' | '\t' => 2,
-            '\0'..' ' => 6,
-            _ => character.len_utf8(),
-        };
-        used > bytes
-    });
-    end.map_or(text, |(end, _)| &text[..end])
 }
 
 /// The part of a ranked list that a call asks for.
@@ -132,9 +121,9 @@ mod tests {
         ) {
             let mut memory = Memory { content, ..Default::default() };
             memory.set_property("p", property);
-            let view = View::new("id".into(), &memory, 4_096);
+            let view = View::new("id".into(), &memory, "", 4_096);
             prop_assert!(json_bytes(&view) <= 4_096 / 3);
-            prop_assert!(memory.content.starts_with(&view.content));
+            prop_assert!(memory.content.trim_start().starts_with(view.content.trim_end_matches('…').trim()));
             let is_whole = view.content == memory.content && !view.properties.is_empty();
             prop_assert!(view.truncated || is_whole);
         }

@@ -1,0 +1,267 @@
+//! `engram mcp` with bytes that the official client would not send. python/tests has the tests with that client.
+
+use std::fs::{self, File};
+use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::net::TcpStream;
+use std::process::{Child, Stdio};
+
+use serde_json::{Value, json};
+
+use crate::db::Db;
+
+const SERVER: &str = "mcp --embedder none";
+
+fn request(id: impl Into<Value>, method: &str, params: &Value) -> String {
+    json!({"jsonrpc": "2.0", "id": id.into(), "method": method, "params": params}).to_string()
+}
+
+fn call(id: impl Into<Value>, tool: &str, arguments: &Value) -> String {
+    request(
+        id,
+        "tools/call",
+        &json!({"name": tool, "arguments": arguments}),
+    )
+}
+
+fn hello() -> String {
+    let client = json!({"name": "test", "version": "1"});
+    let params = json!({"protocolVersion": "2025-03-26", "capabilities": {}, "clientInfo": client});
+    request("hello", "initialize", &params)
+}
+
+/// The lines of standard output and standard error, in their order, once the server has ended by itself.
+fn run(db: &Db, options: &str, input: &[u8]) -> Vec<String> {
+    db.write("input", input);
+    let output = File::create(db.at("output")).unwrap();
+    let mut command = db.command(&format!("{SERVER} {options}"));
+    command.stdin(File::open(db.at("input")).unwrap());
+    let status = command
+        .stdout(output.try_clone().unwrap())
+        .stderr(output)
+        .status();
+    let output = fs::read_to_string(db.at("output")).unwrap();
+    assert!(status.unwrap().success(), "{output}");
+    output.lines().map(str::to_owned).collect()
+}
+
+/// The last line of the input has no line end.
+fn answers(db: &Db, input: &[Vec<u8>]) -> Vec<Value> {
+    let lines = run(db, "", &input.join(&b'\n'));
+    Vec::from_iter(
+        lines
+            .iter()
+            .filter_map(|line| serde_json::from_str(line).ok()),
+    )
+}
+
+fn result_of(db: &Db, tool: &str, arguments: &Value) -> Value {
+    let mut answers = answers(db, &[hello(), call(1, tool, arguments)].map(Vec::from));
+    let mut answer = answers.pop().unwrap();
+    assert_eq!(answer["result"]["isError"], false, "{answer}");
+    answer["result"]["structuredContent"].take()
+}
+
+/// Requests whose ids are their places, and a part of each answer.
+fn odd_requests() -> Vec<(Vec<u8>, &'static str)> {
+    let with = |arguments: &[u8]| {
+        let start = br#""method":"tools/call","params":{"name":"search","arguments":"#;
+        [&start[..], arguments, &b"}"[..]].concat()
+    };
+    let query = |value: &[u8]| with(&[&br#"{"query":"#[..], value, &b"}"[..]].concat());
+    let deep = "[".repeat(100_000) + &"]".repeat(100_000);
+    let long = format!("{:?}", "x".repeat(5 << 20));
+    let members = [
+        (query(br#""went well \ud83d""#), "hits"),
+        (query(b"\"caf\xe9\""), "not UTF-8"),
+        (query(b"\"a\tb\""), "control character"),
+        (query(b"NaN"), "cannot be read as JSON"),
+        (query(b"1e999"), "out of range"),
+        (query(deep.as_bytes()), "recursion limit"),
+        (query(long.as_bytes()), "more than 4194304 bytes"),
+        (with(br#""{\"query\":\"a\",\"limit\":\"5\"}""#), "hits"),
+        (with(b"null"), "query is missing"),
+        (with(b"7"), "the object arguments"),
+        (
+            br#""method":"tools/list","params":null"#.to_vec(),
+            "inputSchema",
+        ),
+        (
+            br#""method":"resources/read","params":{"uri":1}"#.to_vec(),
+            "the string uri",
+        ),
+        (
+            br#""method":"ping","params":"a""#.to_vec(),
+            "params must be an object",
+        ),
+        (br#""method":"notifications/other""#.to_vec(), "-32601"),
+        (br#""method":5"#.to_vec(), "method is a string"),
+    ];
+    // The id comes last, as in the requests of JavaScript clients.
+    let request = |(id, (members, part)): (usize, (Vec<u8>, &'static str))| {
+        let end = format!(r#","jsonrpc":"2.0","id":{id}}}"#);
+        ([&b"{"[..], &members[..], end.as_bytes()].concat(), part)
+    };
+    members.into_iter().enumerate().map(request).collect()
+}
+
+fn batch() -> String {
+    let notification = r#"{"jsonrpc":"2.0","method":"notifications/initialized"}"#;
+    let graph = call("a", "read_graph", &json!({}));
+    let ping = request("b", "ping", &json!({}));
+    format!(r#"[{graph},{notification},{ping},{{"id":"c"}}]"#)
+}
+
+fn check_batch(answer: &Value) {
+    let answers = answer.as_array().expect("a batch").iter();
+    let mut outcomes =
+        Vec::from_iter(answers.map(|it| (it["id"].as_str(), it["result"].is_object())));
+    outcomes.sort_unstable();
+    assert_eq!(
+        outcomes,
+        [(Some("a"), true), (Some("b"), true), (Some("c"), false)]
+    );
+}
+
+#[test]
+fn every_request_on_stdio_gets_an_answer() {
+    let odd = odd_requests();
+    let early = [
+        r#"{"jsonrpc":"2.0","id":"stray","result":{}}"#.to_owned(),
+        call("early", "read_graph", &json!({})),
+        request("wrong", "initialize", &json!({})),
+        hello(),
+        batch(),
+        request(1.5, "ping", &json!({})),
+        "not JSON".to_owned(),
+        call("twice", "read_graph", &json!({})),
+        call("twice", "read_graph", &json!({})),
+    ];
+    let mut input = Vec::from(early.map(Vec::from));
+    input.extend(odd.iter().map(|(request, _)| request.clone()));
+    let answers = answers(&Db::local(), &input);
+    let with_id = |id: Value| answers.iter().filter(move |it| it.get("id") == Some(&id));
+    let others = [
+        (json!("early"), "send initialize first"),
+        (json!("wrong"), "protocolVersion"),
+        (json!(1.5), "the id must be"),
+        (Value::Null, "-32700"),
+    ];
+    let odd = odd.iter().enumerate().map(|(id, it)| (json!(id), it.1));
+    for (id, part) in odd.chain(others) {
+        let found = Vec::from_iter(with_id(id.clone()).map(Value::to_string));
+        assert!(
+            found.len() == 1 && found[0].contains(part),
+            "{id}: {found:?}"
+        );
+    }
+    assert_eq!(with_id(json!("twice")).count(), 2);
+    check_batch(answers.iter().find(|it| it.is_array()).expect("a batch"));
+}
+
+struct Http(Child);
+
+impl Drop for Http {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+#[test]
+fn every_request_over_http_gets_an_answer() {
+    let db = Db::local();
+    let mut command = db.command(&format!("{SERVER} --http 0"));
+    let mut server = Http(command.stderr(Stdio::piped()).spawn().unwrap());
+    let mut notes = BufReader::new(server.0.stderr.take().unwrap()).lines();
+    let note = notes.next().unwrap().unwrap();
+    let address = note.split('/').nth(2).expect("a URL");
+    let post = |header: &str, body: &[u8]| {
+        let mut stream = TcpStream::connect(address).unwrap();
+        let head = format!(
+            "POST /mcp HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n{header}\
+             Content-Type: application/json\r\nAccept: application/json, text/event-stream\r\n\
+             Content-Length: {}\r\n\r\n",
+            body.len()
+        );
+        stream.write_all(&[head.as_bytes(), body].concat()).unwrap();
+        let mut response = String::new();
+        stream.read_to_string(&mut response).unwrap();
+        let (head, body) = response.split_once("\r\n\r\n").unwrap();
+        let json = serde_json::from_str::<Value>(body).unwrap_or_default();
+        (head[9..12].to_owned(), json)
+    };
+    for (id, (request, part)) in odd_requests().into_iter().enumerate() {
+        let (_, answer) = post("", &request);
+        assert!(
+            answer["id"] == id && answer.to_string().contains(part),
+            "{id}: {answer}"
+        );
+    }
+    check_batch(&post("", batch().as_bytes()).1);
+    assert_eq!(
+        post("Origin: http://localhost:1\r\n", batch().as_bytes()).0,
+        "403"
+    );
+}
+
+#[test]
+fn half_an_emoji_is_stored_as_a_replacement_character() {
+    let db = Db::local();
+    let line = call(1, "remember", &json!({"id": "k", "text": "went well HALF"}));
+    answers(
+        &db,
+        &[hello(), line.replace("HALF", r"\ud83d")].map(Vec::from),
+    );
+    assert_eq!(db.memory("memory", "k")["content"], "went well \u{fffd}");
+}
+
+#[test]
+fn what_matched_is_in_an_answer_that_is_cut() {
+    let db = Db::local();
+    let entity = |name: &str| {
+        let days = (0..700).map(|day| format!("Walked the dog on day {day}"));
+        let observations = Vec::from_iter(days.chain([format!("{name} is allergic to walnuts")]));
+        json!({"name": name, "entityType": "person", "observations": observations})
+    };
+    result_of(
+        &db,
+        "create_entities",
+        &json!({"entities": [entity("Ann"), entity("Bob")]}),
+    );
+    for tool in ["context", "search"] {
+        let found = result_of(&db, tool, &json!({"query": "allergic to walnuts"})).to_string();
+        for name in ["Ann", "Bob"] {
+            assert!(
+                found.contains(&format!("{name} is allergic to walnuts")),
+                "{tool}: {name}"
+            );
+        }
+    }
+    let page = result_of(&db, "search_nodes", &json!({"query": "walnuts"}));
+    assert_eq!(
+        page["entities"][0]["observations"][0],
+        "Ann is allergic to walnuts"
+    );
+    assert!(page["nextCursor"].is_string() && format!("{page:#}").len() <= 24 << 10);
+}
+
+#[test]
+fn the_handshake_does_not_wait_for_an_import_and_calls_do() {
+    let db = Db::local();
+    let entities = (0..600).map(|number| json!({"name": format!("e{number}")}).to_string());
+    db.write("memory.jsonl", Vec::from_iter(entities).join("\n"));
+    let last = call(1, "open_nodes", &json!({"names": "e599"}));
+    let lines = run(
+        &db,
+        "--import memory.jsonl",
+        format!("{}\n{last}\n", hello()).as_bytes(),
+    );
+    let place = |part: &str| {
+        lines
+            .iter()
+            .position(|line| line.contains(part))
+            .expect(part)
+    };
+    assert!(place("serverInfo") < place("Imported"), "{lines:?}");
+    assert!(place("Imported") < place("e599"), "{lines:?}");
+}
