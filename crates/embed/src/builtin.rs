@@ -45,7 +45,7 @@ pub fn load(options: &Options) -> Result<Loaded, Error> {
     })?;
     let folder = cache.join(CACHE_FOLDER);
     read(&folder).or_else(|_| {
-        download::fetch(&options.hub, &REPOSITORY, &folder)?;
+        download::fetch(options, &REPOSITORY, &folder)?;
         read(&folder)
     })
 }
@@ -69,6 +69,7 @@ fn read(folder: &Path) -> Result<Loaded, Error> {
     Ok(Loaded {
         backend: Backend::Onnx(Arc::new(encoder), model),
         limit: Limit::new(tokenizer, TOKENS_MAX),
+        chunk_limit: None,
         query_prefix: String::new(),
         document_prefix: String::new(),
     })

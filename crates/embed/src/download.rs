@@ -14,11 +14,18 @@ use reqwest::{Client, Response, StatusCode, Url};
 
 use crate::error::Error;
 use crate::http;
+use crate::options::{Options, Secret};
 
 /// How long the hub may send nothing.
 const READ_WAIT: Duration = Duration::from_secs(60);
 /// Transfers of one file that may break off before the download fails.
 const TRANSFERS_MAX: usize = 3;
+/// How often a request is repeated while the hub limits the rate or is overloaded.
+const HUB_RETRIES_MAX: u32 = 5;
+/// The pause before the first of them, if the hub names none. It doubles.
+const HUB_PAUSE_FIRST: Duration = Duration::from_secs(1);
+/// The hub counts requests over five minutes.
+const HUB_PAUSE_MAX: Duration = Duration::from_secs(300);
 
 pub struct Repository {
     pub name: &'static str,
@@ -57,17 +64,28 @@ enum Failure {
     Interrupted(String),
     #[error("{0}")]
     Refused(String),
+    /// With the next step.
+    #[error("{0}")]
+    Explained(String),
 }
 
 /// Fetches the files that `folder` lacks or has damaged. Blocks; call it outside of a runtime.
-pub fn fetch(hub: &str, repository: &Repository, folder: &Path) -> Result<(), Error> {
+pub fn fetch(options: &Options, repository: &Repository, folder: &Path) -> Result<(), Error> {
     let name = repository.name;
-    let hub = Url::parse(hub).map_err(|error| {
+    if options.is_offline {
+        return Err(Error::unavailable(format!(
+            "the model {name} is not in {}, and HF_HUB_OFFLINE forbids its download; \
+             unset that, or set ENGRAM_MODEL_DIR to a folder that holds the model",
+            folder.display()
+        )));
+    }
+    let hub = Url::parse(&options.hub).map_err(|error| {
         Error::unavailable(format!(
             "HF_ENDPOINT is not a URL: {error}; correct or unset it"
         ))
     })?;
-    fetch_locked(&hub, repository, folder).map_err(|failure| {
+    let token = options.hub_token.as_ref();
+    fetch_locked((&hub, token), repository, folder).map_err(|failure| {
         Error::unavailable(match failure {
             Failure::Disk(error) => format!(
                 "cannot store the model {name} in {}: {error}; \
@@ -79,11 +97,20 @@ pub fn fetch(hub: &str, repository: &Repository, folder: &Path) -> Result<(), Er
                  mirror, or set ENGRAM_MODEL_DIR to a folder that holds the model",
                 http::origin(&hub)
             ),
+            Failure::Explained(cause) => format!(
+                "cannot download the model {name} from {}: {cause}, or set ENGRAM_MODEL_DIR to a \
+                 folder that holds the model",
+                http::origin(&hub)
+            ),
         })
     })
 }
 
-fn fetch_locked(hub: &Url, repository: &Repository, folder: &Path) -> Result<(), Failure> {
+fn fetch_locked(
+    (hub, token): (&Url, Option<&Secret>),
+    repository: &Repository,
+    folder: &Path,
+) -> Result<(), Failure> {
     fs::create_dir_all(folder)?;
     let lock = File::create(folder.join("lock"))?;
     if lock.try_lock().is_err() {
@@ -94,14 +121,15 @@ fn fetch_locked(hub: &Url, repository: &Repository, folder: &Path) -> Result<(),
         .enable_all()
         .build()?;
     let _entered = runtime.enter();
-    let client = http::client_for(hub).read_timeout(READ_WAIT).build();
-    let client = client.map_err(|error| Failure::Refused(http::describe(error)))?;
+    let client = http::client(hub, |builder| builder.read_timeout(READ_WAIT));
+    let client = client.map_err(Failure::Explained)?;
     for file in repository.files {
         let target = folder.join(file.path);
         if file.check(&target).is_err() {
             let download = Download {
                 client: &client,
                 hub,
+                token,
                 repository,
                 file,
             };
@@ -114,6 +142,8 @@ fn fetch_locked(hub: &Url, repository: &Repository, folder: &Path) -> Result<(),
 struct Download<'a> {
     client: &'a Client,
     hub: &'a Url,
+    /// Not sent on after a redirect to another host.
+    token: Option<&'a Secret>,
     repository: &'a Repository,
     file: &'a PinnedFile,
 }
@@ -182,26 +212,61 @@ impl Download<'_> {
     }
 
     async fn request(&self, from: u64) -> Result<Response, Failure> {
-        let mut response = self.get(self.repository.commit, from).await?;
-        if !response.status().is_success() {
-            // Some mirrors serve only the main branch. The hash decides either way.
-            response = self.get("main", from).await?;
-        }
-        match response.status() {
-            status if status.is_success() => Ok(response),
-            status => Err(Failure::Refused(format!(
-                "{}: status {status}",
-                self.file.path
-            ))),
-        }
+        let mut retries = 0;
+        let status = loop {
+            let response = self.request_once(from).await?;
+            let status = response.status();
+            if status.is_success() {
+                return Ok(response);
+            }
+            let pause = http::retry_after(response.headers());
+            let pause = pause.unwrap_or(HUB_PAUSE_FIRST * 2_u32.pow(retries));
+            let may_pass = matches!(status.as_u16(), 429 | 503) && pause <= HUB_PAUSE_MAX;
+            if !may_pass || retries == HUB_RETRIES_MAX {
+                break status;
+            }
+            tracing::warn!(%status, ?pause, "the download of the model has to wait");
+            tokio::time::sleep(pause).await;
+            retries += 1;
+        };
+        let cause = format!("{}: status {status}", self.file.path);
+        Err(match status {
+            StatusCode::TOO_MANY_REQUESTS => Failure::Explained(format!(
+                "{cause}; that is the hub's rate limit: retry later, set HF_TOKEN to raise it"
+            )),
+            _ => Failure::Refused(cause),
+        })
     }
 
-    async fn get(&self, revision: &str, from: u64) -> Result<Response, Failure> {
+    async fn request_once(&self, from: u64) -> Result<Response, Failure> {
+        let (commit, mut token) = (self.repository.commit, self.token);
+        let mut response = self.get(commit, from, token).await?;
+        if token.is_some() && response.status() == StatusCode::UNAUTHORIZED {
+            // The model is public, so an expired token need not stop its download.
+            token = None;
+            response = self.get(commit, from, token).await?;
+        }
+        if response.status().is_success() || response.status() == StatusCode::TOO_MANY_REQUESTS {
+            return Ok(response);
+        }
+        // Some mirrors serve only the main branch. The hash decides either way.
+        self.get("main", from, token).await
+    }
+
+    async fn get(
+        &self,
+        revision: &str,
+        from: u64,
+        token: Option<&Secret>,
+    ) -> Result<Response, Failure> {
         let hub = self.hub.as_str().trim_end_matches('/');
         let (name, path) = (self.repository.name, self.file.path);
         let mut request = self
             .client
             .get(format!("{hub}/{name}/resolve/{revision}/{path}"));
+        if let Some(Secret(token)) = token {
+            request = request.bearer_auth(token);
+        }
         if from > 0 {
             request = request.header(RANGE, format!("bytes={from}-"));
         }

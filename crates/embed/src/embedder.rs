@@ -11,7 +11,7 @@ use crate::loader::Loader;
 use crate::onnx::{self, Encoder};
 use crate::options::{Definition, Source};
 use crate::pool::{Call, Pool, Priority, Queue};
-use crate::provider::Provider;
+use crate::provider::{Provider, key_of};
 use crate::tokens::{Limit, Tokenizer};
 
 /// How long the first request to a provider may take. A local server loads its model meanwhile.
@@ -47,12 +47,14 @@ pub struct Embedded {
 
 pub(crate) enum Backend {
     Onnx(Arc<Encoder>, Model),
-    Provider(Box<Provider>, Fingerprint),
+    Provider(Arc<Provider>, Fingerprint),
 }
 
 pub(crate) struct Loaded {
     pub backend: Backend,
     pub limit: Limit,
+    /// Where chunks are to be smaller than `limit`.
+    pub chunk_limit: Option<Limit>,
     pub query_prefix: String,
     pub document_prefix: String,
 }
@@ -108,13 +110,18 @@ pub(crate) fn load(name: &str, definition: &Definition) -> Result<Loaded, Error>
             };
             let source = [options.model.as_str(), &options.revision, &counted_by];
             let fingerprint = Fingerprint::new(definition, &source);
-            let provider = Box::new(Provider::new(name, options.clone())?);
+            let provider = Arc::new(Provider::new(name, options.clone())?);
             let limit = Limit::new(tokenizer, definition.max_tokens);
             (Backend::Provider(provider, fingerprint), limit)
         }
     };
+    let chunk_tokens = match &definition.source {
+        Source::Provider(options) if options.tokenizer.is_none() => options.chunk_tokens,
+        _ => None,
+    };
     Ok(Loaded {
         backend,
+        chunk_limit: chunk_tokens.map(|it| Limit::new(Tokenizer::CL100K, it.min(limit.tokens))),
         limit,
         query_prefix: definition.query_prefix.clone(),
         document_prefix: definition.document_prefix.clone(),
@@ -200,29 +207,51 @@ impl Embedder {
     ) -> Result<Vec<Embedded>, Error> {
         let loaded = self.loader.get().await?;
         let shared = Arc::clone(&loaded);
-        let (vectors, truncated): (_, Vec<bool>) = match &loaded.backend {
+        match &loaded.backend {
             Backend::Onnx(encoder, _) => {
                 let encode = move |text| shared.limit.encode(&shared.input(purpose, text));
                 let tokens = call.map(texts, encode).await?.into_iter();
-                let (ids, truncated) = tokens.map(|it| (it.ids, it.truncated)).unzip();
-                (encoder.embed(call, ids).await?, truncated)
+                let (ids, truncated): (_, Vec<bool>) =
+                    tokens.map(|it| (it.ids, it.truncated)).unzip();
+                let embedded = encoder.embed(call, ids).await?.into_iter().zip(truncated);
+                Ok(embedded
+                    .map(|(vector, truncated)| Embedded { vector, truncated })
+                    .collect())
             }
             Backend::Provider(provider, _) => {
-                let cut = move |text| {
+                let cut = move |text: String| {
+                    let key = key_of(purpose, &text);
                     let input = shared.input(purpose, text);
                     let head = shared.limit.truncate(&input)?;
-                    Ok((head.to_owned(), head.len() < input.len()))
+                    Ok((key, (head.to_owned(), head.len() < input.len())))
                 };
-                let (inputs, truncated): (Vec<String>, _) =
-                    call.map(texts, cut).await?.into_iter().unzip();
-                let vectors = provider.embed(call, &inputs, purpose, deadline).await?;
-                (vectors, truncated)
+                let inputs = call.map(texts, cut).await?.into_iter().unzip();
+                provider.embed(call, inputs, purpose, deadline).await
             }
-        };
-        let embedded = vectors.into_iter().zip(truncated);
-        Ok(embedded
-            .map(|(vector, truncated)| Embedded { vector, truncated })
-            .collect())
+        }
+    }
+
+    /// How long a provider's rate limit asks callers to wait after [`ErrorKind::Busy`]; zero if
+    /// there is no such limit. A pause of over two minutes is not worth waiting for.
+    #[must_use]
+    pub fn pause(&self, purpose: Purpose) -> Duration {
+        self.provider()
+            .map_or(Duration::ZERO, |it| it.pause(purpose))
+    }
+
+    /// Whether a failed call has left a vector for this document, which [`Self::embed`] then
+    /// returns without asking the provider.
+    #[must_use]
+    pub fn has_unclaimed(&self, text: &str) -> bool {
+        let has = |it: Arc<Provider>| it.has_unclaimed(&key_of(Purpose::Document, text));
+        self.provider().is_some_and(has)
+    }
+
+    fn provider(&self) -> Option<Arc<Provider>> {
+        match &self.loader.loaded()?.backend {
+            Backend::Onnx(..) => None,
+            Backend::Provider(provider, _) => Some(Arc::clone(provider)),
+        }
     }
 
     /// Whether [`Self::embed`] would truncate each document.
@@ -255,7 +284,8 @@ impl Embedder {
         let loaded = self.loader.get().await?;
         call.run(move |caller| {
             let prefix = &loaded.document_prefix;
-            chunk::split(&loaded.limit, prefix, &title, &text, format, caller)
+            let limit = loaded.chunk_limit.as_ref().unwrap_or(&loaded.limit);
+            chunk::split(limit, prefix, &title, &text, format, caller)
         })
         .await
     }

@@ -2,7 +2,7 @@
 //!
 //! The server calls [`Embedders`]. Nothing is loaded, and no thread starts, before its first use.
 //! What must hold: no model or tokenizer runs on a thread of the caller's runtime; work whose caller
-//! has gone is dropped, except for loading a model; no error holds a key.
+//! has gone is dropped, except for loading a model and reading a reply that was paid for; no error holds a key.
 #![allow(
     clippy::disallowed_methods,
     reason = "the simulation replaces this whole crate, so it needs no seams"

@@ -30,6 +30,12 @@ impl<T: Send + Sync + 'static> Loader<T> {
         outcome.unwrap_or_else(|| Err(Error::unavailable("the model was not loaded; retry")))
     }
 
+    /// Starts no attempt, and waits for none.
+    pub fn loaded(&self) -> Option<Arc<T>> {
+        let attempt = self.attempt.lock().clone()?;
+        attempt.borrow().clone()?.ok()
+    }
+
     fn attempt(&self) -> Result<Attempt<T>, Error> {
         let mut current = self.attempt.lock();
         if let Some(attempt) = &*current

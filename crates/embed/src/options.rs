@@ -15,23 +15,40 @@ pub struct Options {
     pub cache_dir: Option<PathBuf>,
     /// URL of the model hub.
     pub hub: String,
+    pub(crate) hub_token: Option<Secret>,
+    /// Nothing is downloaded.
+    pub(crate) is_offline: bool,
     /// Threads that embed documents.
     pub threads: NonZeroUsize,
     pub embedders: BTreeMap<String, Definition>,
 }
 
+/// A text that `Debug` does not show.
+#[derive(Clone)]
+pub(crate) struct Secret(pub String);
+
+impl std::fmt::Debug for Secret {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.write_str("[secret]")
+    }
+}
+
 impl Options {
-    /// The user's cache directory, the hub of `HF_ENDPOINT`, and a thread for each core.
+    /// The user's cache directory, the hub of `HF_ENDPOINT`, `HF_TOKEN` and `HF_HUB_OFFLINE`, and a
+    /// thread for each core.
     #[must_use]
     pub fn from_environment() -> Self {
         let variable = |name| std::env::var_os(name).filter(|value| !value.is_empty());
         let cache = variable("XDG_CACHE_HOME").map(PathBuf::from);
         let cache = cache.or_else(|| Some(std::env::home_dir()?.join(".cache")));
-        let hub = variable("HF_ENDPOINT").map(|url| url.to_string_lossy().into_owned());
+        let text = |name| variable(name).map(|it| it.to_string_lossy().trim().to_owned());
+        let offline = text("HF_HUB_OFFLINE").unwrap_or_default().to_lowercase();
         Self {
             model_dir: None,
             cache_dir: cache.map(|cache| cache.join("engram/models")),
-            hub: hub.unwrap_or_else(|| HUB_DEFAULT.to_owned()),
+            hub: text("HF_ENDPOINT").unwrap_or_else(|| HUB_DEFAULT.to_owned()),
+            hub_token: text("HF_TOKEN").map(Secret),
+            is_offline: matches!(offline.as_str(), "1" | "on" | "yes" | "true"),
             threads: std::thread::available_parallelism().unwrap_or(NonZeroUsize::MIN),
             embedders: BTreeMap::new(),
         }
@@ -99,8 +116,11 @@ pub struct ProviderOptions {
     pub dimensions: Option<u32>,
     /// The model's `tokenizer.json`. Without it, tokens are counted in cl100k_base.
     pub tokenizer: Option<PathBuf>,
-    /// Texts in one request.
+    /// Texts in one request, unless the provider refuses so many.
     pub batch_texts: usize,
+    /// Without `tokenizer`: a smaller size of chunks than `max_tokens`, as a margin for a model that
+    /// counts more tokens. Not part of the identity.
+    pub chunk_tokens: Option<usize>,
 }
 
 impl ProviderOptions {
@@ -114,6 +134,7 @@ impl ProviderOptions {
             dimensions: None,
             tokenizer: None,
             batch_texts: 64,
+            chunk_tokens: None,
         }
     }
 }

@@ -186,6 +186,7 @@ impl Queue {
 }
 
 /// An admitted call.
+#[derive(Clone)]
 pub struct Call {
     pool: Arc<Pool>,
     priority: Priority,

@@ -131,7 +131,9 @@ impl Splitter<'_> {
             };
             for piece in self.fill(start..end)? {
                 let first = headings.take().map_or(piece.start, |it| it.start);
-                if self.outline.has_only_headings(self.text, &piece) {
+                // Halving a run of any length would take more than linear time.
+                let may_wait = piece.end - first <= section_bytes;
+                if may_wait && self.outline.has_only_headings(self.text, &piece) {
                     headings = Some(first..piece.end);
                 } else {
                     self.push_fitting(first..piece.end, &mut ranges)?;

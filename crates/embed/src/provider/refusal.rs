@@ -1,31 +1,35 @@
 //! A failed request: what it means, and whether to try again. The rules are those of OpenAI's own
-//! client, except that an exhausted quota and an input that is too large are final.
+//! client, except that an exhausted quota and an input that is too large are not sent again.
 
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use rand::RngExt as _;
 use reqwest::Response;
-use reqwest::header::{HeaderMap, RETRY_AFTER};
 use serde_json::Value;
 
 use super::key::ApiKey;
-use crate::error::ErrorKind;
+use crate::error::{Error, ErrorKind};
 use crate::http;
 
 const FIRST_PAUSE: Duration = Duration::from_millis(500);
 /// Characters of a provider's message that are passed on.
 const QUOTED_CHARS: usize = 400;
+/// Providers have no common code for an input that is too long, but their messages have one of these.
+const WORDS_OF_LENGTH: [&str; 4] = ["too large", "too long", "length", "token"];
+const RATE_ADVICE: &str = "that is the provider's rate limit: retry later, or have it raised";
 
 pub struct Refusal {
     pub kind: ErrorKind,
     /// Continues a sentence whose subject is the embedder.
     pub message: String,
-    retry: Retry,
+    pub retry: Retry,
 }
 
 #[derive(Clone, Copy)]
-enum Retry {
+pub enum Retry {
     Never,
+    /// Only with less text.
+    Shorter,
     Backoff,
     After(Duration),
 }
@@ -49,6 +53,35 @@ impl Refusal {
         }
     }
 
+    /// For a request that is held back, because an earlier one was refused.
+    pub fn paused(left: Duration) -> Self {
+        Self {
+            kind: ErrorKind::Busy,
+            message: format!(
+                "answered 429 Too Many Requests, and gets no texts for another {left:.1?}; {RATE_ADVICE}"
+            ),
+            retry: Retry::Never,
+        }
+    }
+
+    /// For a successful reply that cannot be used.
+    pub fn wrong_reply(cause: &str) -> Self {
+        Self {
+            kind: ErrorKind::Unavailable,
+            message: format!("sent {cause}; check the embedder's url, model and dimensions"),
+            retry: Retry::Never,
+        }
+    }
+
+    /// For a failure on this side.
+    pub fn unread(error: &Error) -> Self {
+        Self {
+            kind: ErrorKind::Unavailable,
+            message: format!("sent a reply that was not read: {error}"),
+            retry: Retry::Never,
+        }
+    }
+
     pub fn oversized(bytes_max: usize) -> Self {
         Self {
             kind: ErrorKind::Unavailable,
@@ -60,7 +93,14 @@ impl Refusal {
     pub fn of(response: &Response, body: &[u8], key: Option<&ApiKey>) -> Self {
         use ErrorKind::{Busy, Input, Unavailable};
         let (status, body) = (response.status(), String::from_utf8_lossy(body));
-        let again = retry_after(response.headers()).map_or(Retry::Backoff, Retry::After);
+        let again = http::retry_after(response.headers()).map_or(Retry::Backoff, Retry::After);
+        let lowercase = body.to_lowercase();
+        let is_too_long = WORDS_OF_LENGTH.iter().any(|it| lowercase.contains(it));
+        let other_text = if is_too_long {
+            Retry::Shorter
+        } else {
+            Retry::Never
+        };
         let (kind, retry, next) = match status.as_u16() {
             300..=399 => (Unavailable, Retry::Never, "set url to the final address"),
             401 | 403 => (Unavailable, Retry::Never, "check the embedder's key"),
@@ -68,10 +108,14 @@ impl Refusal {
                 (Unavailable, Retry::Never, "check the account's quota")
             }
             code if code == 413 || body.contains("too large") => {
-                (Input, Retry::Never, "lower max_tokens or batch_texts")
+                (Input, Retry::Shorter, "lower max_tokens or batch_texts")
             }
-            400 | 422 => (Input, Retry::Never, "check model, max_tokens and the text"),
-            429 => (Busy, again, "retry later"),
+            400 | 422 => (
+                Input,
+                other_text,
+                "check model, max_tokens, batch_texts and the text",
+            ),
+            429 => (Busy, again, RATE_ADVICE),
             408 | 409 | 500.. => (Unavailable, again, "retry later"),
             _ => (Unavailable, Retry::Never, "check url and model"),
         };
@@ -90,7 +134,7 @@ impl Refusal {
     /// How long to wait after so many retries. `None` if another one is pointless.
     pub fn pause(&self, retries: u32) -> Option<Duration> {
         match self.retry {
-            Retry::Never => None,
+            Retry::Never | Retry::Shorter => None,
             Retry::After(pause) => Some(pause),
             Retry::Backoff => {
                 let jitter = rand::rng().random_range(0.75..=1.0);
@@ -98,20 +142,6 @@ impl Refusal {
             }
         }
     }
-}
-
-fn retry_after(headers: &HeaderMap) -> Option<Duration> {
-    let header = |name: &str| headers.get(name)?.to_str().ok();
-    let number = |name: &str, unit: f64| {
-        Duration::try_from_secs_f64(header(name)?.parse::<f64>().ok()? * unit).ok()
-    };
-    let date = || {
-        let date = httpdate::parse_http_date(header(RETRY_AFTER.as_str())?).ok()?;
-        date.duration_since(SystemTime::now()).ok()
-    };
-    number("retry-after-ms", 0.001)
-        .or_else(|| number(RETRY_AFTER.as_str(), 1.0))
-        .or_else(date)
 }
 
 /// The provider's message in parentheses: short, on one line, and without the key.

@@ -4,8 +4,9 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
 
 use super::mock::{Mock, Request};
-use crate::Error;
 use crate::download::{PinnedFile, Repository, fetch};
+use crate::options::Secret;
+use crate::{Error, Options};
 
 const CONTENT: &str = "0123456789";
 const REPOSITORY: Repository = Repository {
@@ -19,8 +20,18 @@ const REPOSITORY: Repository = Repository {
 };
 
 async fn download(hub: &Mock, folder: &Path) -> Result<String, Error> {
-    let (url, target) = (format!("{}/", hub.url), folder.to_owned());
-    let fetching = tokio::task::spawn_blocking(move || fetch(&url, &REPOSITORY, &target));
+    download_with(hub, folder, |_| {}).await
+}
+
+async fn download_with(
+    hub: &Mock,
+    folder: &Path,
+    change: fn(&mut Options),
+) -> Result<String, Error> {
+    let (mut options, target) = (Options::from_environment(), folder.to_owned());
+    (options.hub, options.hub_token, options.is_offline) = (format!("{}/", hub.url), None, false);
+    change(&mut options);
+    let fetching = tokio::task::spawn_blocking(move || fetch(&options, &REPOSITORY, &target));
     fetching.await.unwrap()?;
     Ok(std::fs::read_to_string(folder.join("onnx/weights")).unwrap())
 }
@@ -94,4 +105,57 @@ async fn damaged_files_are_replaced() {
         std::fs::write(folder.path().join("onnx/weights.partial"), "junk").unwrap();
         assert_eq!(download(&hub.await, folder.path()).await.unwrap(), CONTENT);
     }
+}
+
+#[tokio::test]
+async fn a_rate_limit_is_waited_for_and_named() {
+    for (header, refusals, requests) in [
+        (("retry-after", "0"), 2, 3),
+        (("ratelimit", "\"resolvers\";r=0;t=0"), 5, 6),
+        (("retry-after", "0"), 6, 6),
+        (("retry-after", "301"), 1, 1),
+    ] {
+        let hub = Mock::start(move |number, _| match number < refusals {
+            true => Some((StatusCode::TOO_MANY_REQUESTS, [header]).into_response()),
+            false => Some(CONTENT.into_response()),
+        });
+        let (hub, folder) = (hub.await, tempfile::tempdir().unwrap());
+        match download(&hub, folder.path()).await {
+            Ok(content) => assert_eq!((&*content, requests), (CONTENT, refusals + 1)),
+            Err(error) => assert!(error.message.contains("rate limit"), "{error}"),
+        }
+        assert_eq!(hub.requests().len(), requests);
+        assert!(hub.requests().iter().all(|it| it.path.contains("c0ffee")));
+    }
+}
+
+#[tokio::test]
+async fn the_token_is_sent_and_an_expired_one_does_no_harm() {
+    let hub = Mock::start(
+        |_, request| match request.headers.contains_key("authorization") {
+            true => Some(StatusCode::UNAUTHORIZED.into_response()),
+            false => Some(CONTENT.into_response()),
+        },
+    );
+    let (hub, folder) = (hub.await, tempfile::tempdir().unwrap());
+    let with_token = |it: &mut Options| it.hub_token = Some(Secret("dummy-token".into()));
+    assert_eq!(
+        download_with(&hub, folder.path(), with_token)
+            .await
+            .unwrap(),
+        CONTENT
+    );
+    assert_eq!(
+        hub.requests()[0].headers["authorization"],
+        "Bearer dummy-token"
+    );
+}
+
+#[tokio::test]
+async fn offline_nothing_is_requested() {
+    let hub = Mock::start(|_, _| Some(CONTENT.into_response())).await;
+    let folder = tempfile::tempdir().unwrap();
+    let failed = download_with(&hub, folder.path(), |it| it.is_offline = true).await;
+    assert!(failed.unwrap_err().message.contains("HF_HUB_OFFLINE"));
+    assert!(hub.requests().is_empty());
 }

@@ -3,6 +3,7 @@
 mod builtin;
 mod chunks;
 mod download;
+mod limits;
 mod mock;
 mod provider;
 

@@ -15,18 +15,18 @@ use crate::{
 const KEY: &str = "dummy-key-123";
 
 /// The vector of a text is its length and 1. The items are in reverse order.
-fn vectors(request: &Request) -> Response {
+pub fn vectors(request: &Request) -> Response {
     let inputs = request.body["input"].as_array().unwrap().iter().enumerate();
     let item = |(index, text): (usize, &Value)| json!({"index": index, "embedding": [text.as_str().unwrap().len(), 1]});
     Json(json!({"data": inputs.rev().map(item).collect::<Vec<_>>()})).into_response()
 }
 
-fn refusal(status: u16, header: (&'static str, &str), body: &str) -> Response {
+pub fn refusal(status: u16, header: (&'static str, &str), body: &str) -> Response {
     let status = StatusCode::from_u16(status).unwrap();
     (status, [header], body.to_owned()).into_response()
 }
 
-fn configure(mock: &Mock, change: impl Fn(&mut Definition, &mut ProviderOptions)) -> Embedders {
+pub fn configure(mock: &Mock, change: impl Fn(&mut Definition, &mut ProviderOptions)) -> Embedders {
     let mut provider = ProviderOptions::new(format!("{}/v1/", mock.url), "small".to_owned());
     let mut definition = Definition::new(Source::Provider(provider.clone()));
     change(&mut definition, &mut provider);
@@ -67,7 +67,7 @@ async fn texts_go_in_batches_and_vectors_are_placed_by_index() {
     assert_eq!(lengths, [5.0, 2.0, 1.0, 4.0, 3.0]);
     let requests = mock.requests();
     assert_eq!(requests.len(), 1 + 3);
-    let probe = json!({"model": "small", "input": ["probe"], "encoding_format": "float"});
+    let probe = json!({"model": "small", "input": ["probe"]});
     assert_eq!(requests[0].body, probe);
     assert_eq!(requests[0].path, "/v1/embeddings");
     assert!(!requests[0].headers.contains_key("authorization"));
@@ -115,6 +115,7 @@ async fn the_identity_follows_what_decides_the_vectors() {
     let plain = identity(|_, _| {}).await;
     assert_eq!(plain, "small/2@775fb9e19be6e8f3");
     assert_eq!(plain, identity(|_, it| it.batch_texts = 1).await);
+    assert_eq!(plain, identity(|_, it| it.chunk_tokens = Some(350)).await);
     assert_ne!(plain, identity(|_, it| it.model = "large".into()).await);
     assert_ne!(plain, identity(|_, it| it.revision = "2".into()).await);
     assert_ne!(plain, identity(|it, _| it.max_tokens = 64).await);
@@ -152,13 +153,6 @@ async fn final_failures_are_not_retried_and_never_show_the_key() {
     let quota = r#"{"error": {"message": "No credit", "type": "insufficient_quota"}}"#;
     let cases = [
         (429, quota, Unavailable, "No credit"),
-        (500, "input is too large", Input, "lower max_tokens"),
-        (
-            400,
-            "bad text\nfrom dummy-key-123",
-            Input,
-            "text from [key]",
-        ),
         (401, "wrong key dummy***123", Unavailable, "embedder's key"),
         (404, "no such model", Unavailable, "no such model"),
         (307, "", Unavailable, "final address"),
@@ -168,6 +162,21 @@ async fn final_failures_are_not_retried_and_never_show_the_key() {
         let (failed, requests) = outcome(1, answer).await;
         let error = failed.unwrap_err();
         assert_eq!((error.kind, requests), (kind, 1), "{error}");
+        assert!(error.message.contains(cause), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn a_text_that_is_refused_alone_fails_the_call() {
+    let cases = [
+        (500, "input is too large", "lower max_tokens"),
+        (400, "bad text\nfrom dummy-key-123", "text from [key]"),
+        (422, "", "batch_texts"),
+    ];
+    for (status, body, cause) in cases {
+        let answer = move || refusal(status, ("location", "/elsewhere"), body);
+        let error = outcome(usize::MAX, answer).await.0.unwrap_err();
+        assert_eq!(error.kind, Input, "{error}");
         assert!(error.message.contains(cause), "{error}");
     }
 }
