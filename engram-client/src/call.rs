@@ -16,12 +16,12 @@ use tracing::debug;
 
 use crate::MESSAGE_BYTES_MAX;
 use crate::client::{Client, Inner};
-use crate::error::{Error, ErrorKind, Outcome};
+use crate::error::{Error, Outcome, TLS_FAILED};
 use crate::history::without_point;
 use crate::machine::{self, Deadline};
 use crate::pipeline::{alone, is_short};
 use crate::pool::Target;
-use crate::retry::{self, Next, Safety};
+use crate::retry::{self, EmbedderPauses, Next, Safety};
 use crate::routing::Found;
 
 /// Longest wait for the cluster map; without it the request goes unrouted.
@@ -44,6 +44,8 @@ pub(crate) enum Patience {
     Short,
     /// Half of the call's time, if that is longer: the node may have much to work out.
     Half,
+    /// As `Half`, for a batch of texts.
+    Batch,
     /// All of it: the node itself waits for something.
     All,
 }
@@ -53,9 +55,14 @@ impl Patience {
     fn limit(self, attempt: Duration, left: Duration) -> Duration {
         match self {
             Self::Short => attempt.min(left),
-            Self::Half => attempt.max(left / 2).min(left),
+            Self::Half | Self::Batch => attempt.max(left / 2).min(left),
             Self::All => left,
         }
+    }
+
+    /// Whether the call's time starts again after a pause for the rate limit of an embedding provider.
+    fn outlasts_embedder_pauses(self) -> bool {
+        matches!(self, Self::Batch | Self::All)
     }
 }
 
@@ -167,6 +174,8 @@ struct History {
     hint: Option<String>,
     /// What the last refusal asked to wait at least.
     pause: Duration,
+    embedder_pauses: EmbedderPauses,
+    tls_failures: usize,
 }
 
 impl Client {
@@ -227,7 +236,7 @@ impl Client {
     where
         F: Future<Output = Result<R, Status>>,
     {
-        let deadline = Deadline::after(self.settings.deadline);
+        let mut deadline = Deadline::after(self.settings.deadline);
         let mut history = History::default();
         self.inner.contact.begin();
         loop {
@@ -255,6 +264,11 @@ impl Client {
             debug!(what = call.what, node = %target.address, %error, "attempt failed");
             self.note_failure(call.route, &target, &error);
             self.inner.contact.failed(&error);
+            if call.patience.outlasts_embedder_pauses()
+                && history.embedder_pauses.take(&error, history.pause)
+            {
+                deadline = Deadline::after(self.settings.deadline.saturating_add(history.pause));
+            }
             self.settle(call, &mut history, error, followed, deadline)
                 .await?;
         }
@@ -272,6 +286,11 @@ impl Client {
         if !self.settings.routing {
             // It may name a node that this client cannot reach.
             error.leader_hint = None;
+        }
+        if error.code == TLS_FAILED {
+            // Waiting does not help, so each node is tried once.
+            history.tls_failures += 1;
+            error.retryable = history.tls_failures < self.inner.pool.nodes();
         }
         let next = retry::next(&error, call.safety, history.attempts, followed);
         let pause = std::mem::take(&mut history.pause);
@@ -386,7 +405,7 @@ impl Client {
 
     /// Connections that failed are passed over; a map that led astray is learned again.
     pub(crate) fn note_failure(&self, route: Route<'_>, target: &Target, error: &Error) {
-        let unreachable = error.is_connection() || error.kind == ErrorKind::DeadlineExceeded;
+        let unreachable = error.rules_out_node();
         if unreachable {
             self.inner.pool.failed(&target.address);
         }

@@ -2,7 +2,7 @@
 
 use engram_proto::v1;
 
-use crate::call::{Call, Route, edits, send_write};
+use crate::call::{Call, Patience, Route, edits, send_write};
 use crate::error::Error;
 use crate::memories::SpaceClient;
 
@@ -32,7 +32,10 @@ impl SpaceClient {
         &self,
         mut request: v1::UpdateManyRequest,
     ) -> Result<v1::ImportAck, Error> {
-        let call = Call::write("update many", Route::Any).large();
+        let call = Call {
+            patience: Patience::Batch,
+            ..Call::write("update many", Route::Any)
+        };
         send_write!(self, request, call, edits.update_many)
     }
 

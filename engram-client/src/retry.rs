@@ -19,6 +19,12 @@ const BACKOFF_FIRST: Duration = Duration::from_millis(15);
 /// Longest wait between two attempts.
 const BACKOFF_MAX: Duration = Duration::from_millis(400);
 
+/// A longer pause for an embedding provider's rate limit is not waited for. A node asks for one when
+/// its provider has refused everything for minutes.
+const EMBEDDER_PAUSE_MAX: Duration = Duration::from_secs(120);
+/// All such pauses of one request.
+const EMBEDDER_PAUSES_MAX: Duration = Duration::from_secs(1_800);
+
 /// What may be repeated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Safety {
@@ -53,6 +59,23 @@ pub(crate) fn next(error: &Error, safety: Safety, attempt: u32, followed: bool) 
         return Next::Follow;
     }
     Next::Wait(backoff(attempt))
+}
+
+/// The time that a request has waited for the rate limit of an embedding provider. For a batch it
+/// does not count against the deadline: the node keeps the vectors that each attempt gets.
+#[derive(Default)]
+pub(crate) struct EmbedderPauses(Duration);
+
+impl EmbedderPauses {
+    /// Whether to wait for the `pause` that came with `error`.
+    pub(crate) fn take(&mut self, error: &Error, pause: Duration) -> bool {
+        let is_asked = error.code == "EMBEDDER_BUSY" && !pause.is_zero();
+        if !is_asked || pause > EMBEDDER_PAUSE_MAX {
+            return false;
+        }
+        self.0 += pause;
+        self.0 <= EMBEDDER_PAUSES_MAX
+    }
 }
 
 /// Time that must be left for the attempt that follows a pause which the node asked for.

@@ -24,7 +24,7 @@ fn text(channel: Channel) -> TextClient<Channel> {
 impl SpaceClient {
     /// Chunks, embeds, links and stores documents, and then removes those of `remove`. It sends as
     /// many requests as that takes, each with a deadline of at least 60 s, and adds up their counts.
-    /// It is safe to repeat.
+    /// It waits for the rate limit of an embedding provider, and is safe to repeat.
     ///
     /// # Errors
     /// See [`Error`]; among them `NO_PROGRESS` if another writer keeps replacing the same documents.

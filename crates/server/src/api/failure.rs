@@ -12,7 +12,7 @@ use engram_core::limits::{EDGE_PROPERTIES_BYTES_MAX, EDGE_PROPERTIES_MAX, SWITCH
 use engram_core::load::LoadRefusal;
 use engram_core::spread::{NotLinear, SpreadParametersError};
 use engram_core::types::{
-    EmbeddingError, MemoryError, MemoryIdError, OutOfUnit, PartitionId, SpaceConfigError,
+    EmbeddingError, MemoryError, MemoryIdError, NodeId, OutOfUnit, PartitionId, SpaceConfigError,
     ValueError,
 };
 use engram_proto::convert::DecodeError;
@@ -64,6 +64,9 @@ pub enum Failure {
     Sync(#[from] super::sync::SyncFailure),
     #[error(transparent)]
     Embedder(#[from] EmbedError),
+    /// A provider's rate limit.
+    #[error("{cause}")]
+    EmbedderPaused { cause: EmbedError, wait: Duration },
     #[error(transparent)]
     Write(#[from] WriteError),
     #[error("neither a majority nor a single replica accepted the write: {majority}; {local}")]
@@ -115,6 +118,11 @@ pub enum Failure {
     /// A call of several writes failed after some of them may have been applied.
     #[error("{what}: {cause}")]
     Incomplete { what: &'static str, cause: String },
+    /// `other` is a node to ask instead.
+    #[error("the data directory was deleted, moved or replaced while it was open")]
+    DirectoryGone { other: Option<NodeId> },
+    #[error("node {node} has left the cluster")]
+    NodeLeft { node: NodeId, other: Option<NodeId> },
     #[error("this node's disk failed: {0}")]
     Disk(String),
     /// Another node answered something that makes no sense.

@@ -141,7 +141,7 @@ impl Services {
         }
         self.require_finished_upgrade("a keyword index or an embedder")?;
         if let Some(name) = &embedder {
-            let model = self.before(deadline, self.embedders().model(name)).await?;
+            let model = self.model(name, deadline).await?;
             if config.dimension != 0 {
                 in_range(
                     "the dimension, with this embedder,",

@@ -118,6 +118,7 @@ const SEE_PARTITIONS: &str = "engram cluster partitions";
 const REPEAT: &str = "repeat the call with the same request id; it is applied at most once";
 const ASK_FOR_LESS: &str =
     "ask for fewer ids or a lower limit, or leave out content and embeddings";
+const ANOTHER_NODE: &str = "use another node with --endpoint, and stop this one";
 const SEE_SPACES: &str = "engram space list";
 const SEE_NODES: &str = "engram cluster nodes";
 
@@ -196,6 +197,10 @@ fn judge(failure: &Failure) -> Verdict {
         Failure::History(error) => judge_history(error),
         Failure::Sync(error) => judge_sync(error),
         Failure::Embedder(error) => judge_embedder(error.kind),
+        Failure::EmbedderPaused { cause, wait } => Verdict {
+            retry_after: *wait,
+            ..judge_embedder(cause.kind)
+        },
         Failure::Write(error) => judge_write(error),
         Failure::NowhereAccepted { majority, local } => {
             let verdict = judge_write(majority);
@@ -264,6 +269,19 @@ fn judge(failure: &Failure) -> Verdict {
                 "INCOMPLETE",
                 "repeat the call, which finishes the rest",
             )
+        },
+        Failure::DirectoryGone { other: None } => refused(
+            Code::FailedPrecondition,
+            "DIRECTORY_GONE",
+            "close the database and open it again, or restart the node",
+        ),
+        Failure::DirectoryGone { other } => Verdict {
+            leader: *other,
+            ..passing(Code::Unavailable, "DIRECTORY_GONE", ANOTHER_NODE)
+        },
+        Failure::NodeLeft { other, .. } => Verdict {
+            leader: *other,
+            ..passing(Code::Unavailable, "NODE_LEFT", ANOTHER_NODE)
         },
         Failure::Disk(_) => passing(Code::Internal, "DISK_FAILED", SEE_NODES),
         Failure::Internal(_) => passing(Code::Internal, "INTERNAL", SEE_NODES),
@@ -409,7 +427,7 @@ fn judge_sync(failure: &SyncFailure) -> Verdict {
     }
 }
 
-/// The embedder has made its own retries, so the client makes none but for a full queue.
+/// The embedder has made its own retries, so the client makes none but for a full queue or a rate limit.
 fn judge_embedder(kind: EmbedErrorKind) -> Verdict {
     const SEE_EMBEDDERS: &str = "see docs/guides/embedders.md";
     match kind {
@@ -528,6 +546,11 @@ fn judge_access(failure: &AccessFailure) -> Verdict {
             Code::PermissionDenied,
             "CLUSTER_FORBIDDEN",
             "use a key for '*', or a token of the token file",
+        ),
+        AccessFailure::Embedder { .. } => refused(
+            Code::PermissionDenied,
+            "EMBEDDER_FORBIDDEN",
+            "use another embedder, your own vectors or --mode keyword, or ask the operator to add the key to allowed_keys",
         ),
         AccessFailure::Rate { wait, .. } => Verdict {
             retry_after: *wait,

@@ -18,7 +18,7 @@ use super::Services;
 use super::failure::Failure;
 use super::reads::Reading;
 use super::token::{Freshness, Positions};
-use crate::embedding::{EmbedError, EmbedErrorKind, Embedded, Purpose};
+use crate::embedding::{EmbedError, EmbedErrorKind, Embedded, Model, Purpose};
 
 /// Other spaces of the same model in which a text's vector is looked up: those created closest to
 /// the space that is written.
@@ -109,9 +109,50 @@ impl Services {
     ) -> Result<Vec<Embedded>, Failure> {
         let budget = deadline.left(self.router().seams());
         let embedders = &self.inner.embedders;
-        Ok(embedders
+        let embedded = embedders
             .embed(name, identity, texts, purpose, budget)
-            .await?)
+            .await;
+        embedded.map_err(|error| self.with_pause(error.into(), name, purpose))
+    }
+
+    /// What an embedder produces. The first call loads its model, or asks its provider.
+    pub(super) async fn model(&self, name: &str, deadline: Deadline) -> Result<Model, Failure> {
+        let model = self.before(deadline, self.embedders().model(name)).await;
+        model.map_err(|failure| self.with_pause(failure, name, Purpose::Query))
+    }
+
+    fn with_pause(&self, failure: Failure, name: &str, purpose: Purpose) -> Failure {
+        match (failure, self.embedders().pause(name, purpose)) {
+            (Failure::Embedder(cause), wait)
+                if cause.kind == EmbedErrorKind::Busy && !wait.is_zero() =>
+            {
+                Failure::EmbedderPaused { cause, wait }
+            }
+            (failure, _) => failure,
+        }
+    }
+
+    /// After [`Self::vectors`] has failed: for which texts it would not ask the provider again.
+    /// `None` if the provider has sent no vector, or no time is left to store any.
+    pub(super) async fn at_hand(
+        &self,
+        embedder: Embedder<'_>,
+        texts: &[&str],
+        deadline: Deadline,
+    ) -> Option<Vec<bool>> {
+        let (mut found, mut keys) = (Vec::new(), Vec::new());
+        for text in texts {
+            found.push(self.embedders().has_unclaimed(embedder.name, text));
+            keys.push(VectorKey::of(embedder.identity, text));
+        }
+        if !found.contains(&true) || deadline.has_passed(self.router().seams()) {
+            return None;
+        }
+        let cached = self.look_up(embedder, &keys, deadline).await;
+        for (is_found, key) in found.iter_mut().zip(&keys) {
+            *is_found |= cached.contains_key(key);
+        }
+        Some(found)
     }
 
     /// Waits for an embedder no longer than the call may take.

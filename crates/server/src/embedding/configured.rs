@@ -3,16 +3,23 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
-use engram_cluster::config::{EmbedderConfig, EmbeddingConfig, Pooling};
+use engram_cluster::config::{AllowedKeys, EmbedderConfig, EmbeddingConfig, Pooling};
 use engram_cluster::seams::Seams;
 use engram_cluster::telemetry::{self, Step};
 use engram_embed::{Definition, Embedder, ErrorKind, Key, Options, ProviderOptions, Source};
 
 use super::{Chunk, EmbedError, EmbedErrorKind, Embedded, Embedders, Format, Model, Purpose};
 
+/// Size of a provider's chunks if neither its limit nor its tokenizer is given. Many models read 512
+/// tokens in BERT's vocabulary, which counts up to a third more than cl100k_base.
+const ESTIMATED_CHUNK_TOKENS: usize = 350;
+/// Begins the names of OpenAI's models, which read far more than the default limit.
+const ROOMY_MODELS: &str = "text-embedding-";
+
 /// The built-in model, and the embedders that a node's configuration defines.
 pub struct Configured {
     embedders: engram_embed::Embedders,
+    allowed_keys: AllowedKeys,
     seams: Seams,
 }
 
@@ -28,7 +35,20 @@ impl Configured {
             options.embedders.insert(name, definition(embedder));
         }
         let embedders = engram_embed::Embedders::new(options);
-        Self { embedders, seams }
+        Self {
+            embedders,
+            allowed_keys: AllowedKeys::default(),
+            seams,
+        }
+    }
+
+    /// Limits which API keys may use the embedders.
+    #[must_use]
+    pub fn with_allowed_keys(self, allowed_keys: AllowedKeys) -> Self {
+        Self {
+            allowed_keys,
+            ..self
+        }
     }
 
     fn get(&self, name: &str) -> Result<&Embedder, EmbedError> {
@@ -78,11 +98,12 @@ impl Embedders for Configured {
         let model = self.model_within(name, budget).await?;
         let checked = model.check_identity(name, identity);
         checked.map_err(|error| count_failure(name, error))?;
-        let (purpose, label) = match purpose {
-            Purpose::Query => (engram_embed::Purpose::Query, "query"),
-            Purpose::Document => (engram_embed::Purpose::Document, "document"),
+        let label = match purpose {
+            Purpose::Query => "query",
+            Purpose::Document => "document",
         };
-        let embedding = embedder.embed(texts, purpose, budget.saturating_sub(elapsed()));
+        let embedding =
+            embedder.embed(texts, purpose_of(purpose), budget.saturating_sub(elapsed()));
         let embedded = embedding.await;
         let embedded = embedded.map_err(|error| count_failure(name, error))?;
         metrics::counter!("engram_embed_texts_total", "embedder" => name.to_owned(), "purpose" => label)
@@ -134,6 +155,27 @@ impl Embedders for Configured {
     async fn truncate(&self, text: String, tokens: usize) -> Result<String, EmbedError> {
         Ok(self.embedders.truncate(text, tokens).await?)
     }
+
+    fn pause(&self, name: &str, purpose: Purpose) -> Duration {
+        let embedder = self.embedders.get(name);
+        embedder.map_or(Duration::ZERO, |it| it.pause(purpose_of(purpose)))
+    }
+
+    fn has_unclaimed(&self, name: &str, text: &str) -> bool {
+        let embedder = self.embedders.get(name);
+        embedder.is_some_and(|it| it.has_unclaimed(text))
+    }
+
+    fn forbidden_to(&self, key: &str) -> Vec<&str> {
+        self.allowed_keys.forbidden_to(key)
+    }
+}
+
+fn purpose_of(purpose: Purpose) -> engram_embed::Purpose {
+    match purpose {
+        Purpose::Query => engram_embed::Purpose::Query,
+        Purpose::Document => engram_embed::Purpose::Document,
+    }
 }
 
 impl From<engram_embed::Error> for EmbedError {
@@ -174,6 +216,9 @@ fn definition(config: EmbedderConfig) -> Definition {
         provider.dimensions = config.dimensions.map(Into::into);
         provider.tokenizer = config.tokenizer;
         provider.batch_texts = config.batch_texts.unwrap_or(provider.batch_texts);
+        if config.max_tokens.is_none() && !provider.model.starts_with(ROOMY_MODELS) {
+            provider.chunk_tokens = Some(ESTIMATED_CHUNK_TOKENS);
+        }
         Source::Provider(provider)
     };
     let mut definition = Definition::new(source);

@@ -53,6 +53,23 @@ pub trait Embedders: Send + Sync + 'static {
     /// The longest prefix of `text`, cut at a word boundary if possible, that has at most `tokens`
     /// tokens in o200k_base.
     async fn truncate(&self, text: String, tokens: usize) -> Result<String, EmbedError>;
+
+    /// How long a provider's rate limit asks callers to wait after [`EmbedErrorKind::Busy`]; zero if
+    /// there is no such limit.
+    fn pause(&self, _name: &str, _purpose: Purpose) -> Duration {
+        Duration::ZERO
+    }
+
+    /// Whether a failed call has left a vector for this document, which [`Self::embed`] then
+    /// returns without asking the provider.
+    fn has_unclaimed(&self, _name: &str, _text: &str) -> bool {
+        false
+    }
+
+    /// The embedders that the API key of this name may not use.
+    fn forbidden_to(&self, _key: &str) -> Vec<&str> {
+        Vec::new()
+    }
 }
 
 /// What an embedder produces.

@@ -27,6 +27,10 @@ ATTEMPT_SECONDS = 5.0
 """Time after which an attempt is given up in favour of another node."""
 BACKOFF_FIRST_SECONDS = 0.015
 BACKOFF_MAX_SECONDS = 0.4
+EMBEDDER_PAUSE_MAX_SECONDS = 120
+"""A longer pause for an embedding provider's rate limit is not waited for."""
+EMBEDDER_PAUSES_MAX_SECONDS = 1800
+"""All such pauses of one request."""
 
 _UNDECIDED = ("CLOSED", "CURSOR_EXPIRED", "DIRECTORY_GONE")
 
@@ -94,6 +98,8 @@ class Client:
                     break
                 except AttemptFailed as failure:
                     retries = retries or Retries(self, rpc.safety, deadline)
+                    if rpc.patience == 1:
+                        deadline = retries.outlast_embedder_pause(failure.error, timeout)
                     address = await retries.after(failure, address)
                 except EngramError as error:
                     raise (retries.judged(error) if retries else error) from None
@@ -127,7 +133,9 @@ class Retries:
         self._deadline = deadline
         self._attempts = 0
         self._was_unknown = False
+        self._embedder_pauses = 0.0
         self._followed_hint = False
+        self._tls_failures = 0
 
     def judged(self, error: EngramError) -> EngramError:
         """Gives the last attempt's error the outcome of the whole call."""
@@ -141,12 +149,27 @@ class Retries:
             error.outcome = Outcome.UNKNOWN
         return error
 
+    def outlast_embedder_pause(self, error: EngramError, timeout: float) -> float:
+        """Starts the timeout again after a provider's rate limit, and returns the deadline.
+
+        The node keeps the vectors that each attempt gets, so a batch advances.
+        """
+        if error.code == "EMBEDDER_BUSY" and 0 < error.retry_after <= EMBEDDER_PAUSE_MAX_SECONDS:
+            self._embedder_pauses += error.retry_after
+            if self._embedder_pauses <= EMBEDDER_PAUSES_MAX_SECONDS:
+                self._deadline = time.monotonic() + error.retry_after + timeout
+        return self._deadline
+
     async def after(self, failure: AttemptFailed, address: str) -> str:
         """Waits, and returns the address for the next attempt; or raises the call's error."""
         client, error = self._client, self.judged(failure.error)
         self._was_unknown |= error.outcome is Outcome.UNKNOWN
         if isinstance(error, UnavailableError):
             client.endpoints.failed(address)
+        if error.code == "TLS_FAILED":
+            # Waiting does not help, so each node is tried once.
+            self._tls_failures += 1
+            error.retryable = self._tls_failures < len(client.endpoints.addresses)
         if failure.is_connection and client.local is not None:
             try:
                 client.local.revive()

@@ -74,6 +74,7 @@ class Importer:
             except AttemptFailed as failure:
                 stream.cancel()
                 self._stream, self._sent = None, 0
+                deadline = retries.outlast_embedder_pause(failure.error, self._timeout)
                 self._address = await retries.after(failure, self._address)
 
     async def _flush(self, stream: Stream, deadline: float) -> bool:

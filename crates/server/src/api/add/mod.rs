@@ -1,22 +1,30 @@
 //! Add: stores documents as chunks with their links.
 //!
-//! A call first plans and embeds, which changes nothing, and then writes ([`store`]). It keeps no
-//! state: what is stored says what is left to do, so any repetition finishes the work.
+//! A call first plans and embeds ([`rounds`]), which changes nothing, and then writes ([`store`]); for
+//! a long document it alternates between the two. It keeps no state: what is stored says what is
+//! left to do, so any repetition finishes the work.
 
 mod document;
-mod guard;
+mod imported;
+mod merged;
+mod relink;
+mod revise;
+mod rounds;
 mod store;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use engram_core::command::Op;
+use engram_core::command::{Expected, Op};
 use engram_core::limits::LIST_LIMIT_MAX;
 use engram_core::types::{MemoryId, Value, Values};
 use engram_proto::peer::CountQuery;
 use engram_proto::v1;
 
-use self::document::{CHUNK_DIGEST, COPIED_PROPERTIES_BYTES_MAX, Document, PlannedChunk, mark};
+use self::document::{CHUNK_DIGEST, Document, PlannedChunk, mark};
 pub(super) use self::document::{chunks_of, is_part_of_document};
+pub(super) use self::merged::MergedDocument;
+pub(super) use self::revise::{Door, Revisions};
+use self::rounds::{Plan, is_refusal};
 use super::Services;
 use super::failure::{Failure, InputError};
 use super::history::HistoryFailure;
@@ -28,10 +36,6 @@ use engram_cluster::routing::Deadline;
 
 /// Documents that one call adds, and that it removes.
 const DOCUMENTS_PER_ADD_MAX: usize = 1_024;
-/// Chunks that one call writes. The documents that are left are reported as not done.
-const CHUNKS_PER_ADD_MAX: usize = 4_096;
-/// Chunks that are embedded first. While the embedder is fast, each round takes twice as many.
-const ROUND_CHUNKS: usize = 32;
 
 /// What is to be written for one document that has changed.
 struct Change {
@@ -39,12 +43,17 @@ struct Change {
     place: usize,
     document: Document,
     chunks: usize,
-    /// The chunks that are not stored like this. The document's first chunk is always the first.
-    writes: Vec<PlannedChunk>,
+    /// The chunks that are not stored like this, and wait for their vectors. The document's first
+    /// chunk is written in any case, and is first here.
+    waiting: VecDeque<PlannedChunk>,
+    /// The chunks that can be written, each with its memory.
+    ready: Vec<(PlannedChunk, Op)>,
+    first_marks: Values,
+    /// The version of the first chunk, once this call has written it.
+    begun: Option<Expected>,
     /// Stored chunks that the document no longer has.
     gone: Vec<MemoryId>,
-    /// The stored chunks, which may be the last to link to a name.
-    stored: Vec<MemoryId>,
+    stored: BTreeSet<MemoryId>,
 }
 
 impl Change {
@@ -59,17 +68,6 @@ impl Change {
             false => chunk.marks.clone(),
         }
     }
-}
-
-/// The changes that this call makes.
-#[derive(Default)]
-struct Plan {
-    changes: Vec<Change>,
-    /// The memories of the `writes` of all changes, in order. Time may run out before the last.
-    embedded: Vec<Op>,
-    waiting: Vec<Op>,
-    /// Of the labels and properties of all chunks.
-    property_bytes: usize,
 }
 
 impl Services {
@@ -91,44 +89,62 @@ impl Services {
             self.inner.room.admit_embeddings()?;
         }
         let (mut response, mut positions) = (v1::AddResponse::default(), Positions::default());
-        let plan = Box::pin(self.plan(reading, documents, &mut response, &mut positions)).await?;
-        let writing = async {
-            self.store(reading, plan, &mut response, &mut positions)
-                .await?;
-            // After the additions, so that a document that was renamed finds its vectors.
-            if response.documents.iter().all(|document| document.done) {
-                self.remove_documents(reading, &removals, &mut response, &mut positions)
-                    .await?;
-                response.complete = true;
-            }
-            Ok(())
+        let mut plan = Plan::new(self.router(), deadline);
+        let changed = self.changed(reading, documents, &mut response, &mut positions);
+        plan.documents = Box::pin(changed).await?;
+        let incomplete = |cause: Failure| Failure::Incomplete {
+            what: "the documents may have been stored in part",
+            cause: cause.to_string(),
         };
-        Box::pin(writing)
-            .await
-            .map_err(|cause: Failure| Failure::Incomplete {
-                what: "the documents may have been stored in part",
-                cause: cause.to_string(),
-            })?;
+        loop {
+            let embedding = self.embed_slice(reading, &mut plan, &mut response, &mut positions);
+            let goes_on = match Box::pin(embedding).await {
+                Ok(()) => true,
+                Err(failure) => {
+                    // No repetition could finish a document that is refused, so it stays as it was.
+                    if is_refusal(&failure) {
+                        plan.changes.retain(|change| change.waiting.is_empty());
+                    }
+                    let has_paid = response.embedded > 0 && !plan.changes.is_empty();
+                    if !has_paid && response.chunks_written == 0 {
+                        return Err(failure);
+                    }
+                    // What was paid for is stored. If the failure lasts, the next call reports it.
+                    false
+                }
+            };
+            let storing = self.store(reading, &mut plan.changes, &mut response, &mut positions);
+            Box::pin(storing).await.map_err(incomplete)?;
+            if !goes_on || plan.changes.is_empty() || plan.is_late(self.router().seams()) {
+                break;
+            }
+            // Another call would have to plan the open documents again; the others lose nothing.
+            plan.documents.clear();
+        }
+        // After the additions, so that a document that was renamed finds its vectors.
+        if response.documents.iter().all(|document| document.done) {
+            let removing = self.remove_documents(reading, &removals, &mut response, &mut positions);
+            Box::pin(removing).await.map_err(incomplete)?;
+            response.complete = true;
+        }
         response.token = Some(positions.token());
         Ok(response)
     }
 
-    /// Chunks and embeds for half of the call's time.
-    async fn plan(
+    /// Lists all documents in the response, and returns those that are not stored as they are given.
+    async fn changed(
         &self,
         reading: &Reading<'_>,
         documents: Vec<Document>,
         response: &mut v1::AddResponse,
         positions: &mut Positions,
-    ) -> Result<Plan, Failure> {
-        let seams = self.router().seams();
-        let budget = reading.deadline.left(seams);
-        let last_start = self.router().deadline(budget / 2);
+    ) -> Result<VecDeque<(usize, Document)>, Failure> {
         let ids = Vec::from_iter(documents.iter().map(|it| it.id.to_string()));
         let stored = self.stored(reading, &ids, false, positions).await?;
-        let mut changed = Vec::new();
+        let mut changed = VecDeque::new();
         for (place, document) in documents.into_iter().enumerate() {
             let first = stored.get(document.id.as_str());
+            document.check_replaces(first)?;
             let chunks = self
                 .intact_chunks(reading, &document, first, positions)
                 .await?;
@@ -139,43 +155,10 @@ impl Services {
                 chunks: chunks.unwrap_or(0) as u32,
             });
             if chunks.is_none() {
-                changed.push((place, document));
+                changed.push_back((place, document));
             }
         }
-        let (mut plan, mut round, mut changed) =
-            (Plan::default(), ROUND_CHUNKS, changed.into_iter());
-        loop {
-            let began = seams.clock.monotonic();
-            while plan.waiting.len() < round
-                && plan.property_bytes < COPIED_PROPERTIES_BYTES_MAX
-                && let Some(document) = changed.next()
-            {
-                let change = self.change(reading, document, positions).await?;
-                plan.property_bytes += change.document.copied_bytes(change.chunks);
-                for chunk in &change.writes {
-                    plan.waiting
-                        .push(change.document.remember(chunk, change.marks(chunk))?);
-                }
-                plan.changes.push(change);
-            }
-            let ops = Vec::from_iter(plan.waiting.drain(..round.min(plan.waiting.len())));
-            if ops.is_empty() {
-                return Ok(plan);
-            }
-            let prepared = self.prepare(reading.space, ops, reading.deadline).await?;
-            response.embedded += prepared.embedded;
-            response.cache_hits += prepared.cache_hits;
-            plan.embedded.extend(prepared.ops);
-            if last_start.has_passed(seams) || plan.embedded.len() >= CHUNKS_PER_ADD_MAX {
-                return Ok(plan);
-            }
-            // Only the model's speed counts: a larger round may find less in the cache.
-            let is_fast = seams.clock.monotonic().saturating_sub(began) < budget / 16;
-            if is_fast && prepared.cache_hits <= prepared.embedded {
-                round *= 2;
-            }
-            round = round.min(CHUNKS_PER_ADD_MAX - plan.embedded.len());
-        }
+        Ok(changed)
     }
 
     /// The number of the document's chunks, if all of them are stored as it is given.
@@ -225,7 +208,13 @@ impl Services {
             place,
             document,
             chunks,
-            writes,
+            first_marks: writes
+                .first()
+                .map(|it| it.marks.clone())
+                .unwrap_or_default(),
+            waiting: writes.into(),
+            ready: Vec::new(),
+            begun: None,
             gone: stored.into_keys().collect(),
             stored: stored_ids,
         })

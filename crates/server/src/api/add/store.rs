@@ -13,7 +13,7 @@ use engram_core::text::document::PROPERTY;
 use engram_core::types::{MemoryId, Value};
 use engram_proto::v1;
 
-use super::{Change, Plan};
+use super::Change;
 use crate::api::Services;
 use crate::api::failure::Failure;
 use crate::api::input;
@@ -27,38 +27,30 @@ struct Steps {
     names: BTreeSet<MemoryId>,
     first: Vec<Op>,
     others: Vec<Op>,
-    /// The changes that are written whole, each with the position of its first chunk in `first`.
-    whole: Vec<(Change, Option<usize>)>,
     /// Stored chunks that are rewritten or removed.
     replaced: Vec<MemoryId>,
 }
 
 impl Steps {
-    fn of(plan: Plan) -> Result<Self, Failure> {
-        let (mut steps, mut embedded) = (Self::default(), plan.embedded.into_iter());
-        for mut change in plan.changes {
-            let is_whole = change.writes.len() <= embedded.len();
-            if !is_whole && embedded.len() == 0 {
-                break;
+    /// Takes the chunks that are ready. Returns the position of the first chunk in `first`, if it is one.
+    fn take(&mut self, change: &mut Change) -> Result<Option<usize>, Failure> {
+        let mut first = None;
+        for (chunk, memory) in change.ready.drain(..) {
+            // The memory comes after its links, since its digest vouches for them.
+            if chunk.id == change.document.id {
+                self.first.extend([chunk.links(), memory]);
+                first = Some(self.first.len() - 1);
+            } else {
+                self.others.extend([chunk.links(), memory]);
             }
-            let mut first = None;
-            for (chunk, memory) in change.writes.iter().zip(&mut embedded) {
-                steps.names.extend(chunk.names.iter().cloned());
-                // The memory comes after its links, since its digest vouches for them.
-                if chunk.id == change.document.id {
-                    steps.first.extend([chunk.links(), memory]);
-                    first = Some(steps.first.len() - 1);
-                } else {
-                    steps.others.extend([chunk.links(), memory]);
-                }
-            }
-            steps.replaced.append(&mut change.stored);
-            if is_whole {
-                steps.forget(&change.document.id, &change.gone)?;
-                steps.whole.push((change, first));
-            }
+            self.replaced.extend(change.stored.get(&chunk.id).cloned());
+            self.names.extend(chunk.names);
         }
-        Ok(steps)
+        if change.waiting.is_empty() {
+            self.forget(&change.document.id, &change.gone)?;
+            self.replaced.extend_from_slice(&change.gone);
+        }
+        Ok(first)
     }
 
     fn forget(&mut self, document: &MemoryId, chunks: &[MemoryId]) -> Result<(), Failure> {
@@ -75,31 +67,41 @@ impl Steps {
 }
 
 impl Services {
+    /// Writes the chunks that are ready. The changes that have more to write stay.
     pub(super) async fn store(
         &self,
         reading: &Reading<'_>,
-        plan: Plan,
+        changes: &mut Vec<Change>,
         response: &mut v1::AddResponse,
         positions: &mut Positions,
     ) -> Result<(), Failure> {
-        let mut steps = Steps::of(plan)?;
-        let whole = std::mem::take(&mut steps.whole);
+        let (mut steps, mut places) = (Steps::default(), Vec::new());
+        for change in changes.iter_mut() {
+            places.push(steps.take(change)?);
+        }
         let first = self
             .write_steps(reading, steps, response, positions)
             .await?;
         let (mut marks, mut marked) = (Vec::new(), Vec::new());
-        for (change, place) in whole {
-            response.documents[change.place].chunks = change.chunks as u32;
-            match place
-                .filter(|_| !change.is_atomic())
-                .map(|place| &first[place])
-            {
-                None => response.documents[change.place].done = true,
+        for (mut change, place) in std::mem::take(changes).into_iter().zip(places) {
+            match place.map(|place| &first[place]) {
+                None => {}
                 Some(OpOutcome::Remembered { version, .. }) => {
-                    marks.push(mark_complete(&change, Expected::Version(*version)));
-                    marked.push(change.place);
+                    change.begun = Some(Expected::Version(*version));
                 }
                 Some(other) => return Err(unfit(other)),
+            }
+            if !change.waiting.is_empty() {
+                changes.push(change);
+                continue;
+            }
+            response.documents[change.place].chunks = change.chunks as u32;
+            match change.begun.take().filter(|_| !change.is_atomic()) {
+                None => response.documents[change.place].done = true,
+                Some(expected) => {
+                    marks.push(mark_complete(&change, expected));
+                    marked.push(change.place);
+                }
             }
         }
         let outcomes = self.write_all(reading.space, marks, reading.deadline, positions);
@@ -178,7 +180,7 @@ fn count(outcomes: &[OpOutcome], response: &mut v1::AddResponse) -> Result<(), F
 fn mark_complete(change: &Change, expected: Expected) -> Op {
     let marks = change
         .document
-        .completed(&change.writes[0].marks, change.chunks);
+        .completed(&change.first_marks, change.chunks);
     let mut update = Update::new(change.document.id.clone());
     update.expected = expected;
     update

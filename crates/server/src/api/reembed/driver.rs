@@ -23,6 +23,7 @@ use super::super::input;
 use super::super::reads::unfit;
 use super::super::vectors::Embedder;
 use super::{Tally, check};
+use crate::embedding::EmbedErrorKind;
 
 /// How often the map is searched for changes of model without a driver.
 const LOOK_PERIOD: Duration = Duration::from_millis(500);
@@ -36,6 +37,8 @@ const STEP_WAIT: Duration = Duration::from_secs(10);
 const EMBED_WAIT: Duration = Duration::from_secs(120);
 /// Contents that are embedded and staged together.
 const REEMBED_BATCH_MAX: usize = planted::bound(128, 2);
+/// A longer pause for a provider's rate limit is shown as a failure.
+const RATE_PAUSE_MAX: Duration = Duration::from_secs(120);
 /// Characters of a failure that the cluster map keeps.
 const FAILURE_CHARS_MAX: usize = 1_024;
 
@@ -165,17 +168,43 @@ impl Round<'_> {
         check(&tallies, &self.job.target).map(|()| staged)
     }
 
+    fn embedder(&self) -> Embedder<'_> {
+        Embedder {
+            space: self.space,
+            name: &self.job.target.embedder,
+            identity: &self.job.target.model,
+        }
+    }
+
+    /// If the provider fails, the vectors that it has sent are staged all the same.
     async fn stage(
         self,
         place: PartitionRecord,
         contents: &[UnstagedContent],
     ) -> Result<(), Failure> {
-        let target = &self.job.target;
-        let embedder = Embedder {
-            space: self.space,
-            name: &target.embedder,
-            identity: &target.model,
+        let Err(failure) = Box::pin(self.stage_all(place, contents)).await else {
+            return Ok(());
         };
+        let texts = Vec::from_iter(contents.iter().map(|it| it.content.as_str()));
+        let deadline = self.deadline(STEP_WAIT)?;
+        if let Some(found) = self
+            .services
+            .at_hand(self.embedder(), &texts, deadline)
+            .await
+        {
+            let paid = contents.iter().zip(found).filter(|(_, is_found)| *is_found);
+            let paid = Vec::from_iter(paid.map(|(content, _)| content.clone()));
+            Box::pin(self.stage_all(place, &paid)).await?;
+        }
+        Err(failure)
+    }
+
+    async fn stage_all(
+        self,
+        place: PartitionRecord,
+        contents: &[UnstagedContent],
+    ) -> Result<(), Failure> {
+        let (target, embedder) = (&self.job.target, self.embedder());
         let deadline = self.deadline(match self.job.phase {
             ReembedPhase::Sealed => STEP_WAIT,
             _ => EMBED_WAIT,
@@ -190,7 +219,13 @@ impl Round<'_> {
             let vector = StagedVector::new(found.key, embedding);
             command.vectors.insert(MemoryHash(hash), vector);
         }
-        self.propose(place, command).await?;
+        // Also if the round has ended meanwhile: the next one would pay for these vectors again.
+        let router = self.services.router();
+        let (command, deadline) = (
+            PartitionCommand::Reembed(command),
+            router.deadline(STEP_WAIT),
+        );
+        router.command(place, command, deadline).await?;
         metrics::counter!("engram_reembed_vectors_total").increment(contents.len() as u64);
         metrics::counter!("engram_reembed_truncated_total").increment(truncated as u64);
         Ok(())
@@ -199,13 +234,14 @@ impl Round<'_> {
     /// Unseals the partitions, and shows a failure that needs an operator to the waiting user.
     async fn recover(self, failure: &Failure) {
         let (space, phase) = (&self.space.config.name, self.job.phase);
-        let needs_operator = matches!(
-            failure,
-            Failure::Embedder(_)
-                | Failure::Input(_)
-                | Failure::VectorsWithoutContent { .. }
-                | Failure::SwitchTooLarge { .. }
-        );
+        let needs_operator = match failure {
+            Failure::EmbedderPaused { wait, .. } => *wait > RATE_PAUSE_MAX,
+            Failure::Embedder(error) => error.kind != EmbedErrorKind::Busy,
+            Failure::Input(_)
+            | Failure::VectorsWithoutContent { .. }
+            | Failure::SwitchTooLarge { .. } => true,
+            _ => false,
+        };
         let shown: String = match needs_operator {
             true => failure
                 .to_string()
@@ -229,10 +265,10 @@ impl Round<'_> {
         }
         let router = self.services.router();
         let index = router.map().index;
-        let pause = router.deadline(if needs_operator {
-            STALL_PAUSE
-        } else {
-            RETRY_PAUSE
+        let pause = router.deadline(match failure {
+            _ if needs_operator => STALL_PAUSE,
+            Failure::EmbedderPaused { wait, .. } => *wait,
+            _ => RETRY_PAUSE,
         });
         if self.is_current() || needs_operator {
             self.services

@@ -110,8 +110,7 @@ impl Services {
         deadline: Deadline,
     ) -> Result<ReembedTarget, Failure> {
         self.require_finished_upgrade("a change of model")?;
-        let model = self.embedders().model(&request.embedder);
-        let model = self.before(deadline, model).await?;
+        let model = self.model(&request.embedder, deadline).await?;
         in_range(
             "the embedder's dimension",
             model.dimension,

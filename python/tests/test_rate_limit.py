@@ -1,0 +1,109 @@
+"""Under a provider's rate limit, writes of many texts finish and no text is paid for twice."""
+
+import asyncio
+import contextlib
+import json
+import threading
+import time
+from collections.abc import Iterator
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
+
+import pytest
+
+import engram_graph
+from engram_graph._client import client
+from engram_graph._operations import importer, text
+from mcp_support import call, stdio
+
+ALLOWANCE = 40
+TEXTS = [f"entry {number} " + "was checked and filed at the office " * 30 for number in range(60)]
+
+
+class Provider(ThreadingHTTPServer):
+    """Embeds ALLOWANCE texts, then refuses for `pause` seconds, and then has no limit."""
+
+    def __init__(self, pause: int) -> None:
+        super().__init__(("127.0.0.1", 0), Handler)
+        self.pause = pause
+        self.opens: float | None = None
+        self.billed: list[str] = []
+        self.lock = threading.Lock()
+
+    def takes(self, texts: list[str]) -> bool:
+        with self.lock:
+            if len(self.billed) + len(texts) > ALLOWANCE:
+                self.opens = self.opens or time.monotonic() + self.pause
+                if time.monotonic() < self.opens:
+                    return False
+            self.billed += [it for it in texts if it != "probe"]
+            return True
+
+
+class Handler(BaseHTTPRequestHandler):
+    server: Provider
+
+    def do_POST(self) -> None:
+        texts = json.loads(self.rfile.read(int(self.headers["Content-Length"])))["input"]
+        data = [{"index": index, "embedding": [len(it), 1]} for index, it in enumerate(texts)]
+        is_taken = self.server.takes(texts)
+        body = json.dumps({"data": data} if is_taken else {"error": "slow down"}).encode()
+        self.send_response(200 if is_taken else 429)
+        self.send_header("Retry-After", str(self.server.pause))
+        self.send_header("Content-Length", str(len(body)))
+        self.end_headers()
+        self.wfile.write(body)
+
+    def log_message(self, format: str, *args: object) -> None:
+        pass
+
+
+@contextlib.contextmanager
+def limited(directory: Path, pause: int) -> Iterator[Provider]:
+    with Provider(pause) as provider:
+        url = f"http://127.0.0.1:{provider.server_port}/v1"
+        settings = f'[embedders.mock]\nurl = "{url}"\nmodel = "mock"\nbatch_texts = 8\n'
+        (directory / "engram.toml").write_text(settings)
+        threading.Thread(target=provider.serve_forever, args=[0.02]).start()
+        try:
+            yield provider
+        finally:
+            provider.shutdown()
+    assert provider.opens is not None
+    assert len(provider.billed) == len(set(provider.billed))
+
+
+@pytest.mark.parametrize("is_import", [False, True])
+def test_a_pause_may_be_longer_than_the_timeout(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_import: bool
+) -> None:
+    monkeypatch.setattr(text, "ADD_SECONDS", 0)
+    monkeypatch.setattr(importer, "STALL_SECONDS", 0)
+    with limited(tmp_path, 6) as provider, engram_graph.connect(tmp_path, timeout=5) as database:
+        space = database.space("s", create=True, embedder="mock")
+        if is_import:
+            space.remember_many({"id": it[:9], "content": it} for it in TEXTS)
+        else:
+            space.add_many(TEXTS)
+        assert space.count() == len(provider.billed) == len(TEXTS)
+
+
+def test_a_pause_that_is_too_long_is_reported(tmp_path: Path) -> None:
+    with limited(tmp_path, 3600) as provider, engram_graph.connect(tmp_path) as database:
+        space = database.space("s", create=True, embedder="mock")
+        with pytest.raises(engram_graph.ExhaustedError, match="rate limit") as raised:
+            space.add_many(TEXTS)
+        assert raised.value.retry_after > client.EMBEDDER_PAUSE_MAX_SECONDS
+        assert 0 < space.count() == len(provider.billed) <= ALLOWANCE
+
+
+def test_a_long_note_is_remembered_over_mcp(tmp_path: Path) -> None:
+    async def scenario() -> None:
+        async with stdio(tmp_path, "--space", "s") as server:
+            remembered = await call(server, "remember", text="\n\n".join(TEXTS))
+            assert remembered["chunks"] == len(TEXTS)
+
+    with limited(tmp_path, 6):
+        with engram_graph.connect(tmp_path) as database:
+            database.space("s", create=True, embedder="mock")
+        asyncio.run(scenario())
