@@ -1,9 +1,12 @@
 //! `engram start`: the one place where the command line meets the server.
 
+use std::sync::Arc;
+
 use engram_cluster::config::{ConfigError, StartArgs};
 use engram_cluster::os;
 use engram_cluster::seams::Seams;
 use engram_core::storage::StorageError;
+use engram_server::embedding::Configured;
 use engram_server::local::socket::Socket;
 use engram_server::server::attached::Attached;
 use engram_server::server::{self, ServerError, logging, resources, signals};
@@ -13,7 +16,7 @@ use super::failure::{Exit, Failure};
 /// Runs a node until SIGTERM or SIGINT.
 pub async fn run(args: StartArgs, seams: &Seams) -> Result<Exit, Failure> {
     let usage = |error: ConfigError| Failure::usage(error.to_string(), "engram start --help");
-    let mut config = args.resolve().map_err(usage)?;
+    let (mut config, allowed_keys) = args.resolve_with_allowed_keys().map_err(usage)?;
     logging::install(&config);
     // These variables are often set for every process of a host, so they must not keep a node from starting.
     if let Err(error) = config
@@ -30,7 +33,14 @@ pub async fn run(args: StartArgs, seams: &Seams) -> Result<Exit, Failure> {
     // Installed first: a signal during a long start ends it in order, too.
     let shutdown = signals()?;
     let (data_dir, (connections, attached)) = (config.data_dir.clone(), Attached::beside_ports());
-    let starting = Box::pin(server::start_attached(config, seams.clone(), attached));
+    let embedders = Configured::new(&config.embedding, seams.clone());
+    let embedders = Arc::new(embedders.with_allowed_keys(allowed_keys));
+    let starting = Box::pin(server::start_attached_with_embedders(
+        config,
+        seams.clone(),
+        attached,
+        embedders,
+    ));
     tokio::pin!(shutdown);
     let server = tokio::select! {
         biased;

@@ -7,7 +7,8 @@ use std::path::{Path, PathBuf};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
-use super::{ConfigError, EmbedderConfig, LimitArgs, LogFormat, LogMarks};
+use super::allowed_keys::EmbedderTable;
+use super::{ConfigError, LimitArgs, LogFormat, LogMarks};
 
 /// What the file may say; everything is optional, nothing else is allowed.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -38,7 +39,7 @@ pub(super) struct FileConfig {
     pub model_dir: Option<PathBuf>,
     pub model_cache_dir: Option<PathBuf>,
     pub embed_threads: Option<NonZeroU16>,
-    pub embedders: BTreeMap<String, EmbedderConfig>,
+    pub embedders: BTreeMap<String, EmbedderTable>,
     pub limits: LimitArgs,
     pub connections: super::ConnectionArgs,
     pub verification: super::VerificationArgs,

@@ -4,6 +4,7 @@
 //! [`StartArgs`] holds what the command line and the environment say, [`file`] what the file says,
 //! [`Config`] what is decided. What must hold: a name that is not known is an error, never ignored.
 
+mod allowed_keys;
 mod audit;
 mod connections;
 mod embedding;
@@ -20,6 +21,7 @@ use serde::Deserialize;
 use crate::memory::MemoryOptions;
 use crate::seams::routes::Routes;
 
+pub use allowed_keys::AllowedKeys;
 pub use audit::{AuditArgs, AuditConfig, AuditLevel};
 pub use connections::{ConnectionArgs, ConnectionLimits};
 pub use embedding::{
@@ -337,24 +339,42 @@ impl StartArgs {
     /// Reads the file, if one is named, fills in defaults and checks all.
     ///
     /// # Errors
-    /// When the file is unreadable or something is missing or out of range.
+    /// When the file is unreadable or something is missing or out of range. Also when an embedder has
+    /// `allowed_keys`, which a [`Config`] cannot hold and which must not be lost.
     pub fn resolve(self) -> Result<Config, ConfigError> {
+        let path = self.config.clone().unwrap_or_default();
+        match self.resolve_with_allowed_keys()? {
+            (config, keys) if keys == AllowedKeys::default() => Ok(config),
+            _ => Err(ConfigError::File {
+                path: path.display().to_string(),
+                reason: "this program does not enforce allowed_keys; use engram start".to_owned(),
+            }),
+        }
+    }
+
+    /// As [`Self::resolve`], for a caller that passes the `allowed_keys` on to the node's embedders.
+    ///
+    /// # Errors
+    /// When the file is unreadable or something is missing or out of range.
+    pub fn resolve_with_allowed_keys(self) -> Result<(Config, AllowedKeys), ConfigError> {
         let file = match &self.config {
             Some(path) => file::read(path)?,
             None => file::FileConfig::default(),
         };
-        self.over(file)
+        let keys = AllowedKeys::of(&file.embedders);
+        Ok((self.over(file)?, keys))
     }
 
     fn over(self, file: file::FileConfig) -> Result<Config, ConfigError> {
         let address = |ours: Option<String>, file: Option<String>, default: &str| {
             ours.or(file).unwrap_or_else(|| default.to_owned())
         };
+        let tables = file.embedders.into_iter();
         let embedding = embedding::EmbeddingFile {
             model_dir: file.model_dir,
             model_cache_dir: file.model_cache_dir,
             embed_threads: file.embed_threads,
-            embedders: file.embedders,
+            embedders: tables.map(|(name, table)| (name, table.config)).collect(),
         };
         let has_tokens = self.token_file.is_some() || file.token_file.is_some();
         let config = Config {

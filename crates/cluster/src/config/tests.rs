@@ -180,11 +180,33 @@ fn a_wrong_embedder_is_refused_with_the_cause_and_without_its_key() {
         ("a = {url = 'http://h', api_key = 'secret'}", "api_key_env"),
         ("a = {folder = 'f', dimensions = 8}", "only to a provider"),
         ("a = {folder = 'f', max_tokens = 0}", "max_tokens must be"),
+        (
+            "a = {folder = 'f', allowed_keys = 'secret'}",
+            "a list of names",
+        ),
+        (
+            "a = {folder = 'f', allowed_keys = ['a*b']}",
+            "a list of names",
+        ),
     ];
     for (table, cause) in cases {
         let refused = over(&["--data-dir", "d"], &format!("[embedders]\n{table}"));
         let message = refused.expect_err(table).to_string();
         assert!(message.contains(cause), "{message}");
         assert!(!message.contains("secret"), "{message}");
+    }
+}
+
+#[test]
+fn an_embedder_is_open_to_the_keys_that_it_lists() {
+    let text = "[embedders]\nopen = {folder = 'f'}\nnone = {folder = 'f', allowed_keys = []}\n\
+                some = {folder = 'f', allowed_keys = ['ops', 'team-*']}";
+    let file: file::FileConfig = file::parse("test.toml", text).expect("valid");
+    let keys = AllowedKeys::of(&file.embedders);
+    for key in ["ops", "team-a"] {
+        assert_eq!(keys.forbidden_to(key), ["none"]);
+    }
+    for key in ["ops2", "team"] {
+        assert_eq!(keys.forbidden_to(key), ["none", "some"]);
     }
 }

@@ -24,6 +24,7 @@ mod expiry;
 mod export;
 mod extensions;
 pub(crate) mod failure;
+mod fitness;
 mod forget;
 mod forget_where;
 mod get;
@@ -127,7 +128,8 @@ const READERS: &[Reader] = &[
 macro_rules! operations {
     ($consumer:ident) => { $consumer! {
         memories_server::{Memories, MemoriesServer} with max_decoding_message_size, max_encoding_message_size {
-            Remember: Write, once remember(it: RememberRequest) -> RememberResponse = adds(&it.space, 1, it);
+            Remember: Write, once remember(it: RememberRequest) -> RememberResponse
+                = adds(&it.space, 1, it).remembering(it.memory.as_slice());
             Get: Read, large get(it: GetRequest) -> GetResponse = reads(&it.space);
             Forget: Write, once forget(it: ForgetRequest) -> ForgetResponse = changes(&it.space);
             Associate: Write, once associate(it: AssociateRequest) -> EdgeChangeResponse = adds(&it.space, 0, it);
@@ -154,11 +156,13 @@ macro_rules! operations {
         }
 
         edits_server::{Edits, EditsServer} {
-            Update: Write, once update(it: UpdateRequest) -> UpdateResponse = adds(&it.space, 0, it);
+            Update: Write, once update(it: UpdateRequest) -> UpdateResponse
+                = adds(&it.space, 0, it).updating(std::slice::from_ref(it));
             ForgetWhere: Write, once forget_where(it: ForgetWhereRequest) -> ForgetWhereResponse = changes(&it.space);
             ForgetAndDetach: Write, once forget_and_detach(it: ForgetRequest) -> ForgetAndDetachResponse = changes(&it.space);
             PutEdge: Write, once put_edge(it: PutEdgeRequest) -> EdgeChangeResponse = adds(&it.space, 0, it);
-            UpdateMany: Write, once update_many(it: UpdateManyRequest) -> ImportAck = adds(&it.space, 0, it);
+            UpdateMany: Write, once update_many(it: UpdateManyRequest) -> ImportAck
+                = adds(&it.space, 0, it).updating(&it.updates);
             ImportEdges: Write, once import_edges(it: ImportEdgesRequest) -> ImportAck = adds(&it.space, 0, it);
             ReplaceEdges: Write, once replace_edges(it: ReplaceEdgesRequest) -> ReplaceEdgesResponse
                 = match it.edges.is_empty() {
@@ -171,13 +175,13 @@ macro_rules! operations {
             Add: Write, once add(it: AddRequest) -> AddResponse
                 = match it.documents.len() {
                     0 => changes(&it.space),
-                    documents => adds(&it.space, documents, it),
+                    documents => adds(&it.space, documents, it).storing_texts().embedding(true),
                 };
-            Search: Read, large search(it: SearchRequest) -> SearchResponse = reads(&it.space);
-            Context: Read, large context(it: ContextRequest) -> ContextResponse = reads(&it.space);
+            Search: Read, large search(it: SearchRequest) -> SearchResponse = reads(&it.space).asking(it.mode(), &it.vector);
+            Context: Read, large context(it: ContextRequest) -> ContextResponse = reads(&it.space).asking(it.mode(), &it.vector);
             IndexKeywords: Admin, once index_keywords(it: IndexKeywordsRequest) -> IndexKeywordsResponse = administers(&it.space);
             Reembed: Admin, once reembed(it: ReembedRequest) -> ReembedResponse
-                = administers(&it.space).unless(it.embedder.is_empty() && !it.cancel);
+                = administers(&it.space).naming(&it.embedder).unless(it.embedder.is_empty() && !it.cancel);
         }
 
         history_server::{History, HistoryServer} with max_encoding_message_size {
@@ -194,8 +198,9 @@ macro_rules! operations {
             CreateBranch: Write, once create_branch(it: CreateBranchRequest) -> Branch = adds(&it.revision, 1, it);
             Diff: Read, repeatable diff(it: DiffRequest) -> Answers<DiffBatch> as DiffStream = reads(&it.base).and(&it.target);
             Merge: Write, once merge(it: MergeRequest) -> MergeResponse
-                = adds(&it.target, 1, it).and(&it.source).unless(it.dry_run);
-            Revert: Write, once revert(it: RevertRequest) -> MergeResponse = adds(&it.revision, 1, it).unless(it.dry_run);
+                = adds(&it.target, 1, it).and(&it.source).storing_texts().unless(it.dry_run);
+            Revert: Write, once revert(it: RevertRequest) -> MergeResponse
+                = adds(&it.revision, 1, it).storing_texts().unless(it.dry_run);
         }
 
         sync_server::{Sync, SyncServer} with max_decoding_message_size, max_encoding_message_size {
@@ -204,10 +209,10 @@ macro_rules! operations {
                 = administers(&it.space).about(format!("device {}", quoted(&it.device)));
             CheckIn: Write, repeatable check_in(it: SyncRequest) -> SyncResponse = changes(&it.space).by(device_after_model(it));
             Push: Write, repeatable push(it: SyncRequest) -> SyncResponse
-                = Need::new(Reach::Space(&it.space), Effect::Write(Growth::Push(&it.record))).by(device_after_model(it));
+                = Need::new(Reach::Space(&it.space), Effect::Write(Growth::Push(&it.record))).storing_texts().by(device_after_model(it));
             Pull: Read, repeatable pull(it: SyncRequest) -> SyncResponse = reads(&it.space).by(start_of(it));
             ReadDevice: Admin, once read_device(it: SyncRequest) -> SyncResponse = reads(&it.space);
-            WriteDevice: Admin, once write_device(it: SyncRequest) -> SyncResponse = adds(&it.space, 1, it);
+            WriteDevice: Admin, once write_device(it: SyncRequest) -> SyncResponse = adds(&it.space, 1, it).storing_texts();
         }
 
         splits_server::{Splits, SplitsServer} {
@@ -218,7 +223,7 @@ macro_rules! operations {
 
         consolidation_server::{Consolidation, ConsolidationServer} with max_decoding_message_size, max_encoding_message_size {
             Consolidate: Write, once consolidate(it: ConsolidateRequest) -> Answers<ConsolidateEvent> as ConsolidateStream
-                = adds(&it.space, 1, it).unless(it.dry_run);
+                = adds(&it.space, 1, it).storing_texts().embedding(!it.summaries.is_empty()).unless(it.dry_run);
             SetSchedule: Admin, once set_schedule(it: SetScheduleRequest) -> ConsolidationSchedule
                 = administers(&it.space).about(format!("every {} ms", it.every_millis));
             SetRefractoryPeriod: Admin, once set_refractory_period(it: SetRefractoryPeriodRequest) -> Space
@@ -236,7 +241,7 @@ macro_rules! operations {
         }
 
         spaces_server::{Spaces, SpacesServer} {
-            CreateSpace: Admin, once create_space(it: CreateSpaceRequest) -> Space = administers(&it.name);
+            CreateSpace: Admin, once create_space(it: CreateSpaceRequest) -> Space = administers(&it.name).naming(&it.embedder);
             ListSpaces: Read, custom list_spaces(_: ListSpacesRequest) -> ListSpacesResponse = lists();
             DescribeSpace: Read, once describe_space(it: DescribeSpaceRequest) -> DescribeSpaceResponse = reads(&it.name);
             DropSpace: Admin, once drop_space(it: DropSpaceRequest) -> DropSpaceResponse = administers(&it.name);

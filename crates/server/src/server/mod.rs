@@ -11,6 +11,7 @@
 
 mod assembly;
 pub mod attached;
+mod catch_up;
 pub mod entry;
 mod errors;
 mod grpc;
@@ -154,6 +155,20 @@ pub async fn start_attached(
     assembly::assemble(config, seams, embedders, Some(attached)).await
 }
 
+/// As [`start_attached`], with `embedders` in place of those of the configuration.
+///
+/// # Errors
+/// As [`start`].
+#[cfg(feature = "rocksdb")]
+pub async fn start_attached_with_embedders(
+    config: Config,
+    seams: Seams,
+    attached: attached::Attached,
+    embedders: Arc<dyn Embedders>,
+) -> Result<Server, ServerError> {
+    assembly::assemble(config, seams, embedders, Some(attached)).await
+}
+
 impl Server {
     #[must_use]
     pub fn node(&self) -> NodeId {
@@ -184,6 +199,11 @@ impl Server {
     #[cfg(feature = "rocksdb")]
     pub(crate) fn in_process(&self) -> engram_client::InProcess {
         self.in_process.clone()
+    }
+
+    #[cfg(feature = "rocksdb")]
+    pub(crate) fn is_store_gone(&self) -> bool {
+        self.storage.is_gone()
     }
 
     /// Calls that were admitted and have not ended.

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! headers   authenticate   token or key, role of the method, rate of the key
-//! message   authorize      spaces of the operation (`rules`), rate of the device, quota
+//! message   authorize      spaces of the operation (`rules`), rate of the device, embedder, quota
 //! stream    recheck        the key is still valid
 //! ```
 //!
@@ -11,6 +11,7 @@
 
 mod audit;
 mod batches;
+mod embedders;
 mod keys;
 mod lease;
 mod limiter;
@@ -69,6 +70,8 @@ pub enum AccessFailure {
     Space { key: String, space: String },
     #[error("key '{0}' is limited to some spaces, and this call concerns the whole cluster")]
     Cluster(String),
+    #[error("key '{key}' may not use the embedder {embedder:?}")]
+    Embedder { key: String, embedder: String },
     #[error("{who} has exceeded its limit of {rate} calls per second; retry in {} ms", wait.as_millis().max(1))]
     Rate {
         who: String,
@@ -254,6 +257,11 @@ impl Services {
             self.wait_for_lease().await;
         }
         let mut allowed = self.check(principal, &need).map_err(Failure::from);
+        if allowed.is_ok()
+            && let Some(key) = principal.key()
+        {
+            allowed = self.check_embedder(key, &need).await;
+        }
         if allowed.is_ok()
             && let (Effect::Write(growth), Some(space)) = (&need.effect, need.space())
         {
