@@ -20,7 +20,7 @@ use crate::machine::{self, Deadline};
 use crate::memories::SpaceClient;
 use crate::pool::Target;
 use crate::requests::{RequestIds, Ticket};
-use crate::retry;
+use crate::retry::{self, EmbedderPauses};
 
 /// Batches that may be unanswered, unless the caller says otherwise.
 const IN_FLIGHT_DEFAULT: usize = 8;
@@ -41,6 +41,11 @@ pub struct Importer {
     /// Number of the next batch.
     next: u64,
     truncated: u64,
+    stored: u64,
+    /// A batch was acknowledged, or was on a stream that broke.
+    may_have_written: bool,
+    /// What the status that ended the last stream asked to wait.
+    pause: Duration,
 }
 
 struct OpenStream {
@@ -83,6 +88,9 @@ impl SpaceClient {
             unanswered: VecDeque::new(),
             next: 0,
             truncated: 0,
+            stored: 0,
+            may_have_written: false,
+            pause: Duration::ZERO,
         }
     }
 }
@@ -95,7 +103,8 @@ impl Importer {
         self
     }
 
-    /// Time without any acknowledgement after which the import fails. Default 60 s.
+    /// Time without any acknowledgement after which the import fails. Default 60 s. It starts again
+    /// after a pause for the rate limit of an embedding provider.
     #[must_use]
     pub fn stall_limit(mut self, limit: Duration) -> Self {
         self.stall_limit = limit;
@@ -109,11 +118,19 @@ impl Importer {
         self.truncated
     }
 
+    /// Memories and associations of the acknowledged batches, including those whose reports were lost
+    /// with an error.
+    #[must_use]
+    pub fn stored(&self) -> u64 {
+        self.stored
+    }
+
     /// Sends a batch and answers with the reports that came in meanwhile, in order. Waits while too
     /// many batches are unanswered.
     ///
     /// # Errors
-    /// See [`Error`]; the import is over then, and batches without report are of unknown outcome.
+    /// See [`Error`]; the import is over then. Its outcome is `NotApplied` only if no batch of the
+    /// import has changed anything.
     pub async fn send(
         &mut self,
         memories: Vec<v1::Memory>,
@@ -183,8 +200,8 @@ impl Importer {
 
     /// The report of the oldest unanswered batch.
     async fn wait_for_ack(&mut self) -> Result<BatchReport, Error> {
-        let deadline = Deadline::after(self.stall_limit);
-        let mut attempt = 0;
+        let mut deadline = Deadline::after(self.stall_limit);
+        let (mut attempt, mut embedder_pauses) = (0, EmbedderPauses::default());
         loop {
             let error = match self.next_ack(deadline).await {
                 Ok(ack) => return self.accept(ack),
@@ -201,14 +218,35 @@ impl Importer {
                 .inner
                 .source
                 .jittered(retry::backoff(attempt));
+            let pause = std::mem::take(&mut self.pause);
+            if embedder_pauses.take(&error, pause) {
+                deadline = Deadline::after(self.stall_limit.saturating_add(pause));
+            }
+            let wait = wait.saturating_add(pause);
             if !error.retryable || wait >= deadline.remaining() {
-                return Err(Error {
-                    outcome: Outcome::Unknown,
-                    ..error
-                });
+                return Err(self.as_a_whole(error));
             }
             attempt += 1;
             machine::sleep(wait).await;
+        }
+    }
+
+    /// Gives the error of one batch the outcome of the import.
+    fn as_a_whole(&self, error: Error) -> Error {
+        // A node works on several batches at once, but admits them in order and reads none after one
+        // that it does not admit.
+        let is_unadmitted = error.code == "QUOTA_EXCEEDED"
+            || matches!(
+                error.kind,
+                ErrorKind::Unauthenticated | ErrorKind::PermissionDenied
+            );
+        let covers_all = is_unadmitted || self.unanswered.len() == 1;
+        match covers_all && !error.retryable && !self.may_have_written {
+            true => error,
+            false => Error {
+                outcome: Outcome::Unknown,
+                ..error
+            },
         }
     }
 
@@ -222,7 +260,10 @@ impl Importer {
             .ok_or_else(|| Error::protocol("no stream is open"))?;
         match machine::within(deadline.remaining(), stream.acks.message()).await {
             None => Err(Error::timed_out("import", self.stall_limit)),
-            Some(Err(status)) => Err(Error::from_status(&status, &stream.target.address)),
+            Some(Err(status)) => {
+                self.pause = engram_proto::errors::retry_after(&status);
+                Err(Error::from_status(&status, &stream.target.address))
+            }
             Some(Ok(Some(ack))) => {
                 self.space
                     .client
@@ -264,6 +305,7 @@ impl Importer {
             if pending.sent && planted!("import-retried-anew") {
                 pending.ticket = self.ids.issue().await;
             }
+            self.may_have_written |= pending.sent;
             let mut batch = pending.batch.clone();
             batch.request = Some(pending.ticket.id(pending.sent));
             pending.sent = true;
@@ -311,6 +353,8 @@ impl Importer {
         }
         self.space.client.absorb(ack.token.as_ref());
         self.truncated += ack.truncated;
+        self.stored += ack.memories + ack.edges;
+        self.may_have_written = true;
         let number = self
             .unanswered
             .pop_front()

@@ -35,6 +35,9 @@ def test_a_key_is_scoped_limited_and_revoked(cluster):
         space.remember(id="first")
         with pytest.raises(eg.ExhaustedError, match="QUOTA_EXCEEDED"):
             space.remember(id="second")
+        with pytest.raises(eg.ExhaustedError, match="QUOTA_EXCEEDED") as refused:
+            space.remember_many([{"id": "second"}])
+        assert refused.value.outcome == eg.Outcome.NOT_APPLIED
 
         with pytest.raises(eg.ExhaustedError, match="RATE_LIMITED") as raised:
             for _ in range(10_000):

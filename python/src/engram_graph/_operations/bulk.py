@@ -90,8 +90,11 @@ class Bulk(SpaceBase):
             if begun:
                 stored = report.memories + report.edges
                 error.add_note(f"{stored} items were acknowledged; others may have been stored.")
-                # These apply to the whole stream, so without an acknowledgement nothing was stored.
-                is_refused = isinstance(error, EngramError) and error.code in _REFUSALS
+                # These end the stream, so without an acknowledgement nothing was stored. An only
+                # batch has the outcome that its error gives.
+                is_refused = isinstance(error, EngramError) and (
+                    error.code in _REFUSALS or (begun == 1 and not error.retryable)
+                )
                 if isinstance(error, EngramError) and (stored or not is_refused):
                     error.outcome = Outcome.UNKNOWN
             raise
@@ -172,7 +175,16 @@ class Bulk(SpaceBase):
                     yield edge_of(edge)
 
 
-_REFUSALS = {"UNKNOWN_SPACE", "ROLE_TOO_LOW", "TOKEN_REQUIRED", "TOKEN_UNKNOWN"}
+_REFUSALS = {
+    "KEY_EXPIRED",
+    "KEY_REVOKED",
+    "QUOTA_EXCEEDED",
+    "ROLE_TOO_LOW",
+    "SPACE_FORBIDDEN",
+    "TOKEN_REQUIRED",
+    "TOKEN_UNKNOWN",
+    "UNKNOWN_SPACE",
+}
 
 
 def _load_parts(

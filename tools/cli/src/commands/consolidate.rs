@@ -1,6 +1,7 @@
 //! `engram consolidate`.
 
 use std::collections::HashMap;
+use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
@@ -9,6 +10,7 @@ use engram_seams::time::timestamp;
 use serde_json::{Value, json};
 
 use crate::context::ClientArgs;
+use crate::formats::decode::{invalid, utf8};
 use crate::options::period::{parse_millis, parse_period, shown};
 use crate::terminal::failure::{Exit, Failure};
 use crate::terminal::output::{shorten, table};
@@ -17,6 +19,8 @@ use crate::terminal::text::escape;
 /// Groups and forgotten episodes that the table shows. JSON has all.
 const SHOWN: usize = 20;
 const EXCERPT_CHARACTERS: usize = 60;
+/// The file of `--summaries`, which is sent in one request.
+const SUMMARIES_FILE_BYTES_MAX: u64 = 32 << 20;
 const RULES: [&str; 6] = [
     "filter",
     "within",
@@ -93,7 +97,8 @@ pub(crate) async fn run(args: &ConsolidateArgs, client_args: &ClientArgs) -> Res
         groups.extend(event.groups);
         forgotten.extend(event.forgotten);
     };
-    let report = space.consolidate(request, collect).await?;
+    let report = space.consolidate(request, collect).await;
+    let report = report.map_err(Failure::of_steps)?;
     for id in &report.unused_summaries {
         let message = format!("the summary of {id} was not used: no such semantic memory");
         client_args.output.warn(&message);
@@ -116,10 +121,18 @@ pub(crate) async fn run(args: &ConsolidateArgs, client_args: &ClientArgs) -> Res
 }
 
 fn read_summaries(path: &Path) -> Result<HashMap<String, String>, Failure> {
-    let bytes = std::fs::read(path).map_err(|error| error.to_string());
-    let parsed =
-        bytes.and_then(|it| serde_json::from_slice(&it).map_err(|error| error.to_string()));
-    parsed.map_err(|cause| {
+    let read = || -> std::io::Result<HashMap<String, String>> {
+        let mut bytes = Vec::new();
+        let text = utf8(Box::new(std::fs::File::open(path)?))?;
+        text.take(SUMMARIES_FILE_BYTES_MAX + 1)
+            .read_to_end(&mut bytes)?;
+        if bytes.len() as u64 > SUMMARIES_FILE_BYTES_MAX {
+            let limit = SUMMARIES_FILE_BYTES_MAX >> 20;
+            return Err(invalid(format!("it is larger than {limit} MiB; split it")));
+        }
+        Ok(serde_json::from_slice(&bytes)?)
+    };
+    read().map_err(|cause| {
         let message = format!("cannot read the summaries in {}: {cause}", path.display());
         Failure::usage(message, r#"a file such as {"semantic:ID": "the summary"}"#)
     })

@@ -36,10 +36,7 @@ Exit codes:
   2  invalid command line, or an unusable file or directory
   3  no node responded in time, or it is unknown whether the change was applied
   4  request refused (invalid, already exists, not found or not permitted); nothing was changed,
-     except for what import --on-error stop or add had already stored";
-
-/// The code with which a node ends an import or a restore that does not fit into its memory.
-pub(crate) const MEMORY_FULL: &str = "MEMORY_FULL";
+     except for earlier steps of a command such as import or add, which the message names";
 
 /// A command that did not get its answer.
 #[derive(Clone, Debug)]
@@ -72,6 +69,20 @@ impl Failure {
         Self::new(Exit::Usage, message, next)
     }
 
+    /// The end of a command that writes in several steps. The client calls its outcome unknown once a
+    /// step has been stored, but a refusal that repeating cannot overcome is still a refusal.
+    pub(crate) fn of_steps(mut error: Error) -> Self {
+        if error.outcome != Outcome::Unknown || !is_lasting(&error) {
+            return error.into();
+        }
+        error.outcome = Outcome::NotApplied;
+        error.message += "; what was written before that stays";
+        Self {
+            outcome: None,
+            ..error.into()
+        }
+    }
+
     /// For scripts that asked for JSON.
     #[must_use]
     pub fn json(&self) -> serde_json::Value {
@@ -97,10 +108,7 @@ impl fmt::Display for Failure {
         };
         write!(f, "error: {message}")?;
         if self.outcome == Some(Outcome::Unknown) {
-            f.write_str(match self.code.as_str() {
-                MEMORY_FULL => "\n  Some of the records may already be stored.",
-                _ => "\n  It is unknown whether the change was applied.",
-            })?;
+            f.write_str("\n  It is unknown whether the change was applied.")?;
         }
         if !self.next.is_empty() {
             write!(f, "\n  try: {}", escape(&self.next))?;
@@ -130,6 +138,19 @@ impl From<std::io::Error> for Failure {
     fn from(error: std::io::Error) -> Self {
         Self::usage(error.to_string(), "")
     }
+}
+
+/// Whether a node refused for a reason that stays until someone removes it.
+fn is_lasting(error: &Error) -> bool {
+    !error.retryable
+        && matches!(
+            error.kind,
+            ErrorKind::Invalid
+                | ErrorKind::NotFound
+                | ErrorKind::Exhausted
+                | ErrorKind::Unauthenticated
+                | ErrorKind::PermissionDenied
+        )
 }
 
 fn exit_of(error: &Error) -> Exit {
@@ -202,6 +223,22 @@ mod tests {
             exit_of(&error(ErrorKind::Unavailable, Outcome::NotApplied)),
             Exit::Unavailable
         );
+    }
+
+    #[test]
+    fn a_lasting_refusal_after_earlier_steps_is_not_to_be_retried() {
+        let full = error(ErrorKind::Exhausted, Outcome::Unknown);
+        let failure = Failure::of_steps(full.clone());
+        assert_eq!((failure.exit, failure.outcome), (Exit::Refused, None));
+        let busy = Error {
+            retryable: true,
+            ..full
+        };
+        // As for REQUEST_TOO_OLD.
+        let forgotten = error(ErrorKind::Conflict, Outcome::Unknown);
+        for error in [busy, forgotten] {
+            assert_eq!(Failure::of_steps(error).exit, Exit::Unavailable);
+        }
     }
 
     #[test]

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 
 use engram_client::types as v1;
+use engram_types::limits::MEMORY_ID_BYTES_MAX;
+use engram_types::text::document;
 
 use super::input::{Input, Problem, place};
 use super::summary::Summary;
@@ -67,6 +69,11 @@ impl Checked {
             if document.id.is_empty() {
                 continue;
             }
+            // Every id is kept until the end.
+            if document.id.len() > MEMORY_ID_BYTES_MAX {
+                let reason = format!("the id is longer than {MEMORY_ID_BYTES_MAX} bytes");
+                return Err(Problem::new(line, reason));
+            }
             let digest = digest(&document);
             let seen = Seen {
                 input: position,
@@ -90,7 +97,7 @@ impl Checked {
 }
 
 pub(super) fn is_blank(document: &v1::Document) -> bool {
-    document.text.trim().is_empty() && document.title.trim().is_empty()
+    document::is_blank(&document.text) && document::is_blank(&document.title)
 }
 
 /// Equal for documents with the same content, labels and properties.

@@ -58,7 +58,8 @@ impl<'a> Sender<'a> {
                 remove: ids.to_vec(),
                 ..Default::default()
             };
-            self.summary.take(self.space.add(request).await?);
+            let answer = self.space.add(request).await;
+            self.summary.take(answer.map_err(Failure::of_steps)?);
             self.summary.removed += ids.len() as u64;
         }
         self.bar.finish_and_clear();
@@ -76,13 +77,13 @@ impl<'a> Sender<'a> {
         }
         match self.send(documents.clone()).await {
             Err(error) if error.kind == ErrorKind::Invalid => {}
-            sent => return Ok(sent?),
+            sent => return sent.map_err(Failure::of_steps),
         }
         // The node does not say which document it refuses.
         for (document, place) in documents.into_iter().zip(places) {
             self.send(vec![document]).await.map_err(|mut error| {
                 error.message = format!("{place}: {}", error.message);
-                error
+                Failure::of_steps(error)
             })?;
         }
         Ok(())

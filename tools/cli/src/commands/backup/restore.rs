@@ -9,8 +9,9 @@ use v1::decay::Law;
 
 use super::history::{Plan, Rebuild};
 use super::{RepositoryArgs, backup_id, checked_chunk, session, with_credentials};
+use crate::commands::space::ensure;
 use crate::context::{ClientArgs, DatabaseUse};
-use crate::terminal::failure::{Exit, Failure, MEMORY_FULL};
+use crate::terminal::failure::{Exit, Failure};
 use crate::terminal::output::table;
 use crate::terminal::progress::{Progress, rate, thousands};
 use engram_backup::{DecayEntry, Manifest, Repository, SpaceEntry};
@@ -117,7 +118,11 @@ async fn restore_from(
     let mut restored = Vec::new();
     for ((space, plan), creation) in spaces.iter().zip(&plans).zip(creations) {
         let name = creation.name.clone();
-        client.create_space(creation).await?;
+        if args.resume {
+            ensure::with_settings(&client, creation).await?;
+        } else {
+            client.create_space(creation).await?;
+        }
         let filled = match plan {
             None => fill(&client, repository, space, &name, seams).await,
             Some(plan) => {
@@ -128,8 +133,10 @@ async fn restore_from(
         };
         restored.push(filled.map_err(|failure| {
             let resume = format!("repeat the command with --id {} --resume", manifest.id);
-            let next = match failure.code.as_str() {
-                MEMORY_FULL => format!("{}; then {resume}", failure.next),
+            let next = match failure.exit {
+                Exit::Refused if !failure.next.is_empty() => {
+                    format!("{}; then {resume}", failure.next)
+                }
                 _ => resume,
             };
             Failure { next, ..failure }
@@ -303,21 +310,21 @@ async fn fill(
     let bar = Progress::Shown.bar("restore", Some(total));
     let mut restored = Restored::of(name);
     let mut importer = client.space(name).importer().in_flight(CHUNKS_IN_FLIGHT);
+    let failed = |error| interrupted(Failure::of_steps(error), name);
     for entry in space.chunks() {
         let bytes = repository.chunk(entry.hash)?;
         let sent = importer.send_chunk(bytes).await;
-        restored.take(&bar, sent.map_err(|error| interrupted(error, name))?);
+        restored.take(&bar, sent.map_err(failed)?);
     }
     let rest = importer.finish().await;
-    restored.take(&bar, rest.map_err(|error| interrupted(error, name))?);
+    restored.take(&bar, rest.map_err(failed)?);
     bar.finish_and_clear();
     restored.seconds = (seams.clock.monotonic() - began).as_secs_f64();
     restored.check_answered(total)?;
     Ok(restored)
 }
 
-fn interrupted(error: impl Into<Failure>, name: &str) -> Failure {
-    let mut failure: Failure = error.into();
+fn interrupted(mut failure: Failure, name: &str) -> Failure {
     failure.message = format!(
         "{}; space {name} is only partially restored",
         failure.message

@@ -116,7 +116,7 @@ pub(crate) async fn revert(args: &RevertArgs, client_args: &ClientArgs) -> Resul
 }
 
 fn failure(error: Error) -> Failure {
-    let mut failure = Failure::from(error);
+    let mut failure = Failure::of_steps(error);
     if failure.outcome == Some(Outcome::Unknown) {
         "the same command again, with a longer --deadline; no change is applied twice"
             .clone_into(&mut failure.next);

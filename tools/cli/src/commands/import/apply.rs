@@ -75,6 +75,9 @@ pub(crate) async fn run(
         let next = "without --create, --bulk, --keep-times, --require-ends and --create-ends";
         return Err(Failure::usage(message, next));
     }
+    if let Some(warning) = super::ignored::for_diff(args) {
+        client_args.output.warn(&warning);
+    }
     let client = (!args.dry_run).then(|| client_args.connect()).transpose()?;
     let mut embeddings = None;
     if let Some(client) = &client {
@@ -201,14 +204,20 @@ impl Batch {
                 let message = format!("{}, line {line}: {}", self.file, reject.reason);
                 Failure {
                     code: reject.code,
-                    ..Failure::new(Exit::Unavailable, message, "correct the line")
+                    ..Failure::new(Exit::Refused, message, "correct the line")
                 }
             }
             // A first call that is refused whole, such as for the caller's role, has changed nothing.
-            Err(error) if !self.has_sent && !error.retryable => return Err(error.into()),
-            Err(error) => Failure::from(error),
+            Err(error)
+                if !self.has_sent && !error.retryable && error.outcome != Outcome::Unknown =>
+            {
+                return Err(error.into());
+            }
+            Err(error) => Failure::of_steps(Error {
+                outcome: Outcome::Unknown,
+                ..error
+            }),
         };
-        (failure.exit, failure.outcome) = (Exit::Unavailable, Some(Outcome::Unknown));
         failure.message += "; a part of the diff may be applied";
         failure.next += "; then import the diff again";
         Err(failure)

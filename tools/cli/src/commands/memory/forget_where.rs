@@ -57,11 +57,15 @@ pub(super) async fn run(
             if has_progress {
                 error.outcome = Outcome::Unknown;
             }
-            let mut failure = Failure::from(error);
+            let mut failure = Failure::of_steps(error);
             if has_progress {
                 let done = format!("{forgotten} memories and {detached} incoming associations were removed before this error");
                 failure.message = format!("{done}: {}", failure.message);
-                "the same command again, which removes the rest".clone_into(&mut failure.next);
+                let again = "the same command again, which removes the rest";
+                failure.next = match failure.exit {
+                    Exit::Refused => format!("{}; then {again}", failure.next),
+                    _ => again.to_owned(),
+                };
             }
             failure
         })?;

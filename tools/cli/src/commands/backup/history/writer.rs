@@ -153,11 +153,13 @@ impl Writer<'_> {
             let part = part?;
             if part.records() > 0 {
                 expected += part.records() as u64;
-                let reports = importer.send_chunk(part.finish()).await?;
+                let reports = importer.send_chunk(part.finish()).await;
+                let reports = reports.map_err(Failure::of_steps)?;
                 self.restored.take(&self.bar, reports);
             }
         }
-        self.restored.take(&self.bar, importer.finish().await?);
+        let reports = importer.finish().await.map_err(Failure::of_steps)?;
+        self.restored.take(&self.bar, reports);
         self.restored.check_answered(expected)
     }
 }
