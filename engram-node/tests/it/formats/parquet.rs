@@ -48,3 +48,56 @@ fn a_damaged_file_is_an_error_and_never_a_crash() {
     }
     assert!(refused > 0);
 }
+
+#[test]
+fn a_small_file_that_expands_is_refused() {
+    let shell = Shell::offline();
+    // Each has the columns `id` and `big`.
+    let files: [(&[u8], &str); 3] = [
+        // One text of 700 MB.
+        (include_bytes!("long-text.parquet"), "beyond 384 MiB"),
+        // A list that names one dictionary entry of 1 MB 2,000 times.
+        (include_bytes!("repeated-text.parquet"), "beyond 16 MiB"),
+        // One list of 100,000 numbers, and many empty ones.
+        (
+            include_bytes!("long-list.parquet"),
+            "more than 65536 values",
+        ),
+    ];
+    for (bytes, cause) in files {
+        shell.write("f", bytes);
+        shell.says(2, "engram import s --dry-run f", cause);
+        shell.json(0, "engram import s --dry-run f --column big=skip");
+    }
+}
+
+/// With checksums and no compression. `span` is an `INTERVAL`.
+const NESTED: &[u8] = include_bytes!("nested.parquet");
+
+#[test]
+fn nested_values_keep_their_types_and_checksums_are_verified() {
+    let shell = Shell::offline();
+    let uuid = "00000000-0000-0000-0000-000000000007";
+    let properties = json!({
+        "event": {"at": "1970-01-01T00:00:01.000000002", "score": 0.1},
+        "seen": {"quay": ["1970-01-01T00:00:00.000000003Z"]},
+        "uuids": [uuid],
+        "words": ["kettle", "kettles"],
+    });
+    let record = shell.first(NESTED, "--column span=skip");
+    assert_eq!(record["properties"], properties);
+    let (exit, text) = shell.run("engram import s --dry-run f");
+    assert!(
+        exit == 2 && text.contains("INTERVAL") && !text.contains("panicked"),
+        "{text}"
+    );
+
+    let mut changed = NESTED.to_vec();
+    changed[NESTED.windows(4).position(|it| it == b"quay").unwrap()] = b'Q';
+    shell.write("f", changed);
+    shell.says(
+        2,
+        "engram import s --dry-run f --column span=skip",
+        "checksum",
+    );
+}
