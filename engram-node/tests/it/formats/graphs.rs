@@ -142,6 +142,7 @@ fn edges_are_read_as_other_tools_write_them() {
             "",
             json!({"relation": "x"}),
         ),
+        ("_start,_end,_type\na,b,R\n", "", json!({"relation": "R"})),
         (
             "from,to,source\na,b,crawler\n",
             "",
@@ -206,6 +207,10 @@ async fn graphml_keeps_types_defaults_and_directions() {
 fn broken_graphml_is_refused_with_its_cause() {
     let shell = Shell::offline();
     let entity = GRAPH.replace("<graphml", "<!DOCTYPE graphml [<!ENTITY e \"x\">]><graphml");
+    let default = format!(
+        "<key id=\"k\"><default>{}</default></key>",
+        "x".repeat(1 << 20)
+    );
     for (text, exit, cause) in [
         (GRAPH.replace("</graphml>", ""), 2, "truncated"),
         (
@@ -228,11 +233,123 @@ fn broken_graphml_is_refused_with_its_cause() {
         (GRAPH.replace("1.5", "many"), 1, "line 14: column \"n\""),
         (
             GRAPH.replace("key=\"w\"", "key=\"x\""),
-            1,
-            "no <key> declares",
+            0,
+            "the key \"x\" has no attr.type",
+        ),
+        (
+            GRAPH.replace(
+                "<graph edgedefault=\"undirected",
+                &(default.repeat(5) + "<graph a=\""),
+            ),
+            2,
+            "defaults of the keys",
         ),
     ] {
         shell.write("g", text);
         shell.says(exit, "engram import s --dry-run g", cause);
     }
+}
+
+/// Two nodes and three relationships, in one of APOC's layouts of GraphML.
+fn apoc(layout: &str) -> String {
+    let data = |key: &str, text: &str| format!(r#"<data key="{key}">{text}</data>"#);
+    let node = |id: &str, labels: &str, more: &str| match layout {
+        "tinkerpop" => format!(
+            r#"<node id="{id}">{}{more}</node>"#,
+            data("labelV", &labels[1..])
+        ),
+        "gephi" => {
+            let own = data("TYPE", labels) + &data("label", "caption");
+            format!(r#"<node id="{id}" labels="{labels}">{own}{more}</node>"#)
+        }
+        _ => format!(
+            r#"<node id="{id}" labels="{labels}">{}{more}</node>"#,
+            data("labels", labels)
+        ),
+    };
+    let edge = |relation: &str, more: &str| {
+        let (attribute, own) = match layout {
+            "tinkerpop" => (String::new(), data("labelE", relation)),
+            "gephi" => (
+                format!(r#"label="{relation}""#),
+                data("label", relation) + &data("TYPE", relation),
+            ),
+            _ => (format!(r#"label="{relation}""#), data("label", relation)),
+        };
+        format!(r#"<edge source="n0" target="n1" {attribute}>{own}{more}</edge>"#)
+    };
+    let keys = match layout {
+        "tinkerpop" => "node:labelV edge:labelE",
+        "gephi" => "node:labels node:TYPE edge:label edge:TYPE",
+        _ => "node:labels edge:label",
+    };
+    let keys = keys
+        .split(' ')
+        .chain(["node:born", "edge:type", "edge:relation"]);
+    let key = |(of, id)| format!(r#"<key id="{id}" for="{of}" attr.name="{id}"/>"#);
+    [
+        "<graphml>".to_owned(),
+        keys.filter_map(|it| it.split_once(':')).map(key).collect(),
+        r#"<graph id="G" edgedefault="directed">"#.to_owned(),
+        node("n0", ":Person:Actor", &data("born", "1964")),
+        node("n1", ":Movie", ""),
+        edge("ACTED_IN", ""),
+        edge("DIRECTED", &data("relation", "close")),
+        edge("PAID", &data("type", "cash")),
+        "</graph></graphml>".to_owned(),
+    ]
+    .concat()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn files_of_apoc_keep_labels_and_relationship_types() {
+    let shell = Shell::new().await;
+    let csv = "_id,_labels,born,_start,_end,_type,type,relation\n\
+        n0,:Person:Actor,1964,,,,,\nn1,:Movie,,,,,,\n\
+        ,,,n0,n1,ACTED_IN,,\n,,,n0,n1,DIRECTED,,close\n,,,n0,n1,PAID,cash,\n";
+    let edges = json!([
+        ["n0", "ACTED_IN", "n1", 1.0, 1.0, {}],
+        ["n0", "DIRECTED", "n1", 1.0, 1.0, {"relation": "close"}],
+        ["n0", "PAID", "n1", 1.0, 1.0, {"type": "cash"}],
+    ]);
+    for layout in ["plain", "gephi", "tinkerpop", "csv"] {
+        shell.write(
+            "f",
+            if layout == "csv" {
+                csv.to_owned()
+            } else {
+                apoc(layout)
+            },
+        );
+        let import = format!("engram import {layout} --create f --column born=int");
+        assert_eq!(counts(&shell.json(0, &import)), [2, 3, 0], "{layout}");
+        let mut memories = json!([
+            ["n0", "", ["Actor", "Person"], {"born": 1964}],
+            ["n1", "", ["Movie"], {}],
+        ]);
+        for at in (0..2).filter(|_| layout == "gephi") {
+            memories[at][3]["label"] = json!("caption");
+        }
+        assert_eq!(shell.memories(layout).await, memories, "{layout}");
+        assert_eq!(shell.edges(layout).await, edges, "{layout}");
+    }
+    let warnings = shell.warnings(apoc("plain"), "--column label=relation");
+    assert!(
+        warnings.contains("--column born=int converts"),
+        "{warnings}"
+    );
+}
+
+#[test]
+fn the_label_of_gephi_is_a_caption() {
+    let shell = Shell::offline();
+    let graph = r#"<graphml><key attr.name="label" attr.type="string" for="node" id="label"/>
+        <key attr.name="Edge Label" attr.type="string" for="edge" id="edgelabel"/>
+        <graph><node id="1"><data key="label">Smith; John</data></node></graph></graphml>"#;
+    let expected = json!({"id": "1", "properties": {"label": "Smith; John"}});
+    for text in ["Id,Label\n1,Smith; John\n", graph] {
+        assert_eq!(shell.first(text, ""), expected);
+    }
+    let labels = shell.first("Id,Label\n1,a;b\n", "--column Label=labels");
+    assert_eq!(labels["labels"], json!(["a", "b"]));
 }

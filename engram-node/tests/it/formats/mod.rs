@@ -2,6 +2,7 @@
 
 mod exports;
 mod graphs;
+mod guesses;
 mod parquet;
 mod tables;
 
@@ -83,6 +84,15 @@ impl Shell {
         self.write("f", bytes);
         self.json(0, &format!("engram import s --dry-run f {options}"))["files"][0]["first_record"]
             .take()
+    }
+
+    /// The warnings of a dry run of a file with these bytes, one on each line.
+    #[track_caller]
+    fn warnings(&self, bytes: impl AsRef<[u8]>, options: &str) -> String {
+        self.write("f", bytes);
+        let summary = self.json(0, &format!("engram import s --dry-run f {options}"));
+        let warnings = summary["warnings"].as_array().unwrap().iter();
+        Vec::from_iter(warnings.filter_map(Value::as_str)).join("\n")
     }
 
     /// All that a space holds, without versions, which count positions in its own log.

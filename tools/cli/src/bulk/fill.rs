@@ -133,6 +133,7 @@ impl Filler {
             if counts_repeats {
                 findings.repeats.note(&file, &batch);
             }
+            findings.gaps.note(&file, &batch);
             findings.note_dropped_times(&batch);
             let lines = (batch.origins.len() + batch.refused.len()) as u64;
             for refused in batch.refused {

@@ -14,6 +14,7 @@ use tokio::sync::mpsc;
 use super::batches::{Batch, Item, Origin, Origins, Refused, batches};
 use super::edge_writes::{Replaced, writes};
 use super::ends::{Ends, EndsRule, IdKey, MissingEnds, id_key};
+use super::gaps::Gaps;
 use super::rejects::{Reject, Rejects};
 use super::repeats::Repeats;
 use super::timed::Timed;
@@ -94,6 +95,9 @@ pub(crate) struct Findings {
     pub ends_created: u64,
     /// Among the records that are not from JSON.
     pub repeats: Repeats,
+    pub gaps: Gaps,
+    /// Records that got the current time although timestamps are kept, because they have none.
+    pub untimed: u64,
 }
 
 impl Findings {
@@ -392,6 +396,8 @@ struct Run<'a, 'b> {
     bar: ProgressBar,
     /// The unanswered batches, in order.
     sent: VecDeque<Sent>,
+    /// The records that `importer` has reported as stored.
+    reported: u64,
     /// The first refused line, when lines may not be skipped.
     stopped: Option<Reject>,
 }
@@ -419,6 +425,7 @@ impl<'a, 'b> Run<'a, 'b> {
                 .then(|| (loader.space.importer(), timed())),
             bar: loader.progress.bar(what, count_unless_pipe(source)?),
             sent: VecDeque::new(),
+            reported: 0,
             stopped: None,
         })
     }
@@ -426,6 +433,18 @@ impl<'a, 'b> Run<'a, 'b> {
     /// Sends all batches and waits for their answers.
     async fn through(
         mut self,
+        batches: mpsc::Receiver<Result<Batch, LoadError>>,
+    ) -> Result<(), LoadError> {
+        let sent = self.send_all(batches).await;
+        // The importer drops the reports that arrive just before an error.
+        let unreported = self.importer.stored() - self.reported;
+        let stored = self.totals.stored + self.totals.findings.ends_created + unreported;
+        sent.map_err(|error| after_storing(error, stored))?;
+        self.finish()
+    }
+
+    async fn send_all(
+        &mut self,
         mut batches: mpsc::Receiver<Result<Batch, LoadError>>,
     ) -> Result<(), LoadError> {
         loop {
@@ -433,7 +452,7 @@ impl<'a, 'b> Run<'a, 'b> {
                 Ok(batch) => batch,
                 Err(error) => {
                     self.drain().await?;
-                    return Err(after_storing(error, self.totals.stored));
+                    return Err(error);
                 }
             };
             let is_last = batch.is_last;
@@ -442,7 +461,7 @@ impl<'a, 'b> Run<'a, 'b> {
                 break;
             }
         }
-        self.finish().await
+        self.drain().await
     }
 
     async fn send(&mut self, mut batch: Batch) -> Result<(), LoadError> {
@@ -453,6 +472,7 @@ impl<'a, 'b> Run<'a, 'b> {
             let ends = &mut self.totals.ends;
             ends.check(&self.file, &mut batch, self.on_error).await?;
         }
+        self.totals.findings.gaps.note(&self.file, &batch);
         if self.counts_repeats {
             self.totals.findings.repeats.note(&self.file, &batch);
         }
@@ -481,6 +501,8 @@ impl<'a, 'b> Run<'a, 'b> {
         }
         let reports = if let Some(timed) = &mut self.timed {
             batch.is_last |= self.stopped.is_some();
+            let untimed = batch.times.iter().filter(|times| **times == Times::NONE);
+            self.totals.findings.untimed += untimed.count() as u64;
             if self.has_embedder {
                 self.totals.findings.unembedded += batch.without_embedding as u64;
             }
@@ -498,9 +520,7 @@ impl<'a, 'b> Run<'a, 'b> {
             self.sent.push_back(Sent { origins, ids });
             self.importer.send(batch.memories, batch.edges).await?
         };
-        reports
-            .into_iter()
-            .try_for_each(|report| self.report(report))
+        self.report_all(reports)
     }
 
     /// Restores are the writes that leave an existing memory alone, also one that has just been stored.
@@ -521,7 +541,7 @@ impl<'a, 'b> Run<'a, 'b> {
         for report in importer.finish().await? {
             self.totals.findings.ends_created += report.memories;
             if let Some(rejected) = report.rejected.first() {
-                return Err(after_storing(failed(&rejected.reason), self.totals.stored));
+                return Err(failed(&rejected.reason));
             }
         }
         Ok(())
@@ -536,22 +556,11 @@ impl<'a, 'b> Run<'a, 'b> {
             &batch.properties,
             self.totals.replaced.as_mut(),
         );
-        let stored = self.totals.stored;
         let request = v1::ImportEdgesRequest {
-            edges: edges.map_err(|error| after_storing(io_error(&self.file)(error), stored))?,
+            edges: edges.map_err(io_error(&self.file))?,
             ..Default::default()
         };
-        let ack = self
-            .space
-            .import_edges(request)
-            .await
-            .map_err(|mut error| {
-                if stored > 0 {
-                    error.outcome = Outcome::Unknown;
-                    error.message += &format!("; {stored} records were stored before this error");
-                }
-                error
-            })?;
+        let ack = self.space.import_edges(request).await?;
         self.sent.push_back(Sent {
             origins: batch.origins,
             ids: Vec::new(),
@@ -566,13 +575,10 @@ impl<'a, 'b> Run<'a, 'b> {
     /// Waits for the answers to all batches under way.
     async fn drain(&mut self) -> Result<(), LoadError> {
         let reports = self.importer.finish().await?;
-        reports
-            .into_iter()
-            .try_for_each(|report| self.report(report))
+        self.report_all(reports)
     }
 
-    async fn finish(mut self) -> Result<(), LoadError> {
-        self.drain().await?;
+    fn finish(self) -> Result<(), LoadError> {
         self.bar.finish();
         self.totals.findings.truncated += self.importer.truncated();
         let rejects = &mut *self.totals.rejects;
@@ -580,6 +586,14 @@ impl<'a, 'b> Run<'a, 'b> {
             .flush()
             .map_err(io_error(&rejects.path().display().to_string()))?;
         self.stopped.map_or(Ok(()), |reject| Err(reject.into()))
+    }
+
+    fn report_all(&mut self, reports: Vec<BatchReport>) -> Result<(), LoadError> {
+        for report in reports {
+            self.reported += report.memories + report.edges;
+            self.report(report)?;
+        }
+        Ok(())
     }
 
     fn report(&mut self, report: BatchReport) -> Result<(), LoadError> {
@@ -620,6 +634,11 @@ fn after_storing(error: LoadError, stored: u64) -> LoadError {
     let (file, cause) = match error {
         LoadError::Io { file, error } if stored > 0 => (file, error.to_string()),
         LoadError::Npy { file, error } if stored > 0 => (file, error.to_string()),
+        LoadError::Client { mut error } if stored > 0 => {
+            error.outcome = Outcome::Unknown;
+            error.message += &format!("; at least {stored} records were stored before this error");
+            return error.into();
+        }
         other => return other,
     };
     let message = format!("{cause}; {stored} records were stored before this error");

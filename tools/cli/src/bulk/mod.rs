@@ -7,6 +7,7 @@ pub mod colocate;
 mod edge_writes;
 pub(super) mod ends;
 pub mod fill;
+pub(super) mod gaps;
 pub mod load;
 pub(super) mod rehearse;
 pub mod rejects;

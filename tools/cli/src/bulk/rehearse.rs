@@ -4,6 +4,7 @@ use engram_seams::Seams;
 
 use super::batches::batches;
 use super::fill::plain_edge;
+use super::gaps::Gaps;
 use super::load::{Input, OnError, edge, memory, unfinished};
 use super::rejects::Reject;
 use super::repeats::Repeats;
@@ -24,6 +25,7 @@ pub(crate) struct Rehearsal<'a> {
     pub embeddings: Embeddings,
     pub is_bulk: bool,
     pub repeats: Repeats,
+    pub gaps: Gaps,
 }
 
 impl Rehearsal<'_> {
@@ -55,6 +57,7 @@ impl Rehearsal<'_> {
             if is_converted {
                 self.repeats.note(&file, &batch);
             }
+            self.gaps.note(&file, &batch);
             rehearsed.accepted += batch.origins.len() as u64;
             rehearsed.rejected += batch.refused.len() as u64;
             rehearsed.first = rehearsed.first.or(batch.origins.get(0).map(|it| it.text));

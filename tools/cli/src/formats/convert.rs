@@ -7,6 +7,7 @@ use serde_json::{Map, Value};
 
 use super::header::Role;
 use super::mapping::{Field, Mapping};
+use super::notation::{Amount, Notation, date};
 use super::records::{Conversion, Kind, Record};
 use super::source::Source;
 use super::table::{Cell, Row, Table};
@@ -39,6 +40,9 @@ struct Draft {
     embedding: Vec<f32>,
     #[serde(skip)]
     is_undirected: bool,
+    /// The cells of ids that have several columns, with the place of each.
+    #[serde(skip)]
+    parts: Vec<(usize, Role, String)>,
 }
 
 /// One record, or two for an undirected edge.
@@ -59,6 +63,7 @@ fn records(mapping: &Mapping, row: Row) -> Vec<Record<'static>> {
             problem.get_or_insert_with(|| format!("column {column}: {reason}"));
         }
     }
+    draft.join_parts();
     let record = |text: String, problem| Record {
         number: row.line,
         text: text.into(),
@@ -88,6 +93,16 @@ impl Draft {
         (self.fields).extend(value.map(|value| (role.key().to_owned(), value.into())));
     }
 
+    /// Escapes the separator, so that `a:b` and `c` give another id than `a` and `b:c`.
+    fn join_parts(&mut self) {
+        self.parts.sort_by_key(|it| it.0);
+        for (_, role, part) in std::mem::take(&mut self.parts) {
+            let before = self.fields.remove(role.key()).map(|it| text(it) + ":");
+            let part = part.replace('\\', "\\\\").replace(':', "\\:");
+            self.set(role, Some(before.unwrap_or_default() + &part));
+        }
+    }
+
     /// Swaps the ends; false for a loop, which has only one direction.
     fn reverse(&mut self) -> bool {
         let [from, to] = [Role::From, Role::To].map(|it| self.fields.remove(it.key()));
@@ -115,7 +130,10 @@ impl Draft {
                 let id = id(value)?;
                 (self.properties).extend(field.property.clone().map(|it| (it, id.clone().into())));
                 let prefix = field.column.id_space.as_ref().map(|it| format!("{it}:"));
-                self.set(role, Some(prefix.unwrap_or_default() + &id));
+                match field.part {
+                    Some(place) => self.parts.push((place, role, id)),
+                    None => self.set(role, Some(prefix.unwrap_or_default() + &id)),
+                }
             }
             Role::Content | Role::EmbeddingModel | Role::Relation => {
                 self.set(role, Some(text(value)))
@@ -226,7 +244,15 @@ fn object(value: Value) -> Result<Map<String, Value>, String> {
 }
 
 fn property(field: &Field, text: &str) -> Result<Option<Value>, String> {
-    let read = |text: &str| typed(text, field.of, field.decimal);
+    let read = |text: &str| match (field.order, field.column.notation) {
+        (Some(_), _) if is_missing(text) => Ok(None),
+        (Some(order), _) => date(text, order).map(|it| Some(it.into())),
+        (None, Some(Notation::Amount)) => {
+            let number = Amount::parse(text).map(|it| it.number);
+            typed(number.as_deref().unwrap_or(text), field.of, field.decimal)
+        }
+        (None, _) => typed(text, field.of, field.decimal),
+    };
     if !field.column.is_list {
         return read(text);
     }

@@ -26,6 +26,8 @@ enum Format {
     /// With the encoding that it declares, unless that is one of those that are detected.
     GraphMl(Option<&'static Encoding>),
     Parquet,
+    /// Nothing but comments.
+    Empty,
 }
 
 /// What the command line says about one file.
@@ -37,6 +39,8 @@ pub(crate) struct Request<'a> {
     pub name: Option<&'a str>,
     /// Take it for JSON without looking at it.
     pub is_json: bool,
+    /// `engram export` wrote it.
+    pub is_export: bool,
     pub options: &'a ReadOptions,
 }
 
@@ -60,19 +64,30 @@ pub(crate) fn open(mut source: Source, request: Request<'_>) -> io::Result<Opene
             return Ok(Opened::Diff(Box::new(source)));
         }
         Format::Json => return Ok(Opened::Records(vec![json(source, request)?])),
-        Format::Delimited => vec![delimited::table(text(source, None)?, request)?],
+        Format::Empty => {
+            let nothing = Source::embedded(&name, b"");
+            return Ok(Opened::Records(vec![json(nothing, request)?]));
+        }
+        Format::Delimited => delimited::tables(text(source, None)?, request)?,
         Format::GraphMl(declared) => graphml::tables(&text(source, declared)?, request.kind)?,
-        Format::Parquet => vec![parquet::table(uncompressed(source)?)?],
+        Format::Parquet => vec![parquet::table(uncompressed(source)?, options)?],
     };
-    let mut parts = Vec::new();
+    let (mut parts, mut chosen) = (Vec::new(), Vec::new());
     for table in tables {
         let (mapping, mut reading) = Mapping::of(&table, &name, request)?;
         reading.warnings.extend(warning.take());
+        chosen.append(&mut reading.chosen);
         parts.push((converted(&name, table, mapping), reading));
     }
     // A graph without edges is not an empty file.
     if parts.iter().any(|(source, _)| !source.is_known_empty()) {
         parts.retain(|(source, _)| !source.is_known_empty());
+    } else {
+        parts.truncate(1);
+    }
+    // An option that names a column of one part has found its column.
+    for (_, reading) in &mut parts {
+        reading.chosen.clone_from(&chosen);
     }
     Ok(Opened::Records(parts))
 }
@@ -98,6 +113,7 @@ fn format_of(source: &mut Source, request: Request<'_>) -> io::Result<Format> {
     let mut head = Vec::new();
     let text = utf8(source.preview_bytes()?)?;
     text.take(SAMPLE_BYTES_MAX as u64).read_to_end(&mut head)?;
+    let is_whole = head.len() < SAMPLE_BYTES_MAX && request.options.header_line.is_none();
     let head = String::from_utf8_lossy(&head);
     let head = head.trim_start_matches(|it: char| it.is_whitespace() || it == '\u{feff}');
     let is_xml = ["<?xml", "<!", "<graphml"]
@@ -107,6 +123,8 @@ fn format_of(source: &mut Source, request: Request<'_>) -> io::Result<Format> {
         Format::GraphMl(declared_encoding(head))
     } else if is_json(head) && ![".csv", ".tsv"].iter().any(has_extension) || head.is_empty() {
         Format::Json
+    } else if is_whole && !delimited::has_rows(head) {
+        Format::Empty
     } else {
         Format::Delimited
     })

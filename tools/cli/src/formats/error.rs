@@ -73,11 +73,11 @@ impl From<LoadError> for Failure {
         let message = error.to_string();
         match error {
             LoadError::Client { error } => {
-                // The importer reports every failure as unknown, because of its other batches in flight.
                 let is_refusal = !error.retryable && !error.hint.is_empty();
-                let mut failure = Self::from(error);
-                if failure.outcome == Some(Outcome::Unknown) {
-                    let first = match is_refusal {
+                let may_have_stored = error.outcome == Outcome::Unknown;
+                let mut failure = Self::of_steps(error);
+                if may_have_stored {
+                    let first = match is_refusal || failure.exit == Exit::Refused {
                         true => failure.next.as_str(),
                         false => "engram cluster status",
                     };

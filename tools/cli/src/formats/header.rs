@@ -1,5 +1,6 @@
 //! What the heading of a column says: plain names, and the notations of Neo4j and Gremlin.
 
+use super::notation::Notation;
 use super::options::{Choice, Chosen};
 use super::records::Kind;
 
@@ -93,7 +94,7 @@ impl Role {
             Self::To => {
                 "target dst toid targetid dstid endid tonodeid tonode node2 object tail destination"
             }
-            Self::Relation => "labele relationship relationtype predicate rel type label",
+            Self::Relation => "labele relationship relationtype predicate rel type label edgelabel",
             Self::Direction => "type",
             _ => "",
         };
@@ -165,6 +166,11 @@ pub(super) struct Column {
     pub is_list: bool,
     /// `--column` gave its type.
     pub is_retyped: bool,
+    pub notation: Option<Notation>,
+    /// Each `--column` that names it, with its place among them.
+    pub choices: Vec<(usize, Chosen)>,
+    /// Its file could state its type, and does not.
+    pub is_untyped: bool,
 }
 
 /// A heading without case and word separators.
@@ -191,6 +197,14 @@ impl Column {
             is_marked: true,
             ..Self::default()
         }
+    }
+
+    /// The role that `--column` gave it, with the place of that option.
+    pub fn chosen_role(&self) -> Option<(usize, Role)> {
+        self.choices.iter().find_map(|(place, it)| match it {
+            Chosen::Role(role) => Some((*place, *role)),
+            Chosen::Type(_) | Chosen::Notation(_) => None,
+        })
     }
 
     pub fn parse(heading: &str) -> Self {
@@ -233,7 +247,7 @@ impl Column {
             id_space: id_space.map(str::to_owned),
             declared,
             is_list: list.is_some(),
-            is_retyped: false,
+            ..Self::default()
         })
     }
 }
@@ -248,7 +262,7 @@ fn without_suffix(text: &str, open: char, close: char) -> (&str, Option<&str>) {
 /// Applies `--column`, and returns the columns that it found.
 pub(super) fn choose(columns: &mut [Column], choices: &[Choice]) -> Vec<String> {
     let mut found = Vec::new();
-    for choice in choices {
+    for (place, choice) in choices.iter().enumerate() {
         let Some(at) = position(columns, &choice.column) else {
             continue;
         };
@@ -256,7 +270,9 @@ pub(super) fn choose(columns: &mut [Column], choices: &[Choice]) -> Vec<String> 
         match choice.chosen {
             Chosen::Role(role) => {
                 if !matches!(role, Role::Labels | Role::Property | Role::Skip) {
-                    let rivals = columns.iter_mut().filter(|it| it.role == Some(role));
+                    let is_rival =
+                        |it: &Column| it.role == Some(role) && it.chosen_role().is_none();
+                    let rivals = columns.iter_mut().filter(|it| is_rival(it));
                     rivals.for_each(|rival| rival.role = None);
                 }
                 columns[at].role = Some(role);
@@ -265,7 +281,16 @@ pub(super) fn choose(columns: &mut [Column], choices: &[Choice]) -> Vec<String> 
                 columns[at].declared = Some(declared);
                 columns[at].is_retyped = true;
             }
+            Chosen::Notation(notation) => {
+                columns[at].declared = Some(match notation {
+                    Notation::Date(_) => Type::Text,
+                    Notation::Amount => Type::Float,
+                });
+                columns[at].notation = Some(notation);
+                columns[at].is_retyped = true;
+            }
         }
+        columns[at].choices.push((place, choice.chosen));
     }
     found
 }

@@ -7,12 +7,14 @@ use std::path::Path;
 use super::decode::invalid;
 use super::detect::Request;
 use super::header::{Column, Role, Type, choose, find, kind_of};
+use super::notation::{Notation, Order};
+use super::options::Chosen;
 use super::reading::{ColumnUse, Ends, Reading};
 use super::records::Kind;
 use super::survey::{Contents, Survey};
 use super::table::{Layout, Table};
 use super::values::{Decimal, shown};
-use crate::terminal::text::shell_word;
+use super::warnings::{flag, kept_as_text, order_flags, unused_choice};
 
 /// The relation of associations for which neither the file nor the command line names one.
 const DEFAULT_RELATION: &str = "related";
@@ -26,7 +28,8 @@ pub(super) struct Mapping {
     pub name: Option<String>,
     pub is_undirected: bool,
     pub rows: u64,
-    pub dimension: u32,
+    /// `None` if it has a column of embeddings, but no rows.
+    pub dimension: Option<u32>,
 }
 
 pub(super) struct Field {
@@ -36,6 +39,10 @@ pub(super) struct Field {
     pub property: Option<String>,
     pub of: Type,
     pub decimal: Decimal,
+    /// Present if its cells are converted as dates.
+    pub order: Option<Order>,
+    /// Its place in an id of several columns.
+    pub part: Option<usize>,
 }
 
 struct Planner<'a> {
@@ -54,6 +61,7 @@ impl Mapping {
     pub fn of(table: &Table, file: &str, request: Request<'_>) -> io::Result<(Self, Reading)> {
         let mut columns = table.columns.clone();
         let chosen = choose(&mut columns, &request.options.columns);
+        columns.iter().try_for_each(check_choices)?;
         let kind = match table.layout {
             Layout::GraphMl(kind) => kind,
             _ => kind_of(&columns, request.kind).map_err(invalid)?,
@@ -61,7 +69,7 @@ impl Mapping {
         if (table.layout, kind) == (Layout::EdgeList, Kind::Memories) {
             columns.iter_mut().for_each(|column| column.name.clear());
         }
-        let survey = Survey::of(table)?;
+        let survey = Survey::of(table, &columns)?;
         let mut planner = Planner {
             layout: table.layout,
             request,
@@ -75,9 +83,26 @@ impl Mapping {
         let fields = planner.fields()?;
         planner.warn_of_rows();
         let mut reading = Reading::new(file, &table.description, kind);
-        reading.chosen = chosen;
+        (reading.chosen, reading.layout) = (chosen, Some(table.layout));
         Ok(planner.finish(fields, reading))
     }
+}
+
+/// A column has one role and one type.
+fn check_choices(column: &Column) -> io::Result<()> {
+    let is_role = |it: &Chosen| matches!(it, Chosen::Role(_));
+    let choices = || column.choices.iter().map(|it| it.1);
+    for one in choices() {
+        if let Some(other) = choices().find(|it| *it != one && is_role(it) == is_role(&one)) {
+            return Err(invalid(format!(
+                "--column makes {} both {} and {}; choose one",
+                shown(&column.heading),
+                one.name(),
+                other.name(),
+            )));
+        }
+    }
+    Ok(())
 }
 
 fn proven_decimal(columns: &[Column], survey: &Survey) -> Option<Decimal> {
@@ -110,9 +135,12 @@ impl Planner<'_> {
                 (role, _) => role.filter(|role| roles.contains(role)),
             };
         }
+        self.keep_caption();
         for &role in roles {
             let mut holders = self.columns.iter().filter(|it| it.role == Some(role));
-            if let Some(second) = holders.nth(1).filter(|_| role != Role::Labels) {
+            let is_joined = |it: &Column| role.is_id() && it.chosen_role().is_some();
+            let second = holders.nth(1);
+            if let Some(second) = second.filter(|it| role != Role::Labels && !is_joined(it)) {
                 let (heading, key) = (shown(&second.heading), role.key());
                 return Err(invalid(format!(
                     "{heading} is a second column for {key}; choose one with --column NAME={key}"
@@ -130,6 +158,30 @@ impl Planner<'_> {
         self.find_unnamed_embedding()
     }
 
+    /// Gephi's `Label` of a node is its caption.
+    fn keep_caption(&mut self) {
+        let headings = Vec::from_iter(self.columns.iter().map(|it| it.heading.as_str()));
+        let has = |names: &[&str]| names.iter().all(|it| headings.contains(it));
+        let is_gephi = headings.starts_with(&["Id", "Label"])
+            || has(&["timeset"])
+            || has(&["size", "r", "g", "b", "x", "y"]);
+        let is_caption = |it: &Column| it.role.is_none() && it.name.eq_ignore_ascii_case("label");
+        let at = self.columns.iter().position(is_caption);
+        let Some(at) = at.filter(|_| is_gephi && self.kind == Kind::Memories) else {
+            return;
+        };
+        let column = &mut self.columns[at];
+        column.role = Some(Role::Property);
+        if !column.is_retyped {
+            self.warnings.push(format!(
+                "it has the columns of Gephi, so {} is a caption and is stored as a property; {} \
+                 makes it labels",
+                shown(&column.heading),
+                flag(column, at, "labels"),
+            ));
+        }
+    }
+
     /// Whether a column that has the name of a role also has its contents.
     fn fits(&self, role: Role, at: usize, is_synonym: bool) -> bool {
         let contents = &self.survey.columns[at];
@@ -141,7 +193,9 @@ impl Planner<'_> {
             Role::Labels => !has_notation,
             Role::Relation => !(is_synonym && (has_notation || is_named || contents.filled == 0)),
             Role::Direction => is_synonym && contents.is_directions(),
-            Role::Embedding => !is_synonym || contents.dimension.is_some_and(|it| it > 1),
+            Role::Embedding => {
+                !is_synonym || self.survey.rows == 0 || contents.dimension.is_some_and(|it| it > 1)
+            }
             Role::Properties => contents.is_object || contents.values == 0,
             _ => true,
         }
@@ -204,7 +258,7 @@ impl Planner<'_> {
         if comma.count > point.count && (comma.is_proven || self.decimal == Some(Decimal::Comma)) {
             return Ok(Decimal::Comma);
         }
-        let is_open = !contents.is_typed
+        let is_open = (!contents.is_typed || column.is_retyped)
             && comma.count == point.count
             && (must_be_numeric || contents.is_numeric(Decimal::Point));
         let Some((line, cell)) = contents.ambiguous.as_ref().filter(|_| is_open) else {
@@ -212,9 +266,11 @@ impl Planner<'_> {
         };
         // Spreadsheets separate with semicolons where the decimal mark is a comma.
         let has_semicolons = self.layout == Layout::Delimited { separator: b';' };
+        // Few prices have three decimals.
+        let prefers_point = !has_semicolons && column.notation.is_none();
         match self.decimal {
             Some(decimal) => Ok(decimal),
-            None if cell.contains('.') && !has_semicolons => Ok(Decimal::Point),
+            None if cell.contains('.') && prefers_point => Ok(Decimal::Point),
             None => Err(invalid(format!(
                 "line {line}, column {}: the mark in {cell} can separate decimals or thousands; \
                  use --decimal point or --decimal comma, or {}",
@@ -256,7 +312,12 @@ impl Planner<'_> {
             None if is_index || (column.name.is_empty() && contents.filled == 0) => Role::Skip,
             None => Role::Property,
         };
+        let holders = self.columns.iter().filter(|it| it.role == Some(role));
+        let is_part = role.is_id() && holders.count() > 1;
+        let part = column.chosen_role().filter(|_| is_part).map(|it| it.0);
         let property = match role {
+            // So that a filter can name one part.
+            Role::Id if is_part => Some(column.name.clone()).filter(|name| !name.is_empty()),
             Role::Property if column.name.is_empty() => Some(format!("column{}", at + 1)),
             Role::Property => Some(column.name.clone()),
             // As in Neo4j, `code:ID` is a property too, unless that would only repeat the id.
@@ -277,29 +338,73 @@ impl Planner<'_> {
         let of = column
             .declared
             .unwrap_or_else(|| contents.inferred(decimal));
-        if role == Role::Property && column.declared.is_none() && !contents.is_typed {
-            self.warn_of_stray_text(at, &contents, decimal);
-        }
-        Ok(Field {
+        let order = match column.notation.filter(|_| role == Role::Property) {
+            Some(notation) => self.order_of(at, notation)?,
+            None => None,
+        };
+        let field = Field {
             column,
             role,
             property,
             of,
             decimal,
-        })
+            order,
+            part,
+        };
+        self.warnings.extend(unused_choice(&field, at, self.kind));
+        // An export has the values that were stored.
+        if !self.request.is_export {
+            self.warnings.extend(kept_as_text(&field, at, &contents));
+            self.warn_of_gaps(&field, &contents);
+        }
+        Ok(field)
     }
 
-    fn warn_of_stray_text(&mut self, at: usize, contents: &Contents, decimal: Decimal) {
-        let (column, numbers) = (&self.columns[at], contents.numbers(decimal));
-        let is_mostly_numbers = contents.codes == 0 && numbers.count * 2 >= contents.values;
-        if let Some((line, cell)) = numbers.other.as_ref().filter(|_| is_mostly_numbers) {
+    /// The order of day and month, for dates. Fails if the column cannot be converted without a guess.
+    fn order_of(&self, at: usize, notation: Notation) -> io::Result<Option<Order>> {
+        let (column, contents) = (&self.columns[at], &self.survey.columns[at]);
+        let heading = shown(&column.heading);
+        match (notation, &contents.amounts.units[..]) {
+            (Notation::Date(None), _) => contents.dates.order().map(Some).map_err(|(line, cell)| {
+                invalid(format!(
+                    "line {line}, column {heading}: the column does not show how to read {cell}; use {}",
+                    order_flags(column, at),
+                ))
+            }),
+            (Notation::Date(order), _) => Ok(order),
+            (Notation::Amount, [(_, (_, one)), (_, (line, other)), ..]) => Err(invalid(format!(
+                "line {line}, column {heading}: {other} has another unit than {one}; convert them to \
+                 one unit, or use {}",
+                flag(column, at, "string"),
+            ))),
+            (Notation::Amount, _) => Ok(None),
+        }
+    }
+
+    /// The loader counts the gaps in a column that has some weights or confidences.
+    fn warn_of_gaps(&mut self, field: &Field, contents: &Contents) {
+        let (rows, key) = (self.survey.sound_rows, field.role.key());
+        let has_name = || self.request.name.is_some() || self.implied_relation().is_some();
+        let (gaps, default) = match field.role {
+            Role::Relation if !has_name() => (rows - contents.filled, DEFAULT_RELATION),
+            Role::Weight | Role::Confidence if contents.values == 0 => (rows, "1"),
+            _ => return,
+        };
+        let is_declared = matches!(self.layout, Layout::Delimited { .. } | Layout::Parquet);
+        if gaps > 0 && (is_declared || contents.filled > 0) {
             self.warnings.push(format!(
-                "line {line}: {cell} is not a number, so all of column {} is stored as text; {} \
-                 rejects such rows instead",
-                shown(&column.heading),
-                flag(column, at, "float"),
+                "column {} has no value in {gaps} of {rows} rows, so their {key} is {default}",
+                shown(&field.column.heading),
             ));
         }
+    }
+
+    fn implied_relation(&self) -> Option<String> {
+        let id_space = |role| {
+            let column = self.columns.iter().find(|it| it.role == Some(role))?;
+            column.id_space.as_deref()
+        };
+        relation_in_name(self.request.path, id_space(Role::From), id_space(Role::To))
     }
 
     fn warn_of_rows(&mut self) {
@@ -324,13 +429,18 @@ impl Planner<'_> {
         let id_space = |role| fields[with_role(role)?].column.id_space.as_deref();
         let implied = match self.kind {
             Kind::Memories => id_space(Role::Id).map(str::to_owned),
-            Kind::Edges => {
-                relation_in_name(self.request.path, id_space(Role::From), id_space(Role::To))
-            }
+            Kind::Edges => self.implied_relation(),
         };
         let mut name = self.request.name.map(str::to_owned).or(implied);
         if self.kind == Kind::Edges {
             let named = with_role(Role::Relation).map_or(0, |at| self.survey.columns[at].filled);
+            let is_overruled = named > 0 && named == self.survey.rows;
+            if let Some(name) = self.request.name.filter(|_| is_overruled) {
+                reading.warnings.push(format!(
+                    "the relation {} is not used, because every row names its own",
+                    shown(name)
+                ));
+            }
             reading.lacks_relation = name.is_none() && named == 0 && self.survey.rows > 0;
             name = match named < self.survey.rows {
                 true => name.or(Some(DEFAULT_RELATION.to_owned())),
@@ -354,14 +464,18 @@ impl Planner<'_> {
             .map(|(field, contents)| field.described(contents))
             .collect();
         reading.name.clone_from(&name);
-        reading.warnings = self.warnings;
-        let dimension = with_role(Role::Embedding).and_then(|at| self.survey.columns[at].dimension);
+        reading.warnings.extend(self.warnings);
+        let dimension = match with_role(Role::Embedding) {
+            Some(_) if self.survey.rows == 0 => None,
+            Some(at) => Some(self.survey.columns[at].dimension.map_or(0, |it| it as u32)),
+            None => Some(0),
+        };
         let mapping = Mapping {
             kind: self.kind,
             name,
             is_undirected,
             rows: self.survey.rows,
-            dimension: dimension.map_or(0, |it| it as u32),
+            dimension,
             fields,
         };
         (mapping, reading)
@@ -373,6 +487,9 @@ impl Field {
         let mut used_as = self.role.key().to_owned();
         if let Some(space) = &self.column.id_space {
             used_as += &format!(", as {space}:ID");
+        }
+        if self.part.is_some() {
+            used_as = format!("part of {used_as}");
         }
         if let Some(dimension) = contents.dimension.filter(|_| self.role == Role::Embedding) {
             used_as += &format!(", dimension {dimension}");
@@ -386,7 +503,8 @@ impl Field {
             }
             Some(name) => {
                 let list = if self.column.is_list { "list of " } else { "" };
-                used_as += &format!(" {name} ({list}{})", self.of.name());
+                let notation = self.column.notation.map(Notation::name);
+                used_as += &format!(" {name} ({list}{})", notation.unwrap_or(self.of.name()));
             }
             None => {}
         }
@@ -397,14 +515,6 @@ impl Field {
             column: self.column.heading.clone(),
             used_as,
         }
-    }
-}
-
-/// The `--column` that gives this column that use.
-fn flag(column: &Column, at: usize, used_as: &str) -> String {
-    match column.name.is_empty() {
-        true => format!("--column {}={used_as}", at + 1),
-        false => format!("--column {}={used_as}", shell_word(&column.name)),
     }
 }
 

@@ -19,6 +19,7 @@ pub mod jsonl;
 pub(crate) mod layout;
 pub mod lines;
 mod mapping;
+mod notation;
 pub mod npy;
 mod options;
 mod parquet;
@@ -31,6 +32,7 @@ mod stored;
 mod survey;
 mod table;
 mod values;
+mod warnings;
 mod write;
 
 pub(crate) use detect::{Opened, Request, open};

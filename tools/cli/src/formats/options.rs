@@ -4,6 +4,9 @@ use clap::Args;
 use encoding_rs::Encoding;
 
 use super::header::{Role, Type};
+use super::notation::Notation;
+use super::records::Kind;
+use super::table::Layout;
 use super::values::Decimal;
 
 #[derive(Clone, Debug, Default, Args)]
@@ -11,7 +14,9 @@ use super::values::Decimal;
 pub struct ReadOptions {
     /// How to use a column, given by name or by number from 1. USE is id, content, labels,
     /// embedding, from, to, relation, weight, confidence, properties or skip; or string, int,
-    /// float, boolean or json for a property of that type
+    /// float, boolean or json for a property of that type; number for amounts such as $12.50; or
+    /// date, date-dmy or date-mdy for dates, which become ISO 8601. Several columns for id, from or
+    /// to are joined with ":"
     #[arg(long = "column", value_name = "COLUMN=USE", value_parser = choice)]
     pub(super) columns: Vec<Choice>,
     /// Character between cells, or "tab" or "space" [default: detected]
@@ -49,10 +54,21 @@ pub(super) struct Choice {
     pub chosen: Chosen,
 }
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Chosen {
     Role(Role),
     Type(Type),
+    Notation(Notation),
+}
+
+impl Chosen {
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Role(role) => role.key(),
+            Self::Type(of) => of.name(),
+            Self::Notation(notation) => notation.name(),
+        }
+    }
 }
 
 impl ReadOptions {
@@ -61,6 +77,30 @@ impl ReadOptions {
         let mut columns = self.columns.iter().map(|choice| &choice.column);
         let unused = columns.find(|it| !readings.iter().any(|file| file.chosen.contains(it)));
         unused.map(String::as_str)
+    }
+
+    /// The options that were given, and apply to none of these files.
+    pub(crate) fn without_effect(&self, readings: &[super::Reading]) -> Vec<&'static str> {
+        let layouts = || readings.iter().filter_map(|it| it.layout);
+        let has_cells =
+            layouts().any(|it| matches!(it, Layout::Delimited { .. } | Layout::EdgeList));
+        let has_text = layouts().any(|it| it != Layout::Parquet);
+        let has_table = layouts().next().is_some();
+        let has_edges = readings.iter().any(|it| it.kind == Kind::Edges);
+        let options = [
+            ("--separator", self.separator.is_some(), has_cells),
+            ("--decimal", self.decimal.is_some(), has_table),
+            ("--encoding", self.encoding.is_some(), has_text),
+            ("--header-line", self.header_line.is_some(), has_cells),
+            ("--no-header", self.no_header, has_cells),
+            ("--keep-case", self.keep_case, has_cells),
+            ("--no-quotes", self.no_quotes, has_cells),
+            ("--undirected", self.undirected, has_edges),
+        ];
+        let unused = options
+            .iter()
+            .filter(|(_, is_given, applies)| *is_given && !applies);
+        unused.map(|it| it.0).collect()
     }
 
     pub(crate) fn is_undirected(&self) -> bool {
@@ -72,7 +112,9 @@ pub(super) fn choice(text: &str) -> Result<Choice, String> {
     let (column, word) = text
         .rsplit_once('=')
         .ok_or("expected COLUMN=USE, for example name=id")?;
-    let chosen = (Role::named(word).map(Chosen::Role)).or(Type::named(word).map(Chosen::Type));
+    let chosen = (Role::named(word).map(Chosen::Role))
+        .or(Notation::named(word).map(Chosen::Notation))
+        .or(Type::named(word).map(Chosen::Type));
     let chosen = chosen.ok_or_else(|| {
         format!("{word:?} is not a use of a column; the column comes first, as in name=id")
     })?;

@@ -3,6 +3,7 @@
 use serde::Serialize;
 
 use super::records::Kind;
+use super::table::Layout;
 
 #[derive(Debug, Serialize)]
 pub(crate) struct Reading {
@@ -21,6 +22,9 @@ pub(crate) struct Reading {
     /// The columns of `--column` that it has.
     #[serde(skip)]
     pub(super) chosen: Vec<String>,
+    /// `None` for JSON.
+    #[serde(skip)]
+    pub(super) layout: Option<Layout>,
 }
 
 #[derive(Debug, Serialize)]
@@ -52,6 +56,7 @@ impl Reading {
             ends: Ends::Listed,
             lacks_relation: false,
             chosen: Vec::new(),
+            layout: None,
         }
     }
 

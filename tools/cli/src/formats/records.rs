@@ -37,8 +37,8 @@ type Converted = Box<dyn Iterator<Item = io::Result<Record<'static>>>>;
 
 /// The records of a file that is not JSON.
 pub(crate) struct Conversion {
-    /// Of its first embedding; 0 if it has none.
-    pub dimension: u32,
+    /// Of its first embedding; 0 if it has none, and `None` if it has a column for them but no rows.
+    pub dimension: Option<u32>,
     pub open: Box<dyn Fn() -> io::Result<Converted> + Send + Sync>,
 }
 

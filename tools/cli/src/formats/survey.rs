@@ -5,17 +5,24 @@ use std::io;
 
 use serde_json::{Number, Value};
 
-use super::header::Type;
+use super::header::{Column, Type};
+use super::notation::{Amount, Date, Notation, Order, is_unconvertible};
 use super::table::{Cell, Table};
 use super::values::{
-    Decimal, boolean, is_code, is_direction, is_missing, literal, number, shown, vector,
+    Decimal, boolean, is_code, is_direction, is_missing, is_number, literal, members, number,
+    shown, vector,
 };
+
+/// Cells at the start of a column that may be something else before it has a date or an amount.
+const OTHER_CELLS_TOLERATED: u64 = 1_000;
 
 /// A line and its cell, for a message.
 pub(super) type Example = (u64, String);
 
 pub(super) struct Survey {
     pub rows: u64,
+    /// Those that are not rejected as a whole.
+    pub sound_rows: u64,
     /// Rows that have fewer cells than the table has columns, and the line of the first.
     pub short_rows: Option<(u64, u64)>,
     /// The line of the last row, if that looks like a spreadsheet's sum.
@@ -46,6 +53,32 @@ pub(super) struct Contents {
     numbers: [Numbers; 2],
     /// A cell that is another number with each decimal mark.
     pub ambiguous: Option<Example>,
+    pub dates: Dates,
+    pub amounts: Amounts,
+    /// The number of dates and amounts in other forms, and the first.
+    pub unconvertible: (u64, Option<Example>),
+}
+
+/// The cells of a column that are dates.
+#[derive(Clone, Default)]
+pub(super) struct Dates {
+    pub count: u64,
+    /// One that does not start as ISO 8601 does, and so sorts wrongly as text.
+    pub unsorted: Option<Example>,
+    /// By [`Order`]: one that is a date only in this order.
+    pub proofs: [Option<Example>; 2],
+    /// One that is another date in each order.
+    pub ambiguous: Option<Example>,
+    pub short_year: Option<Example>,
+}
+
+/// The cells of a column that are numbers only without their unit or grouping.
+#[derive(Clone, Default)]
+pub(super) struct Amounts {
+    pub count: u64,
+    pub first: Option<Example>,
+    /// The first two units.
+    pub units: Vec<(String, Example)>,
 }
 
 /// The cells of a column, read with one decimal mark.
@@ -61,9 +94,11 @@ pub(super) struct Numbers {
 }
 
 impl Survey {
-    pub fn of(table: &Table) -> io::Result<Self> {
+    /// `columns` are those of the table after `--column`.
+    pub fn of(table: &Table, columns: &[Column]) -> io::Result<Self> {
         let mut survey = Self {
             rows: 0,
+            sound_rows: 0,
             short_rows: None,
             total_row: None,
             has_undirected: false,
@@ -76,14 +111,16 @@ impl Survey {
             if row.problem.is_some() {
                 continue;
             }
+            survey.sound_rows += 1;
             if named.is_some_and(|last| row.cells.len() <= last) {
                 survey.short_rows.get_or_insert((0, row.line)).0 += 1;
             }
             let is_total = matches!(row.cells.first(), Some(Cell::Text(it)) if it.eq_ignore_ascii_case("total"));
             survey.total_row = is_total.then_some(row.line);
             survey.has_undirected |= row.is_undirected;
-            for (contents, cell) in survey.columns.iter_mut().zip(&row.cells) {
-                contents.add(row.line, cell);
+            for ((contents, column), cell) in survey.columns.iter_mut().zip(columns).zip(&row.cells)
+            {
+                contents.add(row.line, cell, column);
             }
         }
         Ok(survey)
@@ -91,14 +128,50 @@ impl Survey {
 }
 
 impl Contents {
-    fn add(&mut self, line: u64, cell: &Cell) {
+    fn add(&mut self, line: u64, cell: &Cell, column: &Column) {
         self.filled += u64::from(*cell != Cell::Empty);
         self.is_typed |= matches!(cell, Cell::Value(_));
         match cell {
             Cell::Empty | Cell::NotANumber | Cell::Bad(_) => {}
-            Cell::Text(text) | Cell::Value(Value::String(text)) => self.add_text(line, text),
+            Cell::Text(text) | Cell::Value(Value::String(text)) => {
+                let mut add = |text: &str| {
+                    let amount = self.add_notations(line, text, column.notation.is_some());
+                    let amount = amount.filter(|_| column.notation == Some(Notation::Amount));
+                    self.add_text(line, amount.as_deref().unwrap_or(text));
+                };
+                match column.is_list && column.notation.is_some() {
+                    true => members(text).iter().for_each(|it| add(it)),
+                    false => add(text),
+                }
+            }
             Cell::Value(value) => self.add_value(line, value),
         }
+    }
+
+    /// Returns the bare number of an amount.
+    fn add_notations(&mut self, line: u64, text: &str, is_chosen: bool) -> Option<String> {
+        // Parsing stops once the column is evidently something else.
+        let found =
+            self.dates.count + self.amounts.count + self.unconvertible.0 + self.numbers[0].count;
+        if !is_chosen && self.values - found.min(self.values) > found + OTHER_CELLS_TOLERATED {
+            return None;
+        }
+        if text.parse::<f64>().is_ok() || is_number(text) {
+            return None;
+        }
+        if let Some(date) = Date::parse(text) {
+            self.dates.add(line, text, &date);
+            return None;
+        }
+        let Some(amount) = Amount::parse(text) else {
+            if is_unconvertible(text) {
+                self.unconvertible.0 += 1;
+                (self.unconvertible.1).get_or_insert_with(|| (line, shown(text)));
+            }
+            return None;
+        };
+        self.amounts.add(line, text, amount.unit);
+        Some(amount.number)
     }
 
     fn add_value(&mut self, line: u64, value: &Value) {
@@ -191,6 +264,52 @@ impl Numbers {
         self.has_floats |= number.is_f64();
         if !number.as_f64().is_some_and(|it| (0.0..=1.0).contains(&it)) {
             (self.outside_unit).get_or_insert_with(|| (line, number.to_string()));
+        }
+    }
+}
+
+impl Dates {
+    fn add(&mut self, line: u64, text: &str, date: &Date) {
+        self.count += 1;
+        let note = |slot: &mut Option<Example>| {
+            slot.get_or_insert_with(|| (line, shown(text)));
+        };
+        let read = [Order::DayFirst, Order::MonthFirst].map(|it| date.iso(it));
+        match &read {
+            [Some(one), Some(other)] if one == other => {}
+            [Some(_), Some(_)] => note(&mut self.ambiguous),
+            [_, other] => note(&mut self.proofs[usize::from(other.is_some())]),
+        }
+        // Up to the minute, and with either separator before the time.
+        let start = |text: &str| String::from_iter(text.trim().replace(' ', "T").chars().take(16));
+        if read[0].as_deref().map(start) != Some(start(text)) {
+            note(&mut self.unsorted);
+        }
+        if date.has_short_year {
+            note(&mut self.short_year);
+        }
+    }
+
+    /// The order that the cells prove, or any if it makes no difference. A year of two digits could
+    /// be a day, so it proves nothing.
+    pub fn order(&self) -> Result<Order, &Example> {
+        match (&self.short_year, &self.proofs, &self.ambiguous) {
+            (Some(open), ..) | (_, [Some(_), Some(open)], _) | (_, [None, None], Some(open)) => {
+                Err(open)
+            }
+            (None, [None, Some(_)], _) => Ok(Order::MonthFirst),
+            (None, [_, None], _) => Ok(Order::DayFirst),
+        }
+    }
+}
+
+impl Amounts {
+    fn add(&mut self, line: u64, text: &str, unit: &str) {
+        self.count += 1;
+        self.first.get_or_insert_with(|| (line, shown(text)));
+        let is_new = !unit.is_empty() && self.units.iter().all(|it| it.0 != unit);
+        if is_new && self.units.len() < 2 {
+            self.units.push((unit.to_owned(), (line, shown(text))));
         }
     }
 }

@@ -5,7 +5,8 @@ use serde_json::{Value, json};
 
 use super::ImportArgs;
 use super::inputs::Inputs;
-use super::summary::add_repeats;
+use super::summary::{Warnings, add_repeats};
+use crate::bulk::gaps::Gaps;
 use crate::bulk::rehearse::{Rehearsal, Rehearsed};
 use crate::bulk::repeats::Repeats;
 use crate::context::ClientArgs;
@@ -23,14 +24,14 @@ const RECORD_CHARACTERS: usize = 300;
 pub(super) async fn run(
     args: &ImportArgs,
     mut inputs: Inputs,
+    mut warnings: Warnings,
     client_args: &ClientArgs,
     seams: &Seams,
 ) -> Result<Exit, Failure> {
-    let warnings = inputs.warnings();
     // If the data does not tell, its records say why below.
     let dimension = args
         .dimension
-        .unwrap_or_else(|| inputs.dimension().unwrap_or(0));
+        .unwrap_or_else(|| inputs.dimension().ok().flatten().unwrap_or(0));
     let space = (inputs.exported).unwrap_or_else(|| args.shape.request(&args.space, dimension));
     let mut rehearsal = Rehearsal {
         seams,
@@ -40,6 +41,7 @@ pub(super) async fn run(
         },
         is_bulk: args.bulk,
         repeats: Repeats::default(),
+        gaps: Gaps::default(),
     };
     let (mut files, mut lines) = (Vec::new(), Vec::new());
     let (mut memories, mut edges, mut rejected) = (0, 0, 0);
@@ -51,6 +53,11 @@ pub(super) async fn run(
             Kind::Edges => edges += rehearsed.accepted,
         }
         rejected += rehearsed.rejected;
+        if rehearsed.accepted + rehearsed.rejected == 0 && args.from.is_none() {
+            client_args
+                .output
+                .warn(&format!("{} has no records", reading.file));
+        }
         lines.push(described(reading, &rehearsed, creates_ends));
         let mut file = json!(reading);
         file["records"] = json!(rehearsed.accepted);
@@ -60,6 +67,9 @@ pub(super) async fn run(
         file["first_rejected"] = json!(rehearsed.first_reject);
         files.push(file);
     }
+    if args.from.is_none() {
+        warnings.add(rehearsal.gaps.warnings());
+    }
     let mut value = json!({
         "dry_run": true,
         "space": args.space,
@@ -68,7 +78,7 @@ pub(super) async fn run(
         "edges": edges,
         "rejected": rejected,
         "files": files,
-        "warnings": warnings,
+        "warnings": warnings.all,
     });
     if args.from.is_none() {
         add_repeats(&rehearsal.repeats, &mut value, &mut lines);

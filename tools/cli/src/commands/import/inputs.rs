@@ -84,7 +84,9 @@ impl Inputs {
         for (file, source) in files.iter().zip(sources.collect::<Result<Vec<_>, _>>()?) {
             inputs.add(args, file, source)?;
         }
-        if let Some(column) = args.reading.unused_column(&inputs.readings) {
+        if let Some(column) = args.reading.unused_column(&inputs.readings)
+            && (inputs.diff.is_some() || !inputs.is_empty()?)
+        {
             let message = format!("no table has the column {column:?} that --column names");
             return Err(Failure::usage(
                 message,
@@ -136,6 +138,7 @@ impl Inputs {
             kind: file.kind,
             name: file.name.as_deref(),
             is_json,
+            is_export: args.from.is_some(),
             options: &args.reading,
         };
         let parts = match formats::open(source, request).map_err(io_error(&name_of(&file.path)))? {
@@ -195,22 +198,45 @@ impl Inputs {
         warnings
     }
 
-    /// The dimension of the first embedding, or 0.
-    pub fn dimension(&mut self) -> Result<u32, Failure> {
+    /// Whether no input has a record.
+    pub fn is_empty(&mut self) -> Result<bool, Failure> {
+        let sources = self
+            .all
+            .iter_mut()
+            .flat_map(|it| [&mut it.memories, &mut it.edges]);
+        for source in sources.flatten() {
+            let name = source.name.clone();
+            let failed = io_error(&name);
+            let mut records = source.preview().map_err(&failed)?;
+            if records.next_record().map_err(&failed)?.is_some() {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// The dimension of the first embedding, or 0. `None` if there are no records, and no header
+    /// shows that they would have no embeddings.
+    pub fn dimension(&mut self) -> Result<Option<u32>, Failure> {
         let (mut doubt, mut is_known) = (None, false);
         for input in &mut self.all {
             let found = match (&input.embeddings, &mut input.memories) {
-                (Some(rows), _) => Ok(rows.dimension() as u32),
+                (Some(rows), _) => Ok(Some(rows.dimension() as u32)),
                 (None, Some(source)) => dimension_of_first(source),
                 (None, None) => continue,
             };
             match found {
-                Ok(0) => is_known = true,
+                Ok(None) => {}
+                Ok(Some(0)) => is_known = true,
                 Ok(dimension) => return Ok(dimension),
                 Err(failure) => doubt = doubt.or(Some(failure)),
             }
         }
-        doubt.filter(|_| !is_known).map_or(Ok(0), Err)
+        if let Some(failure) = doubt.filter(|_| !is_known) {
+            return Err(failure);
+        }
+        let is_open = !is_known && self.has(Kind::Memories) && self.is_empty()?;
+        Ok((!is_open).then_some(0))
     }
 }
 
@@ -288,16 +314,11 @@ fn files_of_export(
     Ok((files, request))
 }
 
-fn unknown_dimension(cause: &str) -> Failure {
-    let message = format!("cannot infer the embedding dimension: {cause}");
-    Failure::usage(message, "--dimension N")
-}
-
 /// The dimension of the first embedding, or 0. If there is none, a record that cannot be read may hide
-/// it, and is reported as the cause.
-fn dimension_of_first(source: &mut Source) -> Result<u32, Failure> {
+/// it, and is reported as the cause. `None` if the source is empty and leaves it open.
+fn dimension_of_first(source: &mut Source) -> Result<Option<u32>, Failure> {
     let file = source.name.clone();
-    if let Some(conversion) = source.conversion().filter(|_| !source.is_known_empty()) {
+    if let Some(conversion) = source.conversion() {
         return Ok(conversion.dimension);
     }
     let mut records = source.preview().map_err(io_error(&file))?;
@@ -310,20 +331,19 @@ fn dimension_of_first(source: &mut Source) -> Result<u32, Failure> {
         };
         match memory {
             Ok(memory) if memory.embedding.is_empty() => {}
-            Ok(memory) => return Ok(memory.embedding.len() as u32),
+            Ok(memory) => return Ok(Some(memory.embedding.len() as u32)),
             Err(reason) => {
                 malformed.get_or_insert((record.number, reason));
             }
         }
     }
-    Err(match malformed {
-        Some((line, reason)) => Failure::usage(
+    match malformed {
+        Some((line, reason)) => Err(Failure::usage(
             format!("{file}, line {line}: {reason}"),
             "correct the line; `engram help import` describes the format",
-        ),
-        None if is_empty => unknown_dimension(&format!("{file} is empty")),
-        None => return Ok(0),
-    })
+        )),
+        None => Ok((!is_empty).then_some(0)),
+    }
 }
 
 #[cfg(test)]
@@ -333,7 +353,9 @@ mod tests {
     #[test]
     fn the_dimension_is_that_of_the_first_embedding() {
         let dimension = |text: &'static str| {
-            dimension_of_first(&mut Source::embedded("m.jsonl", text.as_bytes())).ok()
+            dimension_of_first(&mut Source::embedded("m.jsonl", text.as_bytes()))
+                .ok()
+                .flatten()
         };
         assert_eq!(
             dimension("nonsense\n{\"id\":\"a\"}\n{\"id\":\"b\",\"embedding\":[1,2,3]}\n"),

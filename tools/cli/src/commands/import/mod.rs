@@ -1,25 +1,26 @@
 //! `engram import`.
 
 mod apply;
+mod create;
 mod dry_run;
+mod ignored;
 mod inputs;
 mod summary;
 
 use std::path::PathBuf;
 
 use clap::Args;
-use engram_client::{Client, types as v1};
+use engram_client::types as v1;
 use engram_seams::Seams;
 use engram_types::model::SlotRange;
-use serde_json::json;
 
 use self::inputs::{Inputs, Named};
-use self::summary::{Counts, report, warn_of_unsearched};
+use self::summary::{Counts, Warnings, report, warn_of_unsearched};
 use super::space::ShapeArgs;
 use crate::bulk::colocate::{Colocated, colocate_sources};
 use crate::bulk::ends::EndsRule;
 use crate::bulk::fill::Filler;
-use crate::bulk::load::{IN_FLIGHT_DEFAULT, Input, Loader, OnError, Rules};
+use crate::bulk::load::{Findings, IN_FLIGHT_DEFAULT, Input, Loaded, Loader, OnError, Rules};
 use crate::bulk::rejects::Rejects;
 use crate::context::{ClientArgs, DatabaseUse};
 use crate::formats::ReadOptions;
@@ -128,17 +129,23 @@ pub async fn run(
     if !args.bulk {
         inputs.all.iter_mut().try_for_each(Input::check)?;
     }
-    let warnings = inputs.warnings();
-    for warning in &warnings {
-        client_args.output.warn(warning);
-    }
+    let mut warnings = Warnings::new(client_args.output);
+    warnings.add(inputs.warnings());
+    warnings.add(ignored::for_records(args, &mut inputs)?);
     if args.dry_run {
-        return dry_run::run(args, inputs, client_args, seams).await;
+        return dry_run::run(args, inputs, warnings, client_args, seams).await;
     }
     let kinds = [Kind::Memories, Kind::Edges].map(|kind| inputs.has(kind));
     let client = client_args.connect()?;
-    if args.create {
-        create(args, &client, &mut inputs).await?;
+    if args.create && !create::space(args, &client, &mut inputs, &mut warnings).await? {
+        let findings = Findings {
+            empty_files: inputs.readings.into_iter().map(|it| it.file).collect(),
+            ..Findings::default()
+        };
+        let counts = Counts::of_import(kinds, &Loaded::default(), &findings);
+        let counts = counts.with_warnings(args, &findings, warnings);
+        report(args, client_args, counts, &findings, &rejects, None)?;
+        return Ok(Exit::Ok);
     }
     let described = client.describe_space(&args.space).await?;
     let space = described.space.unwrap_or_default();
@@ -158,7 +165,7 @@ pub async fn run(
         embedding_model: space.embedding_model,
         has_embedder: !space.embedder.is_empty(),
     };
-    let (mut counts, findings) = if args.bulk {
+    let (counts, findings) = if args.bulk {
         let filler = Filler {
             space: client.space(&args.space),
             embeddings,
@@ -183,16 +190,17 @@ pub async fn run(
         let (loaded, findings) = loader.load_all(inputs.all, &rules, &mut rejects).await?;
         (Counts::of_import(kinds, &loaded, &findings), findings)
     };
-    counts.json["warnings"] = json!(warnings);
-    if space.keywords {
-        // Records with timestamps, and those of a bulk load, are indexed in the background.
-        super::space::keywords::build(&client.space(&args.space), None, seams).await?;
+    // Records with timestamps, and those of a bulk load, are indexed in the background.
+    if space.keywords && (args.bulk || rules.keep_times || findings.ends_created > 0) {
+        match super::space::keywords::build(&client.space(&args.space), None, seams).await {
+            Err(failure) if failure.code == "ROLE_TOO_LOW" => warnings.add([
+                "the keyword index is completed in the background; searches wait for it".to_owned(),
+            ]),
+            built => _ = built?,
+        }
     }
+    let counts = counts.with_warnings(args, &findings, warnings);
     warn_of_unsearched(args, client_args, &findings);
-    // An empty input is often a failed command before the pipe. An export may well have one.
-    for file in findings.empty_files.iter().filter(|_| args.from.is_none()) {
-        client_args.output.warn(&format!("{file} has no records"));
-    }
     report(
         args,
         client_args,
@@ -256,25 +264,4 @@ fn colocated(
         .insert(Source::open(&written.edges)?)
         .creates_ends = creates_ends;
     Ok(Some(written))
-}
-
-async fn create(args: &ImportArgs, client: &Client, inputs: &mut Inputs) -> Result<(), Failure> {
-    if let Some(request) = inputs.exported.take() {
-        let replicas = request.replicas;
-        if let Err(error) = client.create_space(request).await {
-            let mut failure = Failure::from(error);
-            if failure.code == "TOO_FEW_NODES" {
-                failure.next = format!("--replicas N, with fewer than the {replicas} requested");
-            }
-            return Err(failure);
-        }
-        return Ok(());
-    }
-    let dimension = args.dimension.map_or_else(|| inputs.dimension(), Ok)?;
-    let request = v1::CreateSpaceRequest {
-        if_not_exists: true,
-        ..args.shape.request(&args.space, dimension)
-    };
-    client.create_space(request).await?;
-    Ok(())
 }

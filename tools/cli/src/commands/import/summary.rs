@@ -10,12 +10,33 @@ use crate::bulk::rejects::Rejects;
 use crate::bulk::repeats::Repeats;
 use crate::context::ClientArgs;
 use crate::terminal::failure::Failure;
+use crate::terminal::output::Output;
 use crate::terminal::progress::{counted, rate, thousands};
 use crate::terminal::text::escape;
 
+/// Printed as they arise, and listed in the JSON of the summary.
+pub(super) struct Warnings {
+    output: Output,
+    pub all: Vec<String>,
+}
+
+impl Warnings {
+    pub fn new(output: Output) -> Self {
+        let all = Vec::new();
+        Self { output, all }
+    }
+
+    pub fn add(&mut self, warnings: impl IntoIterator<Item = String>) {
+        for warning in warnings {
+            self.output.warn(&warning);
+            self.all.push(warning);
+        }
+    }
+}
+
 /// The part of the summary in which a bulk load differs from an import through the log.
 pub(super) struct Counts {
-    pub json: Value,
+    json: Value,
     lines: Vec<String>,
 }
 
@@ -49,6 +70,30 @@ impl Counts {
             }),
             lines: lines.collect(),
         }
+    }
+
+    pub fn with_warnings(
+        mut self,
+        args: &ImportArgs,
+        findings: &Findings,
+        mut warnings: Warnings,
+    ) -> Self {
+        // An export may well have gaps and empty files.
+        if args.from.is_none() {
+            warnings.add(findings.gaps.warnings());
+            // An empty input is often a failed command before the pipe.
+            for file in &findings.empty_files {
+                warnings.output.warn(&format!("{file} has no records"));
+            }
+        }
+        if findings.untimed > 0 {
+            let count = counted(findings.untimed, "record has", "records have");
+            warnings.add([format!(
+                "{count} no timestamp that --keep-times could keep, so it is the current time"
+            )]);
+        }
+        self.json["warnings"] = json!(warnings.all);
+        self
     }
 
     pub fn of_bulk_load(filled: &Filled) -> Self {

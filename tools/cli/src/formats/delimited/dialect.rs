@@ -101,6 +101,22 @@ pub(super) fn detect(text: &str, request: Request<'_>) -> io::Result<Dialect> {
     }
 }
 
+/// Whether the text has more than comments and separators.
+pub(in crate::formats) fn has_rows(text: &str) -> bool {
+    let is_row = |line: &str| {
+        let has_cell = line.bytes().any(|it| !SEPARATORS.contains(&it));
+        // A table may have ids such as `#1001`.
+        let is_prose = line
+            .trim_start()
+            .chars()
+            .nth(1)
+            .is_none_or(char::is_whitespace);
+        let is_remark = is_comment(line) && (is_prose || !line.contains([',', ';', '|', '\t']));
+        has_cell && !is_remark && separator_hint(line).is_none()
+    };
+    text.split(['\n', '\r']).any(is_row)
+}
+
 /// Excel's `sep=;`.
 fn separator_hint(line: &str) -> Option<u8> {
     let (key, rest) = line
@@ -121,6 +137,7 @@ fn is_comment(line: &str) -> bool {
 
 fn columns(row: &Split, choices: &[Choice]) -> Vec<Column> {
     let mut columns: Vec<Column> = row.cells.iter().map(|it| Column::parse(it)).collect();
+    super::apoc::mark_edges(&mut columns);
     choose(&mut columns, choices);
     columns
 }

@@ -1,10 +1,12 @@
 //! CSV, TSV and edge lists.
 
+mod apoc;
 mod dialect;
 mod formula;
 mod lines;
 mod read;
 mod write;
 
-pub(super) use read::table;
+pub(super) use dialect::has_rows;
+pub(super) use read::tables;
 pub(super) use write::{Headings, write};

@@ -6,6 +6,7 @@ use std::io;
 use engram_code::encoding::{is_binary, unix_lines};
 use serde_json::Value;
 
+use super::apoc;
 use super::dialect::{Dialect, Shape, detect};
 use super::formula::unescape;
 use super::lines::{Line, Lines};
@@ -16,17 +17,30 @@ use crate::formats::stored::Stored;
 use crate::formats::table::{Cell, Layout, Row, Table, check_width};
 use crate::formats::values::{literal, shown};
 
-pub(in crate::formats) fn table(stored: Stored, request: Request<'_>) -> io::Result<Table> {
+/// One table, or two if the file has both nodes and relationships.
+pub(in crate::formats) fn tables(stored: Stored, request: Request<'_>) -> io::Result<Vec<Table>> {
+    let table = table(stored, request)?;
+    Ok(match apoc::start_of_edges(&table.columns) {
+        Some(start) => apoc::split(table, start, request.kind),
+        None => vec![table],
+    })
+}
+
+fn table(stored: Stored, request: Request<'_>) -> io::Result<Table> {
     let sample = stored.sample()?;
     let dialect = detect(&sample, request).map_err(|error| match is_binary(&sample) {
         true => invalid("it is not JSON, CSV, an edge list, GraphML or Parquet"),
         false => error,
     })?;
     let reader = Reader::new(&stored, dialect)?;
+    check_width(reader.headings.len())?;
     let mut columns = reader.columns();
+    apoc::mark_edges(&mut columns);
     check_width(columns.len())?;
     // Programs that write types and roles into their headers tell `Name` from `name`.
-    let is_plain = !reader.is_exported && !columns.iter().any(|it| it.is_marked);
+    let is_plain = !reader.is_exported
+        && !columns.iter().any(|it| it.is_marked)
+        && apoc::start_of_edges(&columns).is_none();
     if is_plain && !request.options.keep_case {
         lower_case(&mut columns);
     }

@@ -77,6 +77,44 @@ impl Events {
         self.read().map_err(|reason| self.error(reason))
     }
 
+    /// The text up to the end of the current element. Of markup within it, only captions count.
+    pub fn text(&mut self) -> io::Result<Option<String>> {
+        let (mut text, mut caption, mut has_markup) = (String::new(), String::new(), false);
+        let mut within: Vec<bool> = Vec::new();
+        while let Some(item) = self.next_item()? {
+            match (item, within.last()) {
+                (Item::Open(child), _) => {
+                    has_markup = true;
+                    within.push(matches!(child.name.as_str(), "NodeLabel" | "EdgeLabel"));
+                }
+                (Item::Close, None) => break,
+                (Item::Close, Some(_)) => drop(within.pop()),
+                (Item::Text(part), None) => text.push_str(&part),
+                (Item::Text(part), Some(true)) => caption.push_str(&part),
+                (Item::Text(_), Some(false)) => {}
+            }
+            if text.len() + caption.len() > LINE_BYTES_MAX {
+                return Err(self.too_long());
+            }
+        }
+        Ok(match has_markup {
+            true => Some(caption.trim().to_owned()).filter(|it| !it.is_empty()),
+            false => Some(text),
+        })
+    }
+
+    pub fn too_long(&self) -> io::Error {
+        self.error(format!(
+            "an element has more than {LINE_BYTES_MAX} bytes of data"
+        ))
+    }
+
+    pub fn keys_too_long(&self) -> io::Error {
+        self.error(format!(
+            "the names and defaults of the keys have more than {LINE_BYTES_MAX} bytes"
+        ))
+    }
+
     fn read(&mut self) -> Result<Option<Item>, String> {
         let malformed = |error: quick_xml::Error| match error {
             quick_xml::Error::Io(error) => error.to_string(),

@@ -2,6 +2,7 @@
 
 mod events;
 mod read;
+mod scan;
 mod write;
 
 pub(super) use read::tables;

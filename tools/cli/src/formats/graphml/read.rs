@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::io;
 
 use super::events::{Element, Events, Item};
+use super::scan::{Usage, may_repeat, names, scan};
 use crate::formats::decode::invalid;
 use crate::formats::header::{Column, Role, Type};
 use crate::formats::lines::LINE_BYTES_MAX;
@@ -16,14 +17,17 @@ use crate::formats::values::{Decimal, shown, typed};
 const CAPTION: &str = "caption";
 
 pub(in crate::formats) fn tables(stored: &Stored, wanted: Option<Kind>) -> io::Result<Vec<Table>> {
+    // Its errors name a file that is not GraphML better than those of the scan.
+    Reader::new(stored, Kind::Memories, &Usage::default())?;
+    let usages = scan(stored)?;
     let table = |kind: Kind| {
-        let stored = stored.clone();
+        let (stored, usage) = (stored.clone(), usages[kind as usize].clone());
         Ok(Table {
             layout: Layout::GraphMl(kind),
             description: "GraphML".to_owned(),
-            columns: Reader::new(&stored, kind)?.columns,
+            columns: Reader::new(&stored, kind, &usage)?.columns,
             rows: Box::new(move || {
-                let mut reader = Reader::new(&stored, kind)?;
+                let mut reader = Reader::new(&stored, kind, &usage)?;
                 Ok(Box::new(std::iter::from_fn(move || {
                     reader.next_row().transpose()
                 })))
@@ -53,28 +57,43 @@ struct Reader {
     defaults: Vec<Cell>,
     /// The column and type of each key. networkx declares one name once for each type that it has.
     keys: HashMap<String, (usize, Type)>,
+    /// Of the names and defaults of the keys. Every row starts as a copy of the defaults.
+    key_bytes: usize,
+    /// The column of the attribute with labels or a relation, if the file has it.
+    attribute: Option<usize>,
     open: Vec<Open>,
 }
 
 impl Reader {
     /// Reads up to the first graph.
-    fn new(stored: &Stored, kind: Kind) -> io::Result<Self> {
-        let columns = match kind {
+    fn new(stored: &Stored, kind: Kind, usage: &Usage) -> io::Result<Self> {
+        let mut columns = match kind {
             Kind::Memories => vec![Column::marked("<node id>", Role::Id)],
             Kind::Edges => vec![
                 Column::marked("<edge source>", Role::From),
                 Column::marked("<edge target>", Role::To),
             ],
         };
+        let attribute = usage.has_attribute.then_some(columns.len());
+        columns.extend(attribute.map(|_| Column {
+            role: Some(match kind {
+                Kind::Memories => Role::Labels,
+                Kind::Edges => Role::Relation,
+            }),
+            is_marked: true,
+            ..Column::plain(names(kind).1)
+        }));
         let mut reader = Self {
             events: Events::new(stored.text()?),
             kind,
             defaults: vec![Cell::Empty; columns.len()],
             columns,
             keys: HashMap::new(),
+            key_bytes: 0,
+            attribute,
             open: Vec::new(),
         };
-        let mut has_root = false;
+        let (mut has_root, mut is_gephi) = (false, false);
         while let Some(item) = reader.events.next_item()? {
             let Item::Open(element) = item else { continue };
             match element.name.as_str() {
@@ -85,25 +104,46 @@ impl Reader {
                         "it is XML with the root {root}, not GraphML"
                     )));
                 }
-                "key" => reader.declare(&element)?,
+                "key" => {
+                    is_gephi |= element.get("id") == Some("edgelabel");
+                    reader.declare(&element, usage)?;
+                }
                 "graph" => {
+                    reader.finish_columns(usage, is_gephi)?;
                     reader.enter(&element)?;
                     return Ok(reader);
                 }
-                _ => drop(reader.text()?),
+                _ => drop(reader.events.text()?),
             }
         }
         Err(invalid("it has no <graph>"))
     }
 
     fn tag(&self) -> &'static str {
-        match self.kind {
-            Kind::Memories => "node",
-            Kind::Edges => "edge",
-        }
+        names(self.kind).0
     }
 
-    fn declare(&mut self, key: &Element) -> io::Result<()> {
+    /// Adds the keys that are used without being declared, and the roles that other programs mean.
+    fn finish_columns(&mut self, usage: &Usage, is_gephi: bool) -> io::Result<()> {
+        for key in usage.keys.iter().filter(|it| !it.is_empty()) {
+            if !self.keys.contains_key(key) {
+                let at = self.add_key(key, key, Type::Text, Cell::Empty)?;
+                self.columns[at].is_untyped = true;
+            }
+        }
+        let (key, role) = match self.kind {
+            _ if self.attribute.is_some() => return Ok(()),
+            Kind::Memories if is_gephi => ("label", Role::Property),
+            Kind::Memories => ("labelV", Role::Labels),
+            Kind::Edges => ("labelE", Role::Relation),
+        };
+        if let Some((at, _)) = self.keys.get(key) {
+            self.columns[*at].role = Some(role);
+        }
+        Ok(())
+    }
+
+    fn declare(&mut self, key: &Element, usage: &Usage) -> io::Result<()> {
         let of = key
             .get("attr.type")
             .and_then(Type::named)
@@ -117,8 +157,12 @@ impl Reader {
         let mut default = Cell::Empty;
         while let Some(item) = self.events.next_item()? {
             match item {
-                Item::Open(child) if child.name == "default" => default = cell(self.text()?, of),
-                Item::Open(_) => drop(self.text()?),
+                Item::Open(child) if child.name == "default" => {
+                    let text = self.events.text()?;
+                    self.key_bytes += text.as_ref().map_or(0, String::len);
+                    default = cell(text, of);
+                }
+                Item::Open(_) => drop(self.events.text()?),
                 Item::Close => break,
                 Item::Text(_) => {}
             }
@@ -133,6 +177,19 @@ impl Reader {
             .get("attr.name")
             .or(key.get("yfiles.type").map(|_| CAPTION))
             .unwrap_or(id);
+        if !(usage.has_attribute && may_repeat(self.kind, id)) || usage.keys.contains(id) {
+            let at = self.add_key(id, name, of, default)?;
+            self.columns[at].is_untyped = key.get("attr.type").or(key.get("yfiles.type")).is_none();
+        }
+        Ok(())
+    }
+
+    /// Returns its column.
+    fn add_key(&mut self, id: &str, name: &str, of: Type, default: Cell) -> io::Result<usize> {
+        self.key_bytes += id.len() + name.len();
+        if self.key_bytes > LINE_BYTES_MAX {
+            return Err(self.events.keys_too_long());
+        }
         let known = self
             .columns
             .iter()
@@ -143,39 +200,8 @@ impl Reader {
             self.defaults.push(default);
         }
         self.keys.insert(id.to_owned(), (at, of));
-        check_width(self.keys.len())
-    }
-
-    /// The text up to the end of the current element. Of markup within it, only captions count.
-    fn text(&mut self) -> io::Result<Option<String>> {
-        let (mut text, mut caption, mut has_markup) = (String::new(), String::new(), false);
-        let mut within: Vec<bool> = Vec::new();
-        while let Some(item) = self.events.next_item()? {
-            match (item, within.last()) {
-                (Item::Open(child), _) => {
-                    has_markup = true;
-                    within.push(matches!(child.name.as_str(), "NodeLabel" | "EdgeLabel"));
-                }
-                (Item::Close, None) => break,
-                (Item::Close, Some(_)) => drop(within.pop()),
-                (Item::Text(part), None) => text.push_str(&part),
-                (Item::Text(part), Some(true)) => caption.push_str(&part),
-                (Item::Text(_), Some(false)) => {}
-            }
-            if text.len() + caption.len() > LINE_BYTES_MAX {
-                return Err(self.too_long());
-            }
-        }
-        Ok(match has_markup {
-            true => Some(caption.trim().to_owned()).filter(|it| !it.is_empty()),
-            false => Some(text),
-        })
-    }
-
-    fn too_long(&self) -> io::Error {
-        (self.events).error(format!(
-            "an element has more than {LINE_BYTES_MAX} bytes of data"
-        ))
+        check_width(self.keys.len().max(at))?;
+        Ok(at)
     }
 
     fn next_row(&mut self) -> io::Result<Option<Row>> {
@@ -222,6 +248,9 @@ impl Reader {
                 .get(name)
                 .map_or(Cell::Empty, |id| Cell::Value(id.into()));
         }
+        if let Some((at, text)) = self.attribute.zip(element.get(names(self.kind).1)) {
+            cells[at] = Cell::Value(text.into());
+        }
         let by_default = self.open.iter().rev().find_map(|open| match open {
             Open::Graph { is_undirected } => Some(*is_undirected),
             Open::Record(..) | Open::Other => None,
@@ -236,19 +265,38 @@ impl Reader {
     }
 
     fn add_data(&mut self, data: &Element) -> io::Result<()> {
-        let text = self.text()?;
+        let text = self.events.text()?;
         let Some(Open::Record(row, bytes)) = self.open.last_mut() else {
             return Ok(());
         };
         *bytes += text.as_ref().map_or(0, String::len);
         let key = data.get("key").unwrap_or_default();
+        let is_text =
+            |at: usize| matches!(&row.cells[at], Cell::Value(it) if it.as_str() == text.as_deref());
+        if may_repeat(self.kind, key) && self.attribute.is_some_and(is_text) {
+            return Ok(());
+        }
+        // APOC joins labels with colons, which in other files are part of a name.
+        let text = match key == "labelV" && has_id_of_apoc(row) {
+            true => text.map(|it| format!(":{it}")),
+            false => text,
+        };
         match self.keys.get(key) {
-            _ if *bytes > LINE_BYTES_MAX => return Err(self.too_long()),
+            _ if *bytes > LINE_BYTES_MAX => return Err(self.events.too_long()),
             Some(&(at, of)) => row.cells[at] = cell(text, of),
-            None => row.problem = Some(format!("no <key> declares the data {}", shown(key))),
+            None => row.problem = Some("a <data> has no key".to_owned()),
         }
         Ok(())
     }
+}
+
+/// `n` and a number.
+fn has_id_of_apoc(row: &Row) -> bool {
+    let Some(Cell::Value(id)) = row.cells.first() else {
+        return false;
+    };
+    let number = id.as_str().and_then(|it| it.strip_prefix('n'));
+    number.is_some_and(|it| it.parse::<u64>().is_ok())
 }
 
 fn cell(text: Option<String>, of: Type) -> Cell {

@@ -1,0 +1,58 @@
+//! `engram import --create`.
+
+use engram_client::{Client, types as v1};
+
+use super::ImportArgs;
+use super::inputs::Inputs;
+use super::summary::Warnings;
+use crate::commands::space::ensure;
+use crate::terminal::failure::Failure;
+
+/// Returns whether the space exists afterwards. Without any record it is not created, since a space
+/// cannot change the dimension that it would have to guess.
+pub(super) async fn space(
+    args: &ImportArgs,
+    client: &Client,
+    inputs: &mut Inputs,
+    warnings: &mut Warnings,
+) -> Result<bool, Failure> {
+    if let Some(request) = inputs.exported.take() {
+        let replicas = request.replicas;
+        if let Err(mut failure) = ensure::with_settings(client, request).await {
+            if failure.code == "TOO_FEW_NODES" {
+                failure.next = format!("--replicas N, with fewer than the {replicas} requested");
+            }
+            return Err(failure);
+        }
+        return Ok(true);
+    }
+    let dimension = match args.dimension {
+        Some(dimension) => Some(dimension),
+        None => inputs.dimension()?,
+    };
+    let request = v1::CreateSpaceRequest {
+        if_not_exists: true,
+        ..args.shape.request(&args.space, dimension.unwrap_or(0))
+    };
+    let name = &args.space;
+    match ensure::existing(client, name).await? {
+        Some(space) => {
+            let differences = ensure::differences(&space, &request);
+            if let Some(chosen) = differences.iter().find(|it| !it.is_default) {
+                return Err(chosen.refusal(name));
+            }
+            let kept = |it: &ensure::Difference| {
+                format!("space {name} exists and stays as it is: {}", it.text)
+            };
+            warnings.add(differences.iter().map(kept));
+        }
+        None if dimension.is_none() => {
+            warnings.add([format!(
+                "space {name} was not created, because there are no records; engram space create makes an empty one"
+            )]);
+            return Ok(false);
+        }
+        None => drop(client.create_space(request).await?),
+    }
+    Ok(true)
+}

@@ -1,0 +1,60 @@
+//! Warnings of options that have no effect on the files at hand.
+
+use super::ImportArgs;
+use super::inputs::Inputs;
+use crate::bulk::load::{IN_FLIGHT_DEFAULT, OnError};
+use crate::commands::space::MetricArg;
+use crate::formats::records::Kind;
+use crate::terminal::failure::Failure;
+
+pub(super) fn for_records(args: &ImportArgs, inputs: &mut Inputs) -> Result<Vec<String>, Failure> {
+    let mut warnings = Vec::new();
+    let unused = args.reading.without_effect(&inputs.readings);
+    if !unused.is_empty() && !inputs.is_empty()? {
+        warnings.extend(warning(unused, "on files of this format or kind"));
+    }
+    if !inputs.has(Kind::Edges) {
+        let options = [
+            ("--replace", args.replace),
+            ("--require-ends", args.require_ends),
+            ("--create-ends", args.create_ends),
+        ];
+        warnings.extend(warning(given(&options), "without associations"));
+    }
+    if !args.create && !args.dry_run {
+        warnings.extend(warning(shape(args), "without --create"));
+    }
+    Ok(warnings)
+}
+
+pub(super) fn for_diff(args: &ImportArgs) -> Option<String> {
+    let mut unused = given(&[
+        ("--replace", args.replace),
+        ("--on-error", args.on_error != OnError::default()),
+        ("--report", args.report.is_some()),
+        ("--in-flight", args.in_flight != IN_FLIGHT_DEFAULT),
+    ]);
+    unused.extend(shape(args));
+    unused.extend(args.reading.without_effect(&[]));
+    warning(unused, "on a diff")
+}
+
+fn shape(args: &ImportArgs) -> Vec<&'static str> {
+    let shape = &args.shape;
+    given(&[
+        ("--metric", shape.metric != MetricArg::default()),
+        ("--partitions", shape.partitions != 1),
+        ("--replicas", shape.replicas != 0),
+        ("--embedding-model", !shape.embedding_model.is_empty()),
+    ])
+}
+
+fn given(options: &[(&'static str, bool)]) -> Vec<&'static str> {
+    options.iter().filter(|it| it.1).map(|it| it.0).collect()
+}
+
+fn warning(options: impl IntoIterator<Item = &'static str>, when: &str) -> Option<String> {
+    let options = Vec::from_iter(options);
+    let verb = if options.len() == 1 { "has" } else { "have" };
+    (!options.is_empty()).then(|| format!("{} {verb} no effect {when}", options.join(", ")))
+}
