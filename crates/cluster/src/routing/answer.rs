@@ -80,7 +80,9 @@ pub fn api_edge(view: &PartitionView, edge: &FoundEdge) -> Result<v1::Edge, Refu
 /// # Errors
 /// When the text is not a filter.
 pub fn parse_filter(text: &str) -> Result<Option<Filter>, Refusal> {
-    let filter = (!text.is_empty()).then(|| Filter::parse(text)).transpose();
+    let filter = (!text.is_empty())
+        .then(|| Filter::parse_extended(text))
+        .transpose();
     filter.map_err(|error| Refusal::Invalid(error.to_string()))
 }
 

@@ -45,12 +45,7 @@ impl Services {
         input::filter(&request.filter)?;
         let space = self.space(&request.space, deadline).await?;
         let detach = self.detaches(request.detach, request.purge)?;
-        let filter = without_names(&space, request.filter);
-        let request = v1::ForgetWhereRequest {
-            detach,
-            filter,
-            ..request
-        };
+        let request = v1::ForgetWhereRequest { detach, ..request };
         let reading = Reading::new(&space, &Freshness::Linearizable, deadline);
         let mut progress = Progress::default();
         let complete = match self.forget_pages(&reading, &request, &mut progress).await {
@@ -76,8 +71,9 @@ impl Services {
     ) -> Result<bool, Failure> {
         let seams = self.router().seams();
         let last_start = self.router().deadline(reading.deadline.left(seams) / 2);
+        let filter = without_names(reading.space, request.filter.clone());
         let mut query = PageQuery {
-            filter: &request.filter,
+            filter: &filter,
             after: None,
             limit: LIST_LIMIT_MAX,
             with_embedding: false,
@@ -123,7 +119,7 @@ impl Services {
             query.after = page.next;
             if page.next.is_none() && !std::mem::take(&mut progress.missed) {
                 if request.purge {
-                    Box::pin(self.purge_former(reading, &request.filter)).await?;
+                    Box::pin(self.purge_former(reading, &filter)).await?;
                 }
                 if request.purge && reading.space.text.is_some() {
                     // Chunks and names that were removed earlier may have been on any partition.

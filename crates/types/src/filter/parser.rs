@@ -7,13 +7,31 @@ use super::{
 use crate::limits::{FILTER_BYTES_MAX, FILTER_DEPTH_MAX};
 use crate::model::{MemoryId, Relation, Unit};
 
+/// The bytes and the levels that a node may put around a caller's filter.
+const ADDED_BYTES_MAX: usize = 256;
+const ADDED_DEPTH_MAX: usize = 2;
+
 impl Filter {
     /// Parses a filter. An empty text is no filter: callers take it as "all" before this.
     ///
     /// # Errors
     /// When the text is too long, nested too deep, or not of the grammar.
     pub fn parse(text: &str) -> Result<Self, FilterError> {
-        if text.len() > FILTER_BYTES_MAX {
+        Self::parse_within(text, FILTER_BYTES_MAX, FILTER_DEPTH_MAX)
+    }
+
+    /// Parses a filter that a node has checked, and to which it may have added conditions.
+    ///
+    /// # Errors
+    /// As [`Self::parse`].
+    #[doc(hidden)]
+    pub fn parse_extended(text: &str) -> Result<Self, FilterError> {
+        let bytes_max = FILTER_BYTES_MAX + ADDED_BYTES_MAX;
+        Self::parse_within(text, bytes_max, FILTER_DEPTH_MAX + ADDED_DEPTH_MAX)
+    }
+
+    fn parse_within(text: &str, bytes_max: usize, depth_max: usize) -> Result<Self, FilterError> {
+        if text.len() > bytes_max {
             let reason = FilterErrorReason::TooLong { bytes: text.len() };
             return Err(FilterError {
                 position: FILTER_BYTES_MAX,
@@ -24,6 +42,7 @@ impl Filter {
             tokens: tokens(text)?,
             next: 0,
             depth: 0,
+            depth_max,
         };
         let expression = parser.any()?;
         match parser.peek() {
@@ -38,6 +57,7 @@ struct Parser {
     tokens: Vec<(usize, Token)>,
     next: usize,
     depth: usize,
+    depth_max: usize,
 }
 
 type Parsed<T> = Result<T, FilterError>;
@@ -108,7 +128,7 @@ impl Parser {
     }
 
     fn one(&mut self) -> Parsed<Expression> {
-        if self.depth == FILTER_DEPTH_MAX {
+        if self.depth == self.depth_max {
             return Err(self.error(FilterErrorReason::TooDeep));
         }
         self.depth += 1;

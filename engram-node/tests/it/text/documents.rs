@@ -76,6 +76,30 @@ fn names_are_listed_and_counted_only_on_request() {
 }
 
 #[test]
+fn a_filter_may_reach_its_limits_although_names_are_left_out() {
+    let project = Project::new();
+    project.json(&["space", "create", "s", "--keywords", "--history", "1h"]);
+    let long = |bytes: usize| format!("not label = '{}'", "x".repeat(bytes - 14));
+    let deep =
+        |levels: usize| format!("{}confidence > 0{}", "(".repeat(levels), ")".repeat(levels));
+    for (branch, filter) in [("long", long(4_096)), ("deep", deep(31))] {
+        project.json(&["remember", "s", "a lantern", "--id", "a"]);
+        project.json(&["branch", "create", "s", branch]);
+        assert_eq!(
+            project.json(&["count", "s", "--filter", &filter])["count"],
+            1
+        );
+        assert_eq!(ids(&project.list(&filter).into()), ["a"]);
+        project.json(&["forget", "s", "--filter", &filter, "--purge", "--yes"]);
+        assert_eq!(project.json(&["count", &format!("s@{branch}")])["count"], 0);
+    }
+    for filter in [long(4_097), deep(32)] {
+        let output = project.run_with(&["count", "s", "--filter", &filter], "");
+        assert!(!output.status.success());
+    }
+}
+
+#[test]
 fn a_purge_reaches_the_partitions_of_earlier_chunks() {
     let project = Project::new();
     project.json(&["space", "create", "s", "--keywords", "--partitions", "4"]);
