@@ -97,12 +97,13 @@ impl Partition {
             let stored = record.vector.filter(|_| !vector.is_empty());
             let stored = stored.map(|id| read::vector(&*view.reader, self.id, id));
             let distance = |row: &[f32]| kernel.distance(config.metric, &query, &Row::new(row)).0;
+            let terms = record.text.map(|it| it.terms).unwrap_or_default();
             scored.push(Scored {
                 distance: stored
                     .transpose()?
                     .flatten()
                     .map(|it| distance(&it.components)),
-                terms: keywords.contributions(&record.text.map(|it| it.terms).unwrap_or_default()),
+                terms: keywords.contributions_of(&terms, &record.memory.content),
                 memory: record.memory,
             });
         }

@@ -12,7 +12,7 @@ use super::record::{
     ConflictRecord, MemoryRecord, PurgeRecord, SourceRemovals, StateRecord, VectorRecord,
 };
 use super::reembed::ReembedRecord;
-use super::text_index::{IndexedText, TextChange};
+use super::text_index::TextChange;
 use super::touched::Touched;
 use super::{Applier, digest};
 use crate::edges::{EdgeRecord, Properties};
@@ -180,15 +180,8 @@ impl<'a> Step<'a> {
                 before,
                 after,
             });
-            let after = record.as_ref().and_then(IndexedText::of);
-            let before = touched.now().and_then(IndexedText::of);
-            if before != after {
-                self.text_changes.push(TextChange {
-                    hash,
-                    before,
-                    after,
-                });
-            }
+            let text_change = TextChange::between(hash, touched.now(), record.as_ref());
+            self.text_changes.extend(text_change);
             touched.set(record);
         }
     }

@@ -1,7 +1,8 @@
 //! The keyword index and the keys of the embedding cache.
 //!
 //! Like the attribute index it lives in memory: it is read from the terms in the memory records when
-//! the partition opens, and follows every applied command (ADR 0024).
+//! the partition opens, and follows every applied command (ADR 0024). It also holds the forms of the
+//! words with punctuation, which it derives from the contents (ADR 0038).
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap, HashMap};
@@ -10,7 +11,9 @@ use std::hash::BuildHasherDefault;
 use super::record::MemoryRecord;
 use crate::planted;
 use crate::storage::StorageError;
-use crate::text::{KeywordQuery, MemoryText, NAME_LABEL, Statistics, Term, VectorKey};
+use crate::text::{
+    KeywordQuery, MemoryText, NAME_LABEL, Statistics, Term, Terms, VectorKey, forms,
+};
 use crate::types::MemoryHash;
 
 /// Documents whose scores are added up together; their sums fit the first-level cache.
@@ -28,15 +31,28 @@ type ByHash<K, V> = HashMap<K, V, BuildHasherDefault<seahash::SeaHasher>>;
 #[derive(Clone, Debug, PartialEq)]
 pub struct IndexedText {
     text: MemoryText,
+    forms: Terms,
     is_name: bool,
+}
+
+/// What an [`IndexedText`] is made of: the terms, the content, and whether the memory is a name.
+fn source(record: &MemoryRecord) -> Option<(&MemoryText, &str, bool)> {
+    let is_name = record.memory.labels.contains(NAME_LABEL);
+    Some((record.text.as_ref()?, &record.memory.content, is_name))
 }
 
 impl IndexedText {
     pub fn of(record: &MemoryRecord) -> Option<Self> {
+        let (text, content, is_name) = source(record)?;
         Some(Self {
-            text: record.text.clone()?,
-            is_name: record.memory.labels.contains(NAME_LABEL),
+            text: text.clone(),
+            forms: forms(if is_name { "" } else { content }),
+            is_name,
         })
+    }
+
+    fn postings(&self) -> impl Iterator<Item = (Term, u16)> + '_ {
+        self.text.terms.iter().chain(self.forms.iter())
     }
 }
 
@@ -46,6 +62,21 @@ pub struct TextChange {
     pub hash: MemoryHash,
     pub before: Option<IndexedText>,
     pub after: Option<IndexedText>,
+}
+
+impl TextChange {
+    /// `None` if the index stays as it is.
+    pub fn between(
+        hash: MemoryHash,
+        before: Option<&MemoryRecord>,
+        after: Option<&MemoryRecord>,
+    ) -> Option<Self> {
+        (before.and_then(source) != after.and_then(source)).then(|| Self {
+            hash,
+            before: before.and_then(IndexedText::of),
+            after: after.and_then(IndexedText::of),
+        })
+    }
 }
 
 #[derive(Clone, Copy)]
@@ -86,17 +117,18 @@ impl TextIndex {
             return;
         }
         if let Some(before) = &change.before {
-            self.remove(change.hash, &before.text);
+            self.remove(change.hash, before);
         }
         if let Some(after) = &change.after {
             self.insert(change.hash, after);
         }
     }
 
-    pub fn insert(&mut self, hash: MemoryHash, IndexedText { text, is_name }: &IndexedText) {
+    pub fn insert(&mut self, hash: MemoryHash, indexed: &IndexedText) {
+        let IndexedText { text, is_name, .. } = indexed;
         let document = u32::try_from(self.documents.len())
             .unwrap_or_else(|_| panic!("more than 2^32 documents in one partition"));
-        for (term, count) in text.terms.iter() {
+        for (term, count) in indexed.postings() {
             let postings = self.postings.entry(term).or_default();
             postings.list.push(Posting { document, count });
             postings.live += 1;
@@ -112,12 +144,12 @@ impl TextIndex {
         self.total_length += u64::from(length);
     }
 
-    fn remove(&mut self, hash: MemoryHash, text: &MemoryText) {
+    fn remove(&mut self, hash: MemoryHash, indexed: &IndexedText) {
         // A branch lacks what its parent's backfill has indexed since.
         let Some((document, _)) = self.numbers.remove(&hash) else {
             return;
         };
-        for (term, _) in text.terms.iter() {
+        for (term, _) in indexed.postings() {
             let Some(postings) = self.postings.get_mut(&term) else {
                 continue;
             };
@@ -127,7 +159,7 @@ impl TextIndex {
                 self.postings.remove(&term);
             }
         }
-        if let Some(key) = text.vector_key {
+        if let Some(key) = indexed.text.vector_key {
             self.vector_keys.remove(&(key, hash));
         }
         self.documents[document as usize] = None;
@@ -270,7 +302,6 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::text::Terms;
 
     fn indexed(words: &[u8]) -> IndexedText {
         let content: String = words.iter().map(|word| format!("{word} ")).collect();
@@ -278,6 +309,7 @@ mod tests {
         text.vector_key = Some(VectorKey::of("model", &content));
         IndexedText {
             text,
+            forms: forms("node.js"),
             is_name: false,
         }
     }

@@ -250,11 +250,18 @@ fn index_keywords(map: &mut ClusterMap, id: SpaceId) -> Result<ControlOutcome, C
     let unknown = || ControlRefusal::UnknownSpace {
         name: id.to_string(),
     };
+    let analyser = map.newest_analyser();
     let space = map.spaces.get_mut(&id).ok_or_else(unknown)?;
     if space.text.is_none() {
         history::check_unpinned(space, "get a keyword index")?;
     }
     space.text.get_or_insert_default();
+    let root = space.root_name().to_owned();
+    // Branches move with their space, so that their answers stay comparable.
+    let family = map.spaces.values_mut().filter(|it| it.root_name() == root);
+    for text in family.filter_map(|it| it.text.as_mut()) {
+        text.analyser = analyser;
+    }
     Ok(ControlOutcome::Done)
 }
 
@@ -301,6 +308,10 @@ fn create_space(
         space: id,
         ..space.config.clone()
     };
+    let text = text.map(|text| TextSettings {
+        analyser: map.newest_analyser(),
+        ..text.clone()
+    });
     map.spaces.insert(
         id,
         SpaceRecord {
@@ -308,7 +319,7 @@ fn create_space(
             replicas: space.replicas,
             partitions,
             local_fallback: space.local_fallback,
-            text: text.cloned(),
+            text,
             history: retention_millis.map(|millis| Arc::new(SpaceHistory::new(millis))),
             extensions: Default::default(),
             as_of: None,

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use engram_core::command::ReembedPhase;
 use engram_core::history::{Cursor, PinId};
 use engram_core::planted;
+use engram_core::text::AnalyserVersion;
 use engram_core::types::{
     GroupId, HashSlot, NodeId, PartitionId, Release, SlotRange, SpaceConfig, SpaceId,
 };
@@ -36,6 +37,8 @@ const FORMAT_WITH_HISTORY: u8 = 6;
 const FORMAT_WITH_EXTENSIONS: u8 = 7;
 /// [`FORMAT_WITH_EXTENSIONS`], then the keys and quotas. Written only if there are some.
 const FORMAT_WITH_TENANCY: u8 = 8;
+/// [`FORMAT_WITH_TENANCY`], then the spaces whose analyser is not the first. Written only if there are some.
+const FORMAT_WITH_ANALYSERS: u8 = 9;
 /// The format before, without the last fields, and what these are then.
 const FORMAT_BEFORE: u8 = 3;
 const NEW_FIELDS: [u8; 2] = [0, 1];
@@ -45,7 +48,7 @@ const NEW_FIELDS: [u8; 2] = [0, 1];
 pub enum MapError {
     #[error("the cluster map is empty")]
     Empty,
-    #[error("the cluster map has format {0}, but this version reads up to {FORMAT_WITH_TENANCY}")]
+    #[error("the cluster map has format {0}, but this version reads up to {FORMAT_WITH_ANALYSERS}")]
     Format(u8),
     #[error("the cluster map is damaged: {0}")]
     Damaged(String),
@@ -174,6 +177,9 @@ pub struct TextSettings {
     pub reembedding: Option<Reembedding>,
     /// The space has switched to another model at least once.
     pub is_reembedded: bool,
+    /// The control group sets it, by the cluster's release (ADR 0038).
+    #[serde(skip)]
+    pub analyser: AnalyserVersion,
 }
 
 /// A change of model that is under way (ADR 0025).
@@ -290,7 +296,18 @@ impl ClusterMap {
             .map(|(id, space)| (*id, &*space.extensions))
             .filter(|(_, extensions)| **extensions != SpaceExtensions::default())
             .collect();
+        let analysers: Vec<(SpaceId, AnalyserVersion)> = (texts.iter())
+            .map(|(id, text)| (*id, text.analyser))
+            .filter(|(_, analyser)| *analyser != AnalyserVersion::First)
+            .collect();
         let encoded = match texts.is_empty() {
+            _ if !analysers.is_empty() => postcard::to_extend(
+                &(
+                    ((((self, texts), histories), extensions), &*self.tenancy),
+                    analysers,
+                ),
+                vec![FORMAT_WITH_ANALYSERS],
+            ),
             _ if *self.tenancy != Tenancy::default() => postcard::to_extend(
                 &((((self, texts), histories), extensions), &*self.tenancy),
                 vec![FORMAT_WITH_TENANCY],
@@ -344,7 +361,20 @@ impl ClusterMap {
             map.tenancy = Arc::new(tenancy);
             map
         };
+        let with_analysers = |(rest, analysers): (_, Vec<(SpaceId, AnalyserVersion)>)| {
+            let mut map = with_tenancy(rest);
+            for (id, analyser) in analysers {
+                let space = map.spaces.get_mut(&id).or(map.dropping.get_mut(&id));
+                if let Some(text) = space.and_then(|space| space.text.as_mut()) {
+                    text.analyser = analyser;
+                }
+            }
+            map
+        };
         match *format {
+            FORMAT_WITH_ANALYSERS => postcard::from_bytes(rest)
+                .map(with_analysers)
+                .map_err(damaged),
             FORMAT_WITH_TENANCY => postcard::from_bytes(rest)
                 .map(with_tenancy)
                 .map_err(damaged),
@@ -358,6 +388,15 @@ impl ClusterMap {
             MAP_FORMAT => postcard::from_bytes(rest).map_err(damaged),
             FORMAT_BEFORE => postcard::from_bytes(&[rest, &NEW_FIELDS].concat()).map_err(damaged),
             other => Err(MapError::Format(other)),
+        }
+    }
+
+    /// The analyser of a new keyword index: the newest that every node has.
+    #[must_use]
+    pub fn newest_analyser(&self) -> AnalyserVersion {
+        match self.release >= Release::THIRD {
+            true => AnalyserVersion::Second,
+            false => AnalyserVersion::First,
         }
     }
 
@@ -653,6 +692,12 @@ impl SpaceRecord {
         self.embedder() == Some(embedder) && self.config.embedding_model == model
     }
 
+    /// `None` without a keyword index.
+    #[must_use]
+    pub fn analyser(&self) -> Option<AnalyserVersion> {
+        self.text.as_ref().map(|text| text.analyser)
+    }
+
     #[must_use]
     pub fn reembedding(&self) -> Option<&Reembedding> {
         self.text.as_ref()?.reembedding.as_ref()
@@ -674,5 +719,38 @@ impl SpaceRecord {
             .iter()
             .find(|partition| partition.slots.contains(slot));
         *owner.unwrap_or_else(|| panic!("no partition of {} owns {slot:?}", self.config.name))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::control::apply::apply;
+    use crate::control::{ControlCommand, samples};
+
+    #[test]
+    fn the_second_analyser_waits_for_the_upgrade_and_survives_encoding() {
+        let mut map = ClusterMap::default();
+        apply(&mut map, &samples::init());
+        let create = |name: &str| {
+            ControlCommand::CreateTextSpace(samples::space(name, &[&[1]]), TextSettings::default())
+        };
+        let index = ControlCommand::IndexKeywords { space: SpaceId(1) };
+        let analysers = |map: &ClusterMap| {
+            let decoded = ClusterMap::decode(&map.encode()).unwrap();
+            assert_eq!(decoded, *map);
+            Vec::from_iter(decoded.spaces.values().filter_map(SpaceRecord::analyser))
+        };
+        let [first, second] = [AnalyserVersion::First, AnalyserVersion::Second];
+
+        map.release = Release::SECOND;
+        apply(&mut map, &create("old"));
+        apply(&mut map, &index);
+        assert_eq!(map.encode()[0], FORMAT_WITH_TEXT);
+        map.release = Release::THIRD;
+        apply(&mut map, &create("new"));
+        assert_eq!(analysers(&map), [first, second]);
+        apply(&mut map, &index);
+        assert_eq!(analysers(&map), [second, second]);
     }
 }

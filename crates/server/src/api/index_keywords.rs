@@ -1,6 +1,8 @@
 //! IndexKeywords, and the backfill that gives terms to the memories that were stored without them:
 //! before the space had a keyword index, by a bulk load, or from an older backup.
 //!
+//! A space that has an index moves to the newest analyser, which needs no new terms (ADR 0038).
+//!
 //! The leader of each partition proposes the terms through the log. It keeps no state, so any later
 //! leader finishes the work.
 
@@ -36,7 +38,7 @@ impl Services {
         deadline: Deadline,
     ) -> Result<v1::IndexKeywordsResponse, Failure> {
         let space = self.space(&request.space, deadline).await?;
-        if space.text.is_none() {
+        if space.analyser() != Some(self.router().map().newest_analyser()) {
             self.require_finished_upgrade("a keyword index")?;
             let space = space.config.space;
             let wait = deadline.left(self.router().seams());

@@ -13,7 +13,7 @@ use engram_cluster::control::SpaceRecord;
 use engram_cluster::routing::Deadline;
 use engram_core::partition::VertexKind;
 use engram_core::search::{EdgeAnswer, EdgeAsk, Found, Hit, Mode, Scored, Search, leg_size};
-use engram_core::text::{KeywordQuery, Terms, is_name_link};
+use engram_core::text::{KeywordQuery, KeywordQuestion, is_name_link};
 use engram_core::types::{MemoryHash, Metric};
 use engram_proto::convert::{DecodeError, fixed, hashes_to_peer, question_to_peer};
 use engram_proto::peer::text_query::Query;
@@ -142,10 +142,12 @@ impl Services {
         text: &str,
         positions: &mut Positions,
     ) -> Result<KeywordQuery, Failure> {
-        let terms = Terms::of(text);
-        let statistics = self.term_statistics(reading, &terms, positions).await?;
+        let question = KeywordQuestion::new(text, reading.space.analyser().unwrap_or_default());
+        let statistics = self
+            .term_statistics(reading, question.terms(), positions)
+            .await?;
         match statistics.pending {
-            0 => Ok(KeywordQuery::weighted(&terms, &statistics)),
+            0 => Ok(question.weighted(&statistics)),
             pending => Err(Failure::IndexBuilding { pending }),
         }
     }

@@ -14,6 +14,8 @@ impl Release {
     pub const FIRST: Self = Self::new(0, 1);
     /// 0.2
     pub const SECOND: Self = Self::new(0, 2);
+    /// 0.3
+    pub const THIRD: Self = Self::new(0, 3);
 
     #[must_use]
     pub const fn new(major: u16, minor: u16) -> Self {

@@ -9,7 +9,8 @@ use unicode_segmentation::UnicodeSegmentation as _;
 use super::characters::{fold, is_unspaced};
 use super::stop_words::is_stop_word;
 
-/// The version of the rules of [`tokens`].
+/// The version of the rules of [`tokens`], whose terms are stored. Every
+/// [`AnalyserVersion`](super::AnalyserVersion) builds on these.
 pub const ANALYSER_VERSION: u32 = 1;
 /// Longest token, in bytes of UTF-8. A longer word is cut.
 pub const TOKEN_BYTES_MAX: usize = 64;

@@ -3,6 +3,7 @@
 //! The coordinator computes the weights once. Partitions then use only IEEE arithmetic in the
 //! query's order of terms, so a memory has the same score on any layout.
 
+use super::forms::{forms, may_be_form};
 use super::{Term, Terms};
 
 const K1: f64 = 1.2;
@@ -75,8 +76,18 @@ impl KeywordQuery {
     /// What each term of the query adds to the score of a memory with these terms.
     #[must_use]
     pub fn contributions(&self, terms: &Terms) -> Vec<f64> {
+        self.contributions_of(terms, "")
+    }
+
+    /// As [`Self::contributions`], with the forms in the memory's content. They add nothing to its length.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn contributions_of(&self, terms: &Terms, content: &str) -> Vec<f64> {
+        let asks_for_forms = self.terms.iter().any(|(term, _)| may_be_form(*term));
+        let forms = forms(if asks_for_forms { content } else { "" });
         let (scorer, length) = (self.scorer(), terms.length());
-        let part = |(term, weight): &(Term, f64)| scorer.score(*weight, terms.count(*term), length);
+        let count = |term: Term| terms.count(term).max(forms.count(term));
+        let part = |(term, weight): &(Term, f64)| scorer.score(*weight, count(*term), length);
         self.terms.iter().map(part).collect()
     }
 

@@ -1,6 +1,6 @@
 //! How the chunks of a document are marked.
 
-use crate::model::{Memory, Value};
+use crate::model::{Memory, MemoryId, Value, Values};
 
 /// The property that says which document a chunk belongs to, and where in it.
 pub const PROPERTY: &str = "engram";
@@ -19,4 +19,26 @@ pub fn hit_id(memory: &Memory) -> Option<String> {
         (Value::Boolean(true), Value::Text(id)) => Some(id.clone()),
         _ => None,
     }
+}
+
+/// Whether a text has nothing that a reader would see.
+#[must_use]
+#[doc(hidden)]
+pub fn is_blank(text: &str) -> bool {
+    text.chars().all(|character| {
+        character.is_whitespace()
+            || character.is_control()
+            || matches!(
+                character,
+                '\u{ad}' | '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}'
+            )
+    })
+}
+
+/// Whether the memory with this id and these values is the first chunk of a document.
+pub(crate) fn is_first_chunk(id: &MemoryId, values: &Values) -> bool {
+    let Some(Value::Object(fields)) = values.get(PROPERTY) else {
+        return false;
+    };
+    matches!(fields.get(DOCUMENT), Some(Value::Text(document)) if document == id.as_str())
 }

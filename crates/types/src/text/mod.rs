@@ -4,7 +4,10 @@ mod analyser;
 mod bm25;
 mod characters;
 pub mod document;
+mod excerpt;
+mod forms;
 mod names;
+mod question;
 mod spans;
 mod stop_words;
 mod terms;
@@ -12,11 +15,18 @@ mod terms;
 pub use analyser::{ANALYSER_VERSION, TOKEN_BYTES_MAX, tokens};
 pub use bm25::{KeywordQuery, Statistics};
 #[doc(hidden)]
+pub use excerpt::Excerpts;
+#[doc(hidden)]
+pub use forms::forms;
+#[doc(hidden)]
 pub use names::{ABOUT, MENTION_WEIGHT};
 pub use names::{
     LINKS_MAX, NAME_BYTES_MAX, NAME_PREFIX, NameLink, QUERY_NAMES_MAX, SUPPLIED_LINKS_MAX, links,
     name_id, next_link, part_of_link, query_names, supplied_links,
 };
+pub use question::AnalyserVersion;
+#[doc(hidden)]
+pub use question::KeywordQuestion;
 pub use terms::{MalformedTerms, MemoryText, Term, Terms, VectorKey};
 
 /// The label of the memories that stand for names. A search passes through them and never returns one.

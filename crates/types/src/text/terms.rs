@@ -1,5 +1,5 @@
-//! What a memory's record keeps for text search. It is computed before the log, so replicas never
-//! run the analyser (ADR 0024).
+//! What a memory's record keeps for text search. It is computed before the log, so what replicas
+//! store never depends on their own analyser (ADR 0024).
 
 use std::collections::BTreeMap;
 
@@ -39,9 +39,12 @@ impl Terms {
     /// Analyses a text. Terms that first appear after [`TERMS_PER_MEMORY_MAX`] others are left out.
     #[must_use]
     pub fn of(text: &str) -> Self {
+        Self::counted(tokens(text).iter().map(|token| Term::of(token)))
+    }
+
+    pub(super) fn counted(terms: impl IntoIterator<Item = Term>) -> Self {
         let mut counts: BTreeMap<Term, u16> = BTreeMap::new();
-        for token in tokens(text) {
-            let term = Term::of(&token);
+        for term in terms {
             if counts.len() < TERMS_PER_MEMORY_MAX || counts.contains_key(&term) {
                 let count = counts.entry(term).or_default();
                 *count = count.saturating_add(1);

@@ -4,7 +4,7 @@ use engram_core::command::ReembedPhase;
 use engram_core::types::{SpaceConfig, SpaceId};
 
 use crate::control::command::{ControlOutcome, ControlRefusal};
-use crate::control::map::{ClusterMap, ReembedTarget, Reembedding, SpaceRecord};
+use crate::control::map::{ClusterMap, ReembedTarget, Reembedding, SpaceRecord, TextSettings};
 
 type Outcome = Result<ControlOutcome, ControlRefusal>;
 
@@ -21,7 +21,7 @@ fn conflict(reason: String) -> Outcome {
 
 /// Starting the change that is under way again clears its failure.
 pub(super) fn start(map: &mut ClusterMap, id: SpaceId, target: &ReembedTarget) -> Outcome {
-    let round = map.index;
+    let (round, analyser) = (map.index, map.newest_analyser());
     let space = space_of(map, id)?;
     super::splits::check_not_splitting(space, "change its model")?;
     let invalid = |reason: String| ControlRefusal::InvalidConfig { reason };
@@ -45,7 +45,11 @@ pub(super) fn start(map: &mut ClusterMap, id: SpaceId, target: &ReembedTarget) -
         Some(job) if job.phase != ReembedPhase::Staging => {}
         None | Some(_) => {
             super::history::check_unpinned(space, "change its model")?;
-            space.text.get_or_insert_default().reembedding = Some(Reembedding {
+            let text = space.text.get_or_insert_with(|| TextSettings {
+                analyser,
+                ..TextSettings::default()
+            });
+            text.reembedding = Some(Reembedding {
                 target: target.clone(),
                 round,
                 phase: ReembedPhase::Staging,

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use engram_client::SpaceClient;
+use engram_client::{Client, SpaceClient};
 use engram_seams::Seams;
+use engram_types::model::Release;
 use serde_json::json;
 
 use crate::commands::cluster::watch::WaitArgs;
@@ -17,15 +18,24 @@ const POLL: Duration = Duration::from_millis(100);
 const STALL_LIMIT: Duration = Duration::from_secs(120);
 
 pub(crate) async fn alter(
-    space: &SpaceClient,
+    client: &Client,
+    name: &str,
     wait: &WaitArgs,
     client_args: &ClientArgs,
     seams: &Seams,
 ) -> Result<Exit, Failure> {
     let limit = wait.no_wait.then_some(Duration::ZERO).or(wait.wait_limit);
-    let (name, pending) = (space.name(), build(space, limit, seams).await?);
+    let space = &client.space(name);
+    let pending = build(space, limit, seams).await?;
     if pending > 0 && !wait.no_wait {
         return Err(unfinished(space, "--wait-limit has passed", pending));
+    }
+    let release = client.status().await.ok();
+    let release = release.and_then(|status| Release::of(&status.release));
+    if release.is_some_and(|release| release < Release::THIRD) {
+        client_args.output.warn(
+            "the index has version 1 of the analyser; for version 2, run engram cluster upgrade and then this command again",
+        );
     }
     let value = json!({ "space": name, "keywords": true, "pending": pending });
     client_args.output.print(&value, || match pending {

@@ -1,5 +1,6 @@
 //! `engram space create|list|describe|alter|reembed|drop`.
 
+pub(super) mod ensure;
 pub(super) mod keywords;
 mod reembed;
 mod split;
@@ -51,7 +52,7 @@ pub enum SpaceCommand {
         /// Split the space into this many partitions while it serves; Ctrl-C only ends the wait
         #[arg(long, conflicts_with_all = ["replicas", "keywords", "history", "on_interrupt"])]
         partitions: Option<u32>,
-        /// Build a keyword index, which `add` and `search` need
+        /// Build a keyword index, which `add` and `search` need, or move it to the newest analyser
         #[arg(long, conflicts_with_all = ["replicas", "dry_run", "on_interrupt"])]
         keywords: bool,
         /// How long changes are kept: a duration such as 24h, forever, or off
@@ -236,7 +237,7 @@ pub async fn run(
             replicas: None,
             wait,
             ..
-        } => return keywords::alter(&client.space(name), wait, client_args, seams).await,
+        } => return keywords::alter(&client, name, wait, client_args, seams).await,
         SpaceCommand::Alter {
             name,
             replicas: Some(replicas),
