@@ -14,6 +14,7 @@ use futures::future::try_join_all;
 use tokio::sync::oneshot;
 use tonic::Status;
 
+use super::add::{Door, Revisions};
 use super::failure::{Failure, InputError};
 use super::input::{self, Requester};
 use super::put_edge::edge_write;
@@ -42,6 +43,19 @@ struct Sorted {
     memories: u32,
 }
 
+/// A batch that is ready for the log.
+struct Checked {
+    space: SpaceRecord,
+    requester: Requester,
+    sorted: Sorted,
+    /// The number of truncated memories.
+    truncated: u64,
+    revisions: Revisions,
+}
+
+/// What became of the operations of a batch, by their index.
+type Written = (Positions, Vec<(u32, OpOutcome)>);
+
 impl Services {
     /// Acknowledgements come in the order of the batches. The first failure ends the stream; what
     /// was not acknowledged can be sent again under the same request ids.
@@ -67,7 +81,8 @@ impl Services {
         self.router().seams().spawn("import-batch", async move {
             let importing = async {
                 // A batch takes the place of one call; it waits for it, which slows the sender.
-                let _place = services.place().await?;
+                let place = services.place().await;
+                let _place = place.map_err(|failure| services.status(&failure))?;
                 services.import_batch(batch).await
             };
             let ended = tokio::select! {
@@ -75,20 +90,43 @@ impl Services {
                 ended = importing => ended,
                 () = done.closed() => return,
             };
-            drop(done.send(ended.map_err(|failure| services.status(&failure))));
+            drop(done.send(ended));
         });
         let ended = acknowledged.await;
         ended.unwrap_or_else(|_| Err(Status::unavailable("the node is shutting down")))
     }
 
-    async fn import_batch(&self, batch: v1::ImportBatch) -> Result<v1::ImportAck, Failure> {
+    async fn import_batch(&self, batch: v1::ImportBatch) -> Result<v1::ImportAck, Status> {
+        let deadline = self.router().deadline(BATCH_WAIT);
+        let checked = self.check_batch(batch, deadline).await;
+        let Checked {
+            space,
+            requester,
+            mut sorted,
+            truncated,
+            revisions,
+        } = checked.map_err(|it| self.status(&it))?;
+        let written = self.write_sorted(requester, &mut sorted, deadline).await;
+        let ack = written.and_then(|written| sorted.acknowledge(requester, written));
+        // Other partitions may have stored their part.
+        let mut ack = ack.map_err(|failure| status::interrupted(&failure))?;
+        let token = self.finish_revisions(&space, revisions, ack.token.take(), deadline);
+        ack.token = token.await.map_err(|failure| self.status(&failure))?;
+        Ok(v1::ImportAck { truncated, ..ack })
+    }
+
+    /// All that comes before the first write.
+    async fn check_batch(
+        &self,
+        batch: v1::ImportBatch,
+        deadline: Deadline,
+    ) -> Result<Checked, Failure> {
         let items = batch.memories.len() + batch.edges.len();
         input::at_most("the batch", "items", items, IMPORT_BATCH_ITEMS_MAX)?;
         if !batch.chunk.is_empty() {
             // Of a chunk nothing is taken when anything of it is wrong.
             input::at_most("items beside a chunk", "items", items, 0)?;
         }
-        let deadline = self.router().deadline(BATCH_WAIT);
         let space = self.space(&batch.space, deadline).await?;
         let requester = self.requester(batch.request.as_ref())?;
         // A repeated batch may have been applied, so a refusal could not say that it was not.
@@ -108,28 +146,41 @@ impl Services {
             let ops: Result<_, _> = ops.map(|op| op_for(release, op)).collect();
             sort_chunk(&space, ops?)
         };
-        let truncated = self.prepare_sorted(&space, &mut sorted, deadline).await?;
-        let ack = self.import_sorted(requester, sorted, deadline).await?;
-        Ok(v1::ImportAck { truncated, ..ack })
+        let (truncated, revisions) = self.prepare_sorted(&space, &mut sorted, deadline).await?;
+        Ok(Checked {
+            space,
+            requester,
+            sorted,
+            truncated,
+            revisions,
+        })
     }
 
-    /// Gives the memories their terms and vectors; returns how many were truncated.
+    /// Gives the memories their terms and vectors, and chunks those that replace a document. The number
+    /// is that of truncated memories.
     async fn prepare_sorted(
         &self,
         space: &SpaceRecord,
         sorted: &mut Sorted,
         deadline: Deadline,
-    ) -> Result<u64, Failure> {
+    ) -> Result<(u64, Revisions), Failure> {
         if space.text.is_none() {
-            return Ok(0);
+            return Ok((0, Revisions::default()));
         }
         let parts = std::mem::take(&mut sorted.by_place).into_values();
-        let (indexes, ops): (Vec<u32>, Vec<Op>) = parts.flat_map(|(_, ops)| ops).unzip();
-        let prepared = Box::pin(self.prepare(space, ops, deadline)).await?;
+        let mut ops = Vec::from_iter(parts.flat_map(|(_, ops)| ops));
+        let mut revisions = Box::pin(self.revise(space, &mut ops, Door::Import, deadline)).await?;
+        for (index, why) in &revisions.refused {
+            sorted.reject(*index, why);
+        }
+        let (indexes, ops): (Vec<u32>, Vec<Op>) = ops.into_iter().unzip();
+        let prepared = self
+            .prepare_revised(space, ops, &mut revisions, deadline)
+            .await?;
         for (index, op) in indexes.into_iter().zip(prepared.ops) {
             sorted.take(space, index, Ok(op));
         }
-        Ok(prepared.truncated)
+        Ok((prepared.truncated, revisions))
     }
 
     /// Writes operations of the server's own. Those of one partition apply in their order, and the
@@ -163,14 +214,9 @@ impl Services {
         for (index, op) in ops {
             sorted.take(space, index, Ok(op));
         }
-        let parts = sorted.by_place.into_values();
-        let parts = parts.map(|(place, ops)| self.import_part(requester, place, ops, deadline));
-        let mut outcomes = BTreeMap::new();
-        for (position, some) in try_join_all(parts).await? {
-            positions.join(&position);
-            outcomes.extend(some);
-        }
-        Ok(outcomes)
+        let (position, outcomes) = self.write_sorted(requester, &mut sorted, deadline).await?;
+        positions.join(&position);
+        Ok(outcomes.into_iter().collect())
     }
 
     /// One batch of associations that may have properties, or replace.
@@ -193,48 +239,28 @@ impl Services {
         for (index, edge) in (0..).zip(request.edges) {
             sorted.take(&space, index, edge_write(edge));
         }
-        let imported = self.import_sorted(requester, sorted, deadline).await;
-        imported.map_err(|cause| Failure::Incomplete {
+        let written = self.write_sorted(requester, &mut sorted, deadline).await;
+        let written = written.map_err(|cause| Failure::Incomplete {
             what: "the batch may have been stored in part",
             cause: cause.to_string(),
-        })
+        })?;
+        sorted.acknowledge(requester, written)
     }
 
-    async fn import_sorted(
+    async fn write_sorted(
         &self,
         requester: Requester,
-        mut sorted: Sorted,
+        sorted: &mut Sorted,
         deadline: Deadline,
-    ) -> Result<v1::ImportAck, Failure> {
+    ) -> Result<Written, Failure> {
         let parts = std::mem::take(&mut sorted.by_place).into_values();
         let parts = parts.map(|(place, ops)| self.import_part(requester, place, ops, deadline));
-        let mut ack = v1::ImportAck {
-            counter: requester.counter,
-            ..Default::default()
-        };
-        let mut positions = Positions::default();
-        let mut outcomes = Vec::new();
+        let (mut positions, mut outcomes) = (Positions::default(), Vec::new());
         for (position, some) in try_join_all(parts).await? {
             positions.join(&position);
             outcomes.extend(some);
         }
-        ack.token = Some(positions.token());
-        for (index, outcome) in outcomes {
-            match outcome {
-                OpOutcome::Rejected(rejection) => {
-                    sorted.reject(index, &Failure::from(rejection));
-                }
-                OpOutcome::OverLimit => sorted.reject(index, &InputError::EdgeOverLimit.into()),
-                OpOutcome::Restored { fresh: false } => ack.present += 1,
-                _ if index < sorted.memories => ack.memories += 1,
-                _ => ack.edges += 1,
-            }
-        }
-        sorted
-            .rejected
-            .sort_by_key(|reject| (reject.edge, reject.position));
-        ack.rejected = sorted.rejected;
-        Ok(ack)
+        Ok((positions, outcomes))
     }
 
     /// What falls to one partition, in as many log entries as it takes, one after the other.
@@ -244,7 +270,7 @@ impl Services {
         place: PartitionRecord,
         ops: Vec<(u32, Op)>,
         deadline: Deadline,
-    ) -> Result<(Positions, Vec<(u32, OpOutcome)>), Failure> {
+    ) -> Result<Written, Failure> {
         let mut positions = Positions::default();
         let mut outcomes = Vec::with_capacity(ops.len());
         for part in cut(ops) {
@@ -258,6 +284,32 @@ impl Services {
 }
 
 impl Sorted {
+    fn acknowledge(
+        mut self,
+        requester: Requester,
+        (positions, outcomes): Written,
+    ) -> Result<v1::ImportAck, Failure> {
+        let mut ack = v1::ImportAck {
+            counter: requester.counter,
+            token: Some(positions.token()),
+            ..Default::default()
+        };
+        for (index, outcome) in outcomes {
+            match outcome {
+                // Its outcome is unknown, so it must not be listed as refused.
+                OpOutcome::Rejected(it @ Rejection::RequestTooOld) => return Err(it.into()),
+                OpOutcome::Rejected(rejection) => self.reject(index, &Failure::from(rejection)),
+                OpOutcome::OverLimit => self.reject(index, &InputError::EdgeOverLimit.into()),
+                OpOutcome::Restored { fresh: false } => ack.present += 1,
+                _ if index < self.memories => ack.memories += 1,
+                _ => ack.edges += 1,
+            }
+        }
+        ack.rejected = self.rejected;
+        ack.rejected.sort_by_key(|it| (it.edge, it.position));
+        Ok(ack)
+    }
+
     fn reject(&mut self, index: u32, failure: &Failure) {
         let edge = index >= self.memories;
         self.rejected.push(v1::ImportReject {
@@ -463,6 +515,18 @@ mod tests {
             rejected,
             [(false, 1, "WRONG_DIMENSION"), (true, 0, "INVALID_RELATION")]
         );
+    }
+
+    #[test]
+    fn an_item_of_unknown_outcome_is_not_listed_as_refused() {
+        let answer = |rejection| {
+            let outcomes = vec![(0, OpOutcome::Rejected(rejection))];
+            Sorted::default().acknowledge(requester(), (Positions::default(), outcomes))
+        };
+        let ack = answer(Rejection::HashCollision).unwrap();
+        assert_eq!(ack.rejected[0].code, "HASH_COLLISION");
+        let failure = answer(Rejection::RequestTooOld).unwrap_err();
+        assert_eq!(status::code(&failure), "REQUEST_TOO_OLD");
     }
 
     #[test]

@@ -22,16 +22,17 @@ impl Services {
         let (id, config) = (requester.request_id(0), &space.config);
         let op = input::remember(config, id, memory, &request.edges, expected)?;
         let id = op.id.as_str().to_owned();
-        self.refuse_partial_write(&space, (&id, true), deadline)
-            .await?;
-        let (op, truncated) = self.prepare_one(&space, Op::Remember(op), deadline).await?;
+        let (op, revisions, truncated) =
+            self.prepare_one(&space, Op::Remember(op), deadline).await?;
         let (outcome, token) = self.write_one(&space, requester, op, deadline).await?;
         match outcome {
             OpOutcome::Remembered { version, created } => Ok(v1::RememberResponse {
                 id,
                 version: version.0,
                 created,
-                token: Some(token),
+                token: self
+                    .finish_revisions(&space, revisions, Some(token), deadline)
+                    .await?,
                 truncated,
             }),
             other => Err(unfit(&other)),

@@ -77,20 +77,6 @@ impl Services {
         prepared.ops = ops;
         Ok(prepared)
     }
-
-    /// As [`Self::prepare`]; also says whether the content was truncated.
-    pub(super) async fn prepare_one(
-        &self,
-        space: &SpaceRecord,
-        op: Op,
-        deadline: Deadline,
-    ) -> Result<(Op, bool), Failure> {
-        if space.text.is_none() {
-            return Ok((op, false));
-        }
-        let mut prepared = Box::pin(self.prepare(space, vec![op], deadline)).await?;
-        Ok((prepared.ops.swap_remove(0), prepared.truncated > 0))
-    }
 }
 
 fn is_name(memory: &Remember) -> bool {

@@ -10,6 +10,7 @@ use engram_proto::convert::values_from_api;
 use engram_proto::v1;
 
 use super::Services;
+use super::add::Door;
 use super::failure::{Failure, InputError};
 use super::reembed::require_model;
 use super::token::Positions;
@@ -28,15 +29,14 @@ impl Services {
         let space = self.space(&request.space, deadline).await?;
         let requester = self.requester(request.request.take().as_ref())?;
         let id = request.id.clone();
-        let update = update_of(&space.config, request)?;
-        self.refuse_partial_write(&space, (&id, update.content.is_some()), deadline)
-            .await?;
-        let op = Op::Update(update);
-        let (op, truncated) = self.prepare_one(&space, op, deadline).await?;
+        let op = Op::Update(update_of(&space.config, request)?);
+        let (op, revisions, truncated) = self.prepare_one(&space, op, deadline).await?;
         match self.write_one(&space, requester, op, deadline).await? {
             (OpOutcome::Remembered { version, .. }, token) => Ok(v1::UpdateResponse {
                 version: version.0,
-                token: Some(token),
+                token: self
+                    .finish_revisions(&space, revisions, Some(token), deadline)
+                    .await?,
                 truncated,
             }),
             (other, _) => Err(refusal(other, id)),
@@ -70,11 +70,6 @@ impl Services {
                 Err(error) => drop(refused.insert(index, Failure::from(error))),
             }
         }
-        let writes = updates.iter();
-        let writes = Vec::from_iter(writes.map(|(_, it)| (it.id.as_str(), it.content.is_some())));
-        let partial = Box::pin(self.partial_writes(&space, &writes, deadline)).await?;
-        refused.extend(partial.into_iter().map(|(at, why)| (updates[at].0, why)));
-        updates.retain(|(index, _)| !refused.contains_key(index));
         let grows_index = |(_, update): &(u32, Update)| {
             sets_embedding(update) || update.content.is_some() && space.embedder().is_some()
         };
@@ -82,9 +77,13 @@ impl Services {
         if updates.iter().any(grows_index) && !requester.retried {
             self.inner.room.admit_embeddings()?;
         }
-        let ops = updates.into_iter().map(|(at, it)| (at, Op::Update(it)));
-        let (indexes, ops): (Vec<u32>, Vec<Op>) = ops.unzip();
-        let prepared = Box::pin(self.prepare(&space, ops, deadline)).await?;
+        let mut ops = Vec::from_iter(updates.into_iter().map(|(at, it)| (at, Op::Update(it))));
+        let mut revisions = Box::pin(self.revise(&space, &mut ops, Door::Edit, deadline)).await?;
+        refused.append(&mut revisions.refused);
+        let (indexes, ops): (Vec<u32>, Vec<Op>) = ops.into_iter().unzip();
+        let prepared = self
+            .prepare_revised(&space, ops, &mut revisions, deadline)
+            .await?;
         let ops = Vec::from_iter(indexes.into_iter().zip(prepared.ops));
         let mut positions = Positions::default();
         let writing = self.write_numbered(&space, ops, (requester, deadline), &mut positions);
@@ -92,9 +91,10 @@ impl Services {
             what: "the batch may have been stored in part",
             cause: cause.to_string(),
         })?;
+        let token = self.finish_revisions(&space, revisions, Some(positions.token()), deadline);
         let mut ack = v1::ImportAck {
             counter: requester.counter,
-            token: Some(positions.token()),
+            token: token.await?,
             truncated: prepared.truncated,
             ..Default::default()
         };

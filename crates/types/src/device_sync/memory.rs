@@ -7,9 +7,10 @@ use crate::history::MemoryImage;
 use crate::limits::{HASH_SLOTS, MEMORY_ID_BYTES_MAX, TERMS_PER_MEMORY_MAX};
 use crate::model::memory_bytes;
 use crate::model::{
-    HashSlot, Memory, MemoryHash, Metric, PropertyValue, SpaceConfig, Unit, Values,
+    HashSlot, Memory, MemoryHash, MemoryId, Metric, PropertyValue, SpaceConfig, Unit, Values,
     check_parts_with_values, values_bytes,
 };
+use crate::text::document::is_first_chunk;
 use crate::text::{MemoryText, NAME_LABEL, VectorKey};
 
 /// What an item takes beside its texts and its embedding, in bytes.
@@ -219,6 +220,14 @@ impl MemoryState {
             image.analyse(config);
         }
         Ok(())
+    }
+
+    /// The memory's id, if it is the first chunk of a document.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn document(&self) -> Option<&MemoryId> {
+        let Image { memory, values, .. } = self.image.as_ref()?;
+        is_first_chunk(&memory.id, values).then_some(&memory.id)
     }
 
     #[must_use]

@@ -43,6 +43,39 @@ pub fn conflicts_wait_for_a_choice_or_follow_a_rule(hub: &Db) {
     }
 }
 
+pub fn a_document_keeps_the_links_of_the_text_that_wins(hub: &Db) {
+    let names = |side: &Db, space: &str| {
+        let listed = side.json(&format!("list {space} --filter \"label = 'engram:name'\""));
+        column(&listed["memories"], "id")
+    };
+    for (space, rule, choice, winner) in [
+        ("d1", "", "--ours", "name:lisbon"),
+        ("d2", "", "--theirs", "name:porto"),
+        ("d3", "--ours", "", "name:lisbon"),
+        ("d4", "--theirs", "", "name:porto"),
+    ] {
+        hub.write("trip.txt", "we went to Faro");
+        hub.run(&format!("add {space} trip.txt --id k --embedder none"));
+        let laptop = device(hub, space, &format!("--name laptop {rule}"));
+        laptop.run(&format!("sync pull {space}"));
+        laptop.run(&format!("update {space} k --content \"we went to Lisbon\""));
+        hub.run(&format!("update {space} k --content \"we went to Porto\""));
+        if rule.is_empty() {
+            laptop.answer(&format!("sync all {space}"), 1);
+            laptop.run(&format!("sync resolve {space} {choice}"));
+        }
+        laptop.run(&format!("sync all {space}\n sync pull {space}"));
+        for side in [hub, &laptop] {
+            assert_eq!(names(side, space), [winner], "{space}");
+            assert_eq!(
+                side.json(&format!("space describe {space}"))["edges"],
+                1,
+                "{space}"
+            );
+        }
+    }
+}
+
 pub fn a_filter_keeps_a_part(hub: &Db) {
     hub.run(
         "space create f --partitions 3

@@ -39,6 +39,7 @@ async fn the_commands() {
     run_cases!(
         Db::of(&rig),
         commands::conflicts_wait_for_a_choice_or_follow_a_rule,
+        commands::a_document_keeps_the_links_of_the_text_that_wins,
         commands::a_filter_keeps_a_part,
         commands::a_branch_syncs_by_itself,
         commands::a_purge_reaches_history_and_branches,

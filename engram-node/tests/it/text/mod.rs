@@ -1,11 +1,15 @@
 //! `add`, `search` and `context` with the real binary. The tests of `model` use the built-in model.
 
+mod changing;
+mod context;
 mod copies;
 mod documents;
 mod files;
 mod forgetting;
+mod forms;
 mod model;
-mod provider;
+pub mod provider;
+mod rate_limits;
 mod searching;
 
 use std::fs;

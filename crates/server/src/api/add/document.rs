@@ -2,15 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use engram_core::command::{Expected, Op, OutEdge, Remember, ReplaceEdges};
+use engram_core::command::{Expected, Op, OutEdge, PutEdge, Remember, ReplaceEdges};
+use engram_core::edges::SOURCE;
 use engram_core::filter::Filter;
 use engram_core::limits::{LABELS_MAX, MEMORY_ID_BYTES_MAX};
-use engram_core::text::document::{DOCUMENT, PROPERTY, SINGLE_HIT};
-use engram_core::text::{self, NAME_LABEL};
+use engram_core::text::document::{DOCUMENT, PROPERTY, SINGLE_HIT, is_blank};
+use engram_core::text::{self, NAME_LABEL, NameLink};
 use engram_core::types::{
     MemoryId, Relation, Unit, Value, Values, check_parts_with_values, set_property, values_bytes,
 };
-use engram_proto::convert::{DecodeError, values_from_api};
+use engram_proto::convert::{DecodeError, values_from_api, values_to_api};
 use engram_proto::v1;
 
 use crate::api::failure::InputError;
@@ -39,8 +40,46 @@ pub(super) const CHUNK_DIGEST: &str = "digest";
 const COMPLETE: &str = "complete";
 /// The field of the first chunk with the digest of its content, which an update may change.
 const CONTENT_DIGEST: &str = "content";
+/// The fields of the first chunk that say how it was added, so that another content is treated alike.
+const FORMAT: &str = "format";
+const LINKS: &str = "links";
+const TITLE: &str = "title";
+const ORIGIN: &str = "origin";
+/// The field of a chunk with its position.
+const POSITION: &str = "chunk";
 /// The field of the first chunk with the number of chunks.
 pub(super) const CHUNKS: &str = "chunks";
+
+/// Where the names of a document come from.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Links {
+    Found,
+    /// From entities and triples, which are not stored.
+    Given,
+    Off,
+    /// Release 0.2 did not say.
+    Unknown,
+}
+
+impl Links {
+    pub fn of(first: &v1::Memory) -> Self {
+        let stored = text_mark(first, LINKS);
+        let is_stored = |links: &Self| links.mark() == Some(stored.as_str());
+        let marked = [Self::Found, Self::Given, Self::Off]
+            .into_iter()
+            .find(is_stored);
+        marked.unwrap_or(Self::Unknown)
+    }
+
+    fn mark(self) -> Option<&'static str> {
+        match self {
+            Self::Unknown => None,
+            Self::Found => Some("found"),
+            Self::Given => Some("given"),
+            Self::Off => Some("off"),
+        }
+    }
+}
 
 /// A checked document.
 pub(super) struct Document {
@@ -48,16 +87,17 @@ pub(super) struct Document {
     pub title: String,
     pub text: String,
     pub format: Format,
+    /// As the request has it.
+    format_number: i32,
     /// Changes whenever the document would be stored differently.
     pub digest: String,
     labels: BTreeSet<String>,
     properties: Values,
     single_hit: bool,
     origin: String,
-    /// Without these and triples, names are found in the text.
     entities: Vec<String>,
     triples: Vec<[String; 3]>,
-    has_links: bool,
+    links: Links,
 }
 
 /// A chunk as it is to be stored.
@@ -66,7 +106,7 @@ pub(super) struct PlannedChunk {
     pub digest: String,
     /// The value of its property `engram`.
     pub marks: Values,
-    content: String,
+    pub content: String,
     edges: Vec<OutEdge>,
     pub names: Vec<MemoryId>,
 }
@@ -95,9 +135,85 @@ pub(super) fn mark(memory: &v1::Memory, field: &str) -> Option<Value> {
     marks.fields.get(field)?.clone().try_into().ok()
 }
 
+/// Empty if the chunk has no such text.
+fn text_mark(memory: &v1::Memory, field: &str) -> String {
+    match mark(memory, field) {
+        Some(Value::Text(text)) => text,
+        _ => String::new(),
+    }
+}
+
+/// A stored chunk's whole property `engram`.
+pub(super) fn marks_of(memory: &v1::Memory) -> Option<Value> {
+    memory.values.get(PROPERTY)?.clone().try_into().ok()
+}
+
+pub(super) fn position(chunk: &v1::Memory) -> i128 {
+    match mark(chunk, POSITION) {
+        Some(Value::Integer(position)) => position,
+        _ => i128::MAX,
+    }
+}
+
+pub(super) fn is_first_chunk(memory: &v1::Memory) -> bool {
+    text_mark(memory, DOCUMENT) == memory.id
+}
+
+/// Whether these are the marks of a first chunk with this content.
+pub(super) fn vouches_for(marks: &Value, content: &str) -> bool {
+    let vouching = Value::Text(digest(&content));
+    matches!(marks, Value::Object(marks) if marks.get(CONTENT_DIGEST) == Some(&vouching))
+}
+
+/// The links of a document's stored chunks, with the names that are found in their contents.
+pub(super) fn found_links(
+    mut chunks: Vec<v1::Memory>,
+) -> Result<Vec<(MemoryId, Vec<OutEdge>)>, InputError> {
+    chunks.sort_by_cached_key(position);
+    let ids = chunks.iter().map(|it| input::memory_id("id", &it.id));
+    let ids: Vec<MemoryId> = ids.collect::<Result<_, _>>()?;
+    let links = |(place, chunk): (usize, &v1::Memory)| {
+        let title = text_mark(chunk, TITLE);
+        let names = found_names(place, &title, without_title(&chunk.content, &title));
+        let edges = name_edges(names).chain(neighbour_edges(&ids, place));
+        (ids[place].clone(), Vec::from_iter(edges))
+    };
+    Ok(chunks.iter().enumerate().map(links).collect())
+}
+
+/// Replaces the links of an earlier `add`, and leaves those that others wrote.
+pub(super) fn replace_links(from: &MemoryId, edges: &[OutEdge]) -> Op {
+    let edges = edges.iter().map(|edge| (edge.clone(), Values::new()));
+    Op::ReplaceEdges(ReplaceEdges {
+        from: from.clone(),
+        source: LINK_SOURCE.into(),
+        edges: edges.collect(),
+    })
+}
+
+/// Makes an association one that [`replace_links`] replaces.
+pub(super) fn claim_link(from: &MemoryId, edge: OutEdge) -> Op {
+    Op::PutEdge(PutEdge {
+        from: from.clone(),
+        edge,
+        properties: Values::from([(SOURCE.to_owned(), Value::Text(LINK_SOURCE.into()))]),
+        replace: true,
+    })
+}
+
+fn no_text(id: &str) -> InputError {
+    InputError::Invalid(match id {
+        "" => "the document's text is empty".to_owned(),
+        id => format!("the text of the document {id:?} is empty; to remove a document, forget it"),
+    })
+}
+
 impl Document {
     pub fn new(given: v1::Document, has_links: bool) -> Result<Self, InputError> {
         check_sizes(&given)?;
+        if is_blank(&given.text) && is_blank(&given.title) {
+            return Err(no_text(&given.id));
+        }
         let format = match v1::DocumentFormat::try_from(given.format) {
             Ok(v1::DocumentFormat::Unspecified | v1::DocumentFormat::Text) => Format::Text,
             Ok(v1::DocumentFormat::Markdown) => Format::Markdown,
@@ -129,26 +245,81 @@ impl Document {
         );
         let settings = (given.format, given.single_hit, &given.origin, has_links);
         let parts = (&given.title, &given.text, &labels, &properties);
+        let links = match (has_links, entities.is_empty() && triples.is_empty()) {
+            (false, _) => Links::Off,
+            (true, false) => Links::Given,
+            (true, true) => Links::Found,
+        };
         Ok(Self {
             id: input::memory_id("the document's id", &id)?,
             digest: digest(&(parts, settings, &entities, &triples)),
             title: given.title,
             text: given.text,
             format,
+            format_number: given.format,
             labels,
             properties,
             single_hit: given.single_hit,
             origin: given.origin,
             entities,
             triples,
-            has_links,
+            links,
         })
+    }
+
+    /// The document that begins with `first`, with another content, labels and properties. The title
+    /// is part of the content, so it stays only if the new one begins with it.
+    pub fn revised(
+        first: &v1::Memory,
+        content: &str,
+        labels: Vec<String>,
+        properties: &Values,
+    ) -> Result<Self, InputError> {
+        let title = Some(text_mark(first, TITLE)).filter(|title| shows_title(content, title));
+        let (title, links) = (title.unwrap_or_default(), Links::of(first));
+        let given = v1::Document {
+            id: first.id.clone(),
+            text: without_title(content, &title).to_owned(),
+            title,
+            format: match mark(first, FORMAT) {
+                Some(Value::Integer(format)) => format as i32,
+                _ => 0,
+            },
+            labels,
+            properties: values_to_api(properties),
+            single_hit: mark(first, SINGLE_HIT).is_some(),
+            origin: text_mark(first, ORIGIN),
+            ..Default::default()
+        };
+        let mut document = Self::new(given, links != Links::Off)?;
+        // Given names hold for the text that they came with.
+        if first.content == content {
+            document.links = links;
+        }
+        Ok(document)
+    }
+
+    /// A title alone does not take the place of a stored text, unless the text's own file has changed.
+    pub fn check_replaces(&self, stored: Option<&v1::Memory>) -> Result<(), InputError> {
+        let is_lost = |stored: &v1::Memory| {
+            let is_same_file = !self.origin.is_empty() && text_mark(stored, ORIGIN) == self.origin;
+            let title = text_mark(stored, TITLE);
+            let text = stored.content.strip_prefix(&title);
+            !is_same_file && !is_blank(text.unwrap_or(&stored.content))
+        };
+        match is_blank(&self.text) && stored.is_some_and(is_lost) {
+            true => Err(no_text(self.id.as_str())),
+            false => Ok(()),
+        }
     }
 
     /// The chunks in their order. The first has the document's id; the id of any other follows its
     /// content, so a citation never comes to mean another text.
     pub fn plan(&self, mut parts: Vec<Chunk>) -> Result<Vec<PlannedChunk>, InputError> {
-        if parts.is_empty() && !self.title.trim().is_empty() {
+        if parts.is_empty() {
+            if is_blank(&self.title) {
+                return Err(no_text(self.id.as_str()));
+            }
             let (text, heading, line) = (String::new(), String::new(), 1);
             parts.push(Chunk {
                 text,
@@ -183,13 +354,10 @@ impl Document {
             true => part.text.clone(),
             false => text::titled(&self.title, &part.text),
         };
-        let mut edges = self.name_links(place, part);
+        let mut edges = Vec::from_iter(name_edges(self.names(place, part)));
         let names = edges.iter().map(|edge| edge.to.clone()).collect();
-        if self.has_links {
-            let next = ids.get(place + 1).map(|next| (next, text::next_link()));
-            let whole = (place > 0).then(|| (&self.id, text::part_of_link()));
-            let links = next.into_iter().chain(whole);
-            edges.extend(links.map(|(to, (relation, weight))| edge(to.clone(), relation, weight)));
+        if self.links != Links::Off {
+            edges.extend(neighbour_edges(ids, place));
         }
         let mut marks = self.marks(place, part);
         if place == 0 {
@@ -198,6 +366,12 @@ impl Document {
         let links = Vec::from_iter(edges.iter().map(|it| (&it.to, &it.relation, it.weight)));
         let digest = digest(&(&content, &self.labels, &self.properties, &marks, links));
         marks.insert(CHUNK_DIGEST.into(), Value::Text(digest.clone()));
+        if place == 0 {
+            marks.extend((self.links.mark()).map(|it| (LINKS.to_owned(), Value::Text(it.into()))));
+            if self.format_number != 0 {
+                marks.insert(FORMAT.into(), Value::Integer(self.format_number.into()));
+            }
+        }
         PlannedChunk {
             id: ids[place].clone(),
             digest,
@@ -208,33 +382,28 @@ impl Document {
         }
     }
 
-    fn name_links(&self, place: usize, part: &Chunk) -> Vec<OutEdge> {
-        let is_supplied = !self.entities.is_empty() || !self.triples.is_empty();
-        let links = match (is_supplied, place < TITLED_CHUNKS_MAX) {
-            _ if !self.has_links => Vec::new(),
-            (true, true) => text::supplied_links(&self.title, &self.entities, &self.triples),
-            (true, false) => Vec::new(),
-            (false, true) => text::links(&self.title, &part.text),
-            (false, false) => text::links("", &part.text),
-        };
-        let links = links.into_iter();
-        links
-            .map(|it| edge(it.id, it.relation, it.weight))
-            .collect()
+    fn names(&self, place: usize, part: &Chunk) -> Vec<NameLink> {
+        match self.links {
+            Links::Found | Links::Unknown => found_names(place, &self.title, &part.text),
+            Links::Given if place < TITLED_CHUNKS_MAX => {
+                text::supplied_links(&self.title, &self.entities, &self.triples)
+            }
+            Links::Given | Links::Off => Vec::new(),
+        }
     }
 
     fn marks(&self, place: usize, part: &Chunk) -> Values {
         let texts = [
             (DOCUMENT, self.id.as_str()),
-            ("title", &self.title),
+            (TITLE, &self.title),
             ("heading", &part.heading),
-            ("origin", &self.origin),
+            (ORIGIN, &self.origin),
         ];
         let texts = texts.into_iter().filter(|(_, text)| !text.is_empty());
         let mut marks: Values = texts
             .map(|(key, text)| (key.to_owned(), Value::Text(text.to_owned())))
             .collect();
-        marks.insert("chunk".into(), Value::Integer(place as i128));
+        marks.insert(POSITION.into(), Value::Integer(place as i128));
         marks.insert("line".into(), Value::Integer(part.line.into()));
         marks.extend(
             self.single_hit
@@ -292,14 +461,8 @@ impl Document {
 }
 
 impl PlannedChunk {
-    /// Replaces the links of an earlier `add`, and leaves those that others wrote.
     pub fn links(&self) -> Op {
-        let edges = self.edges.iter().map(|edge| (edge.clone(), Values::new()));
-        Op::ReplaceEdges(ReplaceEdges {
-            from: self.id.clone(),
-            source: LINK_SOURCE.into(),
-            edges: edges.collect(),
-        })
+        replace_links(&self.id, &self.edges)
     }
 }
 
@@ -345,6 +508,32 @@ fn skip_blank_lines(part: &mut Chunk) {
 fn shows_title(text: &str, title: &str) -> bool {
     let first = text.lines().next().unwrap_or_default();
     first.trim_matches(['#', ' ']) == title
+}
+
+/// The text to which the title was added as a line of its own, or else the content.
+fn without_title<'a>(content: &'a str, title: &str) -> &'a str {
+    match content.split_once('\n') {
+        Some((first, text)) if first == title && !title.is_empty() && !shows_title(text, title) => {
+            text
+        }
+        _ => content,
+    }
+}
+
+fn found_names(place: usize, title: &str, part: &str) -> Vec<NameLink> {
+    text::links(if place < TITLED_CHUNKS_MAX { title } else { "" }, part)
+}
+
+fn name_edges(names: Vec<NameLink>) -> impl Iterator<Item = OutEdge> {
+    (names.into_iter()).map(|it| edge(it.id, it.relation, it.weight))
+}
+
+/// From a chunk to the next and to the first one.
+fn neighbour_edges(ids: &[MemoryId], place: usize) -> impl Iterator<Item = OutEdge> {
+    let next = ids.get(place + 1).map(|next| (next, text::next_link()));
+    let whole = (place > 0).then(|| (&ids[0], text::part_of_link()));
+    let links = next.into_iter().chain(whole);
+    links.map(|(to, (relation, weight))| edge(to.clone(), relation, weight))
 }
 
 fn edge(to: MemoryId, relation: Relation, weight: Unit) -> OutEdge {

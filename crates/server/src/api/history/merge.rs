@@ -23,6 +23,8 @@ const MERGE_FIELD_BYTES_MAX: usize = 1_024;
 struct Merging {
     target: SpaceRecord,
     source: SpaceId,
+    /// The revision that is merged.
+    theirs: String,
     /// In slot order.
     specs: Vec<MergeSpec>,
     dry_run: bool,
@@ -123,6 +125,7 @@ impl Services {
             specs: specs.collect(),
             target,
             source: source.config.space,
+            theirs: format!("{}{POINT_SEPARATOR}{until}", source.config.name),
             dry_run: request.dry_run,
             max_conflicts: request.max_conflicts,
             applied,
@@ -156,6 +159,7 @@ impl Services {
         let merging = Merging {
             specs: specs.collect(),
             source: target.config.space,
+            theirs: request.revision,
             target,
             dry_run: request.dry_run,
             max_conflicts: None,
@@ -223,6 +227,7 @@ impl Services {
         let Merging {
             target,
             source,
+            theirs,
             mut specs,
             dry_run,
             max_conflicts,
@@ -248,6 +253,13 @@ impl Services {
             self.announce(&target, &specs, &plan, deadline).await?;
             return Ok(response(state, plan, Some(&applied)));
         }
+        let ours = match plan.documents.is_empty() {
+            true => String::new(),
+            false => {
+                let now = self.cursor_at(&target, None, deadline).await?;
+                format!("{}{POINT_SEPARATOR}{now}", target.config.name)
+            }
+        };
         let job = MergeJob {
             id: 0,
             nonce: self.router().seams().random_id(),
@@ -282,6 +294,14 @@ impl Services {
             return Ok(response(State::Running, plan, Some(&applied)));
         }
         if applied.open_conflicts == 0 {
+            let (sides, found) = ([&*ours, &*theirs], (&*plan.documents, &*plan.dropped));
+            let settling = self.settle_merged(&reading, sides, found, &mut applied.positions);
+            Box::pin(settling)
+                .await
+                .map_err(|cause| Failure::Incomplete {
+                    what: "the merge is applied, but documents that both sides changed must be added again",
+                    cause: cause.to_string(),
+                })?;
             return Ok(response(State::Merged, plan, Some(&applied)));
         }
         // The target has changed since the plan.

@@ -13,6 +13,7 @@ use prost::Message as _;
 
 use super::HistoryFailure;
 use crate::api::Services;
+use crate::api::add::MergedDocument;
 use crate::api::failure::Failure;
 use crate::api::reads::Reading;
 
@@ -33,6 +34,8 @@ pub struct Plan {
     pub open_conflict_count: u64,
     /// The open ones first.
     pub conflicts: Vec<v1::MergeConflict>,
+    /// Among all conflicts, those of documents.
+    pub documents: Vec<MergedDocument>,
     pub dropped_count: u64,
     pub dropped: Vec<v1::Edge>,
 }
@@ -67,6 +70,7 @@ impl Plan {
         self.edges += other.edges;
         self.conflict_count += other.conflict_count;
         self.open_conflict_count += other.open_conflict_count;
+        self.documents.extend(other.documents);
         self.list(other.conflicts);
     }
 
@@ -192,6 +196,7 @@ impl Services {
                 conflict_count: answer.conflicts.len() as u64,
                 open_conflict_count: answer.conflicts.iter().filter(|it| !it.resolved).count()
                     as u64,
+                documents: Vec::from_iter(answer.conflicts.iter().filter_map(MergedDocument::of)),
                 conflicts: answer.conflicts,
                 ..Plan::default()
             });

@@ -1,5 +1,7 @@
 //! The calls that a sync makes to the device's own space.
 
+use std::collections::BTreeSet;
+
 use engram_cluster::control::SpaceRecord;
 use engram_cluster::routing::Deadline;
 use engram_core::device_sync::{
@@ -11,10 +13,11 @@ use engram_core::types::MemoryHash;
 use engram_proto::v1;
 use futures::future::try_join_all;
 
-use super::{Shares, asked, check_items, invalid, respond, same_model};
+use super::{Shares, asked, check_items, invalid, not_relinked, respond, same_model};
 use crate::api::failure::Failure;
 use crate::api::history::linearizable;
 use crate::api::reads::{Reading, unfit};
+use crate::api::token::Positions;
 use crate::api::{Services, input};
 
 /// Longest registration of a device, in bytes.
@@ -67,10 +70,10 @@ impl Services {
                 same_model(&Model::of(&space.config), &model)?;
                 SyncOutcome::Received(self.receive(&space, (&model, receive), deadline).await?)
             }
-            SyncCommand::Resolve { policy, .. } => SyncOutcome::Resolved(
-                self.resolve_conflicts(&space, &policy, deadline).await?,
-                None,
-            ),
+            SyncCommand::Resolve { policy, .. } => {
+                let resolved = Box::pin(self.resolve_and_relink(&space, &policy, deadline)).await?;
+                SyncOutcome::Resolved(resolved, None)
+            }
             _ => return Err(invalid("the command is not one for a device")),
         };
         Ok(respond(&outcome))
@@ -140,6 +143,8 @@ impl Services {
         let (memories, edges) = (take(&mut receive.memories), take(&mut receive.edges));
         check_items(accepted.len() + wanted.len() + memories.len() + edges.len())?;
         check_policy(&receive.policy)?;
+        let documents = memories.iter().filter_map(|state| state.document());
+        let documents = Vec::from_iter(documents.map(ToString::to_string));
         let mut shares = Shares::new(space, receive);
         for version in accepted {
             shares.of(version.1)?.accepted.push(version);
@@ -166,7 +171,53 @@ impl Services {
             };
             received.add(part);
         }
+        if received.resolved > 0 {
+            let reading = linearizable(space, deadline);
+            let relinked = Box::pin(self.relink_stale(&reading, &documents)).await;
+            relinked.map_err(not_relinked)?;
+        }
         Ok(received)
+    }
+
+    /// Each side of a conflict has linked its own text, and the links of both have combined.
+    async fn resolve_and_relink(
+        &self,
+        space: &SpaceRecord,
+        policy: &Policy,
+        deadline: Deadline,
+    ) -> Result<u64, Failure> {
+        let reading = linearizable(space, deadline);
+        let before = self.documents_in_conflict(&reading).await?;
+        let resolved = self.resolve_conflicts(space, policy, deadline).await?;
+        if !before.is_empty() {
+            let open = self.documents_in_conflict(&reading).await;
+            let decided = Vec::from_iter(before.difference(&open.map_err(not_relinked)?).cloned());
+            let mut positions = Positions::default();
+            let relinked = Box::pin(self.relink(&reading, &decided, &mut positions)).await;
+            relinked.map_err(not_relinked)?;
+        }
+        Ok(resolved)
+    }
+
+    async fn documents_in_conflict(
+        &self,
+        reading: &Reading<'_>,
+    ) -> Result<BTreeSet<String>, Failure> {
+        let (mut documents, mut after) = (BTreeSet::new(), None);
+        if reading.space.text.is_none() {
+            return Ok(documents);
+        }
+        loop {
+            let (page, next) = self.sync_conflicts(reading, after).await?;
+            for conflict in &page {
+                let document = conflict.ours.document().or(conflict.theirs.document());
+                documents.extend(document.map(ToString::to_string));
+            }
+            after = next;
+            if after.is_none() {
+                return Ok(documents);
+            }
+        }
     }
 
     async fn resolve_conflicts(

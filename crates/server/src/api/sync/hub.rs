@@ -1,19 +1,19 @@
 //! The calls that devices make to the space that they sync with, and its list of devices.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use engram_cluster::control::SpaceRecord;
 use engram_cluster::routing::Deadline;
 use engram_core::device_sync::{
     CheckIn, Device, DeviceId, Fetch, HubRead, Model, Page, Place, Places, Pull, Push, Pushed,
-    PushedMemory, SyncCommand, SyncOutcome, SyncQuestion, SyncRefusal,
+    PushedMemory, SyncCommand, SyncOutcome, SyncQuestion, SyncRefusal, Verdict,
 };
 use engram_core::filter::Filter;
 use engram_core::limits::{DEVICE_NAME_BYTES_MAX, SYNC_PAGE_BYTES};
 use engram_proto::v1;
 use futures::future::try_join_all;
 
-use super::{Shares, SyncFailure, asked, check_items, invalid, respond, same_model};
+use super::{Shares, SyncFailure, asked, check_items, invalid, not_relinked, respond, same_model};
 use crate::api::failure::{Failure, InputError};
 use crate::api::history::linearizable;
 use crate::api::reads::{Reading, unfit};
@@ -118,6 +118,8 @@ impl Services {
             .await?;
         self.check_versions(&space, &memories, deadline).await?;
         let counts = (memories.len() as u64, edges.len() as u64);
+        let documents = memories.iter().filter_map(|it| it.state.document());
+        let mut documents = BTreeMap::from_iter(documents.map(|id| (id.hash(), id.to_string())));
         let mut shares = Shares::new(&space, push);
         for memory in self
             .prepare_states(&space, memories, |it| &mut it.state)
@@ -141,6 +143,13 @@ impl Services {
             };
             pushed.verdicts.extend(part.verdicts);
         }
+        // A version that has won a conflict finds the links of the other one here.
+        let accepted = (pushed.verdicts.iter())
+            .filter(|(_, verdict)| matches!(verdict, Verdict::Accept | Verdict::Unchanged));
+        let accepted = Vec::from_iter(accepted.filter_map(|(hash, _)| documents.remove(hash)));
+        let reading = linearizable(&space, deadline);
+        let relinked = Box::pin(self.relink_stale(&reading, &accepted)).await;
+        relinked.map_err(not_relinked)?;
         metrics::counter!("engram_sync_pushed_total").increment(counts.0 + counts.1);
         Ok(respond(&pushed))
     }

@@ -52,6 +52,13 @@ fn invalid(cause: impl std::fmt::Display) -> Failure {
     SyncFailure::Invalid(cause.to_string()).into()
 }
 
+fn not_relinked(cause: impl std::fmt::Display) -> Failure {
+    Failure::Incomplete {
+        what: "the changes are stored, but not all links of their documents",
+        cause: cause.to_string(),
+    }
+}
+
 fn asked<T: DeserializeOwned>(request: &v1::SyncRequest) -> Result<T, Failure> {
     let record = decode_record(&request.record);
     record.map_err(|error| {
