@@ -62,9 +62,12 @@ test-cluster: bootstrap ## of those, only the tests of the whole product, most w
 
 .PHONY: test-all test-planted test-install
 ALL := check-api test-compat test-planted test-long test-model test-neon test-s3 test-http test-console test-helm test-monitoring \
-  test-split test-install compose-test jepsen jepsen-planted
+  test-split jepsen jepsen-planted test-install
+# The containers run the binary that was installed, which saves a second release build.
+COMPOSE_INSTALLED := compose-test TAG=test-all BINARY=$(TARGET_DIR)/install/release/engram
 test-all: bootstrap ## every test that CI does not run, with a summary; the searches `fuzz`, `simulate-mutants` and `jepsen-long` are apart
-	@scripts/run-checks.sh $(foreach name,$(ALL),"$(MAKE) --no-print-directory $(name)")
+	@scripts/run-checks.sh $(foreach name,$(ALL),"$(MAKE) --no-print-directory $(name)") \
+	  "$(MAKE) --no-print-directory $(COMPOSE_INSTALLED)"
 
 test-planted: bootstrap ## the small simulations must find their planted bugs, and a release build must refuse them
 	@$(LONG) -p engram-simulation -p engram-types --features planted -- planted
@@ -306,8 +309,8 @@ demo-data: ## draw the demo's sample again (ENGRAM_DATA=directory that holds wor
 dist: $(if $(BINARY),,release) ## the Python wheels and a stripped binary archive, in target/dist (BINARY=prebuilt)
 	@scripts/dist.sh $(or $(BINARY),$(RELEASE)/engram) $(TARGET_DIR)/dist
 
-image: release ## a container image, engram:TAG (BASE=image)
-	@deploy/build-image.sh --binary $(RELEASE)/engram --tag $(TAG)
+image: $(if $(BINARY),,release) ## a container image, engram:TAG (BASE=image BINARY=prebuilt)
+	@deploy/build-image.sh --binary $(or $(BINARY),$(RELEASE)/engram) --tag $(TAG)
 
 compose-test: image ## start the compose cluster, use it, kill a container, check, take it down
 	@TAG=$(TAG) deploy/try-compose.sh

@@ -8,6 +8,8 @@ use std::fmt;
 use engram_proto::v1;
 use tonic::{Code, Status};
 
+pub(crate) const TLS_FAILED: &str = "TLS_FAILED";
+
 /// Whether the mutation may have happened. Reads are always `NotApplied`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
@@ -146,6 +148,9 @@ impl Error {
 
     fn from_bare(status: &Status, address: &str) -> Self {
         let broken = is_connection_failure(status.code());
+        if broken && let Some(error) = Self::from_handshake(status, address) {
+            return error;
+        }
         let refused = connection_refused(status);
         let kind = if broken {
             ErrorKind::Unavailable
@@ -173,6 +178,45 @@ impl Error {
             error.hint = "engram cluster status --endpoint HOST:PORT".to_owned();
         }
         error
+    }
+
+    /// A failure of TLS that lasts until a setting or a certificate changes. Another node may still do.
+    fn from_handshake(status: &Status, address: &str) -> Option<Self> {
+        // The libraries pass it on only in words.
+        let causes = causes(status);
+        let from = |words: &str| causes.find(words).map(|at| &causes[at..]);
+        let (what, hint) = if let Some(cause) = from("invalid peer certificate") {
+            (
+                format!("the certificate of {address} is not trusted: {cause}"),
+                "--ca with the ca.crt of this cluster, and an --endpoint that the node's certificate names",
+            )
+        } else if from("corrupt message of type InvalidContentType").is_some() {
+            (
+                format!("{address} does not use TLS"),
+                "the same command without --ca",
+            )
+        } else {
+            let alert = from("received fatal alert")?;
+            let names = ["Certificate", "UnknownCA"];
+            names.iter().find(|name| alert.contains(**name))?;
+            (
+                format!("{address} refused the client's certificate: {alert}"),
+                "--cert and --key, from engram cert create-client",
+            )
+        };
+        let mut error = Self::new(ErrorKind::Unauthenticated, TLS_FAILED, what).with_hint(hint);
+        error.retryable = true;
+        Some(error)
+    }
+
+    /// Whether the node that was asked will serve no call for now, so that another one is to be tried.
+    pub(crate) fn rules_out_node(&self) -> bool {
+        self.is_connection()
+            || self.kind == ErrorKind::DeadlineExceeded
+            || matches!(
+                self.code.as_str(),
+                TLS_FAILED | "NODE_LEFT" | "DIRECTORY_GONE"
+            )
     }
 
     /// Whether the connection, and not the service behind it, failed.

@@ -139,6 +139,11 @@ impl Pool {
         Ok(Target { address, channel })
     }
 
+    /// How many addresses are known.
+    pub(crate) fn nodes(&self) -> usize {
+        self.state.lock().addresses.len()
+    }
+
     pub(crate) fn failed(&self, address: &str) {
         let mut state = self.state.lock();
         state

@@ -14,5 +14,14 @@ fn main() -> std::process::ExitCode {
         // The fault harness looks for this line (jepsen/README.md).
         eprintln!("planted bug: {name}");
     }
-    engram_node::cli::main()
+    exit_at_once(engram_node::cli::exit_status())
+}
+
+/// Ends the process without the destructors of C++ statics. A thread may still be inside RocksDB, for example when a
+/// signal has interrupted a slow start, and would crash once they are gone.
+#[allow(unsafe_code, reason = "the standard library has no _exit")]
+fn exit_at_once(status: u8) -> ! {
+    drop(std::io::Write::flush(&mut std::io::stdout()));
+    // SAFETY: `_exit` has no preconditions.
+    unsafe { libc::_exit(status.into()) }
 }

@@ -80,3 +80,16 @@ def test_the_asyncio_client_survives_its_event_loop(shared_node):
     db = asyncio.run(eg.connect_async(shared_node.address))
     assert asyncio.run(db.list_spaces()) == asyncio.run(db.list_spaces())
     asyncio.run(db.close())
+
+
+async def test_a_wrong_tls_setting_is_named_without_retries(either, secured, shared_node):
+    node, ca, _ = secured
+    for target, options, code in [
+        (node.address, {}, "TLS_NOT_CONFIGURED"),
+        (f"https://{node.address}", {}, "TLS_FAILED"),
+        (shared_node.address, {"ca": ca}, "TLS_FAILED"),
+    ]:
+        with pytest.raises(eg.EngramError) as raised:
+            await either.connect(target, **options)
+        assert (raised.value.code, raised.value.retryable) == (code, False)
+        assert "ca=" in raised.value.hint

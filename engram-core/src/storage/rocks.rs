@@ -13,7 +13,7 @@ mod tables;
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 
 use parking_lot::{Mutex, RwLock};
 use rocksdb::{
@@ -56,13 +56,15 @@ pub struct RocksStorage {
 }
 
 struct Shared {
-    db: DB,
+    db: Arc<DB>,
     sizes: RocksOptions,
     cache: Cache,
     tables: TableFiles,
     /// Set by the first failed write: after a failed fsync the kernel may report later ones as
     /// successful although the data is gone, so nothing is ever retried.
     poisoned: AtomicBool,
+    /// Set once the directory was seen to be gone.
+    gone: AtomicBool,
     /// Writes that are in the log, and how many of them a sync has covered.
     written: AtomicU64,
     synced: Mutex<u64>,
@@ -96,19 +98,16 @@ impl RocksStorage {
         let torn_bytes = recovery::prepare(&lock)?;
         let options = settings.sizes;
         let cache = Cache::new_lru_cache(options.block_cache_bytes);
-        let families = Family::ALL.map(|family| {
-            ColumnFamilyDescriptor::new(family.name(), family_options(family, options, &cache))
-        });
-        let db = DB::open_cf_descriptors(&database_options(settings), path, families);
-        let db = db.map_err(|error| open_error(path, &error))?;
+        let db = open_database(path, settings, &cache).map_err(|error| open_error(path, &error))?;
         small_tables::merge(&db);
         Ok(Self {
             shared: Arc::new(Shared {
-                db,
+                db: Arc::new(db),
                 sizes: options,
                 cache,
                 tables: TableFiles::open(path)?,
                 poisoned: AtomicBool::new(false),
+                gone: AtomicBool::new(false),
                 written: AtomicU64::new(0),
                 synced: Mutex::new(0),
                 synced_sequence: AtomicU64::new(0),
@@ -124,6 +123,30 @@ impl RocksStorage {
     #[must_use]
     pub fn torn_bytes(&self) -> u64 {
         self.shared.torn_bytes
+    }
+}
+
+/// The caller has the [`StoreLock`]. RocksDB also keeps a list of the paths that the process has open, on which a
+/// deleted store stays until it is closed. Its successor is opened under another spelling of the path.
+fn open_database(
+    path: &Path,
+    settings: RocksSettings,
+    cache: &Cache,
+) -> Result<DB, rocksdb::Error> {
+    static RESPELLINGS: AtomicUsize = AtomicUsize::new(0);
+    let open = |spelling: &Path| {
+        let families = Family::ALL.map(|family| {
+            let options = family_options(family, settings.sizes, cache);
+            ColumnFamilyDescriptor::new(family.name(), options)
+        });
+        DB::open_cf_descriptors(&database_options(settings), spelling, families)
+    };
+    match open(path) {
+        Err(error) if error.as_ref().contains("lock hold by current process") => {
+            let dots = RESPELLINGS.fetch_add(1, Ordering::Relaxed) + 1;
+            open(&path.join(vec!["."; dots].join("/")))
+        }
+        opened => opened,
     }
 }
 
@@ -222,6 +245,31 @@ impl Shared {
         }
     }
 
+    /// RocksDB creates and deletes files by path, so it is stopped before it reaches those of a later store.
+    fn is_gone(&self) -> bool {
+        if self.gone.load(Ordering::Acquire) {
+            return true;
+        }
+        if !self.watermark.is_gone() {
+            return false;
+        }
+        drop(self.db.disable_file_deletions());
+        self.db.cancel_all_background_work(false);
+        self.poisoned.store(true, Ordering::Release);
+        self.gone.store(true, Ordering::Release);
+        true
+    }
+
+    /// Open files accept writes and syncs even after they were deleted.
+    fn check_in_place(&self) -> Result<(), StorageError> {
+        match self.is_gone() {
+            false => Ok(()),
+            true => Err(StorageError::Write {
+                reason: "its directory was deleted, moved or replaced".into(),
+            }),
+        }
+    }
+
     /// Makes a write durable that has returned. A write that syncs itself would hold up all others
     /// meanwhile, those of replicas that apply their logs among them.
     fn sync(&self) -> Result<(), StorageError> {
@@ -261,6 +309,16 @@ impl Shared {
         self.poisoned.store(true, Ordering::Release);
         StorageError::Write {
             reason: error.to_string(),
+        }
+    }
+}
+
+impl Drop for Shared {
+    /// On closing, RocksDB replaces a manifest at its path that is not its own. So it is left open, and idle, when
+    /// another store has taken its place.
+    fn drop(&mut self) {
+        if self.is_gone() && self.db.path().exists() {
+            std::mem::forget(Arc::clone(&self.db));
         }
     }
 }
@@ -305,6 +363,9 @@ impl Storage for RocksStorage {
     }
 
     fn write(&self, batch: Batch, durability: Durability) -> Result<(), StorageError> {
+        if matches!(durability, Durability::Sync) {
+            self.shared.check_in_place()?;
+        }
         self.shared.check()?;
         let bytes = batch.bytes() + batch.ops().len() * OP_FRAME_BYTES;
         let mut writes = self.shared.stamped_batch(bytes);
@@ -338,6 +399,10 @@ impl Storage for RocksStorage {
 
     fn tables(&self) -> &dyn Tables {
         self
+    }
+
+    fn is_gone(&self) -> bool {
+        self.shared.is_gone()
     }
 
     fn bytes_on_disk(&self) -> u64 {

@@ -79,6 +79,13 @@ pub fn definition() -> clap::Command {
 /// Runs the command line of this process.
 #[must_use]
 pub fn main() -> ExitCode {
+    ExitCode::from(exit_status())
+}
+
+/// As [`main`], with the status as a number.
+#[doc(hidden)]
+#[must_use]
+pub fn exit_status() -> u8 {
     let parsed = Cli::command().try_get_matches();
     let parsed = parsed.and_then(|matches| Ok((Cli::from_arg_matches(&matches)?, matches)));
     let (cli, matches) = match parsed {
@@ -93,7 +100,7 @@ pub fn main() -> ExitCode {
         Ok(runtime) => runtime,
         Err(error) => {
             output::note(&format!("error: cannot start the async runtime: {error}"));
-            return ExitCode::from(Exit::Unavailable as u8);
+            return Exit::Unavailable as u8;
         }
     };
     let output = cli.command.output();
@@ -104,17 +111,17 @@ pub fn main() -> ExitCode {
     // Tasks that still hold a connection have nothing left to do.
     runtime.shutdown_background();
     match ended {
-        Ok(exit) => ExitCode::from(exit as u8),
+        Ok(exit) => exit as u8,
         Err(failure) => {
             output.fail(&failure);
-            ExitCode::from(failure.exit as u8)
+            failure.exit as u8
         }
     }
 }
 
 /// Prints help or a usage error. clap quotes the offending value as it is, so a command line with
 /// control characters is parsed again in escaped form.
-fn usage_error(error: clap::Error) -> ExitCode {
+fn usage_error(error: clap::Error) -> u8 {
     // Only now is the help laid out, so that a command that parses does not wait for it.
     let error = definition().try_get_matches().err().unwrap_or(error);
     let lossy = |text: std::ffi::OsString| text.to_string_lossy().into_owned();
@@ -132,7 +139,7 @@ fn usage_error(error: clap::Error) -> ExitCode {
         .err()
         .unwrap_or(error);
     output::note(error.render().to_string().trim_end());
-    ExitCode::from(Exit::Usage as u8)
+    Exit::Usage as u8
 }
 
 async fn run(command: Command, matches: &ArgMatches, seams: &Seams) -> Result<Exit, Failure> {

@@ -24,6 +24,7 @@ mod http;
 mod load;
 mod local;
 mod manual;
+mod mcp;
 mod moves;
 mod network;
 mod purge;

@@ -570,3 +570,78 @@ async fn an_operator_spreads_primaries_and_waits_for_health() {
         .unwrap_or_else(|error| panic!("it comes back: {error}"));
     assert_eq!(end(waiting), healthy);
 }
+
+async fn readiness(rig: &Rig, index: usize) -> String {
+    let address = &rig.cluster.addresses(index).expect("it runs").http;
+    crate::hosts::http_get(address, "/readyz").await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restarted_node_is_ready_only_once_it_has_caught_up() {
+    let mut rig = rig(3, 3, &[]).await;
+    rig.voters(&[]).await;
+    rig.cluster.stop(2).await.expect("it stops");
+    load_ballast(&rig).await;
+    rig.cluster.restart(2).await.expect("it comes back");
+    let is_ready = async || readiness(&rig, 2).await.contains(" 200 ").then_some(());
+    rig.wait("the node did not get ready", is_ready).await;
+    for partition in rig.partitions().await {
+        let sequences: Vec<u64> = partition.replicas.iter().map(|it| it.sequence).collect();
+        assert!(
+            sequences.iter().all(|it| *it >= BALLAST as u64),
+            "{sequences:?}"
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_dead_node_that_was_replaced_is_only_a_warning() {
+    let mut rig = rig(4, 3, &[]).await;
+    rig.voters(&[]).await;
+    rig.kill(rig.cluster.index_of(2).expect("one of ours"));
+    rig.set(2, v1::NodeState::Leaving).await;
+    let (code, health) = end(begin(&rig, "cluster health --wait"));
+    assert_eq!(code, 0, "{health}");
+    let warning = health["warnings"][0].as_str().expect("a warning");
+    assert!(warning.contains("node 2 is decommissioned"), "{warning}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_that_has_left_says_so_even_if_it_was_down_then() {
+    let mut rig = rig(5, 3, &GRACE).await;
+    let [down, running] = [5, 4].map(|node| rig.cluster.index_of(node).expect("one of ours"));
+    rig.set(4, v1::NodeState::Leaving).await;
+    rig.wait("node 4 did not leave", async || {
+        readiness(&rig, running)
+            .await
+            .contains("has left")
+            .then_some(())
+    })
+    .await;
+    rig.kill(down);
+    rig.set(5, v1::NodeState::Leaving).await;
+    rig.wait("node 5 was not removed", async || {
+        (rig.client.nodes().await.ok()?.len() == 3).then_some(())
+    })
+    .await;
+    rig.cluster.restart(down).await.expect("it comes back");
+    rig.cluster.stop(running).await.expect("it stops");
+    rig.cluster.restart(running).await.expect("it starts again");
+    for index in [running, down] {
+        let says_so = async || {
+            readiness(&rig, index)
+                .await
+                .contains("has left")
+                .then_some(())
+        };
+        rig.wait("the node does not know that it has left", says_so)
+            .await;
+        let address = &rig.cluster.addresses(index).expect("it runs").client;
+        let client = engram_client::Client::builder()
+            .endpoint(address)
+            .routing(false)
+            .retry_budget(0);
+        let refused = client.build().expect("a client").status().await;
+        assert_eq!(refused.expect_err("it serves no more").code, "NODE_LEFT");
+    }
+}

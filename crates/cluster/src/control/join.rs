@@ -122,6 +122,28 @@ pub async fn refresh(
     false
 }
 
+/// Whether the cluster has removed this node, according to the first of `targets` that answers.
+#[doc(hidden)]
+pub async fn was_removed(
+    seams: &Seams,
+    peers: &Peers,
+    targets: &[String],
+    node: &NodeDescription,
+    cluster: ClusterId,
+) -> bool {
+    for target in targets {
+        match ask(seams, peers, target, node, Some(cluster)).await {
+            Ok(_) => return false,
+            // Released nodes say it only in these words.
+            Err(Attempt::Refused(reason)) if reason.contains("was removed from the cluster") => {
+                return true;
+            }
+            Err(_) => {}
+        }
+    }
+    false
+}
+
 enum Attempt {
     Failed(String),
     Refused(String),

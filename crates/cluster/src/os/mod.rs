@@ -6,14 +6,16 @@
 
 mod lanes;
 
+use std::collections::BTreeMap;
 use std::io::Write as _;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use async_trait::async_trait;
 use engram_core::storage::{RocksOptions, RocksSettings, Storage, StorageError};
+use parking_lot::Mutex;
 use rand::Rng as _;
 use tokio::net::{TcpListener, TcpStream, UdpSocket, lookup_host};
 
@@ -41,7 +43,10 @@ pub fn seams_with(store: RocksSettings) -> Seams {
         tasks: Arc::new(TokioTasks::default()),
         entropy: Arc::new(OsEntropy),
         net: Arc::new(OsNet),
-        disk: Arc::new(OsDisk { store }),
+        disk: Arc::new(OsDisk {
+            store,
+            open: Mutex::default(),
+        }),
         version: env!("CARGO_PKG_VERSION"),
     }
 }
@@ -187,11 +192,37 @@ impl Datagrams for OsDatagrams {
 
 struct OsDisk {
     store: RocksSettings,
+    /// The stores that are open, by their data directory.
+    open: Mutex<BTreeMap<PathBuf, Weak<dyn Storage>>>,
+}
+
+impl OsDisk {
+    /// Refuses a path in the data directory of a store that is gone: the path may belong to another node by now.
+    fn check_owned(&self, path: &Path) -> std::io::Result<()> {
+        let store = path
+            .ancestors()
+            .find_map(|it| self.open.lock().get(it)?.upgrade());
+        match store.is_some_and(|store| store.is_gone()) {
+            false => Ok(()),
+            true => Err(std::io::Error::other(
+                "the data directory was deleted, moved or replaced",
+            )),
+        }
+    }
+
+    fn create_directory_of(&self, path: &Path) -> std::io::Result<()> {
+        self.check_owned(path)?;
+        create_private(directory_of(path))
+    }
 }
 
 impl Disk for OsDisk {
     fn open_store(&self, directory: &Path) -> Result<Arc<dyn Storage>, StorageError> {
-        Ok(Arc::new(repair::open_store(self, directory, self.store)?))
+        let store: Arc<dyn Storage> = Arc::new(repair::open_store(self, directory, self.store)?);
+        let mut open = self.open.lock();
+        open.retain(|_, store| store.strong_count() > 0);
+        open.insert(directory_of(directory).to_owned(), Arc::downgrade(&store));
+        Ok(store)
     }
 
     fn read_file(&self, path: &Path) -> std::io::Result<Vec<u8>> {
@@ -205,7 +236,7 @@ impl Disk for OsDisk {
     }
 
     fn append_file(&self, path: &Path, bytes: &[u8]) -> std::io::Result<()> {
-        create_private(directory_of(path))?;
+        self.create_directory_of(path)?;
         let mut file = std::fs::File::options()
             .append(true)
             .create(true)
@@ -214,6 +245,7 @@ impl Disk for OsDisk {
     }
 
     fn remove_file(&self, path: &Path) -> std::io::Result<()> {
+        self.check_owned(path)?;
         match std::fs::remove_file(path) {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(error),
             _ => Ok(()),
@@ -221,7 +253,7 @@ impl Disk for OsDisk {
     }
 
     fn create_file(&self, path: &Path) -> std::io::Result<Box<dyn FileWriter>> {
-        create_private(directory_of(path))?;
+        self.create_directory_of(path)?;
         let staging = path.with_extension("staging");
         let file = std::fs::File::create(&staging)?;
         let file = Some(std::io::BufWriter::with_capacity(1 << 18, file));
@@ -238,7 +270,7 @@ impl Disk for OsDisk {
     }
 
     fn rename_file(&self, from: &Path, to: &Path) -> std::io::Result<()> {
-        create_private(directory_of(to))?;
+        self.create_directory_of(to)?;
         std::fs::rename(from, to)?;
         sync_directory(to)
     }

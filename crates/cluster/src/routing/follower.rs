@@ -72,7 +72,12 @@ impl Router {
 
     /// Whether this node's cluster map shows every change that was acknowledged before the call.
     pub async fn confirm_map(&self, wait: Duration) -> bool {
-        let group = GroupId::CONTROL;
+        self.confirm_replica(GroupId::CONTROL, wait).await
+    }
+
+    /// Whether the replica here shows every change of its group that was acknowledged before the call.
+    #[doc(hidden)]
+    pub async fn confirm_replica(&self, group: GroupId, wait: Duration) -> bool {
         match self.inner.groups.leadership(group).leader {
             None => false,
             Some(leader) if leader == self.local() => {

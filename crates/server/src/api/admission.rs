@@ -98,6 +98,15 @@ impl Services {
     /// # Errors
     /// When too many calls are under way.
     pub fn admit_for(&self, wait: Option<Duration>) -> Result<Admitted, Failure> {
+        self.admit_operation("", wait)
+    }
+
+    fn admit_operation(
+        &self,
+        operation: &str,
+        wait: Option<Duration>,
+    ) -> Result<Admitted, Failure> {
+        self.check_fitness(operation)?;
         let wait = wait_of(wait);
         let permit = std::sync::Arc::clone(&self.inner.requests).try_acquire_owned();
         let permit = permit.map_err(|_| {
@@ -151,7 +160,7 @@ impl Services {
         receipt: Receipt,
         wait: Option<Duration>,
     ) -> Result<Call<'_>, Status> {
-        let admitted = self.admit_for(wait);
+        let admitted = self.admit_operation(operation, wait);
         Ok(Call {
             services: self,
             operation,

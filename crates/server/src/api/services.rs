@@ -1,6 +1,7 @@
 //! What the operations work with, and the tasks that run beside them.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use engram_cluster::config::BackupCuts;
@@ -56,6 +57,7 @@ pub(super) struct Inner {
     pub embedders: Arc<dyn Embedders>,
     pub telemetry: Telemetry,
     pub stops: CancellationToken,
+    pub is_removed: AtomicBool,
 }
 
 /// The parts of a node that the services are made of.
@@ -151,6 +153,7 @@ impl Services {
                 embedders,
                 telemetry,
                 stops,
+                is_removed: AtomicBool::new(false),
             }),
         }
     }

@@ -107,7 +107,7 @@ impl Node {
             let is_done = |(id, last): (&PartitionId, &Sequence)| {
                 earlier.get(id) == Some(last) || server.replicas().cleared().of(*id) >= *last
             };
-            if purges.iter().all(is_done) || clock.monotonic() > end {
+            if purges.iter().all(is_done) || server.is_store_gone() || clock.monotonic() > end {
                 *earlier = purges;
                 return;
             }

@@ -4,7 +4,7 @@
 
 use std::fs::{self, Permissions};
 use std::io;
-use std::os::unix::fs::{PermissionsExt as _, symlink};
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, symlink};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -66,13 +66,23 @@ pub struct Socket {
     guests: mpsc::Receiver<()>,
 }
 
-/// Removed on drop.
-struct SocketFile(PathBuf);
+/// Removed on drop, unless the directory was replaced and the path leads to another node's socket.
+struct SocketFile {
+    path: PathBuf,
+    identity: (u64, u64),
+}
+
+fn identity(path: &Path) -> io::Result<(u64, u64)> {
+    let metadata = fs::symlink_metadata(path)?;
+    Ok((metadata.dev(), metadata.ino()))
+}
 
 impl Drop for SocketFile {
     fn drop(&mut self) {
-        // The next holder removes a file that is left.
-        drop(fs::remove_file(&self.0));
+        if identity(&self.path).is_ok_and(|found| found == self.identity) {
+            // The next holder removes a file that is left.
+            drop(fs::remove_file(&self.path));
+        }
     }
 }
 
@@ -110,8 +120,9 @@ fn bind(directory: &Path) -> io::Result<(UnixListener, SocketFile)> {
         _ => {}
     }
     let listener = UnixListener::bind(&Address::of(directory)?.path)?;
-    let file = SocketFile(path);
-    fs::set_permissions(&file.0, Permissions::from_mode(0o600))?;
+    let identity = identity(&path)?;
+    let file = SocketFile { path, identity };
+    fs::set_permissions(&file.path, Permissions::from_mode(0o600))?;
     Ok((listener, file))
 }
 

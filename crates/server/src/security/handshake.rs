@@ -85,6 +85,10 @@ impl Handshakes {
                 return Ok(Box::new(connector.connect(name, stream).await?));
             }
         };
+        let stream = match self.side {
+            Side::ClientPort => super::plaintext::refuse(stream).await?,
+            Side::PeerPort | Side::Outgoing => stream,
+        };
         let stream = TlsAcceptor::from(Arc::clone(config)).accept(stream).await?;
         let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
         // The cluster's CA also signs the certificates of clients.

@@ -19,6 +19,7 @@ pub mod exposure;
 mod handshake;
 pub mod issue;
 pub mod peers;
+mod plaintext;
 mod renewal;
 pub mod tls;
 pub mod tokens;

@@ -10,7 +10,9 @@ use engram_cluster::consensus::{
     Consensus, ConsensusConfig, GroupSpec, MachineFactory, RepairError,
 };
 use engram_cluster::control::join::refresh;
-use engram_cluster::control::{ControlCommand, ControlMachine, ControlPlane, NodeDescription};
+use engram_cluster::control::{
+    ClusterMap, ControlCommand, ControlMachine, ControlPlane, NodeDescription,
+};
 use engram_cluster::liveness::Heartbeats;
 use engram_cluster::membership::addresses::{is_host_local, own_address};
 use engram_cluster::membership::{ClusterKey, Membership, MembershipOptions, SwimTiming};
@@ -30,9 +32,12 @@ use engram_cluster::transport::Peers;
 use engram_cluster::transport::connections::Port;
 use engram_core::storage::Storage;
 use engram_core::types::{GroupId, PartitionId};
+use futures::FutureExt as _;
+use parking_lot::Mutex;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::attached::Attached;
+use super::catch_up::CatchUp;
 use super::entry::{Entry, enter, others, settle};
 use super::grpc::Stops;
 use super::identity::{ClusterMember, NodeIdentity};
@@ -248,6 +253,8 @@ impl Parts {
             storage: Arc::clone(&self.storage),
             replicas: Arc::clone(&core.replicas),
             tls: self.tls.clone(),
+            // Local mode lets no call in before its logs are applied.
+            starting: Mutex::new((!self.is_local).then(|| "the node is starting".to_owned())),
         });
         if !self.is_local {
             self.serve_http(ports.http, &health, &background);
@@ -293,6 +300,18 @@ impl Parts {
         self.wait_for_the_map(&core).await;
         self.start_background(&core, &membership, beats, &services, &background);
         services.start();
+        if !self.is_local {
+            let catch_up = CatchUp {
+                services: services.clone(),
+                health: Arc::clone(&health),
+                peers: core.peers.clone(),
+                description: self.description.clone(),
+            };
+            let until_stopped = background
+                .clone()
+                .run_until_cancelled_owned(Box::pin(catch_up.run()));
+            self.seams.spawn("catch-up", until_stopped.map(drop));
+        }
         let (in_process, client_done) =
             self.serve_clients(ports.client, &services, &health, &stops, &background)?;
         if !self.is_local {
@@ -448,7 +467,7 @@ impl Parts {
         }
     }
 
-    /// Returns once this node is on its own map.
+    /// Returns once this node is on its own map, or has left: it then starts, to tell its clients so.
     async fn wait_for_the_map(&self, core: &Core) {
         let Core { plane, peers, .. } = core;
         let ClusterMember {
@@ -456,7 +475,9 @@ impl Parts {
             node,
             founder,
         } = self.member();
-        while !plane.map().nodes.contains_key(&node) {
+        let is_known =
+            |map: &ClusterMap| map.nodes.contains_key(&node) || map.left.contains_key(&node);
+        while !is_known(&plane.map()) {
             if founder {
                 let founder = self.description.clone();
                 let command = ControlCommand::InitCluster { cluster, founder };
@@ -469,10 +490,7 @@ impl Parts {
                     Ok(Err(refusal)) => tracing::error!(%refusal, "the cluster is not founded"),
                     Err(error) => tracing::debug!(%error, "the cluster is not founded yet"),
                 }
-            } else if !plane
-                .wait_for(MAP_WAIT, |map| map.nodes.contains_key(&node))
-                .await
-            {
+            } else if !plane.wait_for(MAP_WAIT, is_known).await {
                 tracing::warn!("still waiting for the cluster map");
                 // Those who have it may look for this node where it was.
                 let targets = others(&self.config, &self.description);

@@ -16,6 +16,7 @@ use engram_cluster::seams::Seams;
 use engram_cluster::transport::Peers;
 use engram_core::storage::Storage;
 use engram_core::types::{GroupId, NodeId};
+use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 use tonic_health::ServingStatus;
 use tonic_health::server::HealthReporter;
@@ -29,6 +30,9 @@ const REGISTER_WAIT: Duration = Duration::from_secs(5);
 const REGISTER_PAUSE: Duration = Duration::from_millis(500);
 /// How often the health service is told how the node is.
 const HEALTH_PERIOD: Duration = Duration::from_millis(400);
+
+pub const LEFT: &str =
+    "this node has left the cluster: stop it, or start it with an empty data directory";
 
 /// Gives [`Peers`] the addresses that the map says, until `stop`.
 pub async fn follow_addresses(plane: ControlPlane, peers: Peers, stop: CancellationToken) {
@@ -70,9 +74,7 @@ pub async fn stay_registered(
             return;
         }
         if plane.map().left.contains_key(&local) {
-            tracing::warn!(
-                "this node was taken out of the cluster: stop it, or start it with an empty data directory"
-            );
+            tracing::warn!("{LEFT}");
             return;
         }
         let command = ControlCommand::RegisterNode(description.clone());
@@ -185,6 +187,8 @@ pub struct NodeHealth {
     pub storage: Arc<dyn Storage>,
     pub replicas: Arc<Replicas>,
     pub tls: Option<LiveTls>,
+    /// What the first catch-up is waiting for, until it has ended.
+    pub starting: Mutex<Option<String>>,
 }
 
 impl NodeHealth {
@@ -219,6 +223,13 @@ impl Health for NodeHealth {
     fn ready(&self) -> Result<(), String> {
         self.tls.as_ref().map_or(Ok(()), LiveTls::ready)?;
         let (map, local) = (self.plane.map(), self.plane.local());
+        if self.storage.is_gone() {
+            return Err("the data directory was deleted, moved or replaced".into());
+        }
+        let starting = self.starting.lock().clone();
+        if map.left.contains_key(&local) || starting.as_deref() == Some(LEFT) {
+            return Err(LEFT.into());
+        }
         if !map.nodes.contains_key(&local) {
             return Err("the cluster map is not known yet".into());
         }
@@ -240,7 +251,7 @@ impl Health for NodeHealth {
                 return Err(format!("group {group} has no known leader"));
             }
         }
-        Ok(())
+        starting.map_or(Ok(()), Err)
     }
 
     fn observe(&self) {

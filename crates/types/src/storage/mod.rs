@@ -160,6 +160,11 @@ pub trait Storage: Reader + 'static {
 
     /// Bytes on disk, for metrics and placement.
     fn bytes_on_disk(&self) -> u64;
+
+    /// Whether the store's directory was deleted, moved or replaced. Such a store refuses synced writes for good.
+    fn is_gone(&self) -> bool {
+        false
+    }
 }
 
 /// The smallest key greater than every key that begins with `prefix`.

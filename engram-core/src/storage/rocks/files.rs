@@ -2,7 +2,7 @@
 
 use std::fs::{self, File};
 use std::io;
-use std::os::unix::fs::FileExt as _;
+use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{FlockOperation, fcntl_lock};
@@ -137,6 +137,9 @@ impl Watermark {
 /// Keeps the [`Watermark`] of an open store.
 pub struct WatermarkFile {
     file: File,
+    path: PathBuf,
+    /// Device and inode. While the file is open, no other file gets them.
+    identity: (u64, u64),
     first_wal: u64,
 }
 
@@ -147,13 +150,27 @@ impl WatermarkFile {
         let newest = numbered(directory, "", WAL_SUFFIX)?.pop();
         let mut options = File::options();
         let options = options.write(true).create(true).truncate(false);
+        let path = std::path::absolute(directory.join(WATERMARK))?;
+        let file = options.open(&path)?;
+        let metadata = file.metadata()?;
         let opened = Self {
-            file: options.open(directory.join(WATERMARK))?,
+            file,
+            path,
+            identity: (metadata.dev(), metadata.ino()),
             first_wal: newest.map_or(0, |(number, _)| number),
         };
         opened.write(sequence)?;
         opened.sync()?;
         Ok(opened)
+    }
+
+    /// Whether the path leads to another file, or to none.
+    pub fn is_gone(&self) -> bool {
+        use io::ErrorKind::{NotADirectory, NotFound};
+        match fs::metadata(&self.path) {
+            Ok(found) => (found.dev(), found.ino()) != self.identity,
+            Err(error) => matches!(error.kind(), NotFound | NotADirectory),
+        }
     }
 
     pub fn write(&self, sequence: u64) -> io::Result<()> {

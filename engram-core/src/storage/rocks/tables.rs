@@ -161,6 +161,7 @@ impl Shared {
 
 impl Tables for RocksStorage {
     fn create(&self, family: Family, fill: &mut Fill<'_>) -> Result<TableRef, StorageError> {
+        self.shared.check_in_place()?;
         let unfinished = self.shared.tables.unfinished();
         let path = unfinished.0.as_path();
         let options = family_options(family, self.shared.sizes, &self.shared.cache);
@@ -185,6 +186,7 @@ impl Tables for RocksStorage {
     }
 
     fn receive(&self, table: TableRef) -> Result<Box<dyn TableReceiver>, StorageError> {
+        self.shared.check_in_place()?;
         let unfinished = self.shared.tables.unfinished();
         let file = File::create(&unfinished.0).map_err(failed(&unfinished.0))?;
         Ok(Box::new(Receiving {
@@ -228,6 +230,7 @@ impl Tables for RocksStorage {
     }
 
     fn remove(&self, name: &TableName) -> Result<(), StorageError> {
+        self.shared.check_in_place()?;
         let path = self.shared.tables.path(name);
         match fs::remove_file(&path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(failed(&path)(error)),
@@ -236,6 +239,7 @@ impl Tables for RocksStorage {
     }
 
     fn ingest(&self, tables: &[TableRef]) -> Result<(), StorageError> {
+        self.shared.check_in_place()?;
         // Ingestion uses sequence numbers without a WAL record. An empty record explains the gap, and no
         // other write or sync may come before it.
         let _writes = self.shared.ingestion.write();

@@ -215,3 +215,37 @@ async fn a_node_whose_certificate_has_expired_is_not_ready() {
     );
     server.stop().await;
 }
+
+#[tokio::test]
+async fn a_wrong_tls_setting_is_named_at_once() {
+    let [files, foreign] = [(); 2].map(|()| Files::new(validity(0, 100)));
+    let secure = Node::start(&["--tls-dir", text(files.path())]).await;
+    let plain = Node::start(&[]).await;
+    let cases = [
+        (&secure, None, "requires TLS"),
+        (&secure, Some(&foreign), "is not trusted"),
+        (&plain, Some(&files), "does not use TLS"),
+    ];
+    for (node, trusted, cause) in cases {
+        // With retries, the command would outlast the test's limit.
+        for line in [
+            "space list --deadline 10m",
+            "remember s text --deadline 10m",
+            "cluster health --wait --wait-limit 10m",
+        ] {
+            let mut command = node.command(line);
+            if let Some(files) = trusted {
+                command.arg("--ca").arg(files.path().join("ca.crt"));
+            }
+            let ended = run(&mut command).await;
+            ended.failed(4, cause);
+            ended.failed(4, "--ca");
+            assert!(!ended.stderr.contains("unknown whether"), "{ended:?}");
+        }
+    }
+    let response = http_get(secure.address("client"), "/openapi.json").await;
+    assert!(
+        response.contains(" 400 ") && response.contains("TLS_NOT_CONFIGURED"),
+        "{response}"
+    );
+}

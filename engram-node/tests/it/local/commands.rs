@@ -222,3 +222,15 @@ fn properties_and_expiry_survive_export_and_backup() {
         assert_eq!(dir.count("s", "property.big = 1300000000000000001"), 1);
     }
 }
+
+#[test]
+fn an_import_that_keeps_times_counts_every_memory_against_the_quota() {
+    let dir = Dir::with_space();
+    dir.json(&["quota", "s", "--memories", "5"]);
+    let file = dir.beside("memories.csv");
+    let rows = String::from_iter((0..50).map(|row| format!("m{row},text\n")));
+    fs::write(&file, format!("id,content\n{rows}")).expect("written");
+    let output = dir.run(&["import", "s", &file, "--keep-times"]);
+    assert_eq!(output.status.code(), Some(4), "{output:?}");
+    assert_eq!(dir.count("s", ""), 0);
+}

@@ -3,6 +3,7 @@
 mod bench;
 mod cache_files;
 mod commands;
+mod deleted;
 mod directories;
 mod file_references;
 mod sharing;

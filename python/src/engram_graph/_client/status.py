@@ -40,6 +40,14 @@ _BROKEN = {
 }
 # gRPC says only in words that it had no connection. Any other wording gives the outcome unknown.
 _NEVER_SENT = ("failed to connect to all addresses", "DNS resolution failed", "errors resolving")
+_UNTRUSTED = "ca= with the ca.crt of this cluster, and an address that the node's certificate names"
+# Failures of TLS that last until a setting or a certificate changes, and the next step for each.
+_TLS_FAILURES = {
+    "CERTIFICATE_VERIFY_FAILED": _UNTRUSTED,
+    "Hostname Verification Check failed": _UNTRUSTED,
+    "is not in peer certificate": _UNTRUSTED,
+    "WRONG_VERSION_NUMBER": "the node does not use TLS: connect without ca=",
+}
 
 
 class AttemptFailed(Exception):
@@ -87,6 +95,8 @@ def failure_of(status: Any, address: str) -> AttemptFailed:
         outcome = _OUTCOMES.get(detail.outcome, Outcome.UNKNOWN)
         if detail.code == "CURSOR_EXPIRED":
             error_class = errors.CursorExpiredError
+        elif detail.code == "DIRECTORY_GONE" and not detail.retryable:
+            error_class = errors.InvalidError
         # Parsing has kept the fields that ErrorDetail does not know.
         retry = pb.RetryDetail.FromString(detail.SerializeToString())
         error = error_class(
@@ -102,6 +112,10 @@ def failure_of(status: Any, address: str) -> AttemptFailed:
         return timed_out(address)
     if code in _BROKEN:
         never_sent = code is StatusCode.UNAVAILABLE and message.startswith(_NEVER_SENT)
+        hints = (hint for words, hint in _TLS_FAILURES.items() if words in message)
+        if never_sent and (hint := next(hints, "")):
+            cause = f"no TLS connection to {address}: {message}"
+            return AttemptFailed(errors.UnavailableError("TLS_FAILED", cause, hint=hint))
         return broken(address, message, was_sent=not never_sent)
     name = "MESSAGE_TOO_LARGE" if code is StatusCode.OUT_OF_RANGE else code.name
     return AttemptFailed(error_class(name, message or f"{address} answered {code.name}"))

@@ -8,9 +8,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engram_cluster::control::tenancy::{Quota, TenancyChange, root_space};
-use engram_cluster::routing::Deadline;
+use engram_cluster::routing::{CHUNK_RECORDS_MAX, Deadline};
 use engram_core::device_sync::{Model, Push};
-use engram_proto::convert::decode_record;
+use engram_proto::convert::{decode_chunk, decode_record};
 use engram_proto::peer::StatusQuery;
 use engram_proto::peer::read_query::Query;
 use engram_proto::peer::served::Answer;
@@ -61,12 +61,18 @@ struct Meter {
     next_begins: Duration,
     is_wanted: bool,
     has_task: bool,
+    /// Why the last measurement failed.
+    failure: Option<Failure>,
 }
 
 impl Meter {
+    fn used(&self) -> Usage {
+        self.measured.plus(self.admitted[0]).plus(self.admitted[1])
+    }
+
     /// The usage, the growth, the limit and the unit of what `growth` would exceed.
     fn exceeded(&self, quota: Quota, growth: Usage) -> Option<(u64, u64, u64, &'static str)> {
-        let used = self.measured.plus(self.admitted[0]).plus(self.admitted[1]);
+        let used = self.used();
         let limits = [
             (used.memories, growth.memories, quota.memories, "memories"),
             (used.bytes, growth.bytes, quota.bytes, "bytes"),
@@ -109,6 +115,15 @@ fn growth_of_push(record: &[u8]) -> Usage {
             bytes: record.len() as u64,
         },
         false => Usage::default(),
+    }
+}
+
+/// A chunk that does not decode is refused later, with its cause.
+fn growth_of_chunk(chunk: &[u8]) -> Usage {
+    let ops = decode_chunk(chunk, CHUNK_RECORDS_MAX).unwrap_or_default();
+    Usage {
+        memories: ops.iter().filter(|op| op.memory().is_some()).count() as u64,
+        bytes: chunk.len() as u64,
     }
 }
 
@@ -160,12 +175,44 @@ impl Services {
         if quota == Quota::default() {
             self.space(space, deadline).await?;
         }
-        let used = self.measure(space, quota, deadline).await?;
+        let used = match quota.bytes {
+            0 => self.measure(space, quota, deadline).await?,
+            _ => self.recent_usage(space, quota, deadline).await?,
+        };
         Ok(v1::GetQuotaResponse {
             quota: Some(api_quota(quota)),
             used_memories: used.memories,
             used_bytes: (quota.bytes > 0).then_some(used.bytes),
         })
+    }
+
+    /// The usage from the measurements that writes use too, so that callers cannot make a node scan more often.
+    async fn recent_usage(
+        &self,
+        space: &str,
+        quota: Quota,
+        deadline: Deadline,
+    ) -> Result<Usage, Failure> {
+        let seams = self.router().seams();
+        let (meter, now) = (self.meter_of(space, quota), seams.clock.monotonic());
+        let is_final = |it: &Meter| it.began >= Some(now) || it.next_begins >= now + MEASURE_WAIT;
+        if !is_final(&meter.borrow()) {
+            self.ask_for_measurement(&meter, space, quota);
+        }
+        let mut meter = meter.subscribe();
+        let measured = async {
+            let meter = meter.wait_for(is_final).await.ok()?;
+            Some(meter.failure.clone().map_or(Ok(meter.used()), Err))
+        };
+        let measured = seams.timeout(deadline.left(seams), measured).await;
+        measured.ok().flatten().unwrap_or(Err(Failure::Busy {
+            what: "measurements of this space's usage",
+            limit: 1,
+        }))
+    }
+
+    fn meter_of(&self, space: &str, quota: Quota) -> SharedMeter {
+        (self.inner.access.meters).of(space, quota, &self.router().map().tenancy.quotas)
     }
 
     fn quota_of(&self, space: &str) -> Quota {
@@ -186,9 +233,9 @@ impl Services {
             Growth::Known { memories, bytes } => (Usage { memories, bytes }, true),
             Growth::Load { memories, bytes } => (Usage { memories, bytes }, false),
             Growth::Push(record) => (growth_of_push(record), true),
+            Growth::Chunk(chunk) => (growth_of_chunk(chunk), true),
         };
-        let meter =
-            (self.inner.access.meters).of(space, quota, &self.router().map().tenancy.quotas);
+        let meter = self.meter_of(space, quota);
         Box::pin(self.refresh(&meter, space, quota, growth)).await;
         let (now, mut verdict) = (self.router().seams().clock.monotonic(), Ok(()));
         meter.send_if_modified(|meter| {
@@ -217,22 +264,17 @@ impl Services {
     async fn refresh(&self, meter: &SharedMeter, space: &str, quota: Quota, growth: Usage) {
         let seams = self.router().seams();
         let now = seams.clock.monotonic();
-        let (mut waits, mut needs_task) = (false, false);
-        meter.send_if_modified(|meter| {
+        let (is_due, waits) = {
+            let meter = meter.borrow();
             let is_old = meter.began.is_none_or(|began| now > began + MEASURE_AFTER);
             let is_in_doubt = meter.began.is_none() || meter.exceeded(quota, growth).is_some();
-            waits = is_in_doubt && meter.next_begins < now + MEASURE_WAIT;
-            if is_old || is_in_doubt {
-                meter.is_wanted = true;
-                needs_task = !std::mem::replace(&mut meter.has_task, true);
-            }
-            false
-        });
-        if needs_task {
-            let measuring = self
-                .clone()
-                .keep_measuring(Arc::clone(meter), space.to_owned(), quota);
-            seams.spawn("quota", measuring);
+            (
+                is_old || is_in_doubt,
+                is_in_doubt && meter.next_begins < now + MEASURE_WAIT,
+            )
+        };
+        if is_due {
+            self.ask_for_measurement(meter, space, quota);
         }
         if waits {
             let mut meter = meter.subscribe();
@@ -241,7 +283,22 @@ impl Services {
         }
     }
 
-    /// Measures until no write has asked for more.
+    fn ask_for_measurement(&self, meter: &SharedMeter, space: &str, quota: Quota) {
+        let mut needs_task = false;
+        meter.send_if_modified(|meter| {
+            meter.is_wanted = true;
+            needs_task = !std::mem::replace(&mut meter.has_task, true);
+            false
+        });
+        if needs_task {
+            let measuring = self
+                .clone()
+                .keep_measuring(Arc::clone(meter), space.to_owned(), quota);
+            self.router().seams().spawn("quota", measuring);
+        }
+    }
+
+    /// Measures until no call has asked for more.
     async fn keep_measuring(self, meter: SharedMeter, space: String, quota: Quota) {
         let clock = &self.router().seams().clock;
         let mut goes_on = true;
@@ -258,6 +315,7 @@ impl Services {
             let measured = Box::pin(self.measure(&space, quota, deadline)).await;
             let ended = clock.monotonic();
             meter.send_modify(|meter| {
+                meter.failure = measured.as_ref().err().cloned();
                 let pause = match measured {
                     Ok(usage) => {
                         (meter.measured, meter.admitted[0]) = (usage, Usage::default());
@@ -288,6 +346,9 @@ impl Services {
         quota: Quota,
         deadline: Deadline,
     ) -> Result<Usage, Failure> {
+        if quota.bytes > 0 {
+            metrics::counter!("engram_quota_scans_total").increment(1);
+        }
         let (map, mut usage) = (self.router().map(), Usage::default());
         let spaces = Vec::from_iter(map.spaces.values().filter(|it| it.root_name() == name));
         for space in spaces {

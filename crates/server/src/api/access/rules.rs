@@ -7,6 +7,7 @@ use engram_core::device_sync::{DeviceId, Model};
 use engram_proto::v1::*;
 use prost::Message;
 
+use super::embedders::Texts;
 use super::quoted;
 use crate::api::operations;
 use crate::security::Role;
@@ -17,6 +18,7 @@ pub(crate) struct Need<'a> {
     pub(super) reach: Reach<'a>,
     pub(super) effect: Effect<'a>,
     pub(super) device: Option<DeviceId>,
+    pub(super) texts: Texts<'a>,
     /// What an administrative change asks for, for the audit log.
     pub(super) detail: String,
 }
@@ -53,6 +55,8 @@ pub(super) enum Growth<'a> {
     },
     /// The record of a device's push, decoded only if the space has a quota.
     Push(&'a [u8]),
+    /// The same for a chunk of restored records.
+    Chunk(&'a [u8]),
 }
 
 impl<'a> Need<'a> {
@@ -62,6 +66,7 @@ impl<'a> Need<'a> {
             reach,
             effect,
             device: None,
+            texts: Texts::default(),
             detail: String::new(),
         }
     }
@@ -94,6 +99,7 @@ impl<'a> Need<'a> {
         match only_reads {
             true => Self {
                 effect: Effect::Read,
+                texts: Texts::default(),
                 ..self
             },
             false => self,
@@ -114,6 +120,37 @@ impl<'a> Need<'a> {
 
     fn by(self, device: Option<DeviceId>) -> Self {
         Self { device, ..self }
+    }
+
+    /// The embedder that the space is to get.
+    fn naming(mut self, embedder: &'a str) -> Self {
+        self.texts.names = embedder;
+        self
+    }
+
+    /// A write whose texts bring their vectors.
+    fn storing_texts(mut self) -> Self {
+        self.texts.stores = true;
+        self
+    }
+
+    fn embedding(mut self, embeds: bool) -> Self {
+        self.texts.embeds = embeds;
+        self
+    }
+
+    fn asking(self, mode: SearchMode, vector: &[f32]) -> Self {
+        self.embedding(mode != SearchMode::Keyword && vector.is_empty())
+    }
+
+    fn remembering(self, memories: &[Memory]) -> Self {
+        let texts = Texts::of_memories(memories);
+        Self { texts, ..self }
+    }
+
+    fn updating(self, updates: &[UpdateRequest]) -> Self {
+        let texts = Texts::of_updates(updates);
+        Self { texts, ..self }
     }
 
     fn about(self, detail: String) -> Self {
@@ -202,14 +239,22 @@ pub(crate) fn cluster_status(_: &StatusRequest) -> Need<'_> {
 }
 
 pub(super) fn import(batch: &ImportBatch) -> Need<'_> {
-    let memories = batch.memories.len() + usize::from(!batch.chunk.is_empty());
-    adds(&batch.space, memories, batch).named("import")
+    let need = match batch.chunk.is_empty() {
+        true => adds(&batch.space, batch.memories.len(), batch).remembering(&batch.memories),
+        false => {
+            let effect = Effect::Write(Growth::Chunk(&batch.chunk));
+            Need::new(Reach::Space(&batch.space), effect).storing_texts()
+        }
+    };
+    need.named("import")
 }
 
 /// A load stores nothing before its last part, so each part is checked with the totals so far.
 pub(super) fn bulk_load(space: &str, memories: u64, bytes: u64) -> Need<'_> {
     let effect = Effect::Write(Growth::Load { memories, bytes });
-    Need::new(Reach::Space(space), effect).named("bulk_load")
+    Need::new(Reach::Space(space), effect)
+        .storing_texts()
+        .named("bulk_load")
 }
 
 /// The rule of a call on a pipeline.

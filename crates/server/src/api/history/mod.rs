@@ -12,6 +12,8 @@ mod revisions;
 mod upkeep;
 mod watch;
 
+use std::time::Duration;
+
 use engram_core::command::{OpOutcome, PartitionCommand};
 use engram_core::history::{HistoryCommand, HistoryOutcome};
 use engram_core::types::{Hlc, Sequence};
@@ -38,6 +40,10 @@ use engram_cluster::control::{
 use engram_cluster::routing::{
     Deadline, HISTORY_EXPIRED, HISTORY_OFF, HistoryQuestion, WriteError,
 };
+
+/// Longest attempt to confirm the cluster map, and the pause before the next.
+const CONFIRM_WAIT: Duration = Duration::from_secs(1);
+const CONFIRM_PAUSE: Duration = Duration::from_millis(25);
 
 /// Why a call cannot use a space's history.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -166,6 +172,29 @@ impl Services {
             }));
         }
         self.current_space(space)
+    }
+
+    /// As [`Self::confirmed_space`], for a read: it adds nothing to the control log.
+    async fn space_as_read(
+        &self,
+        space: &SpaceRecord,
+        deadline: Deadline,
+    ) -> Result<SpaceRecord, Failure> {
+        let router = self.router();
+        loop {
+            let left = deadline.left(router.seams());
+            if Box::pin(router.confirm_map(left.min(CONFIRM_WAIT))).await {
+                return self.current_space(space);
+            }
+            if deadline.left(router.seams()) <= CONFIRM_PAUSE {
+                return Err(Failure::Control(super::ControlFailure {
+                    unknown: false,
+                    leader: self.inner.controls.leader(),
+                    reason: "the control plane did not confirm this node's cluster map".into(),
+                }));
+            }
+            router.seams().clock.sleep(CONFIRM_PAUSE).await;
+        }
     }
 
     /// The same space in this node's newest map.

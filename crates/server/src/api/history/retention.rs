@@ -89,7 +89,7 @@ impl Services {
         if self.router().map().release < Release::SECOND {
             return Ok(v1::DescribeHistoryResponse::default());
         }
-        let space = self.confirmed_space(&space, deadline).await?;
+        let space = self.space_as_read(&space, deadline).await?;
         let (statuses, map) = (
             self.history_statuses(&space, deadline).await?,
             self.router().map(),

@@ -81,7 +81,7 @@ impl Services {
                 return Ok(point.cursor);
             }
             // No partition sees the pin here, so the tag is looked up in a map that is up to date.
-            let space = self.confirmed_space(space, deadline).await?;
+            let space = self.space_as_read(space, deadline).await?;
             return Ok(self.point(&space, text, deadline).await?.cursor);
         }
         let statuses = self.history_statuses(space, deadline).await?;
@@ -97,7 +97,7 @@ impl Services {
         let mut space = self.space(name, deadline).await?;
         if space.history.is_none() {
             self.require_finished_upgrade("history")?;
-            space = self.confirmed_space(&space, deadline).await?;
+            space = self.space_as_read(&space, deadline).await?;
         }
         history_of(&space)?;
         Ok(space)
@@ -160,7 +160,7 @@ impl Services {
                     || cursor.positions.len() > space.partitions.len()
                 {
                     // This node may not know of a split yet. If it learns of one, the call is repeated.
-                    self.confirmed_space(space, deadline).await?;
+                    self.space_as_read(space, deadline).await?;
                 }
                 return Err(invalid(text, "is a cursor of another space or branch"));
             };
@@ -187,7 +187,7 @@ impl Services {
         let find = |space: &SpaceRecord| space.history.as_ref()?.tags.get(name).cloned();
         let mut tag = find(space);
         if tag.is_none() {
-            tag = find(&self.confirmed_space(space, deadline).await?);
+            tag = find(&self.space_as_read(space, deadline).await?);
         }
         let tag = tag.ok_or_else(|| HistoryFailure::UnknownTag {
             space: space.config.name.clone(),

@@ -217,3 +217,50 @@ async fn the_audit_log_is_bounded_and_holds_no_secret_or_content() {
     assert!(!directory.join("refusals.4.jsonl").exists());
     assert_eq!(audit(&tenants, "changes", "create_key").await, changes);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_read_key_causes_no_control_write_and_no_scan_of_its_own() {
+    const CALLS: usize = 40;
+    let tenants = Tenants::start(1, &[]).await;
+    let secret = tenants
+        .secret(key("reader", v1::KeyRole::Read, &[OWN]))
+        .await;
+    let reader = tenants.client(0, &secret).build().expect("a client");
+    let request = v1::SetQuotaRequest {
+        space: OWN.into(),
+        memories: None,
+        bytes: Some(1 << 20),
+    };
+    tenants.root.set_quota(request).await.expect("set");
+    let space = tenants.root.space(OWN);
+    space.set_retention(3_600_000).await.expect("history is on");
+
+    let control_index = async || tenants.root.status().await.expect("a status").control_index;
+    let before = control_index().await;
+    for _ in 0..CALLS {
+        let unknown = reader.space(format!("{OWN}:absent")).cursor().await;
+        assert_eq!(unknown.expect_err("no such tag").code, "UNKNOWN_TAG");
+        reader
+            .space(OWN)
+            .describe_history()
+            .await
+            .expect("described");
+    }
+    // The node's own upkeep may add a few.
+    assert!(control_index().await - before < CALLS as u64 / 4);
+
+    let usages = futures::future::join_all((0..CALLS).map(|_| reader.quota(OWN))).await;
+    for usage in usages {
+        assert!(usage.expect("usage").used_bytes > Some(0));
+    }
+    let metrics = crate::hosts::http_get(
+        &tenants.cluster.addresses(0).expect("it runs").http,
+        "/metrics",
+    )
+    .await;
+    let scans = metrics
+        .lines()
+        .find_map(|line| line.strip_prefix("engram_quota_scans_total "));
+    let scans: usize = scans.expect("a counter").parse().expect("a number");
+    assert!((1..CALLS / 2).contains(&scans), "{scans}");
+}

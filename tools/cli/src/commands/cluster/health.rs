@@ -40,7 +40,9 @@ pub async fn health(
     let (reasons, warnings) = loop {
         let (reasons, warnings) = match look(client, seams).await {
             Ok(found) => found,
-            Err(error) if args.wait => (vec![format!("no response: {error}")], Vec::new()),
+            Err(error) if args.wait && !is_callers_mistake(&error) => {
+                (vec![format!("no response: {error}")], Vec::new())
+            }
             Err(error) => return Err(error.into()),
         };
         let passed = seams.clock.monotonic().saturating_sub(begun);
@@ -66,6 +68,12 @@ pub async fn health(
     Ok(Exit::answer(reasons.is_empty()))
 }
 
+/// Waiting does not correct a setting or a token.
+fn is_callers_mistake(error: &engram_client::Error) -> bool {
+    use engram_client::ErrorKind::{Invalid, PermissionDenied, Unauthenticated};
+    !error.retryable && matches!(error.kind, Invalid | Unauthenticated | PermissionDenied)
+}
+
 /// Why the cluster is not healthy, and warnings.
 async fn look(
     client: &Client,
@@ -76,9 +84,24 @@ async fn look(
     let partitions = client.partitions(None).await?;
     let spaces = client.list_spaces().await?;
     let moves = client.moves().await?;
-    let (mut found, warnings) = super::certificates::findings(&nodes, seams.clock.wall_millis());
+    let (mut found, mut warnings) =
+        super::certificates::findings(&nodes, seams.clock.wall_millis());
+    let absent = nodes
+        .iter()
+        .filter(|node| is_replaced(node) && node.liveness() != v1::node::Liveness::Alive);
+    warnings.extend(absent.map(|node| {
+        format!(
+            "node {} is decommissioned and holds nothing; it is removed after --replace-after-seconds",
+            node.id
+        )
+    }));
     found.extend(reasons(&status, &nodes, &partitions, &spaces, moves.len()));
     Ok((found, warnings))
+}
+
+/// Whether other nodes have taken over all that a leaving node did.
+fn is_replaced(node: &v1::Node) -> bool {
+    node.state() == v1::NodeState::Leaving && node.replicas == 0 && !node.votes
 }
 
 /// Why not all is well.
@@ -94,7 +117,9 @@ fn reasons(
         reasons.push("the control plane has no leader".to_owned());
     }
     let silent = nodes.iter().filter(|node| {
-        node.liveness() != v1::node::Liveness::Alive && node.state() != v1::NodeState::Maintenance
+        node.liveness() != v1::node::Liveness::Alive
+            && node.state() != v1::NodeState::Maintenance
+            && !is_replaced(node)
     });
     for node in silent {
         let liveness = super::liveness_name(node.liveness());

@@ -192,12 +192,7 @@ pub async fn run(
     };
     // Records with timestamps, and those of a bulk load, are indexed in the background.
     if space.keywords && (args.bulk || rules.keep_times || findings.ends_created > 0) {
-        match super::space::keywords::build(&client.space(&args.space), None, seams).await {
-            Err(failure) if failure.code == "ROLE_TOO_LOW" => warnings.add([
-                "the keyword index is completed in the background; searches wait for it".to_owned(),
-            ]),
-            built => _ = built?,
-        }
+        super::space::keywords::wait(&client.space(&args.space), seams).await?;
     }
     let counts = counts.with_warnings(args, &findings, warnings);
     warn_of_unsearched(args, client_args, &findings);

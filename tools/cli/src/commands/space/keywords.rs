@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use engram_client::{Client, SpaceClient};
+use engram_client::{Client, SpaceClient, types as v1};
 use engram_seams::Seams;
 use engram_types::model::Release;
 use serde_json::json;
@@ -71,6 +71,31 @@ pub(crate) async fn build(
     }
     bar.finish_and_clear();
     Ok(pending)
+}
+
+/// Waits until an existing index is complete. Unlike [`build`], this needs no admin role and keeps the analyser.
+pub(crate) async fn wait(space: &SpaceClient, seams: &Seams) -> Result<(), Failure> {
+    let probe = v1::SearchRequest {
+        query: "index".to_owned(),
+        mode: v1::SearchMode::Keyword.into(),
+        limit: 1,
+        ..Default::default()
+    };
+    let (clock, spinner) = (&seams.clock, Progress::Shown.spinner("keywords"));
+    let (mut progress, mut changed) = (String::new(), clock.monotonic());
+    while let Err(error) = space.search(probe.clone()).await {
+        let is_stalled = error.message == progress && clock.monotonic() - changed > STALL_LIMIT;
+        if error.code != "INDEX_BUILDING" || is_stalled {
+            return Err(error.into());
+        }
+        if error.message != progress {
+            spinner.set_message(error.message.clone());
+            (progress, changed) = (error.message, clock.monotonic());
+        }
+        clock.sleep(POLL).await;
+    }
+    spinner.finish_and_clear();
+    Ok(())
 }
 
 fn unfinished(space: &SpaceClient, cause: &str, pending: u64) -> Failure {

@@ -1,0 +1,48 @@
+//! Signals during a start, and a data directory that goes away.
+
+use std::time::Duration;
+
+use rustix::process::{Pid, Signal, kill_process};
+use tokio::io::{AsyncBufReadExt as _, BufReader};
+
+use crate::hosts::{Ended, Node, http_get, run, start, wait};
+
+#[tokio::test]
+async fn a_signal_during_a_start_ends_the_node_in_order() {
+    let directory = tempfile::tempdir().unwrap();
+    let data = directory.path().join("data");
+    // A thread is inside RocksDB at the end of the process in about one round of ten.
+    for round in 0..40 {
+        let mut child = start(&data, &[]).spawn().unwrap();
+        let mut log = BufReader::new(child.stderr.take().unwrap()).lines();
+        while !log
+            .next_line()
+            .await
+            .unwrap()
+            .unwrap()
+            .contains("group runs")
+        {}
+        tokio::time::sleep(Duration::from_millis(round % 3)).await;
+        let pid = Pid::from_raw(child.id().unwrap().cast_signed()).unwrap();
+        kill_process(pid, Signal::TERM).unwrap();
+        Ended::of(child).await.ok();
+    }
+    let node = Node::start_in(directory, &[]).await;
+    run(&mut node.command("space create s")).await.ok();
+}
+
+#[tokio::test]
+async fn a_node_whose_directory_is_gone_refuses_calls_and_is_not_ready() {
+    let node = Node::start(&[]).await;
+    run(&mut node.command("space create s")).await.ok();
+    let readiness = async || http_get(node.address("http"), "/readyz").await;
+    wait("the node is not ready", async || {
+        readiness().await.contains(" 200 ").then_some(())
+    })
+    .await;
+    let data = node.directory.path().join("data");
+    std::fs::rename(&data, node.directory.path().join("moved")).unwrap();
+    let ended = run(&mut node.command("remember s text")).await;
+    ended.failed(4, "DIRECTORY_GONE");
+    assert!(readiness().await.contains("deleted, moved or replaced"));
+}
