@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 
 use engram_cluster::control::SpaceRecord;
 use engram_cluster::routing::Deadline;
-use engram_core::command::{Expected, Op, Remember, Update};
-use engram_core::text::document::{DOCUMENT, PROPERTY, is_blank};
+use engram_core::command::{Op, Remember, Update};
+use engram_core::text::document::{DOCUMENT, PROPERTY};
 use engram_core::types::{PropertyValue, Unit, Value, Values};
 use engram_proto::convert::properties_from_api;
 use engram_proto::v1;
@@ -113,23 +113,11 @@ fn own_properties(simple: BTreeMap<String, PropertyValue>, mut exact: Values) ->
     exact
 }
 
-/// Whether the write holds nothing, and takes the place of whatever is stored.
-fn is_empty(memory: &Remember) -> bool {
-    is_blank(&memory.content)
-        && memory.embedding.is_none()
-        && memory.labels.is_empty()
-        && memory.properties.is_empty()
-        && memory.values.is_empty()
-        && memory.expected == Expected::Anything
-}
-
 /// The id of the memory that has to be read before the operation is written.
-fn concerned(space: &SpaceRecord, op: &Op, door: Door) -> Option<String> {
+fn concerned(space: &SpaceRecord, op: &Op) -> Option<String> {
     let has_text = space.text.is_some();
     match op {
-        Op::Remember(memory) if has_text || door == Door::Edit && is_empty(memory) => {
-            Some(memory.id.to_string())
-        }
+        Op::Remember(memory) if has_text => Some(memory.id.to_string()),
         Op::Update(update) if has_text => Some(update.id.to_string()),
         _ => None,
     }
@@ -188,7 +176,7 @@ impl Services {
         let (mut revisions, mut positions) = (Revisions::default(), Positions::default());
         let mut wanted = Vec::new();
         for (place, (_, op)) in ops.iter().enumerate() {
-            wanted.extend(concerned(space, op, door).map(|id| (place, id)));
+            wanted.extend(concerned(space, op).map(|id| (place, id)));
             if let Some((memory, document)) = exported(op, door)
                 && memory.id.as_str() != document
             {
@@ -257,7 +245,7 @@ impl Services {
         op: Op,
         deadline: Deadline,
     ) -> Result<(Op, Revisions, bool), Failure> {
-        if concerned(space, &op, Door::Edit).is_none() {
+        if concerned(space, &op).is_none() {
             return Ok((op, Revisions::default(), false));
         }
         let mut ops = vec![(0, op)];
@@ -281,11 +269,6 @@ impl Services {
         before: &v1::Memory,
     ) -> Result<Option<Revision>, Failure> {
         let id = before.id.clone();
-        if matches!(&*op, Op::Remember(memory) if is_empty(memory)) && !is_blank(&before.content) {
-            let why =
-                format!("an empty memory would replace {id:?}; to remove a memory, forget it");
-            return Err(InputError::Invalid(why).into());
-        }
         let (Some(Value::Text(document)), Some(_)) = (mark(before, DOCUMENT), &reading.space.text)
         else {
             return Ok(None);
