@@ -2,8 +2,8 @@
 
 mod cells;
 mod encodings;
-mod limits;
 mod read;
+mod sizes;
 mod thrift;
 mod write;
 

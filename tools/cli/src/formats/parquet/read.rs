@@ -11,7 +11,7 @@ use parquet::record::reader::RowIter;
 use parquet::schema::types::{Type, TypePtr};
 
 use super::cells::cell;
-use super::limits::{check_footer, check_group, refusal};
+use super::sizes::{check_footer, check_group, refusal};
 use crate::formats::decode::invalid;
 use crate::formats::header::{Column, Role, choose};
 use crate::formats::options::ReadOptions;
