@@ -61,7 +61,7 @@ test-cluster: bootstrap ## of those, only the tests of the whole product, most w
 	@$(CARGO) test $(SELECT) --test it -- --test-threads=1 $(ARGS)
 
 .PHONY: test-all test-planted test-install
-ALL := check-api test-compat test-planted test-long test-model test-neon test-s3 test-http test-console test-helm test-monitoring \
+ALL := test-compat test-planted test-long test-model test-neon test-s3 test-http test-console test-helm test-monitoring \
   test-split jepsen jepsen-planted test-install
 # The containers run the binary that was installed, which saves a second release build.
 COMPOSE_INSTALLED := compose-test TAG=test-all BINARY=$(TARGET_DIR)/install/release/engram

@@ -10,6 +10,7 @@ import argparse
 import json
 import lzma
 import os
+import re
 import subprocess
 import sys
 import tempfile
@@ -390,11 +391,20 @@ def facts(workspace: Workspace, released: set[str] | None = None) -> set[str]:
     return found
 
 
+def as_async(fact: str) -> str:
+    """A function that returns a boxed `Send` future, as the `async fn` whose callers it serves."""
+    boxed = r"(.*): fn(?:<'a>)?(\(.*\)) -> futures_core::BoxFuture<(?:'a, |'static, )?(.*)>"
+    if not (match := re.fullmatch(boxed, fact)):
+        return fact
+    name, parameters, output = match.groups()
+    return f"{name}: async fn{parameters} -> {output}".replace("&'a ", "&")
+
+
 def breaks(released: set[str], workspace: Workspace) -> list[str]:
     current = facts(workspace, released)
     changed = {fact.split(": ")[0]: fact for fact in current - released if ": " in fact}
     found = []
-    for fact in sorted(released - current):
+    for fact in sorted(released - current - set(map(as_async, current))):
         if now := changed.get(fact.split(": ")[0]):
             found.append(f"changed: {fact}\n     to: {now}")
         elif NEEDS not in fact:

@@ -116,6 +116,12 @@ class Comparison(unittest.TestCase):
         ]
         self.assertEqual(found, expected)
 
+    def test_only_a_boxed_send_future_stands_for_an_async_function(self) -> None:
+        boxed = "get(): fn<'a>(&'a str) -> futures_core::BoxFuture<'a, std::Option<u8>>"
+        self.assertEqual(check_api.as_async(boxed), "get(): async fn(&str) -> std::Option<u8>")
+        local = boxed.replace("BoxFuture", "LocalBoxFuture")
+        self.assertEqual(check_api.as_async(local), local)
+
     def test_a_move_without_a_re_export_is_reported(self) -> None:
         found = check_api.breaks(self.released, workspace("", f"pub mod shapes {{ {SHAPES} }}"))
         self.assertIn("lost: top::shapes::Point = top::shapes::Point", found)

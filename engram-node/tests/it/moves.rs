@@ -599,6 +599,11 @@ async fn a_dead_node_that_was_replaced_is_only_a_warning() {
     let mut rig = rig(4, 3, &[]).await;
     rig.voters(&[]).await;
     rig.kill(rig.cluster.index_of(2).expect("one of ours"));
+    rig.wait("node 2 was not found dead", async || {
+        let nodes = rig.client.nodes().await.ok()?;
+        (nodes.iter().find(|it| it.id == 2)?.liveness() == v1::node::Liveness::Dead).then_some(())
+    })
+    .await;
     rig.set(2, v1::NodeState::Leaving).await;
     let (code, health) = end(begin(&rig, "cluster health --wait"));
     assert_eq!(code, 0, "{health}");

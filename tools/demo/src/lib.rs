@@ -19,7 +19,6 @@ use self::tour::Tour;
 use crate::harness::processes::{Fate, LocalCluster, ProcessError};
 use crate::harness::wait::Late;
 pub use crate::harness::{ledger, processes, wait}; // The paths of 0.1.
-use engram_cli::Running;
 use engram_cli::failure::{Exit, Failure};
 use engram_cli::output::{hex, line, note};
 use engram_cli::text::shell_word;
@@ -38,11 +37,7 @@ pub struct DemoArgs {
     pub data: Option<PathBuf>,
 }
 
-pub fn run<'a>(args: &'a DemoArgs, seams: &'a Seams) -> Running<'a> {
-    Box::pin(demo(args, seams))
-}
-
-async fn demo(args: &DemoArgs, seams: &Seams) -> Result<Exit, Failure> {
+pub async fn run(args: &DemoArgs, seams: &Seams) -> Result<Exit, Failure> {
     let interrupted = signals()?;
     let directory = Directory::make(args, seams)?;
     let binary = std::env::current_exe()?;

@@ -5,30 +5,49 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 
-use crate::hosts::{Ended, Node, http_get, run, start, wait};
+use crate::hosts::{Ended, LIMIT, Node, engram, http_get, run, start, text, wait};
 
 #[tokio::test]
 async fn a_signal_during_a_start_ends_the_node_in_order() {
     let directory = tempfile::tempdir().unwrap();
     let data = directory.path().join("data");
+    run(&mut engram(&[
+        "space",
+        "create",
+        "s",
+        "--local",
+        text(&data),
+    ]))
+    .await
+    .ok();
     // A thread is inside RocksDB at the end of the process in about one round of ten.
     for round in 0..40 {
         let mut child = start(&data, &[]).spawn().unwrap();
         let mut log = BufReader::new(child.stderr.take().unwrap()).lines();
-        while !log
-            .next_line()
-            .await
-            .unwrap()
-            .unwrap()
-            .contains("group runs")
-        {}
+        let starting = async {
+            while !log
+                .next_line()
+                .await
+                .unwrap()
+                .unwrap()
+                .contains("group runs")
+            {}
+        };
+        tokio::time::timeout(LIMIT, starting).await.unwrap();
         tokio::time::sleep(Duration::from_millis(round % 3)).await;
         let pid = Pid::from_raw(child.id().unwrap().cast_signed()).unwrap();
         kill_process(pid, Signal::TERM).unwrap();
         Ended::of(child).await.ok();
     }
-    let node = Node::start_in(directory, &[]).await;
-    run(&mut node.command("space create s")).await.ok();
+    run(&mut engram(&[
+        "remember",
+        "s",
+        "text",
+        "--local",
+        text(&data),
+    ]))
+    .await
+    .ok();
 }
 
 #[tokio::test]
