@@ -184,6 +184,12 @@ def test_the_first_pod_loses_its_volume(cluster: Cluster, others: str) -> None:
     cluster.until_ready()
 
     old, _new = cluster.node_ids(0)
+    # A ready node may not yet be known as alive to nodes that were cut off.
+    until(
+        "three nodes are alive",
+        lambda: [it["liveness"] for it in cluster.run(1, "cluster nodes")["nodes"]].count("alive")
+        == 3,
+    )
     cluster.run(1, f"cluster decommission {old} --no-wait")
     until("the new node has the replicas", lambda: cluster.nodes()[-1]["replicas"] == 3)
     cluster.check_data("first")
