@@ -34,6 +34,10 @@ build: bootstrap ## the binary, as demo and test use it
 release: bootstrap ## the optimised binary, target/release/engram, which needs no library of this checkout
 	@$(BUILD_RELEASE) --bin engram
 
+.PHONY: build-tests
+build-tests: bootstrap
+	@$(CARGO) test $(SELECT) $(TESTS) --no-run
+
 .PHONY: build-all
 build-all: bootstrap
 	@$(CARGO) build $(SELECT) --bin engram --bin engram-jepsen --bin split --example folded_edges
