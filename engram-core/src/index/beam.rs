@@ -11,7 +11,7 @@ use std::cmp::Reverse;
 use super::graph::{Graph, each_link};
 use super::order::Scored;
 use super::scratch::Scratch;
-use super::vectors::Probe;
+use super::stand_in::Scoring;
 
 /// How a walk ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,19 +45,22 @@ pub(super) struct Bounds {
 /// From `entry` down to `level`, to the slot that has no nearer neighbour there.
 pub(super) fn descend(
     graph: &Graph,
-    probe: Probe<'_>,
+    scoring: Scoring<'_>,
     entry: u32,
     level: u8,
     scratch: &mut Scratch,
 ) -> Scored {
-    let mut nearest = graph.vectors.score(probe, entry);
+    scratch.batch.clear();
+    scratch.batch.push(entry);
+    scratch.measure_batch(graph, scoring, None);
+    let mut nearest = Scored::new(scratch.measured.distances[0], entry);
     let mut at = graph.level(entry);
     while at > level {
         scratch.batch.clear();
         each_link(graph.list(nearest.slot(), at), |slot| {
             scratch.batch.push(slot);
         });
-        let best = scratch.score_batch(graph, probe).min();
+        let best = scratch.score_batch(graph, scoring).min();
         match best.filter(|best| *best < nearest) {
             Some(best) => nearest = best,
             None => at -= 1,
@@ -69,7 +72,7 @@ pub(super) fn descend(
 /// Walks one level from `entries`; the results are in the pool of `scratch`.
 pub(super) fn walk(
     graph: &Graph,
-    probe: Probe<'_>,
+    scoring: Scoring<'_>,
     entries: &[Scored],
     bounds: Bounds,
     scratch: &mut Scratch,
@@ -87,9 +90,7 @@ pub(super) fn walk(
     while let Some(nearest) = scratch.next() {
         scratch.gather_unseen(graph, nearest.slot(), bounds.level);
         scored += scratch.batch.len();
-        graph
-            .vectors
-            .measure(probe, &scratch.batch, &mut scratch.measured);
+        scratch.measure_batch(graph, scoring, Some(nearest.distance()));
         for place in 0..scratch.batch.len() {
             let found = Scored::new(scratch.measured.distances[place], scratch.batch[place]);
             if scratch.pool.admits(found) && scratch.offer(found, &mut judge) && bounds.level == 0 {
@@ -156,11 +157,9 @@ impl Scratch {
     fn score_batch(
         &mut self,
         graph: &Graph,
-        probe: Probe<'_>,
+        scoring: Scoring<'_>,
     ) -> impl Iterator<Item = Scored> + use<'_> {
-        graph
-            .vectors
-            .measure(probe, &self.batch, &mut self.measured);
+        self.measure_batch(graph, scoring, None);
         let distances = self.measured.distances.iter();
         distances
             .zip(&self.batch)

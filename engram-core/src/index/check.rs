@@ -54,7 +54,7 @@ mod tests {
         let mut list = graph.neighbours(3, 0);
         list[0] ^= 1;
         let changed = std::iter::once((3, 0, &list[..]));
-        graph.publish_links(changed, graph.entry(), graph.linked());
+        graph.publish_links(changed, |_, _| false, graph.entry(), graph.linked());
         assert!(!index.check_links().0);
     }
 }

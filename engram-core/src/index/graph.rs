@@ -103,6 +103,8 @@ pub(super) struct Graph {
     /// Slots whose window was linked.
     linked: AtomicU32,
     entry: AtomicU32,
+    /// The command from which dead slots have stand-ins, or 0.
+    stand_ins_from: AtomicU64,
     /// The applier's: sealed windows, and the next free group of `upper`.
     windows: Mutex<Vec<Window>>,
     upper_next: AtomicU32,
@@ -140,6 +142,7 @@ impl Graph {
             dead: AtomicU32::new(0),
             linked: AtomicU32::new(0),
             entry: AtomicU32::new(NONE),
+            stand_ins_from: AtomicU64::new(0),
             windows: Mutex::default(),
             upper_next: AtomicU32::new(0),
             source: Mutex::default(),
@@ -154,6 +157,7 @@ impl Graph {
     /// When the base is not what lives there.
     pub(super) fn begin(generation: Generation, older: &Arc<Self>) -> Self {
         let graph = Self::new(generation, older.shape);
+        graph.use_stand_ins(older.stand_ins_from().unwrap_or_default());
         let start = graph.generation.start;
         for slot in 0..older.published() {
             let id = older.id(slot);
@@ -209,6 +213,16 @@ impl Graph {
             }
         }
         bare
+    }
+
+    pub(super) fn use_stand_ins(&self, from: Sequence) {
+        self.stand_ins_from.store(from.0, Ordering::Release);
+    }
+
+    #[inline]
+    pub(super) fn stand_ins_from(&self) -> Option<Sequence> {
+        let from = self.stand_ins_from.load(Ordering::Acquire);
+        (from > 0).then_some(Sequence(from))
     }
 
     /// Level of a memory under this space's rules.
@@ -376,11 +390,14 @@ impl Graph {
 
     /// Whether a slot whose window was linked got links: it was alive at the seal.
     pub(super) fn is_linked(&self, slot: u32) -> bool {
+        (self.seal_of(slot)).is_some_and(|seal| self.is_live_at(slot, seal))
+    }
+
+    /// The command that sealed a slot's window.
+    pub(super) fn seal_of(&self, slot: u32) -> Option<Sequence> {
         let windows = self.windows.lock();
         let place = windows.partition_point(|window| window.end <= slot);
-        windows
-            .get(place)
-            .is_some_and(|window| self.is_live_at(slot, window.seal))
+        windows.get(place).map(|window| window.seal)
     }
 
     pub(super) fn entry(&self) -> Option<u32> {
@@ -462,10 +479,11 @@ impl Graph {
     }
 
     /// Makes the links of the next job, whose slots end at `linked`, those of the graph. The caller
-    /// holds `progress`.
+    /// holds `progress`. `is_twin` is asked of each new slot with its parent.
     pub(super) fn publish_links<'a>(
         &self,
         lists: impl Iterator<Item = (u32, u8, &'a [u32])>,
+        is_twin: impl Fn(u32, u32) -> bool,
         entry: Option<u32>,
         linked: u32,
     ) {
@@ -473,7 +491,7 @@ impl Graph {
         for (slot, level, neighbours) in lists {
             let parent = neighbours.first().filter(|first| **first < slot);
             if let Some(parent) = parent.filter(|_| slot >= before && level == 0) {
-                self.note_parent(slot, *parent);
+                self.note_parent(slot, *parent, is_twin(slot, *parent));
             }
             self.store_list(slot, level, neighbours);
         }
@@ -481,8 +499,8 @@ impl Graph {
         self.linked.store(linked, Ordering::Release);
     }
 
-    fn note_parent(&self, slot: u32, parent: u32) {
-        if self.vectors.are_copies(slot, parent) {
+    fn note_parent(&self, slot: u32, parent: u32, is_twin: bool) {
+        if is_twin {
             self.flags.at(slot).fetch_or(TWIN, Ordering::Relaxed);
         } else {
             self.children.at(parent).fetch_add(1, Ordering::Relaxed);

@@ -35,6 +35,7 @@ use super::graph::{Graph, Window};
 use super::order::Scored;
 use super::prune::Chosen;
 use super::scratch::{Scratch, with_scratch};
+use super::stand_in::Scoring;
 use super::vectors::{Measured, Probe};
 use crate::planted;
 
@@ -73,6 +74,7 @@ pub struct LinkedWindow {
     pub(super) number: usize,
     pub(super) end: u32,
     pub(super) lists: Vec<List>,
+    pub(super) twins: BTreeSet<u32>,
     pub(super) entry: Option<u32>,
     pub(super) last_linked: Option<u32>,
     pub(super) digest: TopologyDigest,
@@ -124,6 +126,7 @@ pub(super) fn link(job: &Job, crew: &dyn Crew) -> LinkedWindow {
         number: job.number,
         end: job.window.end,
         lists,
+        twins: settled.twins,
         entry: settled.entry,
         last_linked: settled.last_linked,
         digest: TopologyDigest(digest.to_le_bytes()),
@@ -196,7 +199,8 @@ impl<'a> Linking<'a> {
         let (graph, seal) = (self.graph, self.window.seal);
         let Some(entry) = graph.entry() else { return };
         let level = graph.level(slot);
-        let mut entries = vec![descend(graph, probe, entry, level, scratch)];
+        let scoring = Scoring::of_linking(graph, probe, seal);
+        let mut entries = vec![descend(graph, scoring, entry, level, scratch)];
         for level in (0..=level.min(graph.level(entry))).rev() {
             let effort = graph.shape.parameters.ef_construction as usize;
             let bounds = Bounds {
@@ -205,7 +209,7 @@ impl<'a> Linking<'a> {
                 budget: usize::MAX,
             };
             let dead_by_now = |slot| planted!("topology-by-timing") && !graph.is_live(slot);
-            walk(graph, probe, &entries, bounds, scratch, |slot| {
+            walk(graph, scoring, &entries, bounds, scratch, |slot| {
                 match graph.is_live_at(slot, seal) && !dead_by_now(slot) {
                     _ if graph.is_twin(slot) => Fate::Skip,
                     true => Fate::Keep,
@@ -348,7 +352,6 @@ impl<'a> Linking<'a> {
     }
 
     fn choose_again(&self, settled: &Settled, slot: u32, level: u8, list: &[u32]) -> Vec<u32> {
-        let vectors = &self.graph.vectors;
         let parent_of = |slot: u32| {
             if slot < self.window.start {
                 return self.parent_in_graph(slot);
@@ -365,21 +368,33 @@ impl<'a> Linking<'a> {
             .collect();
         let keeps =
             |other: &u32| bound.contains(other) || self.graph.is_live_at(*other, self.window.seal);
-        let kept: Vec<u32> = list.iter().copied().filter(keeps).collect();
-        let (mut measured, mut codes) = (Measured::default(), CodeBuffer::default());
-        vectors.measure(vectors.probe(slot, &mut codes), &kept, &mut measured);
-        let mut candidates: Vec<Scored> = kept
-            .iter()
-            .zip(&measured.distances)
-            .map(|(other, distance)| Scored::new(*distance, *other))
-            .collect();
-        candidates.sort_unstable();
-        let limit = self.graph.links_max(level);
-        let mut chosen = self.choose(slot, &candidates, limit, |other| bound.contains(&other));
+        let is_hidden = |slot: &u32| self.graph.is_hidden_at(*slot, self.window.seal);
+        let (hidden, mut kept): (Vec<u32>, Vec<u32>) =
+            list.iter().copied().filter(keeps).partition(is_hidden);
+        let limit = self.graph.links_max(level) - hidden.len();
+        let mut chosen = if is_hidden(&slot) {
+            kept.sort_by_key(|other| !bound.contains(other));
+            kept.truncate(limit);
+            kept
+        } else {
+            let candidates = self.by_distance(slot, &kept);
+            self.choose(slot, &candidates, limit, |other| bound.contains(&other))
+        };
+        chosen.extend(hidden);
         if let Some(parent) = parent {
             put_first(&mut chosen, parent);
         }
         chosen
+    }
+
+    fn by_distance(&self, slot: u32, others: &[u32]) -> Vec<Scored> {
+        let vectors = &self.graph.vectors;
+        let (mut measured, mut codes) = (Measured::default(), CodeBuffer::default());
+        vectors.measure(vectors.probe(slot, &mut codes), others, &mut measured);
+        let scored = others.iter().zip(&measured.distances);
+        let mut scored = Vec::from_iter(scored.map(|(other, far)| Scored::new(*far, *other)));
+        scored.sort_unstable();
+        scored
     }
 }
 
@@ -396,6 +411,7 @@ struct Change {
 struct Settled {
     /// Parents of members.
     parents: BTreeMap<u32, Option<u32>>,
+    twins: BTreeSet<u32>,
     /// By level, then slot.
     changes: Vec<Change>,
     entry: Option<u32>,
@@ -436,6 +452,7 @@ impl<'a> Settling<'a> {
         let graph = self.linking.graph;
         let slot = self.linking.members[member];
         let level = graph.level(slot);
+        let has_copy = found.copy.is_some();
         let parent = match found.copy {
             Some(copy) => Some(self.hang_twin(slot, level, copy)),
             None => self.hang_ordinary(slot, found),
@@ -444,7 +461,8 @@ impl<'a> Settling<'a> {
         self.parents.insert(slot, parent);
         if let Some(parent) = parent {
             // Found as a copy or not: whoever hangs below its copy is a twin from now on.
-            if graph.vectors.are_copies(slot, parent) {
+            let is_hidden = graph.is_hidden_at(parent, self.linking.window.seal);
+            if has_copy || !is_hidden && graph.vectors.are_copies(slot, parent) {
                 self.twins.insert(slot);
                 self.twins_below(parent).push(slot);
                 return;
@@ -559,6 +577,7 @@ impl<'a> Settling<'a> {
         changes.sort_unstable_by_key(|change| (change.level, change.slot));
         Settled {
             parents: self.parents,
+            twins: self.twins,
             changes,
             entry: self.entry,
             last_linked: self.last_linked,

@@ -11,7 +11,7 @@
 //! in memory), `vectors` and `codes` (and how far they are apart), `beam` (the walk that queries and links
 //! share), `scratch` (what walks need), `link` (what a job computes), `prune`, `crew` (the threads that
 //! compute it), `partition` (the generations of a partition together), `search`, `snapshot`,
-//! `rebuild`.
+//! `rebuild`, `stand_in` and `stored_links` (what lets a purge delete vectors).
 
 mod beam;
 mod check;
@@ -29,6 +29,8 @@ mod rebuild;
 mod scratch;
 mod search;
 mod snapshot;
+mod stand_in;
+mod stored_links;
 #[cfg(test)]
 mod tests;
 mod vectors;
@@ -58,6 +60,8 @@ pub const SCAN_LIVE_MAX: usize = if cfg!(feature = "model") { 8 } else { 1_000 }
 pub const GENERATION_SLOTS_MIN: u32 = 1_024;
 /// Share of dead slots, in percent, at which a generation is replaced.
 pub const GENERATION_DEAD_PERCENT: u32 = 15;
+/// From so many slots on, a purge keeps the generation and stores its links. A smaller one is quickly linked anew.
+pub(crate) const STAND_IN_SLOTS_MIN: u64 = crate::planted::bound(16_384, 12) as u64;
 /// Generations that an index holds at most: the one that serves, the one that takes over next, and
 /// the newest. One that began between these is left out here: its digests are not known, no more.
 pub const GENERATIONS_HELD_MAX: usize = 3;

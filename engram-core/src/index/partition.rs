@@ -75,6 +75,17 @@ impl PartitionIndex {
         Arc::clone(&graphs[graphs.len() - 1])
     }
 
+    /// `None` while a newer generation is being linked.
+    pub(super) fn only_graph(&self) -> Option<Arc<Graph>> {
+        let graphs = self.graphs.load();
+        (graphs.len() == 1).then(|| Arc::clone(&graphs[0]))
+    }
+
+    /// Searches, and the jobs of windows that are sealed from this command on, read no dead vector. For the applier.
+    pub(crate) fn use_stand_ins(&self, from: Sequence) {
+        (self.graphs.load().iter()).for_each(|graph| graph.use_stand_ins(from));
+    }
+
     fn complete(&self) -> Sequence {
         Sequence(self.applied.load(Ordering::Acquire))
     }
@@ -237,7 +248,8 @@ impl PartitionIndex {
             }
             let lists = linked.lists.iter();
             let lists = lists.map(|list| (list.slot, list.level, list.neighbours.as_slice()));
-            graph.publish_links(lists, linked.entry, linked.end);
+            let is_twin = |slot, _| linked.twins.contains(&slot);
+            graph.publish_links(lists, is_twin, linked.entry, linked.end);
             progress.last_linked = linked.last_linked;
             progress.digests.push(linked.digest);
         }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use super::graph::Graph;
 use super::snapshot::Snapshot;
+use super::stored_links::{Hole, StoredLinks};
 use super::{
     GENERATIONS_HELD_MAX, Generation, IndexShape, PartitionIndex, SnapshotError, SourceError,
     StoredVector, VectorId,
@@ -70,7 +71,22 @@ impl PartitionIndex {
         deaths: &mut dyn Iterator<Item = Result<(VectorId, Sequence), SourceError>>,
         snapshot: Option<&mut dyn Read>,
     ) -> Result<Rebuilt, RebuildError> {
+        Self::rebuild_with(shape, generations, vectors, deaths, (snapshot, None))
+    }
+
+    /// As [`Self::rebuild`]. `stored` are the links that stand for deleted vectors, if there are any.
+    pub(crate) fn rebuild_with(
+        shape: IndexShape,
+        generations: Vec<Generation>,
+        vectors: &mut dyn Iterator<Item = Result<(VectorId, StoredVector), SourceError>>,
+        deaths: &mut dyn Iterator<Item = Result<(VectorId, Sequence), SourceError>>,
+        (snapshot, stored): (Option<&mut dyn Read>, Option<&[u8]>),
+    ) -> Result<Rebuilt, RebuildError> {
         check_order(&generations)?;
+        let stored = stored.map(|bytes| StoredLinks::read(bytes, shape));
+        let stored = stored.transpose().map_err(SourceError::new)?;
+        let position = stored.as_ref().map(|it| it.snapshot.position(shape));
+        let position = position.transpose().map_err(SourceError::new)?;
         let mut usage = SnapshotUse::Absent;
         let mut held = None;
         if let Some(source) = snapshot {
@@ -81,15 +97,20 @@ impl PartitionIndex {
         }
         let known = held.as_ref().map_or(&[][..], |(_, numbers)| numbers);
         let loaded = worth_loading(generations, known);
-        let mut loaded = load(shape, loaded, vectors, deaths)?;
+        let holes = stored.as_ref().map_or(&[][..], |it| &it.holes);
+        let mut loaded = load(shape, loaded, (vectors, holes), deaths)?;
         if let Some((snapshot, _)) = held {
-            usage = match snapshot.apply(&loaded.graphs) {
+            usage = match snapshot.apply(&loaded.graphs, position) {
                 Ok(()) => SnapshotUse::Used,
                 Err(error) => {
                     loaded.forget_links();
                     SnapshotUse::Refused(error)
                 }
             };
+        }
+        if let Some(stored) = stored.filter(|_| !matches!(usage, SnapshotUse::Used)) {
+            let applied = stored.snapshot.apply(&loaded.graphs, position);
+            applied.map_err(SourceError::new)?;
         }
         let index = Self::from_graphs(shape, loaded.graphs, loaded.applied);
         Ok(Rebuilt {
@@ -153,10 +174,12 @@ impl Loaded {
     }
 }
 
+type Vectors<'a> = &'a mut dyn Iterator<Item = Result<(VectorId, StoredVector), SourceError>>;
+
 fn load(
     shape: IndexShape,
     generations: Vec<Generation>,
-    vectors: &mut dyn Iterator<Item = Result<(VectorId, StoredVector), SourceError>>,
+    (vectors, holes): (Vectors<'_>, &[Hole]),
     deaths: &mut dyn Iterator<Item = Result<(VectorId, Sequence), SourceError>>,
 ) -> Result<Loaded, RebuildError> {
     let starts = generations.iter().map(|generation| generation.start);
@@ -165,11 +188,16 @@ fn load(
         .into_iter()
         .map(|generation| Arc::new(Graph::new(generation, shape)))
         .collect();
+    let mut holes = holes.iter().peekable();
     for vector in vectors {
         let (id, vector) = vector?;
+        while let Some(hole) = holes.next_if(|hole| hole.id < id) {
+            push_hole(shape, &graphs, hole)?;
+        }
         applied = applied.max(vector.sequence);
         push(shape, &graphs, id, &vector)?;
     }
+    holes.try_for_each(|hole| push_hole(shape, &graphs, hole))?;
     for graph in &graphs {
         if u64::from(graph.published()) < graph.generation.base_len() {
             return Err(RebuildError::VectorsEnd {
@@ -204,6 +232,25 @@ fn expected(graph: &Graph) -> VectorId {
         .unwrap_or_default()
 }
 
+fn check_next(graph: &Graph, found: VectorId) -> Result<(), RebuildError> {
+    match expected(graph) {
+        expected if expected == found => Ok(()),
+        expected => Err(RebuildError::VectorMissing { expected, found }),
+    }
+}
+
+/// Its row is never read.
+fn push_hole(shape: IndexShape, graphs: &[Arc<Graph>], hole: &Hole) -> Result<(), RebuildError> {
+    let row = Row::new(&vec![0.0; shape.dimension as usize]);
+    for graph in graphs {
+        if graph.generation.slot_of(hole.id).is_some() {
+            check_next(graph, hole.id)?;
+            graph.push(hole.id, &row, hole.level, hole.seal);
+        }
+    }
+    Ok(())
+}
+
 fn push(
     shape: IndexShape,
     graphs: &[Arc<Graph>],
@@ -213,13 +260,7 @@ fn push(
     let holds = |graph: &&Arc<Graph>| graph.generation.slot_of(id).is_some();
     let mut row = None;
     for graph in graphs.iter().filter(holds) {
-        let expected = expected(graph);
-        if expected != id {
-            return Err(RebuildError::VectorMissing {
-                expected,
-                found: id,
-            });
-        }
+        check_next(graph, id)?;
         if vector.components.len() != shape.dimension as usize {
             let (actual, expected) = (vector.components.len(), shape.dimension);
             return Err(RebuildError::Dimension {

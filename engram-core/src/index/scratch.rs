@@ -44,6 +44,8 @@ pub(super) struct Scratch {
     /// Slots that are walked through without being results.
     pub(super) through: BinaryHeap<Reverse<Scored>>,
     pub(super) batch: Vec<u32>,
+    /// The slots by which those of the batch are scored.
+    pub(super) stand_ins: Vec<u32>,
     pub(super) measured: Measured,
     /// Empty: room for an answer.
     pub(super) nearest: BinaryHeap<Scored>,
@@ -66,6 +68,7 @@ impl Scratch {
             },
             through: BinaryHeap::new(),
             batch: Vec::new(),
+            stand_ins: Vec::new(),
             measured: Measured::new(),
             nearest: BinaryHeap::new(),
             codes: CodeBuffer::new(),

@@ -7,6 +7,7 @@ use super::beam::{Bounds, Fate, Walked, descend, walk};
 use super::graph::Graph;
 use super::order::Scored;
 use super::scratch::{Scratch, with_scratch};
+use super::stand_in::Scoring;
 use super::vectors::Probe;
 use super::{DEFAULT_EFFORT, Hit, SCAN_LIVE_MAX, VectorId};
 use crate::types::Metric;
@@ -104,8 +105,9 @@ fn walk_and_tail(
     let linked = graph.linked();
     let live = live_slots(graph);
     let entry = graph.entry().filter(|_| live > SCAN_LIVE_MAX)?;
-    let entries = [descend(graph, probe, entry, 0, scratch)];
-    let walked = walk(graph, probe, &entries, bounds, scratch, |slot| {
+    let scoring = Scoring::of_search(graph, probe);
+    let entries = [descend(graph, scoring, entry, 0, scratch)];
+    let walked = walk(graph, scoring, &entries, bounds, scratch, |slot| {
         match graph.is_live(slot) && (ask.accept)(graph.id(slot)) {
             true => Fate::Keep,
             false => Fate::Through,

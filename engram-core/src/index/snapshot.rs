@@ -7,24 +7,33 @@
 //!              quantization u8 (0: none, 1: int8)
 //! generation:  bytes that follow u64  number u64  start u64  first u64  BLAKE3 of the base (32)
 //!              jobs u32  digest (16) ...  linked slots u32  slot ...
-//! slot:        linked u8 (0, 1), and if 1 for each level of the slot: count u8  neighbour u32 ...
+//! slot:        state u8, and unless that is 0 for each level of the slot: count u8  neighbour u32 ...
 //! ```
 //! All integers little-endian. Levels and the entry point are not in it: they follow from the
 //! owners. A reader takes nothing on trust: counts and neighbours are checked against the vectors
 //! that are there, and the lists against the last digest.
 
+use std::collections::BTreeSet;
 use std::io::{Read, Write};
 use std::sync::Arc;
 
 use super::graph::Graph;
 use super::link::list_hash;
-use super::{IndexShape, TopologyDigest};
+use super::{IndexPosition, IndexShape, TopologyDigest};
 use crate::types::{Metric, Quantization};
 
 const MAGIC: &[u8; 4] = b"EGIX";
 /// 2: the length of each generation, so that a reader can pass over one.
 const VERSION: u8 = 2;
+const IDENTITY_BYTES: usize = 3 * size_of::<u64>() + blake3::OUT_LEN;
 const HEADER: usize = MAGIC.len() + 1 + blake3::OUT_LEN;
+
+/// States of a slot. The vectors tell whether a `LINKED` one is a twin. A graph with stand-ins may lack them, and says so
+/// itself.
+const UNLINKED: u8 = 0;
+const LINKED: u8 = 1;
+const TWIN: u8 = 2;
+const NO_TWIN: u8 = 3;
 
 /// Why a snapshot was not written or not used.
 #[derive(Debug, thiserror::Error)]
@@ -113,9 +122,15 @@ fn encode_graph(graph: &Graph, body: &mut Vec<u8>) {
         .iter()
         .for_each(|digest| body.extend(digest.0));
     body.extend(graph.linked().to_le_bytes());
+    let names_twins = graph.stand_ins_from().is_some();
     for slot in 0..graph.linked() {
         let is_linked = graph.is_linked(slot);
-        body.push(u8::from(is_linked));
+        body.push(match (is_linked, names_twins) {
+            (false, _) => UNLINKED,
+            (true, false) => LINKED,
+            (true, true) if graph.is_twin(slot) => TWIN,
+            (true, true) => NO_TWIN,
+        });
         for level in (0..=graph.level(slot)).filter(|_| is_linked) {
             let count_at = body.len();
             body.push(0);
@@ -133,7 +148,7 @@ pub(super) struct Snapshot {
 }
 
 /// Reads forward; past the end is damage.
-struct Cursor<'a>(&'a [u8]);
+pub(super) struct Cursor<'a>(pub(super) &'a [u8]);
 
 impl<'a> Cursor<'a> {
     fn take(&mut self, count: usize) -> Result<&'a [u8], SnapshotError> {
@@ -151,7 +166,7 @@ impl<'a> Cursor<'a> {
         Ok(array)
     }
 
-    fn u8(&mut self) -> Result<u8, SnapshotError> {
+    pub(super) fn u8(&mut self) -> Result<u8, SnapshotError> {
         Ok(self.array::<1>()?[0])
     }
 
@@ -159,7 +174,7 @@ impl<'a> Cursor<'a> {
         Ok(u32::from_le_bytes(self.array()?))
     }
 
-    fn u64(&mut self) -> Result<u64, SnapshotError> {
+    pub(super) fn u64(&mut self) -> Result<u64, SnapshotError> {
         Ok(u64::from_le_bytes(self.array()?))
     }
 
@@ -223,13 +238,26 @@ impl Snapshot {
         Ok(generations.iter().map(|(number, _)| *number).collect())
     }
 
+    /// How far the first generation in it is linked.
+    pub(super) fn position(&self, shape: IndexShape) -> Result<IndexPosition, SnapshotError> {
+        let (generation, mut cursor) = self.generations(shape)?.swap_remove(0);
+        cursor.take(IDENTITY_BYTES)?;
+        let jobs = u64::from(cursor.u32()?);
+        Ok(IndexPosition { generation, jobs })
+    }
+
     /// Gives each graph the links that the snapshot has for it. The graphs hold their vectors and
     /// deaths, and no links yet. A graph that the snapshot does not know stays without links; links
-    /// of a generation that is not among the graphs are passed over.
+    /// of a generation that is not among the graphs are passed over. The generation of `stored` lacks
+    /// the vectors for its jobs up to there.
     ///
     /// # Errors
     /// When the snapshot does not fit; the graphs are then to be thrown away.
-    pub(super) fn apply(&self, graphs: &[Arc<Graph>]) -> Result<(), SnapshotError> {
+    pub(super) fn apply(
+        &self,
+        graphs: &[Arc<Graph>],
+        stored: Option<IndexPosition>,
+    ) -> Result<(), SnapshotError> {
         let Some(newest) = graphs.last() else {
             return Ok(());
         };
@@ -245,7 +273,8 @@ impl Snapshot {
             if cursor.take(identity.len())? != identity {
                 return Err(SnapshotError::Foreign("a generation differs"));
             }
-            decode_graph(graph, &mut cursor)?;
+            let stored = stored.filter(|it| it.generation == number);
+            decode_graph(graph, &mut cursor, stored.map(|it| it.jobs))?;
             if !cursor.0.is_empty() {
                 return Err(SnapshotError::Damaged("bytes follow a generation"));
             }
@@ -256,7 +285,18 @@ impl Snapshot {
 
 type Lists = Vec<(u32, u8, Vec<u32>)>;
 
-fn decode_graph(graph: &Graph, cursor: &mut Cursor<'_>) -> Result<(), SnapshotError> {
+/// What a snapshot says about twins.
+#[derive(Default)]
+struct Twins {
+    named: BTreeSet<u32>,
+    are_left_to_vectors: bool,
+}
+
+fn decode_graph(
+    graph: &Graph,
+    cursor: &mut Cursor<'_>,
+    stored_jobs: Option<u64>,
+) -> Result<(), SnapshotError> {
     let jobs = cursor.u32()? as usize;
     if jobs > graph.jobs_sealed() {
         return Err(SnapshotError::Foreign("it is of a later point of the log"));
@@ -272,7 +312,10 @@ fn decode_graph(graph: &Graph, cursor: &mut Cursor<'_>) -> Result<(), SnapshotEr
     if linked != end {
         return Err(SnapshotError::Damaged("its slots do not fit its jobs"));
     }
-    let lists = decode_lists(graph, linked, cursor)?;
+    let (lists, twins) = decode_lists(graph, linked, cursor)?;
+    if stored_jobs.is_some_and(|stored| (jobs as u64) < stored || twins.are_left_to_vectors) {
+        return Err(SnapshotError::Foreign("it is older than the last purge"));
+    }
     let sum = lists.iter().fold(0_u128, |sum, (slot, level, list)| {
         sum.wrapping_add(list_hash(*slot, *level, list))
     });
@@ -284,7 +327,11 @@ fn decode_graph(graph: &Graph, cursor: &mut Cursor<'_>) -> Result<(), SnapshotEr
     let lists = lists
         .iter()
         .map(|(slot, level, list)| (*slot, *level, list.as_slice()));
-    graph.publish_links(lists, None, linked);
+    let is_twin = |slot, parent| match twins.are_left_to_vectors {
+        true => graph.vectors.are_copies(slot, parent),
+        false => twins.named.contains(&slot),
+    };
+    graph.publish_links(lists, is_twin, None, linked);
     graph.restore_entry();
     progress.digests = digests;
     Ok(())
@@ -295,11 +342,14 @@ fn decode_lists(
     graph: &Graph,
     linked: u32,
     cursor: &mut Cursor<'_>,
-) -> Result<Lists, SnapshotError> {
-    let mut lists = Vec::new();
+) -> Result<(Lists, Twins), SnapshotError> {
+    let (mut lists, mut twins) = (Vec::new(), Twins::default());
     for slot in 0..linked {
         let is_linked = graph.is_linked(slot);
-        if cursor.u8()? != u8::from(is_linked) {
+        let state = cursor.u8()?;
+        twins.are_left_to_vectors |= state == LINKED;
+        twins.named.extend((state == TWIN).then_some(slot));
+        if state > NO_TWIN || (state != UNLINKED) != is_linked {
             return Err(SnapshotError::Damaged(
                 "it linked what was dead, or left out what lived",
             ));
@@ -324,5 +374,5 @@ fn decode_lists(
             lists.push((slot, level, list));
         }
     }
-    Ok(lists)
+    Ok((lists, twins))
 }

@@ -21,6 +21,7 @@ mod model;
 mod product;
 mod queries;
 mod recovery;
+mod stand_ins;
 mod wordnet;
 
 const DIMENSION: u32 = 16;
