@@ -28,5 +28,6 @@ mod sync;
 pub mod walk;
 
 pub use engram_types::{
-    command, device_sync, filter, history, limits, model as types, planted, split, text,
+    command, derivation, device_sync, filter, history, limits, model as types, planted, split,
+    state, text,
 };

@@ -10,6 +10,7 @@
 //! programs must treat it so. `#[doc(hidden)]` items are for the engine alone.
 
 pub mod command;
+pub mod derivation;
 pub mod device_sync;
 pub mod edges;
 pub mod filter;
@@ -20,6 +21,7 @@ pub mod neighbors;
 pub mod planted;
 pub mod record;
 pub mod split;
+pub mod state;
 pub mod storage;
 pub mod text;
 pub mod vector;

@@ -94,6 +94,11 @@ pub const REGISTRY: &[Bug] = &[
         "liveness: a lost machine is never replaced",
     ),
     bug(
+        "dead-vector-guides-linking",
+        "linking still reads dead vectors after a purge has let replicas delete them",
+        "equal topology digests: a replica that was restarted has other links",
+    ),
+    bug(
         "drained-node-leads",
         "a drained node keeps its leaderships, as it keeps its replicas",
         "liveness: a drained node leads although another one could",
@@ -384,6 +389,11 @@ pub const REGISTRY: &[Bug] = &[
         "nothing is left over: the bytes of the embedding",
     ),
     bug(
+        "purge-leaves-files",
+        "a purge counts as done before the store's files were rewritten",
+        "the model test, since simulated stores have no files: a marker in a file",
+    ),
+    bug(
         "purge-leaves-log",
         "a purge counts as done before the log was cut behind it",
         "nothing is left over: the content in a log",
@@ -414,6 +424,11 @@ pub const REGISTRY: &[Bug] = &[
         "recall against brute force",
     ),
     bug(
+        "received-purge-keeps-chunks",
+        "a purge that arrives by sync leaves the chunks and names that its sender has not seen",
+        "the model of all features: a purged document's text is left after a sync",
+    ),
+    bug(
         "refused-fallback-taken",
         "one replica's word is taken where the space asks for a majority's",
         "edges: a change of a counter that no majority has",
@@ -437,6 +452,11 @@ pub const REGISTRY: &[Bug] = &[
         "removal-without-barrier",
         "a removal takes its context from a leader that may not have applied everything yet",
         "edges: evidence acknowledged before the removal survives it",
+    ),
+    bug(
+        "replacement-restores-associations",
+        "the replacement of a semantic memory gets an association from every remaining episode",
+        "the model of all features: an association that a user removed is back",
     ),
     bug(
         "replica-leaves-early",
@@ -602,6 +622,11 @@ pub const REGISTRY: &[Bug] = &[
         "sync-removal-takes-unseen-evidence",
         "a device's removal also takes the evidence that it had not pulled",
         "sync: evidence is lost",
+    ),
+    bug(
+        "sync-trusts-restored-hub",
+        "a device does not send again the memories that a restored hub has lost",
+        "the model of all features: the hub and a device differ after a rollback",
     ),
     bug(
         "text-index-keeps-old-terms",

@@ -25,7 +25,7 @@ use crate::types::{Unit, Value};
 /// The label of semantic memories.
 pub const SEMANTIC_LABEL: &str = "engram:semantic";
 /// Begins the id of every semantic memory.
-pub const SEMANTIC_PREFIX: &str = "semantic:";
+pub const SEMANTIC_PREFIX: &str = crate::derivation::SEMANTIC_PREFIX;
 /// The relation from an episode to its semantic memory.
 pub const INSTANCE_OF: &str = "instance_of";
 

@@ -4,18 +4,14 @@
 //! episode that was forgotten long before.
 
 use std::collections::BTreeSet;
+use std::fmt::Write as _;
 
 use serde::Serialize;
 
 use super::{SEMANTIC_PREFIX, canonical, digest};
-use crate::filter::Filter;
-use crate::limits::FILTER_BYTES_MAX;
-use crate::text::document::PROPERTY;
-use crate::types::{MemoryId, Value, Values};
+use crate::derivation::{DOCUMENTS, EPISODES, semantic_filters};
+use crate::types::{HashSlot, MemoryId, Value, Values};
 
-const EPISODES: &str = "episodes";
-/// The documents of those episodes that are chunks. A chunk's id changes when its document does.
-const DOCUMENTS: &str = "documents";
 /// Hexadecimal digits of a member's digest.
 const DIGEST_DIGITS: usize = 16;
 /// Hexadecimal digits that follow the `#` in the id of a chunk.
@@ -80,11 +76,41 @@ impl Record {
         self.id_after("")
     }
 
-    /// The id of the semantic memory that replaces another one with this record.
+    /// An id that follows from this record and another id.
     #[must_use]
     pub fn id_after(&self, predecessor: &str) -> MemoryId {
         let digest = digest(&(self.scope, predecessor, Vec::from_iter(self.members())));
         MemoryId::new(format!("{SEMANTIC_PREFIX}{digest:032x}")).expect("41 bytes")
+    }
+
+    /// The id of the semantic memory that replaces the one with this record and this id. It has the same
+    /// hash slot.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn successor_id(&self, predecessor: &str) -> MemoryId {
+        let mut id = String::from(self.unstaged().id_after(predecessor));
+        let (slot, kept) = (HashSlot::of(predecessor), id.len() - 8);
+        for ending in 0..=u32::MAX {
+            id.truncate(kept);
+            write!(id, "{ending:08x}").expect("a string takes any text");
+            if HashSlot::of(&id) == slot {
+                break;
+            }
+        }
+        MemoryId::new(id).expect("41 bytes")
+    }
+
+    /// The record of a successor that is not settled yet. No run takes it for its own plan.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn all_staged(&self) -> Self {
+        Self {
+            settled: Vec::new(),
+            staged: self.members().cloned().collect(),
+            run: u128::MAX,
+            rest: 0,
+            ..self.clone()
+        }
     }
 
     pub fn members(&self) -> impl Iterator<Item = &Member> {
@@ -190,19 +216,5 @@ fn text_of(value: &Value) -> Option<&str> {
 /// Filters that together match the semantic memories of these episodes and documents.
 #[must_use]
 pub fn derived_from<'a>(ids: impl IntoIterator<Item = &'a str>) -> Vec<String> {
-    const OR: &str = " or ";
-    let mut filters: Vec<String> = Vec::new();
-    for (id, field) in ids
-        .into_iter()
-        .flat_map(|id| [(id, EPISODES), (id, DOCUMENTS)])
-    {
-        let test = Filter::property_has(&format!("{PROPERTY}.{field}"), id).to_string();
-        match filters.last_mut() {
-            Some(last) if last.len() + OR.len() + test.len() <= FILTER_BYTES_MAX => {
-                last.extend([OR, &test]);
-            }
-            _ => filters.push(test),
-        }
-    }
-    filters
+    semantic_filters(ids)
 }

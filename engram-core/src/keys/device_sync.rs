@@ -21,11 +21,11 @@ pub(super) const SETTINGS: u8 = 0x0b;
 pub(super) const MEMORY: u8 = 0x0c;
 pub(super) const EDGE: u8 = 0x0d;
 pub(super) const QUEUE: u8 = 0x0e;
-const EDGE_OP: u8 = 0x0f;
+pub(super) const EDGE_OP: u8 = 0x0f;
 pub(super) const WATERMARK: u8 = 0x10;
-const CONFLICT: u8 = 0x11;
-const DEVICE: u8 = 0x12;
-const LINK: u8 = 0x13;
+pub(super) const CONFLICT: u8 = 0x11;
+pub(super) const DEVICE: u8 = 0x12;
+pub(super) const LINK: u8 = 0x13;
 
 fn tagged(partition: PartitionId, tag: u8) -> KeyRange {
     KeyRange::of_prefix(edges(partition, tag, &[]))
@@ -44,6 +44,14 @@ pub fn settings(partition: PartitionId) -> Vec<u8> {
 
 pub fn memory(partition: PartitionId, hash: MemoryHash) -> Vec<u8> {
     edges(partition, MEMORY, &[&hash.0])
+}
+
+pub fn versions(partition: PartitionId) -> KeyRange {
+    tagged(partition, MEMORY)
+}
+
+pub fn edge_states(partition: PartitionId) -> KeyRange {
+    tagged(partition, EDGE)
 }
 
 pub fn edge(partition: PartitionId, key: &EdgeKey) -> Vec<u8> {

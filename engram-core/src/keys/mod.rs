@@ -21,6 +21,9 @@
 //! metadata  02 p 0e                               totals of history (since 0.2)
 //! metadata  02 p 0f                               stage of a split (since 0.2)
 //! metadata  02 p 10                               this replica's overlay is closed (since 0.2)
+//! metadata  02 p 11                               the command from which the index has stand-ins (since 0.3)
+//! metadata  02 p 12                               which links are stored (since 0.3)
+//! metadata  02 p 12 sequence(8) part(8)           a part of the stored links (since 0.3)
 //! memories  p h                                   memory record
 //! vectors   p v                                   embedding
 //! edges     p 00 h(from) h(to) relation           edge state
@@ -33,10 +36,12 @@
 //! ```
 //!
 //! `p` is the partition id, `h` a memory's hash, `v` a vector id; integers are big-endian, so that
-//! the order of bytes is the order of numbers. Tags and widths are frozen.
+//! the order of bytes is the order of numbers. Tags and widths are frozen. Each tag is a `Section`
+//! of one kind of state.
 
 pub(crate) mod device_sync;
 pub(crate) mod history;
+mod sections;
 pub(crate) mod split;
 
 use crate::storage::prefix_end;
@@ -44,6 +49,8 @@ use crate::types::{
     ActorId, ClientId, EdgeKey, MarkId, MemoryHash, OverlayDot, PartitionId, Relation,
 };
 
+pub(crate) use self::sections::Section;
+pub use self::sections::{partition_ranges, ranges_of};
 pub use engram_types::record::{BadRecord, decode, encode};
 pub(crate) use engram_types::record::{decode_as, encode_as};
 
@@ -65,6 +72,8 @@ const PURGES: u8 = 0x09;
 const LOADED: u8 = 0x0a;
 const REEMBED: u8 = 0x0b;
 const STAGED: u8 = 0x0c;
+const STAND_INS: u8 = 0x11;
+const LINKS: u8 = 0x12;
 
 const EDGE: u8 = 0x00;
 const REVERSE: u8 = 0x01;
@@ -170,6 +179,23 @@ pub fn generation(partition: PartitionId, number: u64) -> Vec<u8> {
 #[must_use]
 pub fn generations(partition: PartitionId) -> KeyRange {
     KeyRange::of_prefix(metadata(partition, GENERATION, &[]))
+}
+
+pub(crate) fn stand_ins(partition: PartitionId) -> Vec<u8> {
+    metadata(partition, STAND_INS, &[])
+}
+
+/// The head of the stored links, which is the first key, and their parts.
+pub(crate) fn stored_links(partition: PartitionId) -> KeyRange {
+    KeyRange::of_prefix(metadata(partition, LINKS, &[]))
+}
+
+pub(crate) fn links_part(partition: PartitionId, upto: u64, part: u64) -> Vec<u8> {
+    metadata(
+        partition,
+        LINKS,
+        &[&upto.to_be_bytes(), &part.to_be_bytes()],
+    )
 }
 
 /// The purges that the log has asked for.

@@ -1,11 +1,12 @@
 //! The keys of a split (ADR 0029), and what each key of a parent means for its children.
 
-use super::{KeyRange, PARTITION, device_sync, history, join, metadata};
+use super::{KeyRange, PARTITION, Section, join, metadata};
+use crate::state::OnSplit;
 use crate::storage::Family;
 use crate::types::{MemoryHash, PartitionId};
 
-const STATE: u8 = 0x0f;
-const OVERLAY_CLOSED: u8 = 0x10;
+pub(super) const STATE: u8 = 0x0f;
+pub(super) const OVERLAY_CLOSED: u8 = 0x10;
 
 /// The families of a partition's records, in the order in which they are copied.
 pub const FAMILIES: [Family; 4] = [
@@ -64,46 +65,66 @@ pub enum Kind<'a> {
 impl<'a> Kind<'a> {
     /// `None` for a name that is malformed.
     pub fn of(family: Family, name: &'a [u8]) -> Option<Self> {
+        if family == Family::Log {
+            return Some(Self::Local);
+        }
+        let (section, kind) = Section::of(family, name)?;
+        match kind.on_split() {
+            OnSplit::Copied => Some(Self::Shared),
+            OnSplit::FirstChild => Some(Self::First),
+            OnSplit::Awaited | OnSplit::Unaffected => Some(Self::Local),
+            OnSplit::Divided | OnSplit::Recomputed => Self::of_section(section, name),
+        }
+    }
+
+    fn of_section(section: Section, name: &'a [u8]) -> Option<Self> {
         let hash = |bytes: &[u8], at: usize| Some(MemoryHash(*bytes.get(at..)?.first_chunk()?));
-        let (tag, rest) = name.split_first()?;
-        Some(match (family, *tag) {
-            (Family::Log, _) => Self::Local,
-            (Family::Memories, _) => Self::Memory(hash(name, 0)?),
-            (Family::Vectors, _) => Self::Vector(super::parse_number(name)?),
-            (Family::Metadata, super::DEATH) => Self::Death(super::parse_number(rest)?),
-            (Family::Metadata, super::CONFLICT) => Self::First,
-            (
-                Family::Metadata,
-                super::CLIENT
-                | super::REQUEST
-                | super::ADOPTED
-                | super::PURGES
-                | super::LOADED
-                | super::REEMBED
-                | history::SETTINGS
-                | history::TOTALS,
-            ) => Self::Shared,
-            (Family::Metadata, _) | (Family::Edges, super::OVERLAY) => Self::Local,
-            (
-                Family::Edges,
-                super::EDGE
-                | super::SOURCE_REMOVALS
-                | super::EDGE_PROPERTIES
-                | history::MEMORY_UNDO
-                | history::EDGE_UNDO
-                | device_sync::MEMORY
-                | device_sync::EDGE,
-            ) => Self::Of(hash(rest, 0)?),
-            (Family::Edges, super::REVERSE | history::REMOVAL) => {
+        let rest = name.get(1..)?;
+        Some(match section {
+            Section::Memories => Self::Memory(hash(name, 0)?),
+            Section::Vectors => Self::Vector(super::parse_number(name)?),
+            Section::Deaths => Self::Death(super::parse_number(rest)?),
+            Section::Edges
+            | Section::SourceRemovals
+            | Section::EdgeProperties
+            | Section::MemoryUndos
+            | Section::EdgeUndos
+            | Section::MemoryVersions
+            | Section::EdgeVersions => Self::Of(hash(rest, 0)?),
+            Section::ReverseEdges | Section::EdgeRemovals => {
                 Self::Of(hash(rest, size_of::<MemoryHash>())?)
             }
-            (Family::Edges, history::LOG) => Self::ChangeLog,
-            (Family::Edges, history::VECTOR) => Self::FormerVector,
-            (Family::Edges, history::MERGED) => Self::Merged(rest.get(size_of::<u64>()..)?),
-            (Family::Edges, device_sync::QUEUE) => Self::SyncQueue,
-            (Family::Edges, device_sync::SETTINGS | device_sync::WATERMARK) => Self::Shared,
-            // The registry of devices, and what a former device has left.
-            (Family::Edges, _) => Self::First,
+            Section::ChangeLog => Self::ChangeLog,
+            Section::FormerVectors => Self::FormerVector,
+            Section::Merged => Self::Merged(rest.get(size_of::<u64>()..)?),
+            Section::SyncQueue => Self::SyncQueue,
+            Section::Adopted
+            | Section::Purges
+            | Section::Loaded
+            | Section::Reembed
+            | Section::HistorySettings
+            | Section::HistoryTotals
+            | Section::SyncSettings
+            | Section::Watermarks => Self::Shared,
+            // The last two are what a former device has left.
+            Section::FoldConflicts | Section::PendingEdgeOps | Section::SyncConflicts => {
+                Self::First
+            }
+            Section::State
+            | Section::Generations
+            | Section::StandIns
+            | Section::StoredLinks
+            | Section::Marks
+            | Section::Installing
+            | Section::SplitState => Self::Local,
+            // Their kinds go one way as a whole.
+            Section::Clients
+            | Section::Requests
+            | Section::StagedVectors
+            | Section::Overlay
+            | Section::OverlayClosed
+            | Section::Devices
+            | Section::DeviceLink => return None,
         })
     }
 }

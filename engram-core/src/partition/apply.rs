@@ -61,6 +61,7 @@ struct Done {
     purged: BTreeSet<MemoryHash>,
     hides_inherited: bool,
     renews: bool,
+    begins_stand_ins: bool,
     inserted: Vec<(VectorId, VectorRecord)>,
     killed: Vec<VectorId>,
     changes: Vec<MemoryChange>,
@@ -215,7 +216,7 @@ impl Partition {
             PartitionCommand::Fold { frontier, edges } => step.fold(frontier, edges)?,
             PartitionCommand::Mark { mark: id } => mark = Some(*id),
             PartitionCommand::Load(load) => outcomes.push((0, self.take_load(&mut step, load))),
-            PartitionCommand::Renew => step.renews = applier.purges_wait(),
+            PartitionCommand::Renew => applier.renew(&mut step),
             PartitionCommand::Reembed(command) => {
                 if !step.follow_reembed(command)? {
                     outcomes.push((0, OpOutcome::ModelChanging));
@@ -255,6 +256,7 @@ impl Partition {
             purged: step.recording.purged_memories.into_keys().collect(),
             hides_inherited: step.hides_inherited,
             renews: step.renews,
+            begins_stand_ins: step.begins_stand_ins,
             inserted: step.inserted,
             killed: step.killed,
             changes: step.changes,
@@ -300,6 +302,7 @@ impl Partition {
             loaded = Some(Attributes::read(&*self.storage, self.id)?);
             durability = Durability::Sync;
         }
+        self.note_usage(applier, &batch, last.load.is_some());
         let mut published = self.published.write();
         last.history.write(&published.history, self.id, &mut batch);
         if let Some(mark) = last.mark {
@@ -356,6 +359,9 @@ impl Partition {
     /// Feeds the index with what a command did to vectors.
     fn index_step(&self, done: &mut Done) {
         let sequence = done.state.sequence;
+        if done.begins_stand_ins {
+            self.index.use_stand_ins(sequence);
+        }
         for (id, record) in &done.inserted {
             self.index.insert(NewVector {
                 id: *id,
@@ -426,6 +432,7 @@ impl Applier {
         self.requests.commit(&done.table);
         self.conflicts += done.conflicts;
         self.purges = done.purges;
+        self.has_stand_ins |= done.begins_stand_ins;
         self.reembed = Arc::clone(&done.reembed);
         self.history = done.history.clone();
         self.alive.extend(done.inserted.iter().map(|(id, _)| id.0));
@@ -437,14 +444,9 @@ impl Applier {
         }
     }
 
-    /// Whether the newest generation began before the last purge: its vectors may be in it.
-    fn purges_wait(&self) -> bool {
-        self.purges.last > self.newest.start
-    }
-
     /// The generation that the command makes due (ADR 0004): a function of the log alone.
     fn generation_due(&self, step: &Step<'_>) -> Option<Generation> {
-        let slots = self.newest.base + (step.state.next_vector - self.newest.first.0);
+        let slots = self.slots(step.state.next_vector);
         let alive = self.alive.len() + step.inserted.len() as u64 - step.killed.len() as u64;
         let dead = slots - alive;
         let is_worn = slots >= u64::from(GENERATION_SLOTS_MIN)

@@ -16,7 +16,8 @@
 //! (the edges as arrays), `attributes` (the index of labels and properties), `select` (the memories
 //! that pass a filter), `text_index` (postings), `reembed` and `switch` (a change of model), `history`
 //! (the change feed, past states and branches), `device_sync` (versions and queues for devices),
-//! `split` (copying into children), `cache` (the attribute index and the arrays in a file).
+//! `split` (copying into children), `cache` (the attribute index and the arrays in a file), `usage` (what
+//! counts towards a quota).
 
 mod adjacency;
 mod apply;
@@ -38,6 +39,7 @@ mod local;
 mod names;
 mod open;
 mod overlay;
+mod purges;
 mod read;
 mod recall;
 mod record;
@@ -48,7 +50,6 @@ mod scrub;
 mod search;
 mod search_edges;
 mod select;
-mod size;
 mod snapshot;
 mod snapshot_check;
 mod split;
@@ -60,6 +61,7 @@ mod switch;
 mod tests;
 mod text_index;
 mod touched;
+mod usage;
 mod view;
 
 use std::collections::VecDeque;
@@ -77,13 +79,15 @@ pub use compare::Compared;
 pub use folding::{FoldPage, FoldScan, NumberedConflict};
 pub use graph::{BuiltGraph, GraphError, GraphJob, InEdge};
 pub use history::{
-    AddedEdge, ChangePage, ChangeQuery, DiffPage, DiffPlace, HistoryStatus, PlanPage,
+    AddedEdge, ChangePage, ChangeQuery, DiffPage, DiffPlace, HistoryStatus, MergedSide, PlanPage,
+    RestorePin,
 };
 pub use load::LoadState;
 pub(crate) use load::{loaded_memory, memory_digest};
 pub use local::{LocalChange, LocalError, ReceivedOverlay, ReplicaPosition};
 pub use open::{OpenError, Opened, Parents, PartitionOptions};
 pub use overlay::{OverlayStats, delta_bytes};
+pub use purges::DeadVectors;
 pub use recall::{RecallHit, RecallQuery, Recalled};
 pub use record::ConflictRecord;
 pub use reembed::Unstaged;
@@ -95,6 +99,7 @@ pub use select::{Counted, Listed, Selection};
 pub use snapshot::{InstallError, PartitionSnapshot, SnapshotWriteError};
 pub use split::{SourceError as SplitSourceError, SplitPage, SplitSource};
 pub use stream::StreamError;
+pub use usage::Usage;
 pub use view::{
     Direction, EdgePage, Found, FoundEdge, FoundMemory, MemoryPage, Neighbors, NeighborsQuery,
     PartitionView, ReadError,
@@ -142,6 +147,7 @@ pub struct Partition {
     recent_changes: RecentChanges,
     lazy_text: LazyText,
     change_tracker: split::ChangeTracker,
+    usage: usage::UsageCounter,
     /// What only the applier needs; held for the length of a command.
     applier: Mutex<Applier>,
     /// Held while overlay changes are written, so that dots become visible in their order.
@@ -159,6 +165,8 @@ pub struct Partition {
     oldest_generation: Mutex<u64>,
     /// The same, for readers that do not wait.
     kept_from: AtomicU64,
+    /// Held while the links are stored.
+    storing_links: Mutex<()>,
     /// A reader has missed the edges as arrays.
     graph_wanted: AtomicBool,
     /// A job that makes them is under way.
@@ -210,6 +218,7 @@ struct Applier {
     /// Vectors without a death.
     alive: RoaringTreemap,
     newest: Newest,
+    has_stand_ins: bool,
     /// Verification marks, in the order of the log.
     marks: VecDeque<MarkId>,
     /// How many there were: the number of the last one.
@@ -217,6 +226,8 @@ struct Applier {
     purges: PurgeRecord,
     reembed: Arc<ReembedRecord>,
     history: History,
+    /// See [`Partition::set_release`].
+    release: crate::types::Release,
     /// A run is being applied, or failed: this is ahead of what is written.
     is_ahead: bool,
 }
@@ -390,32 +401,6 @@ impl Partition {
         }
     }
 
-    /// The purges that the log has asked for, and how far this replica is with them.
-    #[must_use]
-    pub fn purges(&self) -> Purges {
-        let record = self.published.read().purges;
-        if record.last == Sequence(0) {
-            // As in nearly all partitions, which are all asked every second.
-            return Purges {
-                asked: 0,
-                last: record.last,
-                are_begun: true,
-                are_served: true,
-            };
-        }
-        let kept = self.kept_from.load(Ordering::Acquire);
-        Purges {
-            asked: record.asked,
-            last: record.last,
-            are_begun: self.index.newest_start() >= record.last,
-            // Records of older generations are deleted when this one serves.
-            are_served: self
-                .index
-                .serving_start(kept)
-                .is_some_and(|start| start >= record.last),
-        }
-    }
-
     /// Tells the partition the wall time: views taken from now on hide the memories that have
     /// expired by then. It affects reads only; applying goes by the stamp of each write.
     pub fn set_time(&self, now_millis: u64) {
@@ -435,6 +420,12 @@ impl Partition {
     pub fn view(&self) -> PartitionView {
         let published = self.published.read();
         self.view_of(&published)
+    }
+
+    /// Names the release whose rules apply the next commands (ADR 0015). It is the newest until then.
+    #[doc(hidden)]
+    pub fn set_release(&self, release: crate::types::Release) {
+        self.applier.lock().release = release;
     }
 
     fn view_of(&self, published: &Published) -> PartitionView {
@@ -559,6 +550,8 @@ impl Partition {
         }
         let start = keys::generation(self.id, 0);
         batch.delete_range(Family::Metadata, start, keys::generation(self.id, serving));
+        // They are of an older generation: none are stored before this has run.
+        purges::delete_stored_links(self.id, &mut batch);
         self.storage.write(batch, Durability::Buffered)?;
         *oldest = serving;
         self.kept_from.store(serving, Ordering::Release);
@@ -587,11 +580,8 @@ impl Partition {
     /// Adds to `batch` the deletion of everything that belongs to the partition, its overlay
     /// included.
     pub fn drop_state(id: PartitionId, batch: &mut Batch) {
-        let records = keys::partition_records(id);
-        for family in [Family::Memories, Family::Vectors, Family::Edges] {
-            batch.delete_range(family, records.start.clone(), records.end.clone());
+        for (family, range) in keys::partition_ranges(id) {
+            batch.delete_range(family, range.start, range.end);
         }
-        let metadata = keys::partition_metadata(id);
-        batch.delete_range(Family::Metadata, metadata.start, metadata.end);
     }
 }

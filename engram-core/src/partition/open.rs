@@ -354,6 +354,7 @@ struct Parts {
     requests: RequestTable,
     alive: RoaringTreemap,
     newest: Newest,
+    has_stand_ins: bool,
     oldest: u64,
     marks: VecDeque<MarkId>,
     conflicts: u64,
@@ -387,6 +388,7 @@ impl Parts {
             requests: RequestTable::new(id, options.requests),
             alive: RoaringTreemap::new(),
             newest: Newest::from(&generation),
+            has_stand_ins: false,
             oldest: generation.number,
             index: PartitionIndex::beginning_with(shape(&state.config, options), generation),
             marks: VecDeque::new(),
@@ -478,6 +480,7 @@ impl Parts {
             index: Arc::new(self.index),
             lazy_text: LazyText::new(!inherited.is_empty()),
             change_tracker: Default::default(),
+            usage: Default::default(),
             inherited,
             heirs: Default::default(),
             past_states,
@@ -486,11 +489,13 @@ impl Parts {
                 requests,
                 alive,
                 newest,
+                has_stand_ins: self.has_stand_ins,
                 marks,
                 conflicts,
                 purges,
                 reembed: self.reembed,
                 history: self.history,
+                release: crate::types::Release::THIRD,
                 is_ahead: false,
             }),
             overlay_writer: Mutex::new(()),
@@ -500,6 +505,7 @@ impl Parts {
             overlay_conflicts: AtomicU64::new(0),
             oldest_generation: Mutex::new(self.oldest),
             kept_from: AtomicU64::new(self.oldest),
+            storing_links: Mutex::new(()),
             graph_wanted: AtomicBool::new(false),
             graph_building: AtomicBool::new(false),
             names: Arc::default(),
@@ -552,18 +558,22 @@ impl Parts {
             load_alive(reader, id, newest, state.next_vector)?,
         );
         let newest = Newest::from(newest);
-        let index = PartitionIndex::rebuild(
+        let stored_links = super::purges::stored_links(reader, id)?;
+        let index = PartitionIndex::rebuild_with(
             shape(&state.config, options),
             generations,
             &mut vectors(reader, id),
             &mut deaths(reader, id).map(|entry| entry.map_err(SourceError::new)),
-            index_snapshot,
+            (index_snapshot, stored_links.as_deref()),
         )
         .map_err(|source| OpenError::Index {
             partition: id,
             source,
         })?
         .index;
+        drop(stored_links);
+        let stand_ins = read::record(reader, metadata, &keys::stand_ins(id), "the stand-ins")?;
+        index.use_stand_ins(stand_ins.unwrap_or_default());
         // Windows that the last commands sealed are offered again as jobs.
         let _due = index.applied(state.sequence);
         let mut text = TextIndex::default();
@@ -609,6 +619,7 @@ impl Parts {
             requests,
             alive,
             newest,
+            has_stand_ins: stand_ins.is_some(),
             oldest,
         };
         Ok((parts, cache))
@@ -627,7 +638,7 @@ fn load_generations(reader: &dyn Reader, id: PartitionId) -> Result<Vec<Generati
     records.map(|entry| decode(&entry?.1)).collect()
 }
 
-fn deaths(
+pub(super) fn deaths(
     reader: &dyn Reader,
     id: PartitionId,
 ) -> impl Iterator<Item = Result<(VectorId, Sequence), StorageError>> + '_ {

@@ -9,7 +9,7 @@ use super::view::{PartitionView, ReadError};
 use super::{Partition, digest, read};
 use crate::edges;
 use crate::index::{IndexPosition, PartitionIndex, TopologyDigest};
-use crate::keys::{self, KeyRange};
+use crate::keys::{self, KeyRange, Section};
 use crate::storage::{Family, StorageError};
 use crate::types::{MarkId, Sequence};
 
@@ -199,6 +199,53 @@ enum Share {
     EdgeProperties,
 }
 
+impl Share {
+    fn of(section: Section) -> Option<Self> {
+        Some(match section {
+            Section::Memories => Self::Memory,
+            Section::Edges => Self::Edge,
+            Section::SourceRemovals => Self::EdgeBytes,
+            Section::EdgeProperties => Self::EdgeProperties,
+            Section::StagedVectors
+            | Section::ChangeLog
+            | Section::MemoryUndos
+            | Section::EdgeUndos
+            | Section::EdgeRemovals
+            | Section::FormerVectors
+            | Section::Merged
+            | Section::SyncSettings
+            | Section::MemoryVersions
+            | Section::EdgeVersions
+            | Section::SyncQueue
+            | Section::PendingEdgeOps
+            | Section::Watermarks
+            | Section::SyncConflicts
+            | Section::Devices
+            | Section::DeviceLink => Self::MemoryBytes,
+            // A vector enters with its memory, and the two records at the end.
+            Section::Vectors | Section::Reembed | Section::HistorySettings => return None,
+            Section::State
+            | Section::Generations
+            | Section::StandIns
+            | Section::StoredLinks
+            | Section::Deaths
+            | Section::Clients
+            | Section::Requests
+            | Section::Marks
+            | Section::Adopted
+            | Section::Installing
+            | Section::FoldConflicts
+            | Section::Purges
+            | Section::Loaded
+            | Section::HistoryTotals
+            | Section::SplitState
+            | Section::OverlayClosed
+            | Section::ReverseEdges
+            | Section::Overlay => return None,
+        })
+    }
+}
+
 /// The digests of a view, added up from its records.
 struct RecordSum {
     view: PartitionView,
@@ -211,17 +258,10 @@ struct RecordSum {
 
 impl RecordSum {
     fn new(view: PartitionView) -> Self {
-        let id = view.partition;
-        let (edges, bytes) = (Family::Edges, Share::MemoryBytes);
-        let ranges = vec![
-            (edges, keys::all_edge_properties(id), Share::EdgeProperties),
-            (edges, keys::all_source_removals(id), Share::EdgeBytes),
-            (edges, keys::all_edges(id), Share::Edge),
-            (Family::Memories, keys::partition_records(id), Share::Memory),
-            (edges, keys::device_sync::all(id), bytes),
-            (edges, keys::history::all(id), bytes),
-            (Family::Metadata, keys::all_staged(id), bytes),
-        ];
+        let ranges = Vec::from_iter(Section::all().filter_map(|(section, _)| {
+            let (family, range) = section.range(view.partition);
+            Some((family, range, Share::of(section)?))
+        }));
         Self {
             view,
             ranges,

@@ -20,6 +20,7 @@ use crate::index::SnapshotError;
 use crate::keys::{self, KeyRange};
 use crate::planted;
 use crate::split::SplitStage;
+use crate::state::Home;
 use crate::storage::{Batch, Durability, Family, Order, Storage, StorageError};
 use crate::types::{ClientId, PartitionId, Sequence};
 
@@ -74,42 +75,7 @@ pub enum InstallError {
 
 /// What a snapshot holds, by family. The overlay and the mark of an installation lie outside.
 pub(super) fn ranges(id: PartitionId) -> Vec<(Family, KeyRange)> {
-    let metadata = keys::partition_metadata(id);
-    let records = keys::partition_records(id);
-    vec![
-        (
-            Family::Metadata,
-            KeyRange {
-                start: metadata.start,
-                end: keys::installing(id),
-            },
-        ),
-        (Family::Metadata, keys::conflicts(id)),
-        (Family::Metadata, KeyRange::of_prefix(keys::purges(id))),
-        (Family::Metadata, KeyRange::of_prefix(keys::loaded(id))),
-        (Family::Metadata, KeyRange::of_prefix(keys::reembed(id))),
-        (Family::Metadata, keys::all_staged(id)),
-        (
-            Family::Metadata,
-            KeyRange::of_prefix(keys::history::settings(id)),
-        ),
-        (
-            Family::Metadata,
-            KeyRange::of_prefix(keys::history::totals(id)),
-        ),
-        (
-            Family::Metadata,
-            KeyRange::of_prefix(keys::split::state(id)),
-        ),
-        (Family::Memories, records.clone()),
-        (Family::Vectors, records),
-        (Family::Edges, keys::all_edges(id)),
-        (Family::Edges, keys::all_reverse_edges(id)),
-        (Family::Edges, keys::all_source_removals(id)),
-        (Family::Edges, keys::all_edge_properties(id)),
-        (Family::Edges, keys::history::all(id)),
-        (Family::Edges, keys::device_sync::all(id)),
-    ]
+    keys::ranges_of(id, |kind| kind.home() == Home::Partition)
 }
 
 impl Partition {

@@ -24,6 +24,13 @@ pub(super) fn contradiction(
     if state.config.check().is_err() {
         return Ok(Some("the configuration of its space is out of range"));
     }
+    // Stored links stand for dead vectors.
+    let vectors = match reader.get(Family::Metadata, &keys::stored_links(id).start)? {
+        Some(_) => {
+            vectors + read::range(reader, Family::Metadata, &keys::deaths(id)).count() as u64
+        }
+        None => vectors,
+    };
     for entry in read::range(reader, Family::Metadata, &keys::generations(id)) {
         let Ok(generation) = Generation::decode(&entry?.1) else {
             return Ok(Some("an index generation does not decode"));

@@ -20,11 +20,15 @@ use crate::index::VectorId;
 use crate::keys;
 use crate::limits;
 use crate::storage::{Batch, Family, Reader, StorageError};
-use crate::types::{Dot, EdgeContext, EdgeKey, MemoryHash, OverlayDot, PartitionId, Sequence};
+use crate::types::{
+    Dot, EdgeContext, EdgeKey, MemoryHash, OverlayDot, PartitionId, Release, Sequence,
+};
 
 pub struct Step<'a> {
     pub partition: PartitionId,
     pub reader: &'a dyn Reader,
+    /// The release whose rules apply the command.
+    pub release: Release,
     /// As it will be after the command; the sequence is the command's already.
     pub state: StateRecord,
     /// What the log covers, this command included.
@@ -47,6 +51,8 @@ pub struct Step<'a> {
     pub text_changes: Vec<TextChange>,
     /// Purges asked for so far; this command may add some.
     pub purges: PurgeRecord,
+    /// The index has stand-ins from this command on.
+    pub begins_stand_ins: bool,
     pub reembed: Arc<ReembedRecord>,
     /// A generation begins if purges wait.
     pub renews: bool,
@@ -85,6 +91,7 @@ impl<'a> Step<'a> {
         Self {
             partition,
             reader,
+            release: applier.release,
             state,
             log,
             batch: Batch::new(),
@@ -97,6 +104,7 @@ impl<'a> Step<'a> {
             changes: Vec::new(),
             text_changes: Vec::new(),
             purges: PurgeRecord::default(),
+            begins_stand_ins: false,
             reembed: Arc::clone(&applier.reembed),
             hides_inherited: false,
             history: applier.history.clone(),

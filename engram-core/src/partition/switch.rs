@@ -130,6 +130,7 @@ impl Step<'_> {
         batch.delete_range(Family::Vectors, vectors.start, keys::vector(id, first));
         batch.delete_range(Family::Metadata, deaths.start, deaths.end);
         batch.delete_range(Family::Metadata, keys::generation(id, 0), key.clone());
+        super::purges::delete_stored_links(id, batch);
         batch.put(Family::Metadata, key, generation.encode());
     }
 }

@@ -13,8 +13,8 @@ use std::sync::Arc;
 use parking_lot::{Mutex, RwLock};
 
 use super::{
-    Batch, BatchOp, Durability, Family, Order, Reader, Records, Storage, StorageError, TableName,
-    Tables,
+    Batch, BatchOp, Durability, Family, Order, Reader, Reclaimed, Records, Storage, StorageError,
+    StoredRange, TableName, Tables, WritePosition,
 };
 
 type Table = BTreeMap<Box<[u8]>, Box<[u8]>>;
@@ -345,6 +345,14 @@ impl Storage for MemoryStorage {
 
     fn tables(&self) -> &dyn Tables {
         self
+    }
+
+    /// It has no files.
+    fn reclaim(&self, _: &[StoredRange], _: WritePosition) -> Result<Reclaimed, StorageError> {
+        match self.durable.lock().poisoned {
+            true => Err(StorageError::Poisoned),
+            false => Ok(Reclaimed::Done),
+        }
     }
 
     fn bytes_on_disk(&self) -> u64 {

@@ -4,7 +4,10 @@
 //! RocksDB opens the store, from evidence that the write path leaves (ADR 0018).
 
 mod files;
+mod garbage;
+mod reclaim;
 mod recovery;
+mod reserve;
 mod salvage;
 mod settings;
 mod small_tables;
@@ -24,14 +27,16 @@ use rocksdb::{
 use self_cell::self_cell;
 
 pub use self::files::StoreLock;
-use self::files::{WatermarkFile, io_error};
+use self::files::{TABLE_SUFFIX, WatermarkFile, bytes_of, io_error, wal_bytes};
+use self::reclaim::Tidiness;
+use self::reserve::{OPENING_BYTES, Reserve};
 pub use self::salvage::Salvage;
 pub use self::settings::{RocksOptions, RocksSettings};
 use self::tables::TableFiles;
 use super::wal::sync_stamp;
 use super::{
-    Batch, BatchOp, Durability, Family, Order, Reader, Records, Storage, StorageError, Tables,
-    Visitor,
+    Batch, BatchOp, DiskRoom, Durability, Family, Fullness, Order, Reader, Reclaimed, Records,
+    Storage, StorageError, StoredRange, Tables, Visitor, WritePosition,
 };
 
 /// Share of a memory table that goes into a filter of its keys.
@@ -48,6 +53,12 @@ const NEEDS_FULL_SYNC: bool =
     cfg!(target_vendor = "apple") && option_env!("ENGRAM_ROCKSDB_HAS_FULLFSYNC").is_none();
 /// Each shard of the table cache rounds its capacity up, so many shards would exceed a small limit.
 const TABLE_CACHE_SHARD_BITS: i32 = 2;
+/// RocksDB would reserve tens of megabytes ahead of each file. The crate has no setter for this option.
+const NO_PREALLOCATION: &str = "allow_fallocate=false";
+/// Memtables and tables are at most this share of a part of the reserve, so that their rewrites fit into it.
+const FILES_PER_RESERVE: u64 = 4;
+/// RocksDB's default size of a table.
+const TABLE_BYTES_MAX: u64 = 64 << 20;
 
 /// A RocksDB database. Clones share it.
 #[derive(Clone)]
@@ -74,6 +85,10 @@ struct Shared {
     /// Shared by writers; exclusive during an ingestion, so that its empty record directly follows it.
     ingestion: RwLock<()>,
     torn_bytes: u64,
+    reserve: Reserve,
+    tidiness: Tidiness,
+    /// The write that poisoned the store found the disk full.
+    ran_out_of_space: AtomicBool,
     /// Declared last, so that it is released after the database has closed.
     _lock: StoreLock,
 }
@@ -96,10 +111,24 @@ impl RocksStorage {
         std::fs::create_dir_all(path).map_err(io_error(path))?;
         let lock = StoreLock::acquire(path)?;
         let torn_bytes = recovery::prepare(&lock)?;
+        let logged = wal_bytes(path);
+        let stored = logged + bytes_of(path, TABLE_SUFFIX);
+        let reserve = Reserve::open(path, stored).map_err(io_error(path))?;
+        let disk = DiskPlan {
+            rewrite_bytes: reserve.part_max(),
+            flushes_wal: reserve.lend(logged + OPENING_BYTES),
+        };
+        // RocksDB flushes a memtable that the log fills in any case, and tables can be larger than the log.
+        reserve.lend_most();
+        reserve.release(OPENING_BYTES);
         let options = settings.sizes;
         let cache = Cache::new_lru_cache(options.block_cache_bytes);
-        let db = open_database(path, settings, &cache).map_err(|error| open_error(path, &error))?;
-        small_tables::merge(&db);
+        let db = open_database(path, settings, &cache, disk);
+        let db = db.map_err(|error| open_error(path, &error))?;
+        if reserve.room().fullness == Fullness::Roomy {
+            small_tables::merge(&db);
+        }
+        reserve.refill();
         Ok(Self {
             shared: Arc::new(Shared {
                 db: Arc::new(db),
@@ -114,6 +143,9 @@ impl RocksStorage {
                 watermark: WatermarkFile::open(path).map_err(io_error(path))?,
                 ingestion: RwLock::new(()),
                 torn_bytes,
+                reserve,
+                tidiness: Tidiness::default(),
+                ran_out_of_space: AtomicBool::new(false),
                 _lock: lock,
             }),
         })
@@ -126,20 +158,52 @@ impl RocksStorage {
     }
 }
 
+/// How a store fits on its disk.
+#[derive(Clone, Copy)]
+struct DiskPlan {
+    /// The most that a flush or a compaction should write at once.
+    rewrite_bytes: u64,
+    /// Whether there is room to turn the write-ahead log into tables while opening.
+    flushes_wal: bool,
+}
+
+impl DiskPlan {
+    fn fit_database(self, mut options: Options) -> Options {
+        options.set_max_total_wal_size(self.rewrite_bytes);
+        let text = format!(
+            "{NO_PREALLOCATION};avoid_flush_during_recovery={}",
+            !self.flushes_wal
+        );
+        let fitted = options.get_options_from_string(text);
+        fitted.unwrap_or_else(|error| unreachable!("a fixed option is refused: {error}"))
+    }
+
+    fn fit_family(self, mut options: Options, sizes: RocksOptions) -> Options {
+        let file_bytes = self.rewrite_bytes / FILES_PER_RESERVE;
+        options.set_write_buffer_size(sizes.write_buffer_bytes.min(file_bytes as usize));
+        options.set_target_file_size_base(file_bytes.min(TABLE_BYTES_MAX));
+        options.set_max_bytes_for_level_base(self.rewrite_bytes / 2);
+        options.set_max_compaction_bytes(self.rewrite_bytes);
+        options
+    }
+}
+
 /// The caller has the [`StoreLock`]. RocksDB also keeps a list of the paths that the process has open, on which a
 /// deleted store stays until it is closed. Its successor is opened under another spelling of the path.
 fn open_database(
     path: &Path,
     settings: RocksSettings,
     cache: &Cache,
+    disk: DiskPlan,
 ) -> Result<DB, rocksdb::Error> {
     static RESPELLINGS: AtomicUsize = AtomicUsize::new(0);
     let open = |spelling: &Path| {
         let families = Family::ALL.map(|family| {
             let options = family_options(family, settings.sizes, cache);
-            ColumnFamilyDescriptor::new(family.name(), options)
+            ColumnFamilyDescriptor::new(family.name(), disk.fit_family(options, settings.sizes))
         });
-        DB::open_cf_descriptors(&database_options(settings), spelling, families)
+        let options = disk.fit_database(database_options(settings));
+        DB::open_cf_descriptors(&options, spelling, families)
     };
     match open(path) {
         Err(error) if error.as_ref().contains("lock hold by current process") => {
@@ -160,9 +224,10 @@ fn database_options(settings: RocksSettings) -> Options {
     // With a limit on open files only 16 tables are opened at first; the default starts 15 threads per family for that.
     options.set_max_file_opening_threads(1);
     options.set_max_background_jobs(2);
-    options.set_max_total_wal_size(512 << 20);
     options.set_bytes_per_sync(1 << 20);
     options.set_keep_log_file_num(4);
+    // Every flush and compaction is reported there, and purges cause many.
+    options.set_max_log_file_size(1 << 20);
     // Records wait in the process until a write is to be synced, which takes them along: what is not
     // synced may be lost in any crash.
     options.set_manual_wal_flush(true);
@@ -207,7 +272,7 @@ fn family_options(family: Family, sizes: RocksOptions, cache: &Cache) -> Options
 fn open_error(path: &Path, error: &rocksdb::Error) -> StorageError {
     let (path, reason) = (path.display().to_string(), error.to_string());
     // RocksDB reports a table that the manifest lists but the directory lacks as an I/O error.
-    let lacks_table = reason.contains("No such file") && reason.contains(files::TABLE_SUFFIX);
+    let lacks_table = reason.contains("No such file") && reason.contains(TABLE_SUFFIX);
     if error.kind() == rocksdb::ErrorKind::Corruption || lacks_table {
         let what = format!("the store at {path}");
         StorageError::Corrupt { what, reason }
@@ -306,7 +371,10 @@ impl Shared {
     }
 
     fn poison(&self, error: &dyn std::error::Error) -> StorageError {
-        self.poisoned.store(true, Ordering::Release);
+        if !self.poisoned.swap(true, Ordering::AcqRel) {
+            let is_full = self.reserve.room().fullness != Fullness::Roomy;
+            self.ran_out_of_space.store(is_full, Ordering::Release);
+        }
         StorageError::Write {
             reason: error.to_string(),
         }
@@ -368,7 +436,10 @@ impl Storage for RocksStorage {
         }
         self.shared.check()?;
         let bytes = batch.bytes() + batch.ops().len() * OP_FRAME_BYTES;
+        let (is_synced, shared) = (durability == Durability::Sync, &self.shared);
+        (shared.reserve).before_write(bytes as u64, is_synced, || shared.unflushed_bytes());
         let mut writes = self.shared.stamped_batch(bytes);
+        let (mut deletes, mut deletes_range) = (false, false);
         let handles = Family::ALL.map(|family| self.shared.family(family));
         for op in batch.into_ops() {
             match op {
@@ -376,11 +447,13 @@ impl Storage for RocksStorage {
                     writes.put_cf(handles[family as usize], key, value);
                 }
                 BatchOp::Delete { family, key } => {
+                    deletes = true;
                     writes.delete_cf(handles[family as usize], key);
                 }
                 // It would use a sequence number that no table ever holds, which looks like a lost write.
                 BatchOp::DeleteRange { start, end, .. } if start >= end => {}
                 BatchOp::DeleteRange { family, start, end } => {
+                    deletes_range = true;
                     writes.delete_range_cf(handles[family as usize], start, end);
                 }
             }
@@ -391,6 +464,9 @@ impl Storage for RocksStorage {
         let written = self.shared.db.write(writes);
         drop(no_ingestion);
         written.map_err(|error| self.shared.poison(&error))?;
+        if deletes || deletes_range {
+            self.shared.tidiness.note_deletion(deletes_range);
+        }
         match durability {
             Durability::Sync => self.shared.sync(),
             Durability::Buffered => Ok(()),
@@ -406,17 +482,39 @@ impl Storage for RocksStorage {
     }
 
     fn bytes_on_disk(&self) -> u64 {
-        let size = |family: &Family| {
-            let handle = self.shared.family(*family);
-            let property = "rocksdb.total-sst-files-size";
-            self.shared
-                .db
-                .property_int_value_cf(handle, property)
-                .ok()
-                .flatten()
-                .unwrap_or(0)
-        };
-        Family::ALL.iter().map(size).sum()
+        self.shared.table_bytes()
+    }
+
+    fn write_position(&self) -> WritePosition {
+        WritePosition(self.shared.db.latest_sequence_number())
+    }
+
+    fn reclaim(
+        &self,
+        ranges: &[StoredRange],
+        upto: WritePosition,
+    ) -> Result<Reclaimed, StorageError> {
+        self.shared.reclaim(ranges, upto)
+    }
+
+    fn tidy(&self) -> Result<(), StorageError> {
+        self.shared.tidy()
+    }
+
+    fn bytes_in(&self, range: &StoredRange) -> u64 {
+        self.shared.bytes_in(range.family, &range.start, &range.end)
+    }
+
+    fn room(&self) -> Option<DiskRoom> {
+        let reserve = &self.shared.reserve;
+        let mut room = reserve.room();
+        room.wants_reopening = self.shared.ran_out_of_space.load(Ordering::Acquire)
+            && room.available_bytes >= 2 * OPENING_BYTES;
+        Some(room)
+    }
+
+    fn make_room(&self, bytes: u64) -> bool {
+        self.shared.reserve.lend(bytes)
     }
 }
 

@@ -72,6 +72,20 @@ pub fn decode_group_command(
     Ok((PartitionId(message.partition), command.try_into()?))
 }
 
+/// The release whose rules apply an entry that [`decode_group_command`] has accepted.
+#[must_use]
+#[doc(hidden)]
+pub fn release_of(entry: &[u8]) -> Release {
+    /// The field of [`wire::GroupCommand`], so that the command is skipped.
+    #[derive(Clone, prost::Message)]
+    struct Named {
+        #[prost(uint32, tag = "3")]
+        release: u32,
+    }
+    let number = Named::decode(entry).map_or(0, |named| named.release);
+    Release::from_number(number).max(Release::FIRST)
+}
+
 /// The tables that an entry needs: none, at the cost of a few bytes, unless it is a load.
 #[must_use]
 pub fn tables_of(entry: &[u8]) -> Vec<TableRef> {

@@ -20,7 +20,8 @@ pub use history::{
     encode_record, policy_from_api,
 };
 pub use log::{
-    decode_applied, decode_group_command, encode_applied, encode_group_command, tables_of,
+    decode_applied, decode_group_command, encode_applied, encode_group_command, release_of,
+    tables_of,
 };
 #[cfg(feature = "peer")]
 pub use text::{hashes_to_peer, join_surroundings, keywords_from_peer, question_to_peer, sixteens};

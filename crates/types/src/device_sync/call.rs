@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Fetch, Place, Pull, Tick};
+use super::{Fetch, Place, Pull, RecordsAfter, Sourced, Tick};
 use crate::model::{MemoryHash, PartitionId};
 
 /// How far a device has pulled each partition of the hub. The default is the beginning.
@@ -22,6 +22,10 @@ pub type ConflictsAfter = Option<(PartitionId, Option<MemoryHash>)>;
 pub enum HubRead {
     Pull(Pull, Places),
     Fetch(Fetch),
+    /// Answered by a `Tick` alone: the hub's horizon for a device that has pulled up to this tick, or 0.
+    Horizon(Tick),
+    /// Answered by a `Vec<(MemoryHash, u64)>` alone: the time of the last purge, for those that had one.
+    Purges(Vec<Sourced<MemoryHash>>),
 }
 
 /// What is asked of a device's own space. Each variant names the record of its answer.
@@ -34,4 +38,6 @@ pub enum DeviceRead {
     Pending(Ticks),
     /// `(Vec<Conflict>, ConflictsAfter)`; `None` ends the list.
     Conflicts(ConflictsAfter),
+    /// `(SyncRecords, RecordsAfter)`, also of a hub; `None` ends the list.
+    Records(RecordsAfter),
 }

@@ -66,6 +66,10 @@ pub enum SyncCommand {
     },
     /// Deletes what a device has recorded. Its memories, associations and link stay.
     Unregister,
+    /// Queues again what the hub has lost of these memories.
+    Rejoin(super::Rejoin),
+    /// Gives a hub that was restored from a backup its records.
+    Restore(super::SyncRecords),
 }
 
 impl SyncCommand {

@@ -19,7 +19,7 @@ use crate::planted;
 
 /// Parts of one association. Beyond it the oldest two become one, which only a removal that has
 /// seen both removes.
-const PARTS_MAX: usize = 32;
+pub(super) const PARTS_MAX: usize = 32;
 /// Streams whose operations one removal names.
 const STREAMS_MAX: usize = 1_024;
 /// Observations in one operation. Their sums cannot overflow in any number of pushes that a hub will see.
@@ -33,6 +33,13 @@ const COUNT_MAX: u64 = 1 << 32;
 pub struct Stream(pub [u8; 16]);
 
 impl Stream {
+    /// Of the operations that a device does not push until a memory's existence is decided.
+    #[doc(hidden)]
+    pub const DEFERRED: Self = Self([0; 16]);
+    /// Its watermark is the time at which the backup began from which a hub was restored.
+    #[doc(hidden)]
+    pub const BACKUP: Self = Self([0xff; 16]);
+
     #[doc(hidden)]
     pub fn of(lineage: u64, partition: PartitionId, client: ClientId) -> Self {
         let mut hasher = blake3::Hasher::new();
@@ -78,7 +85,7 @@ impl Seen {
         }
     }
 
-    fn covers(&self, origin: &Origin) -> bool {
+    pub(super) fn covers(&self, origin: &Origin) -> bool {
         let is_own = |id: OpId| {
             let ticks = self.own.get(&id.stream);
             ticks.is_some_and(|(first, last)| (*first..=*last).contains(&id.tick))
@@ -211,9 +218,9 @@ fn check_contents<'a>(
 
 /// When the hub got a part or a property, and by which operation of a device.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct Origin {
-    tick: Tick,
-    op: Option<OpId>,
+pub(super) struct Origin {
+    pub tick: Tick,
+    pub op: Option<OpId>,
 }
 
 /// An association as the hub has it. One without evidence holds no id and no property.
@@ -227,14 +234,14 @@ pub struct SharedEdge {
     pub tick: Tick,
     /// Its source does not pass the device's filter.
     pub is_outside: bool,
-    ends: Option<(Option<MemoryId>, MemoryId)>,
-    parts: Vec<(Origin, EvidenceSums)>,
-    properties: BTreeMap<String, (Origin, Value)>,
+    pub(super) ends: Option<(Option<MemoryId>, MemoryId)>,
+    pub(super) parts: Vec<(Origin, EvidenceSums)>,
+    pub(super) properties: BTreeMap<String, (Origin, Value)>,
 }
 
 impl SharedEdge {
     /// The tick of an association that the hub has not changed since its first device registered.
-    const INITIAL_TICK: Tick = 1;
+    pub(super) const INITIAL_TICK: Tick = 1;
 
     #[doc(hidden)]
     pub fn new(key: EdgeKey, slot: HashSlot) -> Self {
@@ -319,13 +326,30 @@ impl SharedEdge {
         }
     }
 
+    /// Additions that give its evidence back part by part, and that a hub with those parts ignores.
+    #[doc(hidden)]
+    pub fn copies(&self) -> Vec<Addition> {
+        let parts = self.parts.iter().zip(self.ends.iter().cycle());
+        let copy =
+            |((_, sums), (from, to)): (&(Origin, EvidenceSums), &(Option<MemoryId>, MemoryId))| {
+                Addition {
+                    from: from.clone(),
+                    to: to.clone(),
+                    evidence: Some(*sums),
+                    properties: Values::new(),
+                    is_initial: true,
+                }
+            };
+        parts.map(copy).collect()
+    }
+
     /// Removes all but its name and its tick.
     #[doc(hidden)]
     pub fn clear(&mut self) {
         (self.ends, self.parts, self.properties) = Default::default();
     }
 
-    fn evidence(&self) -> Option<EvidenceSums> {
+    pub(super) fn evidence(&self) -> Option<EvidenceSums> {
         let parts = self.parts.iter().map(|(_, sums)| Some(*sums));
         parts.fold(None, OwnEvidence::sum)
     }

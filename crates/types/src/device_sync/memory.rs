@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{InvalidChange, Version, invalid, require};
+use crate::derivation::Derivation;
 use crate::history::MemoryImage;
 use crate::limits::{HASH_SLOTS, MEMORY_ID_BYTES_MAX, TERMS_PER_MEMORY_MAX};
 use crate::model::memory_bytes;
@@ -10,7 +11,7 @@ use crate::model::{
     HashSlot, Memory, MemoryHash, MemoryId, Metric, PropertyValue, SpaceConfig, Unit, Values,
     check_parts_with_values, values_bytes,
 };
-use crate::text::document::is_first_chunk;
+use crate::text::document::{PROPERTY, is_first_chunk};
 use crate::text::{MemoryText, NAME_LABEL, VectorKey};
 
 /// What an item takes beside its texts and its embedding, in bytes.
@@ -228,6 +229,21 @@ impl MemoryState {
     pub fn document(&self) -> Option<&MemoryId> {
         let Image { memory, values, .. } = self.image.as_ref()?;
         is_first_chunk(&memory.id, values).then_some(&memory.id)
+    }
+
+    /// What the memory was made from, if Engram made it.
+    #[must_use]
+    pub fn derivation(&self) -> Option<Derivation> {
+        let Image { memory, values, .. } = self.image.as_ref()?;
+        Derivation::of(memory.id.as_str(), values.get(PROPERTY))
+    }
+
+    /// Whether it holds a memory that a purge in the other version erases.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn is_erased_by(&self, other: &Version) -> bool {
+        let is_older = |image: &Image| image.memory.created.millis() <= other.purged_millis;
+        self.version.purged_millis < other.purged_millis && self.image.iter().any(is_older)
     }
 
     #[must_use]

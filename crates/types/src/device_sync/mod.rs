@@ -9,6 +9,8 @@ mod edge;
 mod memory;
 mod question;
 mod reconcile;
+mod rejoin;
+mod resend;
 mod version;
 
 pub use call::{ConflictsAfter, DeviceRead, HubRead, Places, Ticks};
@@ -24,6 +26,10 @@ pub use question::{
 };
 #[doc(hidden)]
 pub use reconcile::{Ancestor, Reconciled, reconcile};
+#[doc(hidden)]
+pub use rejoin::{KnownMemory, RecordsAfter, Rejoin, Standing, SyncRecords};
+#[doc(hidden)]
+pub use resend::Resending;
 pub use version::{DeviceId, Verdict, Version, VersionVector, judge};
 
 /// A partition's own clock for sync: a hybrid logical time that grows with every recorded change.

@@ -182,4 +182,8 @@ pub enum SyncQuestion {
     Conflicts(Option<MemoryHash>),
     /// `Vec<NewPurge>`. With `true`, also those of memories that the partition has never heard of.
     NewPurges(Vec<Purge>, bool),
+    /// `(SyncRecords, Option<Vec<u8>>)`, behind a key; the key behind which more wait.
+    Records(Vec<u8>),
+    /// `Tick`: when the backup began from which the hub was restored, or 0.
+    BackupTick,
 }

@@ -51,7 +51,7 @@ impl fmt::Debug for DeviceId {
 pub struct VersionVector(BTreeMap<DeviceId, u64>);
 
 impl VersionVector {
-    fn get(&self, device: DeviceId) -> u64 {
+    pub(super) fn get(&self, device: DeviceId) -> u64 {
         self.0.get(&device).copied().unwrap_or(0)
     }
 

@@ -11,6 +11,8 @@ pub use change::{Change, Difference, EdgeImage, Event, MemoryImage, Origin, Subj
 pub use command::{
     Fork, HistoryCommand, HistoryOutcome, MergeKind, MergeProgress, MergeSpec, PinId, Revision,
 };
+#[doc(hidden)]
+pub use cursor::{Anchor, Anchored};
 pub use cursor::{CURSOR_PREFIX, Cursor, Position};
 #[doc(hidden)]
 pub use evidence::OwnEvidence;

@@ -5,12 +5,14 @@
 //! in the order of their writing is there, at least up to the last one written with [`Durability::Sync`].
 
 mod batch;
+mod disk;
 mod tables;
 
 use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 
 pub use batch::{Batch, BatchOp};
+pub use disk::{DiskRoom, Fullness, Reclaimed, StoredRange, WritePosition};
 pub use tables::{Fill, TableName, TableReceiver, TableRef, TableSink, Tables};
 
 /// Column families. The names are part of the on-disk format, and the order is part of the log's.
@@ -163,6 +165,48 @@ pub trait Storage: Reader + 'static {
 
     /// Whether the store's directory was deleted, moved or replaced. Such a store refuses synced writes for good.
     fn is_gone(&self) -> bool {
+        false
+    }
+
+    /// The position after all writes that have returned.
+    fn write_position(&self) -> WritePosition {
+        WritePosition::default()
+    }
+
+    /// Removes from all of the store's files the values in `ranges` that were deleted or overwritten up to `upto`.
+    /// It rewrites every file that overlaps a range. Keys may stay in the store's bookkeeping, and [`Tables`] stay.
+    ///
+    /// # Errors
+    /// When the store is poisoned, or cannot rewrite its files.
+    fn reclaim(
+        &self,
+        _ranges: &[StoredRange],
+        _upto: WritePosition,
+    ) -> Result<Reclaimed, StorageError> {
+        Ok(Reclaimed::Unsupported)
+    }
+
+    /// Frees the room of deleted records where that is worth the work, and fills up the reserve. Call it every few
+    /// seconds; it costs little when nothing was deleted.
+    ///
+    /// # Errors
+    /// As [`Self::reclaim`].
+    fn tidy(&self) -> Result<(), StorageError> {
+        Ok(())
+    }
+
+    /// About how many bytes the store's sorted files hold of a range, with deleted records.
+    fn bytes_in(&self, _range: &StoredRange) -> u64 {
+        0
+    }
+
+    /// The room on the store's disk; `None` if it has no disk.
+    fn room(&self) -> Option<DiskRoom> {
+        None
+    }
+
+    /// Whether a file of this size fits beside the store, if need be in its reserve. For work that frees space.
+    fn make_room(&self, _bytes: u64) -> bool {
         false
     }
 }

@@ -40,7 +40,7 @@ impl Syncing<'_, '_> {
         use SyncCommand as Command;
         let refused = SyncOutcome::Refused;
         Ok(match (command, self.settings.role) {
-            (Command::BecomeHub, Role::Device { .. })
+            (Command::BecomeHub | Command::Restore(_), Role::Device { .. })
             | (
                 Command::SaveLink { .. } | Command::BecomeDevice { .. } | Command::Unregister,
                 Role::Hub,
@@ -77,7 +77,17 @@ impl Syncing<'_, '_> {
                 let (resolved, next) = self.resolve(policy, *after)?;
                 SyncOutcome::Resolved(resolved, next)
             }
-            (Command::Receive(..) | Command::Resolve { .. }, _) => {
+            (Command::Rejoin(rejoin), Role::Device { lineage, .. })
+                if lineage == rejoin.lineage =>
+            {
+                self.rejoin(rejoin)?;
+                SyncOutcome::Done
+            }
+            (Command::Restore(records), _) => {
+                self.restore(records)?;
+                SyncOutcome::Done
+            }
+            (Command::Receive(..) | Command::Resolve { .. } | Command::Rejoin(_), _) => {
                 refused(SyncRefusal::NotRegistered)
             }
             (Command::Unregister, _) => {

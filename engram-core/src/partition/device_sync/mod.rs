@@ -2,17 +2,21 @@
 //!
 //! `tracking` records ordinary writes in the command's own batch. `hub` applies pushes and `feed`
 //! answers pulls. On a device, `queue` holds what is to be pushed and `receive` applies what comes back.
+//! `deferred` holds back what depends on a conflict, and `rejoin` follows a restore of the hub.
 //!
 //! What must hold: the hub's version of a memory only grows; each operation on an association is
 //! applied once; a device changes an unpushed memory only by a merge that keeps its changes, a
 //! policy, or a purge.
 
 mod commands;
+mod deferred;
 mod feed;
 mod hub;
+mod marks;
 mod queue;
 mod receive;
 mod records;
+mod rejoin;
 mod split;
 mod syncing;
 mod tracking;

@@ -1,5 +1,6 @@
 //! A device's changes that the hub has not acknowledged, and what it reports about them.
 
+use super::deferred::is_deferred;
 use super::records::{
     ConflictRecord, EdgeRecord, LinkRecord, Queued, Role, Room, Settings, VersionRecord, decode,
     memory_image, missing, stored, subjects_after, tick_of,
@@ -58,13 +59,14 @@ impl Syncing<'_, '_> {
     }
 
     /// A removal takes the place of the edge's earlier operations, so a purge leaves no id in the queue.
+    /// A deferred one does so when it is released.
     pub fn queue_edge(
         &mut self,
         record: &mut EdgeRecord,
         stream: Stream,
         (is_reset, addition): (bool, Option<Addition>),
     ) -> Result<(), StorageError> {
-        let (key, mut removal) = (record.shared.key.clone(), None);
+        let (waits, mut removal) = (stream == Stream::DEFERRED, None);
         if is_reset {
             let seen = removal.insert(Seen::default());
             // The device shows nothing of an edge outside its filter.
@@ -73,11 +75,24 @@ impl Syncing<'_, '_> {
             }
             for op in self.pending_ops(record)? {
                 seen.include(&op);
-                self.dequeue_op(record, op.id.tick)?;
+                if !waits || is_deferred(&op) {
+                    self.dequeue_op(record, op.id.tick)?;
+                }
             }
-            record.shared.clear();
+            if !waits {
+                record.shared.clear();
+            }
         }
-        let tick = self.tick();
+        self.append_op(record, stream, (removal, addition))
+    }
+
+    pub fn append_op(
+        &mut self,
+        record: &mut EdgeRecord,
+        stream: Stream,
+        (removal, addition): (Option<Seen>, Option<Addition>),
+    ) -> Result<(), StorageError> {
+        let (key, tick) = (record.shared.key.clone(), self.tick());
         self.insert(keys::edge_op(self.partition, &key, tick), &());
         let op = EdgeOp {
             key: key.clone(),
@@ -93,6 +108,14 @@ impl Syncing<'_, '_> {
         record.ops += 1;
         self.settings.pending_edges += 1;
         self.put(keys::edge(self.partition, &key), record)
+    }
+
+    /// The stream of operations that no client has asked for.
+    pub fn own_stream(&self) -> Stream {
+        let Role::Device { lineage, .. } = self.settings.role else {
+            unreachable!("only a device queues its changes");
+        };
+        Stream::of(lineage, self.partition, self.own_client())
     }
 
     pub fn pending_ops(&mut self, record: &EdgeRecord) -> Result<Vec<EdgeOp>, StorageError> {
@@ -167,14 +190,14 @@ impl Syncing<'_, '_> {
         held: Option<&EdgeImage>,
         from: Option<MemoryId>,
     ) -> Result<(), StorageError> {
-        let (Role::Device { lineage, .. }, (_, Some(mut addition))) = (
+        let (Role::Device { .. }, (_, Some(mut addition))) = (
             self.settings.role,
             Addition::between((None, held), false, from),
         ) else {
             return Ok(());
         };
         addition.is_initial = true;
-        let stream = Stream::of(lineage, self.partition, self.own_client());
+        let stream = self.own_stream();
         self.queue_edge(record, stream, (false, Some(addition)))
     }
 }
@@ -220,6 +243,7 @@ impl Partition {
             }
             page.next = tick_of(&key)?;
             match decode(&value)? {
+                Queued::Op(op) if is_deferred(&op) => {}
                 Queued::Op(op) => {
                     room.take(op.bytes());
                     page.edges.push(*op);

@@ -1,5 +1,6 @@
 //! A device applies what the hub has told it: acknowledgements, and the hub's states.
 
+use super::deferred::is_deferred;
 use super::records::{ConflictRecord, EdgeRecord, Room, Unsynced, VersionRecord, decode, missing};
 use super::syncing::Syncing;
 use super::tracking::has_same_body;
@@ -62,6 +63,7 @@ impl Syncing<'_, '_> {
             Some(_) if record.version.vector == *vector => {
                 record.unsynced = None;
                 self.dequeue(&mut record)?;
+                self.release_deferred(hash)?;
                 self.restore_out_edges(hash, &mut record)?;
             }
             // It was changed again while the push was on its way.
@@ -162,6 +164,7 @@ impl Syncing<'_, '_> {
         };
         match judge(&record.version, &unsynced.base, &theirs.version) {
             Verdict::Unchanged | Verdict::Stale => {
+                self.release_deferred(hash)?;
                 return self.adopt(record, (ours, theirs), received);
             }
             // The hub has an earlier change of this device, whose acknowledgement was lost.
@@ -182,7 +185,12 @@ impl Syncing<'_, '_> {
             (&record.version, ours),
             (&theirs.version, theirs.image.as_ref()),
         );
-        match reconcile(hash, ancestor, sides, policy) {
+        let reconciled = reconcile(hash, ancestor, sides, policy);
+        let exists = (ours.is_some(), theirs.image.is_some());
+        let is_contested = matches!(ancestor, Ancestor::Known(Some(_)))
+            && record.version.purged_millis == theirs.version.purged_millis;
+        self.decide_deferred(hash, (exists, is_contested), &reconciled)?;
+        match reconciled {
             Reconciled::Merged {
                 image,
                 was_conflict,
@@ -353,7 +361,7 @@ impl Syncing<'_, '_> {
     }
 
     /// Replays the pending operations over the hub's state. Says whether the edge changed.
-    fn receive_edge(
+    pub fn receive_edge(
         &mut self,
         shared: &SharedEdge,
         acknowledged: Tick,
@@ -363,13 +371,14 @@ impl Syncing<'_, '_> {
         let record = self.get::<EdgeRecord>(key.clone())?;
         let mut record = record.unwrap_or_else(|| EdgeRecord::new(shared.clone()));
         let mut ops = self.pending_ops(&record)?;
-        for op in ops.extract_if(.., |op| op.id.tick <= acknowledged) {
+        for op in ops.extract_if(.., |op| op.id.tick <= acknowledged && !is_deferred(op)) {
             self.dequeue_op(&mut record, op.id.tick)?;
         }
         if shared.tick >= record.shared.tick {
             record.shared = shared.clone();
             // The same state again must not bring back the ids that a pending removal has erased.
-            for seen in ops.iter().filter_map(|op| op.removal.as_ref()) {
+            let decided = ops.iter().filter(|op| !is_deferred(op));
+            for seen in decided.filter_map(|op| op.removal.as_ref()) {
                 record.shared.change(Some(seen), None, (shared.tick, None));
             }
         }

@@ -55,6 +55,9 @@ impl Step<'_> {
             sync.track_edge(&key, change)?;
         }
         for hash in memories {
+            if sync.step.recording.purged_memories.contains_key(&hash) {
+                sync.release_deferred(hash)?;
+            }
             let touched = sync.step.memories.get(&hash);
             if touched.is_some_and(|it| !it.existed() && it.now().is_some()) {
                 sync.track_dangling_edges(hash)?;
@@ -134,6 +137,10 @@ impl Syncing<'_, '_> {
             (None, Some(slot)) => unsent(slot),
             (None, None) => return Ok(()),
         };
+        let is_unnamed = is_purge && purged.is_none() && before.is_none();
+        if is_unnamed && !is_hub && self.step.release >= crate::types::Release::THIRD {
+            return self.purge_locally(hash, record);
+        }
         record.is_outside = false;
         let has_new_body = !has_same_body(before.as_ref(), after.as_ref());
         if is_purge {
@@ -161,6 +168,25 @@ impl Syncing<'_, '_> {
             self.close_conflict(hash, &mut record)?;
         }
         self.queue_memory(hash, record, self.stamp.millis())
+    }
+
+    /// The hub follows the purge of a document by itself. Sent on, the purge of a part would be dated now, and
+    /// would erase that part of a document that the hub has added since.
+    fn purge_locally(
+        &mut self,
+        hash: MemoryHash,
+        mut record: VersionRecord,
+    ) -> Result<(), StorageError> {
+        self.close_conflict(hash, &mut record)?;
+        let Some(unsynced) = &mut record.unsynced else {
+            return Ok(());
+        };
+        if unsynced.base == crate::device_sync::VersionVector::default() {
+            self.dequeue(&mut record)?;
+            return self.delete(keys::memory(self.partition, hash));
+        }
+        (unsynced.image, unsynced.is_unknown) = (None, true);
+        self.requeue(hash, record)
     }
 
     fn edge_change(&mut self, key: &EdgeKey, writer: ClientId) -> Result<EdgeChange, StorageError> {
@@ -220,7 +246,10 @@ impl Syncing<'_, '_> {
             return Ok(());
         }
         if let Role::Device { lineage, .. } = self.settings.role {
-            let stream = Stream::of(lineage, self.partition, change.writer);
+            let stream = match addition.is_none() && self.defers_removals(key.from)? {
+                true => Stream::DEFERRED,
+                false => Stream::of(lineage, self.partition, change.writer),
+            };
             return self.queue_edge(&mut record, stream, (is_reset, addition));
         }
         let (before, tick) = (record.shared.tick, self.tick());

@@ -11,7 +11,8 @@ use crate::history::HistoryError;
 use crate::limits::PAST_STATES_KEPT;
 use crate::partition::Partition;
 use crate::storage::{
-    Batch, Durability, Family, Order, Reader, Records, Storage, StorageError, Tables,
+    Batch, Durability, Family, Order, Reader, Reclaimed, Records, Storage, StorageError,
+    StoredRange, Tables, WritePosition,
 };
 use crate::types::Sequence;
 
@@ -158,5 +159,17 @@ impl Storage for PastStorage {
 
     fn bytes_on_disk(&self) -> u64 {
         self.storage.bytes_on_disk()
+    }
+
+    fn write_position(&self) -> WritePosition {
+        self.storage.write_position()
+    }
+
+    fn reclaim(
+        &self,
+        ranges: &[StoredRange],
+        upto: WritePosition,
+    ) -> Result<Reclaimed, StorageError> {
+        self.storage.reclaim(ranges, upto)
     }
 }

@@ -10,7 +10,8 @@ use crate::keys;
 use crate::keys::history::Table;
 use crate::limits::BRANCH_DEPTH_MAX;
 use crate::storage::{
-    Batch, BatchOp, Durability, Family, Order, Reader, Records, Storage, StorageError, Tables,
+    Batch, BatchOp, Durability, Family, Order, Reader, Reclaimed, Records, Storage, StorageError,
+    StoredRange, Tables, WritePosition,
 };
 use crate::types::PartitionId;
 
@@ -155,5 +156,17 @@ impl Storage for BranchStorage {
 
     fn bytes_on_disk(&self) -> u64 {
         self.store.bytes_on_disk()
+    }
+
+    fn write_position(&self) -> WritePosition {
+        self.store.write_position()
+    }
+
+    fn reclaim(
+        &self,
+        ranges: &[StoredRange],
+        upto: WritePosition,
+    ) -> Result<Reclaimed, StorageError> {
+        self.store.reclaim(ranges, upto)
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::merge_base::RestorePin;
 use super::past::LATEST;
 use crate::history::{Fork, HistoryCommand, HistoryError, HistoryOutcome, MergeProgress, PinId};
 use crate::keys;
@@ -34,6 +35,10 @@ impl Partition {
     pub fn history_status(&self) -> HistoryStatus {
         let published = self.published.read();
         let (settings, totals) = (&published.history.settings, published.history.totals);
+        let named = settings
+            .pins
+            .iter()
+            .filter(|(pin, _)| RestorePin::owner(**pin) == **pin);
         HistoryStatus {
             is_on: settings.is_on,
             sequence: published.state.sequence,
@@ -41,7 +46,7 @@ impl Partition {
             floor_millis: settings.floor_millis,
             changes: totals.changes,
             bytes: totals.bytes,
-            pins: settings.pins.clone(),
+            pins: named.map(|(pin, at)| (*pin, *at)).collect(),
             merge: settings.merge,
         }
     }
@@ -73,7 +78,12 @@ impl Partition {
     ) -> Option<HistoryCommand> {
         let published = self.published.read();
         let (settings, totals) = (&published.history.settings, published.history.totals);
-        if let Some(pin) = settings.pins.keys().copied().find(|pin| is_released(*pin)) {
+        if let Some(pin) = settings
+            .pins
+            .keys()
+            .copied()
+            .find(|pin| is_released(RestorePin::owner(*pin)))
+        {
             return Some(HistoryCommand::Unpin { pin });
         }
         let is_on = retention_millis.is_some();

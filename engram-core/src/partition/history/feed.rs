@@ -106,16 +106,8 @@ impl Partition {
             let published = self.published.read();
             (self.view_of(&published).timeline(), published.purges.asked)
         };
-        // A position inside a command needs that command.
-        let reached = Sequence(
-            query
-                .after
-                .sequence
-                .0
-                .saturating_add(u64::from(query.after.skip > 0)),
-        );
         timeline
-            .check(reached)
+            .check(query.after.reached())
             .and(timeline.check(query.after.sequence))?;
         let mut page = ChangePage {
             changes: Vec::new(),
@@ -229,6 +221,29 @@ impl Partition {
             }
         }
         Ok((found, None))
+    }
+
+    /// Those of the memories of which history holds the marker of a purge.
+    ///
+    /// # Errors
+    /// When storage cannot be read.
+    #[doc(hidden)]
+    pub fn purged_in_history(
+        &self,
+        memories: &[MemoryHash],
+    ) -> Result<Vec<MemoryHash>, StorageError> {
+        let (view, mut found) = (self.view(), Vec::new());
+        for hash in memories {
+            // A purge deletes all earlier records, so its marker is the first.
+            let range = Table::Memories.undos_at(self.id, *hash);
+            let first = read::range(&*view.reader, Family::Edges, &range).next();
+            if let Some((_, undo)) = first.transpose()?
+                && decode::<MemoryUndo>(&undo)?.purged_slot.is_some()
+            {
+                found.push(*hash);
+            }
+        }
+        Ok(found)
     }
 
     /// The targets of the out-edges that these memories had at earlier times.

@@ -52,7 +52,7 @@ impl Step<'_> {
             if let Some(subject) = merger.due(&logged)?
                 && done.insert(subject.clone())
             {
-                bytes += self.merge_subject(&merger, subject, &mut progress)?;
+                bytes += self.merge_subject(&merger, subject, (&mut progress, &mut done))?;
             }
         }
         let is_whole = progress.next.is_none() && progress.open_conflicts == 0;
@@ -105,7 +105,8 @@ impl Step<'_> {
         store: &Arc<dyn Reader>,
         spec: &'a MergeSpec,
     ) -> Result<Merger<'a>, HistoryError> {
-        let merger = Merger::open(store, self.partition, spec)?;
+        let mut merger = Merger::open(store, self.partition, spec)?;
+        merger.release = self.release;
         (self.recording.writer, self.recording.origin) = (spec.writer, merger.origin());
         Ok(merger)
     }
@@ -115,7 +116,7 @@ impl Step<'_> {
         &mut self,
         merger: &Merger<'_>,
         subject: &Subject,
-        progress: &mut MergeProgress,
+        (progress, done): (&mut MergeProgress, &mut BTreeSet<Subject>),
     ) -> Result<usize, StorageError> {
         let mut bytes = 0;
         match subject {
@@ -130,6 +131,9 @@ impl Step<'_> {
                 }
                 if let Some(image) = decision.write {
                     bytes = image.as_ref().map_or(0, MemoryImage::bytes);
+                    if image.is_some() {
+                        progress.edges += self.revive_edges(merger, *hash, done)?;
+                    }
                     self.write_merged_memory(*hash, image)?;
                     progress.memories += 1;
                 }
@@ -146,6 +150,25 @@ impl Step<'_> {
         }
         self.mark_merged(merger, subject)?;
         Ok(bytes)
+    }
+
+    /// Marks the edges as merged, so that their own changes add nothing. Returns how many were not `done`.
+    fn revive_edges(
+        &mut self,
+        merger: &Merger<'_>,
+        hash: MemoryHash,
+        done: &mut BTreeSet<Subject>,
+    ) -> Result<u64, StorageError> {
+        let mut count = 0;
+        for (key, write) in merger.revived_edges(hash)? {
+            self.write_merged_edge(&key, write)?;
+            let subject = Subject::Edge(key);
+            if done.insert(subject.clone()) {
+                self.mark_merged(merger, &subject)?;
+                count += 1;
+            }
+        }
+        Ok(count)
     }
 
     fn mark_merged(&mut self, merger: &Merger<'_>, subject: &Subject) -> Result<(), StorageError> {

@@ -54,7 +54,16 @@ impl Partition {
                 Some(Subject::Memory(hash)) => {
                     let decision = merger.memory(*hash)?;
                     match decision.write {
-                        Some(Some(_)) => page.written.push(*hash),
+                        Some(Some(_)) => {
+                            page.written.push(*hash);
+                            // Those that the source has changed are counted at their changes.
+                            for (key, _) in merger.revived_edges(*hash)? {
+                                let (edge, theirs) = (Subject::Edge(key), &merger.theirs);
+                                let change =
+                                    theirs.last_change(&edge, merger.after, merger.until)?;
+                                page.changed_edges += u64::from(change.is_none());
+                            }
+                        }
                         Some(None) => page.forgotten.push(*hash),
                         None => {}
                     }

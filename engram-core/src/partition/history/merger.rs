@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use super::merge_base::RestorePin;
 use super::past::decode;
 use super::records::MergedMark;
 use super::timeline::{Logged, Timeline};
@@ -13,9 +14,10 @@ use crate::history::{
     OwnEvidence, Position, Side, Subject, merge_edge_properties, merge_memory,
 };
 use crate::keys;
+use crate::partition::read;
 use crate::planted;
 use crate::storage::{Family, Reader, StorageError};
-use crate::types::{EdgeKey, MemoryHash, MemoryId, PartitionId, Sequence, Values};
+use crate::types::{EdgeKey, MemoryHash, MemoryId, PartitionId, Release, Sequence, Values};
 
 pub struct Merger<'a> {
     pub spec: &'a MergeSpec,
@@ -27,6 +29,8 @@ pub struct Merger<'a> {
     pub until: Sequence,
     /// Of whichever side is the branch; `None` in a revert.
     pub fork: Option<Fork>,
+    /// The release whose rules decide.
+    pub release: Release,
 }
 
 #[derive(Default)]
@@ -82,13 +86,13 @@ impl<'a> Merger<'a> {
                 let fork = forked(&theirs, target).or(forked(&ours, source));
                 let fork = fork.ok_or(HistoryError::Unrelated)?;
                 ours.check(fork.at)?;
+                // A restore has kept nothing of the merges before the base.
+                if (theirs.restore_pin(fork, RestorePin::Base)).is_some_and(|base| until < base) {
+                    return Err(HistoryError::Expired);
+                }
                 let through = ours.settings.merged_through.get(&fork.pin);
-                (
-                    theirs,
-                    through.copied().unwrap_or(fork.at),
-                    until,
-                    Some(fork),
-                )
+                let after = through.copied().unwrap_or(theirs.common_point(fork));
+                (theirs, after, until, Some(fork))
             }
         };
         theirs.check(after).and(theirs.check(until))?;
@@ -99,6 +103,7 @@ impl<'a> Merger<'a> {
             after,
             until,
             fork,
+            release: Release::THIRD,
         })
     }
 
@@ -149,8 +154,10 @@ impl<'a> Merger<'a> {
             (Some(forth), Some(back)) if back.source >= forth.target => (&self.ours, back.source),
             (Some(forth), _) => (&self.theirs, forth.source),
             (None, Some(back)) => (&self.ours, back.source),
-            (None, None) if fork.parent == self.ours.partition => (&self.ours, fork.at),
-            (None, None) => (&self.theirs, fork.at),
+            (None, None) if fork.parent == self.ours.partition => {
+                (&self.ours, self.ours.common_point(fork))
+            }
+            (None, None) => (&self.theirs, self.theirs.common_point(fork)),
         }
     }
 
@@ -213,10 +220,23 @@ impl<'a> Merger<'a> {
         &self,
         side: &Timeline,
         key: &EdgeKey,
-        after: Sequence,
+        mut after: Sequence,
         until: Sequence,
     ) -> Result<OwnEvidence, StorageError> {
-        let (mut own, mut undos) = (OwnEvidence::default(), side.edge_undos(key, after, until));
+        let mut own = OwnEvidence::default();
+        // A restore changes an edge by removing it and writing all its evidence again.
+        let restored = self
+            .fork
+            .and_then(|fork| side.restore_pin(fork, RestorePin::End));
+        if let Some(end) = restored
+            .map(|end| end.min(until))
+            .filter(|end| after < *end)
+        {
+            let [from, to] = [side.edge(key, after)?, side.edge(key, end)?];
+            own.note(from.map(|it| it.evidence), to.map(|it| it.evidence), false);
+            after = end;
+        }
+        let mut undos = side.edge_undos(key, after, until);
         let mut next = undos.next().transpose()?;
         while let Some((_, undo)) = next {
             next = undos.next().transpose()?;
@@ -236,8 +256,50 @@ impl<'a> Merger<'a> {
         let back = self.marks(fork, &Subject::Edge(key.clone()))?.into_theirs;
         let seen = back
             .filter(|back| back.target <= self.until)
-            .map_or(fork.at, |back| back.source);
+            .map_or(self.ours.common_point(fork), |back| back.source);
         self.own_evidence(&self.ours, key, seen, self.ours.sequence)
+    }
+
+    /// The out-edges that come back with a memory which the merge writes, if the target had forgotten it:
+    /// the source's, with what the target has added since.
+    pub fn revived_edges(
+        &self,
+        hash: MemoryHash,
+    ) -> Result<Vec<(EdgeKey, EdgeWrite)>, StorageError> {
+        let (ours, mut writes) = (&self.ours, Vec::new());
+        let Some(fork) = self.fork.filter(|_| self.release >= Release::THIRD) else {
+            return Ok(writes);
+        };
+        if ours.record(hash, ours.sequence)?.is_some()
+            || (ours.last_change(&Subject::Memory(hash), fork.at, ours.sequence)?).is_none()
+        {
+            return Ok(writes);
+        }
+        let from = self.theirs.record(hash, self.until)?.map(|it| it.memory.id);
+        let (source, range) = (
+            self.theirs.past(self.until),
+            keys::out_edges(self.theirs.partition, hash),
+        );
+        for entry in read::range(&source, Family::Edges, &range) {
+            let key = keys::parse_edge(&entry?.0).ok_or_else(|| read::bad_key("an edge"))?;
+            let last = ours.edge_undos(&key, fork.at, ours.sequence).last();
+            let is_purged = last.transpose()?.is_some_and(|(_, undo)| undo.is_purge);
+            let Some(theirs) = self.theirs.edge(&key, self.until)?.filter(|_| !is_purged) else {
+                continue;
+            };
+            let held = ours.edge(&key, ours.sequence)?;
+            let unseen = self.our_evidence(fork, &key)?.added;
+            let write = EdgeWrite {
+                from: from.clone(),
+                to: theirs.to.clone(),
+                is_reset: true,
+                added: OwnEvidence::sum(Some(theirs.evidence), unseen.filter(|_| held.is_some())),
+                is_theirs: true,
+                properties: merged_properties([None, held, Some(theirs)]),
+            };
+            writes.push((key, write));
+        }
+        Ok(writes)
     }
 
     pub fn edge(&self, key: &EdgeKey) -> Result<EdgeDecision, StorageError> {
@@ -251,7 +313,9 @@ impl<'a> Merger<'a> {
             ));
         };
         let marks = self.marks(fork, &Subject::Edge(key.clone()))?;
-        let merged = marks.into_ours.map_or(fork.at, |mark| mark.source);
+        let merged = marks
+            .into_ours
+            .map_or(self.theirs.common_point(fork), |mark| mark.source);
         let mut own = self.own_evidence(&self.theirs, key, merged, self.until)?;
         if own.is_reset && self.theirs.record(key.from, self.until)?.is_none() {
             // They forgot the source. If the merge keeps it, it keeps its out-edges too.
@@ -281,9 +345,12 @@ impl<'a> Merger<'a> {
         else {
             return Ok(EdgeDecision::Keep);
         };
+        // An edge that one side lacks, or that both have written anew, has no properties to compare with.
+        let mut is_anew = ours.is_none() || theirs.is_none();
         let mut added = own.added;
         if own.is_reset {
             let unseen = self.our_evidence(fork, key)?;
+            is_anew |= unseen.is_reset;
             if !unseen.is_reset {
                 // What they have taken from us since their removal stays too.
                 added = theirs.as_ref().map(|edge| edge.evidence);
@@ -291,6 +358,7 @@ impl<'a> Merger<'a> {
             added = OwnEvidence::sum(added, unseen.added.filter(|_| ours.is_some()));
         }
         let (side, at) = self.base(fork, &marks);
+        let has_base = !is_anew || self.release < Release::THIRD;
         Ok(EdgeDecision::Write(EdgeWrite {
             from,
             to,
@@ -298,7 +366,9 @@ impl<'a> Merger<'a> {
             added,
             is_theirs: own.added.is_some(),
             properties: match added {
-                Some(_) => merged_properties([side.edge(key, at)?, ours, theirs]),
+                Some(_) => {
+                    merged_properties([side.edge(key, at)?.filter(|_| has_base), ours, theirs])
+                }
                 None => Values::new(),
             },
         }))

@@ -8,6 +8,7 @@
 //! What must hold: all of it is a function of the group's log, which a branch shares with its parent;
 //! a state before the floor is never read.
 
+mod anchor;
 mod as_of;
 mod branch;
 mod commands;
@@ -16,6 +17,7 @@ mod erase;
 mod feed;
 mod inherit;
 mod merge_apply;
+mod merge_base;
 mod merge_plan;
 mod merger;
 mod past;
@@ -33,6 +35,7 @@ pub use diff::{DiffPage, DiffPlace};
 pub(super) use feed::RecentChanges;
 pub use feed::{ChangePage, ChangeQuery};
 pub(super) use inherit::{Inheritance, Inherited};
+pub use merge_base::{MergedSide, RestorePin};
 pub use merge_plan::{AddedEdge, PlanPage};
 pub(super) use recording::Recording;
 pub(super) use records::{History, Settings};

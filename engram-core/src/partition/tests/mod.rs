@@ -20,3 +20,4 @@ mod snapshots;
 mod support;
 mod text;
 mod updates;
+mod usage;

@@ -2,7 +2,9 @@
 
 use super::support::*;
 use crate::command::{Op, PartitionCommand};
+use crate::index::STAND_IN_SLOTS_MIN;
 use crate::keys;
+use crate::partition::DeadVectors;
 use crate::storage::{Family, Order, Reader as _};
 use crate::types::Sequence;
 
@@ -102,4 +104,70 @@ fn all_of_a_partition_may_be_purged() {
     driven.remember("new", [1.0, 2.0, 3.0, 4.0]);
     assert!(driven.partition.sequence() > Sequence(40));
     assert_eq!(vectors(&driven), 1);
+}
+
+fn add_points(driven: &mut Driven, numbers: std::ops::Range<u64>) {
+    let point = |n: u64| [n % 31, n % 97, n % 13, n / 500].map(|it| it as f32);
+    let op = |n: &u64| Op::Remember(remember(&n.to_string(), Some(point(*n))));
+    for part in Vec::from_iter(numbers).chunks(500) {
+        driven.apply(write(1_000 + part[0], part.iter().map(op).collect()));
+    }
+}
+
+#[test]
+fn a_large_index_stores_its_links_in_place_of_the_dead_vectors() {
+    const LARGE: u64 = STAND_IN_SLOTS_MIN + 100;
+    let mut driven = Driven::new();
+    add_points(&mut driven, 0..LARGE);
+    for (round, name) in [(1, "3"), (2, "4")] {
+        let purge = forget_of(&driven, name, true);
+        driven.op(purge);
+        let last = driven.partition.sequence();
+        let delete = |driven: &Driven| driven.partition.delete_dead_vectors(last).expect("stored");
+        if round == 1 {
+            assert_eq!(delete(&driven), DeadVectors::AwaitRenewal);
+            driven.apply(PartitionCommand::Renew);
+            assert_eq!(delete(&driven), DeadVectors::AwaitLinking);
+            driven.run_jobs();
+        }
+        assert_eq!(delete(&driven), DeadVectors::Deleted);
+        assert_eq!(
+            (generation(&driven), vectors(&driven) as u64),
+            (1, LARGE - round)
+        );
+        driven.crash(usize::MAX);
+        assert!(driven.partition.next_job().is_none(), "the links are back");
+    }
+    add_points(&mut driven, LARGE..LARGE + 600);
+
+    // One replica follows the log and deletes nothing; another gets a snapshot.
+    let (mut follower, mut joiner, mut stream) = (Driven::new(), Driven::new(), Vec::new());
+    follower.log.clone_from(&driven.log);
+    follower.replay();
+    let snapshot = driven.partition.snapshot().expect("taken");
+    snapshot.write_to(&mut stream).expect("written");
+    let storage = std::sync::Arc::new(joiner.storage.clone());
+    let installed =
+        crate::partition::Partition::install(storage, P, &mut &stream[..], Default::default());
+    joiner.partition = installed.expect("installed");
+    let digests = [&driven, &follower, &joiner].map(|it| {
+        it.run_jobs();
+        it.assert_scrubs();
+        it.partition
+            .newest_digests()
+            .topology
+            .expect("all is linked")
+    });
+    assert_eq!(digests, [digests[0]; 3]);
+
+    // A worn generation is replaced as ever, and takes its stored links along.
+    for n in 10..10 + LARGE / 4 {
+        let forgetting = forget_of(&driven, &n.to_string(), false);
+        driven.op(forgetting);
+    }
+    driven.run_jobs();
+    let links = keys::stored_links(P);
+    let mut parts =
+        (driven.storage).scan(Family::Metadata, &links.start, &links.end, Order::Ascending);
+    assert!(generation(&driven) > 1 && parts.next().is_none());
 }

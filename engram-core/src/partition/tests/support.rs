@@ -276,6 +276,7 @@ impl Driven {
     pub fn assert_scrubs(&self) {
         let (found, view) = self.partition.recompute_digests().expect("recomputes");
         assert_eq!(found, view.digests());
+        self.partition.assert_usage_is_kept();
     }
 }
 

@@ -38,6 +38,17 @@ pub fn numbered(directory: &Path, prefix: &str, suffix: &str) -> io::Result<Vec<
     Ok(found)
 }
 
+/// Bytes of the numbered files with a suffix. Those that cannot be read count as empty.
+pub fn bytes_of(directory: &Path, suffix: &str) -> u64 {
+    let files = numbered(directory, "", suffix).unwrap_or_default();
+    let sizes = files.iter().filter_map(|(_, path)| path.metadata().ok());
+    sizes.map(|it| it.len()).sum()
+}
+
+pub fn wal_bytes(directory: &Path) -> u64 {
+    bytes_of(directory, WAL_SUFFIX)
+}
+
 /// Durably shortens a file, and returns the number of bytes removed.
 pub fn truncate(path: &Path, length: u64) -> io::Result<u64> {
     let file = File::options().write(true).open(path)?;

@@ -187,6 +187,12 @@ impl Tables for RocksStorage {
 
     fn receive(&self, table: TableRef) -> Result<Box<dyn TableReceiver>, StorageError> {
         self.shared.check_in_place()?;
+        if self.shared.reserve.room().spare_bytes < table.bytes {
+            return Err(StorageError::Table {
+                what: format!("table {}", table.name),
+                reason: "the disk is too full for it".into(),
+            });
+        }
         let unfinished = self.shared.tables.unfinished();
         let file = File::create(&unfinished.0).map_err(failed(&unfinished.0))?;
         Ok(Box::new(Receiving {

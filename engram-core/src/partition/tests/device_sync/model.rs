@@ -288,6 +288,16 @@ impl World {
         let choice = [Choice::Ours, Choice::Theirs, Choice::Newer][self.random.random_range(0..3)];
         let side = &self.actors[device].side;
         for conflict in side.partition.sync_conflicts(None).expect("reads").0 {
+            // An edit that wins against a forget brings its edges back.
+            if conflict.ours.image.is_none() || conflict.theirs.image.is_none() {
+                let edges = self.observations.iter();
+                for ((from, to), count) in
+                    edges.filter(|it| id(it.0.0).hash() == conflict.ours.hash)
+                {
+                    (self.chosen)
+                        .extend((1..=*count).map(|number| format!("{from}>{to}#{number}")));
+                }
+            }
             let sides = [conflict.ours, conflict.theirs]
                 .map(|it| facts_of(it.image.map(|it| it.into_memory())));
             // What both have is in every result.

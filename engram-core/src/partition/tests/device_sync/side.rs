@@ -342,6 +342,7 @@ impl Side {
     }
 
     pub fn assert_scrubs(&self) {
+        self.partition.assert_usage_is_kept();
         let (found, view) = self.partition.recompute_digests().expect("recomputes");
         assert_eq!(found, view.digests());
     }

@@ -186,6 +186,7 @@ impl Family {
 
     pub fn assert_scrubs(&self) {
         for partition in self.partitions.values() {
+            partition.assert_usage_is_kept();
             let (found, view) = partition.recompute_digests().expect("recomputes");
             assert_eq!(found, view.digests(), "partition {}", partition.id());
         }

@@ -70,6 +70,10 @@ impl State {
                 )),
                 _ => pick(Some(old), one, two),
             };
+            if one.is_none() && merged.is_some() {
+                let revived = theirs.observations.iter().filter(|(_, it)| it.0.0 == name);
+                (self.observations).extend(revived.map(|(number, it)| (*number, it.clone())));
+            }
             self.memories.remove(name);
             self.memories.extend(merged.map(|it| (name.to_owned(), it)));
         }

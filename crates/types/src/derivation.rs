@@ -1,0 +1,121 @@
+//! What a memory was made from (ADR 0039). A purge follows this, so it is answered in one place.
+//!
+//! It reads the ids and the property `engram` as release 0.2 stores them.
+
+use crate::filter::Filter;
+use crate::limits::FILTER_BYTES_MAX;
+use crate::model::{MemoryId, Value};
+use crate::text::NAME_PREFIX;
+use crate::text::document::{DOCUMENT, PROPERTY};
+
+/// Begins the id of every semantic memory.
+pub const SEMANTIC_PREFIX: &str = "semantic:";
+/// The field of a semantic memory's property `engram` with the ids of its episodes.
+pub const EPISODES: &str = "episodes";
+/// Its field with the documents of those episodes that are chunks. A chunk's id changes when its document does.
+pub const DOCUMENTS: &str = "documents";
+
+/// How Engram made a memory out of others.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[cfg_attr(doc, non_exhaustive)]
+pub enum Derivation {
+    /// A later chunk of this document. The first chunk is the document itself.
+    Chunk(MemoryId),
+    /// Made from the memories that link to it, so it lasts as long as one of them does.
+    Name,
+    /// Made from these episodes and documents.
+    Semantic(Vec<MemoryId>),
+}
+
+impl Derivation {
+    /// `marks` is the memory's property `engram`. `None` for a memory that a user wrote.
+    #[must_use]
+    pub fn of(id: &str, marks: Option<&Value>) -> Option<Self> {
+        if id.starts_with(NAME_PREFIX) {
+            return Some(Self::Name);
+        }
+        let Value::Object(fields) = marks? else {
+            return None;
+        };
+        if let Some(document) = fields.get(DOCUMENT).and_then(id_in) {
+            return (document.as_str() != id).then_some(Self::Chunk(document));
+        }
+        let lists = [EPISODES, DOCUMENTS].map(|field| match fields.get(field) {
+            Some(Value::List(ids)) => ids.as_slice(),
+            _ => &[],
+        });
+        let sources = lists.into_iter().flatten().filter_map(id_in);
+        (id.starts_with(SEMANTIC_PREFIX)).then(|| Self::Semantic(sources.collect()))
+    }
+
+    /// The sources that the memory itself records. Those of a name are its incoming associations.
+    #[must_use]
+    pub fn sources(&self) -> &[MemoryId] {
+        match self {
+            Self::Chunk(document) => std::slice::from_ref(document),
+            Self::Name => &[],
+            Self::Semantic(sources) => sources,
+        }
+    }
+}
+
+fn id_in(value: &Value) -> Option<MemoryId> {
+    match value {
+        Value::Text(id) => MemoryId::new(id.as_str()).ok(),
+        _ => None,
+    }
+}
+
+/// Filters that together match the chunks of these documents, the first ones included.
+#[must_use]
+pub fn chunk_filters<'a>(documents: impl IntoIterator<Item = &'a str>) -> Vec<String> {
+    let key = format!("{PROPERTY}.{DOCUMENT}");
+    any_of((documents.into_iter()).map(|id| Filter::property_equals(&key, id)))
+}
+
+/// Filters that together match the semantic memories of these episodes and documents.
+#[must_use]
+pub fn semantic_filters<'a>(sources: impl IntoIterator<Item = &'a str>) -> Vec<String> {
+    let keys = [EPISODES, DOCUMENTS].map(|field| format!("{PROPERTY}.{field}"));
+    let tests = |id| keys.each_ref().map(|key| Filter::property_has(key, id));
+    any_of(sources.into_iter().flat_map(tests))
+}
+
+fn any_of(tests: impl Iterator<Item = Filter>) -> Vec<String> {
+    const OR: &str = " or ";
+    let mut filters: Vec<String> = Vec::new();
+    for test in tests.map(|test| test.to_string()) {
+        match filters.last_mut() {
+            Some(last) if last.len() + OR.len() + test.len() <= FILTER_BYTES_MAX => {
+                last.extend([OR, &test]);
+            }
+            _ => filters.push(test),
+        }
+    }
+    filters
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_kind_names_its_sources() {
+        let text = |text: &str| Value::Text(text.to_owned());
+        let id = |id: &str| MemoryId::new(id).unwrap();
+        let chunk = Value::Object([(DOCUMENT.to_owned(), text("d"))].into());
+        let lists = [(EPISODES, "d#1"), (DOCUMENTS, "d")];
+        let lists = lists.map(|(field, id)| (field.to_owned(), Value::List(vec![text(id)])));
+        let semantic = Value::Object(lists.into());
+        let both = Derivation::Semantic(vec![id("d#1"), id("d")]);
+        for (memory, marks, expected) in [
+            ("d", Some(&chunk), None),
+            ("d#1", Some(&chunk), Some(Derivation::Chunk(id("d")))),
+            ("name:ann", None, Some(Derivation::Name)),
+            ("semantic:1", Some(&semantic), Some(both)),
+            ("plain", Some(&semantic), None),
+        ] {
+            assert_eq!(Derivation::of(memory, marks), expected, "{memory}");
+        }
+    }
+}

@@ -1,0 +1,28 @@
+//! What a side's records say about a memory, for the purges that reach across partitions.
+
+use super::records::{VersionRecord, stored};
+use crate::device_sync::Version;
+use crate::keys::device_sync as keys;
+use crate::partition::Partition;
+use crate::storage::StorageError;
+use crate::types::MemoryHash;
+
+impl Partition {
+    /// The version of each memory or tombstone that has a record, and whether it waits for a push.
+    ///
+    /// # Errors
+    /// When storage cannot be read.
+    #[doc(hidden)]
+    pub fn sync_versions(
+        &self,
+        memories: &[MemoryHash],
+    ) -> Result<Vec<(MemoryHash, Version, bool)>, StorageError> {
+        let (view, mut found) = (self.view(), Vec::new());
+        for hash in memories {
+            let key = keys::memory(self.id, *hash);
+            let record: Option<VersionRecord> = stored(&*view.reader, &key)?;
+            found.extend(record.map(|it| (*hash, it.version, it.unsynced.is_some())));
+        }
+        Ok(found)
+    }
+}
