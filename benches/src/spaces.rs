@@ -6,6 +6,8 @@ use anyhow::ensure;
 use engram_client::{BatchReport, Client, SpaceClient, types as v1};
 use engram_node::harness::wait::until;
 use engram_node::seams::Seams;
+use rand::rngs::StdRng;
+use rand::{RngExt as _, SeedableRng as _};
 
 use crate::program::Nodes;
 
@@ -15,6 +17,7 @@ pub const LIMIT: Duration = Duration::from_secs(600);
 pub const BATCH: usize = 1_000;
 /// A shorter tail of the index stays unlinked.
 const TAIL_AT_REST: u64 = 1_024;
+const CENTRES: u64 = 1_000;
 
 /// A space of three partitions with the default history, for memories without embeddings.
 pub fn settings(name: &str) -> v1::CreateSpaceRequest {
@@ -64,6 +67,13 @@ pub fn memory(id: String, content: String) -> v1::Memory {
         content,
         ..Default::default()
     }
+}
+
+/// Near one of a fixed set of centres, as embeddings are near their topics.
+pub fn vector(rng: &mut StdRng, dimension: u32) -> Vec<f32> {
+    let mut centre = StdRng::seed_from_u64(rng.random_range(0..CENTRES));
+    let component = |_| centre.random_range(-1.0..1.0) + rng.random_range(-0.3..0.3);
+    (0..dimension).map(component).collect()
 }
 
 pub async fn import(

@@ -133,7 +133,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: '{{ $labels.instance }} has too little disk space for a snapshot.'
-          runbook: Free space or enlarge the volume. When the disk is full, all replicas on the node stop.
+          runbook: Free space or enlarge the volume. When the disk is full, writes that add data are refused.
 
       - alert: EngramClockWrong
         expr: increase(engram_clock_alarms_total[2m]) > 0

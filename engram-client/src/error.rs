@@ -9,6 +9,8 @@ use engram_proto::v1;
 use tonic::{Code, Status};
 
 pub(crate) const TLS_FAILED: &str = "TLS_FAILED";
+/// Ends the hint of an import that was stored in part. [`Outcome`] and [`Error`] are released, and cannot grow.
+const RESUME_HINT: &str = "; then import what was not stored";
 
 /// Whether the mutation may have happened. Reads are always `NotApplied`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -73,7 +75,9 @@ impl std::error::Error for Error {}
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} ({}", self.message, self.code)?;
-        if self.outcome == Outcome::Unknown {
+        if self.is_partial() {
+            f.write_str("; the acknowledged batches were stored, and no others")?;
+        } else if self.outcome == Outcome::Unknown {
             f.write_str("; it is unknown whether the change was applied")?;
         }
         f.write_str(")")
@@ -81,6 +85,19 @@ impl fmt::Display for Error {
 }
 
 impl Error {
+    /// Whether a quota has ended an import of which exactly the acknowledged batches were stored. Its
+    /// outcome is [`Outcome::Unknown`], because the import as a whole was neither applied nor left out.
+    #[must_use]
+    pub fn is_partial(&self) -> bool {
+        self.outcome == Outcome::Unknown && self.hint.ends_with(RESUME_HINT)
+    }
+
+    pub(crate) fn into_partial(mut self) -> Self {
+        self.outcome = Outcome::Unknown;
+        self.hint += RESUME_HINT;
+        self
+    }
+
     pub(crate) fn new(kind: ErrorKind, code: &str, message: impl Into<String>) -> Self {
         Self {
             kind,

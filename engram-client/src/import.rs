@@ -42,8 +42,9 @@ pub struct Importer {
     next: u64,
     truncated: u64,
     stored: u64,
-    /// A batch was acknowledged, or was on a stream that broke.
-    may_have_written: bool,
+    has_acknowledged: bool,
+    /// Batches before this number were on a stream that broke.
+    resent_before: u64,
     /// What the status that ended the last stream asked to wait.
     pause: Duration,
 }
@@ -89,7 +90,8 @@ impl SpaceClient {
             next: 0,
             truncated: 0,
             stored: 0,
-            may_have_written: false,
+            has_acknowledged: false,
+            resent_before: 0,
             pause: Duration::ZERO,
         }
     }
@@ -130,7 +132,7 @@ impl Importer {
     ///
     /// # Errors
     /// See [`Error`]; the import is over then. Its outcome is `NotApplied` only if no batch of the
-    /// import has changed anything.
+    /// import has changed anything; see also [`Error::is_partial`].
     pub async fn send(
         &mut self,
         memories: Vec<v1::Memory>,
@@ -241,9 +243,12 @@ impl Importer {
                 ErrorKind::Unauthenticated | ErrorKind::PermissionDenied
             );
         let covers_all = is_unadmitted || self.unanswered.len() == 1;
-        match covers_all && !error.retryable && !self.may_have_written {
-            true => error,
-            false => Error {
+        let oldest = self.unanswered.front().map_or(self.next, |it| it.number);
+        let is_exact = covers_all && !error.retryable && oldest >= self.resent_before;
+        match (is_exact, self.has_acknowledged) {
+            (true, false) => error,
+            (true, true) if error.code == "QUOTA_EXCEEDED" => error.into_partial(),
+            _ => Error {
                 outcome: Outcome::Unknown,
                 ..error
             },
@@ -305,7 +310,9 @@ impl Importer {
             if pending.sent && planted!("import-retried-anew") {
                 pending.ticket = self.ids.issue().await;
             }
-            self.may_have_written |= pending.sent;
+            if pending.sent {
+                self.resent_before = pending.number + 1;
+            }
             let mut batch = pending.batch.clone();
             batch.request = Some(pending.ticket.id(pending.sent));
             pending.sent = true;
@@ -354,7 +361,7 @@ impl Importer {
         self.space.client.absorb(ack.token.as_ref());
         self.truncated += ack.truncated;
         self.stored += ack.memories + ack.edges;
-        self.may_have_written = true;
+        self.has_acknowledged = true;
         let number = self
             .unanswered
             .pop_front()

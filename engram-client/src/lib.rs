@@ -27,6 +27,7 @@ mod call;
 mod client;
 mod consolidate;
 mod contact;
+mod disks;
 mod edge_edits;
 mod edits;
 mod ends;
@@ -41,6 +42,8 @@ mod memories;
 mod pipeline;
 mod placement;
 mod pool;
+mod purges;
+mod recovery;
 mod reembed;
 mod requests;
 mod retry;
@@ -62,9 +65,11 @@ pub use import::{BatchReport, Importer};
 pub use load::BulkLoad;
 pub use machine::{Connecting, Connection, InProcess, Machine};
 pub use memories::SpaceClient;
+pub use purges::Purges;
 pub use streams::{BackUpStream, DANGLING_EDGES_HEADER, ExportStream, SpreadStream};
 pub use sync::{
-    ConflictSide, DeviceSync, Registration, SyncConflict, SyncProgress, SyncReport, SyncStatus,
+    ConflictSide, DeviceSync, HubRecordsAfter, Registration, SyncConflict, SyncProgress,
+    SyncReport, SyncStatus,
 };
 
 /// The messages of the `engram.v1` API.

@@ -2,6 +2,7 @@
 
 use engram_proto::v1;
 use engram_proto::v1::tenancy_client::TenancyClient;
+use engram_proto::v1::usage_client::UsageClient;
 use tonic::transport::Channel;
 
 use crate::MESSAGE_BYTES_MAX;
@@ -90,5 +91,21 @@ impl Client {
             |channel, request| async move { tenancy(channel).get_quota(request).await },
         )
         .await
+    }
+
+    /// What the bytes of a space and its branches are made of. Needs every node on 0.3.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn usage(&self, space: &str) -> Result<Vec<v1::UsagePart>, Error> {
+        self.call(
+            Call::read("get usage", Route::Any).large(),
+            |_| v1::GetUsageRequest {
+                space: space.to_owned(),
+            },
+            |channel, request| async move { UsageClient::new(channel).get_usage(request).await },
+        )
+        .await
+        .map(|response| response.parts)
     }
 }

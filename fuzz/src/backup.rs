@@ -1,7 +1,7 @@
 //! Backup manifests and chunks. The first byte of an input selects the format.
 
 use engram_core::limits::OPS_PER_COMMAND_MAX;
-use engram_node::backup::{BackupId, ChunkHash, Manifest, SpaceEntry};
+use engram_node::backup::{BackupId, ChunkHash, Manifest, SpaceEntry, Stored};
 use engram_proto::convert::{ChunkBuilder, decode_chunk};
 
 use crate::{samples, tagged};
@@ -60,9 +60,11 @@ fn with_header(body: &[u8]) -> Vec<u8> {
 
 fn check_manifest(bytes: &[u8]) -> bool {
     let id = BackupId::new("a").expect("a valid id");
+    let stored = Stored::decode(&id, bytes);
     let Ok(manifest) = Manifest::decode(&id, bytes) else {
         return false;
     };
+    assert_eq!(stored.as_ref().map(Stored::manifest), Ok(Some(&manifest)));
     // Listing and restoring a backup add these up.
     let records = |space: &SpaceEntry| u128::from(space.memories()) + u128::from(space.edges());
     let records: u128 = manifest.spaces.iter().map(records).sum();

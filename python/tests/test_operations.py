@@ -88,6 +88,13 @@ async def test_lookups_cross_the_limits_of_one_request(vector_space):
     assert await vector_space.count() == 549
 
 
+async def test_a_purge_is_waited_for(vector_space):
+    await vector_space.remember("secret", id="m", embedding=[1, 0, 0])
+    assert await vector_space.forget("m", purge=True)
+    assert await vector_space.wait_for_purges(120)
+    assert not (await vector_space.describe()).purging
+
+
 def test_get_many_splits_an_answer_that_is_too_large(shared_db, space_name):
     space, ids = shared_db.space(space_name, create=True, dimension=1), list("abcdefghijklmnopq")
     space.remember_many(eg.Memory(id, "x" * 2**20) for id in ids)

@@ -115,6 +115,18 @@ def test_a_lost_answer_does_not_lose_a_keys_secret(root):
         assert db.list_spaces() == []
 
 
+def test_a_quota_that_ends_a_bulk_write_says_what_was_stored(root):
+    with eg.connect(root[0], token=root[1], timeout=60) as db:
+        space = db.space("bulk", create=True, dimension=1)
+        # A batch has a bounded size, so these take several.
+        memories = [{"id": f"m{it}", "content": "x" * 1_000_000} for it in range(4)]
+        db.set_quota("bulk", memories=len(memories) - 1)
+        with pytest.raises(eg.ExhaustedError, match="QUOTA_EXCEEDED") as refused:
+            space.remember_many(memories)
+        assert refused.value.outcome == eg.Outcome.PARTIAL
+        assert f"{space.count()} items were stored, and no later ones." in refused.value.__notes__
+
+
 async def test_the_client_manages_quotas(either, root):
     db = await either.connect(root[0], token=root[1])
     await db.set_quota("notes", memories=1)

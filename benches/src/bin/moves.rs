@@ -12,6 +12,7 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use clap::Parser;
 use engram_benches::program::{self, Nodes};
+use engram_benches::spaces::vector;
 use engram_client::{Client, SpaceClient, types as v1};
 use engram_node::config::DEFAULT_SNAPSHOT_BYTES_PER_SECOND;
 use engram_node::harness::wait::until;
@@ -32,7 +33,6 @@ const TAIL_MAX: u64 = 4_096;
 /// How often is looked how far the move is.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 const TRANSFER_FACTOR: f64 = 1.5;
-const CENTRES: u64 = 1_000;
 /// Before the throughput is measured.
 const WARM_UP: Duration = Duration::from_secs(3);
 
@@ -209,13 +209,6 @@ async fn fill(args: &Args, space: &SpaceClient) -> anyhow::Result<()> {
     }
     importer.finish().await?;
     Ok(())
-}
-
-/// Near one of [`CENTRES`], as embeddings are near their topics.
-fn vector(rng: &mut StdRng, dimension: u32) -> Vec<f32> {
-    let mut centre = StdRng::seed_from_u64(rng.random_range(0..CENTRES));
-    let component = |_| centre.random_range(-1.0..1.0) + rng.random_range(-0.3..0.3);
-    (0..dimension).map(component).collect()
 }
 
 /// The partition, once its three replicas (one of them on `host`) have linked what they have; and how long

@@ -44,7 +44,7 @@ impl SpaceClient {
     /// Follows the changes after `request.from`, or from now on.
     ///
     /// # Errors
-    /// See [`Error`]; among them `NO_HISTORY` and `CURSOR_EXPIRED`.
+    /// See [`Error`]; among them `NO_HISTORY`, `CURSOR_EXPIRED` and `CURSOR_DIVERGED`.
     pub async fn watch(&self, mut request: v1::WatchRequest) -> Result<WatchStream, Error> {
         request.space.clone_from(&self.name);
         let mut stream = WatchStream {
@@ -68,7 +68,8 @@ impl WatchStream {
     /// After a failure, the watch resumes from its cursor on any node.
     ///
     /// # Errors
-    /// `CURSOR_EXPIRED` when the history no longer reaches back to the cursor. After a minute
+    /// `CURSOR_EXPIRED` when the history no longer reaches back to the cursor, and `CURSOR_DIVERGED`
+    /// when the space was restored. After a minute
     /// without a working node, the last error; if it is `retryable`, the next call tries again.
     ///
     /// # Cancel safety

@@ -23,7 +23,7 @@ pub(super) struct Link {
     pub device: DeviceId,
     /// Every partition of the device has this identity, and has queued what it held before.
     pub is_ready: bool,
-    /// What the hub had after the last finished sync, or 0.
+    /// What the hub had after the last check-in, or 0.
     pub token: u64,
     /// What the hub may have instead, or 0.
     pub next_token: u64,

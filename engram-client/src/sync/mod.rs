@@ -8,7 +8,9 @@ mod calls;
 mod conflicts;
 mod daemon;
 mod link;
+mod records;
 mod register;
+mod rejoin;
 mod round;
 
 use std::collections::BTreeMap;
@@ -16,6 +18,7 @@ use std::sync::Arc;
 
 pub use self::conflicts::{ConflictSide, SyncConflict};
 use self::link::Linked;
+pub use self::records::HubRecordsAfter;
 pub use self::register::Registration;
 use self::round::Round;
 use crate::client::Client;
@@ -62,7 +65,8 @@ pub struct SyncReport {
     pub resolved: u64,
     /// Conflicts that are open now.
     pub conflicts: u64,
-    /// The directory was copied or restored, and now syncs as a new device.
+    /// The directory or the hub was copied or restored. The two were compared, and the directory now
+    /// syncs as a new device.
     pub has_new_identity: bool,
 }
 

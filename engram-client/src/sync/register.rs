@@ -9,6 +9,7 @@ use engram_types::limits::DEVICE_NAME_BYTES_MAX;
 use super::calls::Method;
 use super::conflicts::policy_of;
 use super::link::{Link, Linked};
+use super::rejoin::{Comparison, other_hub};
 use super::round::Round;
 use super::{DeviceSync, SyncStatus};
 use crate::client::Client;
@@ -50,7 +51,7 @@ impl DeviceSync {
     /// if it is missing. What it already holds becomes pending. Nothing is transferred yet.
     ///
     /// On a registered space it changes the name, the connection and, if any are given, the rules. It gives a retired
-    /// device a new identity.
+    /// device a new identity, and joins a restored hub that does not know the device.
     ///
     /// # Errors
     /// See [`Error`]; among them `SYNC_MODEL_MISMATCH`, and `ALREADY_REGISTERED` for another remote
@@ -108,13 +109,21 @@ impl DeviceSync {
             let (devices, id) = (remote.devices().await?, link.device.to_string());
             match devices.iter().find(|device| device.id == id) {
                 Some(device) if device.retired_millis > 0 => {}
-                None if link.token != 0 => {
-                    let message = "the space is registered with another cluster, or with a space that was dropped or restored";
-                    return Err(refused(
-                        "ALREADY_REGISTERED",
-                        message.into(),
-                        "engram sync unregister, or a new directory",
-                    ));
+                // Also if an earlier attempt was admitted and then refused.
+                found
+                    if link.token != 0
+                        && found.is_none_or(|it| it.seen_millis == it.registered_millis) =>
+                {
+                    let (space, hub) = (&self.space, &remote);
+                    let comparison = Comparison { space, hub, linked };
+                    if found.is_none() {
+                        comparison.readmit().await?;
+                    }
+                    let is_same = link.connection == linked.link.connection;
+                    return match Box::pin(comparison.is_related()).await? || is_same {
+                        true => Ok(()),
+                        false => Err(other_hub()),
+                    };
                 }
                 _ => return Ok(()),
             }

@@ -1,5 +1,7 @@
 //! One sync: the check-in, then the pages of a push and of a pull.
 
+mod purges;
+
 use std::collections::BTreeMap;
 
 use engram_types::device_sync::{
@@ -12,9 +14,10 @@ use futures::future::{OptionFuture, try_join, try_join3};
 
 use super::calls::Method;
 use super::link::{Link, Linked};
+use super::rejoin::Comparison;
 use super::{DeviceSync, SyncProgress, SyncReport};
 use crate::client::Client;
-use crate::error::Error;
+use crate::error::{Error, ErrorKind};
 use crate::machine::Source;
 use crate::memories::SpaceClient;
 
@@ -22,15 +25,33 @@ use crate::memories::SpaceClient;
 const PASSES_MAX: usize = 8;
 /// Finished pushes that a device keeps for its next pull. That of an older one is pulled back.
 const OWN_PUSHES_KEPT: usize = 32;
-/// Check-ins of one sync; each further one follows a change of identity.
-const CHECK_INS_MAX: usize = 4;
+/// Check-ins that begin one sync; each further one follows a change of identity or of the token.
+const CHECK_INS_MAX: usize = 16;
+
+/// What the hub has made of a device's token.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Token {
+    Replaced,
+    /// Another process on the directory has replaced it meanwhile.
+    Outdated,
+    /// The hub has another one, so one of the two sides is an older copy.
+    Refused,
+}
+
+/// Which of the pending changes a push sends.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Scope {
+    All,
+    /// All but the first chunks of documents that were purged and added again.
+    BeforeRecreated,
+    /// The tombstones of purged memories.
+    Purges,
+}
 
 pub(super) struct Round<'a> {
     sync: &'a DeviceSync,
     hub: SpaceClient,
     linked: Linked,
-    /// The token that the hub has accepted.
-    token: u64,
     /// The pushes of this round that are finished, and not yet passed by a pull.
     own_pushes: Vec<u64>,
     has_pushed: bool,
@@ -46,6 +67,8 @@ struct Answered {
     fetch: Fetch,
     /// The last pushed operation of each association.
     acknowledged: BTreeMap<EdgeKey, Tick>,
+    /// The page had a forget, whose removals of associations wait for the answer.
+    has_forget: bool,
 }
 
 impl<'a> Round<'a> {
@@ -55,7 +78,6 @@ impl<'a> Round<'a> {
             sync,
             hub: hub.space(linked.link.remote_space.clone()),
             linked,
-            token: 0,
             own_pushes: Vec::new(),
             has_pushed: false,
             pulled: None,
@@ -75,11 +97,43 @@ impl<'a> Round<'a> {
         &self.sync.space.client.inner.source
     }
 
-    /// False if the hub has another token: the device then has a new identity, or has read the token
-    /// that another process has stored meanwhile.
+    /// False if it has to be repeated: the device has a new identity, or another process has checked in.
     async fn check_in(&mut self) -> Result<bool, Error> {
-        let (space, source) = (&self.sync.space, self.source());
-        let fresh = source.random();
+        let token = match self.replace_token().await {
+            Err(error) if error.code == "UNKNOWN_DEVICE" => {
+                if !self.comparison().knows_namesake().await? {
+                    return Err(error);
+                }
+                return self.comparison().readmit().await.map(|()| false);
+            }
+            token => token?,
+        };
+        if token == Token::Refused {
+            let pushed = Box::pin(self.comparison().run()).await?;
+            self.report.pushed_edges += pushed;
+            let (source, refused) = (self.source(), self.linked.link.device);
+            let renew = |link: &mut Link| {
+                if link.device == refused {
+                    link.take_new_identity(source);
+                    (link.places, link.own_pushes) = Default::default();
+                }
+            };
+            self.linked.change(&self.sync.space, renew).await?;
+            self.report.has_new_identity = true;
+        }
+        Ok(token == Token::Replaced)
+    }
+
+    fn comparison(&self) -> Comparison<'_> {
+        Comparison {
+            space: &self.sync.space,
+            hub: &self.hub,
+            linked: &self.linked,
+        }
+    }
+
+    async fn replace_token(&mut self) -> Result<Token, Error> {
+        let (space, fresh) = (&self.sync.space, self.source().random());
         let propose = |link: &mut Link| {
             if link.next_token == 0 {
                 link.next_token = fresh;
@@ -96,30 +150,55 @@ impl<'a> Round<'a> {
             .hub
             .exchange(Method::CheckIn, &(&self.linked.model, &call))
             .await?;
-        if outcome == SyncOutcome::Done {
-            self.token = call.next_token;
-            return Ok(true);
+        if outcome != SyncOutcome::Done {
+            self.linked = Linked::read(space).await?;
+            return Ok(match self.linked.link.next_token == call.next_token {
+                true => Token::Refused,
+                false => Token::Outdated,
+            });
         }
-        let renew = |link: &mut Link| {
-            if (link.token, link.next_token) == (call.token, call.next_token) {
-                link.take_new_identity(source);
+        let confirm = |link: &mut Link| {
+            if link.next_token == call.next_token {
+                (link.token, link.next_token, link.is_ready) = (call.next_token, 0, true);
             }
         };
-        self.linked.change(space, renew).await?;
-        self.report.has_new_identity |= self.linked.link.device != device;
-        Ok(false)
+        self.linked.change(space, confirm).await?;
+        Ok(Token::Replaced)
+    }
+
+    /// Comes between an answer of the hub and its use. A copy of the hub that lacks what the answer says
+    /// then also lacks the device's token.
+    async fn seal(&mut self, answered: &Answered) -> Result<(), Error> {
+        let is_empty = answered.receive == Receive::default() && answered.fetch.is_empty();
+        if is_empty || Box::pin(self.replace_token()).await? != Token::Refused {
+            return Ok(());
+        }
+        let message =
+            "the hub was restored during the sync, or a copy of this directory has synced";
+        let mut error = Error::new(ErrorKind::Unavailable, "UNAVAILABLE", message);
+        error.retryable = true;
+        Err(error.with_hint("sync again"))
     }
 
     pub async fn push(&mut self) -> Result<(), Error> {
+        // The hub purges the chunks that it has of such a document, so the new ones must be there first.
+        if Box::pin(self.pull_purges()).await? {
+            Box::pin(self.push_passes(Scope::BeforeRecreated)).await?;
+        }
+        self.push_passes(Scope::All).await?;
+        self.has_pushed = true;
+        Ok(())
+    }
+
+    async fn push_passes(&mut self, scope: Scope) -> Result<(), Error> {
         let (id, mut ticks) = (self.source().random(), Ticks::new());
         let pushed = |report: &SyncReport| report.pushed_memories + report.pushed_edges;
         let before = pushed(&self.report);
         for _ in 0..PASSES_MAX {
-            if !Box::pin(self.push_pending(id, &mut ticks)).await? {
+            if !Box::pin(self.push_pending((id, scope), &mut ticks)).await? {
                 break;
             }
         }
-        self.has_pushed = true;
         if pushed(&self.report) > before {
             self.own_pushes.push(id);
         }
@@ -128,12 +207,17 @@ impl<'a> Round<'a> {
 
     /// Each page is sent while the device reads the next, and applies the answer to the one before. Says
     /// whether that has queued changes again.
-    async fn push_pending(&mut self, id: u64, ticks: &mut Ticks) -> Result<bool, Error> {
+    async fn push_pending(
+        &mut self,
+        (id, scope): (u64, Scope),
+        ticks: &mut Ticks,
+    ) -> Result<bool, Error> {
         let stored = &self.linked.stored;
         let (total, mut done) = (stored.pending_memories + stored.pending_edges, 0);
         let (mut answered, mut has_requeued) = (Answered::default(), false);
         let (mut page, mut next) = self.pending(ticks).await?;
         loop {
+            scope.narrow(&mut page);
             let count = page.memories.len() + page.edges.len();
             let reading = OptionFuture::from(page.has_more.then(|| self.pending(&next)));
             let all = try_join3(
@@ -143,7 +227,9 @@ impl<'a> Round<'a> {
             );
             let ((sent, pushed), received, ahead) = Box::pin(all).await?;
             (*ticks, answered, done) = (next, sent, done + count as u64);
-            has_requeued |= self.note(&received) || !answered.receive.wanted.is_empty();
+            has_requeued |=
+                self.note(&received) || !answered.receive.wanted.is_empty() || answered.has_forget;
+            self.seal(&answered).await?;
             self.report.pushed_edges += (count - pushed.verdicts.len()) as u64;
             for (_, verdict) in pushed.verdicts {
                 self.report.pushed_memories +=
@@ -179,6 +265,7 @@ impl<'a> Round<'a> {
         let verdicts = BTreeMap::from_iter(pushed.verdicts.iter().copied());
         for state in push.memories.into_iter().map(|memory| memory.state) {
             let (hash, slot) = (state.hash, state.slot);
+            answered.has_forget |= state.image.is_none();
             match verdicts.get(&hash).ok_or_else(|| Error::unfit("a push"))? {
                 Verdict::Accept | Verdict::Unchanged => {
                     answered
@@ -187,7 +274,12 @@ impl<'a> Round<'a> {
                         .push((hash, slot, state.version.vector));
                 }
                 Verdict::NeedsBody => answered.receive.wanted.push((hash, slot)),
-                _ => answered.fetch.memories.push((hash, slot)),
+                _ => {
+                    answered.fetch.memories.push((hash, slot));
+                    // A device that links the winning text without the hub's links would add them again.
+                    let links = state.document().map(|_| ((hash, None), slot));
+                    answered.fetch.sources.extend(links);
+                }
             }
         }
         for op in push.edges {
@@ -213,6 +305,7 @@ impl<'a> Round<'a> {
             mut receive,
             mut fetch,
             acknowledged,
+            ..
         } = answered;
         let (link, mut total) = (&self.linked.link, Received::default());
         loop {
@@ -257,6 +350,7 @@ impl<'a> Round<'a> {
 
     /// Each page is read while the device applies the one before. Says whether the device has merged any.
     pub async fn pull(&mut self) -> Result<bool, Error> {
+        Box::pin(self.push_purges()).await?;
         let (link, mut pull) = (&self.linked.link, Pull::default());
         pull.filter.clone_from(&link.filter);
         pull.own_pushes = [&link.own_pushes[..], &self.own_pushes].concat();
@@ -273,6 +367,7 @@ impl<'a> Round<'a> {
                 .receive
                 .edges
                 .extend(page.edges.into_iter().map(|edge| (edge, 0)));
+            self.seal(&answered).await?;
             let ahead = async {
                 match has_more {
                     true => self
@@ -299,9 +394,6 @@ impl<'a> Round<'a> {
     pub async fn finish(mut self) -> Result<SyncReport, Error> {
         let now = Some(self.source().wall_millis());
         let record = |link: &mut Link| {
-            if link.next_token == self.token {
-                (link.token, link.next_token, link.is_ready) = (self.token, 0, true);
-            }
             if let Some((places, passed)) = &self.pulled {
                 (link.places, link.pulled_millis) = (places.clone(), now);
                 link.own_pushes.retain(|push| !passed.contains(push));

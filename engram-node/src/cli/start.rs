@@ -32,26 +32,35 @@ pub async fn run(args: StartArgs, seams: &Seams) -> Result<Exit, Failure> {
     };
     // Installed first: a signal during a long start ends it in order, too.
     let shutdown = signals()?;
-    let (data_dir, (connections, attached)) = (config.data_dir.clone(), Attached::beside_ports());
+    tokio::pin!(shutdown);
     let embedders = Configured::new(&config.embedding, seams.clone());
     let embedders = Arc::new(embedders.with_allowed_keys(allowed_keys));
-    let starting = Box::pin(server::start_attached_with_embedders(
-        config,
-        seams.clone(),
-        attached,
-        embedders,
-    ));
-    tokio::pin!(shutdown);
-    let server = tokio::select! {
-        biased;
-        () = &mut shutdown => return Ok(Exit::Ok),
-        started = starting => started.map_err(|error| no_start(&error))?,
-    };
-    let socket = Socket::serve(&data_dir, connections, &seams);
-    shutdown.await;
-    drop(socket);
-    server.stop().await;
-    Ok(Exit::Ok)
+    loop {
+        let (connections, attached) = Attached::beside_ports();
+        let starting = Box::pin(server::start_attached_with_embedders(
+            config.clone(),
+            seams.clone(),
+            attached,
+            Arc::<Configured>::clone(&embedders),
+        ));
+        let server = tokio::select! {
+            biased;
+            () = &mut shutdown => return Ok(Exit::Ok),
+            started = starting => started.map_err(|error| no_start(&error))?,
+        };
+        let socket = Socket::serve(&config.data_dir, connections, &seams);
+        let ends = tokio::select! {
+            biased;
+            () = &mut shutdown => true,
+            () = server.until_restart_helps() => false,
+        };
+        drop(socket);
+        server.stop().await;
+        if ends {
+            return Ok(Exit::Ok);
+        }
+        tracing::warn!("a write failed on a full disk, and there is room now: starting again");
+    }
 }
 
 pub(super) fn no_start(error: &ServerError) -> Failure {

@@ -21,10 +21,10 @@ from engram_graph._operations.consolidation import Consolidation
 from engram_graph._operations.devices import Devices
 from engram_graph._operations.edges import Edges
 from engram_graph._operations.files import Files
-from engram_graph._operations.history import History
 from engram_graph._operations.lookup import Lookup
 from engram_graph._operations.memories import Memories
 from engram_graph._operations.merges import Merges
+from engram_graph._operations.purges import Purges
 from engram_graph._operations.queries import Queries
 from engram_graph._operations.tenancy import Tenancy
 from engram_graph._operations.text import Text
@@ -41,7 +41,7 @@ _LIST = Rpc("Spaces/ListSpaces", pb.ListSpacesResponse, Safety.READ)
 
 
 class AsyncSpace(
-    Memories, Lookup, Edges, Queries, Text, Bulk, History, Merges, Devices, Consolidation
+    Memories, Lookup, Edges, Queries, Text, Bulk, Purges, Merges, Devices, Consolidation
 ):
     """A named set of memories and the associations between them."""
 

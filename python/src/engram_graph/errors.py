@@ -54,7 +54,7 @@ class InvalidError(EngramError, ValueError):
 
 
 class CursorExpiredError(InvalidError):
-    """The point is outside the history that the space keeps."""
+    """The point is outside the history that the space keeps, or belongs to another history."""
 
     cursor = ""
     """In a watch, the last point that it had reached."""

@@ -121,6 +121,7 @@ class Space:
     update = _blocking(AsyncSpace.update)
     forget = _blocking(AsyncSpace.forget)
     forget_where = _blocking(AsyncSpace.forget_where)
+    wait_for_purges = _blocking(AsyncSpace.wait_for_purges)
 
     get = _blocking(AsyncSpace.get)
     get_many = _blocking(AsyncSpace.get_many)

@@ -12,8 +12,9 @@ use std::sync::Arc;
 use engram_cluster::seams::{Disk, FileWriter};
 use engram_core::keys;
 use engram_core::storage::{
-    Batch, BatchOp, Damage, Durability, Family, Fill, MemoryStorage, Order, Reader, Records,
-    Storage, StorageError, TableName, TableReceiver, TableRef, Tables,
+    Batch, BatchOp, Damage, Durability, Family, Fill, MemoryStorage, Order, Reader, Reclaimed,
+    Records, Storage, StorageError, StoredRange, TableName, TableReceiver, TableRef, Tables,
+    WritePosition,
 };
 use engram_core::types::{GroupId, PartitionId};
 use parking_lot::Mutex;
@@ -603,6 +604,14 @@ impl Storage for SimStore {
 
     fn bytes_on_disk(&self) -> u64 {
         self.store.bytes_on_disk()
+    }
+
+    fn write_position(&self) -> WritePosition {
+        self.store.write_position()
+    }
+
+    fn reclaim(&self, ranges: &[StoredRange], upto: WritePosition) -> Stored<Reclaimed> {
+        self.store.reclaim(ranges, upto)
     }
 }
 

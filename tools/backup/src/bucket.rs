@@ -495,24 +495,23 @@ impl Repository for Bucket {
     }
 
     fn put_manifest(&self, manifest: &Manifest) -> Result<(), RepositoryError> {
-        let path = self.manifest_path(&manifest.id);
-        match self.create(&path, &manifest.encode())? {
-            true => Ok(()),
-            false => Err(RepositoryError::BackupExists {
-                id: manifest.id.clone(),
-            }),
-        }
+        self.put_manifest_bytes(&manifest.id, &manifest.encode())
     }
 
     fn manifest(&self, id: &BackupId) -> Result<Manifest, RepositoryError> {
-        let bytes = self.read(&self.manifest_path(id), MANIFEST_BYTES_MAX)?;
-        let id = id.clone();
-        match bytes {
-            None => Err(RepositoryError::NoBackup { id }),
-            Some(bytes) => {
-                Manifest::decode(&id, &bytes).map_err(|why| RepositoryError::Manifest { id, why })
-            }
+        super::decode_manifest(id, &self.manifest_bytes(id)?)
+    }
+
+    fn put_manifest_bytes(&self, id: &BackupId, bytes: &[u8]) -> Result<(), RepositoryError> {
+        match self.create(&self.manifest_path(id), bytes)? {
+            true => Ok(()),
+            false => Err(RepositoryError::BackupExists { id: id.clone() }),
         }
+    }
+
+    fn manifest_bytes(&self, id: &BackupId) -> Result<Vec<u8>, RepositoryError> {
+        let bytes = self.read(&self.manifest_path(id), MANIFEST_BYTES_MAX)?;
+        bytes.ok_or_else(|| RepositoryError::NoBackup { id: id.clone() })
     }
 
     fn remove_manifest(&self, id: &BackupId) -> Result<(), RepositoryError> {

@@ -378,31 +378,28 @@ impl Repository for Directory {
     }
 
     fn put_manifest(&self, manifest: &Manifest) -> Result<(), RepositoryError> {
-        let (directory, path) = (self.backups_directory()?, self.manifest_path(&manifest.id));
-        let name = manifest.id.as_str();
-        match self.plain_file(&directory, name, &path) {
-            Err(error) if is_missing(&error) => {}
-            Err(error) => return Err(error),
-            Ok(_) => {
-                let id = manifest.id.clone();
-                return Err(RepositoryError::BackupExists { id });
-            }
-        }
-        self.write(&directory, name, &path, &manifest.encode())
+        self.put_manifest_bytes(&manifest.id, &manifest.encode())
     }
 
     fn manifest(&self, id: &BackupId) -> Result<Manifest, RepositoryError> {
+        super::decode_manifest(id, &self.manifest_bytes(id)?)
+    }
+
+    fn put_manifest_bytes(&self, id: &BackupId, bytes: &[u8]) -> Result<(), RepositoryError> {
         let (directory, path) = (self.backups_directory()?, self.manifest_path(id));
-        let bytes = match self.read(&directory, id.as_str(), &path, MANIFEST_BYTES_MAX) {
-            Err(error) if is_missing(&error) => {
-                return Err(RepositoryError::NoBackup { id: id.clone() });
-            }
-            read => read?,
-        };
-        Manifest::decode(id, &bytes).map_err(|why| RepositoryError::Manifest {
-            id: id.clone(),
-            why,
-        })
+        match self.plain_file(&directory, id.as_str(), &path) {
+            Err(error) if is_missing(&error) => self.write(&directory, id.as_str(), &path, bytes),
+            Err(error) => Err(error),
+            Ok(_) => Err(RepositoryError::BackupExists { id: id.clone() }),
+        }
+    }
+
+    fn manifest_bytes(&self, id: &BackupId) -> Result<Vec<u8>, RepositoryError> {
+        let (directory, path) = (self.backups_directory()?, self.manifest_path(id));
+        match self.read(&directory, id.as_str(), &path, MANIFEST_BYTES_MAX) {
+            Err(error) if is_missing(&error) => Err(RepositoryError::NoBackup { id: id.clone() }),
+            read => read,
+        }
     }
 
     fn remove_manifest(&self, id: &BackupId) -> Result<(), RepositoryError> {

@@ -31,6 +31,41 @@ pub struct BranchEntry {
     pub tags: BTreeMap<String, PointEntry>,
     /// Its newest state.
     pub partitions: Vec<PartitionEntry>,
+    /// `None`: the backup does not know whether the branch was merged.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub merges: Option<MergesEntry>,
+}
+
+/// What the next merge between a branch and its parent needs to know of the earlier ones.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct MergesEntry {
+    /// `None`: there were none.
+    pub base: Option<MergeBaseEntry>,
+}
+
+/// The latest state that a branch and its parent have both seen.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct MergeBaseEntry {
+    pub state: PointEntry,
+    /// For each partition, the sequence from which the parent includes the state.
+    pub parent_sequences: Vec<u64>,
+    pub branch_sequences: Vec<u64>,
+}
+
+impl MergeBaseEntry {
+    /// A base whose partitions are yet to be added.
+    #[must_use]
+    pub fn new(parent_sequences: Vec<u64>, branch_sequences: Vec<u64>) -> Self {
+        Self {
+            state: PointEntry::new(0),
+            parent_sequences,
+            branch_sequences,
+        }
+    }
 }
 
 impl PointEntry {
@@ -52,7 +87,13 @@ impl BranchEntry {
             fork,
             tags: BTreeMap::new(),
             partitions: Vec::new(),
+            merges: None,
         }
+    }
+
+    #[must_use]
+    pub fn merge_base(&self) -> Option<&MergeBaseEntry> {
+        self.merges.as_ref()?.base.as_ref()
     }
 }
 
@@ -63,6 +104,7 @@ pub enum StateName {
     Newest { branch: Option<String> },
     Tag { branch: Option<String>, tag: String },
     Fork { branch: String },
+    MergeBase { branch: String },
 }
 
 impl SpaceEntry {
@@ -84,6 +126,7 @@ impl SpaceEntry {
                 tag,
             } => &branch_of(name)?.tags.get(tag)?.partitions,
             StateName::Fork { branch } => &branch_of(branch)?.fork.partitions,
+            StateName::MergeBase { branch } => &branch_of(branch)?.merge_base()?.state.partitions,
         })
     }
 
@@ -100,15 +143,27 @@ impl SpaceEntry {
                 tag,
             } => &mut branch_of(name)?.tags.get_mut(tag)?.partitions,
             StateName::Fork { branch } => &mut branch_of(branch)?.fork.partitions,
+            StateName::MergeBase { branch } => {
+                let merges = branch_of(branch)?.merges.as_mut()?;
+                &mut merges.base.as_mut()?.state.partitions
+            }
         })
     }
 
-    /// The partitions of every state: the newest, and those of tags, forks and branches.
+    /// The partitions of every state: the newest, and those of tags, forks, merge bases and branches.
     pub(crate) fn states(&self) -> impl Iterator<Item = &Vec<PartitionEntry>> {
         let branches = self.branches.iter();
         let of_branches = branches.clone().flat_map(|branch| branch.tags.values());
         let forks = branches.clone().map(|branch| &branch.fork);
-        let points = self.tags.values().chain(of_branches).chain(forks);
+        let bases = branches
+            .clone()
+            .filter_map(|it| Some(&it.merge_base()?.state));
+        let points = self
+            .tags
+            .values()
+            .chain(of_branches)
+            .chain(forks)
+            .chain(bases);
         std::iter::once(&self.partitions)
             .chain(branches.map(|branch| &branch.partitions))
             .chain(points.map(|point| &point.partitions))

@@ -4,7 +4,7 @@
 //! ```text
 //! REPOSITORY/engram-backups       what this directory or bucket is
 //!            chunks/ab/abcd...    one chunk, named by its BLAKE3
-//!            backups/ID           one backup: a header with its hash, then JSON
+//!            backups/ID           one backup: a header with its hash, then JSON, which may be encrypted
 //! ```
 //!
 //! What must hold: a backup is there, whole and on disk, or not at all; chunks are never overwritten
@@ -17,24 +17,32 @@ mod aws;
 mod bucket;
 mod directory;
 mod history;
+mod keys;
 mod manifest;
 #[cfg(feature = "object-store")]
 mod owner;
 mod place;
 mod pull;
+mod stored;
+mod system;
+mod writer;
 
 use std::any::Any;
 use std::io;
 use std::path::PathBuf;
 
 pub use directory::Directory;
-pub use history::{BranchEntry, PointEntry, StateName};
+pub use history::{BranchEntry, MergeBaseEntry, MergesEntry, PointEntry, StateName};
+pub use keys::{Identities, KeyError, Recipients};
 pub use manifest::{
     BackupId, ChunkEntry, ChunkHash, DecayEntry, Manifest, ManifestError, PartitionEntry,
     SpaceEntry,
 };
 pub use place::Place;
 pub use pull::{Brought, Known, Pull, PullError, Records};
+pub use stored::{Backup, ChunkFile, Contents, OpenError, Stored};
+pub use system::{KeyEntry, LineEntry, Omission, QuotaEntry, ScheduleEntry, SystemEntry};
+pub use writer::BackupWriter;
 
 /// What a repository begins with: a file or an object of this name, with this text.
 const MARKER: &str = "engram-backups";
@@ -115,6 +123,20 @@ pub trait Repository: Chunks {
     /// # Errors
     /// See [`RepositoryError`].
     fn manifest(&self, id: &BackupId) -> Result<Manifest, RepositoryError>;
+    /// As [`Self::put_manifest`], for a file of any format. The default takes only the first.
+    ///
+    /// # Errors
+    /// See [`RepositoryError`].
+    fn put_manifest_bytes(&self, id: &BackupId, bytes: &[u8]) -> Result<(), RepositoryError> {
+        self.put_manifest(&decode_manifest(id, bytes)?)
+    }
+    /// The file of a backup, for [`Stored`]. [`Self::manifest`] reads only the first format.
+    ///
+    /// # Errors
+    /// See [`RepositoryError`].
+    fn manifest_bytes(&self, id: &BackupId) -> Result<Vec<u8>, RepositoryError> {
+        Ok(self.manifest(id)?.encode())
+    }
     /// # Errors
     /// See [`RepositoryError`].
     fn remove_manifest(&self, id: &BackupId) -> Result<(), RepositoryError>;
@@ -123,6 +145,13 @@ pub trait Repository: Chunks {
     /// # Errors
     /// See [`RepositoryError`].
     fn backups(&self) -> Result<Vec<BackupId>, RepositoryError>;
+}
+
+fn decode_manifest(id: &BackupId, bytes: &[u8]) -> Result<Manifest, RepositoryError> {
+    Manifest::decode(id, bytes).map_err(|why| RepositoryError::Manifest {
+        id: id.clone(),
+        why,
+    })
 }
 
 /// Why a repository cannot be used. No message shows what a file holds.
@@ -230,6 +259,8 @@ mod tests {
         let open = || -> Box<dyn Repository> {
             Box::new(Directory::open_or_create(&path).expect("a repository"))
         };
+        writer::tests::encrypts(&open().into());
+        std::fs::remove_dir_all(&path).expect("removed");
         keeps(open);
         locks(open);
     }
@@ -237,6 +268,9 @@ mod tests {
     #[cfg(feature = "object-store")]
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
     async fn a_bucket_keeps_backups() {
+        let empty: Box<dyn Repository> =
+            Box::new(bucket::tests::in_memory()().expect("a repository"));
+        writer::tests::encrypts(&empty.into());
         let open = bucket::tests::in_memory();
         let open = || -> Box<dyn Repository> { Box::new(open().expect("a repository")) };
         keeps(open);

@@ -8,13 +8,14 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::{BranchEntry, CHUNK_FILE_BYTES_MAX, MANIFEST_BYTES_MAX, PointEntry};
 
-/// The word that a manifest begins with, and the format that is written.
+/// The word that a manifest begins with, and the format of a manifest alone.
 const MAGIC: &str = "engram-backup";
-const FORMAT: u32 = 1;
+pub(crate) const FORMAT: u32 = 1;
 /// Longest name of a backup, in bytes.
 const ID_BYTES_MAX: usize = 64;
 
@@ -33,7 +34,7 @@ pub struct ChunkHash(pub [u8; 32]);
 pub enum ManifestError {
     #[error("the manifest has no valid header")]
     Header,
-    #[error("the manifest has format {found}; this version supports format {FORMAT}")]
+    #[error("the manifest has format {found}, which this version does not support")]
     Format { found: u32 },
     #[error("the manifest is damaged: its content does not match its hash")]
     Damaged,
@@ -238,53 +239,68 @@ impl From<ChunkHash> for String {
     }
 }
 
+pub(crate) fn to_json(value: &impl Serialize) -> Vec<u8> {
+    // Into memory, and nothing in it refuses to be serialised.
+    serde_json::to_vec_pretty(value).unwrap_or_else(|error| panic!("a manifest as JSON: {error}"))
+}
+
+pub(crate) fn from_json<T: DeserializeOwned>(body: &[u8]) -> Result<T, ManifestError> {
+    serde_json::from_slice(body).map_err(|error| ManifestError::Malformed {
+        line: error.line(),
+        column: error.column(),
+    })
+}
+
+/// Puts the header line before a body.
+pub(crate) fn framed(format: u32, body: &[u8]) -> Vec<u8> {
+    let head = format!("{MAGIC} {format} {}\n", ChunkHash::of(body));
+    [head.as_bytes(), body].concat()
+}
+
+/// The format of a file, and its body, which has the hash that the header names.
+pub(crate) fn unframed(bytes: &[u8], format_max: u32) -> Result<(u32, &[u8]), ManifestError> {
+    if bytes.len() as u64 > MANIFEST_BYTES_MAX {
+        return Err(ManifestError::Impossible(
+            "the manifest exceeds the size limit",
+        ));
+    }
+    let end = bytes.iter().take(128).position(|byte| *byte == b'\n');
+    let end = end.ok_or(ManifestError::Header)?;
+    let (head, body) = (&bytes[..end], &bytes[end + 1..]);
+    let head = std::str::from_utf8(head).map_err(|_| ManifestError::Header)?;
+    let parts: Vec<&str> = head.split(' ').collect();
+    let [MAGIC, format, hash] = parts[..] else {
+        return Err(ManifestError::Header);
+    };
+    let found: u32 = format.parse().map_err(|_| ManifestError::Header)?;
+    if !(FORMAT..=format_max).contains(&found) {
+        return Err(ManifestError::Format { found });
+    }
+    let hash = ChunkHash::parse(hash).ok_or(ManifestError::Header)?;
+    match hash == ChunkHash::of(body) {
+        true => Ok((found, body)),
+        false => Err(ManifestError::Damaged),
+    }
+}
+
 impl Manifest {
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
-        // Into memory, and nothing in it refuses to be serialised.
-        let body = serde_json::to_vec_pretty(self);
-        let body = body.unwrap_or_else(|error| panic!("a manifest as JSON: {error}"));
-        let mut bytes = format!("{MAGIC} {FORMAT} {}\n", ChunkHash::of(&body)).into_bytes();
-        bytes.extend(body);
-        bytes
+        framed(FORMAT, &to_json(self))
     }
 
+    /// Reads the first format; [`Stored`](super::Stored) reads all.
+    ///
     /// # Errors
     /// See [`ManifestError`].
     pub fn decode(id: &BackupId, bytes: &[u8]) -> Result<Self, ManifestError> {
-        if bytes.len() as u64 > MANIFEST_BYTES_MAX {
-            return Err(ManifestError::Impossible(
-                "the manifest exceeds the size limit",
-            ));
-        }
-        let end = bytes.iter().take(128).position(|byte| *byte == b'\n');
-        let end = end.ok_or(ManifestError::Header)?;
-        let (head, body) = (&bytes[..end], &bytes[end + 1..]);
-        let head = std::str::from_utf8(head).map_err(|_| ManifestError::Header)?;
-        let parts: Vec<&str> = head.split(' ').collect();
-        let [MAGIC, format, hash] = parts[..] else {
-            return Err(ManifestError::Header);
-        };
-        match format.parse() {
-            Ok(FORMAT) => {}
-            Ok(found) => return Err(ManifestError::Format { found }),
-            Err(_) => return Err(ManifestError::Header),
-        }
-        let hash = ChunkHash::parse(hash).ok_or(ManifestError::Header)?;
-        if hash != ChunkHash::of(body) {
-            return Err(ManifestError::Damaged);
-        }
-        let manifest: Self =
-            serde_json::from_slice(body).map_err(|error| ManifestError::Malformed {
-                line: error.line(),
-                column: error.column(),
-            })?;
+        let manifest: Self = from_json(unframed(bytes, FORMAT)?.1)?;
         manifest.check(id)?;
         Ok(manifest)
     }
 
     /// What a hash does not show: it can be computed over anything.
-    fn check(&self, id: &BackupId) -> Result<(), ManifestError> {
+    pub(crate) fn check(&self, id: &BackupId) -> Result<(), ManifestError> {
         if self.id != *id {
             let found = self.id.clone();
             return Err(ManifestError::OtherId { found });

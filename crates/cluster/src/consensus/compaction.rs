@@ -34,8 +34,16 @@ const OFFER_WAIT: Duration = Duration::from_millis(500);
 /// A replica's log at a moment: indexes of entries, 0 when there is none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogMoment {
-    applied: u64,
-    snapshot: u64,
+    pub(super) applied: u64,
+    pub(super) snapshot: u64,
+}
+
+impl LogMoment {
+    /// The same, with at least this entry applied.
+    pub(super) fn including(self, index: u64) -> Self {
+        let applied = self.applied.max(index);
+        Self { applied, ..self }
+    }
 }
 
 /// How far a compaction is.
@@ -142,7 +150,7 @@ impl Consensus {
 }
 
 impl Inner {
-    async fn ask_for_snapshot(&self, group: &Group) -> Result<(), Fatal<Types>> {
+    pub(super) async fn ask_for_snapshot(&self, group: &Group) -> Result<(), Fatal<Types>> {
         self.snapshots.want(group.id);
         group.raft.trigger().snapshot().await
     }
@@ -180,7 +188,7 @@ fn trimmed_upto(config: &ConsensusConfig, snapshot: u64, purged: u64) -> Option<
 
 impl Group {
     /// Whether what was asked of Raft brings its [positions](Self::positions) so far within [`OFFER_WAIT`].
-    async fn comes_to(
+    pub(super) async fn comes_to(
         &self,
         asked: Result<(), Fatal<Types>>,
         is_there: impl Fn(LogMoment, u64) -> bool,
@@ -208,7 +216,7 @@ impl Group {
     }
 
     /// What is applied and in the snapshot, and up to where the log was compacted.
-    fn positions(&self) -> (LogMoment, u64) {
+    pub(super) fn positions(&self) -> (LogMoment, u64) {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
         let index = |id: Option<super::runtime::LogId>| id.map_or(0, |id| id.index);

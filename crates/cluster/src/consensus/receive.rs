@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use engram_core::storage::Storage;
 use engram_core::types::{GroupId, NodeId};
 use engram_proto::peer::raft_failure::Kind;
 use engram_proto::peer::raft_message::Body;
@@ -36,6 +37,8 @@ fn failure(kind: Kind, reason: impl std::fmt::Display) -> Body {
 
 /// How long a leader may take to prove that it leads.
 const PROOF_WAIT: Duration = Duration::from_millis(500);
+
+const NO_ROOM: &str = "its disk is full";
 
 /// Why a request has no answer of its own kind.
 enum Refusal {
@@ -194,7 +197,7 @@ struct Admitted {
 
 impl Inner {
     /// Leaves out the entries from the first one on whose tables are not here. They are fetched
-    /// meanwhile, and the sender tries again.
+    /// meanwhile, and the sender tries again. So it does with entries that the disk has no room for.
     async fn admit(
         &self,
         from: NodeId,
@@ -209,11 +212,18 @@ impl Inner {
         else {
             return Ok(admitted);
         };
+        let is_exhausted = !request.entries.is_empty() && self.is_exhausted();
         for position in 0..request.entries.len() {
             let Payload::Normal(command) = &request.entries[position].payload else {
                 continue;
             };
-            match staging.admits(&command.0, from).await {
+            let has_room = !(is_exhausted && self.adds_data(&command.0));
+            let tables = match has_room {
+                true => staging.admits(&command.0, from).await,
+                false if position == 0 => return Err(stopped(NO_ROOM)),
+                false => None,
+            };
+            match tables {
                 Some(tables) => admitted._tables.push(tables),
                 None if position == 0 => {
                     return Err(stopped("the tables of a bulk load are still on their way"));
@@ -274,6 +284,9 @@ impl RaftHandler for Inner {
         }
         group.stir();
         check_term(&group, vote.leader_id.term).map_err(Status::unavailable)?;
+        if self.is_exhausted() && group.id != GroupId::CONTROL {
+            return Err(Status::unavailable(NO_ROOM));
+        }
         if head.offset > 0 {
             let whole = part.filter(|part| part.received == head.offset);
             let part = whole.ok_or_else(|| Status::data_loss("the part before it is not here"))?;
@@ -295,6 +308,7 @@ impl RaftHandler for Inner {
         Ok(Box::new(Receiving {
             parts: Arc::downgrade(&self.parts),
             seams: self.seams.clone(),
+            storage: Arc::clone(&self.storage),
             key: Key::of(from, &head),
             group,
             vote,
@@ -370,6 +384,11 @@ impl Parts {
         part.map(|kept| kept.part)
     }
 
+    /// Blocks. Removes the parts of a group: their streams begin again.
+    pub(super) fn discard(&self, group: GroupId) {
+        self.kept.lock().retain(|key, _| key.group != group);
+    }
+
     fn keep(&self, part: Receiving) {
         let since = part.seams.clock.monotonic();
         let mut kept = self.kept.lock();
@@ -400,6 +419,7 @@ struct Receiving {
     /// Which may come to own this one.
     parts: Weak<Parts>,
     seams: Seams,
+    storage: Arc<dyn Storage>,
     key: Key,
     group: Arc<Group>,
     vote: Vote,
@@ -456,6 +476,12 @@ impl SnapshotReceiver for Receiving {
             return Err(Status::failed_precondition(
                 "the snapshot's file is damaged",
             ));
+        }
+        // Its records take as much again, and an installation that fails ends the replica.
+        let (storage, bytes) = (Arc::clone(&self.storage), self.received);
+        let fits = move || storage.make_room(bytes);
+        if self.storage.room().is_some() && !self.seams.blocking(fits).await {
+            return Err(Status::unavailable(NO_ROOM));
         }
         self.seams
             .blocking(move || file.finish())

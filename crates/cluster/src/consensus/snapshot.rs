@@ -224,6 +224,23 @@ impl SnapshotStore {
         self.sending.lock().wanted.insert(group);
     }
 
+    pub fn is_wanted(&self, group: GroupId) -> bool {
+        self.sending.lock().wanted.contains(&group)
+    }
+
+    /// Blocks. The bytes of each group's snapshots.
+    pub fn bytes_by_group(&self) -> BTreeMap<GroupId, u64> {
+        let mut bytes = BTreeMap::new();
+        for name in self.disk().list_files(&self.snapshots).unwrap_or_default() {
+            let digits = name.split('-').next().unwrap_or_default();
+            if let Ok(group) = u64::from_str_radix(digits, 16) {
+                let size = self.disk().file_bytes(&self.snapshots.join(name));
+                *bytes.entry(GroupId(group)).or_default() += size.unwrap_or(0);
+            }
+        }
+        bytes
+    }
+
     pub fn is_damaged(&self, group: GroupId) -> bool {
         self.sending.lock().damaged.contains(&group)
     }
@@ -420,6 +437,14 @@ impl SnapshotStore {
     /// Blocks. The machine's part of the file; reading it to its end verifies the hash.
     pub fn open(&self, file: &SnapshotFile) -> io::Result<FrameReader> {
         FrameReader::begin(self.disk().open_file(&file.path)?)
+    }
+
+    /// Blocks. How many snapshots of the group are here, whole or being received.
+    pub fn files_of(&self, group: GroupId) -> io::Result<usize> {
+        let prefix = format!("{:016x}-", group.0);
+        let staged = self.disk().list_files(&self.staging)?;
+        let staged = staged.iter().filter(|name| name.starts_with(&prefix));
+        Ok(self.of_group(group)?.len() + staged.count())
     }
 
     fn of_group(&self, group: GroupId) -> io::Result<Vec<PathBuf>> {

@@ -6,6 +6,7 @@
 
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use engram_core::planted;
@@ -24,7 +25,7 @@ use super::runtime::{
     Entry, LogId, Payload, Reply, Snapshot, SnapshotMeta, StoredMembership, Types,
 };
 use super::snapshot::{SnapshotFile, SnapshotStore};
-use super::{Machine, MachineError, SnapshotSource, keys};
+use super::{ByteCounter, Consensus, Machine, MachineError, SnapshotSource, keys};
 use crate::seams::{Lane, Seams};
 
 /// Entries applied in one go off the async threads.
@@ -35,6 +36,10 @@ const FOLLOW_ENTRIES_MIN: usize = 4;
 const FOLLOW_BYTES_MAX: u64 = 128 << 10;
 /// Entries that it may fall behind its log for that.
 const FOLLOW_LAG_MAX: u64 = 512;
+/// A disk with this many times the estimated size of a snapshot needs no exact count.
+const AMPLE_ROOM_FACTOR: u64 = 4;
+/// A count holds up the group, so one that found no room is followed by a pause of this many times its length.
+const COUNT_PAUSE_FACTOR: u32 = 10;
 
 /// Between which entries a group's log is, when it is opened.
 #[derive(Clone, Copy, Debug, Default)]
@@ -92,6 +97,8 @@ struct Shared {
     snapshots: SnapshotStore,
     damages: Damages,
     current: Mutex<Option<(SnapshotMeta, SnapshotFile)>>,
+    /// No snapshot is counted before this time.
+    next_count: Mutex<Duration>,
     /// Dropped with the last user of the state, which may outlive the Raft core for a moment.
     _gone: oneshot::Sender<()>,
 }
@@ -143,6 +150,7 @@ impl StateMachine {
             snapshots,
             damages,
             current,
+            next_count: Mutex::default(),
             _gone,
         };
         Ok((
@@ -183,6 +191,37 @@ impl StateMachine {
 impl Shared {
     fn current_file(&self) -> Option<SnapshotFile> {
         self.current.lock().as_ref().map(|(_, file)| file.clone())
+    }
+
+    /// Blocks. Whether the disk can take a snapshot. One that is waited for frees space or ends a purge, so it may
+    /// use the reserve.
+    fn has_room(&self, last: Option<&SnapshotFile>) -> bool {
+        let estimate = self.machine.bytes();
+        // Where nobody can tell, it is tried.
+        let seems_to_fit = self.snapshots.has_room(last, estimate).unwrap_or(true);
+        let Some(room) = self.storage.room() else {
+            return seems_to_fit;
+        };
+        if !self.snapshots.is_wanted(self.group) {
+            return seems_to_fit && room.spare_bytes > estimate;
+        }
+        let logged = self.storage.bytes_in(&Consensus::log_range(self.group));
+        if seems_to_fit && room.spare_bytes / AMPLE_ROOM_FACTOR > estimate + logged {
+            return true;
+        }
+        let began = self.seams.clock.monotonic();
+        if began < *self.next_count.lock() {
+            return false;
+        }
+        let mut counter = ByteCounter::up_to(room.available_bytes);
+        let source = self.machine.snapshot();
+        let counted = source.and_then(|mut source| source.write_to(&mut counter));
+        let fits = counted.is_ok() && self.storage.make_room(counter.bytes);
+        if !fits {
+            let took = self.seams.clock.monotonic().saturating_sub(began);
+            *self.next_count.lock() = began + took * COUNT_PAUSE_FACTOR;
+        }
+        fits
     }
 
     fn batch_at(&self, position: &GroupPosition) -> Batch {
@@ -418,9 +457,7 @@ impl RaftStateMachine<Types> for StateMachine {
             if !snapshots.is_due(shared.group, last.as_ref(), unsaved) {
                 return false;
             }
-            let room = snapshots.has_room(last.as_ref(), shared.machine.bytes());
-            // Where nobody can tell, it is tried.
-            let has_room = room.unwrap_or(true);
+            let has_room = shared.has_room(last.as_ref());
             if !has_room {
                 metrics::counter!("engram_snapshots_put_off_total").increment(1);
             }

@@ -6,11 +6,12 @@
 
 mod clocks;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use engram_core::storage::Fullness;
 use engram_core::types::NodeId;
 use engram_proto::peer::NodeVitals;
 use parking_lot::Mutex;
@@ -40,7 +41,7 @@ pub struct Vitals {
     pub monotonic_millis: u64,
     /// Data groups of which it has a replica, or remains of one.
     pub replicas: u64,
-    /// Its disk is full or broken: it answers, and none of its replicas runs.
+    /// A write to its disk has failed: it answers, and none of its replicas runs.
     pub store_failed: bool,
 }
 
@@ -141,6 +142,8 @@ struct Shared {
     watches: Mutex<BTreeMap<NodeId, Watch>>,
     /// The certificate expiry that each node reported last, this node included.
     certificates: Mutex<BTreeMap<NodeId, u64>>,
+    /// The other nodes whose last answer said that their disk is full.
+    full: Mutex<BTreeSet<NodeId>>,
 }
 
 impl Heartbeats {
@@ -158,6 +161,7 @@ impl Heartbeats {
             lost_replicas,
             watches,
             certificates: Mutex::default(),
+            full: Mutex::default(),
         };
         Self {
             shared: Arc::new(shared),
@@ -193,12 +197,28 @@ impl Heartbeats {
                 .is_some_and(Watch::is_alive)
     }
 
-    /// Takes the nodes for dead whose stores have failed: they answer, and are no place for a replica.
+    /// The nodes whose disks are full, this one included.
+    #[must_use]
+    pub fn full_nodes(&self) -> BTreeSet<NodeId> {
+        let mut full = self.shared.full.lock().clone();
+        full.retain(|node| self.is_alive(*node));
+        if self.is_full() {
+            full.insert(self.shared.plane.local());
+        }
+        full
+    }
+
+    fn is_full(&self) -> bool {
+        self.shared.consensus.fullness() != Fullness::Roomy
+    }
+
+    /// Takes the nodes for dead whose stores have failed or whose disks are full: they answer, and are no place for a replica.
     #[must_use]
     pub fn without_failed(&self, mut view: LivenessView) -> LivenessView {
         if self.shared.consensus.has_failed() {
             view.insert(self.shared.plane.local(), Liveness::Dead);
         }
+        view.extend(self.full_nodes().into_iter().map(|it| (it, Liveness::Dead)));
         let watches = self.shared.watches.lock();
         let failed = watches.iter().filter(|(_, watch)| watch.has_failed());
         view.extend(failed.map(|(node, _)| (*node, Liveness::Dead)));
@@ -304,6 +324,10 @@ impl Heartbeats {
         let link = self.shared.consensus.link(node);
         let vitals = link.beat(self.vitals(), LOSS_AFTER).await?;
         self.set_certificate_expiry(node, vitals.certificate_expires_millis);
+        match vitals.disk_full {
+            true => self.shared.full.lock().insert(node),
+            false => self.shared.full.lock().remove(&node),
+        };
         Some(Vitals {
             incarnation: vitals.incarnation,
             lost_replicas: vitals.lost_replicas,
@@ -322,6 +346,7 @@ impl Pulse for Heartbeats {
             monotonic_millis: self.shared.seams.clock.monotonic().as_millis() as u64,
             replicas: self.shared.consensus.data_groups() as u64,
             store_failed: self.shared.consensus.has_failed(),
+            disk_full: self.is_full(),
             certificate_expires_millis: self.certificate_expiry(self.shared.plane.local()),
         }
     }

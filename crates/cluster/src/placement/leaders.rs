@@ -1,5 +1,5 @@
 //! Leaderships go where they belong: to the preferred primary of each group, and away from nodes
-//! that are drained, in maintenance or leaving.
+//! that are drained, in maintenance or leaving, or whose disk is full.
 //!
 //! Runs on every node for the groups that it leads. What must hold: leadership goes only to a voter
 //! that is alive and has what this leader has, so a transfer costs one round trip and no election;
@@ -9,12 +9,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use engram_core::planted;
+use engram_core::storage::Fullness;
 use engram_core::types::{GroupId, NodeId};
 use tokio_util::sync::CancellationToken;
 
 use super::change::TAIL_ENTRIES_MAX;
 use crate::consensus::{Consensus, Members};
 use crate::control::{ClusterMap, ControlPlane, NodeState};
+use crate::liveness::Heartbeats;
 use crate::membership::{Liveness, Membership};
 use crate::seams::Seams;
 
@@ -64,12 +66,22 @@ pub fn heir(
     (preferred != local && ready(&preferred) && settled.contains(&preferred)).then_some(preferred)
 }
 
+/// Who takes a group over from a leader whose disk is full. `alive` are the nodes that have room.
+fn relief(map: &ClusterMap, members: &Members, alive: &BTreeSet<NodeId>) -> Option<NodeId> {
+    let can_lead = |node: &NodeId| {
+        let is_active = map.nodes.get(node).is_some_and(|it| it.state.is_active());
+        is_active && (members.behind.get(node)).is_some_and(|it| *it <= TAIL_ENTRIES_MAX)
+    };
+    members.voters.intersection(alive).copied().find(can_lead)
+}
+
 /// The keeper of one node's leaderships.
 pub struct Leaders {
     pub seams: Seams,
     pub plane: ControlPlane,
     pub consensus: Consensus,
     pub membership: Membership,
+    pub heartbeats: Heartbeats,
 }
 
 impl Leaders {
@@ -95,7 +107,9 @@ impl Leaders {
     fn observe(&self, alive_since: &mut BTreeMap<NodeId, Duration>) {
         let now = self.seams.clock.monotonic();
         let view = self.membership.view();
-        let lives = |node: &NodeId| view.get(node) == Some(&Liveness::Alive);
+        let full = self.heartbeats.full_nodes();
+        let lives =
+            |node: &NodeId| view.get(node) == Some(&Liveness::Alive) && !full.contains(node);
         alive_since.retain(|node, _| lives(node));
         for node in view.keys().filter(|node| lives(node)) {
             alive_since.entry(*node).or_insert(now);
@@ -110,8 +124,10 @@ impl Leaders {
         let settled: BTreeSet<NodeId> = settled.map(|(node, _)| *node).collect();
         let led = self.consensus.groups().into_iter();
         let led = led.filter_map(|group| Some((group, self.consensus.members(group)?)));
+        let is_full = self.consensus.fullness() != Fullness::Roomy;
         let heirs = led.filter_map(|(group, members)| {
-            let to = heir(&map, self.plane.local(), group, &members, &alive, &settled)?;
+            let to = heir(&map, self.plane.local(), group, &members, &alive, &settled);
+            let to = to.or_else(|| is_full.then(|| relief(&map, &members, &alive))?)?;
             Some((group, to))
         });
         heirs.take(TRANSFERS_MAX).collect()

@@ -18,7 +18,7 @@ use engram_core::planted;
 use engram_core::split::SplitCommand;
 use engram_core::storage::{Batch, Durability, StorageError};
 use engram_core::types::{GroupId, PartitionId, Sequence};
-use engram_proto::convert::{DecodeError, decode_group_command, encode_applied};
+use engram_proto::convert::{DecodeError, decode_group_command, encode_applied, release_of};
 use parking_lot::Mutex;
 
 use super::Shared;
@@ -48,7 +48,10 @@ impl DataMachine {
                 before.retire();
             }
             match shared.open_partition(*id) {
-                Ok(partition) => shared.register(group, partition),
+                Ok(partition) => {
+                    shared.cleared.load(&partition, &*shared.storage)?;
+                    shared.register(group, partition);
+                }
                 // A snapshot was being installed: consensus knows and installs it again. Until
                 // then the partition serves nothing, and an entry for it stops the replica.
                 Err(error @ (OpenError::Incomplete { .. } | OpenError::Missing { .. })) => {
@@ -78,6 +81,8 @@ impl DataMachine {
         let mut partitions = self.partitions.lock();
         let mut changed = partitions.clone();
         changed.alive.insert(id);
+        // An earlier replica here may have been lost in a repair.
+        self.shared.cleared.forget(id, &mut batch);
         changed.put(self.group, &mut batch);
         self.shared.storage.write(batch, Durability::Buffered)?;
         *partitions = changed;
@@ -199,6 +204,7 @@ impl DataMachine {
         let mut partitions = self.partitions.lock();
         let mut changed = partitions.clone();
         changed.alive.remove(&partition.id());
+        self.shared.cleared.forget(partition.id(), &mut batch);
         changed.dropped.insert(partition.id());
         changed.put(self.group, &mut batch);
         let applied = partition.apply(&PartitionCommand::Drop, entry, batch);
@@ -308,6 +314,9 @@ impl DataMachine {
             )
         };
         let open = self.shared.get(id);
+        if let Some(open) = &open {
+            open.set_release(release_of(entry));
+        }
         let creates = matches!(
             command,
             PartitionCommand::Create { .. }
@@ -410,11 +419,13 @@ impl Machine for DataMachine {
             return Ok(vec![self.apply_decoded(id, command, first, position(1))?]);
         };
         let (mut commands, mut bytes) = (vec![command], first.len());
+        let release = release_of(first);
+        open.set_release(release);
         for entry in others {
             bytes += entry.len();
             match decode_group_command(self.shared.reads, entry) {
                 Ok((of, command @ PartitionCommand::Write(_)))
-                    if of == id && bytes <= RUN_BYTES_MAX =>
+                    if of == id && bytes <= RUN_BYTES_MAX && release_of(entry) == release =>
                 {
                     commands.push(command);
                 }
@@ -461,13 +472,13 @@ impl Machine for DataMachine {
             }
         }
         self.shared.unregister_group(self.group);
-        // The snapshot may have what was purged here.
-        self.shared.cleared.forget(&partitions.alive);
-        // A file that was made from damaged records may have the same digests as the snapshot.
+        let mut first = Batch::new();
         for id in partitions.alive.union(&installed.alive) {
+            // The snapshot may have what was purged here.
+            self.shared.cleared.forget(*id, &mut first);
+            // A file that was made from damaged records may have the same digests as the snapshot.
             self.shared.caches.remove(*id);
         }
-        let mut first = Batch::new();
         let gone: BTreeSet<_> = partitions
             .alive
             .difference(&installed.alive)

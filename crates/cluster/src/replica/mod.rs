@@ -18,6 +18,7 @@ mod gate;
 mod group;
 mod jobs;
 mod machine;
+mod reclaiming;
 #[cfg(test)]
 mod tests;
 
@@ -47,6 +48,7 @@ pub use self::gate::{LinkGate, LinkingLags};
 #[doc(hidden)]
 pub use self::group::GroupPartitions;
 pub use self::machine::DataMachine;
+pub use self::reclaiming::Reclaimer;
 pub use crate::config::{INDEX_TAIL_MAX_DEFAULT, INDEX_TAIL_MAX_LEAST};
 use crate::consensus::{Machine, MachineError, MachineFactory};
 pub use crate::routing::Purging; // The path of 0.1.
@@ -190,6 +192,10 @@ impl Replicas {
         &self.shared.staging
     }
 
+    pub(crate) fn storage(&self) -> &Arc<dyn Storage> {
+        &self.shared.storage
+    }
+
     /// Purges of which nothing is left here.
     #[must_use]
     pub fn cleared(&self) -> &Cleared {
@@ -302,6 +308,7 @@ impl Shared {
 
     /// Blocks. Removes the cache file and the links' file; a left-over is harmless, since ids are never reused.
     fn remove_files(&self, partition: PartitionId) {
+        self.cleared.note_removal();
         self.caches.remove(partition);
         if let Err(error) = self.seams.disk.remove_file(&self.index_file(partition)) {
             tracing::warn!(%partition, %error, "cannot remove an index file");
@@ -338,8 +345,8 @@ impl MachineFactory for Replicas {
             }
         }
         self.shared.unregister_group(group);
-        self.shared.cleared.forget(&partitions.alive);
         for partition in &partitions.alive {
+            self.shared.cleared.forget(*partition, &mut batch);
             Partition::drop_state(*partition, &mut batch);
         }
         GroupPartitions::delete(group, &mut batch);

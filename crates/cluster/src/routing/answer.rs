@@ -29,8 +29,7 @@ pub fn execute(partition: &Partition, query: &peer::ReadQuery) -> Result<peer::S
         Query::Status(query) => {
             let mut answer = status(partition);
             if query.measures_records {
-                let bytes = partition.record_bytes();
-                answer.record_bytes = bytes.map_err(|error| Refusal::Storage(error.to_string()))?;
+                answer.record_bytes = usage(partition)?.total();
             }
             Answer::Status(answer)
         }
@@ -43,6 +42,18 @@ pub fn execute(partition: &Partition, query: &peer::ReadQuery) -> Result<peer::S
         _ => return Err(invalid()),
     };
     Ok(served(partition, answer))
+}
+
+/// What a partition uses. Only the first answer of a replica reads its records.
+///
+/// # Errors
+/// When they cannot be read.
+pub fn usage(partition: &Partition) -> Result<engram_core::partition::Usage, Refusal> {
+    if partition.known_usage().is_none() {
+        metrics::counter!("engram_quota_scans_total").increment(1);
+    }
+    let usage = partition.usage();
+    usage.map_err(|error| Refusal::Storage(error.to_string()))
 }
 
 /// An answer and a position that covers all that it shows: it is taken after the read.

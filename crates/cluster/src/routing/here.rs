@@ -10,7 +10,7 @@ use engram_core::partition::{LocalChange, LocalError, Partition};
 use engram_core::planted;
 use engram_core::split::{SplitOutcome, SplitStage};
 use engram_core::spread::Firings;
-use engram_core::storage::StorageError;
+use engram_core::storage::{Fullness, StorageError};
 use engram_core::types::{
     ActorId, EdgeContext, EdgeKey, GroupId, Hlc, NodeId, PartitionId, Release, Sequence, Unit,
 };
@@ -26,13 +26,14 @@ use super::answer;
 use super::backups::Backups;
 use super::digests;
 use super::ports::{Groups, Locals};
-use super::reader::Reader;
+use super::reader::{self, Reader};
 use super::reads::ReadAt;
 use super::refusal::Refusal;
 use super::splits::SPLITTING;
 use super::stamps::{Reading, Stamps};
-use super::{HISTORY_EXPIRED, MODEL_CHANGING};
+use super::{DISK_FULL, HISTORY_EXPIRED, MODEL_CHANGING};
 use crate::config::BackupCuts;
+use crate::consensus::refused_from;
 use crate::control::ClusterMap;
 use crate::liveness::TOO_LATE;
 use crate::seams::Seams;
@@ -94,11 +95,11 @@ impl Here {
                 accepted: Arc::default(),
                 firings: Mutex::default(),
             }),
-            readers: &[],
+            readers: reader::submitted(),
         }
     }
 
-    /// Adds the reads that the server defines.
+    /// Answers these reads instead of the server's, for tests.
     #[doc(hidden)]
     #[must_use]
     pub fn with_readers(self, readers: &'static [Reader]) -> Self {
@@ -254,6 +255,7 @@ impl Here {
         let (group, replica) = self.replica(partition)?;
         self.check_leads(group)?;
         self.check_split(&replica, &command)?;
+        self.check_room(group, &command)?;
         let clock = &self.inner.seams.clock;
         let until = clock.monotonic() + wait;
         let mut removals = None;
@@ -334,6 +336,17 @@ impl Here {
             true => Err(Refusal::Stopped(SPLITTING.into())),
             false => Ok(()),
         }
+    }
+
+    fn check_room(&self, group: GroupId, command: &PartitionCommand) -> Result<(), Refusal> {
+        if refused_from(command).is_none_or(|from| self.inner.groups.fullness() < from) {
+            return Ok(());
+        }
+        // A replica with room takes the leadership over in a moment.
+        Err(match self.inner.map.borrow().replicas(group).len() {
+            1 => Refusal::Invalid(DISK_FULL.into()),
+            _ => Refusal::Stopped(DISK_FULL.into()),
+        })
     }
 
     /// A write with embeddings waits while linking lags.
@@ -531,6 +544,10 @@ impl Here {
         let clock = Arc::clone(&self.inner.seams.clock);
         let until = clock.monotonic() + wait;
         let (_, replica) = self.replica(partition)?;
+        let adds = write.ops.iter().any(|(_, op)| !op.needs_context());
+        if adds && self.inner.groups.fullness() != Fullness::Roomy {
+            return Err(Refusal::Stopped(DISK_FULL.into()));
+        }
         let changes = local_changes(write, self.next_stamp().await?)?;
         let actor = replica.actor(|| ActorId(self.inner.seams.random_id()));
         let accepted = Arc::clone(&self.inner.accepted);

@@ -56,6 +56,10 @@ pub enum HistoryQuestion {
     },
     /// `Vec<MemoryId>`.
     FormerNames(Vec<MemoryHash>),
+    /// `Vec<Anchored>`.
+    Anchors(Vec<Position>),
+    /// `([MergedSide; 2], Sequence)`, of a branch.
+    MergedSides,
 }
 
 impl From<HistoryError> for Refusal {
@@ -107,6 +111,11 @@ pub(super) fn answer(
     Ok(match question {
         HistoryQuestion::Status => record(&partition.history_status()),
         HistoryQuestion::SequenceAt { millis } => record(&partition.sequence_at(millis)?),
+        HistoryQuestion::Anchors(positions) => {
+            let anchors = positions.into_iter().map(|it| partition.anchor(it));
+            let anchors: Result<Vec<_>, _> = anchors.collect();
+            record(&anchors.map_err(HistoryError::from)?)
+        }
         HistoryQuestion::Changes {
             after,
             filter,
@@ -140,6 +149,7 @@ pub(super) fn answer(
                 .extend(differences.map(|it| difference_to_api(it, with_embedding)));
             answer
         }
+        HistoryQuestion::MergedSides => record(&partition.merged_sides()?),
         HistoryQuestion::Plan(spec, from) => plan(partition.plan_merge(&spec, from)?),
         HistoryQuestion::OwnChanges(spec, from) => plan(partition.own_changes(&spec, from)?),
         HistoryQuestion::FormerMemories { filter, after } => {

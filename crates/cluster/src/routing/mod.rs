@@ -47,7 +47,7 @@ use crate::seams::Seams;
 
 pub use accepted::Accepted;
 #[doc(hidden)]
-pub use answer::{api_edge, parse_filter};
+pub use answer::{api_edge, parse_filter, usage};
 pub use backups::{CHUNK_RECORDS_MAX, KNOWN_CHUNKS_MAX};
 pub use deadline::{Deadline, Pauses};
 pub use dialer::{Dialer, link_error};
@@ -56,7 +56,7 @@ pub use history::{HISTORY_EXPIRED, HISTORY_OFF, HistoryQuestion};
 pub use ports::{Groups, LinkError, Links, Locals, Remote};
 pub use purging::Purging;
 #[doc(hidden)]
-pub use reader::Reader;
+pub use reader::{Reader, Readers};
 pub use reads::{Read, ReadAt, ReadError};
 pub use refusal::Refusal;
 pub use server::ForwardService;
@@ -72,6 +72,8 @@ pub const REPLY_TOO_LARGE: &str = "the reply would exceed the limit of 16 MiB";
 /// The reason of the [`Refusal::Invalid`] for a request that was prepared for another model than the
 /// partition has, or that has to wait for a switch. No other replica takes it; the client repeats it.
 pub const MODEL_CHANGING: &str = "the space is switching to another embedding model";
+/// The reason of the refusal of a command that would add data to a full disk.
+pub const DISK_FULL: &str = "the disk is full, so the write was not applied";
 
 /// How long any call may take.
 pub const WAIT_MAX: Duration = Duration::from_secs(60);

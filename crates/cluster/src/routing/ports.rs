@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use engram_core::command::OverlayDelta;
 use engram_core::partition::Partition;
-use engram_core::storage::StorageError;
+use engram_core::storage::{Fullness, StorageError};
 use engram_core::types::{GroupId, Hlc, NodeId, PartitionId, Sequence};
 use engram_proto::peer::{
     AcceptLocalRequest, AcceptLocalResponse, CatchUp, ConfirmRequest, ConfirmResponse,
@@ -59,10 +59,18 @@ pub trait Groups: Send + Sync {
         let _ = group;
         Vec::new()
     }
+    /// Of this node's disk.
+    fn fullness(&self) -> Fullness {
+        Fullness::Roomy
+    }
 }
 
 #[async_trait]
 impl Groups for Consensus {
+    fn fullness(&self) -> Fullness {
+        Self::fullness(self)
+    }
+
     fn leadership(&self, group: GroupId) -> Leadership {
         Self::leadership(self, group)
     }

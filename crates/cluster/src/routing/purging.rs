@@ -1,35 +1,37 @@
-//! Purges: what was forgotten for good leaves the index, the records, the cache file, the log and the snapshots.
+//! Purges: what was forgotten for good leaves the index, the records, the log, the snapshots and the store's files.
 //!
-//! `forget --purge` puts the wish into the log. From then on, on every node, again and again: the
-//! primary asks the log for a generation of the index, one after the other, so that all purges
-//! meanwhile are collected into the next (`Renew`); each replica, once it serves that generation
-//! and has deleted the older records, has its group's log and snapshot compacted. What must hold: a
-//! replica says that a purge is done only then. What it says is kept in memory alone: after a
-//! restart the last step is done again. Metrics: `engram_purges_waiting`,
-//! `engram_purge_renewals_total`.
+//! `forget --purge` puts the request into the log. On every node, one [`Erasure`] at a time takes all purges that a
+//! partition and its branches have applied by then; later ones wait for the next, which [`Pace`] may put off. What
+//! must hold: a replica reports a purge as done only after the last stage of its erasure. Metrics:
+//! `engram_purges_waiting`, `engram_purge_renewals_total`.
+
+mod erasure;
+mod logs;
+mod pace;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
 use engram_core::command::PartitionCommand;
 use engram_core::partition::Partition;
-use engram_core::types::{GroupId, PartitionId, Sequence};
-use engram_proto::convert::encode_group_command;
+use engram_core::types::{GroupId, PartitionId};
 use tokio_util::sync::CancellationToken;
 
-use crate::consensus::{Compaction, Consensus, LogMoment};
+use self::erasure::{Erasure, Step};
+use self::logs::FormerLog;
+use self::pace::Pace;
+use crate::consensus::Consensus;
 use crate::replica::Replicas;
 use crate::routing::Router;
 use crate::seams::Seams;
 
-/// How often purges are looked after.
+/// How often the node looks for purges.
 const PERIOD: Duration = Duration::from_secs(1);
+/// The pause after an erasure has advanced. It doubles up to [`PERIOD`] while none does.
+const PAUSE_MIN: Duration = Duration::from_millis(20);
 /// Longest wait for the log to take a renewal.
 const RENEW_WAIT: Duration = Duration::from_secs(5);
-/// Rounds that cutting a log may take. Raft forgets to delete entries that it meant to delete while
-/// it led and replicated them; a newer snapshot reminds it.
-const COMPACTION_ROUNDS_MAX: u32 = 5;
 
 /// The loop, and what it remembers.
 pub struct Purging {
@@ -37,22 +39,13 @@ pub struct Purging {
     router: Router,
     consensus: Consensus,
     replicas: Arc<Replicas>,
-    compacting: BTreeMap<PartitionId, Compacting>,
-    /// The logs that still have entries of a partition that a split has replaced, with what they
-    /// held when it was dropped; `None` once they are compacted.
-    former: BTreeMap<PartitionId, Option<LogMoment>>,
-}
-
-/// A log that is being compacted.
-#[derive(Clone)]
-struct Compacting {
-    /// A partition that came by a snapshot meanwhile may have in it what was purged.
-    of: Weak<Partition>,
-    /// For purges up to this command.
-    last: Sequence,
-    /// From what the log held then.
-    moment: LogMoment,
-    rounds: u32,
+    /// By the partition from which the others were forked.
+    erasures: BTreeMap<PartitionId, Erasure>,
+    pace: Pace,
+    /// The logs of partitions that a split has replaced.
+    former: BTreeMap<PartitionId, FormerLog>,
+    /// The count of [removals](crate::replica::Cleared::removals) whose bytes have left the store's files.
+    erased_removals: Option<u64>,
 }
 
 impl Purging {
@@ -63,88 +56,94 @@ impl Purging {
             router,
             consensus,
             replicas,
-            compacting: BTreeMap::new(),
+            erasures: BTreeMap::new(),
+            pace: Pace::default(),
             former: BTreeMap::new(),
+            erased_removals: None,
         }
     }
 
     /// Looks after purges until `stop`.
     pub async fn run(mut self, stop: CancellationToken) {
+        let mut pause = PERIOD;
         loop {
             let round = async {
-                self.seams.until_next_look(PERIOD).await;
-                self.round().await;
+                self.seams.until_next_look(pause).await;
                 self.compact_former_logs().await;
+                self.begin_erasures();
+                self.advance_erasures().await
             };
-            tokio::select! {
+            let has_advanced = tokio::select! {
                 biased;
                 () = stop.cancelled() => return,
-                () = round => {}
-            }
-        }
-    }
-
-    async fn round(&mut self) {
-        let partitions = self.replicas.partitions();
-        // They come in the order of their ids.
-        let place = |id: &PartitionId| partitions.binary_search_by_key(id, |(_, open)| open.id());
-        let is_here = |id: &PartitionId| place(id).is_ok();
-        self.compacting.retain(|id, _| is_here(id));
-        self.replicas.cleared().0.lock().retain(|id, _| is_here(id));
-        let mut waiting = 0;
-        for (group, partition) in &partitions {
-            let purges = partition.purges();
-            if purges.asked == 0 || purges.last <= self.replicas.cleared().of(partition.id()) {
-                continue;
-            }
-            waiting += 1;
-            if !self.replicas.purge_cache(partition.id(), purges.last).await {
-                continue;
-            }
-            if !purges.are_begun {
-                // One generation at a time: what is purged meanwhile goes with the next.
-                let leads = self.consensus.leadership(*group).leader == Some(self.router.local());
-                if leads && partition.status().index.generations == 1 {
-                    self.renew(partition).await;
-                }
-            } else if purges.are_served {
-                self.compact(*group, partition, purges.last).await;
-            } else {
-                self.let_go(partition).await;
-            }
-        }
-        metrics::gauge!("engram_purges_waiting").set(f64::from(waiting));
-    }
-
-    /// A split leaves the entries of its parent in a group that other spaces share. No later purge
-    /// would reach them there.
-    async fn compact_former_logs(&mut self) {
-        let map = self.router.map();
-        for (_, place) in map.all_replaced() {
-            let (id, group) = (place.id, place.group);
-            let moment = match self.former.get(&id) {
-                Some(moment) => *moment,
-                None if self.replicas.partition(id).is_some() => None,
-                None => self.consensus.log_moment(group),
+                has_advanced = round => has_advanced,
             };
-            let Some(moment) = moment else { continue };
-            let compaction = self.consensus.compact(group, moment).await;
-            let is_draining = || map.draining().any(|it| it.id == id);
-            let leads = self.router.here().leads(group);
-            if matches!(compaction, Some(Compaction::WantsEntry)) && leads && !is_draining() {
-                // It changes nothing any more.
-                let entry = encode_group_command(map.release, id, &PartitionCommand::Drop);
-                drop(self.consensus.propose(group, entry, RENEW_WAIT).await);
-            }
-            let is_done = matches!(compaction, Some(Compaction::Done));
-            self.former.insert(id, (!is_done).then_some(moment));
+            pause = match (self.erasures.is_empty(), has_advanced) {
+                (true, _) => PERIOD,
+                (false, true) => PAUSE_MIN,
+                (false, false) => (pause * 2).min(PERIOD),
+            };
         }
+    }
+
+    fn begin_erasures(&mut self) {
+        self.erasures.retain(|_, erasure| !erasure.is_outdated());
+        let mut waiting: BTreeMap<PartitionId, (GroupId, Vec<Arc<Partition>>)> = BTreeMap::new();
+        let mut commands = 0;
+        for (group, partition) in self.replicas.partitions() {
+            commands += partition.sequence().0;
+            if partition.purges().last > self.replicas.cleared().of(partition.id()) {
+                let family = waiting.entry(self.root_of(&partition));
+                family.or_insert((group, Vec::new())).1.push(partition);
+            }
+        }
+        let count: usize = waiting.values().map(|(_, family)| family.len()).sum();
+        metrics::gauge!("engram_purges_waiting").set(count as f64);
+
+        let is_working = (self.erasures.values()).any(|it| it.is_working(&self.consensus));
+        let now = self.seams.clock.monotonic();
+        self.pace.observe(now, commands, is_working);
+        if self.pace.allows_erasure() {
+            for (root, (group, family)) in waiting {
+                let begin = || Erasure::new(group, family);
+                self.erasures.entry(root).or_insert_with(begin);
+            }
+        }
+    }
+
+    fn root_of(&self, partition: &Partition) -> PartitionId {
+        let mut root = partition.id();
+        while let Some(fork) = self.replicas.partition(root).and_then(|it| it.fork()) {
+            root = fork.parent;
+        }
+        root
+    }
+
+    /// Takes each erasure as far as it goes. Returns whether one came to another stage.
+    async fn advance_erasures(&mut self) -> bool {
+        let mut has_advanced = false;
+        for (root, mut erasure) in std::mem::take(&mut self.erasures) {
+            let is_finished = loop {
+                match self.step(&mut erasure).await {
+                    Ok(Step::Advanced) => has_advanced = true,
+                    Ok(Step::Waits) => break false,
+                    Ok(Step::Finished) => break true,
+                    Err(error) => {
+                        tracing::error!(partition = %root, %error, "a purge cannot go on");
+                        break false;
+                    }
+                }
+            };
+            if !is_finished {
+                self.erasures.insert(root, erasure);
+            }
+        }
+        has_advanced
     }
 
     /// Asks the log for a generation, through whoever leads the group. With nothing to purge it
     /// changes nothing, and is an entry all the same.
-    async fn renew(&self, partition: &Partition) {
-        let id = partition.id();
+    async fn renew(&self, id: PartitionId) {
         let map = self.router.map();
         let Some((_, place)) = map.partition(id) else {
             return;
@@ -156,64 +155,6 @@ impl Purging {
         match renewed.await {
             Ok(_) => metrics::counter!("engram_purge_renewals_total").increment(1),
             Err(error) => tracing::debug!(partition = %id, %error, "a purge waits"),
-        }
-    }
-
-    /// Deletes the records of older generations, if the newest one serves already: one without a
-    /// window has no job whose commit would do it.
-    async fn let_go(&self, partition: &Arc<Partition>) {
-        let open = Arc::clone(partition);
-        if let Err(error) = self.seams.blocking(move || open.let_go()).await {
-            let id = partition.id();
-            tracing::error!(partition = %id, %error, "cannot let go of an old generation");
-        }
-    }
-
-    /// Has the log and the snapshot let go of what the replica has let go of.
-    async fn compact(&mut self, group: GroupId, partition: &Arc<Partition>, last: Sequence) {
-        let id = partition.id();
-        let goes_on = |it: &&Compacting| {
-            let is_same = std::ptr::eq(it.of.as_ptr(), Arc::as_ptr(partition));
-            is_same && it.last == last && it.rounds < COMPACTION_ROUNDS_MAX
-        };
-        let compacting = match self.compacting.get(&id).filter(goes_on) {
-            Some(begun) => Compacting {
-                rounds: begun.rounds + 1,
-                ..begun.clone()
-            },
-            None => match self.consensus.log_moment(group) {
-                Some(moment) => Compacting {
-                    of: Arc::downgrade(partition),
-                    last,
-                    moment,
-                    rounds: 0,
-                },
-                None => return,
-            },
-        };
-        let moment = compacting.moment;
-        self.compacting.insert(id, compacting);
-        match self.consensus.compact(group, moment).await {
-            Some(Compaction::Done) => {
-                self.compacting.remove(&id);
-                let mut cleared = self.replicas.cleared().0.lock();
-                if partition.is_retired() {
-                    // A snapshot came meanwhile, which may have it.
-                    return;
-                }
-                cleared.insert(id, last);
-                drop(cleared);
-                tracing::info!(partition = %id, sequence = %last, "purges are done here");
-            }
-            // Also where another node leads: it may have been done before this one began.
-            Some(Compaction::WantsEntry) => self.renew(partition).await,
-            // However long it takes: a later moment would ask for another one.
-            Some(Compaction::UnderWay) => {
-                if let Some(compacting) = self.compacting.get_mut(&id) {
-                    compacting.rounds = 0;
-                }
-            }
-            Some(Compaction::Cutting) | None => {}
         }
     }
 }

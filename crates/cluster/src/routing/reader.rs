@@ -15,3 +15,14 @@ pub struct Reader {
     /// The same answer, if it can be given without blocking and in so many steps of about a nanosecond.
     pub answer_within: fn(&Partition, &Query, usize) -> Option<Answer>,
 }
+
+/// All reads of the program. The server submits them at link time, because the released `Here::new` has no
+/// parameter for them and must still answer reads.
+pub struct Readers(pub &'static [Reader]);
+
+inventory::collect!(Readers);
+
+pub(super) fn submitted() -> &'static [Reader] {
+    let first = inventory::iter::<Readers>.into_iter().next();
+    first.map_or(&[], |readers| readers.0)
+}

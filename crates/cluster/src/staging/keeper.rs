@@ -14,6 +14,9 @@ use super::{CLAIMS, Inner, Staging, UNNAMED_KEPT};
 /// How often tables are looked through.
 const PERIOD: Duration = Duration::from_secs(5);
 
+/// While a purge waits, this replaces [`UNNAMED_KEPT`]. A load that needs the table later fetches it again.
+const UNNAMED_KEPT_IN_PURGE: Duration = Duration::from_secs(20);
+
 /// An entry that names a table.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Claim {
@@ -45,9 +48,30 @@ pub async fn keep(
     }
 }
 
+impl Staging {
+    /// Blocks. Removes tables early for a purge, and returns those that stay although no log names them: they may
+    /// hold rows of any partition.
+    pub(crate) fn sweep_for_purge(
+        &self,
+        purged: &dyn Fn(GroupId) -> Option<u64>,
+    ) -> Result<BTreeSet<TableName>, StorageError> {
+        self.inner
+            .sweep_early(purged, UNNAMED_KEPT.saturating_sub(UNNAMED_KEPT_IN_PURGE))
+    }
+}
+
 impl Inner {
     /// Blocks.
     fn sweep(&self, purged: &dyn Fn(GroupId) -> Option<u64>) -> Result<(), StorageError> {
+        self.sweep_early(purged, Duration::ZERO).map(drop)
+    }
+
+    /// Blocks. Tables that no log names go `early` before their time. Returns those of them that stay.
+    fn sweep_early(
+        &self,
+        purged: &dyn Fn(GroupId) -> Option<u64>,
+        early: Duration,
+    ) -> Result<BTreeSet<TableName>, StorageError> {
         let tables = self.storage.tables();
         let here = tables.list()?;
         metrics::gauge!("engram_tables").set(here.len() as f64);
@@ -65,7 +89,7 @@ impl Inner {
             // One that was here when the process began may be of a load that goes on.
             let until = state.kept_until.get(&table).copied();
             let until = until.unwrap_or(now + UNNAMED_KEPT);
-            let is_idle = done.contains(&table) || now >= until;
+            let is_idle = done.contains(&table) || now + early >= until;
             if is_idle && !named.contains(&table) && !state.pinned.contains_key(&table) {
                 tables.remove(&table)?;
                 tracing::info!(%table, "a table of a bulk load is not needed any more");
@@ -73,16 +97,19 @@ impl Inner {
                 kept_until.insert(table, until);
             }
         }
+        let unnamed = kept_until.keys().filter(|table| !named.contains(table));
+        let unnamed = unnamed.copied().collect();
         state.kept_until = kept_until;
         drop(state);
         if over.is_empty() {
-            return Ok(());
+            return Ok(unnamed);
         }
         // After the tables: a claim without a table is harmless.
         let mut batch = Batch::new();
         over.into_iter()
             .for_each(|claim| batch.delete(Family::Metadata, claim.key));
-        self.storage.write(batch, Durability::Buffered)
+        self.storage.write(batch, Durability::Buffered)?;
+        Ok(unnamed)
     }
 
     fn claims(&self) -> Result<Vec<Claim>, StorageError> {
@@ -210,6 +237,20 @@ mod tests {
         drop(load);
         in_log(&*storage, GROUP, 5, table);
         assert!(!sweep());
+    }
+
+    #[test]
+    fn a_purge_waits_briefly_for_a_table_that_no_log_names() {
+        let (staging, storage) = staging();
+        let (unnamed, named) = (table(&*storage, 1), table(&*storage, 2));
+        in_log(&*storage, GROUP, 5, named);
+        let awaited = || staging.sweep_for_purge(&|_| None).expect("swept");
+        assert_eq!(awaited(), BTreeSet::from([unnamed.name]));
+        for until in staging.inner.state.lock().kept_until.values_mut() {
+            *until -= UNNAMED_KEPT_IN_PURGE;
+        }
+        assert_eq!(awaited(), BTreeSet::new());
+        assert_eq!(storage.tables().list().expect("listed"), [named.name]);
     }
 
     #[tokio::test]

@@ -123,6 +123,8 @@ pub enum Failure {
     DirectoryGone { other: Option<NodeId> },
     #[error("node {node} has left the cluster")]
     NodeLeft { node: NodeId, other: Option<NodeId> },
+    #[error("the disk of node {node} is full, so the write was not applied")]
+    DiskFull { node: NodeId },
     #[error("this node's disk failed: {0}")]
     Disk(String),
     /// Another node answered something that makes no sense.

@@ -10,6 +10,7 @@ use engram_proto::v1;
 
 use super::Services;
 use super::add::chunks_of;
+use super::derived::Spared;
 use super::detach::Detaching;
 use super::failure::Failure;
 use super::input;
@@ -104,7 +105,7 @@ impl Services {
                 self.purge_in_branches(&reading, &request.id, &mut branches)
                     .await?;
                 let id = std::slice::from_ref(&request.id);
-                Box::pin(self.purge_derived(&reading, id)).await?;
+                Box::pin(self.purge_semantics_of(&reading, id, &Spared::default())).await?;
                 self.purge_absent(&reading, &former_names).await
             };
             Box::pin(rest).await.map_err(|cause| Failure::Incomplete {
@@ -134,27 +135,45 @@ impl Services {
     ) -> Result<(), Failure> {
         // A delayed repetition must not take apart a document that was added again.
         let id = [forget.id.to_string()];
-        if !self.existing(reading, id, positions).await?.is_empty() {
+        if !self
+            .existing(reading, id.clone(), positions)
+            .await?
+            .is_empty()
+        {
             return Ok(());
         }
+        if forget.purge {
+            Box::pin(self.purge_parts(reading, &id, &Spared::default(), positions)).await?;
+        } else {
+            Box::pin(self.forget_later_chunks(reading, forget, detach, positions)).await?;
+        }
+        self.forget_unused_names(reading, (targets, &[]), forget.purge, positions)
+            .await
+    }
+
+    async fn forget_later_chunks(
+        &self,
+        reading: &Reading<'_>,
+        forget: &Forget,
+        detach: bool,
+        positions: &mut Positions,
+    ) -> Result<(), Failure> {
         let chunks = v1::ForgetWhereRequest {
             space: reading.space.config.name.clone(),
             filter: chunks_of(forget.id.as_str()),
-            purge: forget.purge,
+            purge: false,
             detach,
         };
         loop {
             let forgotten = self.forget_where(chunks.clone(), reading.deadline).await?;
             positions.join(&Positions::from_token(forgotten.token)?);
             if forgotten.complete {
-                break;
+                return Ok(());
             }
             if reading.deadline.has_passed(self.router().seams()) {
                 return Err(Failure::Internal("the deadline has passed".into()));
             }
         }
-        self.forget_unused_names(reading, (targets, &[]), forget.purge, positions)
-            .await
     }
 
     /// A call with an expected version that is repeated after a failure finds its memory gone. It
@@ -180,7 +199,8 @@ impl Services {
             Box::pin(self.forget_derived(&reading, &forget, (&[], true), &mut positions)).await?;
         }
         if forget.purge {
-            Box::pin(self.purge_derived(&reading, &[forget.id.to_string()])).await?;
+            let id = [forget.id.to_string()];
+            Box::pin(self.purge_semantics_of(&reading, &id, &Spared::default())).await?;
         }
         if detached == 0 {
             return Ok(None);

@@ -8,13 +8,15 @@
 use std::collections::BTreeMap;
 
 use engram_cluster::routing::{Deadline, WriteError};
-use engram_core::command::{Op, OpOutcome};
+use engram_core::command::{Expected, Op, OpOutcome};
 use engram_core::limits::LIST_LIMIT_MAX;
 use engram_core::types::MemoryHash;
 use engram_proto::v1;
 use futures::future::join_all;
 
 use super::Services;
+use super::add::is_part_of_document;
+use super::derived::{Spared, derivation_of};
 use super::detach::Detaching;
 use super::failure::{Failure, InputError};
 use super::input;
@@ -72,6 +74,7 @@ impl Services {
         let seams = self.router().seams();
         let last_start = self.router().deadline(reading.deadline.left(seams) / 2);
         let filter = without_names(reading.space, request.filter.clone());
+        let spared = Spared::default();
         let mut query = PageQuery {
             filter: &filter,
             after: None,
@@ -96,7 +99,7 @@ impl Services {
                     &mut progress.positions,
                 ))
                 .await?;
-                Box::pin(self.prepare_purge(reading, &ids)).await?;
+                Box::pin(self.prepare_purge(reading, &ids, &spared)).await?;
             }
             if request.detach && !page.memories.is_empty() {
                 self.detach_listed(reading, request, &hashes, progress)
@@ -107,7 +110,9 @@ impl Services {
             if request.purge {
                 // Also after, for a consolidation that ran meanwhile. What has replaced a semantic
                 // memory may pass the filter too.
-                progress.missed |= Box::pin(self.purge_derived(reading, &ids)).await?;
+                progress.missed |=
+                    Box::pin(self.purge_semantics_of(reading, &ids, &spared)).await?;
+                Box::pin(self.purge_other_chunks(reading, &page.memories, progress)).await?;
             }
             Box::pin(self.forget_unused_names(
                 reading,
@@ -119,7 +124,8 @@ impl Services {
             query.after = page.next;
             if page.next.is_none() && !std::mem::take(&mut progress.missed) {
                 if request.purge {
-                    Box::pin(self.purge_former(reading, &filter)).await?;
+                    Box::pin(self.purge_former(reading, &filter, &spared, Expected::Anything))
+                        .await?;
                 }
                 if request.purge && reading.space.text.is_some() {
                     // Chunks and names that were removed earlier may have been on any partition.
@@ -129,6 +135,27 @@ impl Services {
             }
         }
         Ok(false)
+    }
+
+    /// A document goes whole, even if only its first chunk has passed the filter.
+    async fn purge_other_chunks(
+        &self,
+        reading: &Reading<'_>,
+        listed: &[v1::Memory],
+        progress: &mut Progress,
+    ) -> Result<(), Failure> {
+        let mut documents = Vec::new();
+        for memory in listed {
+            if is_part_of_document(memory) && derivation_of(memory).is_none() {
+                documents.push(memory.id.clone());
+            }
+        }
+        let (spared, positions) = (Spared::default(), &mut progress.positions);
+        let kept = self.existing(reading, documents.clone(), positions).await?;
+        documents.retain(|id| !kept.contains(id));
+        let purged = Box::pin(self.purge_parts(reading, &documents, &spared, positions)).await?;
+        progress.forgotten += purged;
+        Ok(())
     }
 
     async fn detach_listed(

@@ -14,6 +14,7 @@ use futures::future::try_join_all;
 use tokio::sync::oneshot;
 use tonic::Status;
 
+use super::access::Reservation;
 use super::add::{Door, Revisions};
 use super::failure::{Failure, InputError};
 use super::input::{self, Requester};
@@ -61,7 +62,7 @@ impl Services {
     /// was not acknowledged can be sent again under the same request ids.
     pub(crate) fn import_stream(
         &self,
-        batches: Answers<v1::ImportBatch>,
+        batches: Answers<(v1::ImportBatch, Option<Reservation>)>,
     ) -> Answers<v1::ImportAck> {
         let services = self.clone();
         let acks = batches
@@ -75,7 +76,10 @@ impl Services {
 
     /// In a task of its own: what a batch holds while it waits, it holds no longer than it takes, however
     /// slowly the client reads its acknowledgements.
-    async fn import_aside(&self, batch: v1::ImportBatch) -> Result<v1::ImportAck, Status> {
+    async fn import_aside(
+        &self,
+        (batch, room): (v1::ImportBatch, Option<Reservation>),
+    ) -> Result<v1::ImportAck, Status> {
         let services = self.clone();
         let (mut done, acknowledged) = oneshot::channel();
         self.router().seams().spawn("import-batch", async move {
@@ -90,6 +94,7 @@ impl Services {
                 ended = importing => ended,
                 () = done.closed() => return,
             };
+            drop(room);
             drop(done.send(ended));
         });
         let ended = acknowledged.await;

@@ -53,7 +53,7 @@ impl Services {
         input::filter(&request.filter)?;
         let after = after_of(&request.page_token)?;
         let freshness = Freshness::of(request.consistency, request.token)?;
-        let space = self.space_for(&request.space, &freshness, deadline).await?;
+        let mut space = self.space_for(&request.space, &freshness, deadline).await?;
         let query = PageQuery {
             filter: &without_names(&space, request.filter),
             after,
@@ -66,15 +66,16 @@ impl Services {
         let reading = Reading::new(&space, &freshness, deadline);
         let mut positions = Positions::default();
         let page = self.page(&reading, &query, &mut positions).await?;
-        let cursor = match &space.as_of {
+        let cursor = match space.as_of.take() {
             Some(point) => point.cursor.clone(),
             None => Cursor::new(self.router().seams().clock.wall_millis(), page.sequences),
         };
+        let cursor = match space.history.is_some() {
+            true => self.anchored(&space, cursor, deadline).await?.to_string(),
+            false => String::new(),
+        };
         Ok(v1::ListResponse {
-            cursor: space
-                .history
-                .map(|_| cursor.to_string())
-                .unwrap_or_default(),
+            cursor,
             memories: page.memories,
             next_page_token: page.next.map(token_of).unwrap_or_default(),
             token: Some(positions.token()),

@@ -18,7 +18,9 @@ mod consolidate;
 mod context;
 mod controls;
 mod count;
+mod derived;
 mod detach;
+mod disk;
 mod edges;
 mod expiry;
 mod export;
@@ -63,6 +65,7 @@ mod text_reads;
 mod text_writes;
 mod token;
 mod update;
+mod usage;
 mod vectors;
 pub(crate) mod verification;
 mod verify;
@@ -72,7 +75,7 @@ mod writes;
 use std::pin::Pin;
 use std::time::Duration;
 
-use engram_cluster::routing::Reader;
+use engram_cluster::routing::{Reader, Readers};
 use engram_proto::peer;
 use futures::Stream;
 use tonic::Status;
@@ -108,7 +111,12 @@ const READERS: &[Reader] = &[
     reader::<peer::ReachQuery>(),
     reader::<peer::RecallQuery>(),
     reader::<peer::TextQuery>(),
+    reader::<derived::HistoryPurges>(),
+    reader::<derived::SyncVersions>(),
+    reader::<usage::UsageQuery>(),
 ];
+
+inventory::submit!(Readers(READERS));
 
 /// The table of all operations (ADR 0037). It passes itself to the macro `$consumer`: the gRPC door makes its
 /// services from it, [`auth`] the role of each method, and [`access::rules`] the rule of each request.
@@ -141,7 +149,7 @@ macro_rules! operations {
             FindPath: Read, large find_path(it: FindPathRequest) -> FindPathResponse = reads(&it.space);
             Recall: Read, large recall(it: RecallRequest) -> RecallResponse = reads(&it.space);
             Spread: Read, custom spread(it: SpreadRequest) -> Answers<SpreadEvent> as SpreadStream
-                = changes(&it.space).unless(it.reinforcement.is_none());
+                = adds(&it.space, 0, it).unless(it.reinforcement.is_none());
             Import: Write, custom import(_: Streaming<ImportBatch>) -> Answers<ImportAck> as ImportStream;
             BulkLoad: Write, custom bulk_load(_: Streaming<BulkLoadPart>) -> Answers<BulkLoadProgress> as BulkLoadStream;
             Export: Read, custom export(it: ExportRequest) -> Answers<ExportBatch> as ExportStream = reads(&it.space);
@@ -163,7 +171,7 @@ macro_rules! operations {
             PutEdge: Write, once put_edge(it: PutEdgeRequest) -> EdgeChangeResponse = adds(&it.space, 0, it);
             UpdateMany: Write, once update_many(it: UpdateManyRequest) -> ImportAck
                 = adds(&it.space, 0, it).updating(&it.updates);
-            ImportEdges: Write, once import_edges(it: ImportEdgesRequest) -> ImportAck = adds(&it.space, 0, it);
+            ImportEdges: Write, once import_edges(it: ImportEdgesRequest) -> ImportAck = adds_records(&it.space, (0, it.edges.len()), it);
             ReplaceEdges: Write, once replace_edges(it: ReplaceEdgesRequest) -> ReplaceEdgesResponse
                 = match it.edges.is_empty() {
                     true => changes(&it.space),
@@ -179,9 +187,9 @@ macro_rules! operations {
                 };
             Search: Read, large search(it: SearchRequest) -> SearchResponse = reads(&it.space).asking(it.mode(), &it.vector);
             Context: Read, large context(it: ContextRequest) -> ContextResponse = reads(&it.space).asking(it.mode(), &it.vector);
-            IndexKeywords: Admin, once index_keywords(it: IndexKeywordsRequest) -> IndexKeywordsResponse = administers(&it.space);
+            IndexKeywords: Admin, once index_keywords(it: IndexKeywordsRequest) -> IndexKeywordsResponse = administers(&it.space).building(true);
             Reembed: Admin, once reembed(it: ReembedRequest) -> ReembedResponse
-                = administers(&it.space).naming(&it.embedder).unless(it.embedder.is_empty() && !it.cancel);
+                = administers(&it.space).naming(&it.embedder).building(!it.cancel).unless(it.embedder.is_empty() && !it.cancel);
         }
 
         history_server::{History, HistoryServer} with max_encoding_message_size {
@@ -217,7 +225,7 @@ macro_rules! operations {
 
         splits_server::{Splits, SplitsServer} {
             SplitSpace: Admin, repeatable split_space(it: SplitSpaceRequest) -> SplitProgress
-                = administers(&it.name).about(format!("partitions {}", it.partitions)).unless(it.dry_run);
+                = administers(&it.name).building(true).about(format!("partitions {}", it.partitions)).unless(it.dry_run);
             GetSplit: Read, once get_split(it: GetSplitRequest) -> SplitProgress = reads(&it.name);
         }
 
@@ -240,8 +248,26 @@ macro_rules! operations {
             GetQuota: Read, repeatable get_quota(it: GetQuotaRequest) -> GetQuotaResponse = reads(&it.space);
         }
 
+        usage_server::{Usage, UsageServer} {
+            GetUsage: Read, repeatable get_usage(it: GetUsageRequest) -> GetUsageResponse = reads(&it.space);
+        }
+
+        recovery_server::{Recovery, RecoveryServer} with max_encoding_message_size {
+            ExportTenancy: Admin, once export_tenancy(_: ExportTenancyRequest) -> ExportTenancyResponse
+                = administers_cluster(String::new());
+            RestoreKey: Admin, once restore_key(it: RestoreKeyRequest) -> ApiKey
+                = administers_cluster(format!("key {}", quoted(it.key.as_ref().and_then(|it| it.key.as_ref()).map_or("", |it| &it.name))));
+            GetMergeBase: Admin, repeatable get_merge_base(it: GetMergeBaseRequest) -> MergeBase = reads(&it.space);
+            MarkRestore: Admin, repeatable mark_restore(it: MarkRestoreRequest) -> MarkRestoreResponse
+                = administers(&it.space).about(it.mark().as_str_name().to_owned());
+        }
+
+        disks_server::{Disks, DisksServer} {
+            Compact: Admin, once compact(_: CompactRequest) -> CompactResponse = administers_cluster(String::new());
+        }
+
         spaces_server::{Spaces, SpacesServer} {
-            CreateSpace: Admin, once create_space(it: CreateSpaceRequest) -> Space = administers(&it.name).naming(&it.embedder);
+            CreateSpace: Admin, once create_space(it: CreateSpaceRequest) -> Space = administers(&it.name).naming(&it.embedder).building(true);
             ListSpaces: Read, custom list_spaces(_: ListSpacesRequest) -> ListSpacesResponse = lists();
             DescribeSpace: Read, once describe_space(it: DescribeSpaceRequest) -> DescribeSpaceResponse = reads(&it.name);
             DropSpace: Admin, once drop_space(it: DropSpaceRequest) -> DropSpaceResponse = administers(&it.name);

@@ -60,23 +60,18 @@ impl Services {
         Ok(targets.into_iter().collect())
     }
 
-    /// Forgets those of `targets` that are names and that no memory points to, except the `leaving`.
+    /// Forgets what [`Self::unused_name_ids`] finds.
     pub(super) async fn forget_unused_names(
         &self,
         reading: &Reading<'_>,
-        (targets, leaving): (&[MemoryHash], &[MemoryHash]),
+        candidates: (&[MemoryHash], &[MemoryHash]),
         purge: bool,
         positions: &mut Positions,
     ) -> Result<(), Failure> {
-        let leaving: BTreeSet<MemoryHash> = leaving.iter().copied().collect();
-        let mut unused = Vec::new();
-        for part in targets.chunks(VERTICES_PER_QUERY_MAX) {
-            unused.extend(self.unused_names(reading, part, &leaving).await?);
-        }
-        if unused.is_empty() {
+        let ids = self.unused_name_ids(reading, candidates, positions).await?;
+        if ids.is_empty() {
             return Ok(());
         }
-        let ids = self.ids_of(reading, &unused, positions).await?;
         let ops = ids
             .iter()
             .map(|id| input::forget(id, None, purge).map(Op::Forget));
@@ -84,6 +79,21 @@ impl Services {
         self.write_all(reading.space, ops, reading.deadline, positions)
             .await?;
         Ok(())
+    }
+
+    /// Those of `targets` that are names and that no memory points to, except the `leaving`.
+    pub(super) async fn unused_name_ids(
+        &self,
+        reading: &Reading<'_>,
+        (targets, leaving): (&[MemoryHash], &[MemoryHash]),
+        positions: &mut Positions,
+    ) -> Result<Vec<String>, Failure> {
+        let leaving: BTreeSet<MemoryHash> = leaving.iter().copied().collect();
+        let mut unused = Vec::new();
+        for part in targets.chunks(VERTICES_PER_QUERY_MAX) {
+            unused.extend(self.unused_names(reading, part, &leaving).await?);
+        }
+        self.ids_of(reading, &unused, positions).await
     }
 
     async fn unused_names(

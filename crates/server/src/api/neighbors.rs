@@ -109,6 +109,29 @@ impl Services {
         }
     }
 
+    /// The strongest associations in both directions that fit an answer, without decay.
+    pub(super) async fn associations_of(
+        &self,
+        reading: &Reading<'_>,
+        id: &str,
+    ) -> Result<Vec<v1::Edge>, Failure> {
+        let mut query = NeighborsQuery {
+            id: id.to_owned(),
+            limit: NEIGHBORS_MAX as u32,
+            ..Default::default()
+        };
+        loop {
+            let mut positions = Positions::default();
+            let fetched = self
+                .fetch_neighbors(reading, &query, Direction::Both, &mut positions)
+                .await;
+            match fetched {
+                Err(Failure::ReplyTooLarge { .. }) if query.limit > 1 => query.limit /= 2,
+                fetched => return Ok(fetched?.0),
+            }
+        }
+    }
+
     /// Strongest first; and, when there are more, what none of those weighs more than.
     async fn fetch_neighbors(
         &self,

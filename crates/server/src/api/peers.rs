@@ -3,11 +3,13 @@
 use engram_cluster::routing::{ForwardService, MESSAGE_BYTES_MAX};
 use engram_cluster::staging::TablesService;
 use engram_proto::peer::forward_server::ForwardServer;
+use engram_proto::peer::node_disk_server::NodeDiskServer;
 use engram_proto::peer::overlay_server::OverlayServer;
 use engram_proto::peer::spread_server::SpreadServer;
 use tonic::service::Routes;
 
 use super::Services;
+use super::disk::NodeDiskService;
 use super::spread::{SPREAD_MESSAGE_BYTES_MAX, SpreadService};
 
 /// Adds what other nodes call, besides Raft and the control plane.
@@ -25,7 +27,9 @@ pub fn peer_services(routes: Routes, services: &Services) -> Routes {
         .max_decoding_message_size(SPREAD_MESSAGE_BYTES_MAX)
         .max_encoding_message_size(SPREAD_MESSAGE_BYTES_MAX);
     let tables = TablesService::server(services.inner.staging.clone(), services.inner.pace.clone());
+    let disk = NodeDiskServer::new(NodeDiskService(services.reclaimer().clone()));
     routes
+        .add_service(disk)
         .add_service(forward)
         .add_service(tables)
         .add_service(overlay)

@@ -11,7 +11,7 @@ use engram_cluster::liveness::{Clocks, Heartbeats};
 use engram_cluster::membership::{LivenessView, Membership};
 use engram_cluster::overlay::{Handover, OverlayService};
 use engram_cluster::placement::mover::Overlays;
-use engram_cluster::replica::Replicas;
+use engram_cluster::replica::{Reclaimer, Replicas};
 use engram_cluster::routing::{Dialer, Groups, Here, Links, Router};
 use engram_cluster::seams::Seams;
 use engram_cluster::staging::Staging;
@@ -22,8 +22,7 @@ use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    Access, Controls, READERS, REQUESTS_IN_FLIGHT_MAX, admission, consolidate, history, load,
-    reach, spread,
+    Access, Controls, REQUESTS_IN_FLIGHT_MAX, admission, consolidate, history, load, reach, spread,
 };
 use crate::embedding::Embedders;
 
@@ -50,6 +49,7 @@ pub(super) struct Inner {
     pub reach_indexes: reach::Indexes,
     pub room: Arc<load::Room>,
     pub staging: Staging,
+    pub reclaimer: Reclaimer,
     /// What bulk transfers to other nodes keep to.
     pub pace: Pace,
     pub spreads: spread::Registry,
@@ -107,6 +107,7 @@ impl Services {
         } = parts;
         let clocks: Arc<dyn Clocks> = Arc::new(beats.clone());
         let pace = consensus.pace();
+        let reclaimer = Reclaimer::new(seams.clone(), consensus.clone(), Arc::clone(&replicas));
         let groups: Arc<dyn Groups> = Arc::new(consensus);
         let links: Arc<dyn Links> = Arc::new(peers);
         let remote = Arc::new(Dialer::new(
@@ -123,8 +124,7 @@ impl Services {
             Arc::clone(&groups),
             replicas,
             backup_cuts,
-        )
-        .with_readers(READERS);
+        );
         let router = Router::new(seams, plane.watch(), groups, remote, here);
         let spreads =
             spread::Registry::new(router.clone(), Arc::clone(&links), spread_attempt_wait);
@@ -147,6 +147,7 @@ impl Services {
                 reach_indexes: reach::Indexes::default(),
                 room,
                 staging,
+                reclaimer,
                 pace,
                 spreads,
                 clocks,

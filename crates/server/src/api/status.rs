@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use engram_cluster::control::{ClusterMap, ControlRefusal};
 use engram_cluster::routing::{
-    HISTORY_EXPIRED, HISTORY_OFF, LocalWriteError, ReadError, WriteError,
+    DISK_FULL, HISTORY_EXPIRED, HISTORY_OFF, LocalWriteError, ReadError, WriteError,
 };
 use engram_core::command::Rejection;
 use engram_core::device_sync::SyncRefusal;
@@ -121,6 +121,14 @@ const ASK_FOR_LESS: &str =
 const ANOTHER_NODE: &str = "use another node with --endpoint, and stop this one";
 const SEE_SPACES: &str = "engram space list";
 const SEE_NODES: &str = "engram cluster nodes";
+
+fn disk_full() -> Verdict {
+    refused(
+        Code::ResourceExhausted,
+        "DISK_FULL",
+        "free space on that disk, drop spaces, or shorten the retention with engram space alter --history",
+    )
+}
 
 fn judge_local(error: &LocalWriteError) -> Verdict {
     match error {
@@ -283,6 +291,7 @@ fn judge(failure: &Failure) -> Verdict {
             leader: *other,
             ..passing(Code::Unavailable, "NODE_LEFT", ANOTHER_NODE)
         },
+        Failure::DiskFull { .. } => disk_full(),
         Failure::Disk(_) => passing(Code::Internal, "DISK_FAILED", SEE_NODES),
         Failure::Internal(_) => passing(Code::Internal, "INTERNAL", SEE_NODES),
     }
@@ -356,6 +365,11 @@ fn judge_history(failure: &HistoryFailure) -> Verdict {
             "CURSOR_EXPIRED",
             "engram space describe SPACE shows what is kept; to watch, list the space and start from its cursor",
         ),
+        HistoryFailure::Diverged => refused(
+            Code::OutOfRange,
+            "CURSOR_DIVERGED",
+            "list the space again, and start from its cursor",
+        ),
         HistoryFailure::UnknownTag { .. } => {
             refused(Code::NotFound, "UNKNOWN_TAG", "engram tag list SPACE")
         }
@@ -397,7 +411,7 @@ fn judge_sync(failure: &SyncFailure) -> Verdict {
         SyncFailure::Refused(SyncRefusal::UnknownDevice) => refused(
             Code::NotFound,
             "UNKNOWN_DEVICE",
-            "engram sync devices SPACE; if the space was created again or restored: engram sync unregister, then register",
+            "engram sync devices SPACE; if the space was restored or created again: engram sync register",
         ),
         SyncFailure::Refused(SyncRefusal::TooManyDevices) => refused(
             Code::ResourceExhausted,
@@ -493,6 +507,7 @@ fn judge_write(error: &WriteError) -> Verdict {
             "OVERLOADED",
             "try again after a pause",
         ),
+        WriteError::Invalid(reason) if reason == DISK_FULL => disk_full(),
         WriteError::Invalid(_) => refused(Code::InvalidArgument, "INVALID_REQUEST", ""),
         WriteError::Gone { .. } => refused(Code::NotFound, "UNKNOWN_SPACE", SEE_SPACES),
     }
@@ -565,7 +580,7 @@ fn judge_access(failure: &AccessFailure) -> Verdict {
             ..refused(
                 Code::ResourceExhausted,
                 "QUOTA_EXCEEDED",
-                "forget memories or drop branches; see engram quota SPACE",
+                "see what it uses with engram quota SPACE; forget with --purge, drop tags or branches, or shorten the retention",
             )
         },
         AccessFailure::NoTokenFile => refused(

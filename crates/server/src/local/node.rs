@@ -12,7 +12,7 @@ use engram_cluster::os;
 use engram_cluster::repair::STORE;
 use engram_cluster::seams::{Seams, Stream};
 use engram_core::storage::{Family, Storage};
-use engram_core::types::{GroupId, NodeId, PartitionId, Sequence};
+use engram_core::types::{GroupId, NodeId, PartitionId, Release, Sequence};
 
 use super::OpenError;
 use super::net::NoNetwork;
@@ -30,8 +30,10 @@ const READY_WAIT: Duration = Duration::from_secs(5);
 const GUEST_LINGER: Duration = Duration::from_secs(1);
 /// How long it then waits for their calls in flight, such as an export.
 const GUEST_GRACE: Duration = Duration::from_secs(60);
-/// How long a closing holder works on the purges that it accepted, and how often it checks them.
+/// How long a closing holder works on the purges that it accepted.
 const PURGE_WAIT: Duration = Duration::from_secs(600);
+/// How long it works on those that an earlier holder left unfinished. Every command would wait for one that is stuck.
+const EARLIER_PURGE_WAIT: Duration = Duration::from_secs(10);
 const PURGE_PAUSE: Duration = Duration::from_millis(20);
 
 pub struct Node {
@@ -40,6 +42,8 @@ pub struct Node {
     server: Server,
     connections: Connections,
     seams: Seams,
+    /// Those that were here when the node started.
+    partitions: Vec<PartitionId>,
     /// The last purge of each partition when the node started.
     earlier_purges: BTreeMap<PartitionId, Sequence>,
 }
@@ -67,6 +71,7 @@ impl Node {
         // A one-shot command ends before the periodic sweep begins.
         Box::pin(server.sweep_expired()).await;
         Ok(Some(Self {
+            partitions: last_purges(&server).into_keys().collect(),
             earlier_purges: last_purges(&server),
             socket: Socket::serve(path, connections.clone(), &seams),
             server,
@@ -86,28 +91,55 @@ impl Node {
     }
 
     pub async fn stop(mut self: Box<Self>) {
-        self.finish_purges().await;
+        // Before that release no finished purge is stored, so each start would find them all unfinished.
+        let is_known = self.server.plane().map().release >= Release::THIRD;
+        self.finish_purges(if is_known {
+            EARLIER_PURGE_WAIT
+        } else {
+            Duration::ZERO
+        })
+        .await;
         if let Some(socket) = self.socket.take() {
             if !socket.close(&self.seams, GUEST_LINGER).await {
                 self.server.set_shutdown_grace(GUEST_GRACE);
             }
             // A guest may have asked for one meanwhile.
-            self.finish_purges().await;
+            self.finish_purges(Duration::ZERO).await;
         }
+        self.finish_drops().await;
         Box::pin(self.server.stop()).await;
     }
 
+    /// A one-shot command ends before the node would free the space of what it has dropped.
+    async fn finish_drops(&mut self) {
+        let (server, clock) = (&mut self.server, &self.seams.clock);
+        let map = server.plane().map();
+        self.partitions.retain(|id| map.group_of(*id).is_none());
+        if self.partitions.is_empty() || server.is_store_gone() {
+            return;
+        }
+        let end = clock.monotonic() + READY_WAIT;
+        while (self.partitions.iter()).any(|id| server.replicas().partition(*id).is_some())
+            && clock.monotonic() < end
+        {
+            clock.sleep(PURGE_PAUSE).await;
+        }
+        Box::pin(server.free_space()).await;
+    }
+
     /// A purge goes on in the background, and no process may open the directory again for a long time.
-    async fn finish_purges(&mut self) {
+    async fn finish_purges(&mut self, earlier_wait: Duration) {
         let (server, earlier) = (&mut self.server, &mut self.earlier_purges);
         let clock = &self.seams.clock;
-        let end = clock.monotonic() + PURGE_WAIT;
+        let began = clock.monotonic();
         loop {
+            let waited = clock.monotonic().saturating_sub(began);
             let purges = last_purges(server);
             let is_done = |(id, last): (&PartitionId, &Sequence)| {
-                earlier.get(id) == Some(last) || server.replicas().cleared().of(*id) >= *last
+                earlier.get(id) == Some(last) && waited >= earlier_wait
+                    || server.replicas().cleared().of(*id) >= *last
             };
-            if purges.iter().all(is_done) || server.is_store_gone() || clock.monotonic() > end {
+            if purges.iter().all(is_done) || server.is_store_gone() || waited > PURGE_WAIT {
                 *earlier = purges;
                 return;
             }

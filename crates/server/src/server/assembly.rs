@@ -567,6 +567,7 @@ impl Parts {
             stop(),
         );
         seams.spawn("tables", tables);
+        seams.spawn("reclaiming", services.reclaimer().clone().run(stop()));
         self.start_placement(core, membership, beats, services, background);
     }
 
@@ -594,7 +595,7 @@ impl Parts {
             plane: core.plane.clone(),
             consensus: core.consensus.clone(),
             membership: membership.clone(),
-            heartbeats,
+            heartbeats: heartbeats.clone(),
             overlays: services.overlays(),
             pushed: Default::default(),
             begun: Default::default(),
@@ -605,6 +606,7 @@ impl Parts {
             plane: core.plane.clone(),
             consensus: core.consensus.clone(),
             membership: membership.clone(),
+            heartbeats,
         };
         seams.spawn("leaders", leaders.run(stop()));
     }

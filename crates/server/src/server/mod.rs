@@ -56,6 +56,8 @@ use ports::Advertised;
 /// How long a stopping node waits for its tasks to let go of the store.
 const CLOSE_WAIT: Duration = Duration::from_secs(5);
 const CLOSE_PAUSE: Duration = Duration::from_millis(5);
+/// How often a node checks whether its store should be opened again.
+const REOPENING_PERIOD: Duration = Duration::from_secs(5);
 
 /// Why a node does not start.
 #[derive(Debug, thiserror::Error)]
@@ -215,6 +217,21 @@ impl Server {
     /// Removes one batch of expired memories from each partition that this node leads.
     pub async fn sweep_expired(&self) {
         self.services.sweep_partitions().await;
+    }
+
+    /// Frees the disk space of what was dropped, which otherwise happens within a minute.
+    #[cfg(feature = "rocksdb")]
+    pub(crate) fn free_space(&self) -> impl Future<Output = ()> + use<> {
+        let reclaimer = self.services.reclaimer().clone();
+        async move { reclaimer.settle().await }
+    }
+
+    /// Returns when a write has failed on a full disk, and there is room to start the node again.
+    #[doc(hidden)]
+    pub async fn until_restart_helps(&self) {
+        while !self.storage.room().is_some_and(|it| it.wants_reopening) {
+            self.seams.until_next_look(REOPENING_PERIOD).await;
+        }
     }
 
     /// Changes how long [`Self::stop`] waits for requests in flight.

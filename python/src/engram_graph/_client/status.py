@@ -93,7 +93,7 @@ def failure_of(status: Any, address: str) -> AttemptFailed:
     error_class = _CLASSES.get(code, errors.InternalError)
     if detail := _detail_of(status):
         outcome = _OUTCOMES.get(detail.outcome, Outcome.UNKNOWN)
-        if detail.code == "CURSOR_EXPIRED":
+        if detail.code in ("CURSOR_EXPIRED", "CURSOR_DIVERGED"):
             error_class = errors.CursorExpiredError
         elif detail.code == "DIRECTORY_GONE" and not detail.retryable:
             error_class = errors.InvalidError

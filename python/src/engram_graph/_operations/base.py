@@ -16,7 +16,7 @@ from engram_graph._proto import engram_pb2 as pb
 from engram_graph.errors import invalid
 from engram_graph.types import Consistency, SpaceDescription, SpaceInfo
 
-_DESCRIBE = Rpc("Spaces/DescribeSpace", pb.DescribeSpaceResponse, Safety.READ)
+DESCRIBE_SPACE = Rpc("Spaces/DescribeSpace", pb.DescribeSpaceResponse, Safety.READ)
 # A space of that name may have been made again meanwhile.
 DROP_SPACE = Rpc("Spaces/DropSpace", pb.DropSpaceResponse, Safety.ONCE, 1.0)
 
@@ -72,7 +72,7 @@ class SpaceBase:
     async def describe(self) -> SpaceDescription:
         """Returns the settings and the size of the space."""
         request = pb.DescribeSpaceRequest(name=self.name)
-        answer = await self._client.call(_DESCRIBE, request, self._timeout)
+        answer = await self._client.call(DESCRIBE_SPACE, request, self._timeout)
         settings, is_purging = space_info(answer.space), bool(answer.purging)
         return SpaceDescription(
             settings, answer.memories, answer.edges, answer.index_bytes, is_purging

@@ -87,8 +87,16 @@ class Bulk(SpaceBase):
                     acknowledged(batch, ack)
             await importer.finish()
         except BaseException as error:
-            if begun:
-                stored = report.memories + report.edges
+            stored = report.memories + report.edges
+            if (
+                stored
+                and importer.is_settled
+                and isinstance(error, EngramError)
+                and (error.code, error.outcome) == ("QUOTA_EXCEEDED", Outcome.NOT_APPLIED)
+            ):
+                error.add_note(f"{stored} items were stored, and no later ones.")
+                error.outcome = Outcome.PARTIAL
+            elif begun:
                 error.add_note(f"{stored} items were acknowledged; others may have been stored.")
                 # These end the stream, so without an acknowledgement nothing was stored. An only
                 # batch has the outcome that its error gives.

@@ -36,6 +36,13 @@ class Importer:
         self._unanswered: deque[Batch] = deque()
         self._sent = 0
         """How many of the unanswered batches the open stream has carried."""
+        self._was_interrupted = False
+        self._was_refused = False
+
+    @property
+    def is_settled(self) -> bool:
+        """Whether it is known that no unanswered batch was stored."""
+        return not self._unanswered or (self._was_refused and not self._was_interrupted)
 
     async def send(self, batch: Batch) -> None:
         # Batches in flight apply in any order, and the last write of an id has to win.
@@ -72,6 +79,9 @@ class Importer:
                     self._accept(await stream.receive(deadline - time.monotonic()))
                 return
             except AttemptFailed as failure:
+                # A node admits batches in order, and reads none after one that a quota refuses.
+                self._was_refused = failure.error.code == "QUOTA_EXCEEDED"
+                self._was_interrupted |= not self._was_refused
                 stream.cancel()
                 self._stream, self._sent = None, 0
                 deadline = retries.outlast_embedder_pause(failure.error, self._timeout)

@@ -116,7 +116,7 @@ class Memories(SpaceBase):
         """Removes a memory or a document, with its outgoing edges. Returns whether it existed.
 
         `detach` also removes the edges that point to it. `purge` detaches it and erases it from
-        the logs and indexes.
+        the files of every replica, in the background; see `wait_for_purges`.
         """
         request = pb.ForgetRequest(
             id=text_of("the id", id), purge=purge, expected_version=expected_version

@@ -16,7 +16,7 @@ _CREATE_KEY = Rpc("Tenancy/CreateKey", pb.CreateKeyResponse, Safety.REPEATABLE)
 _LIST_KEYS = Rpc("Tenancy/ListKeys", pb.ListKeysResponse, Safety.READ)
 _REVOKE_KEY = Rpc("Tenancy/RevokeKey", pb.ApiKey, Safety.REPEATABLE)
 _SET_QUOTA = Rpc("Tenancy/SetQuota", pb.Quota, Safety.REPEATABLE)
-# Measuring bytes reads the whole space.
+# The first measurement of bytes after a start reads the whole space.
 _GET_QUOTA = Rpc("Tenancy/GetQuota", pb.GetQuotaResponse, Safety.READ, 1.0)
 
 

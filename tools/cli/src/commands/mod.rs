@@ -5,6 +5,7 @@ pub mod backup;
 mod bench;
 pub mod cluster;
 mod code;
+mod compact;
 mod console;
 mod consolidate;
 pub mod edge;
@@ -45,7 +46,7 @@ pub type Running<'a> = LocalBoxFuture<'a, Result<Exit, Failure>>;
 /// call that runs the command. Two parts are optional: `database`, unless the command needs an
 /// existing one, and `accepts_dot` for `--output dot`.
 macro_rules! commands {
-    (|$args:ident, $client:ident, $seams:ident, $open:ident| $($group:ident {$(
+    (|$args:ident, $client:ident, $seams:ident, $open:ident, $matches:ident| $($group:ident {$(
         $(#[$help:meta])* $name:ident($type:ty) => $run:expr
         $(, database: $database:expr)? $(, accepts_dot: $dot:literal)?;
     )*})*) => {
@@ -90,8 +91,9 @@ macro_rules! commands {
                 }
             }
 
-            fn dispatch<'a>(&'a self, $seams: &'a Seams, $open: Option<Open>) -> Running<'a> {
+            fn dispatch<'a>(&'a self, $seams: &'a Seams, $open: Option<Open>, $matches: Option<&'a ArgMatches>) -> Running<'a> {
                 let $client = self.client();
+                #[allow(unused_variables, reason = "not every command has arguments")]
                 match self {
                     $($(Self::$name(WithClient { args: $args, .. }) => Box::pin($run),)*)*
                 }
@@ -101,7 +103,7 @@ macro_rules! commands {
 }
 
 commands! {
-    |args, client, seams, open|
+    |args, client, seams, open, matches|
     Start {
         /// Chunk, embed and link text files, directories and JSON Lines
         ///
@@ -238,11 +240,17 @@ commands! {
             accepts_dot: true;
         /// Compare the digests of every replica of a space and its branches
         Verify(cluster::VerifyArgs) => cluster::verify(args, client);
+        /// Free the disk space of deleted data now, on every node
+        ///
+        /// Nodes do this by themselves where much can be freed. This command rewrites each node's whole store, while
+        /// it serves, and prints the bytes before and after. The exit code is 1 if a node could not finish.
+        Compact(compact::CompactArgs) => compact::run(client, seams);
         /// Back up spaces to a directory; list, check and remove backups
-        Backup(backup::BackupArgs) => backup::run(args, client, seams),
+        Backup(backup::BackupArgs) => backup::run_parsed(args, matches, client, seams),
             database: args.database_use();
-        /// Create spaces from a backup
-        Restore(backup::RestoreArgs) => backup::restore(args, client, seams),
+        /// Create spaces from a backup, with their keys, quotas, schedules and devices
+        #[command(arg = backup::identity_arg())]
+        Restore(backup::RestoreArgs) => backup::restore_parsed(args, matches, client, seams),
             database: args.database_use();
         /// Measure throughput and latency with synthetic data in a scratch space
         ///
@@ -265,7 +273,7 @@ impl ClientCommand {
     /// The failure that the command ends with; the caller prints it.
     pub async fn run(&self, seams: &Seams) -> Result<Exit, Failure> {
         self.check_output()?;
-        self.dispatch(seams, None).await
+        self.dispatch(seams, None, None).await
     }
 
     /// Runs the command that was parsed from `matches`, on its directory if it names one.
@@ -287,7 +295,7 @@ impl ClientCommand {
             self.check_output()?;
             let usage = self.database_use();
             self.client_mut().open_local(usage, open).await?;
-            let ended = self.dispatch(seams, Some(open)).await;
+            let ended = self.dispatch(seams, Some(open), Some(matches)).await;
             self.client().close_local().await;
             ended
         })

@@ -2,7 +2,7 @@
 
 use clap::Args;
 use engram_client::types as v1;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::context::ClientArgs;
 use crate::terminal::failure::{Exit, Failure};
@@ -15,7 +15,7 @@ pub struct QuotaArgs {
     /// Set the limit on memories, or remove it with "none"
     #[arg(long, value_name = "N", value_parser = parse_count)]
     memories: Option<u64>,
-    /// Set the limit on the size of memories and associations, such as 500MB or 2GiB, or "none"
+    /// Set the limit on the size of the space with its indexes, history and branches, such as 500MB or 2GiB, or "none"
     #[arg(long, value_name = "SIZE", value_parser = parse_size)]
     bytes: Option<u64>,
 }
@@ -65,11 +65,21 @@ pub(crate) async fn run(args: &QuotaArgs, client_args: &ClientArgs) -> Result<Ex
     };
     let limit = |number: u64| (number > 0).then_some(number);
     let memories = (measured.map(|it| it.used_memories), limit(quota.memories));
-    let bytes = (measured.and_then(|it| it.used_bytes), limit(quota.bytes));
+    // Nodes before 0.3 do not tell the parts.
+    let parts = match measured {
+        Some(_) => client.usage(&args.space).await.unwrap_or_default(),
+        None => Vec::new(),
+    };
+    let total = parts.iter().map(|it| it.bytes).reduce(u64::saturating_add);
+    let bytes = (
+        total.or(measured.and_then(|it| it.used_bytes)),
+        limit(quota.bytes),
+    );
+    let by_name = Value::from_iter(parts.iter().map(|it| (it.name.as_str(), it.bytes)));
     let value = json!({
         "space": args.space,
         "memories": { "used": memories.0, "limit": memories.1 },
-        "bytes": { "used": bytes.0, "limit": bytes.1 },
+        "bytes": { "used": bytes.0, "limit": bytes.1, "parts": by_name },
     });
     let row = |name: &str, (used, limit): (Option<u64>, Option<u64>)| {
         let shown = |number: Option<u64>, absent: &str| {
@@ -78,10 +88,16 @@ pub(crate) async fn run(args: &QuotaArgs, client_args: &ClientArgs) -> Result<Ex
         vec![name.to_owned(), shown(used, "-"), shown(limit, "none")]
     };
     client_args.output.print(&value, || {
-        table(
-            &["RESOURCE", ">USED", ">LIMIT"],
-            [row("memories", memories), row("bytes", bytes)],
-        )
+        let totals = [row("memories", memories), row("bytes", bytes)];
+        let part = |it: &v1::UsagePart| {
+            vec![
+                format!("  {}", it.name),
+                it.bytes.to_string(),
+                String::new(),
+            ]
+        };
+        let rows = totals.into_iter().chain(parts.iter().map(part));
+        table(&["RESOURCE", ">USED", ">LIMIT"], rows)
     })?;
     Ok(Exit::Ok)
 }

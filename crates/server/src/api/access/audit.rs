@@ -18,6 +18,7 @@ use tokio::sync::Notify;
 use tonic::Status;
 
 use super::limiter::Bucket;
+use super::meter::Reservation;
 use super::principal::{Identity, Principal};
 use super::quoted;
 use super::rules::{Effect, Need};
@@ -152,7 +153,8 @@ pub(super) struct AuditLog {
 }
 
 /// Records a call when it is dropped. A call that was cancelled has the result `unknown`.
-pub(crate) struct Receipt(Option<Box<Pending>>);
+/// It also holds a write's room in its quota.
+pub(crate) struct Receipt(Option<Box<Pending>>, Option<Reservation>);
 
 struct Pending {
     log: Arc<AuditLog>,
@@ -162,6 +164,11 @@ struct Pending {
 }
 
 impl Receipt {
+    pub(super) fn holding(mut self, room: Option<Reservation>) -> Self {
+        self.1 = room;
+        self
+    }
+
     /// Records how the call ended.
     pub fn finish(mut self, failure: Option<&Status>) {
         if let Some(pending) = &mut self.0 {
@@ -170,10 +177,11 @@ impl Receipt {
     }
 
     /// For a message of a stream, whose result comes later.
-    pub(super) fn admitted(mut self) {
+    pub(super) fn admitted(mut self) -> Option<Reservation> {
         if let Some(pending) = &mut self.0 {
             pending.entry.result = "admitted".to_owned();
         }
+        self.1.take()
     }
 }
 
@@ -217,20 +225,23 @@ impl AuditLog {
                 false => Kind::TenantChange,
             },
             Effect::Write(_) if self.config.level >= AuditLevel::Writes => Kind::Write,
-            Effect::Read | Effect::Write(_) | Effect::Administer => return Receipt(None),
+            Effect::Read | Effect::Write(_) | Effect::Administer => return Receipt(None, None),
         };
-        Receipt(Some(Box::new(Pending {
-            log: Arc::clone(self),
-            seams: seams.clone(),
-            kind,
-            entry: Entry::new(
-                principal,
-                need.operation,
-                need.space(),
-                &need.detail,
-                "unknown",
-            ),
-        })))
+        Receipt(
+            Some(Box::new(Pending {
+                log: Arc::clone(self),
+                seams: seams.clone(),
+                kind,
+                entry: Entry::new(
+                    principal,
+                    need.operation,
+                    need.space(),
+                    &need.detail,
+                    "unknown",
+                ),
+            })),
+            None,
+        )
     }
 
     pub fn record(&self, seams: &Seams, kind: Kind, entry: impl FnOnce() -> Entry) {

@@ -5,15 +5,16 @@ use futures::stream;
 use prost::Message as _;
 use tonic::{Status, Streaming};
 
-use super::{AccessFailure, Principal, rules};
+use super::{AccessFailure, Principal, Reservation, rules};
 use crate::api::{Answers, Services};
 
 impl Services {
+    /// Each batch comes with the room that it holds in its quota.
     pub(crate) fn authorized_batches(
         &self,
         principal: Principal,
         batches: Streaming<v1::ImportBatch>,
-    ) -> Answers<v1::ImportBatch> {
+    ) -> Answers<(v1::ImportBatch, Option<Reservation>)> {
         let start = (self.clone(), principal, batches, true);
         Box::pin(stream::try_unfold(
             start,
@@ -24,11 +25,11 @@ impl Services {
                 if !is_first {
                     services.pace(&principal).await;
                 }
-                services
+                let room = services
                     .authorize(&principal, rules::import(&batch))
                     .await?
                     .admitted();
-                Ok(Some((batch, (services, principal, batches, false))))
+                Ok(Some(((batch, room), (services, principal, batches, false))))
             },
         ))
     }
@@ -51,7 +52,8 @@ impl Services {
                 }
                 let (space, memories, bytes) = so_far.unwrap_or_else(|| (part.space.clone(), 0, 0));
                 let memories = memories + part.memories.len() as u64;
-                let bytes = bytes + part.encoded_len() as u64;
+                let records = part.memories.len() + part.edges.len();
+                let bytes = bytes + rules::stored_bytes(records, part.encoded_len());
                 services
                     .authorize(&principal, rules::bulk_load(&space, memories, bytes))
                     .await?

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use engram_cluster::control::tenancy::{Key, TenancyChange, WILDCARD};
+use engram_cluster::control::tenancy::{Key, KeyHash, TenancyChange, WILDCARD};
 use engram_cluster::control::{ControlCommand, ControlRefusal};
 use engram_cluster::routing::Deadline;
 use engram_core::limits::SPACE_NAME_BYTES_MAX;
@@ -64,7 +64,11 @@ fn check_secret(secret: &str) -> Result<(), Failure> {
     }
 }
 
-fn key_of(request: v1::CreateKeyRequest, secret: &str, now_millis: u64) -> Result<Key, Failure> {
+pub(super) fn key_of(
+    request: v1::CreateKeyRequest,
+    hash: KeyHash,
+    now_millis: u64,
+) -> Result<Key, Failure> {
     tokens::check_name(&request.name)
         .map_err(|reason| invalid(format!("invalid key name: {reason}")))?;
     let role = match request.role() {
@@ -76,7 +80,6 @@ fn key_of(request: v1::CreateKeyRequest, secret: &str, now_millis: u64) -> Resul
         }
     };
     check_patterns(&request.spaces)?;
-    check_secret(secret)?;
     in_range("the rate", request.rate, 0, KEY_RATE_MAX)?;
     in_range("the device rate", request.device_rate, 0, KEY_RATE_MAX)?;
     let lifetime = request.lifetime_millis;
@@ -84,7 +87,7 @@ fn key_of(request: v1::CreateKeyRequest, secret: &str, now_millis: u64) -> Resul
         return Err(invalid("the lifetime of a key is at most 36500 days"));
     }
     Ok(Key {
-        hash: *blake3::hash(secret.as_bytes()).as_bytes(),
+        hash,
         name: request.name,
         role,
         spaces: request.spaces,
@@ -96,7 +99,7 @@ fn key_of(request: v1::CreateKeyRequest, secret: &str, now_millis: u64) -> Resul
     })
 }
 
-fn api_key(key: &Key) -> v1::ApiKey {
+pub(super) fn api_key(key: &Key) -> v1::ApiKey {
     let role = match key.role {
         Role::Read => v1::KeyRole::Read,
         Role::Write => v1::KeyRole::Write,
@@ -120,10 +123,7 @@ impl Services {
         mut request: v1::CreateKeyRequest,
         deadline: Deadline,
     ) -> Result<v1::CreateKeyResponse, Failure> {
-        self.require_finished_upgrade("an API key")?;
-        if self.is_open() {
-            return Err(AccessFailure::NoTokenFile.into());
-        }
+        self.check_takes_keys()?;
         let seams = self.router().seams();
         let mut secret = std::mem::take(&mut request.secret);
         if secret.is_empty() {
@@ -134,18 +134,32 @@ impl Services {
                 let _ = write!(secret, "{byte:02x}");
             }
         }
-        let key = key_of(request, &secret, seams.clock.wall_millis())?;
-        let created = self.change_tenancy(TenancyChange::CreateKey(key.clone()), deadline);
+        check_secret(&secret)?;
+        let hash = *blake3::hash(secret.as_bytes()).as_bytes();
+        let key = key_of(request, hash, seams.clock.wall_millis())?;
+        self.store_key(key.clone(), deadline).await?;
+        // After a repetition, the map has the times of the first attempt.
+        let stored = self.router().map().tenancy.keys.get(&key.hash).cloned();
+        let key = Some(api_key(stored.as_deref().unwrap_or(&key)));
+        Ok(v1::CreateKeyResponse { key, secret })
+    }
+
+    pub(super) fn check_takes_keys(&self) -> Result<(), Failure> {
+        self.require_finished_upgrade("an API key")?;
+        match self.is_open() {
+            true => Err(AccessFailure::NoTokenFile.into()),
+            false => Ok(()),
+        }
+    }
+
+    pub(super) async fn store_key(&self, key: Key, deadline: Deadline) -> Result<(), Failure> {
+        let created = self.change_tenancy(TenancyChange::CreateKey(key), deadline);
         created.await.map_err(|failure| match failure {
             Failure::Refused(ControlRefusal::Conflict { reason }) => {
                 Failure::from(AccessFailure::KeyExists(reason))
             }
             other => other,
-        })?;
-        // After a repetition, the map has the times of the first attempt.
-        let stored = self.router().map().tenancy.keys.get(&key.hash).cloned();
-        let key = Some(api_key(stored.as_deref().unwrap_or(&key)));
-        Ok(v1::CreateKeyResponse { key, secret })
+        })
     }
 
     pub(crate) async fn list_keys(

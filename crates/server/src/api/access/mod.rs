@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! headers   authenticate   token or key, role of the method, rate of the key
-//! message   authorize      spaces of the operation (`rules`), rate of the device, embedder, quota
+//! message   authorize      spaces of the operation (`rules`), rate of the device, embedder, disks, quota
 //! stream    recheck        the key is still valid
 //! ```
 //!
@@ -15,9 +15,11 @@ mod embedders;
 mod keys;
 mod lease;
 mod limiter;
+mod meter;
 mod principal;
 mod quotas;
 pub(crate) mod rules;
+mod stored_keys;
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -32,6 +34,7 @@ pub(crate) use self::audit::Receipt;
 use self::audit::{AuditLog, Kind};
 use self::lease::Lease;
 use self::limiter::Limiter;
+pub(crate) use self::meter::Reservation;
 use self::principal::Identity;
 pub(crate) use self::principal::Principal;
 use self::quotas::Meters;
@@ -263,16 +266,24 @@ impl Services {
             allowed = self.check_embedder(key, &need).await;
         }
         if allowed.is_ok()
+            && let Some((space, bytes)) = need.space().zip(need.added_bytes())
+        {
+            allowed = self.check_disks(space, bytes);
+        }
+        let mut room = None;
+        if allowed.is_ok()
             && let (Effect::Write(growth), Some(space)) = (&need.effect, need.space())
         {
-            allowed = self.check_quota(space, growth).await;
+            let checked = self.check_quota(space, &need, *growth).await;
+            allowed = checked.map(|reserved| room = reserved);
         }
         match allowed {
             Ok(()) => Ok(self
                 .inner
                 .access
                 .audit
-                .receipt(self.router().seams(), principal, &need)),
+                .receipt(self.router().seams(), principal, &need)
+                .holding(room)),
             Err(failure) => Err(self.refuse(
                 principal,
                 need.operation,

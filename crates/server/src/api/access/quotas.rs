@@ -1,7 +1,7 @@
 //! Quotas: setting them, measuring what spaces use, and refusing writes that would exceed them.
 //!
-//! A node adds the writes that it admits to its last measurement. It measures again when that is old,
-//! and before it refuses, so that room which was freed a moment ago counts.
+//! Partitions keep their usage as it changes, so a measurement only asks them. A node adds the writes that it has
+//! admitted since (`meter`), and measures again whenever the answer could depend on what those have really added.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,120 +10,76 @@ use std::time::Duration;
 use engram_cluster::control::tenancy::{Quota, TenancyChange, root_space};
 use engram_cluster::routing::{CHUNK_RECORDS_MAX, Deadline};
 use engram_core::device_sync::{Model, Push};
+use engram_core::limits::CONTENT_BYTES_MAX;
+use engram_core::types::Release;
 use engram_proto::convert::{decode_chunk, decode_record};
 use engram_proto::peer::StatusQuery;
 use engram_proto::peer::read_query::Query;
 use engram_proto::peer::served::Answer;
 use engram_proto::v1;
 use parking_lot::Mutex;
-use tokio::sync::watch;
 
 use super::AccessFailure;
 use super::keys::{can_begin_space_name, invalid};
-use super::rules::Growth;
+use super::meter::{
+    Amount, Estimate, MEASURE_PAUSE, QUOTA_WAIT, Reservation, SharedMeter, Verdict,
+};
+use super::rules::{Growth, Need, stored_bytes};
 use crate::api::Services;
 use crate::api::failure::Failure;
 use crate::api::history::linearizable;
 use crate::api::reads::unfit;
 
-/// A write starts a measurement if the last one is older.
-const MEASURE_AFTER: Duration = Duration::from_secs(1);
-/// How long a write waits for a measurement before it is decided by the estimate.
-const MEASURE_WAIT: Duration = Duration::from_millis(500);
 const MEASURE_LIMIT: Duration = Duration::from_secs(60);
-const MEASURE_PAUSE_MIN: Duration = Duration::from_millis(10);
-/// Measuring bytes reads all records, so the pause after it is this many times as long.
+/// The pause after a failed measurement, and before a refused write is worth repeating.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+/// A node of 0.2 reads all records to measure bytes, so the pause after that is this many times as long.
 const SCAN_PAUSE_FACTOR: u32 = 20;
+/// Terms, vectors, history and the records of sync can make a write this many times larger than it looks.
+const GROWTH_FACTOR: u64 = 16;
+/// A text may become a chunk or a name for so many of its bytes.
+const TEXT_BYTES_PER_MEMORY: u64 = 128;
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct Usage {
-    memories: u64,
-    bytes: u64,
-}
-
-impl Usage {
-    fn plus(self, other: Self) -> Self {
-        Self {
-            memories: self.memories.saturating_add(other.memories),
-            bytes: self.bytes.saturating_add(other.bytes),
-        }
-    }
-}
-
-/// What a node knows of the usage of one space.
+/// By the name of the space.
 #[derive(Default)]
-struct Meter {
-    measured: Usage,
-    /// Admitted before the running measurement began, and since then.
-    admitted: [Usage; 2],
-    /// When the last measurement began.
-    began: Option<Duration>,
-    next_begins: Duration,
-    is_wanted: bool,
-    has_task: bool,
-    /// Why the last measurement failed.
-    failure: Option<Failure>,
-}
-
-impl Meter {
-    fn used(&self) -> Usage {
-        self.measured.plus(self.admitted[0]).plus(self.admitted[1])
-    }
-
-    /// The usage, the growth, the limit and the unit of what `growth` would exceed.
-    fn exceeded(&self, quota: Quota, growth: Usage) -> Option<(u64, u64, u64, &'static str)> {
-        let used = self.used();
-        let limits = [
-            (used.memories, growth.memories, quota.memories, "memories"),
-            (used.bytes, growth.bytes, quota.bytes, "bytes"),
-        ];
-        limits.into_iter().find(|&(used, more, limit, _)| {
-            limit > 0 && more > 0 && used.saturating_add(more) > limit
-        })
-    }
-}
-
-type SharedMeter = Arc<watch::Sender<Meter>>;
-
-/// By the name of the space, with the quota that each was started for.
-#[derive(Default)]
-pub(super) struct Meters(Mutex<BTreeMap<String, (Quota, SharedMeter)>>);
+pub(super) struct Meters(Mutex<BTreeMap<String, (bool, Arc<SharedMeter>)>>);
 
 impl Meters {
-    fn of(&self, space: &str, quota: Quota, quotas: &BTreeMap<String, Quota>) -> SharedMeter {
-        let mut meters = self.0.lock();
-        if let Some((_, meter)) = meters.get(space).filter(|(of, _)| *of == quota) {
+    /// A meter measures bytes only if it was started for a limit on them.
+    fn of(&self, space: &str, quota: Quota, quotas: &BTreeMap<String, Quota>) -> Arc<SharedMeter> {
+        let (mut meters, has_bytes) = (self.0.lock(), quota.bytes > 0);
+        if let Some((_, meter)) = meters.get(space).filter(|(of, _)| *of == has_bytes) {
             return Arc::clone(meter);
         }
         meters.retain(|space, _| quotas.contains_key(space));
-        let meter = Arc::new(watch::Sender::new(Meter::default()));
-        meters.insert(space.to_owned(), (quota, Arc::clone(&meter)));
+        let meter = Arc::<SharedMeter>::default();
+        meters.insert(space.to_owned(), (has_bytes, Arc::clone(&meter)));
         meter
     }
 }
 
 /// A page of a push that only removes is allowed over quota.
-fn growth_of_push(record: &[u8]) -> Usage {
+fn growth_of_push(record: &[u8]) -> Amount {
     let Ok((_, push)) = decode_record::<(Model, Push)>(record) else {
-        return Usage::default();
+        return Amount::default();
     };
     let written = push.memories.iter().filter(|it| it.state.image.is_some());
     let memories = written.count() as u64;
     match memories > 0 || push.edges.iter().any(|it| it.addition.is_some()) {
-        true => Usage {
+        true => Amount {
             memories,
             bytes: record.len() as u64,
         },
-        false => Usage::default(),
+        false => Amount::default(),
     }
 }
 
 /// A chunk that does not decode is refused later, with its cause.
-fn growth_of_chunk(chunk: &[u8]) -> Usage {
+fn growth_of_chunk(chunk: &[u8]) -> Amount {
     let ops = decode_chunk(chunk, CHUNK_RECORDS_MAX).unwrap_or_default();
-    Usage {
+    Amount {
         memories: ops.iter().filter(|op| op.memory().is_some()).count() as u64,
-        bytes: chunk.len() as u64,
+        bytes: stored_bytes(ops.len(), chunk.len()),
     }
 }
 
@@ -175,10 +131,7 @@ impl Services {
         if quota == Quota::default() {
             self.space(space, deadline).await?;
         }
-        let used = match quota.bytes {
-            0 => self.measure(space, quota, deadline).await?,
-            _ => self.recent_usage(space, quota, deadline).await?,
-        };
+        let used = self.measure(space, quota, deadline).await?;
         Ok(v1::GetQuotaResponse {
             quota: Some(api_quota(quota)),
             used_memories: used.memories,
@@ -186,152 +139,149 @@ impl Services {
         })
     }
 
-    /// The usage from the measurements that writes use too, so that callers cannot make a node scan more often.
-    async fn recent_usage(
-        &self,
-        space: &str,
-        quota: Quota,
-        deadline: Deadline,
-    ) -> Result<Usage, Failure> {
-        let seams = self.router().seams();
-        let (meter, now) = (self.meter_of(space, quota), seams.clock.monotonic());
-        let is_final = |it: &Meter| it.began >= Some(now) || it.next_begins >= now + MEASURE_WAIT;
-        if !is_final(&meter.borrow()) {
-            self.ask_for_measurement(&meter, space, quota);
-        }
-        let mut meter = meter.subscribe();
-        let measured = async {
-            let meter = meter.wait_for(is_final).await.ok()?;
-            Some(meter.failure.clone().map_or(Ok(meter.used()), Err))
-        };
-        let measured = seams.timeout(deadline.left(seams), measured).await;
-        measured.ok().flatten().unwrap_or(Err(Failure::Busy {
-            what: "measurements of this space's usage",
-            limit: 1,
-        }))
-    }
-
-    fn meter_of(&self, space: &str, quota: Quota) -> SharedMeter {
-        (self.inner.access.meters).of(space, quota, &self.router().map().tenancy.quotas)
-    }
-
     fn quota_of(&self, space: &str) -> Quota {
         let quota = self.router().map().tenancy.quotas.get(space).copied();
         quota.unwrap_or_default()
     }
 
+    /// Admits a write, and holds its room for as long as the reservation lives.
     pub(super) async fn check_quota(
         &self,
         revision: &str,
-        growth: &Growth<'_>,
-    ) -> Result<(), Failure> {
+        need: &Need<'_>,
+        growth: Growth<'_>,
+    ) -> Result<Option<Reservation>, Failure> {
         let space = root_space(revision);
         let quota = self.quota_of(space);
-        let (growth, is_stored) = match *growth {
-            _ if quota == Quota::default() => return Ok(()),
-            Growth::None => return Ok(()),
-            Growth::Known { memories, bytes } => (Usage { memories, bytes }, true),
-            Growth::Load { memories, bytes } => (Usage { memories, bytes }, false),
-            Growth::Push(record) => (growth_of_push(record), true),
-            Growth::Chunk(chunk) => (growth_of_chunk(chunk), true),
-        };
-        let meter = self.meter_of(space, quota);
-        Box::pin(self.refresh(&meter, space, quota, growth)).await;
-        let (now, mut verdict) = (self.router().seams().clock.monotonic(), Ok(()));
-        meter.send_if_modified(|meter| {
-            match meter.exceeded(quota, growth) {
-                Some((used, more, limit, unit)) => {
-                    let wait = meter.next_begins.saturating_sub(now).max(MEASURE_AFTER);
-                    let space = space.to_owned();
-                    verdict = Err(AccessFailure::Quota {
-                        space,
-                        used,
-                        more,
-                        limit,
-                        unit,
-                        wait,
-                    });
-                }
-                None if is_stored => meter.admitted[1] = meter.admitted[1].plus(growth),
-                None => {}
+        let likely = match growth {
+            _ if quota == Quota::default() => return Ok(None),
+            Growth::None => Amount::default(),
+            Growth::Known { memories, bytes } | Growth::Load { memories, bytes } => {
+                Amount { memories, bytes }
             }
-            false
-        });
-        Ok(verdict?)
-    }
-
-    /// Asks for a measurement if one is due, and waits for it if the decision may depend on it.
-    async fn refresh(&self, meter: &SharedMeter, space: &str, quota: Quota, growth: Usage) {
-        let seams = self.router().seams();
-        let now = seams.clock.monotonic();
-        let (is_due, waits) = {
-            let meter = meter.borrow();
-            let is_old = meter.began.is_none_or(|began| now > began + MEASURE_AFTER);
-            let is_in_doubt = meter.began.is_none() || meter.exceeded(quota, growth).is_some();
-            (
-                is_old || is_in_doubt,
-                is_in_doubt && meter.next_begins < now + MEASURE_WAIT,
-            )
+            Growth::Push(record) => growth_of_push(record),
+            Growth::Chunk(chunk) => growth_of_chunk(chunk),
         };
-        if is_due {
-            self.ask_for_measurement(meter, space, quota);
+        if likely == Amount::default() {
+            return Ok(None);
         }
-        if waits {
-            let mut meter = meter.subscribe();
-            let measured = async { meter.wait_for(|it| it.began >= Some(now)).await.is_ok() };
-            let _ = seams.timeout(MEASURE_WAIT, measured).await;
+        let mut write = self.estimate(revision, need, likely);
+        let checked = write.likely;
+        if matches!(growth, Growth::Load { .. }) {
+            // The total so far, which the next part repeats.
+            write = Estimate::default();
+        }
+        let meters = &self.inner.access.meters;
+        let shared = meters.of(space, quota, &self.router().map().tenancy.quotas);
+        match Box::pin(self.decide(&shared, (space, quota), checked, write)).await {
+            Verdict::Admit => Ok(Some(Reservation { shared, write })),
+            Verdict::Refuse((used, more, limit, unit)) => Err(AccessFailure::Quota {
+                space: space.to_owned(),
+                used,
+                more,
+                limit,
+                unit,
+                wait: RETRY_PAUSE,
+            }
+            .into()),
+            Verdict::Undecided => Err(Failure::Busy {
+                what: "writes to a space that is close to its quota",
+                limit: 1,
+            }),
         }
     }
 
-    fn ask_for_measurement(&self, meter: &SharedMeter, space: &str, quota: Quota) {
-        let mut needs_task = false;
-        meter.send_if_modified(|meter| {
-            meter.is_wanted = true;
-            needs_task = !std::mem::replace(&mut meter.has_task, true);
-            false
-        });
-        if needs_task {
-            let measuring = self
-                .clone()
-                .keep_measuring(Arc::clone(meter), space.to_owned(), quota);
-            self.router().seams().spawn("quota", measuring);
+    fn estimate(&self, revision: &str, need: &Need<'_>, mut likely: Amount) -> Estimate {
+        let map = self.router().map();
+        let embedded =
+            (map.space(revision)).filter(|it| need.texts.embeds && it.embedder().is_some());
+        let vector_bytes = embedded.map_or(0, |it| u64::from(it.config.dimension) * 4);
+        let derived = u64::from(need.texts.stores) * likely.bytes / TEXT_BYTES_PER_MEMORY;
+        likely.bytes += likely.memories * vector_bytes;
+        let possible = Amount {
+            memories: likely.memories + derived,
+            bytes: likely.bytes * GROWTH_FACTOR + need.updates * CONTENT_BYTES_MAX as u64,
+        };
+        Estimate { likely, possible }
+    }
+
+    /// Waits until it is known whether `growth` fits, but no longer than [`QUOTA_WAIT`]. If it is admitted,
+    /// `write` is open in the meter.
+    async fn decide(
+        &self,
+        shared: &Arc<SharedMeter>,
+        (space, quota): (&str, Quota),
+        growth: Amount,
+        write: Estimate,
+    ) -> Verdict {
+        let seams = self.router().seams();
+        let arrived = seams.clock.monotonic();
+        let attempt = || {
+            let (now, mut verdict, mut needs_task) =
+                (seams.clock.monotonic(), Verdict::Undecided, false);
+            shared.meter.send_if_modified(|meter| {
+                verdict = meter.verdict(quota, growth, arrived, now);
+                if verdict == Verdict::Admit {
+                    meter.open(write);
+                }
+                if meter.needs_measurement(verdict, arrived) {
+                    meter.is_wanted = true;
+                    needs_task = !std::mem::replace(&mut meter.has_task, true);
+                }
+                false
+            });
+            if needs_task {
+                let (services, shared) = (self.clone(), Arc::clone(shared));
+                seams.spawn(
+                    "quota",
+                    services.keep_measuring(shared, space.to_owned(), quota),
+                );
+            }
+            verdict
+        };
+        let mut changes = shared.meter.subscribe();
+        let first = attempt();
+        if first != Verdict::Undecided {
+            return first;
         }
+        let waiting = async {
+            let _turn = shared.turn.lock().await;
+            loop {
+                let verdict = attempt();
+                if verdict != Verdict::Undecided || changes.changed().await.is_err() {
+                    return verdict;
+                }
+            }
+        };
+        let waited = seams.timeout(QUOTA_WAIT, waiting).await;
+        waited.unwrap_or_else(|_| attempt())
     }
 
     /// Measures until no call has asked for more.
-    async fn keep_measuring(self, meter: SharedMeter, space: String, quota: Quota) {
-        let clock = &self.router().seams().clock;
+    async fn keep_measuring(self, shared: Arc<SharedMeter>, space: String, quota: Quota) {
+        let (clock, meter) = (&self.router().seams().clock, &shared.meter);
         let mut goes_on = true;
         while goes_on {
             let next_begins = meter.borrow().next_begins;
             clock
                 .sleep(next_begins.saturating_sub(clock.monotonic()))
                 .await;
-            meter.send_modify(|meter| {
-                meter.is_wanted = false;
-                meter.admitted = [meter.admitted[0].plus(meter.admitted[1]), Usage::default()];
-            });
             let (began, deadline) = (clock.monotonic(), self.router().deadline(MEASURE_LIMIT));
-            let measured = Box::pin(self.measure(&space, quota, deadline)).await;
-            let ended = clock.monotonic();
+            meter.send_modify(|meter| meter.begin_measurement(began));
+            let measured = self.across_splits(|| Box::pin(self.measure(&space, quota, deadline)));
+            let (measured, ended) = (measured.await, clock.monotonic());
+            let scans = quota.bytes > 0 && self.require_nodes_of(Release::THIRD, "").is_err();
+            let pause = match &measured {
+                Ok(_) if scans => ((ended - began) * SCAN_PAUSE_FACTOR).min(MEASURE_LIMIT),
+                Ok(_) => MEASURE_PAUSE,
+                Err(error) => {
+                    tracing::warn!(%error, "cannot measure a space; its quota goes by an estimate");
+                    RETRY_PAUSE
+                }
+            };
             meter.send_modify(|meter| {
-                meter.failure = measured.as_ref().err().cloned();
-                let pause = match measured {
-                    Ok(usage) => {
-                        (meter.measured, meter.admitted[0]) = (usage, Usage::default());
-                        let factor = if quota.bytes > 0 {
-                            SCAN_PAUSE_FACTOR
-                        } else {
-                            0
-                        };
-                        ((ended - began) * factor).clamp(MEASURE_PAUSE_MIN, MEASURE_LIMIT)
-                    }
-                    Err(error) => {
-                        tracing::warn!(%error, "cannot measure a space; its quota goes by an estimate");
-                        ((ended - began) * SCAN_PAUSE_FACTOR).clamp(MEASURE_AFTER, MEASURE_LIMIT)
-                    }
-                };
-                (meter.began, meter.next_begins) = (Some(began), ended + pause);
+                meter.end_measurement(measured.ok());
+                meter.next_begins = ended + pause;
                 meter.has_task = meter.is_wanted;
                 goes_on = meter.is_wanted;
             });
@@ -345,11 +295,8 @@ impl Services {
         name: &str,
         quota: Quota,
         deadline: Deadline,
-    ) -> Result<Usage, Failure> {
-        if quota.bytes > 0 {
-            metrics::counter!("engram_quota_scans_total").increment(1);
-        }
-        let (map, mut usage) = (self.router().map(), Usage::default());
+    ) -> Result<Amount, Failure> {
+        let (map, mut usage) = (self.router().map(), Amount::default());
         let spaces = Vec::from_iter(map.spaces.values().filter(|it| it.root_name() == name));
         for space in spaces {
             let reading = linearizable(space, deadline);
@@ -361,7 +308,7 @@ impl Services {
                 let Answer::Status(status) = read.answer else {
                     return Err(unfit("a status"));
                 };
-                usage = usage.plus(Usage {
+                usage = usage.plus(Amount {
                     memories: status.memories,
                     bytes: status.record_bytes,
                 });

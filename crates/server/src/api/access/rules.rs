@@ -19,6 +19,9 @@ pub(crate) struct Need<'a> {
     pub(super) effect: Effect<'a>,
     pub(super) device: Option<DeviceId>,
     pub(super) texts: Texts<'a>,
+    /// Memories of which it may copy the whole into history, however little it changes.
+    pub(super) updates: u64,
+    builds: bool,
     /// What an administrative change asks for, for the audit log.
     pub(super) detail: String,
 }
@@ -67,6 +70,8 @@ impl<'a> Need<'a> {
             effect,
             device: None,
             texts: Texts::default(),
+            updates: 0,
+            builds: false,
             detail: String::new(),
         }
     }
@@ -76,6 +81,23 @@ impl<'a> Need<'a> {
             Reach::Space(space) | Reach::Spaces(space, _) => Some(space),
             Reach::Listing | Reach::Cluster => None,
         }
+    }
+
+    /// The bytes that the request brings, if it makes its space larger.
+    pub(super) fn added_bytes(&self) -> Option<u64> {
+        match self.effect {
+            Effect::Write(Growth::Known { bytes, .. } | Growth::Load { bytes, .. }) => Some(bytes),
+            Effect::Write(Growth::Push(record) | Growth::Chunk(record)) => {
+                Some(record.len() as u64)
+            }
+            Effect::Administer => self.builds.then_some(0),
+            Effect::Write(Growth::None) | Effect::Read => None,
+        }
+    }
+
+    /// An administrative change that needs disk space.
+    fn building(self, builds: bool) -> Self {
+        Self { builds, ..self }
     }
 
     pub(super) fn role(&self) -> Role {
@@ -150,7 +172,11 @@ impl<'a> Need<'a> {
 
     fn updating(self, updates: &[UpdateRequest]) -> Self {
         let texts = Texts::of_updates(updates);
-        Self { texts, ..self }
+        Self {
+            texts,
+            updates: updates.len() as u64,
+            ..self
+        }
     }
 
     fn about(self, detail: String) -> Self {
@@ -167,8 +193,24 @@ fn changes(space: &str) -> Need<'_> {
     Need::new(Reach::Space(space), Effect::Write(Growth::None))
 }
 
+/// What a memory or an association takes at least beyond its bytes in a request: keys, times and index entries.
+const RECORD_OVERHEAD_BYTES: usize = 96;
+
+pub(super) fn stored_bytes(records: usize, request_bytes: usize) -> u64 {
+    (request_bytes + records * RECORD_OVERHEAD_BYTES) as u64
+}
+
 fn adds<'a>(space: &'a str, memories: usize, request: &impl Message) -> Need<'a> {
-    let (memories, bytes) = (memories as u64, request.encoded_len() as u64);
+    adds_records(space, (memories, 0), request)
+}
+
+fn adds_records<'a>(
+    space: &'a str,
+    (memories, edges): (usize, usize),
+    request: &impl Message,
+) -> Need<'a> {
+    let bytes = stored_bytes(memories + edges, request.encoded_len());
+    let memories = memories as u64;
     Need::new(
         Reach::Space(space),
         Effect::Write(Growth::Known { memories, bytes }),
@@ -240,7 +282,12 @@ pub(crate) fn cluster_status(_: &StatusRequest) -> Need<'_> {
 
 pub(super) fn import(batch: &ImportBatch) -> Need<'_> {
     let need = match batch.chunk.is_empty() {
-        true => adds(&batch.space, batch.memories.len(), batch).remembering(&batch.memories),
+        true => adds_records(
+            &batch.space,
+            (batch.memories.len(), batch.edges.len()),
+            batch,
+        )
+        .remembering(&batch.memories),
         false => {
             let effect = Effect::Write(Growth::Chunk(&batch.chunk));
             Need::new(Reach::Space(&batch.space), effect).storing_texts()

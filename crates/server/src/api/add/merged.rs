@@ -21,7 +21,7 @@ use crate::api::token::{Freshness, Positions};
 
 /// A document that differs between the sides of a conflict.
 pub struct MergedDocument {
-    id: String,
+    pub id: String,
     /// One side has several chunks.
     is_chunked: bool,
     /// The conflict is over the first chunk's content, and not only over its marks.

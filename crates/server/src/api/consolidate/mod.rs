@@ -14,6 +14,7 @@ mod rules;
 mod schedule;
 mod settle;
 mod stored;
+mod successor;
 mod summaries;
 mod survey;
 
@@ -30,6 +31,7 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
+pub(super) use self::stored::semantic_filter;
 use super::failure::Failure;
 use super::reads::Reading;
 use super::token::{Freshness, Positions};

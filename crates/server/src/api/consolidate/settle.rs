@@ -156,7 +156,14 @@ impl Run {
             let owner = owner_of(present.memories[0], &record.within);
             (update.set_properties).extend(owner.map(|owner| (record.within.clone(), owner)));
         }
-        batch.edges.extend(present.edges(id)?);
+        // An episode that joins again keeps its association, or the lack of one, as its user has left it.
+        // One that differs without an update was forgotten, with its associations, and created again.
+        let is_new = |episode: &MemoryId| {
+            let stored = episodes.get(episode.as_str());
+            record.settled.iter().all(|it| it.id != *episode)
+                || stored.is_some_and(|it| it.created_millis == it.updated_millis)
+        };
+        batch.edges.extend(present.edges(id, is_new)?);
         batch.memories.push(Op::Update(update));
         batch.groups.push(v1::ConsolidatedGroup {
             id: id.to_string(),

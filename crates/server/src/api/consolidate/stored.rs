@@ -24,7 +24,7 @@ const MEMORIES_PER_READ: usize = 128;
 
 pub(super) type ById = HashMap<String, v1::Memory>;
 
-pub(super) fn semantic_filter() -> String {
+pub(in crate::api) fn semantic_filter() -> String {
     format!("label = {SEMANTIC_LABEL:?}")
 }
 
@@ -52,6 +52,15 @@ pub(super) fn member_of(memory: &v1::Memory, within: &str) -> Result<Member, Inp
     let owner = owner_of(memory, within);
     let (content, vector) = (&memory.content, &memory.embedding);
     Ok(Member::new(id, owner.as_ref(), content, vector))
+}
+
+/// Whether the association is as [`Present::edges`] wrote it.
+pub(super) fn is_as_consolidated(edge: &v1::Edge) -> bool {
+    let source = edge.properties.get(SOURCE).cloned().map(Value::try_from);
+    edge.relation == INSTANCE_OF
+        && edge.evidence == 1.0
+        && edge.properties.len() == 1
+        && matches!(source, Some(Ok(Value::Text(source))) if source == EDGE_SOURCE)
 }
 
 /// Members that are still stored as they were, and what follows from them.
@@ -91,8 +100,12 @@ impl<'a> Present<'a> {
         place.map_or("", |place| &self.memories[place].content)
     }
 
-    /// The associations to their semantic memory. Writing them again changes no weight.
-    pub fn edges(&self, to: &MemoryId) -> Result<Vec<Op>, InputError> {
+    /// The associations of the wanted ones to their semantic memory. Writing them again changes no weight.
+    pub fn edges(
+        &self,
+        to: &MemoryId,
+        is_wanted: impl Fn(&MemoryId) -> bool,
+    ) -> Result<Vec<Op>, InputError> {
         let relation = input::relation(INSTANCE_OF)?;
         let edge = |(member, weight): (&Member, &Unit)| {
             Op::PutEdge(PutEdge {
@@ -108,7 +121,8 @@ impl<'a> Present<'a> {
             })
         };
         let weighted = self.members.iter().zip(&self.centroid.closeness);
-        Ok(weighted.map(edge).collect())
+        let wanted = weighted.filter(|(member, _)| is_wanted(&member.id));
+        Ok(wanted.map(edge).collect())
     }
 }
 

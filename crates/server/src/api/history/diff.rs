@@ -73,6 +73,8 @@ impl Services {
         }
         self.check_kept(&base, &from, deadline).await?;
         self.check_kept(&target, &to, deadline).await?;
+        let from = self.anchored(&base, from, deadline).await?;
+        let to = self.anchored(&target, to, deadline).await?;
         let first = v1::DiffBatch {
             differences: Vec::new(),
             base_cursor: from.to_string(),

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use engram_cluster::control::{PartitionRecord, SpaceRecord};
 use engram_cluster::routing::HistoryQuestion;
-use engram_core::history::Position;
+use engram_core::history::{Anchor, Position};
 use engram_core::types::PartitionId;
 use engram_proto::v1;
 use futures::FutureExt as _;
@@ -28,6 +28,9 @@ const PAGES_KEPT: usize = 4;
 
 /// The partition, the filter, and whether embeddings are sent.
 type FeedKey = (PartitionId, String, bool);
+
+/// A position, and what ties it to this history.
+type Place = (Position, Option<Anchor>);
 
 /// The feeds that have watchers on this node.
 #[derive(Default)]
@@ -59,6 +62,7 @@ struct Recent {
 #[derive(Clone, Copy)]
 struct Progress {
     position: Position,
+    anchor: Option<Anchor>,
     confirmed_at: Duration,
     is_caught_up: bool,
     had_changes: bool,
@@ -96,8 +100,17 @@ impl Source {
         let waits_beyond = (start.is_caught_up && !confirms).then_some(from.sequence);
         let asked = (self.services).ask_history(&reading, self.place, (&question, waits_beyond));
         let ((position, has_more), answer): ((Position, bool), _) = asked.await?;
+        let mut anchor = start.anchor;
+        if position != from {
+            let (partition, deadline) = ((&*self.space, self.place), router.deadline(WAIT_DEFAULT));
+            let asked = self
+                .services
+                .anchors_at(partition, vec![position], deadline);
+            anchor = asked.await?.pop().flatten();
+        }
         let end = Progress {
             position,
+            anchor,
             confirmed_at: match confirms {
                 true => clock.monotonic(),
                 false => start.confirmed_at,
@@ -163,7 +176,7 @@ pub(super) struct Follower {
 
 impl Follower {
     /// The next changes and the position after them; none when the feed was only confirmed.
-    pub async fn next(&mut self) -> Result<(PartitionId, Position, Vec<v1::Change>), Failure> {
+    pub async fn next(&mut self) -> Result<(PartitionId, Place, Vec<v1::Change>), Failure> {
         loop {
             let start = self.progress;
             let shared = match self.shares {
@@ -179,7 +192,8 @@ impl Follower {
                 }
             };
             if !changes.is_empty() || self.progress.confirmed_at > start.confirmed_at {
-                return Ok((self.feed.source.place.id, self.progress.position, changes));
+                let place = (self.progress.position, self.progress.anchor);
+                return Ok((self.feed.source.place.id, place, changes));
             }
         }
     }
@@ -187,11 +201,16 @@ impl Follower {
     fn enter(&mut self, page: &Page) -> Vec<v1::Change> {
         let Progress {
             position,
+            anchor,
             confirmed_at,
             ..
         } = self.progress;
         self.progress = Progress {
             position: page.end.position.max(position),
+            anchor: match page.end.position > position {
+                true => page.end.anchor,
+                false => anchor,
+            },
             confirmed_at: page.end.confirmed_at.max(confirmed_at),
             ..page.end
         };
@@ -206,7 +225,7 @@ impl Services {
         space: &Arc<SpaceRecord>,
         place: PartitionRecord,
         request: &v1::WatchRequest,
-        position: Position,
+        (position, anchor): Place,
     ) -> Follower {
         let key = (place.id, request.filter.clone(), request.with_embedding);
         let mut feeds = self.inner.feeds.0.lock();
@@ -225,6 +244,7 @@ impl Services {
         feeds.insert(key, Arc::downgrade(&feed));
         let progress = Progress {
             position,
+            anchor,
             confirmed_at: self.router().seams().clock.monotonic(),
             is_caught_up: false,
             had_changes: false,

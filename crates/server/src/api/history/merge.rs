@@ -302,6 +302,15 @@ impl Services {
                     what: "the merge is applied, but documents that both sides changed must be added again",
                     cause: cause.to_string(),
                 })?;
+            if target.parent().is_some_and(|(parent, _)| *parent == source) {
+                let documents = Vec::from_iter(plan.documents.iter().map(|it| it.id.clone()));
+                Box::pin(self.repeat_purges(&reading, source, &documents))
+                    .await
+                    .map_err(|cause| Failure::Incomplete {
+                        what: "the merge is applied, but the purges of the branch must be repeated",
+                        cause: cause.to_string(),
+                    })?;
+            }
             return Ok(response(State::Merged, plan, Some(&applied)));
         }
         // The target has changed since the plan.

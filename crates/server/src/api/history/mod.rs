@@ -1,8 +1,10 @@
 //! The change feed, revisions, tags, branches and merges (ADR 0026).
 
+mod anchors;
 mod diff;
 mod feeds;
 mod merge;
+mod merge_base;
 mod merge_job;
 mod merge_plan;
 mod pins;
@@ -52,6 +54,10 @@ pub enum HistoryFailure {
     Off,
     #[error("{HISTORY_EXPIRED}")]
     Expired,
+    #[error(
+        "the cursor belongs to another history: the space was restored, rolled back or created again"
+    )]
+    Diverged,
     #[error("space {space:?} has no tag {tag:?}")]
     UnknownTag { space: String, tag: String },
     #[error("{0:?} names a point in the past, which this call does not take")]

@@ -16,29 +16,20 @@ use crate::api::failure::Failure;
 use crate::api::reads::unfit;
 use crate::api::token::Positions;
 
-pub(super) fn api_tag(name: &str, tag: &Pinned) -> v1::Tag {
+pub(super) fn api_tag(name: &str, cursor: &Cursor) -> v1::Tag {
     v1::Tag {
         name: name.to_owned(),
-        cursor: tag.cursor.to_string(),
-        millis: tag.cursor.millis as i64,
+        cursor: cursor.to_string(),
+        millis: cursor.millis as i64,
     }
 }
 
-pub(super) fn api_branch(map: &ClusterMap, space: &SpaceRecord) -> Option<v1::Branch> {
-    let (parent, fork) = space.parent()?;
-    Some(branch_of(
-        space.config.name.clone(),
-        map.spaces.get(parent)?,
-        fork,
-    ))
-}
-
-fn branch_of(name: String, parent: &SpaceRecord, fork: &Pinned) -> v1::Branch {
+fn branch_of(name: String, parent: &SpaceRecord, fork: &Cursor) -> v1::Branch {
     v1::Branch {
         name,
         parent: parent.config.name.clone(),
-        cursor: fork.cursor.to_string(),
-        millis: fork.cursor.millis as i64,
+        cursor: fork.to_string(),
+        millis: fork.millis as i64,
     }
 }
 
@@ -53,6 +44,22 @@ fn check_name(name: &str) -> Result<(), HistoryFailure> {
 }
 
 impl Services {
+    /// `None` unless the space is a branch.
+    pub(super) async fn api_branch(
+        &self,
+        map: &ClusterMap,
+        space: &SpaceRecord,
+        deadline: Deadline,
+    ) -> Result<Option<v1::Branch>, Failure> {
+        let parent = space.parent();
+        let Some((parent, fork)) = parent.and_then(|(id, fork)| Some((map.spaces.get(id)?, fork)))
+        else {
+            return Ok(None);
+        };
+        let fork = self.anchored(parent, fork.cursor.clone(), deadline).await?;
+        Ok(Some(branch_of(space.config.name.clone(), parent, &fork)))
+    }
+
     pub(crate) async fn create_tag(
         &self,
         request: v1::CreateTagRequest,
@@ -124,7 +131,7 @@ impl Services {
         revision: &str,
         named: impl FnOnce(Pinned) -> HistoryChange,
         deadline: Deadline,
-    ) -> Result<(SpaceRecord, Pinned), Failure> {
+    ) -> Result<(SpaceRecord, Cursor), Failure> {
         let (space, at) = match revision.contains(POINT_SEPARATOR) {
             true => self
                 .resolved(revision, deadline)
@@ -139,12 +146,14 @@ impl Services {
             .await?;
         let naming = async {
             let pinned = self.pin(&space, pin, at.as_ref(), deadline).await?;
-            self.change_history(&space, named(pinned.clone()), deadline)
+            let cursor = self
+                .anchored(&space, pinned.cursor.clone(), deadline)
                 .await?;
-            Ok(pinned)
+            self.change_history(&space, named(pinned), deadline).await?;
+            Ok(cursor)
         };
         match naming.await {
-            Ok(pinned) => Ok((space, pinned)),
+            Ok(cursor) => Ok((space, cursor)),
             Err(failure) => {
                 drop(
                     self.change_history(&space, HistoryChange::Abandon(pin), deadline)

@@ -6,11 +6,13 @@ use std::collections::BTreeSet;
 use engram_cluster::control::SpaceRecord;
 use engram_cluster::routing::HistoryQuestion;
 use engram_core::command::{Expected, Forget, Op, OpOutcome};
+use engram_core::limits::LIST_LIMIT_MAX;
 use engram_core::partition::HistoryStatus;
 use engram_core::types::{MemoryHash, MemoryId, SpaceId};
 use engram_proto::v1;
 
 use super::linearizable;
+use crate::api::derived::{Spared, parsed};
 use crate::api::failure::Failure;
 use crate::api::reads::Reading;
 use crate::api::token::Positions;
@@ -18,7 +20,10 @@ use crate::api::{Services, input};
 
 impl Services {
     /// The space's own branches. Its pins tell whether this node's map knows them all.
-    async fn branches_of(&self, reading: &Reading<'_>) -> Result<Vec<SpaceRecord>, Failure> {
+    pub(in crate::api) async fn branches_of(
+        &self,
+        reading: &Reading<'_>,
+    ) -> Result<Vec<SpaceRecord>, Failure> {
         if self.require_finished_upgrade("history").is_err() {
             return Ok(Vec::new());
         }
@@ -85,6 +90,7 @@ impl Services {
         &self,
         reading: &Reading<'_>,
         ids: &[String],
+        spared: &Spared,
     ) -> Result<(), Failure> {
         if ids.is_empty() {
             return Ok(());
@@ -95,23 +101,44 @@ impl Services {
             .collect::<Result<_, _>>()?;
         for branch in self.branches_of(reading).await? {
             let reading = linearizable(&branch, reading.deadline);
-            Box::pin(self.prepare_purge(&reading, ids)).await?;
+            Box::pin(self.prepare_purge(&reading, ids, &Spared::default())).await?;
             self.purge_all(&reading, forgets.clone()).await?;
         }
-        Box::pin(self.purge_derived(reading, ids)).await?;
+        Box::pin(self.purge_semantics_of(reading, ids, spared)).await?;
         let hashes = Vec::from_iter(forgets.iter().map(|forget| forget.id.hash()));
-        let names = self.former_names(reading, &hashes).await?;
+        let mut names = self.former_names(reading, &hashes).await?;
+        names.retain(|name| !spared.memories.contains(&name.hash()));
         self.purge_absent(reading, &names).await
     }
 
-    /// Purges the forgotten memories of which history has a version that passes the filter.
+    /// Purges what [`Self::former_memories`] finds. A device sends no purge that expects an absent memory.
     pub(in crate::api) async fn purge_former(
         &self,
         reading: &Reading<'_>,
         filter: &str,
+        spared: &Spared,
+        expected: Expected,
     ) -> Result<(), Failure> {
+        let former = self.former_memories(reading, filter, spared).await?;
+        for ids in former.chunks(LIST_LIMIT_MAX) {
+            Box::pin(self.prepare_purge(reading, ids, spared)).await?;
+            self.purge_all(reading, purges(&parsed(ids)?, expected)?)
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// The forgotten memories of which history has a version that passes the filter. No other side answers
+    /// for this history, so only those that a page brings are spared.
+    pub(in crate::api) async fn former_memories(
+        &self,
+        reading: &Reading<'_>,
+        filter: &str,
+        spared: &Spared,
+    ) -> Result<Vec<String>, Failure> {
+        let mut found = Vec::new();
         if self.require_finished_upgrade("history").is_err() {
-            return Ok(());
+            return Ok(found);
         }
         for place in &reading.space.partitions {
             let mut after = None;
@@ -120,21 +147,17 @@ impl Services {
                     filter: filter.to_owned(),
                     after,
                 };
-                let ((ids, next), _): ((Vec<MemoryId>, _), _) =
+                let ((mut ids, next), _): ((Vec<MemoryId>, _), _) =
                     self.ask_history(reading, *place, (&question, None)).await?;
-                self.prepare_purge(
-                    reading,
-                    &Vec::from_iter(ids.iter().map(MemoryId::to_string)),
-                )
-                .await?;
-                self.purge_all(reading, if_absent(&ids)?).await?;
+                ids.retain(|id| !spared.memories.contains(&id.hash()));
+                found.extend(ids.iter().map(MemoryId::to_string));
                 after = next;
                 if after.is_none() {
                     break;
                 }
             }
         }
-        Ok(())
+        Ok(found)
     }
 
     /// The names that earlier versions of these memories linked to.
@@ -157,7 +180,10 @@ impl Services {
         reading: &Reading<'_>,
         ids: &[MemoryId],
     ) -> Result<(), Failure> {
-        let ops = if_absent(ids)?.into_iter().map(Op::Forget).collect();
+        let ops = purges(ids, Expected::Absent)?
+            .into_iter()
+            .map(Op::Forget)
+            .collect();
         self.write_all(
             reading.space,
             ops,
@@ -186,8 +212,7 @@ impl Services {
     }
 }
 
-fn if_absent(ids: &[MemoryId]) -> Result<Vec<Forget>, Failure> {
-    let expected = Expected::Absent;
+fn purges(ids: &[MemoryId], expected: Expected) -> Result<Vec<Forget>, Failure> {
     let forget = |id: &MemoryId| {
         Ok(Forget {
             expected,

@@ -8,7 +8,7 @@ use engram_core::types::Release;
 use engram_proto::v1;
 use futures::future::try_join_all;
 
-use super::pins::{api_branch, api_tag};
+use super::pins::api_tag;
 use crate::api::Services;
 use crate::api::failure::{Failure, InputError};
 
@@ -97,6 +97,14 @@ impl Services {
         let tags = space.history.iter().flat_map(|history| &history.tags);
         let mut tags = Vec::from_iter(tags);
         tags.sort_by_key(|(_, tag)| (tag.cursor.millis, tag.pin));
+        let mut cursors = Vec::from_iter(tags.iter().map(|(_, tag)| tag.cursor.clone()));
+        self.anchor_all(&space, &mut cursors, deadline).await?;
+        let mut branches = Vec::new();
+        for branch in Vec::from_iter(descendants(&map, &space)) {
+            branches.push(self.api_branch(&map, branch, deadline));
+        }
+        let branches = try_join_all(branches).await?;
+        let branch = self.api_branch(&map, &space, deadline).await?;
         let floors = statuses
             .iter()
             .map(|status| status.floor_millis.filter(|_| status.is_on));
@@ -113,12 +121,11 @@ impl Services {
                 .unwrap_or(0) as i64,
             tags: tags
                 .into_iter()
-                .map(|(name, tag)| api_tag(name, tag))
+                .zip(&cursors)
+                .map(|((name, _), cursor)| api_tag(name, cursor))
                 .collect(),
-            branches: descendants(&map, &space)
-                .filter_map(|it| api_branch(&map, it))
-                .collect(),
-            branch: api_branch(&map, &space),
+            branches: branches.into_iter().flatten().collect(),
+            branch,
             merging_from: source.map(|it| it.config.name.clone()).unwrap_or_default(),
         })
     }

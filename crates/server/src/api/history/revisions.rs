@@ -34,6 +34,7 @@ impl Services {
     ) -> Result<v1::GetCursorResponse, Failure> {
         let (space, cursor) = self.resolved(&request.revision, deadline).await?;
         self.check_kept(&space, &cursor, deadline).await?;
+        let cursor = self.anchored(&space, cursor, deadline).await?;
         Ok(v1::GetCursorResponse {
             cursor: cursor.to_string(),
         })
@@ -153,17 +154,23 @@ impl Services {
         deadline: Deadline,
     ) -> Result<Point, Failure> {
         let cursor = if text.starts_with(CURSOR_PREFIX) {
-            let cursor =
+            let given =
                 Cursor::parse(text).ok_or_else(|| invalid(text, "is not a whole cursor"))?;
-            let Some(cursor) = space.translate(&cursor) else {
+            let Some(mut cursor) = space.translate(&given) else {
                 if !space.splits().pending.is_empty()
-                    || cursor.positions.len() > space.partitions.len()
+                    || given.positions.len() > space.partitions.len()
                 {
                     // This node may not know of a split yet. If it learns of one, the call is repeated.
                     self.space_as_read(space, deadline).await?;
                 }
-                return Err(invalid(text, "is a cursor of another space or branch"));
+                let map = self.router().map();
+                let mut others = map.spaces.values();
+                return Err(match others.any(|it| it.translate(&given).is_some()) {
+                    true => invalid(text, "is a cursor of another space or branch"),
+                    false => HistoryFailure::Diverged.into(),
+                });
             };
+            Box::pin(self.check_anchors(space, (&given, &mut cursor), deadline)).await?;
             cursor
         } else if text.starts_with(|first: char| first.is_ascii_alphabetic()) {
             return self.tagged(space, text, deadline).await;

@@ -45,10 +45,11 @@ impl Services {
         })?;
         let space = self.space_with_history(&request.space, deadline).await?;
         let from = Some(request.from.as_str()).filter(|from| !from.is_empty());
-        let mut cursor = self.cursor_at(&space, from, deadline).await?;
+        let cursor = self.cursor_at(&space, from, deadline).await?;
         if from.is_some() {
             self.check_kept(&space, &cursor, deadline).await?;
         }
+        let mut cursor = self.anchored(&space, cursor, deadline).await?;
         let first = v1::WatchResponse {
             changes: Vec::new(),
             cursor: cursor.to_string(),
@@ -56,7 +57,8 @@ impl Services {
         let space = Arc::new(space);
         let followers = space.partitions.iter().map(|place| {
             let position = cursor.positions.get(&place.id).copied().unwrap_or_default();
-            let follower = self.follow(&space, *place, &request, position);
+            let anchor = cursor.anchors.get(&place.id).copied();
+            let follower = self.follow(&space, *place, &request, (position, anchor));
             let pages = stream::unfold(follower, async |mut follower| {
                 Some((follower.next().await, follower))
             });
@@ -71,9 +73,11 @@ impl Services {
         });
         let responses = pages.map(move |page| {
             let _held = &permit;
-            let (partition, position, changes) =
+            let (partition, (position, anchor), changes) =
                 page.map_err(|failure| services.status(&failure))?;
             cursor.positions.insert(partition, position);
+            cursor.anchors.remove(&partition);
+            cursor.anchors.extend(anchor.map(|it| (partition, it)));
             cursor.millis = changes
                 .iter()
                 .fold(cursor.millis, |millis, it| millis.max(it.millis as u64));

@@ -227,6 +227,18 @@ async fn a_released_read_keeps_its_variant() {
     assert!(Part::<Length>::of(PLACE.id, read).is_err());
 }
 
+#[tokio::test]
+async fn the_released_constructor_answers_reads() {
+    let here = node(HOLDER, Arc::new(NoGroups), replica());
+    let query = peer::ReadQuery {
+        query: Some(peer::CountQuery::default().into_query()),
+        ..Default::default()
+    };
+    let served = here.read(PLACE.id, query, &ReadAt::Stale, Duration::from_secs(10));
+    let answer = served.await.unwrap().answer;
+    assert!(matches!(answer, Some(Answer::Count(it)) if it.count == 3));
+}
+
 #[test]
 fn a_name_matches_neither_a_longer_name_nor_a_sync_question() {
     assert!(Length::accepts(&Length::default().into_query()));

@@ -69,6 +69,7 @@ impl Services {
         request: v1::ReembedRequest,
         deadline: Deadline,
     ) -> Result<v1::ReembedResponse, Failure> {
+        self.check_revision(request.revision, deadline).await?;
         self.reach_revision(request.revision, deadline).await?;
         let space = self.space(&request.space, deadline).await?;
         let id = space.config.space;
@@ -87,6 +88,19 @@ impl Services {
         reply.outcome?;
         self.reach_revision(reply.index, deadline).await?;
         self.reembed_progress(&request.space, deadline).await
+    }
+
+    /// Refuses a revision that the cluster has not reached, for which a wait would only run into the deadline.
+    async fn check_revision(&self, revision: u64, deadline: Deadline) -> Result<(), InputError> {
+        let router = self.router();
+        let is_ahead = || router.map().index < revision;
+        let wait = deadline.left(router.seams()) / 2;
+        if is_ahead() && Box::pin(router.confirm_map(wait)).await && is_ahead() {
+            return Err(InputError::Invalid(format!(
+                "this cluster has no revision {revision}; pass the revision of an earlier response, or 0"
+            )));
+        }
+        Ok(())
     }
 
     /// An older map would show a change that has just started as one that is over.

@@ -43,6 +43,7 @@ impl Services {
             )),
             DeviceRead::Pending(ticks) => respond(&self.pending(&reading, ticks).await?),
             DeviceRead::Conflicts(after) => respond(&self.sync_conflicts(&reading, after).await?),
+            DeviceRead::Records(after) => respond(&self.sync_records(&reading, after).await?),
             _ => return Err(invalid("this release does not know the request")),
         })
     }
@@ -74,12 +75,23 @@ impl Services {
                 let resolved = Box::pin(self.resolve_and_relink(&space, &policy, deadline)).await?;
                 SyncOutcome::Resolved(resolved, None)
             }
+            SyncCommand::Rejoin(rejoin) => {
+                self.rejoin(&space, rejoin, deadline).await?;
+                SyncOutcome::Done
+            }
+            SyncCommand::Restore(records) => {
+                self.restore_sync_records(&space, records, deadline).await?;
+                SyncOutcome::Done
+            }
             _ => return Err(invalid("the command is not one for a device")),
         };
         Ok(respond(&outcome))
     }
 
-    async fn device_status(&self, reading: &Reading<'_>) -> Result<DeviceStatus, Failure> {
+    pub(super) async fn device_status(
+        &self,
+        reading: &Reading<'_>,
+    ) -> Result<DeviceStatus, Failure> {
         let places = reading.space.partitions.iter();
         let asked = places.map(|place| self.ask_sync(reading, *place, &SyncQuestion::Status));
         let statuses: Vec<DeviceStatus> = try_join_all(asked).await?;
@@ -140,9 +152,11 @@ impl Services {
     ) -> Result<Received, Failure> {
         use std::mem::take;
         let (accepted, wanted) = (take(&mut receive.accepted), take(&mut receive.wanted));
-        let (memories, edges) = (take(&mut receive.memories), take(&mut receive.edges));
+        let (mut memories, edges) = (take(&mut receive.memories), take(&mut receive.edges));
         check_items(accepted.len() + wanted.len() + memories.len() + edges.len())?;
         check_policy(&receive.policy)?;
+        let reading = linearizable(space, deadline);
+        Box::pin(self.screen_received(&reading, &mut memories)).await?;
         let documents = memories.iter().filter_map(|state| state.document());
         let documents = Vec::from_iter(documents.map(ToString::to_string));
         let mut shares = Shares::new(space, receive);
@@ -163,7 +177,7 @@ impl Services {
         let commands =
             shares.map(|(place, receive)| (place, SyncCommand::Receive(model.clone(), receive)));
         let commands = Vec::from_iter(commands);
-        Box::pin(self.spread_purges(space, &commands, deadline)).await?;
+        Box::pin(self.spread_purges(&reading, &commands)).await?;
         let mut received = Received::default();
         for outcome in self.command_each(commands, deadline).await? {
             let SyncOutcome::Received(part) = outcome else {
@@ -172,7 +186,6 @@ impl Services {
             received.add(part);
         }
         if received.resolved > 0 {
-            let reading = linearizable(space, deadline);
             let relinked = Box::pin(self.relink_stale(&reading, &documents)).await;
             relinked.map_err(not_relinked)?;
         }

@@ -108,7 +108,7 @@ impl Services {
         deadline: Deadline,
     ) -> Result<v1::SyncResponse, Failure> {
         let (model, mut push): (Model, Push) = asked(&request)?;
-        let (memories, edges) = (
+        let (mut memories, edges) = (
             std::mem::take(&mut push.memories),
             std::mem::take(&mut push.edges),
         );
@@ -118,6 +118,8 @@ impl Services {
             .await?;
         self.check_versions(&space, &memories, deadline).await?;
         let counts = (memories.len() as u64, edges.len() as u64);
+        let reading = linearizable(&space, deadline);
+        let mut screened = Box::pin(self.screen_push(&reading, &mut memories)).await?;
         let documents = memories.iter().filter_map(|it| it.state.document());
         let mut documents = BTreeMap::from_iter(documents.map(|id| (id.hash(), id.to_string())));
         let mut shares = Shares::new(&space, push);
@@ -135,19 +137,25 @@ impl Services {
         let commands = Vec::from_iter(
             shares.map(|(place, push)| (place, SyncCommand::Push(model.clone(), push))),
         );
-        Box::pin(self.spread_purges(&space, &commands, deadline)).await?;
+        Box::pin(self.spread_purges(&reading, &commands)).await?;
         let mut pushed = Pushed::default();
+        pushed.verdicts.append(&mut screened.verdicts);
         for outcome in self.command_each(commands, deadline).await? {
             let SyncOutcome::Pushed(part) = outcome else {
                 return Err(unfit("a push"));
             };
             pushed.verdicts.extend(part.verdicts);
         }
+        Box::pin(self.purge_pushed(&reading, screened))
+            .await
+            .map_err(|cause| Failure::Incomplete {
+                what: "the changes are stored, but some were made from purged memories",
+                cause: cause.to_string(),
+            })?;
         // A version that has won a conflict finds the links of the other one here.
         let accepted = (pushed.verdicts.iter())
             .filter(|(_, verdict)| matches!(verdict, Verdict::Accept | Verdict::Unchanged));
         let accepted = Vec::from_iter(accepted.filter_map(|(hash, _)| documents.remove(hash)));
-        let reading = linearizable(&space, deadline);
         let relinked = Box::pin(self.relink_stale(&reading, &accepted)).await;
         relinked.map_err(not_relinked)?;
         metrics::counter!("engram_sync_pushed_total").increment(counts.0 + counts.1);
@@ -171,6 +179,16 @@ impl Services {
                 Places::new(),
                 false,
             ),
+            HubRead::Purges(memories) => {
+                return Ok(respond(
+                    &Box::pin(self.purge_times(&reading, &memories)).await?,
+                ));
+            }
+            HubRead::Horizon(pulled) => {
+                return Ok(respond(
+                    &Box::pin(self.horizon(&space, pulled, deadline)).await?,
+                ));
+            }
             _ => return Err(invalid("this release does not know the request")),
         };
         let items = answer.0.memories.len() + answer.0.edges.len();

@@ -2,6 +2,8 @@
 
 mod device;
 mod hub;
+mod purges;
+mod restore;
 
 use std::collections::BTreeMap;
 
@@ -9,8 +11,7 @@ use engram_cluster::control::{PartitionRecord, SpaceRecord};
 use engram_cluster::routing::{Deadline, WriteError};
 use engram_core::command::{OpOutcome, PartitionCommand};
 use engram_core::device_sync::{
-    InvalidChange, MemoryState, Model, NewPurge, SyncCommand, SyncOutcome, SyncQuestion,
-    SyncRefusal,
+    InvalidChange, MemoryState, Model, SyncCommand, SyncOutcome, SyncQuestion, SyncRefusal,
 };
 use engram_core::limits::{HASH_SLOTS, SYNC_PAGE_ITEMS_MAX};
 use engram_core::types::{HashSlot, Hlc, PartitionId};
@@ -18,12 +19,11 @@ use engram_proto::convert::{decode_record, encode_record};
 use engram_proto::peer::read_query::Query;
 use engram_proto::peer::served::Answer;
 use engram_proto::v1;
-use futures::future::{join_all, try_join_all};
+use futures::future::join_all;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::failure::Failure;
-use super::history::linearizable;
 use super::reads::{Reading, unfit};
 use super::writes::only_outcome;
 use super::{Services, input};
@@ -212,33 +212,5 @@ impl Services {
             prepared.map(|()| items)
         };
         Ok(self.router().seams().blocking(prepare).await?)
-    }
-
-    /// What another side's purges ask beyond their partitions: the branches, and the associations
-    /// that point to the memories. It comes first, so that a repeated call still finds them new.
-    async fn spread_purges(
-        &self,
-        space: &SpaceRecord,
-        commands: &[(PartitionRecord, SyncCommand)],
-        deadline: Deadline,
-    ) -> Result<(), Failure> {
-        let (reading, mut questions) = (linearizable(space, deadline), Vec::new());
-        for (place, command) in commands {
-            let purges = Vec::from_iter(command.states().filter_map(MemoryState::purge));
-            // A device without a filter has no association to a memory that it never had.
-            let takes_unknown = !matches!(command, SyncCommand::Receive(_, it) if !it.has_filter);
-            if !purges.is_empty() {
-                questions.push((*place, SyncQuestion::NewPurges(purges, takes_unknown)));
-            }
-        }
-        let asked = questions.iter();
-        let asked = asked.map(|(place, question)| self.ask_sync(&reading, *place, question));
-        let purges: Vec<Vec<NewPurge>> = try_join_all(asked).await?;
-        let purges = purges.concat();
-        let ids = Vec::from_iter(purges.iter().flat_map(|it| &it.id).map(ToString::to_string));
-        Box::pin(self.prepare_purge(&reading, &ids)).await?;
-        let detached = purges.iter().filter(|it| it.detaches);
-        let targets = detached.map(|it| it.hash).collect();
-        self.detach_for_purge(&reading, targets).await
     }
 }

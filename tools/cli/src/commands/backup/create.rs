@@ -6,20 +6,25 @@ use std::sync::Arc;
 
 use clap::Args;
 use engram_client::Client;
-use futures::{StreamExt as _, TryStreamExt as _, stream};
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
+use super::capture::Capture;
+use super::encryption::RecipientArgs;
+use super::inventory::Inventory;
 use super::source::Source;
-use super::{RepositoryArgs, backup_id, history_note, manifest_json, with_credentials};
+use super::{RepositoryArgs, backup_id, history_note, manifest_json, system, with_credentials};
 use crate::context::ClientArgs;
 use crate::terminal::failure::{Exit, Failure};
 use crate::terminal::progress::{Progress, rate, thousands};
 use engram_backup::{
-    BackupId, Brought, MANIFEST_BYTES_MAX, Manifest, PartitionEntry, Pull, PullError, Records,
-    Repository, RepositoryError, SpaceEntry,
+    BackupId, BackupWriter, Brought, Contents, Manifest, Pull, PullError, Records, Repository,
+    RepositoryError, SpaceEntry, Stored,
 };
 use engram_seams::Seams;
+
+/// The last backups by name, in which a new one looks for its chunks.
+const EARLIER_BACKUPS_MAX: usize = 16;
 
 #[derive(Clone, Debug, Args)]
 pub struct CreateArgs {
@@ -34,6 +39,8 @@ pub struct CreateArgs {
     /// Number of partitions to fetch in parallel
     #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u8).range(1..=64))]
     pub parallel: u8,
+    #[command(flatten)]
+    pub encryption: RecipientArgs,
 }
 
 pub async fn run(
@@ -48,6 +55,8 @@ pub async fn run(
         Some(text) => backup_id(text)?,
         None => BackupId::of_time(started),
     };
+    let recipients = args.encryption.read()?;
+    let is_encrypted = !recipients.is_empty();
     let repository = args
         .repository
         .place
@@ -58,42 +67,42 @@ pub async fn run(
     }
     let client = client_args.connect()?;
     let status = client.status().await?;
-    let spaces = chosen(&client, &args.spaces, &status.release).await?;
-    let total = spaces.iter().map(|space| space.records).sum();
-    let bar = Progress::Shown.bar("back up", Some(total));
+    let writer = BackupWriter::new(Arc::clone(&repository), recipients, &status.cluster_id);
+    let writer = Arc::new(writer);
+    let earlier = earlier(&*repository, &writer, is_encrypted, client_args)?;
+    let bar = Progress::Shown.bar("back up", Some(0));
     let shown = bar.clone();
     let pull = Pull {
         client,
-        chunks: Arc::clone(&repository) as _,
+        chunks: Arc::clone(&writer) as _,
         seams: seams.clone(),
         progress: Box::new(move |records| match records {
             Records::Came(count) => shown.inc(count),
             Records::Void(count) => shown.dec(count),
         }),
     };
-    let earlier = earlier(&*repository)?;
-    let jobs = spaces.iter().flat_map(|space| {
-        let earlier = earlier.as_ref().and_then(|it| it.space(space.name()));
-        (0..space.width()).map(move |index| (space, index, earlier))
-    });
-    let done: Vec<Vec<(PartitionEntry, Brought)>> = stream::iter(jobs)
-        .map(|(space, index, earlier)| space.pull(&pull, index, earlier))
-        .buffered(usize::from(args.parallel))
-        .try_collect()
-        .await?;
+    let capture = Capture {
+        pull: &pull,
+        release: &status.release,
+        parallel: usize::from(args.parallel),
+        earlier: earlier.as_ref().and_then(Stored::manifest),
+    };
+    let mut sources = Vec::new();
+    for name in chosen(&pull.client, &args.spaces).await? {
+        sources.push(Box::pin(capture.describe(&name)).await?);
+    }
+    bar.set_length(sources.iter().map(|source| source.records).sum());
+    let saving = system::save(&pull.client, &writer, &sources, args.spaces.is_empty());
+    let mut system = Box::pin(saving).await?;
+    let mut pulled = Box::pin(capture.run(&mut sources)).await?;
     bar.finish_and_clear();
-    let brought = done
-        .iter()
-        .flatten()
-        .fold(Brought::default(), |sum, (_, one)| Brought {
-            chunks: sum.chunks + one.chunks,
-            bytes: sum.bytes + one.bytes,
-        });
-    let mut done = done.into_iter();
-    let spaces = spaces.into_iter().map(|space| {
-        let pulled = done.by_ref().take(space.width());
-        space.into_entry(pulled)
-    });
+    // A branch may have been dropped meanwhile.
+    let lines = BTreeSet::from_iter(sources.iter().flat_map(Source::lines).map(|(name, _)| name));
+    system.lines.retain(|name, _| lines.contains(name.as_str()));
+    system
+        .left_out
+        .extend(sources.iter().flat_map(Source::omissions));
+    let spaces = sources.into_iter().map(|it| it.into_entry(&mut pulled));
     let manifest = Manifest {
         id,
         cluster: status.cluster_id,
@@ -102,27 +111,33 @@ pub async fn run(
         finished_millis: seams.clock.wall_millis(),
         spaces: spaces.collect(),
     };
-    if manifest.encode().len() as u64 > MANIFEST_BYTES_MAX {
-        let message = format!("the manifest would exceed the limit of {MANIFEST_BYTES_MAX} bytes");
-        let next = "back up fewer spaces at a time with --space";
-        return Err(Failure::new(Exit::Refused, message, next));
-    }
-    repository.put_manifest(&manifest)?;
+    let contents = Contents::new(manifest, system);
+    writer.finish(&contents).map_err(|error| match error {
+        RepositoryError::TooLarge { .. } => Failure {
+            next: "back up fewer spaces at a time with --space".to_owned(),
+            ..Failure::from(error)
+        },
+        error => Failure::from(error),
+    })?;
     let time = seams.clock.monotonic() - began;
-    report(&*repository, &manifest, brought, time, args, client_args)?;
+    let written = (&contents, writer.brought(), is_encrypted);
+    report(&*repository, written, time, args, client_args)?;
     Ok(Exit::Ok)
 }
 
 fn report(
     repository: &dyn Repository,
-    manifest: &Manifest,
-    brought: Brought,
+    (contents, brought, is_encrypted): (&Contents, Brought, bool),
     time: std::time::Duration,
     args: &CreateArgs,
     client_args: &ClientArgs,
 ) -> Result<(), Failure> {
+    let manifest = &contents.manifest;
     let mut value = with_credentials(manifest_json(manifest), repository);
-    let bytes: u64 = manifest.chunks().map(|chunk| chunk.bytes).sum();
+    let bytes: u64 = contents.chunks().map(|chunk| chunk.bytes).sum();
+    let inventory = Inventory::of(manifest.spaces.iter(), &contents.system);
+    inventory.add_to(&mut value);
+    value["encrypted"] = json!(is_encrypted);
     value["bytes"] = json!(bytes);
     value["new_chunks"] = json!(brought.chunks);
     value["new_bytes"] = json!(brought.bytes);
@@ -135,10 +150,14 @@ fn report(
             .sum::<u64>();
         let edges = manifest.spaces.iter().map(SpaceEntry::edges).sum::<u64>();
         let place = &args.repository.place;
+        let (saved, identity) = match is_encrypted {
+            true => (inventory.text("saved and encrypted"), " --identity FILE"),
+            false => (inventory.text("saved"), ""),
+        };
         format!(
             "backup {}: {} spaces{}, {} memories, {} associations, {} bytes, {} of them new, in \
-             {:.1} s ({})\n\nto check it, and to restore it:\n  engram backup verify {place} \
-             {}\n  engram restore {place} --id {}",
+             {:.1} s ({})\n{saved}\n\nto check it, and to restore it:\n  engram backup verify {place} \
+             {}{identity}\n  engram restore {place} --id {}{identity}",
             manifest.id,
             manifest.spaces.len(),
             history_note(&manifest.spaces),
@@ -155,31 +174,44 @@ fn report(
 }
 
 /// The spaces to back up, in the order of names.
-async fn chosen(client: &Client, names: &[String], release: &str) -> Result<Vec<Source>, Failure> {
-    let names: BTreeSet<String> = match names {
+async fn chosen(client: &Client, names: &[String]) -> Result<BTreeSet<String>, Failure> {
+    Ok(match names {
         [] => {
             let spaces = client.list_spaces().await?;
             spaces.into_iter().map(|space| space.name).collect()
         }
         names => names.iter().cloned().collect(),
-    };
-    let mut spaces = Vec::new();
-    for name in names {
-        spaces.push(Source::describe(client, &name, release).await?);
-    }
-    Ok(spaces)
+    })
 }
 
-/// The newest backup that can be read: what it has need not be sent again.
-fn earlier(repository: &dyn Repository) -> Result<Option<Manifest>, Failure> {
-    for id in repository.backups()?.iter().rev() {
-        match repository.manifest(id) {
-            Ok(manifest) => return Ok(Some(manifest)),
+/// Tells the writer of the encrypted chunks that it can reuse, and returns the last backup in the clear.
+fn earlier(
+    repository: &dyn Repository,
+    writer: &BackupWriter,
+    is_encrypted: bool,
+    client_args: &ClientArgs,
+) -> Result<Option<Stored>, Failure> {
+    let mut plain = None;
+    for id in repository.backups()?.iter().rev().take(EARLIER_BACKUPS_MAX) {
+        match Stored::read(repository, id) {
+            Ok(stored) if stored.is_encrypted() && !is_encrypted => {
+                let message = format!(
+                    "backup {id} of this repository is encrypted, and this one would not be"
+                );
+                let next = "--recipient KEY, or another repository";
+                return Err(Failure::new(Exit::Refused, message, next));
+            }
+            Ok(stored) if stored.is_encrypted() => writer.reuse(&stored)?,
+            Ok(stored) => plain = plain.or(Some(stored)),
             Err(error @ RepositoryError::Store { .. }) => return Err(error.into()),
             Err(_) => {}
         }
     }
-    Ok(None)
+    if is_encrypted && plain.is_some() {
+        let warning = "the repository also holds backups that are not encrypted; engram backup remove deletes them";
+        client_args.output.warn(warning);
+    }
+    Ok(plain)
 }
 
 impl From<PullError> for Failure {

@@ -3,28 +3,34 @@
 //! The client pulls the chunks of each partition and writes the repository where it runs: nodes need
 //! no access to it, and no path is ever sent to a node. Formats are in [`engram_backup`].
 
+mod capture;
 mod create;
+mod encryption;
 mod history;
+mod inspect;
+mod inventory;
 mod restore;
 mod session;
 mod source;
+mod system;
 
 use std::collections::BTreeSet;
 
-use clap::{Args, Subcommand};
+use clap::{ArgMatches, Args, Subcommand};
 use engram_proto::convert::decode_chunk;
 use engram_types::command::Op;
 use serde_json::{Value, json};
 
+pub(super) use encryption::identity_arg;
+pub(super) use restore::restore_parsed;
 pub use restore::{RestoreArgs, restore};
 
 use self::session::with_credentials;
 use crate::context::{ClientArgs, DatabaseUse};
 use crate::terminal::failure::{Exit, Failure};
-use crate::terminal::output::table;
-use crate::terminal::progress::{Progress, thousands};
+use crate::terminal::progress::thousands;
 use engram_backup::{
-    BackupId, ChunkEntry, Manifest, Place, Repository, RepositoryError, SpaceEntry,
+    Backup, BackupId, ChunkEntry, Manifest, Place, Repository, RepositoryError, SpaceEntry, Stored,
 };
 use engram_seams::Seams;
 use engram_types::limits::CHUNK_RECORDS_MAX;
@@ -40,8 +46,10 @@ pub enum BackupCommand {
     /// Back up spaces incrementally, each partition as a consistent snapshot
     Create(create::CreateArgs),
     /// List the backups of a repository
+    #[command(arg = identity_arg())]
     List(RepositoryArgs),
     /// Read every chunk of a backup and check its integrity
+    #[command(arg = identity_arg())]
     Verify {
         #[command(flatten)]
         repository: RepositoryArgs,
@@ -119,6 +127,17 @@ pub async fn run(
     client_args: &ClientArgs,
     seams: &Seams,
 ) -> Result<Exit, Failure> {
+    run_parsed(args, None, client_args, seams).await
+}
+
+/// `matches` has the option of [`identity_arg`].
+pub(super) async fn run_parsed(
+    args: &BackupArgs,
+    matches: Option<&ArgMatches>,
+    client_args: &ClientArgs,
+    seams: &Seams,
+) -> Result<Exit, Failure> {
+    let identities = encryption::identities(matches)?;
     let place = match &args.command {
         BackupCommand::Create(create) => &create.repository.place,
         BackupCommand::List(repository)
@@ -130,12 +149,17 @@ pub async fn run(
         let open = || place.open_until(seams, interrupt);
         match &args.command {
             BackupCommand::Create(create) => {
-                create::run(create, client_args, seams, interrupt).await
+                Box::pin(create::run(create, client_args, seams, interrupt)).await
             }
-            BackupCommand::List(_) => list(&*open()?, client_args),
+            BackupCommand::List(_) => inspect::list(&*open()?, &identities, client_args),
             BackupCommand::Verify {
                 id, remove_damaged, ..
-            } => verify(&*open()?, id.as_deref(), *remove_damaged, client_args),
+            } => inspect::verify(
+                &*open()?,
+                &identities,
+                (id.as_deref(), *remove_damaged),
+                client_args,
+            ),
             BackupCommand::Remove { id, .. } => remove(&*open()?, id, client_args),
             BackupCommand::Unlock(_) => unlock(&*open()?, client_args),
         }
@@ -151,74 +175,17 @@ fn backup_id(text: &str) -> Result<BackupId, Failure> {
 }
 
 /// A manifest, or why it cannot be read.
-type Listed = (BackupId, Result<Manifest, RepositoryError>);
+type Listed = (BackupId, Result<Stored, RepositoryError>);
 
 /// All manifests, the newest last.
 fn manifests(repository: &dyn Repository) -> Result<Vec<Listed>, Failure> {
     let ids = repository.backups()?.into_iter();
-    ids.map(|id| match repository.manifest(&id) {
+    ids.map(|id| match Stored::read(repository, &id) {
         // An unreachable store says nothing about the manifest.
         Err(error @ RepositoryError::Store { .. }) => Err(error.into()),
         manifest => Ok((id, manifest)),
     })
     .collect()
-}
-
-fn list(repository: &dyn Repository, client_args: &ClientArgs) -> Result<Exit, Failure> {
-    let _lock = repository.lock_for_reading()?;
-    let mut seen = BTreeSet::new();
-    let (mut values, mut rows) = (Vec::new(), Vec::new());
-    for (id, manifest) in manifests(repository)? {
-        let manifest = match manifest {
-            Ok(manifest) => manifest,
-            Err(error) => {
-                values.push(json!({ "id": id.as_str(), "error": error.to_string() }));
-                rows.push(vec![id.to_string(), error.to_string()]);
-                continue;
-            }
-        };
-        let bytes: u64 = manifest.chunks().map(|chunk| chunk.bytes).sum();
-        let new: u64 = manifest
-            .chunks()
-            .filter(|chunk| seen.insert(chunk.hash))
-            .map(|chunk| chunk.bytes)
-            .sum();
-        let names: Vec<&str> = manifest
-            .spaces
-            .iter()
-            .map(|space| space.name.as_str())
-            .collect();
-        let memories: u64 = manifest.spaces.iter().map(SpaceEntry::memories).sum();
-        let edges: u64 = manifest.spaces.iter().map(SpaceEntry::edges).sum();
-        rows.push(vec![
-            id.to_string(),
-            names.join(",") + &history_note(&manifest.spaces),
-            thousands(memories),
-            thousands(edges),
-            thousands(bytes),
-            thousands(new),
-        ]);
-        let mut value = manifest_json(&manifest);
-        value["bytes"] = json!(bytes);
-        value["new_bytes"] = json!(new);
-        values.push(value);
-    }
-    let value = with_credentials(json!({ "backups": values }), repository);
-    client_args.output.print(&value, || {
-        if rows.is_empty() {
-            return "no backups yet; try: engram backup create PLACE".to_owned();
-        }
-        let headings = [
-            "ID",
-            "SPACES",
-            ">MEMORIES",
-            ">ASSOCIATIONS",
-            ">BYTES",
-            ">NEW",
-        ];
-        table(&headings, rows)
-    })?;
-    Ok(Exit::Ok)
 }
 
 /// Follows the spaces of a backup in a table or a sentence; empty without tags and branches.
@@ -267,10 +234,10 @@ fn manifest_json(manifest: &Manifest) -> Value {
 
 /// Reads a chunk and checks that it holds what the manifest says. Its records, in order.
 fn checked_chunk(
-    repository: &dyn Repository,
+    backup: &Backup<'_>,
     entry: &ChunkEntry,
 ) -> Result<(Vec<u8>, Vec<Op>), ChunkDamage> {
-    let bytes = repository.chunk(entry.hash)?;
+    let bytes = backup.chunk(entry.hash)?;
     if bytes.len() as u64 != entry.bytes {
         return Err(ChunkDamage::Content(
             "its size differs from the manifest".to_owned(),
@@ -320,75 +287,6 @@ impl ChunkDamage {
     }
 }
 
-fn verify(
-    repository: &dyn Repository,
-    id: Option<&str>,
-    remove_damaged: bool,
-    client_args: &ClientArgs,
-) -> Result<Exit, Failure> {
-    let _lock = match remove_damaged {
-        true => repository.lock_for_writing()?,
-        false => repository.lock_for_reading()?,
-    };
-    let wanted = id.map(backup_id).transpose()?;
-    let found = match &wanted {
-        Some(id) => vec![(id.clone(), Ok(repository.manifest(id)?))],
-        None => manifests(repository)?,
-    };
-    let mut damage: Vec<(String, String)> = Vec::new();
-    let mut chunks: Vec<&ChunkEntry> = Vec::new();
-    for (id, manifest) in &found {
-        match manifest {
-            Ok(manifest) => chunks.extend(manifest.chunks()),
-            Err(error) => damage.push((format!("backup {id}"), error.to_string())),
-        }
-    }
-    chunks.sort_by_key(|chunk| chunk.hash);
-    chunks.dedup();
-    let bar = Progress::Shown.bar("verify", Some(chunks.len() as u64));
-    let mut bytes = 0;
-    for entry in &chunks {
-        bar.inc(1);
-        bytes += entry.bytes;
-        if let Err(error) = checked_chunk(repository, entry) {
-            let error = error.unless_unreachable()?;
-            let removed = remove_damaged && error.is_of_the_file();
-            if removed {
-                repository.remove_chunk(entry.hash)?;
-            }
-            let what = if removed { " (removed)" } else { "" };
-            damage.push((format!("chunk {}", entry.hash), format!("{error}{what}")));
-        }
-    }
-    bar.finish_and_clear();
-    let listed = damage
-        .iter()
-        .map(|(what, why)| json!({ "what": what, "why": why }));
-    let value = json!({
-        "backups": found.len(),
-        "chunks": chunks.len(),
-        "bytes": bytes,
-        "damage": listed.collect::<Vec<_>>(),
-    });
-    let value = with_credentials(value, repository);
-    client_args.output.print(&value, || {
-        let (count, all) = (chunks.len() as u64, thousands(bytes));
-        let mut lines = vec![format!(
-            "{} backups, {} chunks, {all} bytes: {}",
-            found.len(),
-            thousands(count),
-            if damage.is_empty() {
-                "intact"
-            } else {
-                "DAMAGED"
-            }
-        )];
-        lines.extend(damage.iter().map(|(what, why)| format!("{what}: {why}")));
-        lines.join("\n")
-    })?;
-    Ok(Exit::answer(damage.is_empty()))
-}
-
 fn unlock(repository: &dyn Repository, client_args: &ClientArgs) -> Result<Exit, Failure> {
     let ended = repository.unlock()?;
     let value = with_credentials(json!({ "locks_removed": ended }), repository);
@@ -409,7 +307,7 @@ fn remove(
     for (other, manifest) in manifests(repository)? {
         if other != id {
             // One that cannot be read may need any chunk: nothing is removed then.
-            needed.extend(manifest?.chunks().map(|chunk| chunk.hash));
+            needed.extend(manifest?.files().into_iter().map(|file| file.hash));
         }
     }
     repository.remove_manifest(&id)?;

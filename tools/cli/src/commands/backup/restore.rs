@@ -2,20 +2,27 @@
 //! chunk is read and checked before anything is changed; each record goes to the partition that owns
 //! its slot now.
 
-use clap::Args;
+use clap::{ArgMatches, Args};
 use engram_client::{BatchReport, Client, types as v1};
 use serde_json::{Value, json};
 use v1::decay::Law;
 
 use super::history::{Plan, Rebuild};
-use super::{RepositoryArgs, backup_id, checked_chunk, session, with_credentials};
+use super::inventory::Inventory;
+use super::system::{self, Selection};
+use super::{
+    RepositoryArgs, backup_id, checked_chunk, encryption, manifests, session, with_credentials,
+};
 use crate::commands::space::ensure;
 use crate::context::{ClientArgs, DatabaseUse};
 use crate::terminal::failure::{Exit, Failure};
 use crate::terminal::output::table;
 use crate::terminal::progress::{Progress, rate, thousands};
-use engram_backup::{DecayEntry, Manifest, Repository, SpaceEntry};
+use engram_backup::{
+    Backup, DecayEntry, Identities, Manifest, Repository, SpaceEntry, Stored, SystemEntry,
+};
 use engram_seams::Seams;
+use engram_types::state::StateKind;
 
 /// Chunks that may be unanswered.
 pub(super) const CHUNKS_IN_FLIGHT: usize = 4;
@@ -81,40 +88,67 @@ pub async fn restore(
     client_args: &ClientArgs,
     seams: &Seams,
 ) -> Result<Exit, Failure> {
+    restore_parsed(args, None, client_args, seams).await
+}
+
+/// `matches` has the option of [`encryption::identity_arg`].
+pub async fn restore_parsed(
+    args: &RestoreArgs,
+    matches: Option<&ArgMatches>,
+    client_args: &ClientArgs,
+    seams: &Seams,
+) -> Result<Exit, Failure> {
+    let identities = encryption::identities(matches)?;
     let place = &args.repository.place;
     session::run(place, client_args, seams, async |interrupt| {
         let repository = place.open_until(seams, interrupt)?;
-        restore_from(&*repository, args, client_args, seams).await
+        Box::pin(restore_from(
+            &*repository,
+            &identities,
+            args,
+            client_args,
+            seams,
+        ))
+        .await
     })
     .await
 }
 
 async fn restore_from(
     repository: &dyn Repository,
+    identities: &Identities,
     args: &RestoreArgs,
     client_args: &ClientArgs,
     seams: &Seams,
 ) -> Result<Exit, Failure> {
     let _lock = repository.lock_for_reading()?;
-    let manifest = manifest(args, repository)?;
-    let spaces = chosen(args, &manifest)?;
+    let backup = stored(args, repository)?.open(repository, identities)?;
+    let manifest = &backup.contents.manifest;
+    let spaces = chosen(args, manifest)?;
     let creations = spaces
         .iter()
         .map(|space| creation(args, space))
         .collect::<Result<Vec<_>, _>>()?;
     refuse_repeated(&creations)?;
-    check(repository, &spaces)?;
-    let plans = spaces.iter().map(|space| {
-        let plan = || Plan::new(repository, space);
-        space.has_tags_or_branches().then(plan).transpose()
-    });
-    let plans = plans.collect::<Result<Vec<_>, _>>()?;
+    let names = spaces.iter().zip(&creations);
+    let selection = Selection {
+        names: names
+            .map(|(old, new)| (old.name.as_str(), new.name.as_str()))
+            .collect(),
+        is_whole: args.spaces.is_empty(),
+    };
+    let system = selection.apply(&backup);
+    check(&backup, &spaces, &system)?;
+    let mut inventory = Inventory::of(spaces.iter().copied(), &system);
     if args.dry_run {
-        let planned = (&spaces[..], &plans[..]);
-        return dry_run(repository, &manifest, planned, &creations, client_args);
+        let plans = plans(&backup, &spaces, true)?;
+        let planned = (&spaces[..], &plans[..], &inventory);
+        return dry_run(repository, manifest, planned, &creations, client_args);
     }
     let client = client_args.connect()?;
     refuse_existing(args, &client, &creations).await?;
+    let keeps_merges = keeps_merges(&client, &spaces, &mut inventory).await?;
+    let plans = plans(&backup, &spaces, keeps_merges)?;
     let mut restored = Vec::new();
     for ((space, plan), creation) in spaces.iter().zip(&plans).zip(creations) {
         let name = creation.name.clone();
@@ -124,45 +158,81 @@ async fn restore_from(
             client.create_space(creation).await?;
         }
         let filled = match plan {
-            None => fill(&client, repository, space, &name, seams).await,
+            None => fill(&client, &backup, space, &name, seams).await,
             Some(plan) => {
-                let rebuild = Rebuild::begin(&client, &manifest, plan, &name).await?;
-                let rebuilt = Box::pin(rebuild.run(repository, seams)).await;
+                let rebuild = Rebuild::begin(&client, manifest, plan, &name).await?;
+                let rebuilt = Box::pin(rebuild.run(&backup, seams)).await;
                 rebuilt.map_err(|failure| interrupted(failure, &name))
             }
         };
-        restored.push(filled.map_err(|failure| {
-            let resume = format!("repeat the command with --id {} --resume", manifest.id);
-            let next = match failure.exit {
-                Exit::Refused if !failure.next.is_empty() => {
-                    format!("{}; then {resume}", failure.next)
-                }
-                _ => resume,
-            };
-            Failure { next, ..failure }
-        })?);
+        restored.push(filled.map_err(|failure| resumable(failure, manifest))?);
     }
-    report(repository, &manifest, &restored, client_args)?;
+    let rest = Box::pin(system::restore(&client, &backup, &system, &mut inventory)).await;
+    rest.map_err(|mut failure| {
+        failure.message +=
+            "; the spaces are restored, but not all keys, quotas, schedules and devices";
+        resumable(failure, manifest)
+    })?;
+    report(repository, manifest, (&restored, &inventory), client_args)?;
     let refused = restored.iter().any(|it| it.rejected + it.expired > 0);
     Ok(Exit::answer(!refused))
 }
 
-fn manifest(args: &RestoreArgs, repository: &dyn Repository) -> Result<Manifest, Failure> {
+fn resumable(failure: Failure, manifest: &Manifest) -> Failure {
+    let resume = format!("repeat the command with --id {} --resume", manifest.id);
+    let next = match failure.exit {
+        Exit::Refused if !failure.next.is_empty() => format!("{}; then {resume}", failure.next),
+        _ => resume,
+    };
+    Failure { next, ..failure }
+}
+
+/// For each space; `None` if it has neither tags nor branches.
+fn plans<'a>(
+    backup: &Backup<'_>,
+    spaces: &[&'a SpaceEntry],
+    keeps_merges: bool,
+) -> Result<Vec<Option<Plan<'a>>>, Failure> {
+    let plans = spaces.iter().map(|&space| {
+        let plan = || Plan::new(backup, space, keeps_merges);
+        space.has_tags_or_branches().then(plan).transpose()
+    });
+    plans.collect()
+}
+
+/// Whether the cluster can be told of merge bases.
+async fn keeps_merges(
+    client: &Client,
+    spaces: &[&SpaceEntry],
+    inventory: &mut Inventory,
+) -> Result<bool, Failure> {
+    let mut branches = spaces.iter().flat_map(|space| &space.branches);
+    if !branches.any(|branch| branch.merges.is_some()) {
+        return Ok(false);
+    }
+    let is_older = ["", "0.1", "0.2"].contains(&client.status().await?.release.as_str());
+    if is_older {
+        inventory.omit(StateKind::MergeRecord, u64::MAX, system::OLDER_CLUSTER);
+    }
+    Ok(!is_older)
+}
+
+fn stored(args: &RestoreArgs, repository: &dyn Repository) -> Result<Stored, Failure> {
     if let Some(text) = &args.id {
-        return Ok(repository.manifest(&backup_id(text)?)?);
+        return Ok(Stored::read(repository, &backup_id(text)?)?);
     }
     // By its time: names need not follow it. One that cannot be read may be the newest.
-    let manifests = repository.backups()?;
-    let manifests = manifests.iter().map(|id| repository.manifest(id));
-    let manifests = manifests.collect::<Result<Vec<Manifest>, _>>()?;
-    let newest = manifests.into_iter().max_by_key(|it| it.started_millis);
-    newest.ok_or_else(|| {
-        Failure::new(
-            Exit::Refused,
-            "the repository contains no backups",
-            "engram backup create PLACE",
-        )
-    })
+    let all = manifests(repository)?.into_iter().map(|(_, stored)| stored);
+    let all = all.collect::<Result<Vec<Stored>, _>>()?;
+    all.into_iter()
+        .max_by_key(Stored::started_millis)
+        .ok_or_else(|| {
+            Failure::new(
+                Exit::Refused,
+                "the repository contains no backups",
+                "engram backup create PLACE",
+            )
+        })
 }
 
 fn chosen<'a>(args: &RestoreArgs, manifest: &'a Manifest) -> Result<Vec<&'a SpaceEntry>, Failure> {
@@ -240,20 +310,26 @@ fn creation(args: &RestoreArgs, space: &SpaceEntry) -> Result<v1::CreateSpaceReq
 }
 
 /// Reads every chunk: what is damaged is found before anything is changed.
-fn check(repository: &dyn Repository, spaces: &[&SpaceEntry]) -> Result<(), Failure> {
+fn check(backup: &Backup<'_>, spaces: &[&SpaceEntry], system: &SystemEntry) -> Result<(), Failure> {
     let total = spaces
         .iter()
         .map(|space| space.all_chunks().count() as u64)
         .sum();
     let bar = Progress::Shown.bar("check", Some(total));
     for chunk in spaces.iter().flat_map(|space| space.all_chunks()) {
-        if let Err(error) = checked_chunk(repository, chunk) {
+        if let Err(error) = checked_chunk(backup, chunk) {
             let error = error.unless_unreachable()?;
-            let message = format!("chunk {}: {error}; nothing was restored", chunk.hash);
+            let message = format!(
+                "chunk {}: {error}; nothing was restored",
+                backup.file_of(chunk.hash)
+            );
             let next = "engram backup verify PLACE, or choose another --id";
             return Err(Failure::new(Exit::Refused, message, next));
         }
         bar.inc(1);
+    }
+    for page in system.chunks() {
+        backup.chunk(page.hash)?;
     }
     bar.finish_and_clear();
     Ok(())
@@ -300,7 +376,7 @@ async fn refuse_existing(
 /// Whoever calls it says what to try after a failure.
 async fn fill(
     client: &Client,
-    repository: &dyn Repository,
+    backup: &Backup<'_>,
     space: &SpaceEntry,
     name: &str,
     seams: &Seams,
@@ -312,7 +388,7 @@ async fn fill(
     let mut importer = client.space(name).importer().in_flight(CHUNKS_IN_FLIGHT);
     let failed = |error| interrupted(Failure::of_steps(error), name);
     for entry in space.chunks() {
-        let bytes = repository.chunk(entry.hash)?;
+        let bytes = backup.chunk(entry.hash)?;
         let sent = importer.send_chunk(bytes).await;
         restored.take(&bar, sent.map_err(failed)?);
     }
@@ -389,7 +465,7 @@ impl Restored {
 fn dry_run(
     repository: &dyn Repository,
     manifest: &Manifest,
-    (spaces, plans): (&[&SpaceEntry], &[Option<Plan<'_>>]),
+    (spaces, plans, inventory): (&[&SpaceEntry], &[Option<Plan<'_>>], &Inventory),
     creations: &[v1::CreateSpaceRequest],
     client_args: &ClientArgs,
 ) -> Result<Exit, Failure> {
@@ -410,7 +486,8 @@ fn dry_run(
         value
     });
     let value = json!({ "id": manifest.id.as_str(), "would_restore": planned.collect::<Vec<_>>() });
-    let value = with_credentials(value, repository);
+    let mut value = with_credentials(value, repository);
+    inventory.add_to(&mut value);
     client_args.output.print(&value, || {
         let rows = pairs().map(|(space, creation)| {
             vec![
@@ -429,9 +506,10 @@ fn dry_run(
             ">REPLICAS",
         ];
         format!(
-            "backup {} is intact; it would restore:\n\n{}{notes}",
+            "backup {} is intact; it would restore:\n\n{}{notes}\n\n{}",
             manifest.id,
-            table(&headings, rows)
+            table(&headings, rows),
+            inventory.text("in all")
         )
     })?;
     Ok(Exit::Ok)
@@ -440,14 +518,15 @@ fn dry_run(
 fn report(
     repository: &dyn Repository,
     manifest: &Manifest,
-    restored: &[Restored],
+    (restored, inventory): (&[Restored], &Inventory),
     client_args: &ClientArgs,
 ) -> Result<(), Failure> {
     let value = json!({
         "id": manifest.id.as_str(),
         "restored": restored.iter().map(Restored::json).collect::<Vec<_>>(),
     });
-    let value = with_credentials(value, repository);
+    let mut value = with_credentials(value, repository);
+    inventory.add_to(&mut value);
     client_args.output.print(&value, || {
         let mut lines = vec![format!("from backup {}", manifest.id)];
         for space in restored {
@@ -477,6 +556,7 @@ fn report(
                 lines.extend(space.first_rejects.iter().map(|why| format!("  {why}")));
             }
         }
+        lines.push(inventory.text("restored"));
         lines.join("\n")
     })
 }

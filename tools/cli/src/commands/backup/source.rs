@@ -3,13 +3,17 @@
 use std::collections::BTreeMap;
 
 use engram_backup::{
-    BranchEntry, Brought, DecayEntry, Known, PartitionEntry, PointEntry, Pull, PullError,
-    SpaceEntry, StateName,
+    BranchEntry, DecayEntry, Known, MergeBaseEntry, MergesEntry, Omission, PartitionEntry,
+    PointEntry, Pull, PullError, SpaceEntry, StateName,
 };
 use engram_client::{Client, types as v1};
+use engram_types::history::Cursor;
+use engram_types::model::PartitionId;
+use engram_types::state::StateKind;
 use v1::decay::Law;
 
-use crate::terminal::failure::Failure;
+use super::capture::Pulled;
+use super::system::unless_refused;
 use crate::terminal::output::{metric_name, quantization_name};
 
 /// What a space gets that is created without a retention: 24 hours.
@@ -20,6 +24,10 @@ pub struct Source {
     entry: SpaceEntry,
     /// The newest state of the space comes first.
     states: Vec<State>,
+    /// The space and its branches, with the refractory periods that differ from the space's.
+    lines: Vec<(String, Option<u64>)>,
+    /// Why a branch has no record of its merges.
+    unrecorded: BTreeMap<String, String>,
     /// An estimate for the progress bar.
     pub records: u64,
 }
@@ -31,9 +39,21 @@ struct State {
     partitions: Vec<u64>,
 }
 
+/// One range of slots in every state of a space: the partition, and the sequence of a past state. What was
+/// pulled for it stays valid while it is the same.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub struct Slice(String, Vec<(StateName, u64, Option<u64>)>);
+
+impl State {
+    fn sequence(&self, index: usize) -> Option<u64> {
+        let cursor = Cursor::parse(self.revision.split_once(':')?.1)?;
+        Some(cursor.sequence(PartitionId(self.partitions[index])).0)
+    }
+}
+
 impl Source {
     /// `name` is a space with all its tags and branches, or else one branch or one past state.
-    pub async fn describe(client: &Client, name: &str, release: &str) -> Result<Self, Failure> {
+    pub async fn describe(client: &Client, name: &str, release: &str) -> Result<Self, PullError> {
         let line = name.split_once(':').map_or(name, |(line, _)| line);
         let root = line.split_once('@').map_or(line, |(root, _)| root);
         let described = client.describe_space(line).await?;
@@ -51,6 +71,8 @@ impl Source {
                 revision: name.to_owned(),
                 partitions,
             }],
+            lines: Vec::from_iter((name == line).then(|| (name.to_owned(), None))),
+            unrecorded: BTreeMap::new(),
             records: described.memories + described.edges,
         };
         if has_history {
@@ -60,7 +82,7 @@ impl Source {
         Ok(source)
     }
 
-    async fn add_history(&mut self, client: &Client, root: &str) -> Result<(), Failure> {
+    async fn add_history(&mut self, client: &Client, root: &str) -> Result<(), PullError> {
         let history = client.space(root).describe_history().await?;
         let own = self.states[0].partitions.clone();
         self.entry.tags = self.add_tags((root, None), &own, history.tags);
@@ -68,7 +90,14 @@ impl Source {
         let short = |line: &str| Some(line.split_once('@')?.1.to_owned());
         for branch in history.branches {
             let name = short(&branch.name).unwrap_or_default();
-            let own = partition_ids(&client.describe_space(&branch.name).await?);
+            let described = client.describe_space(&branch.name).await?;
+            let (own, space) = (
+                partition_ids(&described),
+                described.space.unwrap_or_default(),
+            );
+            let inherited = self.entry.refractory_millis.unwrap_or(0);
+            let refractory = Some(space.refractory_millis).filter(|it| *it != inherited);
+            self.lines.push((branch.name.clone(), refractory));
             let tags = client.space(&branch.name).describe_history().await?.tags;
             self.states.push(State {
                 name: StateName::Fork {
@@ -80,23 +109,60 @@ impl Source {
             let fork = PointEntry::new(branch.millis.unsigned_abs());
             let mut entry = BranchEntry::new(name.clone(), short(&branch.parent), fork);
             entry.tags = self.add_tags((&branch.name, Some(&name)), &own, tags);
+            lines.insert(branch.name.clone(), own.clone());
+            let base = unless_refused(client.space(&branch.name).merge_base().await)?;
+            entry.merges = self.add_merges(&name, base, &lines);
             self.entry.branches.push(entry);
             self.states.push(State {
                 name: StateName::Newest { branch: Some(name) },
-                revision: branch.name.clone(),
-                partitions: own.clone(),
+                revision: branch.name,
+                partitions: own,
             });
-            lines.insert(branch.name, own);
         }
-        if self
-            .states
+        let bases = self
+            .entry
+            .branches
             .iter()
-            .any(|it| it.partitions.len() != self.width())
-        {
+            .filter_map(BranchEntry::merge_base);
+        let widths = self.states.iter().map(|it| it.partitions.len());
+        if (widths.chain(bases.map(|it| it.branch_sequences.len()))).any(|it| it != self.width()) {
             let why = "a branch whose partitions differ from those of its parent";
-            return Err(PullError::Unfit(why).into());
+            return Err(PullError::Unfit(why));
         }
         Ok(())
+    }
+
+    fn add_merges(
+        &mut self,
+        branch: &str,
+        base: Result<v1::MergeBase, String>,
+        lines: &BTreeMap<String, Vec<u64>>,
+    ) -> Option<MergesEntry> {
+        let base = base.and_then(|base| match base.known {
+            true => Ok(base),
+            false => Err(
+                "a merge with its parent is unfinished, or two have crossed; merge it once more"
+                    .to_owned(),
+            ),
+        });
+        let base = base
+            .map_err(|why| self.unrecorded.insert(branch.to_owned(), why))
+            .ok()?;
+        let mut merges = MergesEntry::default();
+        if let Some((line, _)) = base.revision.split_once(':') {
+            self.states.push(State {
+                name: StateName::MergeBase {
+                    branch: branch.to_owned(),
+                },
+                partitions: lines.get(line).cloned().unwrap_or_default(),
+                revision: base.revision,
+            });
+            merges.base = Some(MergeBaseEntry::new(
+                base.parent_sequences,
+                base.branch_sequences,
+            ));
+        }
+        Some(merges)
     }
 
     fn add_tags(
@@ -129,19 +195,78 @@ impl Source {
         self.states[0].partitions.len()
     }
 
+    pub fn lines(&self) -> impl Iterator<Item = (&str, Option<u64>)> {
+        self.lines
+            .iter()
+            .map(|(name, millis)| (name.as_str(), *millis))
+    }
+
+    pub fn slice(&self, index: usize) -> Slice {
+        let part = |it: &State| (it.name.clone(), it.partitions[index], it.sequence(index));
+        Slice(
+            self.name().to_owned(),
+            self.states.iter().map(part).collect(),
+        )
+    }
+
+    /// Whether `later` still has all its partitions, tags and branches.
+    pub fn is_part_of(&self, later: &Self) -> bool {
+        let is_kept = |it: &State| {
+            let is_same =
+                |other: &State| other.name == it.name && other.partitions == it.partitions;
+            later.states.iter().any(is_same)
+        };
+        self.states.iter().all(is_kept)
+    }
+
+    pub fn has_merge_records(&self) -> bool {
+        self.entry.branches.iter().any(|it| it.merges.is_some())
+    }
+
+    /// The branches whose merge base is another one in `later`.
+    pub fn merged_since(&self, later: &Self) -> Vec<String> {
+        let has_moved = |it: &&BranchEntry| {
+            let mut later = later.entry.branches.iter();
+            it.merges.is_some()
+                && !later.any(|other| other.name == it.name && other.merges == it.merges)
+        };
+        let moved = self.entry.branches.iter().filter(has_moved);
+        moved.map(|it| it.name.clone()).collect()
+    }
+
+    pub fn forget_merges(&mut self, branches: &[String]) {
+        for branch in self
+            .entry
+            .branches
+            .iter_mut()
+            .filter(|it| branches.contains(&it.name))
+        {
+            branch.merges = None;
+            let why = "it was merged again and again during the backup";
+            self.unrecorded.insert(branch.name.clone(), why.to_owned());
+        }
+    }
+
+    pub fn omissions(&self) -> impl Iterator<Item = Omission> {
+        self.unrecorded.iter().map(|(branch, why)| {
+            let reason = format!("those of {}@{branch}: {why}", self.name());
+            Omission::new(StateKind::MergeRecord.name(), reason)
+        })
+    }
+
     /// One partition in every state. `earlier` is the space in the previous backup.
     pub async fn pull(
         &self,
         pull: &Pull,
         index: usize,
         earlier: Option<&SpaceEntry>,
-    ) -> Result<Vec<(PartitionEntry, Brought)>, PullError> {
-        let mut pulled: Vec<(PartitionEntry, Brought)> = Vec::new();
+    ) -> Result<Vec<PartitionEntry>, PullError> {
+        let mut pulled: Vec<PartitionEntry> = Vec::new();
         for state in &self.states {
             let before = earlier.and_then(|earlier| earlier.state(&state.name));
             let before = before.and_then(|partitions| partitions.get(index));
             let related = pulled.first().into_iter().chain(pulled.last());
-            let related = related.map(|(entry, _)| entry).chain(before);
+            let related = related.chain(before);
             let chunks = related.flat_map(|entry| &entry.chunks);
             let mut known: Known = chunks.map(|chunk| (chunk.hash, chunk.bytes)).collect();
             known.sort_unstable();
@@ -150,20 +275,22 @@ impl Source {
             let partition = state.partitions[index];
             pulled.push(
                 pull.partition_of_model((&state.revision, model), partition, known)
-                    .await?,
+                    .await?
+                    .0,
             );
         }
         Ok(pulled)
     }
 
-    /// `pulled` has the results of [`Self::pull`], in the order of their indexes.
-    pub fn into_entry(
-        mut self,
-        pulled: impl Iterator<Item = Vec<(PartitionEntry, Brought)>>,
-    ) -> SpaceEntry {
-        for (state, (partition, _)) in pulled.flat_map(|each| self.states.iter().zip(each)) {
-            if let Some(partitions) = self.entry.state_mut(&state.name) {
-                partitions.push(partition);
+    /// `pulled` has all its slices.
+    pub fn into_entry(mut self, pulled: &mut Pulled) -> SpaceEntry {
+        for index in 0..self.width() {
+            let slice = pulled.remove(&self.slice(index));
+            let slice = slice.unwrap_or_else(|| panic!("every slice has been pulled"));
+            for (state, partition) in self.states.iter().zip(slice) {
+                if let Some(partitions) = self.entry.state_mut(&state.name) {
+                    partitions.push(partition);
+                }
             }
         }
         self.entry

@@ -5,6 +5,7 @@ use engram_client::{Outcome, SpaceClient, types as v1};
 use serde_json::json;
 
 use super::ForgetArgs;
+use super::purge_wait::{Purge, PurgeWaitArgs};
 use crate::commands::list::memory_table;
 use crate::context::ClientArgs;
 use crate::terminal::failure::{Exit, Failure};
@@ -25,6 +26,9 @@ pub struct FilterArgs {
     /// Show what matches, and remove nothing
     #[arg(long, requires = "filter", conflicts_with = "id")]
     pub dry_run: bool,
+    // Of both forms; `ForgetArgs` was released, and can gain no field.
+    #[command(flatten)]
+    pub(super) waiting: PurgeWaitArgs,
 }
 
 pub(super) async fn run(
@@ -75,12 +79,22 @@ pub(super) async fn run(
             break;
         }
     }
-    let value = json!({ "forgotten": forgotten, "detached": detached, "purging": args.purge && forgotten > 0 });
-    client_args.output.print(&value, || match detached {
-        0 => format!("memories forgotten: {forgotten}"),
-        _ => format!("memories forgotten: {forgotten}\nincoming associations removed: {detached}"),
+    let purge = match Purge::of(args, &space).await? {
+        Purge::Started if forgotten == 0 => Purge::NotAsked,
+        purge => purge,
+    };
+    let value = json!({ "forgotten": forgotten, "detached": detached, "purging": purge.goes_on() });
+    client_args.output.print(&value, || {
+        let detached = match detached {
+            0 => String::new(),
+            _ => format!("\nincoming associations removed: {detached}"),
+        };
+        format!(
+            "memories forgotten: {forgotten}{detached}{}",
+            purge.text(&args.space)
+        )
     })?;
-    Ok(Exit::Ok)
+    Ok(purge.exit(Exit::Ok))
 }
 
 async fn preview(

@@ -1,6 +1,7 @@
 //! `engram remember|get|forget`.
 
 mod forget_where;
+mod purge_wait;
 
 use std::path::PathBuf;
 
@@ -8,6 +9,7 @@ use clap::Args;
 use engram_client::types as v1;
 use serde_json::{Value, json};
 
+use self::purge_wait::Purge;
 use super::file::add_reference;
 use crate::context::ClientArgs;
 use crate::formats::jsonl::{Embeddings, MemoryLine};
@@ -20,7 +22,7 @@ pub use crate::options::reads::consistency;
 use crate::options::vector::{VectorFile, metric_of};
 use crate::terminal::failure::{Exit, Failure};
 use crate::terminal::output::{brief, decimal, memory_json, table};
-use crate::terminal::text::{escape, shell_word};
+use crate::terminal::text::escape;
 use engram_seams::time::timestamp;
 
 #[derive(Clone, Debug, Args)]
@@ -110,7 +112,7 @@ pub struct ForgetArgs {
     /// Remove the memory only if it has this version
     #[arg(long, value_name = "VERSION")]
     pub expected_version: Option<u64>,
-    /// Also erase it from the index, log and snapshots of every replica, but not from backups;
+    /// Also erase it from the files of every replica, but not from backups; --wait or
     /// `engram space describe` shows when the purge is complete. Implies --detach
     #[arg(long)]
     pub purge: bool,
@@ -318,7 +320,8 @@ pub async fn forget(args: &ForgetArgs, client_args: &ClientArgs) -> Result<Exit,
     } else {
         (space.forget_with(request).await?.existed, None)
     };
-    let mut value = json!({ "id": args.id, "existed": existed, "purging": args.purge });
+    let purge = Purge::of(args, &space).await?;
+    let mut value = json!({ "id": args.id, "existed": existed, "purging": purge.goes_on() });
     if let Some(detached) = detached {
         value["detached"] = detached.into();
     }
@@ -330,17 +333,10 @@ pub async fn forget(args: &ForgetArgs, client_args: &ClientArgs) -> Result<Exit,
         if let Some(detached) = detached {
             forgot = format!("{forgot}\nincoming associations removed: {detached}");
         }
-        match args.purge {
-            true => format!(
-                "{forgot}\nthe purge is in progress; try: engram space describe {}\nbackups are not purged",
-                shell_word(&args.space)
-            ),
-            false => forgot,
-        }
+        forgot + &purge.text(&args.space)
     })?;
-    Ok(Exit::answer(
-        existed || detached.is_some_and(|count| count > 0),
-    ))
+    let has_removed = existed || detached.is_some_and(|count| count > 0);
+    Ok(purge.exit(Exit::answer(has_removed)))
 }
 
 /// Memories as rows.

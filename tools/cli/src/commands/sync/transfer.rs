@@ -108,7 +108,7 @@ fn summary(report: &SyncReport, direction: Direction, space: &str) -> Vec<String
     let lines = [
         (
             report.has_new_identity,
-            "this directory is a copy or was restored; it now syncs as a new device".to_owned(),
+            "this directory or the cluster was restored or copied; compared the two, and continued as a new device".to_owned(),
         ),
         (
             direction != Direction::Pull,

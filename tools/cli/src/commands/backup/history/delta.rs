@@ -3,7 +3,7 @@
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
 
-use engram_backup::{ChunkEntry, ChunkHash, PartitionEntry, Repository};
+use engram_backup::{Backup, ChunkEntry, ChunkHash, PartitionEntry};
 use engram_client::types as v1;
 use engram_types::command::{Op, Remember, RestoreEdge};
 use engram_types::model::BackupKey;
@@ -46,8 +46,8 @@ pub fn key_of(op: &Op) -> Option<BackupKey> {
     memory.or_else(|| edge().map(BackupKey::Edge))
 }
 
-pub fn read(repository: &dyn Repository, chunk: &ChunkEntry) -> Result<Vec<Op>, Failure> {
-    match checked_chunk(repository, chunk) {
+pub fn read(backup: &Backup<'_>, chunk: &ChunkEntry) -> Result<Vec<Op>, Failure> {
+    match checked_chunk(backup, chunk) {
         Ok((_, ops)) => Ok(ops),
         Err(error) => {
             let message = format!("chunk {}: {}", chunk.hash, error.unless_unreachable()?);
@@ -65,22 +65,18 @@ struct Record {
 
 /// The records of a partition in key order, without the chunks that another state has too.
 struct Records<'a> {
-    repository: &'a dyn Repository,
+    backup: &'a Backup<'a>,
     /// Both in reverse order.
     chunks: Vec<&'a ChunkEntry>,
     records: Vec<Record>,
 }
 
 impl<'a> Records<'a> {
-    fn new(
-        repository: &'a dyn Repository,
-        own: &'a PartitionEntry,
-        other: &PartitionEntry,
-    ) -> Self {
+    fn new(backup: &'a Backup<'a>, own: &'a PartitionEntry, other: &PartitionEntry) -> Self {
         let shared = BTreeSet::from_iter(other.chunks.iter().map(|chunk| chunk.hash));
         let chunks = own.chunks.iter().rev();
         Self {
-            repository,
+            backup,
             chunks: chunks.filter(|it| !shared.contains(&it.hash)).collect(),
             records: Vec::new(),
         }
@@ -90,7 +86,7 @@ impl<'a> Records<'a> {
         while self.records.is_empty()
             && let Some(entry) = self.chunks.pop()
         {
-            let (ops, chunk) = (read(self.repository, entry)?.into_iter(), entry.hash);
+            let (ops, chunk) = (read(self.backup, entry)?.into_iter(), entry.hash);
             let record = |op| key_of(&op).map(|key| Record { key, op, chunk });
             self.records.extend(ops.rev().filter_map(record));
         }
@@ -100,7 +96,7 @@ impl<'a> Records<'a> {
 
 impl Delta {
     pub fn between(
-        repository: &dyn Repository,
+        backup: &Backup<'_>,
         before: &[PartitionEntry],
         after: &[PartitionEntry],
     ) -> Result<Self, Failure> {
@@ -108,13 +104,13 @@ impl Delta {
         for (before, after) in before.iter().zip(after) {
             let first = delta.forgotten.len();
             delta.compare(
-                Records::new(repository, before, after),
-                Records::new(repository, after, before),
+                Records::new(backup, before, after),
+                Records::new(backup, after, before),
             )?;
             let sources = BTreeSet::from_iter(delta.forgotten[first..].iter().map(MemoryId::hash));
             let with_edges = after.chunks.iter().filter(|chunk| chunk.edges > 0);
             for chunk in with_edges.filter(|_| !sources.is_empty()) {
-                for key in read(repository, chunk)?.iter().filter_map(key_of) {
+                for key in read(backup, chunk)?.iter().filter_map(key_of) {
                     if matches!(&key, BackupKey::Edge(edge) if sources.contains(&edge.from)) {
                         delta.write(key, chunk.hash);
                     }

@@ -10,8 +10,8 @@ mod writer;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use engram_backup::{Manifest, Repository, SpaceEntry};
-use engram_client::{Client, SpaceClient};
+use engram_backup::{Backup, Manifest, SpaceEntry};
+use engram_client::{Client, SpaceClient, types as v1};
 use engram_seams::Seams;
 use engram_types::limits::PINS_PER_SPACE_MAX;
 use serde_json::{Value, json};
@@ -55,7 +55,7 @@ impl<'a> Rebuild<'a> {
         plan: &'a Plan<'a>,
         name: &'a str,
     ) -> Result<Self, Failure> {
-        let has_room = plan.lines[0].points.len() < PINS_PER_SPACE_MAX;
+        let has_room = plan.lines[0].named_points() < PINS_PER_SPACE_MAX;
         let mut rebuild = Self {
             client,
             plan,
@@ -75,7 +75,10 @@ impl<'a> Rebuild<'a> {
             }
             return Ok(rebuild);
         }
-        let is_whole = |line| rebuild.steps_done(line) == line.points.len();
+        let is_whole = |line: &Line<'_>| {
+            let rest = &line.points[rebuild.steps_done(line)..];
+            rest.iter().all(|(pin, _)| matches!(pin, Pin::Base(_)))
+        };
         rebuild.is_finished = has_room && plan.lines.iter().all(is_whole);
         if !rebuild.is_finished {
             let message = format!(
@@ -88,11 +91,7 @@ impl<'a> Rebuild<'a> {
         Ok(rebuild)
     }
 
-    pub async fn run(
-        &self,
-        repository: &dyn Repository,
-        seams: &Seams,
-    ) -> Result<Restored, Failure> {
+    pub async fn run(&self, backup: &Backup<'_>, seams: &Seams) -> Result<Restored, Failure> {
         let (space, began) = (self.plan.space, seams.clock.monotonic());
         let mut restored = Restored::of(self.name);
         restored.history = Some(self.plan.describe(self.name));
@@ -101,7 +100,7 @@ impl<'a> Rebuild<'a> {
             return Ok(restored);
         }
         let mut writer = Writer {
-            repository,
+            backup,
             seams,
             has_text: space.keywords || !space.embedder.is_empty(),
             bar: Progress::Shown.bar("restore", None),
@@ -113,11 +112,27 @@ impl<'a> Rebuild<'a> {
             for step in self.steps_done(line)..=line.points.len() {
                 let state = line.after(step);
                 writer.advance(&target, line.before(step), state).await?;
-                if let Some((pin, point)) = line.points.get(step) {
-                    let point = writer.point(&target, state, point.millis).await?;
-                    self.pin(point, *pin).await?;
+                match line.points.get(step) {
+                    Some(&(Pin::Tag(tag), point)) => {
+                        let point = writer.point(&target, state, point.millis).await?;
+                        point.create_tag(tag).await?;
+                    }
+                    Some(&(Pin::Fork(branch), point)) => {
+                        let point = writer.point(&target, state, point.millis).await?;
+                        self.fork(point, branch).await?;
+                    }
+                    Some(&(Pin::Base(branch), _)) if line.name() == Some(branch) => {
+                        self.mark(branch, v1::RestoreMark::BranchAtBase).await?;
+                    }
+                    Some(&(Pin::Base(branch), _)) => {
+                        self.mark(branch, v1::RestoreMark::ParentAtBase).await?;
+                    }
+                    None => {}
                 }
             }
+        }
+        for branch in &self.plan.continued {
+            self.mark(branch, v1::RestoreMark::Finished).await?;
         }
         if let Some(marker) = &self.marker {
             self.client.space(self.name).drop_tag(marker).await?;
@@ -136,32 +151,34 @@ impl<'a> Rebuild<'a> {
         branch.map_or_else(|| name.to_owned(), |branch| format!("{name}@{branch}"))
     }
 
-    /// The leading points of a line that exist.
+    /// The steps up to the last of the leading tags and forks that exist.
     fn steps_done(&self, line: &Line<'_>) -> usize {
-        let revisions = line.points.iter().map(|(pin, _)| match pin {
-            Pin::Tag(tag) => format!("{}:{tag}", self.line_name(line.name())),
-            Pin::Fork(branch) => self.line_name(Some(branch)),
-        });
-        revisions
-            .take_while(|it| self.existing.contains(it))
-            .count()
+        let revisions = (1..)
+            .zip(&line.points)
+            .filter_map(|(steps, (pin, _))| match pin {
+                Pin::Tag(tag) => Some((steps, format!("{}:{tag}", self.line_name(line.name())))),
+                Pin::Fork(branch) => Some((steps, self.line_name(Some(branch)))),
+                Pin::Base(_) => None,
+            });
+        let existing = revisions.take_while(|(_, it)| self.existing.contains(it));
+        existing.last().map_or(0, |(steps, _)| steps)
     }
 
-    async fn pin(&self, mut point: SpaceClient, pin: Pin<'_>) -> Result<(), Failure> {
-        match pin {
-            Pin::Tag(tag) => drop(point.create_tag(tag).await?),
-            Pin::Fork(branch) => {
-                if let Some(base) = self.plan.base_of(branch) {
-                    let name = self.line_name(Some(base));
-                    if !self.existing.contains(&name) {
-                        point.create_branch(base).await?;
-                    }
-                    point = self.client.space(name);
-                }
-                point.create_branch(branch).await?;
+    async fn fork(&self, mut point: SpaceClient, branch: &str) -> Result<(), Failure> {
+        if let Some(base) = self.plan.base_of(branch) {
+            let name = self.line_name(Some(base));
+            if !self.existing.contains(&name) {
+                point.create_branch(base).await?;
             }
+            point = self.client.space(name);
         }
+        point.create_branch(branch).await?;
         Ok(())
+    }
+
+    async fn mark(&self, branch: &str, mark: v1::RestoreMark) -> Result<(), Failure> {
+        let branch = self.client.space(self.line_name(Some(branch)));
+        Ok(branch.mark_restore(mark).await?)
     }
 }
 

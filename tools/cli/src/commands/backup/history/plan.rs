@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use engram_backup::{BranchEntry, PartitionEntry, PointEntry, Repository, SpaceEntry};
+use engram_backup::{Backup, BranchEntry, MergeBaseEntry, PartitionEntry, PointEntry, SpaceEntry};
 use engram_types::limits::{BRANCH_DEPTH_MAX, REVISION_NAME_BYTES_MAX};
 use engram_types::model::EdgeKey;
 use serde_json::{Value, json};
@@ -18,7 +18,9 @@ pub struct Plan<'a> {
     pub space: &'a SpaceEntry,
     /// The space itself, then each branch after its parent.
     pub lines: Vec<Line<'a>>,
-    /// By the name of the branch.
+    /// The branches whose merges go on where they were.
+    pub continued: BTreeSet<&'a str>,
+    /// Some of the others, by name.
     pub unmergeable: BTreeMap<&'a str, Unmergeable>,
 }
 
@@ -33,9 +35,11 @@ pub struct Line<'a> {
 pub enum Pin<'a> {
     Tag(&'a str),
     Fork(&'a str),
+    /// The merge base of this branch, which the branch and its parent both go through.
+    Base(&'a str),
 }
 
-/// A branch in which a restore rewrites associations that it also rewrites in the parent after the
+/// A branch without a record of its merges, in which a restore rewrites associations that it also rewrites in the parent after the
 /// fork. A merge would take all their evidence for new on both sides, and count it twice.
 pub struct Unmergeable {
     associations: u64,
@@ -69,6 +73,39 @@ impl<'a> Line<'a> {
         }
     }
 
+    /// Puts a merge base behind the points that do not include it.
+    fn add_base(&mut self, branch: &'a BranchEntry, base: &'a MergeBaseEntry) {
+        let sequences = if self.name() == Some(branch.name.as_str()) {
+            &base.branch_sequences
+        } else if self.name() == branch.parent.as_deref() {
+            &base.parent_sequences
+        } else {
+            return;
+        };
+        let precedes = |(pin, point): &(Pin<'_>, &PointEntry)| match pin {
+            Pin::Base(_) => false,
+            Pin::Fork(name) if *name == branch.name => true,
+            Pin::Fork(_) | Pin::Tag(_) => {
+                (point.partitions.iter().zip(sequences)).any(|(it, from)| it.sequence < *from)
+            }
+        };
+        let step = self
+            .points
+            .iter()
+            .rposition(precedes)
+            .map_or(0, |it| it + 1);
+        self.points
+            .insert(step, (Pin::Base(&branch.name), &base.state));
+    }
+
+    /// The number of its tags and forks.
+    pub fn named_points(&self) -> usize {
+        let points = self.points.iter();
+        points
+            .filter(|(pin, _)| !matches!(pin, Pin::Base(_)))
+            .count()
+    }
+
     pub fn name(&self) -> Option<&'a str> {
         self.branch.map(|branch| branch.name.as_str())
     }
@@ -90,13 +127,13 @@ impl<'a> Line<'a> {
     /// The associations that the steps from `first` on rewrite.
     fn rewritten(
         &self,
-        repository: &dyn Repository,
+        backup: &Backup<'_>,
         first: usize,
     ) -> Result<BTreeMap<EdgeKey, Rewrite>, Failure> {
         let mut edges = BTreeMap::new();
         for step in first..=self.points.len() {
             if let Some(before) = self.before(step) {
-                let delta = Delta::between(repository, before, self.after(step))?;
+                let delta = Delta::between(backup, before, self.after(step))?;
                 for (edge, exists) in delta.into_edges() {
                     edges.insert(edge, Rewrite { step, exists });
                 }
@@ -107,14 +144,35 @@ impl<'a> Line<'a> {
 }
 
 impl<'a> Plan<'a> {
-    pub fn new(repository: &dyn Repository, space: &'a SpaceEntry) -> Result<Self, Failure> {
+    /// `keeps_merges`: the cluster can be told of a merge base.
+    pub fn new(
+        backup: &Backup<'_>,
+        space: &'a SpaceEntry,
+        keeps_merges: bool,
+    ) -> Result<Self, Failure> {
         let branches = std::iter::once(None).chain(space.branches.iter().map(Some));
         let mut plan = Self {
             space,
             lines: branches.map(|branch| Line::new(space, branch)).collect(),
+            continued: BTreeSet::new(),
             unmergeable: BTreeMap::new(),
         };
-        for (name, associations) in plan.shared_associations(repository)? {
+        for branch in space
+            .branches
+            .iter()
+            .filter(|it| keeps_merges && it.merges.is_some())
+        {
+            plan.continued.insert(&branch.name);
+            if let Some(base) = branch.merge_base() {
+                plan.lines
+                    .iter_mut()
+                    .for_each(|line| line.add_base(branch, base));
+            }
+        }
+        if plan.continued.len() == space.branches.len() {
+            return Ok(plan);
+        }
+        for (name, associations) in plan.shared_associations(backup)? {
             let base = plan.can_nest(name).then(|| plan.base_name(name));
             let unmergeable = Unmergeable { associations, base };
             plan.unmergeable.insert(name, unmergeable);
@@ -123,10 +181,7 @@ impl<'a> Plan<'a> {
     }
 
     /// The branches that share rewritten associations with their parent, and how many.
-    fn shared_associations(
-        &self,
-        repository: &dyn Repository,
-    ) -> Result<Vec<(&'a str, u64)>, Failure> {
+    fn shared_associations(&self, backup: &Backup<'_>) -> Result<Vec<(&'a str, u64)>, Failure> {
         let mut rewritten = BTreeMap::new();
         for line in &self.lines {
             let is_fork = |(pin, _): &(Pin<'_>, _)| matches!(pin, Pin::Fork(_));
@@ -140,13 +195,15 @@ impl<'a> Plan<'a> {
                         + 1
                 }
             };
-            rewritten.insert(line.name(), line.rewritten(repository, first)?);
+            rewritten.insert(line.name(), line.rewritten(backup, first)?);
         }
         let mut shared = Vec::new();
         for line in &self.lines {
             let of_parent = &rewritten[&line.name()];
             for (step, (pin, _)) in line.points.iter().enumerate() {
-                if let Pin::Fork(name) = *pin {
+                if let Pin::Fork(name) = *pin
+                    && !self.continued.contains(name)
+                {
                     // One that both have lost, by expiry for example, has no evidence to count.
                     let is_shared = |(edge, own): &(&EdgeKey, &Rewrite)| {
                         let other = of_parent.get(*edge);
@@ -196,15 +253,24 @@ impl<'a> Plan<'a> {
         let mut value = super::names_json(self.space, space);
         let count = |key: &str| value[key].as_array().map_or(0, Vec::len);
         let mut lines = vec![
-            format!("with {} tags and {} branches", count("tags"), count("branches")),
-            "not kept: the changes between these states, their writers, and the record of earlier merges"
-                .to_owned(),
+            format!(
+                "with {} tags and {} branches",
+                count("tags"),
+                count("branches")
+            ),
+            "not kept: the changes between these states, and their writers".to_owned(),
         ];
-        if !self.space.branches.is_empty() {
-            lines.push(
-                "the next merge of a branch starts at its fork again; check it with --dry-run"
-                    .to_owned(),
-            );
+        let mut not_kept = vec!["changes", "writers"];
+        let names = self.space.branches.iter().map(|it| it.name.as_str());
+        let restarted = Vec::from_iter(names.filter(|it| !self.continued.contains(it)));
+        if self.continued.is_empty() || !restarted.is_empty() {
+            not_kept.push("merges");
+        }
+        if !restarted.is_empty() {
+            lines.push(format!(
+                "the next merge of {} starts at the fork again; check it with --dry-run",
+                restarted.join(", ")
+            ));
         }
         let mut unmergeable = Vec::new();
         for (name, Unmergeable { associations, base }) in &self.unmergeable {
@@ -223,7 +289,7 @@ impl<'a> Plan<'a> {
             unmergeable
                 .push(json!({ "branch": branch, "associations": associations, "base": base }));
         }
-        value["not_kept"] = json!(["changes", "writers", "merges"]);
+        value["not_kept"] = json!(not_kept);
         value["unmergeable"] = json!(unmergeable);
         (value, lines)
     }

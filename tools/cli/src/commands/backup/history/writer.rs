@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use engram_backup::{ChunkEntry, ChunkHash, PartitionEntry, Repository};
+use engram_backup::{Backup, ChunkEntry, ChunkHash, PartitionEntry};
 use engram_client::{SpaceClient, types as v1};
 use engram_proto::convert::ChunkBuilder;
 use engram_seams::Seams;
@@ -23,7 +23,7 @@ const EXPIRED_ATTEMPTS: usize = 5;
 const IDS_PER_GET: usize = 256;
 
 pub struct Writer<'a> {
-    pub repository: &'a dyn Repository,
+    pub backup: &'a Backup<'a>,
     pub seams: &'a Seams,
     /// In a space with text, forgetting a memory also forgets its chunks and its unused names.
     pub has_text: bool,
@@ -48,7 +48,7 @@ impl Writer<'_> {
         let Some(before) = before else {
             return self.send(line, chunks(after), |_| true).await;
         };
-        let delta = Delta::between(self.repository, before, after)?;
+        let delta = Delta::between(self.backup, before, after)?;
         remove(line, &delta).await?;
         if self.has_text && !delta.forgotten.is_empty() {
             return self.send(line, chunks(after), |_| true).await;
@@ -108,7 +108,7 @@ impl Writer<'_> {
         let mut expired = BTreeSet::new();
         for chunk in chunks(state).filter(|chunk| chunk.memories > 0) {
             if !self.expiries.contains_key(&chunk.hash) {
-                let ops = read(self.repository, chunk)?;
+                let ops = read(self.backup, chunk)?;
                 let memories = ops.iter().filter_map(memory_of);
                 let expiries =
                     memories.filter_map(|it| Some((it.id.clone(), it.expires_at_millis?)));
@@ -127,7 +127,7 @@ impl Writer<'_> {
         keep: impl Fn(&Op) -> bool,
     ) -> Result<Vec<ChunkBuilder>, Failure> {
         chunks
-            .map(|chunk| part(self.repository, chunk, &keep))
+            .map(|chunk| part(self.backup, chunk, &keep))
             .collect()
     }
 
@@ -137,8 +137,8 @@ impl Writer<'_> {
         chunks: impl Iterator<Item = &'c ChunkEntry>,
         keep: impl Fn(&Op) -> bool,
     ) -> Result<(), Failure> {
-        let repository = self.repository;
-        let parts = chunks.map(|chunk| part(repository, chunk, &keep));
+        let backup = self.backup;
+        let parts = chunks.map(|chunk| part(backup, chunk, &keep));
         self.import(line, parts).await
     }
 
@@ -166,12 +166,12 @@ impl Writer<'_> {
 
 /// Some records of a chunk, as a chunk.
 fn part(
-    repository: &dyn Repository,
+    backup: &Backup<'_>,
     chunk: &ChunkEntry,
     keep: impl Fn(&Op) -> bool,
 ) -> Result<ChunkBuilder, Failure> {
     let mut part = ChunkBuilder::default();
-    for op in read(repository, chunk)?.iter().filter(|op| keep(op)) {
+    for op in read(backup, chunk)?.iter().filter(|op| keep(op)) {
         part.push(op);
     }
     Ok(part)

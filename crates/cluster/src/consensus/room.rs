@@ -1,0 +1,162 @@
+//! What consensus does about disk space: which commands a full disk refuses, whether a snapshot fits, and cutting
+//! a log for its room.
+
+use std::collections::BTreeMap;
+use std::io::{self, Write};
+use std::path::Path;
+
+use engram_core::command::{Op, PartitionCommand};
+use engram_core::device_sync::SyncCommand;
+use engram_core::history::HistoryCommand;
+use engram_core::split::SplitCommand;
+use engram_core::storage::{DiskRoom, Fullness};
+use engram_core::types::GroupId;
+use engram_proto::convert::decode_group_command;
+
+use super::node::{Consensus, Inner};
+
+/// How often [`Consensus::shorten`] waits for a snapshot that has not begun.
+const SNAPSHOT_WAITS_MAX: u32 = 6;
+
+/// The fullness at which a disk refuses a command; `None` if it adds no data.
+///
+/// Background work stops first. Clients are refused before they propose, so their writes may use the reserve: they
+/// were admitted a moment ago, or are steps of a purge.
+#[must_use]
+pub fn refused_from(command: &PartitionCommand) -> Option<Fullness> {
+    match command {
+        PartitionCommand::Write(write) => write.ops.iter().filter_map(|(_, op)| of_op(op)).min(),
+        PartitionCommand::Reembed(step) => (!step.vectors.is_empty()).then_some(Fullness::Full),
+        PartitionCommand::Split(step) => {
+            matches!(step, SplitCommand::Fill { .. }).then_some(Fullness::Full)
+        }
+        PartitionCommand::History { command, .. } => {
+            matches!(command, HistoryCommand::Merge(_)).then_some(Fullness::Full)
+        }
+        PartitionCommand::Sync { command, .. } => matches!(
+            command,
+            SyncCommand::Push(..) | SyncCommand::Receive(..) | SyncCommand::Restore(_)
+        )
+        .then_some(Fullness::Exhausted),
+        // The tables of a load are on the disk already.
+        PartitionCommand::Load(_)
+        | PartitionCommand::Create { .. }
+        | PartitionCommand::CreateWithHistory { .. }
+        | PartitionCommand::Adopt { .. }
+        | PartitionCommand::Fold { .. }
+        | PartitionCommand::Mark { .. }
+        | PartitionCommand::Renew
+        | PartitionCommand::Drop => None,
+    }
+}
+
+fn of_op(op: &Op) -> Option<Fullness> {
+    match op {
+        Op::Forget(_) | Op::Dissociate(_) | Op::Expire(_) | Op::Detach(_) => None,
+        Op::ReplaceEdges(replace) if replace.edges.is_empty() => None,
+        Op::IndexText(_) => Some(Fullness::Full),
+        Op::Remember(_)
+        | Op::RememberText(..)
+        | Op::Update(_)
+        | Op::Associate(_)
+        | Op::PutEdge(_)
+        | Op::ReplaceEdges(_)
+        | Op::RestoreMemory(_)
+        | Op::RestoreText(..)
+        | Op::RestoreEdge(_)
+        | Op::RestoreEdgeWithProperties(..) => Some(Fullness::Exhausted),
+    }
+}
+
+/// Counts what is written to it, and fails beyond a limit.
+pub(crate) struct ByteCounter {
+    pub bytes: u64,
+    limit: u64,
+}
+
+impl ByteCounter {
+    pub(crate) fn up_to(limit: u64) -> Self {
+        Self { bytes: 0, limit }
+    }
+}
+
+impl Write for ByteCounter {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.bytes += bytes.len() as u64;
+        match self.bytes <= self.limit {
+            true => Ok(bytes.len()),
+            false => Err(io::ErrorKind::StorageFull.into()),
+        }
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+impl Inner {
+    pub(super) fn is_exhausted(&self) -> bool {
+        let room = self.storage.room();
+        room.is_some_and(|room| room.fullness == Fullness::Exhausted)
+    }
+
+    pub(super) fn adds_data(&self, entry: &[u8]) -> bool {
+        let decoded = decode_group_command(self.seams.release(), entry);
+        decoded.is_ok_and(|(_, command)| refused_from(&command).is_some())
+    }
+}
+
+impl Consensus {
+    /// The room on this node's disk; `None` if its store has no disk.
+    #[must_use]
+    pub fn disk_room(&self) -> Option<DiskRoom> {
+        self.inner.storage.room()
+    }
+
+    #[must_use]
+    pub fn fullness(&self) -> Fullness {
+        self.disk_room().unwrap_or_default().fullness
+    }
+
+    pub(crate) fn data_dir(&self) -> &Path {
+        &self.inner.config.data_dir
+    }
+
+    /// Blocks. The bytes of the log and the snapshots of each group that runs here.
+    pub(crate) fn kept_bytes(&self) -> BTreeMap<GroupId, u64> {
+        let snapshots = self.inner.snapshots.bytes_by_group();
+        let kept = |group| {
+            let log = self.inner.storage.bytes_in(&Self::log_range(group));
+            (group, log + snapshots.get(&group).unwrap_or(&0))
+        };
+        self.groups().into_iter().map(kept).collect()
+    }
+
+    /// Replaces a group's log and snapshot here by a snapshot of its state. Returns whether that has happened.
+    pub(crate) async fn shorten(&self, group: GroupId) -> bool {
+        let Some(group) = self.inner.group(group) else {
+            return true;
+        };
+        let applied = group.positions().0.applied;
+        let mut waits = 0;
+        while group.positions().0.snapshot < applied {
+            let asked = match self.builds_snapshot(group.id) {
+                true => Ok(()),
+                false if waits == SNAPSHOT_WAITS_MAX => return false,
+                false => {
+                    waits += 1;
+                    self.inner.ask_for_snapshot(&group).await
+                }
+            };
+            if asked.is_err() || group.stopped().is_some() {
+                return false;
+            }
+            group
+                .comes_to(asked, |now, _| now.snapshot >= applied)
+                .await;
+        }
+        let asked = group.raft.trigger().purge_log(applied).await;
+        group.comes_to(asked, |_, purged| purged >= applied).await
+            && self.inner.settle_log(group.id).await.is_ok()
+    }
+}

@@ -1,0 +1,110 @@
+//! Purges the later chunks of documents, and the names that only these documents link to.
+
+use std::collections::BTreeSet;
+
+use engram_core::command::{Expected, Forget, Op};
+use engram_core::derivation::{Derivation, chunk_filters};
+use engram_core::limits::LIST_LIMIT_MAX;
+use engram_core::planted;
+use engram_core::types::MemoryId;
+use engram_proto::v1;
+
+use super::{Sender, Spared, derivation_of, parsed};
+use crate::api::detach::Detaching;
+use crate::api::failure::{Failure, InputError};
+use crate::api::history::linearizable;
+use crate::api::reads::Reading;
+use crate::api::token::Positions;
+use crate::api::{Services, input};
+
+fn purges(ids: &[String]) -> Result<Vec<Forget>, InputError> {
+    ids.iter().map(|id| input::forget(id, None, true)).collect()
+}
+
+impl Services {
+    /// A device does not send back what it purges on the hub's word, so it purges them as absent memories.
+    async fn purge_derived(
+        &self,
+        reading: &Reading<'_>,
+        ids: &[String],
+        spared: &Spared,
+    ) -> Result<(), Failure> {
+        if ids.is_empty() || !matches!(spared.sender, Some(Sender::Hub)) {
+            return self.purge_all(reading, purges(ids)?).await.map(drop);
+        }
+        let (mut forgets, absent) = (Vec::new(), parsed(ids)?);
+        for id in ids {
+            forgets.push(Op::Forget(input::forget(id, None, false)?));
+        }
+        let targets = absent.iter().map(MemoryId::hash).collect();
+        self.detach_for_purge(reading, targets).await?;
+        let positions = &mut Positions::default();
+        self.write_all(reading.space, forgets, reading.deadline, positions)
+            .await?;
+        self.purge_absent(reading, &absent).await
+    }
+
+    /// Also in the branches and in history. Returns the number of chunks that the space itself had.
+    pub(in crate::api) async fn purge_parts(
+        &self,
+        reading: &Reading<'_>,
+        documents: &[String],
+        spared: &Spared,
+        positions: &mut Positions,
+    ) -> Result<u64, Failure> {
+        if reading.space.text.is_none()
+            || documents.is_empty()
+            || spared.sender.is_some() && planted!("received-purge-keeps-chunks")
+        {
+            return Ok(0);
+        }
+        for branch in self.branches_of(reading).await? {
+            let (reading, spared) = (linearizable(&branch, reading.deadline), Spared::default());
+            Box::pin(self.purge_parts(&reading, documents, &spared, &mut Positions::default()))
+                .await?;
+        }
+        let filters = chunk_filters(documents.iter().map(String::as_str));
+        let mut chunks = Vec::new();
+        let mut note = |memory: v1::Memory| {
+            if matches!(derivation_of(&memory), Some(Derivation::Chunk(_))) {
+                chunks.push(memory.id);
+            }
+        };
+        for filter in &filters {
+            self.visit_matches(reading, filter, &mut note).await?;
+        }
+        // The names go first: a repetition cannot find those of a chunk that is gone.
+        let leaving = parsed(&[documents, &chunks[..]].concat())?;
+        let leaving = Vec::from_iter(leaving.iter().map(MemoryId::hash));
+        let targets = self.targets_of(reading, &leaving).await?;
+        let names = self.unused_name_ids(reading, (&targets, &leaving), positions);
+        let names = Box::pin(names).await?;
+        let names = self.without_spared(reading, &names, spared).await?;
+        Box::pin(self.purge_derived(reading, &names, spared)).await?;
+        let chunks = self.without_spared(reading, &chunks, spared).await?;
+        for part in chunks.chunks(LIST_LIMIT_MAX) {
+            Box::pin(self.prepare_purge(reading, part, spared)).await?;
+            Box::pin(self.purge_derived(reading, part, spared)).await?;
+            // Also after, for a consolidation that ran meanwhile.
+            Box::pin(self.purge_semantics_of(reading, part, spared)).await?;
+        }
+        for filter in &filters {
+            Box::pin(self.purge_former(reading, filter, spared, Expected::Absent)).await?;
+        }
+        // Chunks and names that were removed earlier may have been on any partition.
+        let everywhere = Detaching {
+            space: reading.space,
+            requester: self.requester(None)?,
+            targets: BTreeSet::new(),
+            purge: true,
+            deadline: reading.deadline,
+        };
+        self.detach(&everywhere, positions).await?;
+        // A read after the removals makes the call's token cover them.
+        let removed = [&names[..], &chunks[..]].concat();
+        for part in removed.chunks(LIST_LIMIT_MAX) {
+            self.existing(reading, part.to_vec(), positions).await?;
+        }
+        Ok(chunks.len() as u64)
+    }
+}

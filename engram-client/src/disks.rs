@@ -1,0 +1,31 @@
+//! Freeing disk space.
+
+use engram_proto::v1;
+use engram_proto::v1::disks_client::DisksClient;
+
+use crate::call::{Call, Route};
+use crate::client::Client;
+use crate::error::Error;
+
+impl Client {
+    /// Has every node free the space of deleted data, and waits until all have finished. `run` names the
+    /// compaction: pass a new number each time. The deadline limits each question about it, not the whole.
+    ///
+    /// # Errors
+    /// See [`Error`]. A node that could not do its part is no error: its `problem` says why.
+    pub async fn compact(&self, run: u64) -> Result<Vec<v1::NodeCompaction>, Error> {
+        loop {
+            // A node holds its answer back for a moment unless it has finished.
+            let answer: v1::CompactResponse = self
+                .call(
+                    Call::write("compact", Route::Any),
+                    |_| v1::CompactRequest { run },
+                    |channel, request| async move { DisksClient::new(channel).compact(request).await },
+                )
+                .await?;
+            if answer.nodes.iter().all(|node| node.finished) {
+                return Ok(answer.nodes);
+            }
+        }
+    }
+}

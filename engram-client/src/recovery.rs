@@ -1,0 +1,80 @@
+//! What a backup reads and a restore writes about keys, quotas and merges.
+
+use engram_proto::v1;
+use engram_proto::v1::recovery_client::RecoveryClient;
+use tonic::transport::Channel;
+
+use crate::MESSAGE_BYTES_MAX;
+use crate::call::{Call, Route};
+use crate::client::Client;
+use crate::error::Error;
+use crate::memories::SpaceClient;
+
+fn recovery(channel: Channel) -> RecoveryClient<Channel> {
+    RecoveryClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX)
+}
+
+impl Client {
+    /// All keys with the hashes of their secrets, and all quotas.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn export_tenancy(&self) -> Result<v1::ExportTenancyResponse, Error> {
+        self.call(
+            Call::read("export keys and quotas", Route::Any).large(),
+            |_| v1::ExportTenancyRequest {},
+            |channel, request| async move { recovery(channel).export_tenancy(request).await },
+        )
+        .await
+    }
+
+    /// Stores a key of [`Self::export_tenancy`], and returns it as the cluster has it now. A key that is
+    /// revoked on either side is revoked afterwards.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn restore_key(&self, key: v1::StoredKey) -> Result<v1::ApiKey, Error> {
+        let request = v1::RestoreKeyRequest { key: Some(key) };
+        self.call(
+            Call::write("restore key", Route::Any),
+            |_| request.clone(),
+            |channel, request| async move { recovery(channel).restore_key(request).await },
+        )
+        .await
+    }
+}
+
+impl SpaceClient {
+    /// The latest state that this branch and its parent have both seen.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn merge_base(&self) -> Result<v1::MergeBase, Error> {
+        let space = self.name.clone();
+        let request = v1::GetMergeBaseRequest { space };
+        (self.client)
+            .call(
+                Call::read("get merge base", Route::Any).large(),
+                |_| request.clone(),
+                |channel, request| async move { recovery(channel).get_merge_base(request).await },
+            )
+            .await
+    }
+
+    /// Tells later merges of this branch how far its restore has come.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn mark_restore(&self, mark: v1::RestoreMark) -> Result<(), Error> {
+        let (space, mark) = (self.name.clone(), mark.into());
+        let request = v1::MarkRestoreRequest { space, mark };
+        (self.client)
+            .call(
+                Call::write("mark restore", Route::Any),
+                |_| request.clone(),
+                |channel, request| async move { recovery(channel).mark_restore(request).await },
+            )
+            .await
+            .map(drop)
+    }
+}

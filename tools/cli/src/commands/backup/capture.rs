@@ -1,0 +1,119 @@
+//! Pulls the states of all spaces, and plans again when a split, a merge or a drop changes what they are.
+//!
+//! What must hold: the entry of a space is made of the slices of one description, which cover each slot
+//! once; no merge lies between the merge bases of that description and the states.
+
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use engram_backup::{Manifest, PartitionEntry, Pull, PullError};
+use engram_client::ErrorKind;
+use futures::{StreamExt as _, stream};
+
+use super::source::{Slice, Source};
+use crate::terminal::failure::Failure;
+
+/// How often a space is described before a failure counts. A node's map may lag behind a split.
+const DESCRIPTIONS_MAX: u32 = 3;
+const DESCRIPTION_PAUSE: Duration = Duration::from_millis(500);
+/// Rounds after which a branch that is merged again and again is kept without its merge base.
+const MERGED_ROUNDS_MAX: u32 = 4;
+
+pub struct Capture<'a> {
+    pub pull: &'a Pull,
+    pub release: &'a str,
+    pub parallel: usize,
+    /// What it has need not be sent again.
+    pub earlier: Option<&'a Manifest>,
+}
+
+/// The partitions of each finished slice, in the order of its states.
+pub type Pulled = BTreeMap<Slice, Vec<PartitionEntry>>;
+
+impl Capture<'_> {
+    /// A description takes several calls, and a split or a drop may fall between them.
+    pub async fn describe(&self, name: &str) -> Result<Source, Failure> {
+        for _ in 1..DESCRIPTIONS_MAX {
+            match Source::describe(&self.pull.client, name, self.release).await {
+                Ok(source) => return Ok(source),
+                Err(PullError::Client(error))
+                    if !matches!(error.kind, ErrorKind::NotFound | ErrorKind::Invalid) =>
+                {
+                    return Err(error.into());
+                }
+                Err(_) => self.pull.seams.clock.sleep(DESCRIPTION_PAUSE).await,
+            }
+        }
+        Ok(Source::describe(&self.pull.client, name, self.release).await?)
+    }
+
+    /// Leaves in `sources` the descriptions that the result belongs to.
+    pub async fn run(&self, sources: &mut [Source]) -> Result<Pulled, Failure> {
+        let (mut pulled, mut merged_rounds) = (Pulled::new(), 0);
+        loop {
+            if let Some((number, error)) = self.round(sources, &mut pulled).await {
+                let PullError::Client(_) = error else {
+                    return Err(error.into());
+                };
+                sources[number] = self.changed(&sources[number]).await.ok_or(error)?;
+                continue;
+            }
+            let mut is_settled = true;
+            merged_rounds += 1;
+            for source in sources.iter_mut().filter(|it| it.has_merge_records()) {
+                let now = self.describe(source.name()).await?;
+                let merged = source.merged_since(&now);
+                if merged_rounds >= MERGED_ROUNDS_MAX {
+                    source.forget_merges(&merged);
+                } else if !merged.is_empty() {
+                    (*source, is_settled) = (now, false);
+                }
+            }
+            if is_settled {
+                return Ok(pulled);
+            }
+        }
+    }
+
+    /// Pulls the slices that are missing, and returns the first failure with the number of its source.
+    async fn round(&self, sources: &[Source], pulled: &mut Pulled) -> Option<(usize, PullError)> {
+        let slices = sources.iter().enumerate().flat_map(|(number, source)| {
+            (0..source.width()).map(move |index| (number, index, source.slice(index)))
+        });
+        let missing = Vec::from_iter(slices.filter(|(_, _, slice)| !pulled.contains_key(slice)));
+        // Slices under way are finished: an abandoned one would hold its view on the node.
+        let (has_failed, mut failure) = (Cell::new(false), None);
+        let jobs = missing.into_iter().take_while(|_| !has_failed.get());
+        let mut results = stream::iter(jobs)
+            .map(|(number, index, slice)| async move {
+                let source = &sources[number];
+                let earlier = self.earlier.and_then(|it| it.space(source.name()));
+                (number, slice, source.pull(self.pull, index, earlier).await)
+            })
+            .buffer_unordered(self.parallel);
+        while let Some((number, slice, result)) = results.next().await {
+            match result {
+                Ok(partitions) => drop(pulled.insert(slice, partitions)),
+                Err(error @ PullError::Client(_)) => {
+                    has_failed.set(true);
+                    failure.get_or_insert((number, error));
+                }
+                Err(error) => return Some((number, error)),
+            }
+        }
+        failure
+    }
+
+    /// The space as it is now, if a partition or a state of `before` is gone.
+    async fn changed(&self, before: &Source) -> Option<Source> {
+        for _ in 0..DESCRIPTIONS_MAX {
+            let now = self.describe(before.name()).await.ok()?;
+            if !before.is_part_of(&now) {
+                return Some(now);
+            }
+            self.pull.seams.clock.sleep(DESCRIPTION_PAUSE).await;
+        }
+        None
+    }
+}
