@@ -4,7 +4,7 @@
 SHELL := bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help bootstrap build demo test test-compat golden references test-s3 test-http test-long test-model test-neon test-split check fix deny simulate simulate-mutants simulate-determinism bench bench-failover bench-idle bench-tenants bench-move bench-etcd bench-import bench-spread bench-spread-cluster bench-index bench-edges bench-gossip demo-data image compose-test
+.PHONY: help bootstrap build demo test test-compat golden references test-s3 test-http test-long test-model test-neon test-split check fix deny simulate simulate-mutants simulate-determinism bench bench-failover bench-idle bench-purge bench-tenants bench-move bench-etcd bench-import bench-spread bench-spread-cluster bench-index bench-edges bench-gossip demo-data image compose-test
 
 CARGO ?= cargo
 TARGET_DIR := $(or $(CARGO_TARGET_DIR),target)
@@ -66,7 +66,7 @@ test-cluster: bootstrap ## of those, only the tests of the whole product, most w
 
 .PHONY: test-all test-planted test-install
 ALL := test-compat test-planted test-long test-model test-neon test-s3 test-http test-console test-helm test-monitoring \
-  test-split jepsen jepsen-planted test-install
+  test-split test-promises test-promises-planted jepsen jepsen-planted test-install
 # The containers run the binary that was installed, which saves a second release build.
 COMPOSE_INSTALLED := compose-test TAG=test-all BINARY=$(TARGET_DIR)/install/release/engram
 test-all: bootstrap ## every test that CI does not run, with a summary; the searches `fuzz`, `simulate-mutants` and `jepsen-long` are apart
@@ -161,10 +161,24 @@ jepsen-long: release ## all workloads under each nemesis for 60 s, on 3 and 5 no
 	  --time 60 --jobs $(JEPSEN_JOBS) --output $(JEPSEN_OUTPUT) $(ARGS)
 
 # Its own target directory keeps the binary with planted bugs apart; compiled dependencies are shared.
-jepsen-planted: build-all ## bugs planted in real nodes, each of which a checker must catch
+.PHONY: build-planted
+PLANTED := $(TARGET_DIR)/planted/debug/engram
+build-planted: bootstrap
 	@CARGO_BUILD_BUILD_DIR=$(abspath $(TARGET_DIR)) $(CARGO) build $(SELECT) --target-dir $(TARGET_DIR)/planted \
 	  --features engram-node/planted --bin engram --example folded_edges
-	@jepsen/planted.sh $(TARGET_DIR)/debug/engram-jepsen $(TARGET_DIR)/planted/debug/engram $(JEPSEN_OUTPUT)
+
+jepsen-planted: build-all build-planted ## bugs planted in real nodes, each of which a checker must catch
+	@jepsen/planted.sh $(TARGET_DIR)/debug/engram-jepsen $(PLANTED) $(JEPSEN_OUTPUT)
+
+.PHONY: test-promises test-promises-planted
+PROMISES := $(CARGO) test $(SELECT) --test it -- --nocapture promises::model::sequences
+test-promises: SEQUENCES ?= 2000
+test-promises: FIRST ?= 0
+test-promises: bootstrap ## seeded sequences over all features on real nodes, against a model (SEQUENCES=2000 FIRST=0)
+	@ENGRAM_PROMISES_FIRST=$(FIRST) ENGRAM_PROMISES_SEQUENCES=$(SEQUENCES) $(PROMISES)
+
+test-promises-planted: build-planted ## bugs planted in real nodes, each of which those sequences must find
+	@scripts/test-promises-planted.sh $(PLANTED) $(PROMISES)
 
 check: bootstrap ## read-only: formatting, lints, licences and sources of dependencies
 	@$(CARGO) fmt --all --check
@@ -227,6 +241,10 @@ bench-failover: release ## time without writes after kill -9 of a primary, over 
 bench-idle: release ## what many spaces cost that nobody uses, and their first writes after a kill (ARGS="--spaces N --partitions N")
 	@$(BUILD_RELEASE) --bin idle
 	@$(RELEASE)/idle --binary $(RELEASE)/engram $(ARGS)
+
+bench-purge: release ## one purge among a million memories, and other writes beside ten purges a second (ARGS="--memories N --seconds N")
+	@$(BUILD_RELEASE) --bin purge
+	@$(RELEASE)/purge --binary $(RELEASE)/engram $(ARGS)
 
 bench-tenants: release ## one tenant's p99 while another sends ten times its rate limit (RATE=calls per second)
 	@$(BUILD_RELEASE) --bin peer

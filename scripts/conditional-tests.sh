@@ -30,4 +30,6 @@ offer one_topology_on_avx2 "a CPU with AVX2" cpu_has avx2 fma
 offer one_topology_on_avx512 "a CPU with AVX-512" cpu_has avx2 fma avx512f avx512bw
 offer a_full_disk_of_one_node_loses_nothing "the right to mount a file system" may_mount
 offer a_node_whose_disk_stays_full_is_replaced "the right to mount a file system" may_mount
+offer a_disk_that_another_program_fills_is_survived "the right to mount a file system" may_mount
+offer a_disk_that_the_node_fills_is_freed_by_a_drop "the right to mount a file system" may_mount
 offer a_browser_shows_the_report_of_a_violation "chromium" installed chromium

@@ -541,13 +541,12 @@ async fn tags_and_branches_come_back_on_another_layout() {
     );
 
     // Its evidence is in the parent already, and must not be added again.
-    let expected =
-        json!([{ "branch": "notes@merged", "associations": 1, "base": "notes@merged.base" }]);
-    assert_eq!(restored["restored"][0]["history"]["unmergeable"], expected);
-    assert!(target.merge("notes@merged", SPACE).await.is_err());
-    // The other branch merges as it does in the original.
+    assert_eq!(restored["restored"][0]["history"]["unmergeable"], json!([]));
     let mut merged = Vec::new();
     for rig in [&source, &target] {
+        rig.merge("notes@merged", SPACE)
+            .await
+            .expect("merged again");
         rig.merge("notes@idea", SPACE).await.expect("merged");
         let (memories, edges) = rig.content(SPACE).await;
         let contents = memories

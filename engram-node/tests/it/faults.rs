@@ -217,7 +217,7 @@ async fn a_node_whose_store_does_not_open_says_what_to_do_and_is_replaced() {
 }
 
 /// A file system of its own, which is full soon.
-struct SmallDisk {
+pub struct SmallDisk {
     path: PathBuf,
 }
 
@@ -241,14 +241,18 @@ impl SmallDisk {
     }
 
     /// Takes all the room that is left.
-    fn fill(&self) {
+    pub fn fill(&self) {
         use std::io::Write as _;
-        let mut file = std::fs::File::create(self.ballast()).expect("made");
+        let mut file = std::fs::File::options()
+            .append(true)
+            .create(true)
+            .open(self.ballast())
+            .expect("made");
         let block = vec![1; 64 << 10];
         while file.write_all(&block).is_ok() {}
     }
 
-    fn make_room(&self) {
+    pub fn make_room(&self) {
         std::fs::remove_file(self.ballast()).expect("removed");
     }
 }
@@ -259,25 +263,27 @@ impl Drop for SmallDisk {
     }
 }
 
-/// A cluster whose third node has a small disk.
-async fn with_small_disk(nodes: usize, options: &[&str]) -> (SmallDisk, Rig) {
+/// A cluster whose third node, or only one, has a small disk.
+pub async fn with_small_disk(nodes: usize, options: &[&str]) -> (SmallDisk, Rig) {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let seams = os::seams(RocksOptions::default());
     let binary = Path::new(env!("CARGO_BIN_EXE_engram"));
     let clock = seams.clock.clone();
     let cluster = LocalCluster::new(binary, directory.path(), nodes, Fate::Bound, clock)
         .with_options(options);
-    let disk = SmallDisk::mount(cluster.data_dir(2));
-    (disk, rig::start(cluster, directory, seams, 3).await)
+    let replicas = nodes.min(3);
+    let disk = SmallDisk::mount(cluster.data_dir(replicas - 1));
+    (
+        disk,
+        rig::start(cluster, directory, seams, replicas as u32).await,
+    )
 }
 
-/// Writes until no replica of the third node runs any more; answers its id.
+/// Writes until the third node has used up its reserve and falls behind; answers its id.
 async fn overflow(rig: &Rig, disk: &SmallDisk) -> u64 {
     let node = rig.cluster.addresses(2).expect("started").node;
     assert!(rig.hosts().await.contains_key(&node), "it has no replica");
     disk.fill();
-    // Its replicas stop rather than acknowledge; the others go on. What its store had reserved takes
-    // some more first.
     let (space, mut number) = (rig.client.space(SPACE), 0);
     rig.wait("the full node went on as if nothing was", async || {
         number += 1;
@@ -287,14 +293,11 @@ async fn overflow(rig: &Rig, disk: &SmallDisk) -> u64 {
             ..Default::default()
         };
         space.remember(memory).await.ok()?;
-        let partitions = rig.partitions().await;
-        let stopped = |it: &v1::Partition| {
-            let ours = it.replicas.iter().find(|replica| replica.node == node);
-            ours.is_none_or(|it| !it.stopped.is_empty() || !it.reachable)
-        };
-        (!partitions.is_empty() && partitions.iter().all(stopped)).then_some(())
+        // More than its reserve could take.
+        (number >= 8).then_some(())
     })
     .await;
+    rig.leads_nothing(node).await;
     node
 }
 
@@ -315,24 +318,14 @@ async fn a_node_whose_disk_stays_full_is_replaced() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the right to mount: make test runs it where it has that right"]
 async fn a_full_disk_of_one_node_loses_nothing() {
-    let (disk, mut rig) = with_small_disk(3, &[]).await;
+    let (disk, rig) = with_small_disk(3, &[]).await;
     let writers = rig.writers().await;
     let ledger = writers.ledger.clone();
     rig.writes_flow(&ledger).await;
     overflow(&rig, &disk).await;
     rig.writes_flow(&ledger).await;
-    let log = rig.directory.path().join("node-3.log");
-    let log = std::fs::read_to_string(log).expect("its log");
-    assert!(
-        log.contains("No space left"),
-        "it stopped for something else"
-    );
     disk.make_room();
-    rig.cluster.kill(2).expect("killed");
-    rig.cluster
-        .restart(2)
-        .await
-        .unwrap_or_else(|error| panic!("it comes back: {error}"));
+    // It catches up without a restart.
     rig.stands(&ledger, 3).await;
     let ledger = writers.stop().await;
     rig.holds(&ledger).await;

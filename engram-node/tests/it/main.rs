@@ -27,6 +27,7 @@ mod manual;
 mod mcp;
 mod moves;
 mod network;
+mod promises;
 mod purge;
 mod reembed;
 mod repair;

@@ -15,6 +15,11 @@ pub async fn refused_change_keeps_the_vectors(space: Space<'_>) {
     assert!(message.contains("nowhere"), "{message}");
     let both = json!({"embedder": "nowhere", "cancel": true});
     space.refused("Text/Reembed", both, "INVALID_REQUEST").await;
+    let ahead = json!({"space": space.name, "revision": u64::MAX.to_string()});
+    let message = space
+        .refused("Text/Reembed", ahead, "INVALID_REQUEST")
+        .await;
+    assert!(message.contains("no revision"), "{message}");
     for request in [json!({"cancel": true}), json!({})] {
         let progress = space.call("Text/Reembed", request).await;
         assert_eq!(progress["state"], "REEMBED_STATE_IDLE", "{progress}");

@@ -78,12 +78,22 @@ pub async fn repeat(release: &Path, session: Session, upgrade: Upgrade, binary: 
     assert!(!steps.is_empty());
     for step in steps.lines() {
         let step: Step = serde_json::from_str(step).expect("a step");
-        let answer = engram.expect_words(step.exit, &step.words);
+        let mut answer = engram.expect_words(step.exit, &step.words);
+        if step.words[0] == "quota" && release == frozen::release("0.2.0") {
+            without_history_and_indexes(&mut answer["bytes"], &step.answer["bytes"]["used"]);
+        }
         if let Some(difference) = difference(&step.answer, &answer, &|_| false) {
             let line = step.words.join(" ");
             panic!("{}: `engram {line}`: {difference}", release.display());
         }
     }
+}
+
+/// Release 0.2 counted only the memories of this space, and the changelog says that more counts now. Its command
+/// line does not show the parts.
+fn without_history_and_indexes(bytes: &mut Value, recorded: &Value) {
+    assert!(bytes["used"].as_u64() > recorded.as_u64(), "{bytes}");
+    bytes["used"] = bytes.pointer("/parts/memories").unwrap_or(recorded).clone();
 }
 
 /// Repeats `line` until it succeeds: a node registers its new version after it has started.

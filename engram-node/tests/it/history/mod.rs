@@ -4,7 +4,7 @@ mod branches;
 mod consolidation;
 #[macro_use]
 mod diffs;
-mod feed;
+pub mod feed;
 mod merges;
 mod past;
 mod purges;

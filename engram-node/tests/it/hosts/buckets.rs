@@ -12,6 +12,7 @@ use tokio::process::{Child, Command};
 use crate::hosts::certificates::validity;
 use crate::hosts::store::{Fault, Store};
 use crate::hosts::{Ended, Node, run, wait};
+use crate::promises::restore::{IDENTITY, RECIPIENT};
 
 const UNAVAILABLE: Fault = Fault::Status(StatusCode::SERVICE_UNAVAILABLE);
 
@@ -256,4 +257,59 @@ async fn a_system_without_ca_certificates_needs_a_bundle_only_for_https() {
     trusting(&other.certificate)
         .await
         .failed(3, "invalid peer certificate");
+}
+
+#[tokio::test]
+async fn an_encrypted_backup_in_a_bucket_outlasts_a_split() {
+    let (node, store) = (Node::start(&[]).await, Store::start().await);
+    let rig = Rig { node, store };
+    let json = async |line: &str| {
+        let ended = run(&mut rig.command(&format!("{line} --output json")))
+            .await
+            .ok();
+        serde_json::from_str::<serde_json::Value>(&ended.stdout).expect("JSON")
+    };
+    json("space create diary --dimension 2 --partitions 2 --replicas 1").await;
+    for number in 0..8 {
+        json(&format!("remember diary rendezvous --id tuesday{number}")).await;
+    }
+    json("branch create diary winter").await;
+    json("forget diary@winter tuesday3").await;
+    // The backup waits for its first chunk to be stored, and the space is split meanwhile.
+    let mut split = Some(rig.command("space alter diary --partitions 4"));
+    rig.store.fail(move |method, key| {
+        let mut split = split.take_if(|_| method == Method::PUT && key.contains("chunks/"))?;
+        assert!(split.as_std_mut().output().unwrap().status.success());
+        None
+    });
+    let saved = json(&format!(
+        "backup create s3://b/p --parallel 1 --recipient {RECIPIENT}"
+    ))
+    .await;
+    assert_eq!(
+        saved["spaces"][0]["partitions"].as_array().map(Vec::len),
+        Some(4)
+    );
+    let objects = rig.store.contents.lock().objects.clone();
+    for (key, object) in objects {
+        let text = format!("{key} {}", String::from_utf8_lossy(&object));
+        let readable = ["diary", "rendezvous", "tuesday", "winter"];
+        assert!(!readable.iter().any(|it| text.contains(it)), "{key}");
+    }
+
+    let identity = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(identity.path(), IDENTITY).unwrap();
+    let identity = identity.path().display();
+    json(&format!(
+        "restore s3://b/p --identity {identity} --space diary --as copy"
+    ))
+    .await;
+    for (line, count) in [("copy", 8), ("copy@winter", 7)] {
+        let listed = json(&format!("list {line} --all")).await;
+        assert_eq!(
+            listed["memories"].as_array().map(Vec::len),
+            Some(count),
+            "{line}"
+        );
+    }
 }

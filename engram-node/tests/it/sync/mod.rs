@@ -12,7 +12,7 @@ use crate::db::Db;
 use crate::rig;
 
 /// A new directory whose space of this name is registered with the cluster's.
-fn device(hub: &Db, space: &str, options: &str) -> Db {
+pub fn device(hub: &Db, space: &str, options: &str) -> Db {
     let device = Db::local();
     device.run(&format!(
         "sync register {space} --endpoint {} {options}",
@@ -22,7 +22,7 @@ fn device(hub: &Db, space: &str, options: &str) -> Db {
 }
 
 /// Of a directory that no process holds.
-fn copy_directory(from: &Path, to: &Path) {
+pub fn copy_directory(from: &Path, to: &Path) {
     fs::create_dir_all(to).expect("created");
     for entry in fs::read_dir(from).expect("readable") {
         let entry = entry.expect("an entry");

@@ -90,8 +90,7 @@ async fn an_import_over_its_quota_is_refused_and_not_unknown() {
     assert_eq!(json["error"]["outcome"], "not applied");
 
     limit(batch as u64 + 10).await;
-    // Concurrent batches can overshoot a quota.
-    let (exit, json) = run(&tenants, ROOT_TOKEN, "import @ rows.csv --in-flight 1");
+    let (exit, json) = run(&tenants, ROOT_TOKEN, "import @ rows.csv");
     assert_eq!(exit, Some(4), "{json}");
     let error = &json["error"];
     assert!(

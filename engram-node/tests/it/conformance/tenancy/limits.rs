@@ -135,7 +135,13 @@ async fn a_quota_refuses_growth_and_allows_removal() {
         used.is_some_and(|bytes| (20_000..30_000).contains(&bytes)),
         "{used:?}"
     );
-    space.forget("large").await.expect("forgotten");
+    // A plain forget would leave it in history.
+    let purge = v1::ForgetRequest {
+        id: "large".into(),
+        purge: true,
+        ..Default::default()
+    };
+    space.forget_with(purge).await.expect("purged");
     tenants
         .wait("there is room", async || {
             is_stored("larger", &text).await.then_some(())

@@ -6,6 +6,7 @@
 mod grpc;
 mod limits;
 mod options;
+mod state;
 mod tables;
 
 use std::fs;
@@ -128,6 +129,11 @@ fn the_limits_page_is_current() {
 #[test]
 fn the_metrics_page_is_current() {
     check("metrics.md", |old| tables::metrics(old, &source::files()));
+}
+
+#[test]
+fn the_state_page_is_current() {
+    check("state.md", state::page);
 }
 
 #[test]

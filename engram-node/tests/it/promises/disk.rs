@@ -1,0 +1,298 @@
+//! Disk space comes back, and a full disk can be survived.
+
+use std::path::Path;
+use std::process::Command;
+
+use engram_client::{Error, Outcome, types as v1};
+use engram_core::storage::{
+    Batch, Durability, Family, Order, Reader as _, Reclaimed, RocksOptions, RocksStorage,
+    Storage as _, StoredRange,
+};
+use serde_json::Value;
+
+use super::files;
+use crate::faults::{SmallDisk, with_small_disk};
+use crate::rig::{self, LIMIT, Rig, SPACE};
+
+const MEMORY_BYTES: usize = 128 << 10;
+/// Memories of a space that outweighs all else in a directory.
+const MANY: usize = 80;
+const DROPPED: &str = "dropped";
+
+/// A memory that does not compress.
+fn large(number: usize) -> v1::Memory {
+    let mut bytes = vec![0; MEMORY_BYTES];
+    let mut noise = blake3::Hasher::new()
+        .update(&number.to_le_bytes())
+        .finalize_xof();
+    noise.fill(&mut bytes);
+    v1::Memory {
+        id: format!("large-{number}"),
+        content: bytes.iter().map(|it| char::from(b'0' + it % 64)).collect(),
+        ..Default::default()
+    }
+}
+
+/// Without the ballast, whose size depends on the machine's disk.
+fn bytes_in(path: &Path) -> u64 {
+    match std::fs::read_dir(path) {
+        Ok(entries) => entries.flatten().map(|it| bytes_in(&it.path())).sum(),
+        Err(_) if path.ends_with("BALLAST") => 0,
+        Err(_) => path.metadata().map_or(0, |it| it.len()),
+    }
+}
+
+async fn fill(rig: &Rig, name: &str, memories: usize) {
+    let request = v1::CreateSpaceRequest {
+        name: name.into(),
+        partitions: 1,
+        replicas: rig.cluster.size() as u32,
+        if_not_exists: true,
+        ..Default::default()
+    };
+    let client = rig.client.with_deadline(LIMIT);
+    if name != SPACE {
+        client.create_space(request).await.expect("created");
+    }
+    for number in 0..memories {
+        let stored = client.space(name).remember(large(number)).await;
+        stored.expect("remembered");
+    }
+}
+
+async fn assert_readable(rig: &Rig, name: &str, number: usize) {
+    let (space, memory) = (rig.client.with_deadline(LIMIT).space(name), large(number));
+    let found = space.get(&memory.id).await.expect("read").expect("there");
+    assert!(found.content == memory.content);
+}
+
+fn answer(command: &mut Command) -> Value {
+    let output = command.output().expect("it runs");
+    assert!(output.status.success(), "{output:?}");
+    serde_json::from_slice(&output.stdout).expect("JSON")
+}
+
+async fn until_smaller(rig: &Rig, bytes: u64) {
+    let is_small = async || (bytes_in(rig.cluster.data_dir(0)) < bytes).then_some(());
+    rig.wait("the space did not come back", is_small).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_idle_node_frees_a_space_that_was_dropped_before_a_crash() {
+    let mut rig = rig::rig(1, 1, &[]).await;
+    fill(&rig, SPACE, 3).await;
+    fill(&rig, DROPPED, MANY).await;
+    let before = bytes_in(rig.cluster.data_dir(0));
+    rig.client.drop_space(DROPPED).await.expect("dropped");
+    rig.kill(0);
+    rig.cluster.restart(0).await.expect("restarted");
+    until_smaller(&rig, before / 5).await;
+    assert_readable(&rig, SPACE, 2).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn trimmed_history_gives_its_space_back() {
+    let rig = rig::rig(1, 1, &[]).await;
+    let space = rig.client.with_deadline(LIMIT).space(SPACE);
+    for number in (0..MANY).rev() {
+        let id = large(0).id;
+        let stored = space
+            .remember(v1::Memory {
+                id,
+                ..large(number)
+            })
+            .await;
+        stored.expect("remembered");
+    }
+    let before = bytes_in(rig.cluster.data_dir(0));
+    answer(&mut rig::command(
+        &rig.cluster,
+        &["space", "alter", SPACE, "--history", "1s"],
+    ));
+    until_smaller(&rig, before / 5).await;
+    assert_readable(&rig, SPACE, 0).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn compact_frees_every_node_and_names_one_that_is_down() {
+    let mut rig = rig::rig(3, 3, &[]).await;
+    fill(&rig, DROPPED, MANY / 2).await;
+    let before = bytes_in(rig.cluster.data_dir(0));
+    rig.client.drop_space(DROPPED).await.expect("dropped");
+    // A follower may apply the drop after the call has returned.
+    rig.wait("compact did not free every node", async || {
+        let done = answer(&mut rig::command(&rig.cluster, &["compact"]));
+        assert_eq!(done["nodes"].as_array().map(Vec::len), Some(3), "{done}");
+        let is_small = |node| bytes_in(rig.cluster.data_dir(node)) < before / 4;
+        (0..3).all(is_small).then_some(())
+    })
+    .await;
+
+    let down = rig.cluster.addresses(2).expect("started").node;
+    rig.kill(2);
+    let nodes = rig.client.with_deadline(LIMIT).compact(1).await;
+    for node in nodes.expect("answered") {
+        assert_eq!(
+            node.problem.contains("cannot be reached"),
+            node.node == down
+        );
+    }
+}
+
+#[test]
+fn a_local_directory_shrinks_with_a_drop_and_with_compact() {
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let (data, rows) = (
+        directory.path().join("data"),
+        directory.path().join("rows.jsonl"),
+    );
+    let row = |it: v1::Memory| serde_json::json!({"id": it.id, "content": it.content}).to_string();
+    let lines = Vec::from_iter((0..MANY).map(large).map(row));
+    std::fs::write(&rows, lines.join("\n")).expect("written");
+    let run = |words: &[&str]| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_engram"));
+        command.env_clear().args(words).arg("--local").arg(&data);
+        answer(command.args(["--output", "json", "--deadline", "60s"]))
+    };
+    run(&["space", "create", DROPPED]);
+    run(&["import", DROPPED, rows.to_str().expect("a plain path")]);
+    let before = bytes_in(&data);
+    run(&["space", "drop", DROPPED, "--yes"]);
+    assert!(
+        bytes_in(&data) < before / 4,
+        "{} of {before}",
+        bytes_in(&data)
+    );
+    let done = run(&["compact"]);
+    let after = done["bytes_after"].as_u64().expect("a number");
+    assert!(0 < after && after < before / 3, "{done}");
+}
+
+#[test]
+fn reclaiming_waits_for_older_views_and_ignores_tables_that_only_span_the_range() {
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let store = RocksStorage::open(directory.path(), RocksOptions::default()).expect("opened");
+    let secret = "zq8xkv3wj7";
+    let mut batch = Batch::new();
+    for (key, value) in [("a", "first"), ("b", secret), ("c", "last")] {
+        batch.put(Family::Memories, key, value);
+    }
+    store.write(batch, Durability::Sync).expect("written");
+    let view = store.view();
+    let mut batch = Batch::new();
+    batch.delete(Family::Memories, "b");
+    store.write(batch, Durability::Buffered).expect("written");
+
+    let (ranges, upto) = (
+        [StoredRange::new(Family::Memories, "b", "bz")],
+        store.write_position(),
+    );
+    let reclaim = || store.reclaim(&ranges, upto).expect("no failure");
+    assert_eq!(reclaim(), Reclaimed::Pinned);
+    assert_ne!(files::search(directory.path(), &[secret]), []);
+    drop(view);
+    let _later = store.view();
+    for _ in 0..2 {
+        assert_eq!(reclaim(), Reclaimed::Done);
+        assert_eq!(files::search(directory.path(), &[secret]), []);
+    }
+}
+
+#[test]
+fn reclaiming_waits_for_a_scan_that_keeps_a_replaced_table() {
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let store = RocksStorage::open(directory.path(), RocksOptions::default()).expect("opened");
+    let (secret, ranges) = ("zq8xkv3wj7", [StoredRange::whole(Family::Memories)]);
+    let reclaim = || {
+        store
+            .reclaim(&ranges, store.write_position())
+            .expect("no failure")
+    };
+    for value in [secret, "other"] {
+        assert_eq!(reclaim(), Reclaimed::Done);
+        let mut batch = Batch::new();
+        batch.put(Family::Memories, "key", value);
+        store.write(batch, Durability::Sync).expect("written");
+    }
+    let scan = store.scan(Family::Memories, b"a", b"z", Order::Ascending);
+    assert_eq!([reclaim(), reclaim()], [Reclaimed::Pinned; 2]);
+    drop(scan);
+    assert_eq!(reclaim(), Reclaimed::Done);
+    assert_eq!(files::search(directory.path(), &[secret]), []);
+}
+
+fn assert_refused<T: std::fmt::Debug>(result: Result<T, Error>) {
+    let error = result.expect_err("refused");
+    assert_eq!(error.code, "DISK_FULL", "{error}");
+    assert_eq!(error.outcome, Outcome::NotApplied);
+}
+
+async fn one_node() -> (SmallDisk, Rig) {
+    let (disk, rig) = with_small_disk(1, &[]).await;
+    fill(&rig, SPACE, 4).await;
+    fill(&rig, DROPPED, MANY).await;
+    (disk, rig)
+}
+
+async fn until_writable(rig: &Rig) {
+    let write = async || rig.client.space(SPACE).remember(large(9)).await.ok();
+    rig.wait("writes were still refused", write).await;
+    assert_readable(rig, SPACE, 9).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the right to mount: make test runs it where it has that right"]
+async fn a_disk_that_another_program_fills_is_survived() {
+    let (disk, mut rig) = one_node().await;
+    disk.fill();
+    let space = rig.client.with_deadline(LIMIT).space(SPACE);
+    assert_refused(space.remember(large(9)).await);
+    let request = v1::CreateSpaceRequest {
+        name: "another".into(),
+        ..Default::default()
+    };
+    assert_refused(rig.client.create_space(request).await);
+    space.forget("large-0").await.expect("forgotten");
+
+    rig.kill(0);
+    disk.fill();
+    rig.cluster.restart(0).await.expect("it starts when full");
+    rig.client = rig.cluster.client().expect("endpoints are known");
+    let client = rig.client.with_deadline(LIMIT);
+    assert_readable(&rig, DROPPED, MANY - 1).await;
+    assert_eq!(
+        client.space(SPACE).get("large-9").await.expect("read"),
+        None
+    );
+    assert_refused(client.space(SPACE).remember(large(9)).await);
+    let purge = ["forget", SPACE, "large-1", "--purge"];
+    answer(&mut rig::command(&rig.cluster, &purge));
+    client.drop_space(DROPPED).await.expect("dropped");
+    until_writable(&rig).await;
+
+    disk.fill();
+    assert_refused(client.space(SPACE).remember(large(10)).await);
+    disk.make_room();
+    until_writable(&rig).await;
+    drop(rig);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the right to mount: make test runs it where it has that right"]
+async fn a_disk_that_the_node_fills_is_freed_by_a_drop() {
+    let (_disk, rig) = one_node().await;
+    let client = rig.client.with_deadline(LIMIT);
+    for number in MANY.. {
+        let stored = client.space(DROPPED).remember(large(number)).await;
+        if stored.is_err() {
+            assert_refused(stored);
+            assert_readable(&rig, DROPPED, number - 1).await;
+            break;
+        }
+    }
+    let before = bytes_in(rig.cluster.data_dir(0));
+    client.drop_space(DROPPED).await.expect("dropped");
+    until_smaller(&rig, before / 5).await;
+    until_writable(&rig).await;
+    drop(rig);
+}

@@ -1,0 +1,11 @@
+//! The promises that hold where features meet: purges, cursors, restores, quotas and disk space.
+
+mod conflicts;
+mod derivation;
+mod disk;
+mod erasure;
+mod files;
+mod model;
+mod quotas;
+pub mod restore;
+mod rollbacks;

@@ -1,0 +1,274 @@
+//! A restore gives back the system, and an encrypted repository gives away nothing.
+
+use std::fs;
+use std::path::Path;
+
+use engram_core::storage::RocksOptions;
+use engram_node::harness::processes::{Fate, LocalCluster};
+use engram_node::seams::os;
+use engram_node::security::{Role, tokens};
+use serde_json::{Value, json};
+
+use super::files;
+use crate::db::{Db, column};
+use crate::rig;
+
+const ROOT: &str = "--token dummy-root-token";
+/// A key pair from the tests of the `age` crate.
+pub const RECIPIENT: &str = "age1t7rxyev2z3rw82stdlrrepyc39nvn86l5078zqkf5uasdy86jp6svpy7pa";
+pub const IDENTITY: &str =
+    "AGE-SECRET-KEY-1GQ9778VQXMMJVE8SK7J6VT8UJ4HDQAJUVSFCWCM02D8GEWQ72PVQ2Y5J33";
+/// The key pair whose secret is 32 bytes of 0x42.
+const OTHER_RECIPIENT: &str = "age1zvkyg2lqzraa2lnjvqej32nkuu0ues2s82hzrye869xeexvn73equnujwj";
+const OTHER_IDENTITY: &str =
+    "AGE-SECRET-KEY-1GFPYYSJZGFPYYSJZGFPYYSJZGFPYYSJZGFPYYSJZGFPYYSJZGFPQ4EGAEX";
+
+/// One node with a token file. It must be dropped before the directory of its `Db`.
+async fn secured() -> (Db, LocalCluster) {
+    let mut db = Db::local();
+    db.write(
+        "tokens",
+        tokens::line("root", Role::Admin, "dummy-root-token"),
+    );
+    let (file, clock) = (
+        db.at("tokens"),
+        os::seams(RocksOptions::default()).clock.clone(),
+    );
+    let binary = Path::new(env!("CARGO_BIN_EXE_engram"));
+    let mut cluster = LocalCluster::new(binary, db.scratch.path(), 1, Fate::Bound, clock)
+        .with_options(&["--insecure", "--token-file", file.to_str().unwrap()]);
+    cluster.start().await.expect("the node starts");
+    db.target = ("ENGRAM_ENDPOINT", cluster.endpoints().join(","));
+    (db, cluster)
+}
+
+fn left_out(report: &Value) -> Vec<String> {
+    column(&report["left_out"], "kind")
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn keys_quotas_schedules_and_devices_come_back() {
+    let ((old, _old_node), (new, _new_node)) = tokio::join!(secured(), secured());
+    let root = |db: &Db, line: &str| db.json(&format!("{line} {ROOT}"));
+    let key = |line: &str| {
+        let created = root(&old, &format!("key create {line}"));
+        format!("--token {}", created["secret"].as_str().expect("a secret"))
+    };
+    root(
+        &old,
+        "space create notes --dimension 2 --partitions 2 --replicas 1",
+    );
+    root(&old, "remember notes tea --id a");
+    root(&old, "branch create notes idea");
+    root(&old, "space alter notes@idea --refractory 3s");
+    root(&old, "quota notes --memories 50");
+    root(&old, "quota future --memories 7");
+    root(&old, "consolidate notes --every 24h --min-size 3");
+    let device = format!("--local phone --endpoint {}", old.target.1);
+    root(&old, &format!("sync register notes --name phone {device}"));
+    let revoked = key("app --role write --space notes");
+    root(&old, "key revoke app");
+    let app = key("app --role admin --space notes");
+    key("wide --role read --space *");
+
+    let repository = old.at("backups");
+    let place = repository.display();
+    let saved = root(&old, &format!("backup create {place} --id all"));
+    let counts = |report: &Value| {
+        json!(["keys", "quotas", "schedules", "devices"].map(|it| &report["state"][it]))
+    };
+    assert_eq!(
+        (counts(&saved), left_out(&saved)),
+        (json!([3, 2, 1, 1]), vec![])
+    );
+    assert_eq!(files::search(&repository, &["engram_key_"]), []);
+    let confined = old.json(&format!("backup create {place} --id confined {app}"));
+    assert_eq!(
+        (counts(&confined), left_out(&confined)),
+        (json!([0, 1, 1, 1]), vec!["keys".to_owned()])
+    );
+    root(&old, &format!("backup remove {place} confined"));
+
+    let restored = root(&new, &format!("restore {place}"));
+    assert_eq!(
+        (counts(&restored), left_out(&restored)),
+        (counts(&saved), vec![])
+    );
+    assert_eq!(root(&new, "key list"), root(&old, "key list"));
+    assert_eq!(
+        root(&new, "sync devices notes"),
+        root(&old, "sync devices notes")
+    );
+    for (line, expected) in [
+        ("quota notes", "50"),
+        ("consolidate notes --show-schedule", "\"min_size\":3"),
+        ("space describe notes@idea", "\"refractory_millis\":3000"),
+    ] {
+        let shown = root(&new, line).to_string();
+        assert!(shown.contains(expected), "{line}: {shown}");
+    }
+    new.json(&format!("get notes a {app}"));
+    new.error(&format!("get notes a {revoked}"), 4);
+
+    let copy = format!("restore {place} --space notes --as copy {ROOT}");
+    let text = new.text(&copy, 0);
+    assert!(
+        text.contains("left out: keys") && text.contains("left out: devices"),
+        "{text}"
+    );
+    assert!(text.contains("1 schedules, 1 quotas"), "{text}");
+
+    // A tenant restores its space, but no key; and no restore undoes a revocation.
+    let resume = format!("restore {place} --id all --resume");
+    let by_tenant = new.json(&format!("{resume} {app}"));
+    assert_eq!(by_tenant["state"]["keys"], 0, "{by_tenant}");
+    root(&new, "key revoke app");
+    assert_eq!(left_out(&root(&new, &resume)), ["keys"]);
+    new.error(&format!("get notes a {app}"), 4);
+}
+
+/// Changes both sides of `space@idea`. All weights differ, so evidence that counts twice shows.
+fn diverge(db: &Db, space: &str, round: u32) {
+    let (parent, branch) = (round * 2, round * 2 + 1);
+    db.run(&format!(
+        "associate {space} a b --relation r --weight 0.{parent}1
+         associate {space}@idea a b --relation r --weight 0.{branch}3
+         associate {space}@idea b a --relation r --weight 0.{branch}7
+         remember {space}@idea draft{round} --id c
+         remember {space}@idea new --id new{round}"
+    ));
+}
+
+fn merges_as_before(db: &Db, space: &str, before: &[&str]) {
+    let merge = |space: &str, direction: &str| match direction {
+        "up" => db.run(&format!("merge {space}@idea --into {space}")),
+        _ => db.run(&format!("merge {space} --into {space}@idea")),
+    };
+    db.run(&format!(
+        "space create {space} --dimension 2 --partitions 2 --replicas 1
+         remember {space} one --id a
+         remember {space} two --id b
+         associate {space} a b --relation r --weight 0.9
+         branch create {space} idea"
+    ));
+    for (round, direction) in (0..).zip(before) {
+        diverge(db, space, round);
+        db.run(&format!("tag create {space} v{round}"));
+        merge(space, direction);
+    }
+    if !before.is_empty() {
+        db.run(&format!("forget {space} new0"));
+    }
+    diverge(db, space, 3);
+    // The second restore is of a backup of the first.
+    db.run(&format!(
+        "backup create {space}.1 --space {space}
+         restore {space}.1 --space {space} --as {space}-once --partitions 3
+         backup create {space}.2 --space {space}-once
+         restore {space}.2 --space {space}-once --as {space}-twice"
+    ));
+    let names = [
+        space.to_owned(),
+        format!("{space}-once"),
+        format!("{space}-twice"),
+    ];
+    for (direction, line) in [("up", ""), ("down", "@idea")] {
+        let states = names.each_ref().map(|name| {
+            merge(name, direction);
+            db.state(&format!("{name}{line}"))
+        });
+        assert_eq!(states[1], states[0], "{space}, {direction}");
+        assert_eq!(states[2], states[0], "{space}, {direction}, restored twice");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restored_branch_merges_as_the_original_does() {
+    let rig = rig::rig(1, 1, &[]).await;
+    let db = &Db::of(&rig);
+    let cases: [(&str, &[&str]); 3] = [
+        ("never", &[]),
+        ("up", &["down", "up"]),
+        ("down", &["up", "down"]),
+    ];
+    std::thread::scope(|scope| {
+        for (space, before) in cases {
+            scope.spawn(move || merges_as_before(db, space, before));
+        }
+    });
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_encrypted_backup_needs_its_identity_only_to_be_read() {
+    let rig = rig::rig(1, 1, &[]).await;
+    let db = Db::of(&rig);
+    db.write(
+        "key",
+        format!("\u{feff}# public key: {RECIPIENT}\r\n{IDENTITY}\r\n"),
+    );
+    db.write("other", OTHER_IDENTITY);
+    db.write(
+        "recipients",
+        format!("{RECIPIENT}\r\n{OTHER_RECIPIENT}\r\n"),
+    );
+    db.run(
+        "space create diary --dimension 2 --partitions 2 --replicas 1
+         remember diary rendezvous --id tuesday --label private
+         tag create diary winter",
+    );
+    let create =
+        |id: &str, to: &str| db.json(&format!("backup create r --space diary --id {id} {to}"));
+    let to_one = format!("--recipient {RECIPIENT}");
+    assert_ne!(create("first", &to_one)["new_chunks"], 0);
+    assert_eq!(create("second", &to_one)["new_chunks"], 0);
+    let readable = [
+        "diary",
+        "rendezvous",
+        "tuesday",
+        "private",
+        "winter",
+        RECIPIENT,
+    ];
+    assert_eq!(files::search(&db.at("r"), &readable), []);
+
+    let refusal = |line: &str, exit| db.error(line, exit).to_string();
+    assert!(refusal("backup create r", 4).contains("this one would not be"));
+    assert!(!refusal(&format!("backup create r --recipient {IDENTITY}"), 2).contains(IDENTITY));
+    assert!(refusal("restore r", 4).contains("no identity"));
+    for line in ["restore r", "backup list r", "backup verify r"] {
+        assert!(refusal(&format!("{line} --identity other"), 4).contains("other keys"));
+    }
+    let listed = db.json("backup list r");
+    assert_eq!(column(&listed["backups"], "id"), ["first", "second"]);
+    assert!(!listed.to_string().contains("diary"));
+    assert!(db.text("backup list r --identity key", 0).contains("diary"));
+    assert_eq!(
+        db.json("backup verify r")["not_decrypted"],
+        json!(["first", "second"])
+    );
+    assert_eq!(
+        db.json("backup verify r --identity key")["not_decrypted"],
+        json!([])
+    );
+    assert_eq!(db.json("backup remove r first")["chunks_removed"], 0);
+    db.json("restore r --identity key --space diary --as copy");
+    assert_eq!(db.export("copy:winter"), db.export("diary:winter"));
+
+    // A new recipient cannot read the old chunks, so they are not reused.
+    create("third", "--recipients-file recipients");
+    db.json("restore r --id third --identity other --space diary --as shared");
+    assert_eq!(db.export("shared"), db.export("diary"));
+
+    let third = fs::read(db.at("r/backups/third")).unwrap();
+    db.write("r/backups/third", &third[..third.len() - 1]);
+    db.error("backup remove r second", 4);
+    db.write("r/backups/third", third);
+    assert_ne!(db.json("backup remove r second")["chunks_removed"], 0);
+    db.json("backup verify r --identity other");
+    for prefix in fs::read_dir(db.at("r/chunks")).unwrap() {
+        for chunk in fs::read_dir(prefix.unwrap().path()).unwrap() {
+            fs::write(chunk.unwrap().path(), "damaged").unwrap();
+        }
+    }
+    assert_ne!(db.answer("backup verify r", 1)["damage"], json!([]));
+}
