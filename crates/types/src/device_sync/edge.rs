@@ -326,21 +326,33 @@ impl SharedEdge {
         }
     }
 
-    /// Additions that give its evidence back part by part, and that a hub with those parts ignores.
+    /// Additions that give its evidence back part by part, and that a hub with those parts ignores. Each comes with
+    /// the tick of its part.
     #[doc(hidden)]
-    pub fn copies(&self) -> Vec<Addition> {
-        let parts = self.parts.iter().zip(self.ends.iter().cycle());
-        let copy =
-            |((_, sums), (from, to)): (&(Origin, EvidenceSums), &(Option<MemoryId>, MemoryId))| {
-                Addition {
-                    from: from.clone(),
-                    to: to.clone(),
-                    evidence: Some(*sums),
-                    properties: Values::new(),
-                    is_initial: true,
-                }
+    pub fn copies(&self) -> Vec<(Tick, Addition)> {
+        let Some((from, to)) = &self.ends else {
+            return Vec::new();
+        };
+        let copy = |(origin, sums): &(Origin, EvidenceSums)| {
+            let addition = Addition {
+                from: from.clone(),
+                to: to.clone(),
+                evidence: Some(*sums),
+                properties: Values::new(),
+                is_initial: true,
             };
-        parts.map(copy).collect()
+            (origin.tick, addition)
+        };
+        self.parts.iter().map(copy).collect()
+    }
+
+    /// Whether it has the operation's evidence, also as a copy that another operation has added.
+    #[doc(hidden)]
+    pub fn has_evidence_of(&self, op: &EdgeOp) -> bool {
+        let evidence = op.addition.as_ref().and_then(|it| it.evidence);
+        self.parts
+            .iter()
+            .any(|(origin, sums)| origin.tick < Tick::MAX && Some(*sums) == evidence)
     }
 
     /// Removes all but its name and its tick.

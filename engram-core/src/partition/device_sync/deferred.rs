@@ -96,13 +96,14 @@ impl Syncing<'_, '_> {
             if self.pending_ops(&record)?.iter().any(is_deferred) {
                 continue;
             }
-            last.properties = shown.properties;
-            let mut removal = Some(Seen {
-                pulled: record.shared.tick,
-                ..Seen::default()
-            });
-            for copy in copies {
-                self.append_op(&mut record, Stream::DEFERRED, (removal.take(), Some(copy)))?;
+            (last.0, last.1.properties) = (record.shared.tick, shown.properties);
+            // Each removes only the part that it gives back, since a push can end after any of them.
+            for (pulled, copy) in copies {
+                let removal = Seen {
+                    pulled,
+                    ..Seen::default()
+                };
+                self.append_op(&mut record, Stream::DEFERRED, (Some(removal), Some(copy)))?;
             }
         }
         Ok(())

@@ -386,7 +386,18 @@ impl Syncing<'_, '_> {
             record.shared.clear();
         }
         let mut view = record.shared.clone();
-        ops.iter().for_each(|op| view.apply(op, Tick::MAX));
+        for op in &mut ops {
+            if let Some(seen) = &op.removal {
+                view.change(Some(seen), None, (Tick::MAX, None));
+            }
+            // The hub may hold an unacknowledged observation as another device's copy.
+            if view.has_evidence_of(op)
+                && let Some(addition) = &mut op.addition
+            {
+                addition.evidence = None;
+            }
+            view.apply(op, Tick::MAX);
+        }
         self.put(key, &record)?;
         self.write_edge(&view)
     }
