@@ -45,11 +45,14 @@ struct Yielding {
     purged: BTreeSet<MemoryHash>,
     /// One side has forgotten them and the other has changed them. The conflict decides their out-edges.
     contested: BTreeSet<MemoryHash>,
+    /// Neither side has them. Their out-edges would enter the hub's history, where no purge could find them.
+    forgotten: BTreeSet<MemoryHash>,
 }
 
 impl Yielding {
     fn includes(&self, key: &EdgeKey) -> bool {
         self.contested.contains(&key.from)
+            || self.forgotten.contains(&key.from)
             || self.purged.contains(&key.from)
             || self.purged.contains(&key.to)
     }
@@ -196,6 +199,8 @@ impl Comparison<'_> {
                 yielding.purged.insert(ours.hash);
             } else if standing == Standing::Diverged && ours.times.is_some() != created.is_some() {
                 yielding.contested.insert(ours.hash);
+            } else if ours.base.is_some() && ours.times.is_none() && created.is_none() {
+                yielding.forgotten.insert(ours.hash);
             }
             if standing != Standing::Kept || ours.has_lost_offer(&theirs.version, horizon) {
                 memories.push((ours.hash, ours.slot, theirs.version.clone()));
