@@ -118,8 +118,6 @@ impl RocksStorage {
             rewrite_bytes: reserve.part_max(),
             flushes_wal: reserve.lend(logged + OPENING_BYTES),
         };
-        // RocksDB flushes a memtable that the log fills in any case, and tables can be larger than the log.
-        reserve.lend_most();
         reserve.release(OPENING_BYTES);
         let options = settings.sizes;
         let cache = Cache::new_lru_cache(options.block_cache_bytes);
