@@ -134,7 +134,7 @@ async fn on_text(client: &Client, method: &str, json: &Value) -> Result<Value, E
         }
         "Text/Reembed" => {
             let answer = space
-                .reembed(message!(ReembedRequest, json, [embedder, cancel]))
+                .reembed(message!(ReembedRequest, json, [embedder, cancel, revision]))
                 .await?;
             json!({"state": answer.state().as_str_name(), "dimension": answer.dimension})
         }

@@ -15,7 +15,7 @@ pub async fn refused_change_keeps_the_vectors(space: Space<'_>) {
     assert!(message.contains("nowhere"), "{message}");
     let both = json!({"embedder": "nowhere", "cancel": true});
     space.refused("Text/Reembed", both, "INVALID_REQUEST").await;
-    let ahead = json!({"space": space.name, "revision": u64::MAX.to_string()});
+    let ahead = json!({"space": space.name, "revision": 1_000_000_000});
     let message = space
         .refused("Text/Reembed", ahead, "INVALID_REQUEST")
         .await;
