@@ -9,8 +9,8 @@ use engram_cluster::repair::{READY, STORE};
 
 use super::OpenError;
 
-/// Files that RocksDB creates first. Other projects have folders named `store`, too.
-const STORE_FILES: [&str; 3] = ["LOG", "LOCK", "CURRENT"];
+/// Files that a store creates first. Other projects have folders named `store`, too.
+const STORE_FILES: [&str; 4] = ["BALLAST", "LOG", "LOCK", "CURRENT"];
 /// What an otherwise empty directory may contain.
 const IGNORED: [&str; 3] = ["lost+found", ".DS_Store", LOCAL_CONFIG_FILE];
 

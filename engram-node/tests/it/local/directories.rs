@@ -33,6 +33,16 @@ fn only_commands_that_create_a_space_create_a_database() {
 }
 
 #[test]
+fn a_database_whose_creation_stopped_at_its_first_file_is_completed() {
+    let dir = Dir::new();
+    let store = dir.path.join("store");
+    fs::create_dir_all(&store).expect("created");
+    fs::write(store.join("BALLAST"), "").expect("written");
+    dir.json(&["space", "create", "s"]);
+    assert_eq!(dir.count("s", ""), 0);
+}
+
+#[test]
 fn a_foreign_directory_is_refused_and_left_alone() {
     for file in ["notes.txt", "store/index.js", "store"] {
         let dir = Dir::new();
