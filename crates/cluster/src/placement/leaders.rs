@@ -16,7 +16,6 @@ use tokio_util::sync::CancellationToken;
 use super::change::TAIL_ENTRIES_MAX;
 use crate::consensus::{Consensus, Members};
 use crate::control::{ClusterMap, ControlPlane, NodeState};
-use crate::liveness::Heartbeats;
 use crate::membership::{Liveness, Membership};
 use crate::seams::Seams;
 
@@ -81,15 +80,23 @@ pub struct Leaders {
     pub plane: ControlPlane,
     pub consensus: Consensus,
     pub membership: Membership,
-    pub heartbeats: Heartbeats,
 }
 
 impl Leaders {
     /// Runs until `stop`.
     pub async fn run(self, stop: CancellationToken) {
+        self.run_avoiding(BTreeSet::new, stop).await;
+    }
+
+    /// Runs until `stop`, and gives no leadership to the nodes that `avoided` returns.
+    pub async fn run_avoiding(
+        self,
+        avoided: impl Fn() -> BTreeSet<NodeId> + Send + Sync,
+        stop: CancellationToken,
+    ) {
         let mut alive_since: BTreeMap<NodeId, Duration> = BTreeMap::new();
         loop {
-            self.observe(&mut alive_since);
+            self.observe(&mut alive_since, &avoided());
             for (group, to) in self.due(&alive_since) {
                 match self.consensus.transfer_to(group, to, TRANSFER_WAIT).await {
                     Ok(()) => tracing::info!(group = group.0, to = to.0, "leadership given away"),
@@ -104,12 +111,11 @@ impl Leaders {
         }
     }
 
-    fn observe(&self, alive_since: &mut BTreeMap<NodeId, Duration>) {
+    fn observe(&self, alive_since: &mut BTreeMap<NodeId, Duration>, avoided: &BTreeSet<NodeId>) {
         let now = self.seams.clock.monotonic();
         let view = self.membership.view();
-        let full = self.heartbeats.full_nodes();
         let lives =
-            |node: &NodeId| view.get(node) == Some(&Liveness::Alive) && !full.contains(node);
+            |node: &NodeId| view.get(node) == Some(&Liveness::Alive) && !avoided.contains(node);
         alive_since.retain(|node, _| lives(node));
         for node in view.keys().filter(|node| lives(node)) {
             alive_since.entry(*node).or_insert(now);

@@ -606,9 +606,9 @@ impl Parts {
             plane: core.plane.clone(),
             consensus: core.consensus.clone(),
             membership: membership.clone(),
-            heartbeats,
         };
-        seams.spawn("leaders", leaders.run(stop()));
+        let full_nodes = move || heartbeats.full_nodes();
+        seams.spawn("leaders", leaders.run_avoiding(full_nodes, stop()));
     }
 
     async fn write_addresses(&self, advertised: &Advertised) -> Result<(), ServerError> {
