@@ -451,7 +451,9 @@ impl Sequence {
     async fn back_up(&mut self, nodes: &Nodes) -> Checked {
         let name = self.name(Place::Hub);
         let place = nodes.scratch(&name).display().to_string();
-        (nodes.command(&["backup", "create", &place, "--space", &name])).await?;
+        // The default id is the time in seconds, which two steps can share.
+        let id = format!("step{:04}", self.log.len());
+        (nodes.command(&["backup", "create", &place, "--space", &name, "--id", &id])).await?;
         self.backup = Some(self.oracle.copy_hub());
         Ok(())
     }
