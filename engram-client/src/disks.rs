@@ -8,6 +8,23 @@ use crate::client::Client;
 use crate::error::Error;
 
 impl Client {
+    /// The ids of the nodes whose disks have only their reserve left.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn full_nodes(&self) -> Result<Vec<u64>, Error> {
+        let answer: v1::DescribeDisksResponse = self
+            .call(
+                Call::read("describe disks", Route::Any),
+                |_| v1::DescribeDisksRequest {},
+                |channel, request| async move {
+                    DisksClient::new(channel).describe_disks(request).await
+                },
+            )
+            .await?;
+        Ok(answer.full_nodes)
+    }
+
     /// Has every node free the space of deleted data, and waits until all have finished. `run` names the
     /// compaction: pass a new number each time. The deadline limits each question about it, not the whole.
     ///

@@ -121,7 +121,14 @@ impl RocksStorage {
         reserve.release(OPENING_BYTES);
         let options = settings.sizes;
         let cache = Cache::new_lru_cache(options.block_cache_bytes);
-        let db = open_database(path, settings, &cache, disk);
+        let db = open_database(path, settings, &cache, disk).or_else(|error| {
+            if !error.as_ref().contains("No space left") {
+                return Err(error);
+            }
+            // Whatever the plan, RocksDB flushes a memtable that the log fills.
+            reserve.release(u64::MAX);
+            open_database(path, settings, &cache, disk)
+        });
         let db = db.map_err(|error| open_error(path, &error))?;
         if reserve.room().fullness == Fullness::Roomy {
             small_tables::merge(&db);

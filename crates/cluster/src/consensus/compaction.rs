@@ -44,6 +44,14 @@ impl LogMoment {
         let applied = self.applied.max(index);
         Self { applied, ..self }
     }
+
+    /// The same, for a compaction that the present snapshot satisfies if it has all that was applied.
+    pub(crate) fn with_any_snapshot(self) -> Self {
+        Self {
+            snapshot: 0,
+            ..self
+        }
+    }
 }
 
 /// How far a compaction is.

@@ -47,6 +47,7 @@ use bytes::Bytes;
 use engram_core::types::{GroupId, NodeId};
 
 pub(crate) use self::room::ByteCounter;
+pub(crate) use self::room::forgets_plainly;
 pub use self::room::refused_from;
 pub use compaction::{Compaction, LogMoment};
 pub use config::ConsensusConfig;

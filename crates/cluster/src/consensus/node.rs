@@ -141,7 +141,9 @@ impl Consensus {
     pub fn raft_service(&self, pulse: Arc<dyn Pulse>) -> RaftServer<RaftService> {
         let inner = Arc::clone(&self.inner);
         let local = inner.links.local();
-        RaftService::new(inner.seams.clone(), local, inner, pulse).into_server()
+        RaftService::new(inner.seams.clone(), local, inner, pulse)
+            .reporting_on(Arc::clone(&self.inner.storage))
+            .into_server()
     }
 
     /// The stream to a node that all groups share.

@@ -50,6 +50,12 @@ pub fn refused_from(command: &PartitionCommand) -> Option<Fullness> {
     }
 }
 
+/// Whether a command forgets without purging. With history that frees nothing, and writes a copy of the memory.
+pub(crate) fn forgets_plainly(command: &PartitionCommand) -> bool {
+    let is_plain = |op: &Op| matches!(op, Op::Forget(forget) if !forget.purge);
+    matches!(command, PartitionCommand::Write(write) if write.ops.iter().any(|(_, op)| is_plain(op)))
+}
+
 fn of_op(op: &Op) -> Option<Fullness> {
     match op {
         Op::Forget(_) | Op::Dissociate(_) | Op::Expire(_) | Op::Detach(_) => None,

@@ -324,7 +324,7 @@ impl Heartbeats {
         let link = self.shared.consensus.link(node);
         let vitals = link.beat(self.vitals(), LOSS_AFTER).await?;
         self.set_certificate_expiry(node, vitals.certificate_expires_millis);
-        match vitals.disk_full {
+        match link.is_disk_full() {
             true => self.shared.full.lock().insert(node),
             false => self.shared.full.lock().remove(&node),
         };
@@ -346,7 +346,6 @@ impl Pulse for Heartbeats {
             monotonic_millis: self.shared.seams.clock.monotonic().as_millis() as u64,
             replicas: self.shared.consensus.data_groups() as u64,
             store_failed: self.shared.consensus.has_failed(),
-            disk_full: self.is_full(),
             certificate_expires_millis: self.certificate_expiry(self.shared.plane.local()),
         }
     }

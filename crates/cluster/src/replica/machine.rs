@@ -204,12 +204,17 @@ impl DataMachine {
         let mut partitions = self.partitions.lock();
         let mut changed = partitions.clone();
         changed.alive.remove(&partition.id());
+        let departure = Some(self.shared.departure(self.group, partition.id()));
+        let departure = departure.filter(|it| it.is_purged);
+        self.shared.abandoned.set_release(release_of(entry));
+        self.shared.abandoned.put(departure.as_slice(), &mut batch);
         self.shared.cleared.forget(partition.id(), &mut batch);
         changed.dropped.insert(partition.id());
         changed.put(self.group, &mut batch);
         let applied = partition.apply(&PartitionCommand::Drop, entry, batch);
         let applied = applied.map_err(apply_error)?;
         *partitions = changed;
+        self.shared.abandoned.note(departure.as_slice());
         self.shared.unregister(partition.id());
         self.shared.remove_files(partition.id());
         Ok(applied)
@@ -471,8 +476,11 @@ impl Machine for DataMachine {
                 old.retire();
             }
         }
+        let departing = partitions.alive.difference(&installed.alive);
+        let departures = Vec::from_iter(departing.map(|id| self.shared.departure(self.group, *id)));
         self.shared.unregister_group(self.group);
         let mut first = Batch::new();
+        self.shared.abandoned.put(&departures, &mut first);
         for id in partitions.alive.union(&installed.alive) {
             // The snapshot may have what was purged here.
             self.shared.cleared.forget(*id, &mut first);
@@ -491,6 +499,7 @@ impl Machine for DataMachine {
         self.shared.storage.write(first, Durability::Buffered)?;
         *partitions = installed.clone();
         gone.iter().for_each(|id| self.shared.remove_files(*id));
+        self.shared.abandoned.note(&departures);
 
         let mut last = Some(batch);
         let final_id = installed.alive.last().copied();

@@ -9,6 +9,7 @@
 //! partition is in the registry only while its state is whole; which partitions a group has is
 //! itself state of the group, changed by its log.
 
+mod abandoned;
 mod advances;
 mod caches;
 mod cleared;
@@ -36,6 +37,7 @@ use engram_core::types::{GroupId, Hlc, PartitionId, Release, Sequence};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::Notify;
 
+pub(crate) use self::abandoned::{Abandoned, Departure};
 use self::caches::Caches;
 #[doc(hidden)]
 pub use self::caches::DIRECTORY as CACHES;
@@ -84,6 +86,7 @@ struct Shared {
     gate: LinkGate,
     has_linked: AtomicBool,
     cleared: Cleared,
+    abandoned: Abandoned,
     findings: Findings,
     advances: advances::Advances,
     staging: Staging,
@@ -114,6 +117,7 @@ impl Replicas {
             gate: LinkGate::new(index_tail_max),
             has_linked: AtomicBool::new(false),
             cleared: Cleared::default(),
+            abandoned: Abandoned::default(),
             findings: Findings::default(),
             advances: Default::default(),
             staging,
@@ -130,6 +134,16 @@ impl Replicas {
             .read()
             .get(&partition)
             .map(|(_, open)| Arc::clone(open))
+    }
+
+    pub(crate) fn abandoned(&self) -> &Abandoned {
+        &self.shared.abandoned
+    }
+
+    /// Whether the files still hold a partition that was dropped during a purge.
+    #[must_use]
+    pub fn has_abandoned_purge(&self) -> bool {
+        self.abandoned().all().iter().any(|it| it.is_purged)
     }
 
     /// All of them, in the order of their ids.
@@ -302,6 +316,16 @@ impl Shared {
             .map(|(_, open)| Arc::clone(open))
     }
 
+    /// For a partition that is about to be deleted here.
+    fn departure(&self, group: GroupId, partition: PartitionId) -> Departure {
+        let last = self.get(partition).map(|open| open.purges().last);
+        Departure {
+            partition,
+            group,
+            is_purged: last.is_some_and(|last| last > self.cleared.of(partition)),
+        }
+    }
+
     fn index_file(&self, partition: PartitionId) -> PathBuf {
         self.index_dir.join(format!("{:016x}.snap", partition.0))
     }
@@ -338,6 +362,9 @@ impl MachineFactory for Replicas {
 
     fn destroy(&self, group: GroupId, mut batch: Batch) -> Result<(), MachineError> {
         let partitions = GroupPartitions::load(group, self.shared.storage.as_ref())?;
+        let departure = |id: &PartitionId| self.shared.departure(group, *id);
+        let departures = Vec::from_iter(partitions.alive.iter().map(departure));
+        self.shared.abandoned.put(&departures, &mut batch);
         for partition in &partitions.alive {
             // Who still holds it must not accept a local edge that nobody would see.
             if let Some(open) = self.shared.get(*partition) {
@@ -355,6 +382,7 @@ impl MachineFactory for Replicas {
         for partition in &partitions.alive {
             self.shared.remove_files(*partition);
         }
+        self.shared.abandoned.note(&departures);
         Ok(())
     }
 

@@ -33,7 +33,7 @@ use super::splits::SPLITTING;
 use super::stamps::{Reading, Stamps};
 use super::{DISK_FULL, HISTORY_EXPIRED, MODEL_CHANGING};
 use crate::config::BackupCuts;
-use crate::consensus::refused_from;
+use crate::consensus::{forgets_plainly, refused_from};
 use crate::control::ClusterMap;
 use crate::liveness::TOO_LATE;
 use crate::seams::Seams;
@@ -255,7 +255,7 @@ impl Here {
         let (group, replica) = self.replica(partition)?;
         self.check_leads(group)?;
         self.check_split(&replica, &command)?;
-        self.check_room(group, &command)?;
+        self.check_room(group, &replica, &command)?;
         let clock = &self.inner.seams.clock;
         let until = clock.monotonic() + wait;
         let mut removals = None;
@@ -338,8 +338,16 @@ impl Here {
         }
     }
 
-    fn check_room(&self, group: GroupId, command: &PartitionCommand) -> Result<(), Refusal> {
-        if refused_from(command).is_none_or(|from| self.inner.groups.fullness() < from) {
+    fn check_room(
+        &self,
+        group: GroupId,
+        replica: &Partition,
+        command: &PartitionCommand,
+    ) -> Result<(), Refusal> {
+        // The rest of the reserve is for what frees space.
+        let copies = || forgets_plainly(command) && replica.history_status().is_on;
+        let from = refused_from(command).or_else(|| copies().then_some(Fullness::Exhausted));
+        if from.is_none_or(|from| self.inner.groups.fullness() < from) {
             return Ok(());
         }
         // A replica with room takes the leadership over in a moment.

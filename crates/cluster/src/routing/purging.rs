@@ -5,6 +5,7 @@
 //! must hold: a replica reports a purge as done only after the last stage of its erasure. Metrics:
 //! `engram_purges_waiting`, `engram_purge_renewals_total`.
 
+mod dropped;
 mod erasure;
 mod logs;
 mod pace;
@@ -44,6 +45,8 @@ pub struct Purging {
     pace: Pace,
     /// The logs of partitions that a split has replaced.
     former: BTreeMap<PartitionId, FormerLog>,
+    /// How far the erasures of abandoned partitions are.
+    dropped: BTreeMap<PartitionId, dropped::Stage>,
     /// The count of [removals](crate::replica::Cleared::removals) whose bytes have left the store's files.
     erased_removals: Option<u64>,
 }
@@ -59,18 +62,21 @@ impl Purging {
             erasures: BTreeMap::new(),
             pace: Pace::default(),
             former: BTreeMap::new(),
+            dropped: BTreeMap::new(),
             erased_removals: None,
         }
     }
 
     /// Looks after purges until `stop`.
     pub async fn run(mut self, stop: CancellationToken) {
+        self.load_abandoned().await;
         let mut pause = PERIOD;
         loop {
             let round = async {
                 self.seams.until_next_look(pause).await;
                 self.compact_former_logs().await;
                 self.begin_erasures();
+                Box::pin(self.erase_abandoned()).await;
                 self.advance_erasures().await
             };
             let has_advanced = tokio::select! {

@@ -13,7 +13,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use engram_core::types::{GroupId, NodeId};
@@ -96,6 +96,10 @@ impl Links {
     }
 }
 
+/// A flag in the `group` of a heartbeat's answer. `NodeVitals` is released and cannot grow; earlier releases answer
+/// with 0 there and do not read it.
+pub(super) const DISK_FULL_FLAG: u64 = 1;
+
 /// The stream to one node. Clones share it; it ends when all are gone.
 #[derive(Clone)]
 pub struct Link {
@@ -115,6 +119,8 @@ struct Waiting {
     calls: Mutex<HashMap<u64, oneshot::Sender<Result<Body, String>>>>,
     /// When the last answers came.
     heard_at: Mutex<Duration>,
+    /// What the last answer to a heartbeat said.
+    is_disk_full: AtomicBool,
 }
 
 impl Waiting {
@@ -123,6 +129,10 @@ impl Waiting {
     }
 
     fn answer(&self, message: RaftMessage) {
+        if let Some(Body::BeatAnswer(_)) = message.body {
+            let is_full = message.group & DISK_FULL_FLAG != 0;
+            self.is_disk_full.store(is_full, Ordering::Relaxed);
+        }
         let call = self.calls.lock().remove(&message.correlation);
         if let (Some(call), Some(body)) = (call, message.body) {
             // The caller may just have given up.
@@ -185,6 +195,11 @@ impl Link {
             Ok(_) | Err(_) => {}
         }
         None
+    }
+
+    /// Whether the node's last answer to a heartbeat said that its disk is full.
+    pub(crate) fn is_disk_full(&self) -> bool {
+        self.waiting.is_disk_full.load(Ordering::Relaxed)
     }
 
     /// Sends a request of a group and waits for its answer.

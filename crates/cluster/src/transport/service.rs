@@ -7,6 +7,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use engram_core::storage::{Fullness, Storage};
 use engram_core::types::{GroupId, NodeId};
 use engram_proto::peer::raft_message::Body;
 use engram_proto::peer::raft_server::{Raft, RaftServer};
@@ -22,7 +23,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::LocalNode;
-use super::link::{FRAME_MESSAGES_MAX, FRAMES_WAITING_MAX};
+use super::link::{DISK_FULL_FLAG, FRAME_MESSAGES_MAX, FRAMES_WAITING_MAX};
 use super::peers::MESSAGE_BYTES_MAX;
 use crate::seams::Seams;
 
@@ -83,6 +84,7 @@ pub struct RaftService {
     local: LocalNode,
     handler: Arc<dyn RaftHandler>,
     pulse: Arc<dyn Pulse>,
+    storage: Option<Arc<dyn Storage>>,
 }
 
 impl RaftService {
@@ -98,6 +100,23 @@ impl RaftService {
             local,
             handler,
             pulse,
+            storage: None,
+        }
+    }
+
+    /// Its answers to heartbeats also tell whether the disk of this store is full.
+    pub(crate) fn reporting_on(self, storage: Arc<dyn Storage>) -> Self {
+        let storage = Some(storage);
+        Self { storage, ..self }
+    }
+
+    fn beat_answer(&self, correlation: u64) -> RaftMessage {
+        let room = self.storage.as_ref().and_then(|it| it.room());
+        let is_full = room.is_some_and(|it| it.fullness != Fullness::Roomy);
+        RaftMessage {
+            correlation,
+            group: if is_full { DISK_FULL_FLAG } else { 0 },
+            body: Some(Body::BeatAnswer(self.pulse.vitals())),
         }
     }
 
@@ -136,9 +155,8 @@ impl RaftService {
             self.handler.heard_from(from);
             for message in frame.messages {
                 if let Some(Body::Beat(_)) = message.body {
-                    let body = Some(Body::BeatAnswer(self.pulse.vitals()));
                     // Where so many answers wait that it has no place, being late is the answer.
-                    drop(answers.try_send(RaftMessage { body, ..message }));
+                    drop(answers.try_send(self.beat_answer(message.correlation)));
                     continue;
                 }
                 let Ok(permit) = Arc::clone(&running).acquire_owned().await else {

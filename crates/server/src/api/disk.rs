@@ -13,6 +13,7 @@ use futures::future::join_all;
 use tonic::{Request, Response, Status};
 
 use super::Services;
+use super::access::Principal;
 use super::failure::Failure;
 
 /// A write is in the log and in the records, and for a while in the write-ahead log of both.
@@ -45,6 +46,18 @@ impl Services {
             None => None,
         };
         node.map_or(Ok(()), |node| Err(Failure::DiskFull { node }))
+    }
+
+    #[allow(clippy::unused_async, reason = "the form of every handler")]
+    pub(crate) async fn describe_disks(
+        &self,
+        _request: v1::DescribeDisksRequest,
+        _deadline: Deadline,
+        _viewer: &Principal,
+    ) -> Result<v1::DescribeDisksResponse, Failure> {
+        let full = self.inner.beats.full_nodes();
+        let full_nodes = full.into_iter().map(|node| node.0).collect();
+        Ok(v1::DescribeDisksResponse { full_nodes })
     }
 
     pub(crate) fn reclaimer(&self) -> &Reclaimer {

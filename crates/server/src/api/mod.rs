@@ -264,6 +264,7 @@ macro_rules! operations {
 
         disks_server::{Disks, DisksServer} {
             Compact: Admin, once compact(_: CompactRequest) -> CompactResponse = administers_cluster(String::new());
+            DescribeDisks: Read, listing describe_disks(_: DescribeDisksRequest) -> DescribeDisksResponse = lists();
         }
 
         spaces_server::{Spaces, SpacesServer} {

@@ -139,7 +139,12 @@ impl Node {
                 earlier.get(id) == Some(last) && waited >= earlier_wait
                     || server.replicas().cleared().of(*id) >= *last
             };
-            if purges.iter().all(is_done) || server.is_store_gone() || waited > PURGE_WAIT {
+            let is_dropping =
+                server.replicas().has_abandoned_purge() && waited < EARLIER_PURGE_WAIT;
+            if purges.iter().all(is_done) && !is_dropping
+                || server.is_store_gone()
+                || waited > PURGE_WAIT
+            {
                 *earlier = purges;
                 return;
             }

@@ -221,8 +221,10 @@ impl Shared {
         // After running out of space RocksDB leaves out the compactions that may not fit.
         let may_have_skipped = is_full && failures > 0 && !stayed.is_empty();
         let has_failed = self.failures() > failures || stayed.values().any(|has_key| *has_key);
+        // The failed compaction has given its room back, so the disk may count as roomy again.
+        let lacks_room = self.reserve.room().spare_bytes < self.reserve.part_max();
         match has_failed || may_have_skipped {
-            true if is_full => Ok(Reclaimed::NoRoom),
+            true if lacks_room => Ok(Reclaimed::NoRoom),
             true => Err(failed(
                 &"a compaction failed; the store's file LOG says why",
             )),

@@ -24,6 +24,8 @@ const AMPLE_BYTES: u64 = 4 << 30;
 const MARGIN_BYTES: u64 = 256 << 10;
 /// What opening a store writes, without tables.
 pub const OPENING_BYTES: u64 = 512 << 10;
+/// Of the ballast, for the next start. Only a write that would fail without it gets it.
+const KEPT_BYTES: u64 = OPENING_BYTES + 2 * MARGIN_BYTES;
 /// The ballast grows in steps of this size.
 const STEP_BYTES: u64 = 1 << 20;
 
@@ -152,11 +154,16 @@ impl Reserve {
 
     /// Frees as much of the ballast as `bytes` need, or all of it. Returns whether they fit.
     pub fn release(&self, bytes: u64) -> bool {
+        self.release_above(0, bytes)
+    }
+
+    /// As [`Self::release`], but `kept` bytes of the ballast stay.
+    fn release_above(&self, kept: u64, bytes: u64) -> bool {
         let mut ballast = self.ballast.lock();
         let missing = (bytes.saturating_add(MARGIN_BYTES)).saturating_sub(self.free());
         let (fits, rest) = (missing <= *ballast, ballast.saturating_sub(missing));
-        self.shrink(&mut ballast, rest);
-        fits
+        self.shrink(&mut ballast, rest.max(kept));
+        fits && rest >= kept
     }
 
     /// As [`Self::release`], for work that can wait: it gets nothing unless it fits.
@@ -171,14 +178,14 @@ impl Reserve {
     pub fn lend_most(&self) {
         if self.room().fullness != Fullness::Roomy {
             let mut ballast = self.ballast.lock();
-            let kept = (*ballast / 8).max(2 * MARGIN_BYTES);
+            let kept = (*ballast / 8).max(KEPT_BYTES);
             self.shrink(&mut ballast, kept);
         }
     }
 
     /// Makes room for a write. `unflushed` tells the bytes of the flush that any write may start.
     pub fn before_write(&self, bytes: u64, is_synced: bool, unflushed: impl FnOnce() -> u64) {
-        let stored = self.stored.fetch_add(bytes, Ordering::Relaxed);
+        let stored = self.stored.fetch_add(bytes, Ordering::Relaxed) + bytes;
         let unchecked = self.unchecked.fetch_add(bytes, Ordering::Relaxed) + bytes;
         // Buffered writes reach the file with the next sync, or when the buffer is full.
         if !is_synced && unchecked < MARGIN_BYTES {
@@ -186,8 +193,11 @@ impl Reserve {
         }
         self.unchecked.store(0, Ordering::Relaxed);
         if self.free() < self.part().saturating_add(unchecked) {
-            self.release(unchecked + unflushed());
-        } else if stored / STEP_BYTES != (stored + bytes) / STEP_BYTES {
+            if !self.release_above(KEPT_BYTES, unchecked + unflushed()) {
+                self.release(unchecked);
+            }
+        } else if stored.saturating_sub(unchecked) / STEP_BYTES != stored / STEP_BYTES {
+            // Any write since the last look may have crossed the step.
             self.refill();
         }
     }

@@ -227,6 +227,13 @@ fn assert_refused<T: std::fmt::Debug>(result: Result<T, Error>) {
     assert_eq!(error.outcome, Outcome::NotApplied);
 }
 
+fn assert_unhealthy(rig: &Rig) {
+    let output = rig::command(&rig.cluster, &["cluster", "health"]).output();
+    let output = output.expect("it runs");
+    let says_so = String::from_utf8_lossy(&output.stdout).contains("is full");
+    assert!(says_so && !output.status.success(), "{output:?}");
+}
+
 async fn one_node() -> (SmallDisk, Rig) {
     let (disk, rig) = with_small_disk(1, &[]).await;
     fill(&rig, SPACE, 4).await;
@@ -253,6 +260,7 @@ async fn a_disk_that_another_program_fills_is_survived() {
     };
     assert_refused(rig.client.create_space(request).await);
     space.forget("large-0").await.expect("forgotten");
+    assert_unhealthy(&rig);
 
     rig.kill(0);
     disk.fill();
@@ -294,5 +302,51 @@ async fn a_disk_that_the_node_fills_is_freed_by_a_drop() {
     client.drop_space(DROPPED).await.expect("dropped");
     until_smaller(&rig, before / 5).await;
     until_writable(&rig).await;
+    drop(rig);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the right to mount: make test runs it where it has that right"]
+async fn forgets_into_history_leave_room_for_a_drop() {
+    let (disk, rig) = one_node().await;
+    fill(&rig, DROPPED, 2 * MANY).await;
+    disk.fill();
+    let client = rig.client.with_deadline(LIMIT);
+    let mut forgotten = 0;
+    let refusal = loop {
+        match client.space(DROPPED).forget(&large(forgotten).id).await {
+            Ok(_) => forgotten += 1,
+            refusal => break refusal,
+        }
+        assert!(forgotten < 2 * MANY, "none was refused");
+    };
+    assert_refused(refusal);
+    assert_readable(&rig, DROPPED, forgotten).await;
+    let purge = ["forget", SPACE, "large-1", "--purge"];
+    answer(&mut rig::command(&rig.cluster, &purge));
+    for node in client.compact(1).await.expect("answered") {
+        assert!(!node.problem.contains("failed"), "{node:?}");
+    }
+    client.drop_space(DROPPED).await.expect("dropped");
+    until_writable(&rig).await;
+    drop(rig);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the right to mount: make test runs it where it has that right"]
+async fn every_node_knows_whose_disk_is_full() {
+    let (disk, rig) = with_small_disk(3, &[]).await;
+    disk.fill();
+    let full = rig.cluster.addresses(2).expect("started").node;
+    rig.wait("a node did not learn of it", async || {
+        // Calls go to the nodes in turn.
+        for _ in 0..6 {
+            (rig.client.full_nodes().await.ok()? == [full]).then_some(())?;
+        }
+        Some(())
+    })
+    .await;
+    assert_unhealthy(&rig);
+    rig.leads_nothing(full).await;
     drop(rig);
 }

@@ -160,6 +160,89 @@ async fn it_leaves_bulk_loads_dropped_branches_and_split_parents() {
     assert_erased(rig.cluster.data_dir(0));
 }
 
+/// Purges a memory and drops its space at once, and waits until no node has the text.
+async fn purge_and_drop(nodes: usize, crashes: bool) {
+    let mut rig = rig::rig(nodes, nodes as u32, &[]).await;
+    let client = rig.client.with_deadline(LIMIT);
+    client
+        .space(SPACE)
+        .remember(plain(0))
+        .await
+        .expect("remembered");
+    let branch = client
+        .space(SPACE)
+        .create_branch("gone")
+        .await
+        .expect("forked")
+        .name;
+    let request = v1::CreateSpaceRequest {
+        name: "gone".into(),
+        dimension: DIMENSION as u32,
+        replicas: nodes as u32,
+        ..Default::default()
+    };
+    client.create_space(request).await.expect("created");
+    // The group of the branch lives on.
+    for name in [branch.as_str(), "gone"] {
+        let space = client.space(name);
+        space.remember(secret(TEXT)).await.expect("remembered");
+        purge(&space, ID).await;
+        client.drop_space(name).await.expect("dropped");
+    }
+    if crashes {
+        rig.kill(0);
+        rig.cluster.restart(0).await.expect("restarted");
+    }
+    let is_erased = |node| files::search(rig.cluster.data_dir(node), &[ID, TEXT]).is_empty();
+    let are_erased = async || (0..nodes).all(is_erased).then_some(());
+    rig.wait("the text stayed in the files", are_erased).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_purge_outlives_the_drop_of_its_space() {
+    Box::pin(purge_and_drop(3, false)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_purge_outlives_the_drop_of_its_space_and_a_crash() {
+    Box::pin(purge_and_drop(1, true)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_follower_that_restarts_after_a_split_finishes_purges() {
+    let mut rig = rig::rig(3, 3, &[]).await;
+    let client = rig.client.with_deadline(LIMIT);
+    for memory in [plain(0), plain(1), secret(TEXT)] {
+        client
+            .space(SPACE)
+            .remember(memory)
+            .await
+            .expect("remembered");
+    }
+    let split = v1::SplitSpaceRequest {
+        name: SPACE.into(),
+        partitions: 2 * rig::PARTITIONS,
+        dry_run: false,
+    };
+    client.split_space(split).await.expect("begun");
+    for id in ["plain-1", ID] {
+        let space = rig
+            .cluster
+            .client()
+            .expect("a client")
+            .with_deadline(LIMIT)
+            .space(SPACE);
+        purge(&space, id).await;
+        let purges = space.wait_for_purges(LIMIT).await.expect("followed");
+        assert!(purges.is_finished(), "{purges:?}");
+        if id != ID {
+            rig.kill(2);
+            rig.cluster.restart(2).await.expect("restarted");
+        }
+    }
+    (0..3).for_each(|node| assert_erased(rig.cluster.data_dir(node)));
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_purge_finishes_while_others_keep_coming() {
     let rig = rig::rig(1, 1, &[]).await;

@@ -31,3 +31,13 @@ class NodeCompaction(_message.Message):
     bytes_after: int
     problem: str
     def __init__(self, node: _Optional[int] = ..., finished: _Optional[bool] = ..., bytes_before: _Optional[int] = ..., bytes_after: _Optional[int] = ..., problem: _Optional[str] = ...) -> None: ...
+
+class DescribeDisksRequest(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class DescribeDisksResponse(_message.Message):
+    __slots__ = ("full_nodes",)
+    FULL_NODES_FIELD_NUMBER: _ClassVar[int]
+    full_nodes: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, full_nodes: _Optional[_Iterable[int]] = ...) -> None: ...

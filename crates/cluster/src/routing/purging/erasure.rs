@@ -176,9 +176,13 @@ impl Purging {
         group: GroupId,
         tables: &mut Option<BTreeSet<TableName>>,
     ) -> Result<bool, StorageError> {
-        if !self.consensus.clear_leftovers(group).await {
-            return Ok(false);
-        }
+        Ok(self.consensus.clear_leftovers(group).await && self.sweep_tables(tables).await?)
+    }
+
+    pub(super) async fn sweep_tables(
+        &self,
+        tables: &mut Option<BTreeSet<TableName>>,
+    ) -> Result<bool, StorageError> {
         let (staging, logs) = (self.replicas.staging().clone(), self.consensus.clone());
         let sweep = move || staging.sweep_for_purge(&|group| logs.log_cut(group));
         let unnamed = self.seams.blocking(sweep).await?;
@@ -189,7 +193,7 @@ impl Purging {
 
     /// Returns whether the store's files hold nothing that was deleted up to `position` from the partitions,
     /// from their log, or with a whole partition.
-    async fn rewrite(
+    pub(super) async fn rewrite(
         &mut self,
         group: GroupId,
         ids: &[PartitionId],

@@ -20,6 +20,19 @@ pub(super) struct Cut {
     moment: Option<LogMoment>,
     /// Since when the snapshot is there.
     cutting_since: Option<Duration>,
+    /// The present snapshot will do if it has all that was applied.
+    takes_any_snapshot: bool,
+}
+
+impl Cut {
+    /// For a partition that is gone. No snapshot after its drop has it, so the group needs no further entry, which
+    /// nobody might propose.
+    pub fn after_drop() -> Self {
+        Self {
+            takes_any_snapshot: true,
+            ..Self::default()
+        }
+    }
 }
 
 /// The log of a partition that a split has replaced and dropped.
@@ -39,7 +52,11 @@ impl Purging {
             return Some(Compaction::UnderWay);
         }
         if cut.moment.is_none() {
-            cut.moment = self.consensus.stored_moment(group).await;
+            let moment = self.consensus.stored_moment(group).await?;
+            cut.moment = Some(match cut.takes_any_snapshot {
+                true => moment.with_any_snapshot(),
+                false => moment,
+            });
         }
         let compaction = self.consensus.compact(group, cut.moment?).await;
         let now = self.seams.clock.monotonic();
@@ -64,7 +81,7 @@ impl Purging {
             let mut cut = match self.former.get(&id) {
                 Some(FormerLog::Done) => continue,
                 Some(FormerLog::Cutting(cut) | FormerLog::Idle(cut)) => *cut,
-                None => Cut::default(),
+                None => Cut::after_drop(),
             };
             let log = match self.cut(group, &mut cut).await {
                 Some(Compaction::Done) if self.consensus.clear_leftovers(group).await => {
@@ -72,16 +89,23 @@ impl Purging {
                     FormerLog::Done
                 }
                 Some(Compaction::WantsEntry) => {
-                    if self.router.here().leads(group) && !map.draining().any(|it| it.id == id) {
-                        // It changes nothing any more.
-                        let entry = encode_group_command(map.release, id, &PartitionCommand::Drop);
-                        drop(self.consensus.propose(group, entry, RENEW_WAIT).await);
+                    if !map.draining().any(|it| it.id == id) {
+                        self.drop_again(group, id).await;
                     }
                     FormerLog::Idle(cut)
                 }
                 _ => FormerLog::Cutting(cut),
             };
             self.former.insert(id, log);
+        }
+    }
+
+    /// Gives a group that this node leads an entry which changes nothing any more.
+    pub(super) async fn drop_again(&self, group: GroupId, id: PartitionId) {
+        if self.router.here().leads(group) {
+            let release = self.router.map().release;
+            let entry = encode_group_command(release, id, &PartitionCommand::Drop);
+            drop(self.consensus.propose(group, entry, RENEW_WAIT).await);
         }
     }
 

@@ -5,8 +5,10 @@ use std::time::Duration;
 
 /// Work that needs no rest, so that purges in small spaces do not wait.
 const WORK_FREE: Duration = Duration::from_secs(2);
-/// Work beyond this causes no further rest, which bounds the wait of a purge.
+/// Work beyond this causes no further rest.
 const WORK_COUNTED_MAX: Duration = Duration::from_secs(120);
+/// No rest is longer, however busy the node is. It bounds the wait of a purge.
+const LONGEST_REST: Duration = Duration::from_secs(120);
 /// A busy node rests so many times as long as it has worked; any other node equally long.
 const BUSY_REST_FACTOR: u32 = 9;
 /// Applied commands per second from which a node is busy.
@@ -16,6 +18,8 @@ const BUSY_COMMANDS_PER_SECOND: f64 = 100.0;
 pub(super) struct Pace {
     /// Work that rest has not made up for.
     debt: Duration,
+    /// For how long it has rested since it last allowed an erasure.
+    rested: Duration,
     /// The last observation: its time, and the commands applied until then.
     seen: Option<(Duration, u64)>,
 }
@@ -34,6 +38,15 @@ impl Pace {
             self.debt = self.debt.saturating_sub(passed / BUSY_REST_FACTOR);
         } else {
             self.debt = self.debt.saturating_sub(passed);
+        }
+        if !is_working {
+            self.rested += passed;
+        }
+        if self.rested >= LONGEST_REST {
+            self.debt = Duration::ZERO;
+        }
+        if self.allows_erasure() {
+            self.rested = Duration::ZERO;
         }
     }
 
@@ -78,6 +91,7 @@ mod tests {
         assert_eq!(rest(12, 0), 10);
         assert!((90..=91).contains(&rest(12, 1_000)));
         assert_eq!(rest(10_000, 0), 118);
+        assert_eq!(rest(10_000, 1_000), 120);
     }
 
     #[test]

@@ -267,8 +267,10 @@ impl Services {
         }
         if allowed.is_ok()
             && let Some((space, bytes)) = need.space().zip(need.added_bytes())
+            && let Err(full) = self.check_disks(space, bytes)
+            && !need.pushes_only_removals()
         {
-            allowed = self.check_disks(space, bytes);
+            allowed = Err(full);
         }
         let mut room = None;
         if allowed.is_ok()

@@ -74,6 +74,14 @@ fn growth_of_push(record: &[u8]) -> Amount {
     }
 }
 
+impl Need<'_> {
+    /// Whether it is a push that only removes. It decodes the whole record.
+    pub(super) fn pushes_only_removals(&self) -> bool {
+        let removes = |record| growth_of_push(record) == Amount::default();
+        matches!(self.effect, super::rules::Effect::Write(Growth::Push(record)) if removes(record))
+    }
+}
+
 /// A chunk that does not decode is refused later, with its cause.
 fn growth_of_chunk(chunk: &[u8]) -> Amount {
     let ops = decode_chunk(chunk, CHUNK_RECORDS_MAX).unwrap_or_default();

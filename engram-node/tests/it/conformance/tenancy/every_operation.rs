@@ -9,7 +9,13 @@ use serde_json::{Value, json};
 use super::{FOREIGN, HIDDEN, OWN, Tenants, key, mcp, wire};
 
 /// Methods that name no space and answer a tenant, with what concerns its own spaces.
-const LISTINGS: [&str; 4] = ["ListSpaces", "Status", "ListNodes", "ListMoves"];
+const LISTINGS: [&str; 5] = [
+    "ListSpaces",
+    "Status",
+    "ListNodes",
+    "ListMoves",
+    "DescribeDisks",
+];
 /// Methods that name a space and are for an admin of all spaces nevertheless.
 const CLUSTER_WIDE: [&str; 2] = ["AlterSpace", "SetQuota"];
 const MISSING: &str = "team-b/absent";

@@ -96,6 +96,15 @@ async fn look(
         )
     }));
     found.extend(reasons(&status, &nodes, &partitions, &spaces, moves.len()));
+    let full = match client.full_nodes().await {
+        // A node before 0.3 keeps no reserve.
+        Err(error) if error.kind == engram_client::ErrorKind::Unsupported => Vec::new(),
+        full => full?,
+    };
+    found.extend(
+        full.iter()
+            .map(|node| format!("the disk of node {node} is full")),
+    );
     Ok((found, warnings))
 }
 

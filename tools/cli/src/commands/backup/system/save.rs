@@ -51,10 +51,13 @@ pub async fn save(
     Ok(system)
 }
 
-/// A cluster that does not know a feature has no state of it.
+/// A cluster that does not know a feature has no state of it, and nor has a branch that was dropped meanwhile.
 fn or_none<T: Default>(answer: Result<T, Error>) -> Result<T, Error> {
     match answer {
-        Err(error) if error.kind == ErrorKind::Unsupported || error.code == "UPGRADE_PENDING" => {
+        Err(error)
+            if matches!(error.kind, ErrorKind::Unsupported | ErrorKind::NotFound)
+                || error.code == "UPGRADE_PENDING" =>
+        {
             Ok(T::default())
         }
         answer => answer,
