@@ -1,5 +1,6 @@
 //! One partition's answers about its history. Blocking.
 
+use engram_core::filter::Filter;
 use engram_core::history::{HistoryError, MergeSpec, Position, Revision};
 use engram_core::partition::{ChangePage, ChangeQuery, DiffPlace, Partition, PlanPage};
 use engram_core::text::NAME_PREFIX;
@@ -60,6 +61,13 @@ pub enum HistoryQuestion {
     Anchors(Vec<Position>),
     /// `([MergedSide; 2], Sequence)`, of a branch.
     MergedSides,
+    /// As `FormerMemories`.
+    FormerSemantics {
+        filter: String,
+        after: Option<MemoryHash>,
+    },
+    /// `PlanPage`.
+    Resolved(MergeSpec, Position),
 }
 
 impl From<HistoryError> for Refusal {
@@ -101,6 +109,10 @@ fn plan(page: PlanPage) -> HistoryAnswer {
         .conflicts
         .extend(page.conflicts.into_iter().map(conflict_to_api));
     answer
+}
+
+fn required_filter(text: &str) -> Result<Filter, Refusal> {
+    answer::parse_filter(text)?.ok_or_else(|| Refusal::Invalid("the filter is missing".into()))
 }
 
 pub(super) fn answer(
@@ -152,10 +164,13 @@ pub(super) fn answer(
         HistoryQuestion::MergedSides => record(&partition.merged_sides()?),
         HistoryQuestion::Plan(spec, from) => plan(partition.plan_merge(&spec, from)?),
         HistoryQuestion::OwnChanges(spec, from) => plan(partition.own_changes(&spec, from)?),
+        HistoryQuestion::Resolved(spec, from) => plan(partition.resolved_conflicts(&spec, from)?),
         HistoryQuestion::FormerMemories { filter, after } => {
-            let filter = answer::parse_filter(&filter)?;
-            let filter = filter.ok_or_else(|| Refusal::Invalid("the filter is missing".into()))?;
-            let found = partition.former_memories(&filter, after);
+            let found = partition.former_memories(&required_filter(&filter)?, after);
+            record(&found.map_err(HistoryError::from)?)
+        }
+        HistoryQuestion::FormerSemantics { filter, after } => {
+            let found = partition.former_semantics(&required_filter(&filter)?, after);
             record(&found.map_err(HistoryError::from)?)
         }
         HistoryQuestion::FormerNames(memories) => {

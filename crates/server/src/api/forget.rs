@@ -74,7 +74,7 @@ impl Services {
         }
         if purge && forget.expected == Expected::Anything {
             Box::pin(self.purge_in_branches(&reading, &request.id, &mut branches)).await?;
-            Box::pin(self.purge_absent(&reading, &former_names)).await?;
+            Box::pin(self.purge_former_names(&reading, &former_names, &[])).await?;
         }
         let op = Op::Forget(forget.clone());
         let written = self.write_one(&space, requester, op, deadline).await;
@@ -106,7 +106,7 @@ impl Services {
                     .await?;
                 let id = std::slice::from_ref(&request.id);
                 Box::pin(self.purge_semantics_of(&reading, id, &Spared::default())).await?;
-                self.purge_absent(&reading, &former_names).await
+                Box::pin(self.purge_former_names(&reading, &former_names, &[])).await
             };
             Box::pin(rest).await.map_err(|cause| Failure::Incomplete {
                 what: "the memory was purged, but not from all branches, semantic memories and history",

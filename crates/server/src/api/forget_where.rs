@@ -5,18 +5,19 @@
 //! calling again removes what is left. For that, a page is detached before it is forgotten: the
 //! filter cannot find a memory that is gone.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use engram_cluster::routing::{Deadline, WriteError};
 use engram_core::command::{Expected, Op, OpOutcome};
+use engram_core::derivation::chunk_filters;
 use engram_core::limits::LIST_LIMIT_MAX;
 use engram_core::types::MemoryHash;
 use engram_proto::v1;
 use futures::future::join_all;
 
 use super::Services;
-use super::add::is_part_of_document;
-use super::derived::{Spared, derivation_of};
+use super::add::{is_first_chunk, is_part_of_document};
+use super::derived::Spared;
 use super::detach::Detaching;
 use super::failure::{Failure, InputError};
 use super::input;
@@ -32,6 +33,8 @@ struct Progress {
     detached: u64,
     /// A listed memory of this pass had changed, and may pass the filter still.
     missed: bool,
+    /// The documents that have or had later chunks, once the call has needed them.
+    chunked: Option<BTreeSet<MemoryHash>>,
     positions: Positions,
 }
 
@@ -124,7 +127,10 @@ impl Services {
             query.after = page.next;
             if page.next.is_none() && !std::mem::take(&mut progress.missed) {
                 if request.purge {
-                    Box::pin(self.purge_former(reading, &filter, &spared, Expected::Anything))
+                    let former = self.former_memories(reading, &filter, &spared).await?;
+                    let documents = self.with_parts(reading, former.clone(), progress).await?;
+                    Box::pin(self.purge_parts_of_absent(reading, documents, progress)).await?;
+                    Box::pin(self.purge_former(reading, &former, &spared, Expected::Anything))
                         .await?;
                 }
                 if request.purge && reading.space.text.is_some() {
@@ -144,12 +150,43 @@ impl Services {
         listed: &[v1::Memory],
         progress: &mut Progress,
     ) -> Result<(), Failure> {
-        let mut documents = Vec::new();
-        for memory in listed {
-            if is_part_of_document(memory) && derivation_of(memory).is_none() {
-                documents.push(memory.id.clone());
+        let (mut documents, mut short) = (Vec::new(), Vec::new());
+        for memory in listed.iter().filter(|it| is_first_chunk(it)) {
+            match is_part_of_document(memory) {
+                true => documents.push(memory.id.clone()),
+                false => short.push(memory.id.clone()),
             }
         }
+        documents.extend(self.with_parts(reading, short, progress).await?);
+        Box::pin(self.purge_parts_of_absent(reading, documents, progress)).await
+    }
+
+    /// Those of the memories that may have later chunks in history or in a branch. Each filter for their
+    /// chunks costs a scan, so for many memories one survey is cheaper.
+    async fn with_parts(
+        &self,
+        reading: &Reading<'_>,
+        mut ids: Vec<String>,
+        progress: &mut Progress,
+    ) -> Result<Vec<String>, Failure> {
+        if reading.space.text.is_none() {
+            return Ok(Vec::new());
+        }
+        if progress.chunked.is_none() && chunk_filters(ids.iter().map(String::as_str)).len() > 1 {
+            progress.chunked = Some(Box::pin(self.chunked_documents(reading)).await?);
+        }
+        if let Some(chunked) = &progress.chunked {
+            ids.retain(|id| chunked.contains(&MemoryHash::of(id)));
+        }
+        Ok(ids)
+    }
+
+    async fn purge_parts_of_absent(
+        &self,
+        reading: &Reading<'_>,
+        mut documents: Vec<String>,
+        progress: &mut Progress,
+    ) -> Result<(), Failure> {
         let (spared, positions) = (Spared::default(), &mut progress.positions);
         let kept = self.existing(reading, documents.clone(), positions).await?;
         documents.retain(|id| !kept.contains(id));

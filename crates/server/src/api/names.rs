@@ -12,6 +12,7 @@ use engram_core::walk::Heading;
 
 use super::Services;
 use super::failure::Failure;
+use super::history::linearizable;
 use super::input;
 use super::reads::Reading;
 use super::text_writes::no_text;
@@ -72,6 +73,9 @@ impl Services {
         if ids.is_empty() {
             return Ok(());
         }
+        if purge {
+            Box::pin(self.keep_names_in_branches(reading, &ids, candidates.1)).await?;
+        }
         let ops = ids
             .iter()
             .map(|id| input::forget(id, None, purge).map(Op::Forget));
@@ -79,6 +83,44 @@ impl Services {
         self.write_all(reading.space, ops, reading.deadline, positions)
             .await?;
         Ok(())
+    }
+
+    /// Comes before the purge of names. A branch reads what it has not written from the history that the
+    /// purge erases, so it gets its own copy of each name that others than the `leaving` link to there.
+    /// Returns those names.
+    pub(super) async fn keep_names_in_branches(
+        &self,
+        reading: &Reading<'_>,
+        names: &[String],
+        leaving: &[MemoryHash],
+    ) -> Result<BTreeSet<MemoryHash>, Failure> {
+        let (mut kept, positions) = (BTreeSet::new(), &mut Positions::default());
+        if names.is_empty() {
+            return Ok(kept);
+        }
+        let leavers = BTreeSet::from_iter(leaving.iter().copied());
+        for branch in self.branches_of(reading).await? {
+            let reading = linearizable(&branch, reading.deadline);
+            kept.extend(Box::pin(self.keep_names_in_branches(&reading, names, leaving)).await?);
+            for part in names.chunks(VERTICES_PER_QUERY_MAX) {
+                let hashes = Vec::from_iter(part.iter().map(|id| MemoryHash::of(id)));
+                let unused = self.unused_names(&reading, &hashes, &leavers).await?;
+                let mut stored = self.stored(&reading, part, true, positions).await?;
+                let (request, mut ops) = (self.requester(None)?.request_id(0), Vec::new());
+                for (id, hash) in part.iter().zip(hashes) {
+                    if let Some(name) = stored.remove(id).filter(|_| !unused.contains(&hash)) {
+                        // If this fails, the branch has just written or removed the name itself.
+                        let expected = input::expected(Some(name.version));
+                        let name = input::remember(&branch.config, request, name, &[], expected)?;
+                        ops.push(Op::RememberText(name, no_text()));
+                        kept.insert(hash);
+                    }
+                }
+                self.write_all(&branch, ops, reading.deadline, positions)
+                    .await?;
+            }
+        }
+        Ok(kept)
     }
 
     /// Those of `targets` that are names and that no memory points to, except the `leaving`.

@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 use super::past::{LATEST, decode};
 use super::records::{EdgeUndo, Entry, MemoryUndo};
 use super::timeline::{Logged, Timeline};
+use crate::consolidate::SEMANTIC_PREFIX;
 use crate::filter::Filter;
 use crate::history::{Change, Event, HistoryError, Origin, Position, Subject};
 use crate::keys::history::Table;
@@ -199,6 +200,31 @@ impl Partition {
         filter: &Filter,
         after: Option<MemoryHash>,
     ) -> Result<(Vec<MemoryId>, Option<MemoryHash>), StorageError> {
+        self.matches_in_history(filter, after, |_| false)
+    }
+
+    /// As [`Self::former_memories`], with the semantic memories of which only earlier versions pass.
+    ///
+    /// # Errors
+    /// When storage cannot be read.
+    #[doc(hidden)]
+    pub fn former_semantics(
+        &self,
+        filter: &Filter,
+        after: Option<MemoryHash>,
+    ) -> Result<(Vec<MemoryId>, Option<MemoryHash>), StorageError> {
+        self.matches_in_history(filter, after, |now| {
+            now.id.as_str().starts_with(SEMANTIC_PREFIX) && !filter.matches(now)
+        })
+    }
+
+    /// `counts` decides about a memory that still exists.
+    fn matches_in_history(
+        &self,
+        filter: &Filter,
+        after: Option<MemoryHash>,
+        counts: impl Fn(&Memory) -> bool,
+    ) -> Result<(Vec<MemoryId>, Option<MemoryHash>), StorageError> {
         let (view, mut found, mut last) = (self.view(), Vec::<MemoryId>::new(), None);
         let start = after.map_or(Vec::new(), |after| [&after.0[..], &[0]].concat());
         let range = Table::Memories.undo_range(self.id, (&start, None));
@@ -215,7 +241,7 @@ impl Partition {
             last = Some(hash);
             if found.last() != Some(&memory.id)
                 && filter.matches(&memory)
-                && view.visible(hash)?.is_none()
+                && view.visible(hash)?.is_none_or(|now| counts(&now.memory))
             {
                 found.push(memory.id);
             }

@@ -4,9 +4,14 @@ use serde::{Deserialize, Serialize};
 
 use super::feed::PAGE_BYTES;
 use super::merger::{EdgeDecision, Merger};
-use crate::history::{HistoryError, MemoryConflict, MemoryImage, MergeSpec, Position, Subject};
+use super::records::Entry;
+use super::timeline::Timeline;
+use crate::history::{
+    HistoryError, MemoryConflict, MemoryImage, MergeSpec, Position, Side, Subject,
+};
 use crate::partition::Partition;
 use crate::planted;
+use crate::storage::StorageError;
 use crate::types::{EdgeKey, MemoryHash, MemoryId, Sequence};
 
 /// Entries of the change log that one page looks at.
@@ -93,6 +98,58 @@ impl Partition {
         Ok(page)
     }
 
+    /// The conflicts that a merge has resolved, with the sides as they were planned. The merge has
+    /// replaced their base, so `fields` says only whether the content was among them.
+    ///
+    /// # Errors
+    /// As [`Self::plan_merge`].
+    #[doc(hidden)]
+    pub fn resolved_conflicts(
+        &self,
+        spec: &MergeSpec,
+        from: Position,
+    ) -> Result<PlanPage, HistoryError> {
+        let merger = Merger::open(&self.store.view(), self.id, spec)?;
+        let (mut page, mut bytes) = (PlanPage::default(), 0);
+        let Some(fork) = merger.fork else {
+            return Ok(page);
+        };
+        let (target, source) = (&merger.ours, &merger.theirs);
+        let changes = target.log(from.max(Position::after(spec.planned_at)), target.sequence);
+        for (count, logged) in changes.enumerate() {
+            let logged = logged?;
+            if count == ENTRIES_PER_PAGE_MAX || bytes >= PAGE_BYTES {
+                page.next = Some(logged.position());
+                break;
+            }
+            let hash = match logged.entry {
+                Entry::Conflict {
+                    hash,
+                    is_resolved: true,
+                    ..
+                } if logged.origin == merger.origin() => hash,
+                _ => continue,
+            };
+            let ours = Merger::side(target, hash, spec.planned_at)?;
+            let theirs = Merger::side(source, hash, merger.until)?;
+            // A side that has not changed the content has one that the other side had too.
+            let is_over_content =
+                !had_content(target, &theirs, target.common_point(fork), spec.planned_at)?
+                    && !had_content(source, &ours, source.common_point(fork), merger.until)?;
+            let images = ours.image.iter().chain(&theirs.image);
+            bytes += images.map(MemoryImage::bytes).sum::<usize>();
+            page.conflicts.push(MemoryConflict {
+                hash,
+                fields: Vec::from_iter(is_over_content.then(|| "content".to_owned())),
+                is_resolved: true,
+                base: None,
+                ours,
+                theirs,
+            });
+        }
+        Ok(page)
+    }
+
     /// The memories that this partition has forgotten since the fork, and the evidence that it has
     /// added and the source has not seen.
     ///
@@ -135,5 +192,29 @@ impl Partition {
             }
         }
         Ok(page)
+    }
+}
+
+/// Whether the memory had the content of the `other` side at any point from `since` to `at`. True if
+/// that side has none.
+fn had_content(
+    timeline: &Timeline,
+    other: &Side,
+    since: Sequence,
+    mut at: Sequence,
+) -> Result<bool, StorageError> {
+    let Some(MemoryImage { memory, .. }) = &other.image else {
+        return Ok(true);
+    };
+    let hash = memory.id.hash();
+    loop {
+        let record = timeline.record(hash, at)?;
+        if record.is_some_and(|it| it.memory.content == memory.content) {
+            return Ok(true);
+        }
+        match timeline.last_change(&Subject::Memory(hash), since, at)? {
+            Some(change) => at = Sequence(change.0 - 1),
+            None => return Ok(false),
+        }
     }
 }

@@ -161,7 +161,7 @@ impl<'a> Merger<'a> {
         }
     }
 
-    fn side(timeline: &Timeline, hash: MemoryHash, at: Sequence) -> Result<Side, StorageError> {
+    pub fn side(timeline: &Timeline, hash: MemoryHash, at: Sequence) -> Result<Side, StorageError> {
         let image = timeline.memory(hash, at)?;
         let last = timeline.last_change(&Subject::Memory(hash), timeline.settings.floor, at)?;
         let record = last

@@ -14,25 +14,25 @@ fn device(hub: &Db, space: &str, options: &str) -> Db {
     device
 }
 
-fn holds(side: &Db, revision: &str, text: &str) -> bool {
+pub fn holds(side: &Db, revision: &str, text: &str) -> bool {
     let has_text = |line: &String| line.to_lowercase().contains(text);
     side.export(revision).iter().any(has_text)
 }
 
 /// Adds the document `doc` with two long sections and this ending.
-fn add_document(side: &Db, space: &str, ending: &str) {
+pub fn add_document(side: &Db, space: &str, ending: &str) {
     let section = |n| format!("# Part {n}\n\n{}\n\n", "Plain words go on. ".repeat(150));
     side.write("doc.md", format!("{}{}{ending}", section(0), section(1)));
     side.run(&format!("add {space} doc.md --id doc --embedder none"));
 }
 
-fn new_section(name: &str) -> String {
+pub fn new_section(name: &str) -> String {
     let filler = "Other words follow. ".repeat(150);
     format!("# Later\n\n{filler}\n\nIt ends with the {name} Society.")
 }
 
 /// Four similar episodes, of which `b` is the most central and has this text.
-fn add_episodes(side: &Db, space: &str, central: &str) {
+pub fn add_episodes(side: &Db, space: &str, central: &str) {
     let episodes = [
         ("a", "green tea", [1.0, 0.2, 0.0]),
         ("b", central, [1.0, 0.0, 0.0]),
@@ -51,7 +51,7 @@ fn add_episodes(side: &Db, space: &str, central: &str) {
 }
 
 /// The id and the episodes of the only semantic memory.
-fn semantic(side: &Db, revision: &str) -> (String, Value) {
+pub fn semantic(side: &Db, revision: &str) -> (String, Value) {
     let listed = side.json(&format!("list {revision} --filter label='engram:semantic'"));
     let ids = column(&listed["memories"], "id");
     assert_eq!(ids.len(), 1, "{revision}: {listed}");

@@ -5,6 +5,7 @@ mod derivation;
 mod disk;
 mod erasure;
 mod files;
+mod following;
 mod model;
 mod quotas;
 pub mod restore;

@@ -122,6 +122,11 @@ pub(in crate::api) fn chunks_of(document: &str) -> String {
     Filter::property_equals(&format!("{PROPERTY}.{DOCUMENT}"), document).to_string()
 }
 
+/// Matches the chunks whose position passes a test such as `> 0`.
+pub(in crate::api) fn chunks_at(test: &str) -> String {
+    format!("property.{PROPERTY}.{POSITION} {test}")
+}
+
 /// Whether the memory is one of several chunks of a document.
 pub(in crate::api) fn is_part_of_document(memory: &v1::Memory) -> bool {
     mark(memory, DOCUMENT).is_some() && mark(memory, CHUNKS) != Some(Value::Integer(1))
@@ -155,7 +160,7 @@ pub(super) fn position(chunk: &v1::Memory) -> i128 {
     }
 }
 
-pub(super) fn is_first_chunk(memory: &v1::Memory) -> bool {
+pub(in crate::api) fn is_first_chunk(memory: &v1::Memory) -> bool {
     text_mark(memory, DOCUMENT) == memory.id
 }
 

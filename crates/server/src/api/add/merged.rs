@@ -6,9 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use engram_core::command::{Expected, Op};
-use engram_core::text::NAME_PREFIX;
 use engram_core::text::document::{DOCUMENT, PROPERTY};
-use engram_core::types::Value;
+use engram_core::types::{MemoryHash, Value};
 use engram_proto::v1;
 
 use super::document::{claim_link, is_first_chunk, is_part_of_document, mark, marks_of};
@@ -17,7 +16,7 @@ use crate::api::Services;
 use crate::api::failure::Failure;
 use crate::api::input;
 use crate::api::reads::Reading;
-use crate::api::token::{Freshness, Positions};
+use crate::api::token::Positions;
 
 /// A document that differs between the sides of a conflict.
 pub struct MergedDocument {
@@ -54,13 +53,13 @@ fn has_same_text(one: &v1::Memory, other: &v1::Memory) -> bool {
 }
 
 impl Services {
-    /// `sides` are the target's revision before the merge, and the source's. Of the associations that the merge has dropped, links
-    /// to names come back: the other side had only forgotten a name that it did not use.
+    /// `sides` are the target before the merge, and the source. `dropped` are the chunks whose links to
+    /// names the merge has dropped. They come back: the other side had only forgotten a name that it did not use.
     pub(in crate::api) async fn settle_merged(
         &self,
         target: &Reading<'_>,
-        sides: [&str; 2],
-        (documents, dropped): (&[MergedDocument], &[v1::Edge]),
+        sides: [&Reading<'_>; 2],
+        (documents, dropped): (&[MergedDocument], &[MemoryHash]),
         positions: &mut Positions,
     ) -> Result<(), Failure> {
         if target.space.text.is_none() {
@@ -74,13 +73,8 @@ impl Services {
             Box::pin(self.reclaim_links(target, sides[0], &document.id, positions)).await?;
             unlinked.insert(document.id.clone());
         }
-        for edges in dropped.chunks(MEMORIES_PER_READ) {
-            let mut ids = Vec::new();
-            for edge in edges {
-                if edge.to.starts_with(NAME_PREFIX) && !edge.from.is_empty() {
-                    ids.push(edge.from.clone());
-                }
-            }
+        for chunks in dropped.chunks(MEMORIES_PER_READ) {
+            let ids = self.ids_of(target, chunks, positions).await?;
             for chunk in self.stored(target, &ids, false, positions).await?.values() {
                 if let Some(Value::Text(document)) = mark(chunk, DOCUMENT) {
                     unlinked.insert(document);
@@ -96,15 +90,13 @@ impl Services {
     async fn reclaim_links(
         &self,
         target: &Reading<'_>,
-        before: &str,
+        before: &Reading<'_>,
         document: &str,
         positions: &mut Positions,
     ) -> Result<(), Failure> {
         let merged = self.all_chunks(target, document, false, positions).await?;
-        let space = self.revision(before, target.deadline).await?;
-        let before = Reading::new(&space, &Freshness::Linearizable, target.deadline);
         let mut read = Positions::default();
-        let ours = self.all_chunks(&before, document, false, &mut read).await?;
+        let ours = self.all_chunks(before, document, false, &mut read).await?;
         if !merged.iter().any(has_found_links) || !ours.iter().any(has_found_links) {
             return Ok(());
         }
@@ -121,19 +113,17 @@ impl Services {
     async fn keep_winner(
         &self,
         target: &Reading<'_>,
-        sides: [&str; 2],
+        sides: [&Reading<'_>; 2],
         document: &MergedDocument,
         positions: &mut Positions,
     ) -> Result<(), Failure> {
         let (id, ids) = (&document.id, std::slice::from_ref(&document.id));
         let merged = self.stored(target, ids, false, positions).await?;
         for side in sides {
-            let space = self.revision(side, target.deadline).await?;
-            let side = Reading::new(&space, &Freshness::Linearizable, target.deadline);
             let mut read = Positions::default();
-            let first = self.stored(&side, ids, false, &mut read).await?;
+            let first = self.stored(side, ids, false, &mut read).await?;
             if document.is_won_by(first.get(id), merged.get(id)) {
-                let chunks = self.all_chunks(&side, id, true, &mut read).await?;
+                let chunks = self.all_chunks(side, id, true, &mut read).await?;
                 return Box::pin(self.set_chunks(target, id, chunks, positions)).await;
             }
         }

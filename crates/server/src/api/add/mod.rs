@@ -21,7 +21,7 @@ use engram_proto::peer::CountQuery;
 use engram_proto::v1;
 
 use self::document::{CHUNK_DIGEST, Document, PlannedChunk, mark};
-pub(super) use self::document::{chunks_of, is_part_of_document};
+pub(super) use self::document::{chunks_at, chunks_of, is_first_chunk, is_part_of_document};
 pub(super) use self::merged::MergedDocument;
 pub(super) use self::revise::{Door, Revisions};
 use self::rounds::{Plan, is_refusal};

@@ -9,6 +9,7 @@
 
 mod explain;
 mod forgetting;
+mod lineage;
 mod purge;
 mod rules;
 mod schedule;

@@ -86,7 +86,7 @@ impl Services {
                 }
                 Box::pin(self.replace_semantics(reading, &listed, &purged)).await?;
             }
-            let former = self.former_memories(reading, &filter, spared).await?;
+            let former = self.former_semantics(reading, &filter, spared).await?;
             Box::pin(self.replace_semantics(reading, &former, &purged)).await?;
         }
         Ok(true)

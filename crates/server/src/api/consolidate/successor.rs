@@ -8,17 +8,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use engram_cluster::control::SpaceRecord;
-use engram_core::command::{EvidenceSums, Op, OpOutcome, Rejection, Remember, RestoreEdge};
+use engram_core::command::{Op, OpOutcome, Rejection, Remember};
 use engram_core::consolidate::{Member, Record};
 use engram_core::planted;
-use engram_core::types::{Hlc, MemoryId};
-use engram_proto::convert::values_from_api;
+use engram_core::types::MemoryId;
 use engram_proto::v1;
 
+use super::lineage::name_predecessors;
 use super::purge::{expected_at, is_staged, purge_at};
 use super::settle::applied;
 use super::stored::{ById, Present, creation, is_as_consolidated, owner_of, record_of};
 use crate::api::Services;
+use crate::api::derived::copy_of;
 use crate::api::failure::{Failure, InputError};
 use crate::api::input;
 use crate::api::reads::Reading;
@@ -55,6 +56,7 @@ impl<'a> Successor<'a> {
             return None;
         }
         let mut memory = creation(id, &record, owner);
+        name_predecessors(&mut memory, predecessor);
         memory.content = match keeps_text {
             true => text.clone(),
             false => present.central_text().to_owned(),
@@ -94,14 +96,8 @@ impl<'a> Successor<'a> {
             if is_present && is_as_consolidated(&edge) {
                 untouched.insert(edge.from);
             } else if !purged.contains(edge.from.as_str()) && !purged.contains(edge.to.as_str()) {
-                let copy = RestoreEdge {
-                    from: end(&edge.from)?,
-                    to: end(&edge.to)?,
-                    relation: input::relation(&edge.relation)?,
-                    evidence: evidence_of(&edge),
-                };
-                let properties = values_from_api(edge.properties)?;
-                ops.push(Op::RestoreEdgeWithProperties(copy, properties));
+                let ends = (end(&edge.from)?, end(&edge.to)?);
+                ops.push(copy_of(edge, ends)?);
             }
         }
         let is_wanted = |id: &MemoryId| {
@@ -109,19 +105,6 @@ impl<'a> Successor<'a> {
         };
         ops.extend(self.present.edges(&self.memory.id, is_wanted)?);
         Ok(ops)
-    }
-}
-
-/// Sums that give the edge's weight and evidence again.
-fn evidence_of(edge: &v1::Edge) -> EvidenceSums {
-    const ONE: u128 = 1 << 32;
-    let bits = |value: f64| (value * ONE as f64).round() as u128;
-    let sum_c = bits(edge.evidence);
-    EvidenceSums {
-        sum_wc: (sum_c * bits(edge.weight)).div_ceil(ONE).min(sum_c),
-        sum_c,
-        count: (sum_c.div_ceil(ONE) as u64).max(1),
-        newest: Hlc::from_millis(edge.updated_millis.unsigned_abs()),
     }
 }
 

@@ -105,7 +105,7 @@ impl Services {
         Ok(found.into_iter().map(synced).collect())
     }
 
-    pub(super) async fn purged_in_history(
+    pub(in crate::api) async fn purged_in_history(
         &self,
         reading: &Reading<'_>,
         memories: &[Sourced<MemoryHash>],

@@ -4,6 +4,7 @@
 //! `consolidate::purge` replaces semantic memories. A purge that arrives by sync takes the same path,
 //! but leaves alone what its sender answers for ([`Spared`]).
 
+mod copies;
 mod marks;
 mod parts;
 mod sources;
@@ -17,6 +18,7 @@ use engram_core::text::document::PROPERTY;
 use engram_core::types::{MemoryHash, MemoryId, Value};
 use engram_proto::v1;
 
+pub(super) use self::copies::{copy_of, key_of, removal_of, restoration_of};
 pub(super) use self::marks::{HistoryPurges, SyncVersions};
 use super::Services;
 use super::failure::{Failure, InputError};

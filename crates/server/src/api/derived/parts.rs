@@ -2,46 +2,68 @@
 
 use std::collections::BTreeSet;
 
-use engram_core::command::{Expected, Forget, Op};
+use engram_core::command::{Expected, Op};
 use engram_core::derivation::{Derivation, chunk_filters};
 use engram_core::limits::LIST_LIMIT_MAX;
 use engram_core::planted;
-use engram_core::types::MemoryId;
+use engram_core::types::{MemoryHash, MemoryId};
 use engram_proto::v1;
 
 use super::{Sender, Spared, derivation_of, parsed};
+use crate::api::add::chunks_at;
 use crate::api::detach::Detaching;
-use crate::api::failure::{Failure, InputError};
+use crate::api::failure::Failure;
 use crate::api::history::linearizable;
 use crate::api::reads::Reading;
 use crate::api::token::Positions;
 use crate::api::{Services, input};
 
-fn purges(ids: &[String]) -> Result<Vec<Forget>, InputError> {
-    ids.iter().map(|id| input::forget(id, None, true)).collect()
-}
-
 impl Services {
     /// A device does not send back what it purges on the hub's word, so it purges them as absent memories.
+    /// The associations to the `shared` ones stay in history, where a branch reads them.
     async fn purge_derived(
         &self,
         reading: &Reading<'_>,
-        ids: &[String],
+        (ids, shared): (&[String], &BTreeSet<MemoryHash>),
         spared: &Spared,
     ) -> Result<(), Failure> {
-        if ids.is_empty() || !matches!(spared.sender, Some(Sender::Hub)) {
-            return self.purge_all(reading, purges(ids)?).await.map(drop);
+        if ids.is_empty() {
+            return Ok(());
         }
-        let (mut forgets, absent) = (Vec::new(), parsed(ids)?);
+        let (mut forgets, memories) = (Vec::new(), parsed(ids)?);
+        let is_sent = !matches!(spared.sender, Some(Sender::Hub));
         for id in ids {
-            forgets.push(Op::Forget(input::forget(id, None, false)?));
+            forgets.push(Op::Forget(input::forget(id, None, is_sent)?));
         }
-        let targets = absent.iter().map(MemoryId::hash).collect();
-        self.detach_for_purge(reading, targets).await?;
+        let targets = BTreeSet::from_iter(memories.iter().map(MemoryId::hash));
+        self.detach_for_purge(reading, &targets - shared).await?;
         let positions = &mut Positions::default();
         self.write_all(reading.space, forgets, reading.deadline, positions)
             .await?;
-        self.purge_absent(reading, &absent).await
+        match is_sent {
+            true => Ok(()),
+            false => self.purge_absent(reading, &memories).await,
+        }
+    }
+
+    /// The documents that have or had later chunks, here or in a branch.
+    pub(in crate::api) async fn chunked_documents(
+        &self,
+        reading: &Reading<'_>,
+    ) -> Result<BTreeSet<MemoryHash>, Failure> {
+        let mut found = BTreeSet::new();
+        for branch in self.branches_of(reading).await? {
+            let reading = linearizable(&branch, reading.deadline);
+            found.extend(Box::pin(self.chunked_documents(&reading)).await?);
+        }
+        let (later, spared) = (chunks_at("> 0"), Spared::default());
+        let mut chunks = self.former_memories(reading, &later, &spared).await?;
+        let mut note = |memory: v1::Memory| chunks.push(memory.id);
+        self.visit_matches(reading, &chunks_at("= 1"), &mut note)
+            .await?;
+        let parts = chunks.iter().filter_map(|id| id.rsplit_once('#'));
+        found.extend(parts.map(|(document, _)| MemoryHash::of(document)));
+        Ok(found)
     }
 
     /// Also in the branches and in history. Returns the number of chunks that the space itself had.
@@ -80,16 +102,18 @@ impl Services {
         let names = self.unused_name_ids(reading, (&targets, &leaving), positions);
         let names = Box::pin(names).await?;
         let names = self.without_spared(reading, &names, spared).await?;
-        Box::pin(self.purge_derived(reading, &names, spared)).await?;
+        let shared = Box::pin(self.keep_names_in_branches(reading, &names, &leaving)).await?;
+        Box::pin(self.purge_derived(reading, (&names, &shared), spared)).await?;
         let chunks = self.without_spared(reading, &chunks, spared).await?;
         for part in chunks.chunks(LIST_LIMIT_MAX) {
             Box::pin(self.prepare_purge(reading, part, spared)).await?;
-            Box::pin(self.purge_derived(reading, part, spared)).await?;
+            Box::pin(self.purge_derived(reading, (part, &BTreeSet::new()), spared)).await?;
             // Also after, for a consolidation that ran meanwhile.
             Box::pin(self.purge_semantics_of(reading, part, spared)).await?;
         }
         for filter in &filters {
-            Box::pin(self.purge_former(reading, filter, spared, Expected::Absent)).await?;
+            let former = self.former_memories(reading, filter, spared).await?;
+            Box::pin(self.purge_former(reading, &former, spared, Expected::Absent)).await?;
         }
         // Chunks and names that were removed earlier may have been on any partition.
         let everywhere = Detaching {

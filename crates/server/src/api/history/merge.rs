@@ -23,8 +23,6 @@ const MERGE_FIELD_BYTES_MAX: usize = 1_024;
 struct Merging {
     target: SpaceRecord,
     source: SpaceId,
-    /// The revision that is merged.
-    theirs: String,
     /// In slot order.
     specs: Vec<MergeSpec>,
     dry_run: bool,
@@ -125,7 +123,6 @@ impl Services {
             specs: specs.collect(),
             target,
             source: source.config.space,
-            theirs: format!("{}{POINT_SEPARATOR}{until}", source.config.name),
             dry_run: request.dry_run,
             max_conflicts: request.max_conflicts,
             applied,
@@ -159,7 +156,6 @@ impl Services {
         let merging = Merging {
             specs: specs.collect(),
             source: target.config.space,
-            theirs: request.revision,
             target,
             dry_run: request.dry_run,
             max_conflicts: None,
@@ -185,7 +181,7 @@ impl Services {
             return Ok(Some(applied));
         };
         let is_done = self
-            .wait_for_job((&target, job), &mut applied, deadline)
+            .wait_for_job((&target, job), None, &mut applied, deadline)
             .await?;
         applied.open_conflicts = 0;
         match (job.source == source, is_done) {
@@ -203,11 +199,18 @@ impl Services {
     async fn wait_for_job(
         &self,
         job: (&SpaceRecord, &MergeJob),
+        plan: Option<&Plan>,
         applied: &mut Applied,
         deadline: Deadline,
     ) -> Result<bool, Failure> {
-        match self.drive_merge(job, applied, deadline).await {
-            Ok(()) => Ok(true),
+        let driven = self.drive_merge(job, plan, applied, [deadline; 2]).await;
+        match driven {
+            Ok(()) => applied.unrepaired.take().map_or(Ok(true), |cause| {
+                Err(Failure::Incomplete {
+                    what: "the merge is applied, but documents that both sides changed must be added again, and the purges of a branch repeated",
+                    cause,
+                })
+            }),
             Err(cause @ Failure::History(_)) => Err(Failure::Incomplete {
                 what: "the changes were applied only in part",
                 cause: cause.to_string(),
@@ -227,7 +230,6 @@ impl Services {
         let Merging {
             target,
             source,
-            theirs,
             mut specs,
             dry_run,
             max_conflicts,
@@ -253,13 +255,6 @@ impl Services {
             self.announce(&target, &specs, &plan, deadline).await?;
             return Ok(response(state, plan, Some(&applied)));
         }
-        let ours = match plan.documents.is_empty() {
-            true => String::new(),
-            false => {
-                let now = self.cursor_at(&target, None, deadline).await?;
-                format!("{}{POINT_SEPARATOR}{now}", target.config.name)
-            }
-        };
         let job = MergeJob {
             id: 0,
             nonce: self.router().seams().random_id(),
@@ -281,7 +276,7 @@ impl Services {
         let running = self.current_space(&target)?;
         let is_done = match running.merge_job().filter(|job| job.nonce == nonce) {
             Some(job) => {
-                self.wait_for_job((&running, job), &mut applied, deadline)
+                self.wait_for_job((&running, job), Some(&plan), &mut applied, deadline)
                     .await?
             }
             // This node's map is behind, or another node has finished the job: a repetition tells.
@@ -294,23 +289,6 @@ impl Services {
             return Ok(response(State::Running, plan, Some(&applied)));
         }
         if applied.open_conflicts == 0 {
-            let (sides, found) = ([&*ours, &*theirs], (&*plan.documents, &*plan.dropped));
-            let settling = self.settle_merged(&reading, sides, found, &mut applied.positions);
-            Box::pin(settling)
-                .await
-                .map_err(|cause| Failure::Incomplete {
-                    what: "the merge is applied, but documents that both sides changed must be added again",
-                    cause: cause.to_string(),
-                })?;
-            if target.parent().is_some_and(|(parent, _)| *parent == source) {
-                let documents = Vec::from_iter(plan.documents.iter().map(|it| it.id.clone()));
-                Box::pin(self.repeat_purges(&reading, source, &documents))
-                    .await
-                    .map_err(|cause| Failure::Incomplete {
-                        what: "the merge is applied, but the purges of the branch must be repeated",
-                        cause: cause.to_string(),
-                    })?;
-            }
             return Ok(response(State::Merged, plan, Some(&applied)));
         }
         // The target has changed since the plan.

@@ -2,11 +2,12 @@
 //! any failure the leader of the control group. Partitions keep the progress, so both may at once.
 
 use engram_cluster::control::{HistoryChange, MergeJob, PartitionRecord, SpaceRecord};
-use engram_cluster::routing::Deadline;
+use engram_cluster::routing::{Deadline, ReadError, WriteError};
 use engram_core::history::{HistoryCommand, HistoryOutcome, MergeProgress, MergeSpec};
 use engram_core::types::Sequence;
 use futures::future::{join_all, try_join_all};
 
+use super::merge_plan::Plan;
 use crate::api::Services;
 use crate::api::failure::Failure;
 use crate::api::reads::unfit;
@@ -18,15 +19,35 @@ pub struct Applied {
     pub edges: u64,
     pub open_conflicts: u64,
     pub positions: Positions,
+    /// Why the job has ended without its repairs.
+    pub unrepaired: Option<String>,
+}
+
+/// Whether another attempt may succeed. Any other failure would keep the job in the map for ever.
+fn is_passing(failure: &Failure) -> bool {
+    matches!(
+        failure,
+        Failure::Read(ReadError::Unavailable { .. } | ReadError::Behind { .. })
+            | Failure::Write(
+                WriteError::NotApplied { .. }
+                    | WriteError::Unknown { .. }
+                    | WriteError::Overloaded { .. }
+            )
+            | Failure::Control(_)
+            | Failure::Busy { .. }
+            | Failure::Incomplete { .. }
+    )
 }
 
 impl Services {
-    /// Adds to `applied` what the whole job has done.
+    /// Adds to `applied` what the whole job has done. The repairs start anew with each attempt, so they
+    /// have a deadline of their own.
     pub(super) async fn drive_merge(
         &self,
         (space, job): (&SpaceRecord, &MergeJob),
+        plan: Option<&Plan>,
         applied: &mut Applied,
-        deadline: Deadline,
+        [deadline, repair_by]: [Deadline; 2],
     ) -> Result<(), Failure> {
         let parts = || space.partitions.iter().copied().zip(&job.parts);
         let finish = HistoryChange::FinishMerge { job: job.id };
@@ -52,8 +73,22 @@ impl Services {
                 .await?
                 .iter()
                 .for_each(|it| applied.positions.join(it));
+            // Another driver may have finished meanwhile, and users may have written since.
+            let now = self.current_space(space)?;
+            if now.merge_job().is_some_and(|it| it.id == job.id) {
+                let repair =
+                    self.repair_merged((space, job), plan, &mut applied.positions, repair_by);
+                match Box::pin(repair).await {
+                    Err(failure) if is_passing(&failure) => return Err(failure),
+                    Err(failure) => {
+                        tracing::warn!(space = space.config.name, %failure, "a merge ends without its repairs");
+                        applied.unrepaired = Some(failure.to_string());
+                    }
+                    Ok(()) => {}
+                }
+            }
         }
-        self.change_history(space, finish, deadline).await?;
+        self.change_history(space, finish, repair_by).await?;
         for ((place, _), (progress, sequence)) in parts().zip(merged) {
             applied
                 .positions

@@ -36,6 +36,8 @@ pub struct Plan {
     pub conflicts: Vec<v1::MergeConflict>,
     /// Among all conflicts, those of documents.
     pub documents: Vec<MergedDocument>,
+    /// Among all conflicts, the memories that one side has forgotten.
+    pub contested: Vec<String>,
     pub dropped_count: u64,
     pub dropped: Vec<v1::Edge>,
 }
@@ -71,6 +73,7 @@ impl Plan {
         self.conflict_count += other.conflict_count;
         self.open_conflict_count += other.open_conflict_count;
         self.documents.extend(other.documents);
+        self.contested.extend(other.contested);
         self.list(other.conflicts);
     }
 
@@ -109,9 +112,10 @@ impl Services {
             .parts(target, specs, HistoryQuestion::Plan, &|_| {})
             .await?;
         let mut plan = Plan::default();
-        theirs
-            .iter_mut()
-            .for_each(|part| plan.add(std::mem::take(&mut part.plan)));
+        for (part, spec) in theirs.iter_mut().zip(specs.iter_mut()) {
+            plan.add(std::mem::take(&mut part.plan));
+            spec.planned_at = part.planned_at.unwrap_or_default();
+        }
         if is_revert
             || theirs
                 .iter()
@@ -147,7 +151,6 @@ impl Services {
             .await?;
         let by_ours = forgotten(&ours);
         for ((theirs, ours), spec) in theirs.iter().zip(&ours).zip(specs) {
-            spec.planned_at = theirs.planned_at.unwrap_or_default();
             for edge in theirs
                 .added
                 .iter()
@@ -159,6 +162,22 @@ impl Services {
             for edge in &ours.added {
                 plan.drop_edge(edge, spec);
             }
+        }
+        Ok(plan)
+    }
+
+    /// The conflicts of a merge that has been applied.
+    pub(super) async fn resolved_by(
+        &self,
+        target: &Reading<'_>,
+        specs: &[MergeSpec],
+    ) -> Result<Plan, Failure> {
+        let mut plan = Plan::default();
+        for part in self
+            .parts(target, specs, HistoryQuestion::Resolved, &|_| {})
+            .await?
+        {
+            plan.add(part.plan);
         }
         Ok(plan)
     }
@@ -190,7 +209,11 @@ impl Services {
                 self.ask_history(target, place, (&question, None)).await?;
             trim(&mut page);
             part.planned_at.get_or_insert(page.sequence);
+            let conflicts = answer.conflicts.iter();
+            let contested = conflicts.filter(|it| it.ours.is_some() != it.theirs.is_some());
+            let contested = Vec::from_iter(contested.map(|it| it.id.clone()));
             part.plan.add(Plan {
+                contested,
                 memories: (page.written.len() + page.forgotten.len()) as u64,
                 edges: page.changed_edges,
                 conflict_count: answer.conflicts.len() as u64,

@@ -7,6 +7,7 @@ mod merge;
 mod merge_base;
 mod merge_job;
 mod merge_plan;
+mod merge_repair;
 mod pins;
 mod purge;
 mod retention;
@@ -27,6 +28,7 @@ use futures::future::try_join_all;
 use serde::de::DeserializeOwned;
 
 pub(super) use feeds::Feeds;
+pub(super) use merge_repair::MergeSides;
 pub(super) use retention::{retention_in, retention_to_api};
 pub(super) use revisions::POINT_SEPARATOR;
 pub(super) use watch::WATCHES_MAX;

@@ -8,7 +8,7 @@ use engram_cluster::routing::HistoryQuestion;
 use engram_core::command::{Expected, Forget, Op, OpOutcome};
 use engram_core::limits::LIST_LIMIT_MAX;
 use engram_core::partition::HistoryStatus;
-use engram_core::types::{MemoryHash, MemoryId, SpaceId};
+use engram_core::types::{MemoryHash, MemoryId, Release, SpaceId};
 use engram_proto::v1;
 
 use super::linearizable;
@@ -17,6 +17,8 @@ use crate::api::failure::Failure;
 use crate::api::reads::Reading;
 use crate::api::token::Positions;
 use crate::api::{Services, input};
+
+type FormerQuestion = fn(String, Option<MemoryHash>) -> HistoryQuestion;
 
 impl Services {
     /// The space's own branches. Its pins tell whether this node's map knows them all.
@@ -99,27 +101,48 @@ impl Services {
             .iter()
             .map(|id| input::forget(id, None, true))
             .collect::<Result<_, _>>()?;
+        let hashes = Vec::from_iter(forgets.iter().map(|forget| forget.id.hash()));
         for branch in self.branches_of(reading).await? {
             let reading = linearizable(&branch, reading.deadline);
+            let targets = self.targets_of(&reading, &hashes).await?;
+            let positions = &mut Positions::default();
+            Box::pin(self.forget_unused_names(&reading, (&targets, &hashes), true, positions))
+                .await?;
             Box::pin(self.prepare_purge(&reading, ids, &Spared::default())).await?;
             self.purge_all(&reading, forgets.clone()).await?;
         }
         Box::pin(self.purge_semantics_of(reading, ids, spared)).await?;
-        let hashes = Vec::from_iter(forgets.iter().map(|forget| forget.id.hash()));
         let mut names = self.former_names(reading, &hashes).await?;
         names.retain(|name| !spared.memories.contains(&name.hash()));
-        self.purge_absent(reading, &names).await
+        Box::pin(self.purge_former_names(reading, &names, &hashes)).await
     }
 
-    /// Purges what [`Self::former_memories`] finds. A device sends no purge that expects an absent memory.
+    /// Erases the history of those names that do not exist. The `leaving` memories had linked to them.
+    pub(in crate::api) async fn purge_former_names(
+        &self,
+        reading: &Reading<'_>,
+        names: &[MemoryId],
+        leaving: &[MemoryHash],
+    ) -> Result<(), Failure> {
+        if names.is_empty() {
+            return Ok(());
+        }
+        let mut ids = Vec::from_iter(names.iter().map(MemoryId::to_string));
+        let positions = &mut Positions::default();
+        let existing = self.existing(reading, ids.clone(), positions).await?;
+        ids.retain(|id| !existing.contains(id));
+        Box::pin(self.keep_names_in_branches(reading, &ids, leaving)).await?;
+        self.purge_absent(reading, &parsed(&ids)?).await
+    }
+
+    /// Purges what [`Self::former_memories`] has found. A device sends no purge that expects an absent memory.
     pub(in crate::api) async fn purge_former(
         &self,
         reading: &Reading<'_>,
-        filter: &str,
+        former: &[String],
         spared: &Spared,
         expected: Expected,
     ) -> Result<(), Failure> {
-        let former = self.former_memories(reading, filter, spared).await?;
         for ids in former.chunks(LIST_LIMIT_MAX) {
             Box::pin(self.prepare_purge(reading, ids, spared)).await?;
             self.purge_all(reading, purges(&parsed(ids)?, expected)?)
@@ -136,6 +159,33 @@ impl Services {
         filter: &str,
         spared: &Spared,
     ) -> Result<Vec<String>, Failure> {
+        let question = |filter, after| HistoryQuestion::FormerMemories { filter, after };
+        self.ask_for_former(reading, (question, filter), spared)
+            .await
+    }
+
+    /// As [`Self::former_memories`], with the semantic memories that pass the filter only in history, as
+    /// after a revert. A node of 0.2 could not find those.
+    pub(in crate::api) async fn former_semantics(
+        &self,
+        reading: &Reading<'_>,
+        filter: &str,
+        spared: &Spared,
+    ) -> Result<Vec<String>, Failure> {
+        if self.require_nodes_of(Release::THIRD, "this read").is_err() {
+            return self.former_memories(reading, filter, spared).await;
+        }
+        let question = |filter, after| HistoryQuestion::FormerSemantics { filter, after };
+        self.ask_for_former(reading, (question, filter), spared)
+            .await
+    }
+
+    async fn ask_for_former(
+        &self,
+        reading: &Reading<'_>,
+        (question, filter): (FormerQuestion, &str),
+        spared: &Spared,
+    ) -> Result<Vec<String>, Failure> {
         let mut found = Vec::new();
         if self.require_finished_upgrade("history").is_err() {
             return Ok(found);
@@ -143,10 +193,7 @@ impl Services {
         for place in &reading.space.partitions {
             let mut after = None;
             loop {
-                let question = HistoryQuestion::FormerMemories {
-                    filter: filter.to_owned(),
-                    after,
-                };
+                let question = question(filter.to_owned(), after);
                 let ((mut ids, next), _): ((Vec<MemoryId>, _), _) =
                     self.ask_history(reading, *place, (&question, None)).await?;
                 ids.retain(|id| !spared.memories.contains(&id.hash()));

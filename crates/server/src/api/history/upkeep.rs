@@ -120,7 +120,11 @@ impl Services {
                     .change_history(space, HistoryChange::FinishMerge { job: job.id }, deadline)
                     .await
                     .map(drop),
-                false => self.drive_merge((space, job), &mut applied, deadline).await,
+                false => {
+                    let deadlines = [deadline, router.deadline(WAIT_MAX)];
+                    self.drive_merge((space, job), None, &mut applied, deadlines)
+                        .await
+                }
             };
             if let Err(error) = driven {
                 tracing::debug!(space = space.config.name, %error, "a merge is not finished yet");

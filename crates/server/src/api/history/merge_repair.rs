@@ -1,0 +1,143 @@
+//! The last step of a merge job: repairs what spans partitions, which merge each subject by itself.
+//!
+//! It needs only what the job and history hold, and can be repeated, so whoever drives the job does it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use engram_cluster::control::{MergeJob, Point, SpaceRecord};
+use engram_cluster::routing::Deadline;
+use engram_core::history::{Cursor, MergeKind};
+use engram_core::text::{NAME_PREFIX, is_name_link};
+use engram_core::types::{Release, Sequence};
+
+use super::linearizable;
+use super::merge_plan::Plan;
+use crate::api::Services;
+use crate::api::derived::{key_of, removal_of, restoration_of};
+use crate::api::failure::Failure;
+use crate::api::reads::Reading;
+use crate::api::token::Positions;
+
+/// The states that a merge has combined.
+pub struct MergeSides<'a> {
+    /// The target before the merge.
+    pub ours: Reading<'a>,
+    pub theirs: Reading<'a>,
+    pub fork: Reading<'a>,
+}
+
+fn as_of(space: &SpaceRecord, cursor: Cursor) -> SpaceRecord {
+    let mut space = space.clone();
+    space.as_of = Some(Arc::new(Point { cursor, pin: None }));
+    space
+}
+
+impl Services {
+    /// Only the call that has started the job has its plan.
+    pub(super) async fn repair_merged(
+        &self,
+        (space, job): (&SpaceRecord, &MergeJob),
+        plan: Option<&Plan>,
+        positions: &mut Positions,
+        deadline: Deadline,
+    ) -> Result<(), Failure> {
+        // Release 0.2 did not always note the target's state.
+        let is_planned = job.parts.iter().all(|it| it.planned_at > Sequence(0));
+        if job.source == space.config.space || plan.is_none() && !is_planned {
+            return Ok(());
+        }
+        let (target, source) = (
+            linearizable(space, deadline),
+            self.space_with_id(job.source)?,
+        );
+        let into_branch = space.parent().filter(|(parent, _)| *parent == job.source);
+        let (parent, fork) = match (into_branch, source.parent()) {
+            (Some((_, fork)), _) => (&source, fork),
+            (None, Some((_, fork))) => (space, fork),
+            (None, None) => return Ok(()),
+        };
+        let found;
+        let plan = match plan {
+            Some(plan) => plan,
+            None if self.require_nodes_of(Release::THIRD, "this read").is_err() => return Ok(()),
+            None => {
+                found = self.resolved_by(&target, &job.parts).await?;
+                &found
+            }
+        };
+        let until = job.parts.iter().filter_map(|part| match part.kind {
+            MergeKind::From((_, until)) => Some(until),
+            MergeKind::Revert { .. } => None,
+        });
+        let before = job.parts.iter().map(|part| part.planned_at);
+        let ours = as_of(space, self.cursor_of(space, None, before));
+        let theirs = as_of(&source, self.cursor_of(&source, None, until));
+        let fork = as_of(parent, fork.cursor.clone());
+        let sides = MergeSides {
+            ours: linearizable(&ours, deadline),
+            theirs: linearizable(&theirs, deadline),
+            fork: linearizable(&fork, deadline),
+        };
+        // The links to a name follow from the documents.
+        for id in plan
+            .contested
+            .iter()
+            .filter(|id| !id.starts_with(NAME_PREFIX))
+        {
+            Box::pin(self.reattach(&target, &sides, id, positions)).await?;
+        }
+        let dropped = job.parts.iter().flat_map(|part| &part.dropped);
+        let unlinked = dropped.filter(|key| is_name_link(&key.relation));
+        let unlinked = Vec::from_iter(BTreeSet::from_iter(unlinked.map(|key| key.from)));
+        let found = (&plan.documents[..], &unlinked[..]);
+        Box::pin(self.settle_merged(&target, [&sides.ours, &sides.theirs], found, positions))
+            .await?;
+        Box::pin(self.settle_successors_merged(&target, &sides, &plan.contested, positions))
+            .await?;
+        if into_branch.is_some() {
+            let documents = Vec::from_iter(plan.documents.iter().map(|it| it.id.clone()));
+            Box::pin(self.repeat_purges(&target, job.source, &documents)).await?;
+        }
+        Ok(())
+    }
+
+    /// If a change has won against a forget, its memory gets the incoming associations that the forget
+    /// had detached.
+    async fn reattach(
+        &self,
+        target: &Reading<'_>,
+        sides: &MergeSides<'_>,
+        id: &str,
+        positions: &mut Positions,
+    ) -> Result<(), Failure> {
+        let (ids, read) = ([id.to_owned()], &mut Positions::default());
+        if self.existing(target, ids.clone(), read).await?.is_empty() {
+            return Ok(());
+        }
+        let winner = match self.existing(&sides.ours, ids, read).await?.is_empty() {
+            true => &sides.theirs,
+            false => &sides.ours,
+        };
+        let mut wanted = Box::pin(self.associations_of(winner, id)).await?;
+        wanted.retain(|edge| edge.from != id);
+        let sources = Vec::from_iter(wanted.iter().map(|edge| edge.from.clone()));
+        let sources = self.existing(target, sources, read).await?;
+        let merged = Box::pin(self.associations_of(target, id)).await?;
+        let merged = BTreeMap::from_iter(merged.iter().map(|it| (key_of(it), it.evidence)));
+        let mut ops = Vec::new();
+        for edge in wanted.into_iter().filter(|it| sources.contains(&it.from)) {
+            let held = merged.get(&key_of(&edge)).copied();
+            match held {
+                Some(evidence) if evidence >= edge.evidence => continue,
+                // Only the observations that the forget had not seen are left.
+                Some(_) => ops.push(removal_of(&edge)?),
+                None => {}
+            }
+            ops.push(restoration_of(edge)?);
+        }
+        self.write_all(target.space, ops, target.deadline, positions)
+            .await
+            .map(drop)
+    }
+}

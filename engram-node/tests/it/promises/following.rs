@@ -1,0 +1,239 @@
+//! Purges, merges and reverts take all that follows from a memory with it, and nothing else.
+
+use std::fmt::Write as _;
+
+use serde_json::json;
+
+use super::derivation::{add_document, add_episodes, holds, new_section, semantic};
+use super::rollbacks::evidence;
+use crate::db::Db;
+use crate::rig;
+
+fn add_note(db: &Db, space: &str, id: &str, text: &str) {
+    db.write("note.txt", text);
+    db.run(&format!("add {space} note.txt --id {id} --embedder none"));
+}
+
+#[test]
+fn a_purge_by_filter_finds_the_chunks_that_a_document_no_longer_has() {
+    let db = Db::local();
+    let filter = "--filter \"property.engram.chunk = 0\" --purge --yes";
+    // With many others, the call surveys the space in place of asking for each document.
+    for (space, others, is_forgotten) in [("s1", 0, false), ("s2", 0, true), ("s3", 40, false)] {
+        db.run(&format!("space create {space} --keywords --partitions 2"));
+        add_document(&db, space, &new_section("Zyxqwvut"));
+        db.run(&format!("tag create {space} v1\n branch create {space} b"));
+        add_document(&db, &format!("{space}@b"), &new_section("Qwvutzyx"));
+        match is_forgotten {
+            true => db.run(&format!("forget {space} doc")),
+            false => add_note(&db, space, "doc", "short"),
+        }
+        for number in 0..others {
+            add_note(&db, space, &format!("{number:0100}"), "other");
+        }
+        db.run(&format!("forget {space} {filter}"));
+        for revision in ["", ":v1", "@b"] {
+            assert_eq!(
+                db.state(&format!("{space}{revision}")),
+                [""; 0],
+                "{space}{revision}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_purge_finds_the_semantic_memory_that_a_revert_took_the_episode_from() {
+    let db = Db::local();
+    add_episodes(&db, "s", "tea");
+    let late = json!({"id": "zyxqwvut", "content": "late", "embedding": [1.0, 0.0, 0.1]});
+    db.write("x.jsonl", late.to_string());
+    db.run(
+        "consolidate s
+         tag create s v1
+         import s --memories x.jsonl
+         consolidate s
+         tag create s v2
+         revert s --to v1",
+    );
+    assert_eq!(db.answer("forget s zyxqwvut --purge", 1)["existed"], false);
+    assert!(!holds(&db, "s:v2", "zyxqwvut"));
+    assert_eq!(semantic(&db, "s").1, json!(["a", "b", "c", "d"]));
+}
+
+#[test]
+fn a_purge_leaves_a_branch_the_names_of_its_other_documents() {
+    let db = Db::local();
+    for (space, purge) in [
+        ("s1", "doc"),
+        (
+            "s2",
+            "--filter \"exists(property.engram.chunk) and not property.engram.document in ('own', 'old')\" --yes",
+        ),
+    ] {
+        db.run(&format!("space create {space} --keywords --partitions 2"));
+        add_note(&db, space, "doc", "we saw Faro and then Braga");
+        add_note(&db, space, "doc", "we saw Porto, Zyxqwvut and then Lisbon");
+        add_note(&db, space, "old", "we left Lisbon and then Faro");
+        db.run(&format!("branch create {space} b\n forget {space} old"));
+        let branch = format!("{space}@b");
+        add_note(&db, &branch, "own", "we like Porto");
+        db.run(&format!("branch create {branch} c"));
+        db.run(&format!("forget {space} {purge} --purge"));
+        assert_eq!(db.state(space), [""; 0]);
+        for branch in [branch, format!("{space}@c")] {
+            let links =
+                json!({"old>name:faro": 1.0, "old>name:lisbon": 1.0, "own>name:porto": 1.0});
+            assert_eq!(evidence(&db, &branch), links, "{branch}");
+            for name in ["faro", "lisbon", "porto"] {
+                assert_eq!(db.memory(&branch, &format!("name:{name}"))["content"], name);
+            }
+            assert!(!holds(&db, &branch, "zyxqwvut"), "{branch}");
+        }
+    }
+}
+
+/// Merges there, back and there again. `check` gets each target.
+fn merge_around(db: &Db, (one, two): (&str, &str), choice: &str, check: impl Fn(&str)) {
+    for (source, target) in [(one, two), (two, one), (one, two)] {
+        db.run(&format!("merge {source} --into {target} {choice}"));
+        check(target);
+    }
+}
+
+/// Runs a case for each side that can purge, and for each direction of the first merge.
+fn with_purges(case: impl Fn(&Db, [&str; 2], (&str, &str))) {
+    let db = Db::local();
+    for number in 0..4 {
+        let (space, branch) = (format!("s{number}"), format!("s{number}@b"));
+        add_episodes(&db, &space, "tea");
+        db.run(&format!(
+            "consolidate {space}\n remember {space} note --id n"
+        ));
+        let id = semantic(&db, &space).0;
+        db.run(&format!(
+            "associate {space} {id} n --relation see\n branch create {space} b"
+        ));
+        let (sides, first) = ([space.as_str(), branch.as_str()], number / 2);
+        let roles = [sides[number % 2], sides[1 - number % 2]];
+        case(&db, roles, (sides[first], sides[1 - first]));
+    }
+}
+
+#[test]
+fn a_merge_brings_no_dissociated_episode_back_and_counts_the_others_once() {
+    with_purges(|db, [purges, other], direction| {
+        let id = semantic(db, other).0;
+        db.run(&format!(
+            "dissociate {other} a {id} --relation instance_of\n forget {purges} b --purge"
+        ));
+        let id = semantic(db, purges).0;
+        let edges = [format!("c>{id}"), format!("d>{id}"), format!("{id}>n")];
+        let expected = json!({&edges[0]: 1.0, &edges[1]: 1.0, &edges[2]: 1.0});
+        merge_around(db, direction, "", |target| {
+            assert_eq!(
+                evidence(db, target),
+                expected,
+                "{purges} {direction:?} {target}"
+            );
+        });
+    });
+}
+
+#[test]
+fn a_merge_brings_no_forgotten_semantic_memory_back() {
+    with_purges(|db, [purges, other], direction| {
+        let id = semantic(db, other).0;
+        db.run(&format!("forget {other} {id}\n forget {purges} b --purge"));
+        merge_around(db, direction, "", |target| {
+            let ids = db.ids(target);
+            assert!(
+                !ids.iter().any(|id| id.starts_with("semantic:")),
+                "{purges} {direction:?} {ids:?}"
+            );
+        });
+    });
+}
+
+#[test]
+fn a_merge_brings_a_successor_to_the_side_that_never_had_its_predecessor() {
+    let db = Db::local();
+    for (purges, other) in [("s", "s@b"), ("t@b", "t")] {
+        let space = &purges[..1];
+        add_episodes(&db, space, "tea");
+        db.run(&format!(
+            "branch create {space} b\n consolidate {purges}\n forget {purges} b --purge"
+        ));
+        let expected = evidence(&db, purges);
+        merge_around(&db, (purges, other), "", |target| {
+            assert_eq!(semantic(&db, target).1, json!(["a", "c", "d"]));
+            assert_eq!(evidence(&db, target), expected);
+        });
+    }
+}
+
+#[test]
+fn an_edit_that_wins_in_a_merge_keeps_the_associations_that_a_forget_detached() {
+    let db = Db::local();
+    for (forgets, edits, choice) in [
+        ("s", "s@b", "--theirs"),
+        ("t@b", "t", "--theirs"),
+        ("u", "u@b", "--ours"),
+        ("v@b", "v", "--ours"),
+    ] {
+        let space = &forgets[..1];
+        db.run(&format!(
+            "space create {space} --partitions 2
+             remember {space} old --id m
+             remember {space} old --id n --edge r:m
+             remember {space} old --id o --edge r:m
+             remember {space} old --id gone --edge r:m
+             branch create {space} b
+             forget {forgets} m --detach
+             forget {forgets} gone
+             update {edits} m --content edited
+             associate {edits} n m --relation r"
+        ));
+        let direction = match choice {
+            "--ours" => (forgets, edits),
+            _ => (edits, forgets),
+        };
+        merge_around(&db, direction, choice, |target| {
+            assert_eq!(
+                evidence(&db, target),
+                json!({"n>m": 2.0, "o>m": 1.0}),
+                "{target}"
+            );
+        });
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_merge_that_outlasts_its_call_leaves_documents_whole() {
+    let rig = rig::rig(1, 1, &[]).await;
+    let db = Db::of(&rig);
+    db.run("space create s --keywords --partitions 2");
+    add_document(&db, "s", "");
+    db.run("branch create s b");
+    add_document(&db, "s", &new_section("Zyxqwvut"));
+    add_document(&db, "s@b", &new_section("Lisbon"));
+    let mut lines = String::new();
+    for number in 0..4_000 {
+        writeln!(lines, r#"{{"id": "m{number}", "content": "filler"}}"#).expect("written");
+    }
+    db.write("m.jsonl", lines);
+    db.run("import s@b --memories m.jsonl");
+    // The shortest of these calls that starts the job cannot finish it.
+    let mut millis = 10;
+    while db.ids("s").len() < 100 {
+        db.output(&format!(
+            "merge s@b --into s --theirs --deadline {millis}ms"
+        ));
+        std::thread::sleep(std::time::Duration::from_millis(100));
+        millis += millis / 4;
+        assert!(millis < 60_000, "no merge has started");
+    }
+    let expected = db.state("s@b");
+    let is_whole = async || (db.state("s") == expected).then_some(());
+    rig.wait("the document of the branch", is_whole).await;
+}
