@@ -212,6 +212,9 @@ impl Here {
             }
         };
         let clock = &self.inner.seams.clock;
+        if let Some(lead) = stamps.wait(clock.wall_millis()) {
+            clock.sleep(lead).await;
+        }
         let given = stamps.next(Reading {
             wall_millis: clock.wall_millis(),
             monotonic: clock.monotonic(),

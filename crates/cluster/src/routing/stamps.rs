@@ -1,7 +1,7 @@
 //! The stamps of changes that enter at this node: hybrid logical times that never go back, not even
 //! over a restart, and that a jump of the wall clock does not carry along.
 //!
-//! A pure step. Stamps are metadata (decay, audit); no ordering rests on them. What must hold: a
+//! A pure step. No log is ordered by stamps, but sync tells by them what a restored hub has lost. What must hold: a
 //! stamp is greater than every one given before, by this process or an earlier one, as long as
 //! [`Stamps::next`] is told the bound that was kept and its own bounds are kept before they are used.
 
@@ -12,11 +12,11 @@ use engram_core::types::Hlc;
 
 /// How far the wall clock may be from what the monotonic clock makes of its past.
 const DRIFT_MAX: Duration = Duration::from_millis(500);
-/// How far ahead of the clock the kept bound lies: one write for so much time. The next process starts
-/// at the bound, and expiry is judged by stamps, so the lead starts small and grows with the time that
-/// this process has been writing.
+/// How far ahead of the clock the kept bound lies: one write for so much time. The next process waits
+/// for the bound, so the lead starts small and grows with a part of the time that this process has been writing.
 const AHEAD_MIN: Duration = Duration::from_millis(20);
-const AHEAD_MAX: Duration = Duration::from_secs(5);
+const AHEAD_MAX: Duration = Duration::from_secs(1);
+const AHEAD_PART: u32 = 4;
 /// A clamped clock is followed by this part of the time that passes, in case the new time is right.
 const SLEW_PART: u32 = 8;
 
@@ -84,6 +84,14 @@ impl Stamps {
         }
     }
 
+    /// How long to wait before the first stamp. Stamps that count on from the bound would be given again
+    /// by a copy of the directory. A bound that is further ahead means that the clock went back.
+    #[must_use]
+    pub fn wait(&self, wall_millis: u64) -> Option<Duration> {
+        let lead = Duration::from_millis(self.kept.millis().checked_sub(wall_millis)?);
+        (self.began.is_none() && lead <= AHEAD_MAX).then(|| lead + Duration::from_millis(1))
+    }
+
     pub fn next(&mut self, now: Reading) -> Given {
         let (millis_now, ahead) = self.clamp(now);
         let stamp = self.last.tick(millis_now);
@@ -91,7 +99,7 @@ impl Stamps {
         let behind = (behind > millis(DRIFT_MAX)).then_some(Drift::Behind { millis: behind });
         self.last = stamp;
         let began = *self.began.get_or_insert(now.monotonic);
-        let lead = (now.monotonic.saturating_sub(began)).clamp(AHEAD_MIN, AHEAD_MAX);
+        let lead = (now.monotonic.saturating_sub(began) / AHEAD_PART).clamp(AHEAD_MIN, AHEAD_MAX);
         // Counted from the clock, not from the stamp, so that the leads of restarts do not add up.
         let bound = millis_now.saturating_add(millis(lead));
         let bound = Hlc::from_millis(bound.max(stamp.millis() + 1));
@@ -190,6 +198,15 @@ mod tests {
     }
 
     #[test]
+    fn a_process_waits_for_a_near_bound_once() {
+        let mut stamps = Stamps::new(Some(Hlc::from_millis(10_000)));
+        assert_eq!(stamps.wait(9_900), Some(Duration::from_millis(101)));
+        assert_eq!([stamps.wait(10_001), stamps.wait(1_000)], [None; 2]);
+        stamps.next(at(10_001, 0));
+        assert_eq!(stamps.wait(9_900), None);
+    }
+
+    #[test]
     fn quick_restarts_leave_stamps_near_the_clock() {
         let mut kept = None;
         for wall in (10_000_000..).step_by(5).take(1_000) {
@@ -209,7 +226,7 @@ mod tests {
                 bounds += 1;
             }
         }
-        assert!(bounds <= 21, "{bounds} in a minute");
+        assert!(bounds <= 85, "{bounds} in a minute");
     }
 
     proptest! {
