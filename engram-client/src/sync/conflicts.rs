@@ -9,6 +9,7 @@ use engram_types::history::Policy;
 
 use super::DeviceSync;
 use super::link::Linked;
+use super::round::settle;
 use crate::error::{Error, ErrorKind};
 
 /// Two versions of a memory that do not combine. Until it is resolved, each side keeps its own.
@@ -100,13 +101,17 @@ impl DeviceSync {
         resolutions: &[v1::MergeResolution],
     ) -> Result<u64, Error> {
         let policy = policy_of(rules, resolutions)?;
-        Linked::read(&self.space).await?;
+        let linked = Linked::read(&self.space).await?;
         let command = SyncCommand::Resolve {
             policy,
             after: None,
         };
         match self.space.write_device(&command).await? {
-            SyncOutcome::Resolved(resolved, _) => Ok(resolved),
+            SyncOutcome::Resolved(resolved, _) => {
+                // The next sync settles them again, with all that the hub has, and reports what is missing.
+                Box::pin(settle(&self.space, &linked.link.contested)).await?;
+                Ok(resolved)
+            }
             _ => Err(Error::unfit("a resolution")),
         }
     }

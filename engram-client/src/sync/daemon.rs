@@ -45,7 +45,10 @@ async fn next_change(feed: Option<WatchStream>) {
 
 fn may_pass(error: &Error) -> bool {
     error.retryable
-        || error.code == "QUOTA_EXCEEDED"
+        || matches!(
+            error.code.as_str(),
+            "QUOTA_EXCEEDED" | "INCOMPLETE_DOCUMENT"
+        )
         || matches!(
             error.kind,
             ErrorKind::Unavailable | ErrorKind::DeadlineExceeded

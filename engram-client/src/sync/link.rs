@@ -1,19 +1,23 @@
 //! A device's registration. It is stored in the device's own space, so a copy of the directory has the
 //! cursor that belongs to its data.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use engram_proto::convert::{decode_record, encode_record};
+use engram_proto::convert::{DecodeError, decode_record, encode_record};
 use engram_types::device_sync::{
     DeviceId, DeviceRead, DeviceStatus, Model, Places, SyncCommand, SyncOutcome,
 };
 use engram_types::history::Policy;
+use engram_types::model::MemoryHash;
 use serde::{Deserialize, Serialize};
 
 use super::SyncStatus;
 use crate::error::{Error, ErrorKind};
 use crate::machine::Source;
 use crate::memories::SpaceClient;
+
+/// From this byte on, a new identity is like the one before. An older copy of the hub is recognised by that.
+const INHERITED: usize = 11;
 
 /// Field order is the stored format.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -37,11 +41,38 @@ pub(super) struct Link {
     pub own_pushes: Vec<u64>,
     pub pushed_millis: Option<u64>,
     pub pulled_millis: Option<u64>,
+    /// Long documents that both sides have changed, until their chunks are settled. If there are any, they
+    /// are stored behind the other fields.
+    #[serde(skip)]
+    pub contested: BTreeSet<MemoryHash>,
 }
 
 impl Link {
+    fn encode(&self) -> Vec<u8> {
+        match self.contested.is_empty() {
+            true => encode_record(self).into(),
+            false => encode_record(&(self, &self.contested)).into(),
+        }
+    }
+
+    fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
+        decode_record(bytes).or_else(|_| {
+            let (link, contested): (Self, _) = decode_record(bytes)?;
+            Ok(Self { contested, ..link })
+        })
+    }
+
+    /// Whether the id is another identity of this registration.
+    pub fn is_namesake(&self, id: DeviceId) -> bool {
+        id != self.device && id.0[INHERITED..] == self.device.0[INHERITED..]
+    }
+
     pub fn take_new_identity(&mut self, source: &Source) {
-        self.device = DeviceId::new(source.new_uuid().into_bytes());
+        let mut id = source.new_uuid().into_bytes();
+        if self.device != DeviceId::default() {
+            id[INHERITED..].copy_from_slice(&self.device.0[INHERITED..]);
+        }
+        self.device = DeviceId::new(id);
         (self.is_ready, self.token, self.next_token) = (false, 0, source.random());
     }
 }
@@ -64,7 +95,7 @@ impl Linked {
         let (stored, model): (DeviceStatus, Model) = space.read_device(&DeviceRead::Status).await?;
         let link = match stored.link.is_empty() {
             true => Link::default(),
-            false => decode_record(&stored.link).map_err(|error| {
+            false => Link::decode(&stored.link).map_err(|error| {
                 Error::protocol(format!("the registration is not of this release: {error}"))
             })?,
         };
@@ -97,7 +128,7 @@ impl Linked {
             }
             let command = SyncCommand::SaveLink {
                 revision: self.stored.revision,
-                link: encode_record(&link).into(),
+                link: link.encode(),
             };
             if space.write_device(&command).await? == SyncOutcome::Done {
                 (self.link, self.stored.revision) = (link, self.stored.revision + 1);

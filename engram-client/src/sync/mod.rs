@@ -131,6 +131,9 @@ impl DeviceSync {
     pub async fn push(&self, hub: &Client) -> Result<SyncReport, Error> {
         let mut round = Round::begin(self, hub).await?;
         round.push().await?;
+        if Box::pin(round.settle_documents()).await? {
+            Box::pin(round.push()).await?;
+        }
         round.finish().await
     }
 
@@ -141,6 +144,7 @@ impl DeviceSync {
     pub async fn pull(&self, hub: &Client) -> Result<SyncReport, Error> {
         let mut round = Round::begin(self, hub).await?;
         round.pull().await?;
+        Box::pin(round.settle_documents()).await?;
         round.finish().await
     }
 
@@ -151,7 +155,8 @@ impl DeviceSync {
     pub async fn all(&self, hub: &Client) -> Result<SyncReport, Error> {
         let mut round = Round::begin(self, hub).await?;
         round.push().await?;
-        if round.pull().await? {
+        let has_merged = round.pull().await?;
+        if Box::pin(round.settle_documents()).await? || has_merged {
             round.push().await?;
         }
         round.finish().await

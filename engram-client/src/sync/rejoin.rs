@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use engram_types::device_sync::{
-    DeviceRead, Fetch, HubRead, MemoryState, Page, Place, Places, Push, Pushed, Receive,
+    DeviceId, DeviceRead, Fetch, HubRead, MemoryState, Page, Place, Places, Push, Pushed, Receive,
     RecordsAfter, Rejoin, Resending, SharedEdge, Standing, SyncCommand, SyncOutcome, SyncRecords,
     Tick,
 };
@@ -126,9 +126,16 @@ impl Comparison<'_> {
         Ok(kept.max(seen.unwrap_or(0)))
     }
 
-    /// Whether both sides hold a memory of one origin. Fails if they only use the same ids: their versions
-    /// cannot be compared then.
+    /// Whether the hub knows an earlier identity of the device, or both hold a memory of one origin. Fails if
+    /// they only use the same ids: their versions cannot be compared then.
     pub async fn is_related(&self) -> Result<bool, Error> {
+        let mut devices = self.hub.devices().await?;
+        // A hub that has only admitted an identity may be a foreign one.
+        devices.retain(|it| it.seen_millis > it.registered_millis);
+        let ids = Vec::from_iter(devices.iter().filter_map(|it| DeviceId::parse(&it.id)));
+        if ids.iter().any(|id| self.linked.link.is_namesake(*id)) {
+            return Ok(true);
+        }
         let (mut after, mut overlaps) = (None, false);
         loop {
             let (mut page, next) = self.records(after).await?;

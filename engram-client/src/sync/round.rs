@@ -1,5 +1,6 @@
 //! One sync: the check-in, then the pages of a push and of a pull.
 
+mod documents;
 mod purges;
 
 use std::collections::BTreeMap;
@@ -8,10 +9,11 @@ use engram_types::device_sync::{
     DeviceRead, Fetch, HubRead, Page, Pending, Places, Pull, Push, Pushed, Receive, Received,
     SyncCommand, SyncOutcome, Tick, Ticks, Verdict,
 };
-use engram_types::model::EdgeKey;
+use engram_types::model::{EdgeKey, MemoryHash};
 use futures::FutureExt as _;
 use futures::future::{OptionFuture, try_join, try_join3};
 
+pub(super) use self::documents::settle;
 use super::calls::Method;
 use super::link::{Link, Linked};
 use super::rejoin::Comparison;
@@ -57,6 +59,10 @@ pub(super) struct Round<'a> {
     has_pushed: bool,
     /// Where a finished pull ended, and the pushes that it has passed.
     pulled: Option<(Places, Vec<u64>)>,
+    /// The pending changes that may be of documents; `true` for the first of several chunks.
+    changed: BTreeMap<MemoryHash, bool>,
+    /// Documents that lack chunks after a conflict.
+    incomplete: Vec<String>,
     report: SyncReport,
 }
 
@@ -81,6 +87,8 @@ impl<'a> Round<'a> {
             own_pushes: Vec::new(),
             has_pushed: false,
             pulled: None,
+            changed: BTreeMap::new(),
+            incomplete: Vec::new(),
             report: SyncReport::default(),
         };
         for _ in 0..CHECK_INS_MAX {
@@ -312,7 +320,8 @@ impl<'a> Round<'a> {
             let brings_states = !receive.memories.is_empty() || !receive.edges.is_empty();
             if !brings_states && !fetch.is_empty() {
                 fetch.filter.clone_from(&link.filter);
-                let (page, ..) = self.read_hub(HubRead::Fetch(fetch)).await?;
+                let (mut page, ..) = self.read_hub(HubRead::Fetch(fetch)).await?;
+                Box::pin(self.add_names(&mut page)).await?;
                 let tick = |key: &EdgeKey| acknowledged.get(key).copied().unwrap_or(0);
                 for edge in page.edges {
                     let tick = tick(&edge.key);
@@ -322,6 +331,7 @@ impl<'a> Round<'a> {
             }
             if receive != Receive::default() {
                 (receive.lineage, receive.policy) = (link.lineage, link.policy.clone());
+                Box::pin(self.note_contested(&receive.memories)).await?;
                 receive.has_filter = !link.filter.is_empty();
                 let command =
                     SyncCommand::Receive(self.linked.model.clone(), std::mem::take(&mut receive));
@@ -407,6 +417,9 @@ impl<'a> Round<'a> {
         };
         self.linked.change(&self.sync.space, record).await?;
         self.report.conflicts = Linked::read_any(&self.sync.space).await?.stored.conflicts;
-        Ok(self.report)
+        match self.incomplete.is_empty() {
+            true => Ok(self.report),
+            false => Err(documents::lacking_chunks(&self.incomplete)),
+        }
     }
 }

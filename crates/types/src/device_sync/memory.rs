@@ -8,8 +8,8 @@ use crate::history::MemoryImage;
 use crate::limits::{HASH_SLOTS, MEMORY_ID_BYTES_MAX, TERMS_PER_MEMORY_MAX};
 use crate::model::memory_bytes;
 use crate::model::{
-    HashSlot, Memory, MemoryHash, MemoryId, Metric, PropertyValue, SpaceConfig, Unit, Values,
-    check_parts_with_values, values_bytes,
+    HashSlot, Memory, MemoryHash, MemoryId, Metric, PropertyValue, SpaceConfig, Unit, Value,
+    Values, check_parts_with_values, values_bytes,
 };
 use crate::text::document::{PROPERTY, is_first_chunk};
 use crate::text::{MemoryText, NAME_LABEL, VectorKey};
@@ -229,6 +229,15 @@ impl MemoryState {
     pub fn document(&self) -> Option<&MemoryId> {
         let Image { memory, values, .. } = self.image.as_ref()?;
         is_first_chunk(&memory.id, values).then_some(&memory.id)
+    }
+
+    /// Whether it is the first of several chunks.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn begins_long_document(&self) -> bool {
+        let marks = (self.image.as_ref()).and_then(|it| it.values.get(PROPERTY));
+        let is_alone = matches!(marks, Some(Value::Object(it)) if it.get("chunks") == Some(&Value::Integer(1)));
+        self.document().is_some() && !is_alone
     }
 
     /// What the memory was made from, if Engram made it.

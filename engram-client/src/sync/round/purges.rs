@@ -56,8 +56,10 @@ impl Round<'_> {
     pub(super) async fn pull_purges(&mut self) -> Result<bool, Error> {
         let mut has_recreated = false;
         let (mut purged, mut ticks) = (BTreeSet::new(), Some(Ticks::new()));
+        self.changed.clear();
         while let Some(after) = ticks {
             let (page, next) = self.pending(&after).await?;
+            self.note_changed(&page);
             has_recreated |= page
                 .memories
                 .iter()
@@ -85,8 +87,10 @@ impl Round<'_> {
     /// Sends the device's purges that the hub lacks.
     pub(super) async fn push_purges(&mut self) -> Result<(), Error> {
         let (mut lacking, mut ticks) = (Vec::new(), Some(Ticks::new()));
+        self.changed.clear();
         while let Some(after) = ticks {
             let (page, next) = self.pending(&after).await?;
+            self.note_changed(&page);
             let (mut ours, mut purges) = (PurgeTimes::new(), Vec::new());
             for state in page.memories.iter().map(|memory| &memory.state) {
                 if let Some(purge) = state.purge() {

@@ -6,6 +6,8 @@
 
 use super::records::{EdgeRecord, VersionRecord, decode};
 use super::syncing::Syncing;
+use super::tracking::derivation;
+use crate::derivation::Derivation;
 use crate::device_sync::{EdgeOp, Reconciled, Seen, Stream, VersionVector};
 use crate::keys::device_sync as keys;
 use crate::partition::read;
@@ -32,6 +34,11 @@ impl Syncing<'_, '_> {
             || !touched.is_some_and(|it| it.existed() && it.now().is_none())
             || self.step.recording.purged_memories.contains_key(&hash)
         {
+            return Ok(false);
+        }
+        // The links of a later chunk follow from its text, and would keep its names from a purge.
+        let before = read::memory(self.step.reader, self.partition, hash)?;
+        if let Some(Derivation::Chunk(_)) = before.and_then(|it| derivation(&it.memory)) {
             return Ok(false);
         }
         let record: Option<VersionRecord> = self.get(keys::memory(self.partition, hash))?;

@@ -3,7 +3,8 @@
 use super::deferred::is_deferred;
 use super::records::{ConflictRecord, EdgeRecord, Room, Unsynced, VersionRecord, decode, missing};
 use super::syncing::Syncing;
-use super::tracking::has_same_body;
+use super::tracking::{derivation, has_same_body};
+use crate::derivation::Derivation;
 use crate::device_sync::{
     Ancestor, Image, MemoryState, Receive, Received, Reconciled, SharedEdge, Tick, Verdict,
     Version, VersionVector, judge, reconcile,
@@ -185,7 +186,19 @@ impl Syncing<'_, '_> {
             (&record.version, ours),
             (&theirs.version, theirs.image.as_ref()),
         );
-        let reconciled = reconcile(hash, ancestor, sides, policy);
+        let is_name = |it: &MemoryImage| {
+            self.is_derived(it) && derivation(&it.memory) == Some(Derivation::Name)
+        };
+        let reconciled = match reconcile(hash, ancestor, sides, policy) {
+            // The device keeps no base of a name that it no longer uses. The hub has used it anew.
+            Reconciled::Open(_) if ours.is_none() && theirs.image.as_ref().is_some_and(is_name) => {
+                Reconciled::Merged {
+                    image: theirs.image.clone(),
+                    was_conflict: false,
+                }
+            }
+            reconciled => reconciled,
+        };
         let exists = (ours.is_some(), theirs.image.is_some());
         let is_contested = matches!(ancestor, Ancestor::Known(Some(_)))
             && record.version.purged_millis == theirs.version.purged_millis;
@@ -258,9 +271,14 @@ impl Syncing<'_, '_> {
         }
         received.memories += u64::from(!MemoryImage::are_same(ours, image.as_ref()));
         let has_new_body = !has_same_body(image.as_ref(), theirs.image.as_ref());
+        let drops_base = image.is_none() && theirs.image.iter().any(|it| self.is_derived(it));
         self.write_memory(hash, image)?;
         record.version.join(&theirs.version);
-        record.unsynced = Some(based_on(&record.version, theirs, has_new_body));
+        let mut unsynced = based_on(&record.version, theirs, has_new_body);
+        if drops_base {
+            (unsynced.image, unsynced.is_unknown) = (None, true);
+        }
+        record.unsynced = Some(unsynced);
         let millis = record.version.millis;
         self.queue_memory(hash, record, millis)
     }

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::records::{EdgeRecord, Queued, Role, Unsynced, VersionRecord, memory_image};
 use super::syncing::Syncing;
 use crate::command::{Expected, Op, PartitionCommand};
+use crate::derivation::Derivation;
 use crate::device_sync::{Addition, DeviceId, Image, Seen, SharedEdge, Stream, TICK_MAX, Version};
 use crate::history::{EdgeImage, MemoryImage, Subject};
 use crate::keys::device_sync as keys;
@@ -12,7 +13,8 @@ use crate::partition::history::edge_image;
 use crate::partition::read;
 use crate::partition::step::Step;
 use crate::storage::{Family, StorageError};
-use crate::types::{ClientId, EdgeKey, HashSlot, MemoryHash, MemoryId};
+use crate::text::document::PROPERTY;
+use crate::types::{ClientId, EdgeKey, HashSlot, Memory, MemoryHash, MemoryId};
 
 /// An edge before and after a change.
 pub struct EdgeChange {
@@ -83,6 +85,10 @@ fn named_purges(command: &PartitionCommand) -> BTreeMap<MemoryHash, HashSlot> {
     purges.collect()
 }
 
+pub fn derivation(memory: &Memory) -> Option<Derivation> {
+    Derivation::of(memory.id.as_str(), memory.values.get(PROPERTY))
+}
+
 pub fn has_same_body(one: Option<&MemoryImage>, other: Option<&MemoryImage>) -> bool {
     (one.zip(other)).is_some_and(|(one, other)| {
         one.memory.content == other.memory.content && one.embedding == other.embedding
@@ -90,6 +96,10 @@ pub fn has_same_body(one: Option<&MemoryImage>, other: Option<&MemoryImage>) -> 
 }
 
 impl Syncing<'_, '_> {
+    pub fn is_derived(&self, image: &MemoryImage) -> bool {
+        self.step.release >= crate::types::Release::THIRD && derivation(&image.memory).is_some()
+    }
+
     /// The expiry of a synced memory is no change of the device's. The hub has its own sweep.
     fn leaves_to_the_hub(&mut self, hash: MemoryHash) -> Result<bool, StorageError> {
         let has_expired =
@@ -157,14 +167,18 @@ impl Syncing<'_, '_> {
             record.version = record.version.next(DeviceId::HUB, tick, millis);
             return self.publish_memory(hash, record, (0, has_new_body));
         }
+        // A purge of its source could not find the text here.
+        let drops_base = after.is_none() && before.as_ref().is_some_and(|it| self.is_derived(it));
         let unsynced = record.unsynced.get_or_insert_with(|| Unsynced {
             base: record.version.vector.clone(),
             image: before.map(Image::of).map(Box::new),
             ..Unsynced::default()
         });
         unsynced.has_new_body |= has_new_body;
-        if is_purge {
+        if is_purge || drops_base {
             (unsynced.image, unsynced.is_unknown) = (None, true);
+        }
+        if is_purge {
             self.close_conflict(hash, &mut record)?;
         }
         self.queue_memory(hash, record, self.stamp.millis())

@@ -1,5 +1,7 @@
 //! One side forgets a memory and the other edits it: the winner's associations come with it.
 
+mod documents;
+
 use serde_json::json;
 
 use super::rollbacks::evidence;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::time::UNIX_EPOCH;
 
 use engram_core::history::Cursor;
 use serde_json::{Value, json};
@@ -157,6 +158,62 @@ async fn a_lost_change_conflicts_with_a_later_one_and_an_unknown_device_joins_ag
     assert_eq!(hub.ids("s"), ["a", "c"]);
     assert_eq!(hub.memory("s", "a")["content"], "lost");
     assert_eq!(desk.export("s"), hub.export("s"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_second_restore_does_not_hide_what_the_first_has_lost() {
+    let rig = rig::rig(1, 1, &[]).await;
+    let hub = Db::of(&rig);
+    hub.run(KEPT);
+    let laptop = device(&hub, "s", "--name laptop");
+    laptop.run("sync all s");
+    hub.run("backup create first --space s\n associate s a b --relation r");
+    laptop.run("associate s b c --relation r\n sync all s");
+    let expected = evidence(&hub, "s");
+    hub.run(
+        "space drop s --yes
+         restore first --space s
+         backup create second --space s
+         space drop s --yes
+         restore second --space s",
+    );
+    laptop.run("sync all s");
+    for side in [&hub, &laptop] {
+        assert_eq!(evidence(side, "s"), expected);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_device_recognises_the_same_backup_twice() {
+    let rig = rig::rig(1, 1, &[]).await;
+    let hub = Db::of(&rig);
+    hub.run("space create s\n remember s old --id a");
+    let laptop = device(&hub, "s", "--name laptop");
+    laptop.run("sync all s");
+    hub.run("backup create saved --space s");
+    laptop.run("forget s a\n remember s new --id a\n sync all s");
+    for _ in 0..2 {
+        hub.run("space drop s --yes\n restore saved --space s");
+        laptop.run("sync all s");
+        assert_eq!(hub.memory("s", "a")["content"], "new");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_quick_restart_stamps_no_write_ahead_of_the_clock() {
+    let now = || UNIX_EPOCH.elapsed().expect("a time").as_millis() as u64;
+    let mut rig = rig::rig(1, 1, &[]).await;
+    let db = Db::of(&rig);
+    db.run("space create s");
+    // The bound of stamps gets its lead while the node writes.
+    let end = now() + 6_000;
+    while now() < end {
+        db.run("remember s old --id a");
+    }
+    take_copy(&mut rig).await;
+    db.run("remember s new --id b");
+    let written = db.json("history s b")["changes"][0]["millis"].as_u64();
+    assert!(written.expect("a time") <= now());
 }
 
 fn cursor(db: &Db) -> String {

@@ -46,9 +46,14 @@ const LINKS: &str = "links";
 const TITLE: &str = "title";
 const ORIGIN: &str = "origin";
 /// The field of a chunk with its position.
-const POSITION: &str = "chunk";
+pub(super) const POSITION: &str = "chunk";
 /// The field of the first chunk with the number of chunks.
 pub(super) const CHUNKS: &str = "chunks";
+
+/// The field of the first chunk with the hashes in the ids of the others. A sync finds the winner's chunks by it.
+pub(super) const PARTS: &str = "parts";
+/// Chunks of a document whose first one lists the others.
+const LISTED_CHUNKS_MAX: usize = 2_048;
 
 /// Where the names of a document come from.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -373,6 +378,12 @@ impl Document {
         marks.insert(CHUNK_DIGEST.into(), Value::Text(digest.clone()));
         if place == 0 {
             marks.extend((self.links.mark()).map(|it| (LINKS.to_owned(), Value::Text(it.into()))));
+            if (2..=LISTED_CHUNKS_MAX).contains(&ids.len()) {
+                let parts = ids[1..]
+                    .iter()
+                    .filter_map(|id| id.as_str().rsplit('#').next());
+                marks.insert(PARTS.into(), Value::Text(Vec::from_iter(parts).join(" ")));
+            }
             if self.format_number != 0 {
                 marks.insert(FORMAT.into(), Value::Integer(self.format_number.into()));
             }

@@ -1,5 +1,7 @@
 //! Gives stored documents the links of their present text, after a write other than `add`.
 
+mod synced;
+
 use std::collections::{BTreeSet, HashMap};
 
 use engram_core::command::{Op, OpOutcome, OutEdge};

@@ -4,11 +4,13 @@ use std::collections::BTreeSet;
 
 use engram_cluster::control::SpaceRecord;
 use engram_cluster::routing::Deadline;
+use engram_core::derivation::Derivation;
 use engram_core::device_sync::{
-    Conflict, ConflictsAfter, DeviceRead, DeviceStatus, Model, Pending, Receive, Received,
+    Conflict, ConflictsAfter, DeviceRead, DeviceStatus, EdgeOp, Model, Pending, Receive, Received,
     SyncCommand, SyncOutcome, SyncQuestion, Ticks,
 };
 use engram_core::history::Policy;
+use engram_core::limits::{SYNC_PAGE_BYTES, SYNC_PAGE_ITEMS_MAX};
 use engram_core::types::MemoryHash;
 use engram_proto::v1;
 use futures::future::try_join_all;
@@ -54,7 +56,16 @@ impl Services {
         request: v1::SyncRequest,
         deadline: Deadline,
     ) -> Result<v1::SyncResponse, Failure> {
-        let command: SyncCommand = asked(&request)?;
+        let command: SyncCommand = match asked(&request) {
+            Ok(command) => command,
+            Err(refusal) => {
+                // A resolution that is followed by documents settles these.
+                let Ok((SyncCommand::Resolve { .. }, documents)) = asked(&request) else {
+                    return Err(refusal);
+                };
+                return Box::pin(self.settle(&request.space, documents, deadline)).await;
+            }
+        };
         let space = self.synced_space(&request.space, deadline).await?;
         let outcome = match command {
             SyncCommand::SaveLink { ref link, .. } => {
@@ -88,6 +99,23 @@ impl Services {
         Ok(respond(&outcome))
     }
 
+    /// Answers with the documents that still have a conflict, and the ids of those that lack chunks.
+    async fn settle(
+        &self,
+        space: &str,
+        mut documents: Vec<MemoryHash>,
+        deadline: Deadline,
+    ) -> Result<v1::SyncResponse, Failure> {
+        check_items(documents.len())?;
+        let space = self.synced_space(space, deadline).await?;
+        let reading = linearizable(&space, deadline);
+        let open = self.documents_in_conflict(&reading).await?;
+        let open = BTreeSet::from_iter(open.iter().map(|id| MemoryHash::of(id)));
+        let open = Vec::from_iter(documents.extract_if(.., |hash| open.contains(&*hash)));
+        let incomplete = Box::pin(self.settle_documents(&reading, &documents)).await?;
+        Ok(respond(&(open, incomplete)))
+    }
+
     pub(super) async fn device_status(
         &self,
         reading: &Reading<'_>,
@@ -105,23 +133,29 @@ impl Services {
         Ok(total.unwrap_or_default())
     }
 
-    /// A page of the first partition that has any.
+    /// A page. It goes on through the partitions, so that a purge arrives together with its names.
     async fn pending(
         &self,
         reading: &Reading<'_>,
         mut ticks: Ticks,
     ) -> Result<(Pending, Ticks), Failure> {
-        let mut places = reading.space.partitions.iter().peekable();
-        while let Some(place) = places.next() {
-            let question = SyncQuestion::Pending(ticks.get(&place.id).copied().unwrap_or(0));
-            let mut page: Pending = self.ask_sync(reading, *place, &question).await?;
-            ticks.insert(place.id, page.next);
-            if page.memories.len() + page.edges.len() > 0 {
-                page.has_more |= places.peek().is_some();
-                return Ok((page, ticks));
+        let (mut page, mut bytes) = (Pending::default(), 0);
+        for place in &reading.space.partitions {
+            let items = page.memories.len() + page.edges.len();
+            page.has_more |= items >= SYNC_PAGE_ITEMS_MAX || bytes >= SYNC_PAGE_BYTES / 4;
+            if page.has_more {
+                break;
             }
+            let question = SyncQuestion::Pending(ticks.get(&place.id).copied().unwrap_or(0));
+            let part: Pending = self.ask_sync(reading, *place, &question).await?;
+            ticks.insert(place.id, part.next);
+            let memories = part.memories.iter().map(|it| it.state.bytes());
+            bytes += (memories.chain(part.edges.iter().map(EdgeOp::bytes))).sum::<usize>();
+            (page.next, page.has_more) = (part.next, part.has_more);
+            page.memories.extend(part.memories);
+            page.edges.extend(part.edges);
         }
-        Ok((Pending::default(), ticks))
+        Ok((page, ticks))
     }
 
     async fn sync_conflicts(
@@ -157,6 +191,7 @@ impl Services {
         check_policy(&receive.policy)?;
         let reading = linearizable(space, deadline);
         Box::pin(self.screen_received(&reading, &mut memories)).await?;
+        let dropped = Box::pin(self.dropped_by(&reading, &memories)).await?;
         let documents = memories.iter().filter_map(|state| state.document());
         let documents = Vec::from_iter(documents.map(ToString::to_string));
         let mut shares = Shares::new(space, receive);
@@ -177,7 +212,7 @@ impl Services {
         let commands =
             shares.map(|(place, receive)| (place, SyncCommand::Receive(model.clone(), receive)));
         let commands = Vec::from_iter(commands);
-        Box::pin(self.spread_purges(&reading, &commands)).await?;
+        let links = Box::pin(self.spread_purges(&reading, &commands)).await?;
         let mut received = Received::default();
         for outcome in self.command_each(commands, deadline).await? {
             let SyncOutcome::Received(part) = outcome else {
@@ -185,6 +220,13 @@ impl Services {
             };
             received.add(part);
         }
+        let purged = Box::pin(self.purge_dropped(&reading, dropped)).await;
+        purged.map_err(|cause| Failure::Incomplete {
+            what: "the changes are stored, but history has parts of purged memories",
+            cause: cause.to_string(),
+        })?;
+        let restored = Box::pin(self.restore_links(&reading, links)).await;
+        restored.map_err(not_relinked)?;
         if received.resolved > 0 {
             let relinked = Box::pin(self.relink_stale(&reading, &documents)).await;
             relinked.map_err(not_relinked)?;
@@ -225,6 +267,10 @@ impl Services {
             for conflict in &page {
                 let document = conflict.ours.document().or(conflict.theirs.document());
                 documents.extend(document.map(ToString::to_string));
+                let derivation = conflict.ours.derivation().or(conflict.theirs.derivation());
+                if let Some(Derivation::Chunk(document)) = derivation {
+                    documents.insert(document.to_string());
+                }
             }
             after = next;
             if after.is_none() {

@@ -137,7 +137,7 @@ impl Services {
         let commands = Vec::from_iter(
             shares.map(|(place, push)| (place, SyncCommand::Push(model.clone(), push))),
         );
-        Box::pin(self.spread_purges(&reading, &commands)).await?;
+        let links = Box::pin(self.spread_purges(&reading, &commands)).await?;
         let mut pushed = Pushed::default();
         pushed.verdicts.append(&mut screened.verdicts);
         for outcome in self.command_each(commands, deadline).await? {
@@ -152,6 +152,8 @@ impl Services {
                 what: "the changes are stored, but some were made from purged memories",
                 cause: cause.to_string(),
             })?;
+        let restored = Box::pin(self.restore_links(&reading, links)).await;
+        restored.map_err(not_relinked)?;
         // A version that has won a conflict finds the links of the other one here.
         let accepted = (pushed.verdicts.iter())
             .filter(|(_, verdict)| matches!(verdict, Verdict::Accept | Verdict::Unchanged));
@@ -186,7 +188,7 @@ impl Services {
             }
             HubRead::Horizon(pulled) => {
                 return Ok(respond(
-                    &Box::pin(self.horizon(&space, pulled, deadline)).await?,
+                    &Box::pin(self.horizon(&space, (device, pulled), deadline)).await?,
                 ));
             }
             _ => return Err(invalid("this release does not know the request")),
@@ -196,7 +198,7 @@ impl Services {
         Ok(respond(&answer))
     }
 
-    async fn devices(
+    pub(super) async fn devices(
         &self,
         space: &SpaceRecord,
         only: Option<DeviceId>,
@@ -281,7 +283,11 @@ impl Services {
         Ok((page, places, has_more))
     }
 
-    async fn fetch_page(&self, reading: &Reading<'_>, asked: Fetch) -> Result<Page, Failure> {
+    pub(super) async fn fetch_page(
+        &self,
+        reading: &Reading<'_>,
+        asked: Fetch,
+    ) -> Result<Page, Failure> {
         check_filter(&asked.filter)?;
         check_items(asked.len())?;
         let empty = Fetch {

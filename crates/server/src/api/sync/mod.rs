@@ -1,5 +1,6 @@
 //! Device sync (ADR 0027): the calls of the hub, and those of a device's own space.
 
+mod branches;
 mod device;
 mod hub;
 mod purges;

@@ -3,16 +3,18 @@
 use std::collections::BTreeSet;
 
 use engram_cluster::control::PartitionRecord;
+use engram_core::command::{Expected, OutEdge};
 use engram_core::derivation::Derivation;
 use engram_core::device_sync::{
-    MemoryState, NewPurge, PushedMemory, Sourced, SyncCommand, SyncQuestion, Verdict, judge,
+    Fetch, MemoryState, NewPurge, PushedMemory, Sourced, SyncCommand, SyncQuestion, Verdict, judge,
 };
+use engram_core::text::NAME_PREFIX;
 use engram_core::types::{MemoryHash, MemoryId, Release};
 use futures::future::try_join_all;
 
 use super::check_items;
 use crate::api::Services;
-use crate::api::derived::{Sender, Spared};
+use crate::api::derived::{Sender, Spared, parsed};
 use crate::api::failure::Failure;
 use crate::api::reads::Reading;
 use crate::api::token::Positions;
@@ -24,6 +26,17 @@ pub(super) struct Screened {
     pub verdicts: Vec<(MemoryHash, Verdict)>,
     /// Memories that the rest was made from, and that may be purged.
     sources: BTreeSet<MemoryId>,
+}
+
+/// The derived memories of a device that a page removes without a purge.
+#[derive(Default)]
+pub(super) struct Dropped {
+    /// Chunks and semantic memories, each with the time of its creation.
+    made: Vec<(MemoryId, u64, Derivation)>,
+    /// Names that one of `purged` links to.
+    names: Vec<MemoryId>,
+    /// What the page purges.
+    purged: Vec<MemoryHash>,
 }
 
 fn semantic_sources(state: &MemoryState) -> Vec<MemoryId> {
@@ -61,11 +74,12 @@ fn spared_by(commands: &[(PartitionRecord, SyncCommand)], purges: &[NewPurge]) -
 impl Services {
     /// What another side's purges ask beyond their partitions: the branches, the derived memories, and the
     /// associations that point to the memories. It comes first, so that a repeated call still finds them new.
+    /// Returns the links that are to come back after the commands.
     pub(super) async fn spread_purges(
         &self,
         reading: &Reading<'_>,
         commands: &[(PartitionRecord, SyncCommand)],
-    ) -> Result<(), Failure> {
+    ) -> Result<Vec<(MemoryHash, OutEdge)>, Failure> {
         let (mut questions, mut skipped) = (Vec::new(), Vec::new());
         for (place, command) in commands {
             let purges = Vec::from_iter(command.states().filter_map(MemoryState::purge));
@@ -80,7 +94,7 @@ impl Services {
             }
         }
         if questions.is_empty() {
-            return Ok(());
+            return Ok(Vec::new());
         }
         let asked = questions.iter();
         let asked = asked.map(|(place, question)| self.ask_sync(reading, *place, question));
@@ -88,13 +102,127 @@ impl Services {
         let purges = purges.concat();
         let spared = spared_by(commands, &purges);
         let ids = Vec::from_iter(purges.iter().flat_map(|it| &it.id).map(ToString::to_string));
+        let links = Box::pin(self.unseen_links(reading, commands, &purges)).await?;
         Box::pin(self.follow_purge(reading, &ids, &spared)).await?;
         let mut unnamed = Box::pin(self.unrecorded(reading, &skipped)).await?;
         unnamed.extend(purges.iter().filter(|it| it.id.is_none()).map(|it| it.hash));
         Box::pin(self.follow_unnamed(reading, &unnamed, &spared)).await?;
+        unnamed.extend(skipped.iter().map(|(hash, _)| *hash));
+        let states = commands.iter().flat_map(|(_, command)| command.states());
+        let mut in_branches = Vec::from_iter(states.filter_map(|it| Some((it.purge()?, it.slot))));
+        in_branches.retain(|(purge, _)| unnamed.contains(&purge.hash));
+        Box::pin(self.purge_unnamed_in_branches(reading, &in_branches)).await?;
         let detached = purges.iter().filter(|it| it.detaches);
         let targets = detached.map(|it| it.hash).collect();
-        self.detach_for_purge(reading, targets).await
+        self.detach_for_purge(reading, targets).await?;
+        Ok(links)
+    }
+
+    /// The sender has purged a name with the last document that it knew to have it. These are the links
+    /// to such names from chunks that it has not seen.
+    async fn unseen_links(
+        &self,
+        reading: &Reading<'_>,
+        commands: &[(PartitionRecord, SyncCommand)],
+        purges: &[NewPurge],
+    ) -> Result<Vec<(MemoryHash, OutEdge)>, Failure> {
+        let detached = purges.iter().filter(|it| it.detaches);
+        let mut names = Vec::from_iter(detached.filter_map(|it| it.id.clone()));
+        names.retain(|id| id.as_str().starts_with(NAME_PREFIX));
+        let mut links = self.links_to(reading, &names).await?;
+        if links.is_empty() {
+            return Ok(links);
+        }
+        if matches!(commands.first(), Some((_, SyncCommand::Push(..)))) {
+            let mut removed = BTreeSet::new();
+            for (_, command) in commands {
+                if let SyncCommand::Push(_, push) = command {
+                    let removals = push.edges.iter().filter(|op| op.removal.is_some());
+                    removed.extend(removals.map(|op| (op.key.from, op.key.to)));
+                }
+            }
+            // Names that come alone were purged by the user.
+            let has_source = purges.len() > names.len();
+            links.retain(|(from, edge)| has_source && !removed.contains(&(*from, edge.to.hash())));
+        } else {
+            let sources = Vec::from_iter(BTreeSet::from_iter(links.iter().map(|it| it.0)));
+            let positions = &mut Positions::default();
+            let ids = parsed(&self.ids_of(reading, &sources, positions).await?)?;
+            let asked = Vec::from_iter(ids.iter().map(|id| (id.hash(), id.hash_slot())));
+            let versions = self.sync_versions(reading, &asked).await?;
+            links.retain(|(from, _)| versions.get(from).is_some_and(|it| it.is_pending));
+        }
+        Ok(links)
+    }
+
+    /// Asked before a page is applied.
+    pub(super) async fn dropped_by(
+        &self,
+        reading: &Reading<'_>,
+        states: &[MemoryState],
+    ) -> Result<Dropped, Failure> {
+        let (mut dropped, mut asked) = (Dropped::default(), Fetch::default());
+        if reading.space.text.is_none() && reading.space.config.dimension == 0 {
+            return Ok(dropped);
+        }
+        for state in states {
+            if state.image.is_none() && !state.is_outside {
+                asked.memories.push((state.hash, state.slot));
+            }
+            dropped.purged.extend(state.purge().map(|it| it.hash));
+        }
+        while !asked.is_empty() {
+            let page = self.fetch_page(reading, asked).await?;
+            for state in page.memories {
+                let (Some(derivation), Some(image)) = (state.derivation(), state.image) else {
+                    continue;
+                };
+                let memory = image.into_memory().memory;
+                match derivation {
+                    _ if dropped.purged.contains(&state.hash) => {}
+                    Derivation::Name => dropped.names.push(memory.id),
+                    _ => (dropped.made).push((memory.id, memory.created.millis(), derivation)),
+                }
+            }
+            asked = page.rest;
+        }
+        if !dropped.names.is_empty() {
+            let targets = self.targets_of(reading, &dropped.purged).await?;
+            (dropped.names).retain(|name| targets.contains(&name.hash()));
+        }
+        Ok(dropped)
+    }
+
+    /// A hub purges only what it still has in its history. What it had merely forgotten before, the device
+    /// has spared so far.
+    pub(super) async fn purge_dropped(
+        &self,
+        reading: &Reading<'_>,
+        dropped: Dropped,
+    ) -> Result<(), Failure> {
+        let place = |id: &MemoryId| (id.hash(), id.hash_slot());
+        let sources = dropped.made.iter().flat_map(|it| it.2.sources());
+        let asked = Vec::from_iter(BTreeSet::from_iter(sources.map(place)));
+        let versions = self.sync_versions(reading, &asked).await?;
+        let mut ids = Vec::new();
+        for (id, created, derivation) in &dropped.made {
+            let sources = derivation.sources().iter();
+            let mut sources = sources.filter_map(|it| Some(&versions.get(&it.hash())?.version));
+            if sources.any(|it| it.purged_millis >= it.millis.min(*created).max(1)) {
+                ids.push(id.to_string());
+            }
+        }
+        if !ids.is_empty() {
+            let positions = &mut Positions::default();
+            let existing = self.existing(reading, ids.clone(), positions).await?;
+            ids.retain(|id| !existing.contains(id));
+            let spared = Spared {
+                sender: Some(Sender::Hub),
+                ..Spared::default()
+            };
+            Box::pin(self.purge_former(reading, &ids, &spared, Expected::Absent)).await?;
+        }
+        Box::pin(self.purge_former_names(reading, &dropped.names, &dropped.purged)).await
     }
 
     /// Those that a device has no record of, but may have consolidated and forgotten before it registered.

@@ -4,7 +4,7 @@
 use engram_cluster::control::SpaceRecord;
 use engram_cluster::routing::Deadline;
 use engram_core::device_sync::{
-    RecordsAfter, Rejoin, SyncCommand, SyncQuestion, SyncRecords, Tick,
+    DeviceId, RecordsAfter, Rejoin, SyncCommand, SyncQuestion, SyncRecords, Tick,
 };
 use engram_core::types::{HashSlot, Hlc, Release};
 
@@ -108,7 +108,7 @@ impl Services {
     pub(super) async fn horizon(
         &self,
         space: &SpaceRecord,
-        pulled: Tick,
+        (device, pulled): (DeviceId, Tick),
         deadline: Deadline,
     ) -> Result<Tick, Failure> {
         if !self.has_anchors() {
@@ -118,6 +118,14 @@ impl Services {
         let backup: Tick = self
             .ask_sync(&reading, space.partitions[0], &question)
             .await?;
+        let devices = self.devices(space, Some(device), deadline).await?;
+        let is_restored = (devices.iter()).any(|it| it.seen_millis < Hlc(backup).millis());
+        // A later backup may be one of a hub that had already lost what the device pulled.
+        let backup = if backup <= pulled { backup } else { 0 };
+        if is_restored {
+            // The device has pulled from another space, of which this history says nothing.
+            return Ok(backup);
+        }
         let changed = self.last_change_millis(space, Hlc(pulled).millis(), deadline);
         let end_of = |millis: u64| Hlc::from_millis(millis + 1).0.saturating_sub(1);
         Ok(backup.max(changed.await?.map_or(0, end_of)))

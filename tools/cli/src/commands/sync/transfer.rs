@@ -73,7 +73,11 @@ pub(super) async fn transfer(
 }
 
 fn interrupted(error: Error) -> Failure {
+    let is_finished = error.code == "INCOMPLETE_DOCUMENT";
     let mut failure = Failure::from(error);
+    if is_finished {
+        failure.exit = Exit::answer(false);
+    }
     if failure.exit == Exit::Unavailable {
         "the same command when the cluster can be reached; it goes on where it stopped"
             .clone_into(&mut failure.next);

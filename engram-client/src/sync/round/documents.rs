@@ -1,0 +1,114 @@
+//! The chunks of a document sync one by one, so a conflict over its first chunk leaves a mixture. The device
+//! notes such a document, and settles it once the conflict is decided and it has all that the hub has.
+
+use std::collections::BTreeSet;
+
+use engram_types::device_sync::{Fetch, HubRead, MemoryState, Page, Pending, SyncCommand};
+use engram_types::history::Policy;
+use engram_types::limits::SYNC_PAGE_ITEMS_MAX;
+use engram_types::model::MemoryHash;
+use engram_types::text::NAME_PREFIX;
+
+use super::{Link, Linked, Method, Round};
+use crate::error::{Error, ErrorKind};
+use crate::memories::SpaceClient;
+
+/// Documents that wait to be settled. With more, a registration would be too long.
+const CONTESTED_MAX: usize = 8_192;
+
+pub(super) fn lacking_chunks(documents: &[String]) -> Error {
+    let message = format!(
+        "the sync is finished, but a conflict has left these documents without their right chunks: {documents:?}"
+    );
+    Error::new(ErrorKind::Conflict, "INCOMPLETE_DOCUMENT", message)
+        .with_hint("engram add for each of them, and sync again")
+}
+
+/// Returns the documents that still have a conflict, and the ids of those that lack chunks.
+pub(in crate::sync) async fn settle(
+    space: &SpaceClient,
+    documents: &BTreeSet<MemoryHash>,
+) -> Result<(Vec<MemoryHash>, Vec<String>), Error> {
+    let (mut open, mut incomplete) = (Vec::new(), Vec::new());
+    for part in Vec::from_iter(documents.iter().copied()).chunks(SYNC_PAGE_ITEMS_MAX) {
+        let (policy, after) = (Policy::default(), None);
+        let call = (SyncCommand::Resolve { policy, after }, part);
+        let answer: (Vec<MemoryHash>, Vec<String>) =
+            match space.exchange(Method::WriteDevice, &call).await {
+                // Release 0.2 does not know the call.
+                Err(error) if error.kind == ErrorKind::Invalid => continue,
+                answer => answer?,
+            };
+        open.extend(answer.0);
+        incomplete.extend(answer.1);
+    }
+    Ok((open, incomplete))
+}
+
+impl Round<'_> {
+    pub(super) fn note_changed(&mut self, page: &Pending) {
+        for state in page.memories.iter().map(|it| &it.state) {
+            if state.image.is_none() || state.document().is_some() {
+                (self.changed).insert(state.hash, state.begins_long_document());
+            }
+        }
+    }
+
+    /// Adds the names that the hub's versions of changed documents link to. If such a version loses, the
+    /// device can then forget its names with its links.
+    pub(super) async fn add_names(&self, page: &mut Page) -> Result<(), Error> {
+        let has = |hash| page.memories.iter().any(|it| it.hash == hash);
+        let links = page.edges.iter().filter(|it| {
+            self.changed.contains_key(&it.key.from) && has(it.key.from) && !has(it.key.to)
+        });
+        let mut names = BTreeSet::from_iter(links.filter_map(|it| Some(it.image()?.to)));
+        names.retain(|id| id.as_str().starts_with(NAME_PREFIX));
+        let mut fetch = Fetch::default();
+        fetch.filter.clone_from(&self.linked.link.filter);
+        (fetch.memories).extend(names.iter().map(|id| (id.hash(), id.hash_slot())));
+        page.rest
+            .memories
+            .extend(fetch.memories.drain(names.len().min(SYNC_PAGE_ITEMS_MAX)..));
+        if !fetch.is_empty() {
+            let (names, ..) = self.read_hub(HubRead::Fetch(fetch)).await?;
+            page.memories.extend(names.memories);
+            page.rest.memories.extend(names.rest.memories);
+        }
+        Ok(())
+    }
+
+    /// Comes before the device applies the states, so that an interrupted sync leaves a note.
+    pub(super) async fn note_contested(&self, states: &[MemoryState]) -> Result<(), Error> {
+        let is_contested = |state: &&MemoryState| {
+            let is_long = |ours: &bool| *ours || state.begins_long_document();
+            !state.is_outside && self.changed.get(&state.hash).is_some_and(is_long)
+        };
+        let contested = Vec::from_iter(states.iter().filter(is_contested).map(|it| it.hash));
+        if contested.is_empty() {
+            return Ok(());
+        }
+        let note = |link: &mut Link| {
+            let room = CONTESTED_MAX.saturating_sub(link.contested.len());
+            link.contested.extend(contested.iter().take(room).copied());
+        };
+        let space = &self.sync.space;
+        Linked::read(space).await?.change(space, note).await
+    }
+
+    /// Pulls first, unless this round has. Says whether the device may have new changes.
+    pub async fn settle_documents(&mut self) -> Result<bool, Error> {
+        let space = &self.sync.space;
+        self.linked = Linked::read(space).await?;
+        if self.linked.link.contested.is_empty() {
+            return Ok(false);
+        }
+        let has_merged = self.pulled.is_none() && Box::pin(self.pull()).await?;
+        let mut settled = self.linked.link.contested.clone();
+        let (open, incomplete) = settle(space, &settled).await?;
+        settled.retain(|hash| !open.contains(hash));
+        self.incomplete.extend(incomplete);
+        let strike = |link: &mut Link| link.contested.retain(|hash| !settled.contains(hash));
+        self.linked.change(space, strike).await?;
+        Ok(has_merged || !settled.is_empty())
+    }
+}
