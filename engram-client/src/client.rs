@@ -126,7 +126,12 @@ impl Client {
             Safety::Once
         };
         let (deadline, patience) = if request.embedder.is_empty() {
-            (self.settings.deadline, Patience::Short)
+            // Ending an attempt early helps only if another may follow.
+            let patience = match request.if_not_exists {
+                true => Patience::Short,
+                false => Patience::All,
+            };
+            (self.settings.deadline, patience)
         } else {
             // A cluster that does not answer is still reported within the usual deadline.
             self.list_spaces().await?;
