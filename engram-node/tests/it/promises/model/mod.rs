@@ -96,21 +96,31 @@ async fn run_batch(binary: &Path, seeds: &[u64]) -> Vec<Sequence> {
     batch.sequences
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn sequences_keep_every_promise() {
+async fn check(seeds: &[u64]) {
     let binary = env::var_os("ENGRAM_PROMISES_BINARY");
     let binary = binary.map_or(env!("CARGO_BIN_EXE_engram").into(), PathBuf::from);
+    let failed = Box::pin(run_batch(&binary, seeds)).await;
+    for sequence in &failed {
+        let (seed, steps) = (sequence.seed, sequence.log.join("\n  "));
+        let failure = sequence.failure.as_deref().unwrap_or_default();
+        println!("seed {seed} failed: {failure}\n  {steps}");
+        println!("replay: make test-promises FIRST={seed} SEQUENCES=1\n");
+    }
+    assert!(failed.is_empty(), "{} sequences failed", failed.len());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn sequences_keep_every_promise() {
     let first = setting("ENGRAM_PROMISES_FIRST", 0);
     let seeds = Vec::from_iter(first..first + setting("ENGRAM_PROMISES_SEQUENCES", SEQUENCES));
     for seeds in seeds.chunk_by(|one, next| one / BATCH == next / BATCH) {
-        let failed = Box::pin(run_batch(&binary, seeds)).await;
-        for sequence in &failed {
-            let (seed, steps) = (sequence.seed, sequence.log.join("\n  "));
-            let failure = sequence.failure.as_deref().unwrap_or_default();
-            println!("seed {seed} failed: {failure}\n  {steps}");
-            println!("replay: make test-promises FIRST={seed} SEQUENCES=1\n");
-        }
-        assert!(failed.is_empty(), "{} sequences failed", failed.len());
+        check(seeds).await;
         println!("seeds {first} to {} passed", seeds[seeds.len() - 1]);
     }
+}
+
+/// In each, a device gives an older hub the purge of a memory that only the hub's branch still has.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_purge_from_a_device_reaches_what_only_a_branch_has() {
+    check(&[32, 161, 198]).await;
 }

@@ -285,9 +285,18 @@ impl Oracle {
             let removes = |it: &Event| {
                 it.change == Change::Dissociate(edge.to.clone()) && it.past.contains(at)
             };
-            if observation.change != Change::Associate(edge.to.clone())
-                || events.iter().any(|(_, it)| removes(it))
-            {
+            if observation.change != Change::Associate(edge.to.clone()) {
+                continue;
+            }
+            let removals = Vec::from_iter(events.iter().filter(|(_, it)| removes(it)));
+            // An edit that wins against a forget brings its side's associations, whatever preceded the forget.
+            let may_be_overruled = removals.iter().all(|(removal, _)| {
+                sources.iter().any(|(forget, it)| {
+                    it.forgets() && it.past.contains(removal) && is_contested(*forget, it)
+                })
+            });
+            if !removals.is_empty() {
+                most += usize::from(may_be_overruled);
                 continue;
             }
             let is_later =
