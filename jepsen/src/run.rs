@@ -147,20 +147,28 @@ async fn exercise(cluster: &Cluster, nemeses: &[&Nemesis]) -> Result<()> {
         let harm = async |it: &Nemesis| recorder.note_error(it.name, it.run(cluster, end).await);
         join_all(nemeses.iter().map(|it| harm(it))).await;
         cluster.sleep(end.saturating_sub(recorder.elapsed())).await;
-        // A slow machine may have acknowledged too little between the faults to judge. Then the load goes on
-        // until it has, and one more round of faults puts what was acknowledged at risk.
-        let lacks_progress = || {
-            let lacks = |it: History| {
-                workloads
-                    .iter()
-                    .any(|(workload, _)| lack_of_progress(*workload, &it).is_some())
-            };
-            recorder.so_far().is_ok_and(lacks)
-        };
-        if lacks_progress() {
-            while lacks_progress() && recorder.elapsed() < end + PROGRESS_WAIT_MAX {
-                cluster.sleep(Duration::from_secs(1)).await;
+        // A slow machine may have acknowledged too little between the faults to judge. Then the workloads
+        // that lack progress get the machine, and one more round of faults puts what they achieve at risk.
+        let pause_all_but_lacking = || {
+            let history = recorder.so_far().ok();
+            let mut has_lacking = false;
+            for (workload, context) in &workloads {
+                let lack = history
+                    .as_ref()
+                    .and_then(|it| lack_of_progress(*workload, it));
+                context.is_paused.set(lack.is_none());
+                has_lacking |= lack.is_some();
             }
+            has_lacking
+        };
+        let is_extended = pause_all_but_lacking();
+        while pause_all_but_lacking() && recorder.elapsed() < end + PROGRESS_WAIT_MAX {
+            cluster.sleep(Duration::from_secs(1)).await;
+        }
+        for (_, context) in &workloads {
+            context.is_paused.set(false);
+        }
+        if is_extended {
             join_all(nemeses.iter().map(|it| harm(it))).await;
         }
         is_stopped.set(true);
@@ -190,6 +198,7 @@ fn contexts<'a>(
         workload: workload.name(),
         rate,
         is_stopped,
+        is_paused: Cell::new(false),
     };
     Ok(workloads.into_iter().map(|it| (it, context(it))).collect())
 }

@@ -22,6 +22,8 @@ pub struct Context<'a> {
     /// Operations per second of all the workload's clients together.
     pub rate: f64,
     pub is_stopped: &'a Cell<bool>,
+    /// While it is set, the workload's clients begin no operation.
+    pub is_paused: Cell<bool>,
 }
 
 impl Context<'_> {
@@ -146,6 +148,9 @@ impl<'a> Client<'a> {
         // Time lost in a slow operation is not made up for.
         self.due = now.max(self.due + self.interval.mul_f64(self.rng.random_range(0.5..1.5)));
         cluster.sleep(self.due - now).await;
+        while self.context.is_paused.get() {
+            cluster.sleep(RETRY_PAUSE).await;
+        }
         !self.context.is_stopped.get()
     }
 
