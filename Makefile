@@ -66,7 +66,7 @@ test-cluster: bootstrap ## of those, only the tests of the whole product, most w
 
 .PHONY: test-all test-planted test-install
 ALL := test-compat test-planted test-long test-model test-neon test-s3 test-http test-console test-helm test-monitoring \
-  test-split test-promises test-promises-planted jepsen jepsen-planted test-install
+  test-split test-promises test-promises-planted test-large-sync jepsen jepsen-planted test-install
 # The containers run the binary that was installed, which saves a second release build.
 COMPOSE_INSTALLED := compose-test TAG=test-all BINARY=$(TARGET_DIR)/install/release/engram
 test-all: bootstrap ## every test that CI does not run, with a summary; the searches `fuzz`, `simulate-mutants` and `jepsen-long` are apart
@@ -176,6 +176,10 @@ test-promises: SEQUENCES ?= 2000
 test-promises: FIRST ?= 0
 test-promises: bootstrap ## seeded sequences over all features on real nodes, against a model (SEQUENCES=2000 FIRST=0)
 	@ENGRAM_PROMISES_FIRST=$(FIRST) ENGRAM_PROMISES_SEQUENCES=$(SEQUENCES) $(PROMISES)
+
+.PHONY: test-large-sync
+test-large-sync: bootstrap ## a sync in which 8,400 documents are in conflict
+	@$(CARGO) test $(SELECT) --test it -- --ignored more_contested_documents
 
 test-promises-planted: build-planted ## bugs planted in real nodes, each of which those sequences must find
 	@scripts/test-promises-planted.sh $(PLANTED) $(PROMISES)

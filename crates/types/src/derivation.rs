@@ -4,7 +4,7 @@
 
 use crate::filter::Filter;
 use crate::limits::FILTER_BYTES_MAX;
-use crate::model::{MemoryId, Value};
+use crate::model::{MemoryHash, MemoryId, Value};
 use crate::text::NAME_PREFIX;
 use crate::text::document::{DOCUMENT, PROPERTY};
 
@@ -14,6 +14,14 @@ pub const SEMANTIC_PREFIX: &str = "semantic:";
 pub const EPISODES: &str = "episodes";
 /// Its field with the documents of those episodes that are chunks. A chunk's id changes when its document does.
 pub const DOCUMENTS: &str = "documents";
+/// The label of semantic memories.
+pub const SEMANTIC_LABEL: &str = "engram:semantic";
+/// The property `source` of the associations that consolidation writes.
+pub const CONSOLIDATION_SOURCE: &str = "engram:consolidation";
+/// The property of a semantic memory that a purge has put in the place of others, its predecessors. It has the
+/// hashes of their ids, the latest first.
+pub const REPLACES: &str = "engram_replaces";
+const PREDECESSORS_KEPT: usize = 8;
 
 /// How Engram made a memory out of others.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -64,6 +72,39 @@ fn id_in(value: &Value) -> Option<MemoryId> {
         Value::Text(id) => MemoryId::new(id.as_str()).ok(),
         _ => None,
     }
+}
+
+/// Reads the property [`REPLACES`].
+#[must_use]
+pub fn predecessors_in(property: Option<&Value>) -> Vec<MemoryHash> {
+    let Some(Value::List(hashes)) = property else {
+        return Vec::new();
+    };
+    let parse = |hash: &Value| match hash {
+        Value::Text(digits) => u128::from_str_radix(digits, 16).ok(),
+        _ => None,
+    };
+    let hashes = hashes.iter().take(PREDECESSORS_KEPT).filter_map(parse);
+    hashes.map(|it| MemoryHash(it.to_be_bytes())).collect()
+}
+
+/// A value for the property [`REPLACES`].
+#[must_use]
+pub fn predecessors_value(predecessors: impl Iterator<Item = MemoryHash>) -> Value {
+    let digits = |hash: MemoryHash| Value::Text(format!("{:032x}", u128::from_be_bytes(hash.0)));
+    Value::List(predecessors.take(PREDECESSORS_KEPT).map(digits).collect())
+}
+
+/// Matches the semantic memories.
+#[must_use]
+pub fn semantic_filter() -> String {
+    format!("label = {SEMANTIC_LABEL:?}")
+}
+
+/// Matches the semantic memories that have predecessors.
+#[must_use]
+pub fn successor_filter() -> String {
+    format!("{} and exists(property.{REPLACES})", semantic_filter())
 }
 
 /// Filters that together match the chunks of these documents, the first ones included.

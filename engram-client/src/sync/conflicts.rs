@@ -9,7 +9,7 @@ use engram_types::history::Policy;
 
 use super::DeviceSync;
 use super::link::Linked;
-use super::round::settle;
+use super::round::{CONTESTED_MAX, settle};
 use crate::error::{Error, ErrorKind};
 
 /// Two versions of a memory that do not combine. Until it is resolved, each side keeps its own.
@@ -76,16 +76,26 @@ impl DeviceSync {
     /// # Errors
     /// See [`Error`].
     pub async fn conflicts(&self, limit: usize) -> Result<Vec<SyncConflict>, Error> {
-        let (mut conflicts, mut after) = (Vec::new(), None);
+        let mut conflicts = Vec::new();
+        let note = |conflict| {
+            conflicts.extend((conflicts.len() < limit).then(|| shown(conflict)));
+            conflicts.len() < limit
+        };
+        self.visit_conflicts(note).await?;
+        Ok(conflicts)
+    }
+
+    /// Goes on while `visit` returns true.
+    async fn visit_conflicts(&self, mut visit: impl FnMut(Conflict) -> bool) -> Result<(), Error> {
+        let mut after = None;
         loop {
             let (page, next): (Vec<Conflict>, ConflictsAfter) = self
                 .space
                 .read_device(&DeviceRead::Conflicts(after))
                 .await?;
-            conflicts.extend(page.into_iter().take(limit - conflicts.len()).map(shown));
             after = next;
-            if after.is_none() || conflicts.len() == limit {
-                return Ok(conflicts);
+            if !page.into_iter().all(&mut visit) || after.is_none() {
+                return Ok(());
             }
         }
     }
@@ -101,7 +111,15 @@ impl DeviceSync {
         resolutions: &[v1::MergeResolution],
     ) -> Result<u64, Error> {
         let policy = policy_of(rules, resolutions)?;
-        let linked = Linked::read(&self.space).await?;
+        let mut contested = Linked::read(&self.space).await?.link.contested;
+        if contested.len() >= CONTESTED_MAX {
+            let note = |it: Conflict| {
+                let is_long = it.ours.begins_long_document() || it.theirs.begins_long_document();
+                contested.extend(is_long.then_some(it.ours.hash));
+                true
+            };
+            self.visit_conflicts(note).await?;
+        }
         let command = SyncCommand::Resolve {
             policy,
             after: None,
@@ -109,7 +127,7 @@ impl DeviceSync {
         match self.space.write_device(&command).await? {
             SyncOutcome::Resolved(resolved, _) => {
                 // The next sync settles them again, with all that the hub has, and reports what is missing.
-                Box::pin(settle(&self.space, &linked.link.contested)).await?;
+                Box::pin(settle(&self.space, &contested)).await?;
                 Ok(resolved)
             }
             _ => Err(Error::unfit("a resolution")),

@@ -2,18 +2,23 @@
 
 mod documents;
 mod purges;
+mod successors;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Mutex;
 
+use engram_proto::v1;
 use engram_types::device_sync::{
     DeviceRead, Fetch, HubRead, Page, Pending, Places, Pull, Push, Pushed, Receive, Received,
     SyncCommand, SyncOutcome, Tick, Ticks, Verdict,
 };
+use engram_types::limits::LIST_LIMIT_MAX;
 use engram_types::model::{EdgeKey, MemoryHash};
 use futures::FutureExt as _;
 use futures::future::{OptionFuture, try_join, try_join3};
 
-pub(super) use self::documents::settle;
+pub(super) use self::documents::{CONTESTED_MAX, settle};
+use self::successors::Unsent;
 use super::calls::Method;
 use super::link::{Link, Linked};
 use super::rejoin::Comparison;
@@ -61,6 +66,11 @@ pub(super) struct Round<'a> {
     pulled: Option<(Places, Vec<u64>)>,
     /// The pending changes that may be of documents; `true` for the first of several chunks.
     changed: BTreeMap<MemoryHash, bool>,
+    /// Contested documents for which the registration has no room.
+    unnoted: Mutex<BTreeSet<MemoryHash>>,
+    unsent: Unsent,
+    /// The device's successors of semantic memories, with the time of their creation.
+    successors: BTreeMap<MemoryHash, u64>,
     /// Documents that lack chunks after a conflict.
     incomplete: Vec<String>,
     report: SyncReport,
@@ -77,6 +87,27 @@ struct Answered {
     has_forget: bool,
 }
 
+/// Passes each memory that matches the filter to `visit`.
+async fn visit_matches(
+    side: &SpaceClient,
+    filter: String,
+    mut visit: impl FnMut(v1::Memory),
+) -> Result<(), Error> {
+    let mut request = v1::ListRequest {
+        filter,
+        limit: LIST_LIMIT_MAX as u32,
+        ..Default::default()
+    };
+    loop {
+        let page = side.list(request.clone()).await?;
+        page.memories.into_iter().for_each(&mut visit);
+        if page.next_page_token.is_empty() {
+            return Ok(());
+        }
+        request.page_token = page.next_page_token;
+    }
+}
+
 impl<'a> Round<'a> {
     pub async fn begin(sync: &'a DeviceSync, hub: &Client) -> Result<Self, Error> {
         let linked = Linked::read(&sync.space).await?;
@@ -88,6 +119,9 @@ impl<'a> Round<'a> {
             has_pushed: false,
             pulled: None,
             changed: BTreeMap::new(),
+            unnoted: Mutex::default(),
+            unsent: Unsent::default(),
+            successors: BTreeMap::new(),
             incomplete: Vec::new(),
             report: SyncReport::default(),
         };
@@ -266,6 +300,7 @@ impl<'a> Round<'a> {
         }
         (push.device, push.id) = (self.linked.link.device, id);
         (push.memories, push.edges) = (page.memories, page.edges);
+        Box::pin(self.count_copies_once(&mut push.edges)).await?;
         let pushed: Pushed = self
             .hub
             .exchange(Method::Push, &(&self.linked.model, &push))

@@ -23,7 +23,7 @@ pub use record::{Member, Record, derived_from};
 use crate::types::{Unit, Value};
 
 /// The label of semantic memories.
-pub const SEMANTIC_LABEL: &str = "engram:semantic";
+pub const SEMANTIC_LABEL: &str = crate::derivation::SEMANTIC_LABEL;
 /// Begins the id of every semantic memory.
 pub const SEMANTIC_PREFIX: &str = crate::derivation::SEMANTIC_PREFIX;
 /// The relation from an episode to its semantic memory.

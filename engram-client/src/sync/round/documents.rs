@@ -2,6 +2,7 @@
 //! notes such a document, and settles it once the conflict is decided and it has all that the hub has.
 
 use std::collections::BTreeSet;
+use std::sync::{MutexGuard, PoisonError};
 
 use engram_types::device_sync::{Fetch, HubRead, MemoryState, Page, Pending, SyncCommand};
 use engram_types::history::Policy;
@@ -13,8 +14,9 @@ use super::{Link, Linked, Method, Round};
 use crate::error::{Error, ErrorKind};
 use crate::memories::SpaceClient;
 
-/// Documents that wait to be settled. With more, a registration would be too long.
-const CONTESTED_MAX: usize = 8_192;
+/// Documents that a registration notes until they are settled. With more it would be too long, so only the sync
+/// that has found the others knows of them, and then their conflicts.
+pub(in crate::sync) const CONTESTED_MAX: usize = 8_192;
 
 pub(super) fn lacking_chunks(documents: &[String]) -> Error {
     let message = format!(
@@ -24,12 +26,18 @@ pub(super) fn lacking_chunks(documents: &[String]) -> Error {
         .with_hint("engram add for each of them, and sync again")
 }
 
+fn note(link: &mut Link, documents: &BTreeSet<MemoryHash>) {
+    let room = CONTESTED_MAX.saturating_sub(link.contested.len());
+    let new = Vec::from_iter(documents.difference(&link.contested).take(room).copied());
+    link.contested.extend(new);
+}
+
 /// Returns the documents that still have a conflict, and the ids of those that lack chunks.
 pub(in crate::sync) async fn settle(
     space: &SpaceClient,
     documents: &BTreeSet<MemoryHash>,
-) -> Result<(Vec<MemoryHash>, Vec<String>), Error> {
-    let (mut open, mut incomplete) = (Vec::new(), Vec::new());
+) -> Result<(BTreeSet<MemoryHash>, Vec<String>), Error> {
+    let (mut open, mut incomplete) = (BTreeSet::new(), Vec::new());
     for part in Vec::from_iter(documents.iter().copied()).chunks(SYNC_PAGE_ITEMS_MAX) {
         let (policy, after) = (Policy::default(), None);
         let call = (SyncCommand::Resolve { policy, after }, part);
@@ -83,16 +91,22 @@ impl Round<'_> {
             let is_long = |ours: &bool| *ours || state.begins_long_document();
             !state.is_outside && self.changed.get(&state.hash).is_some_and(is_long)
         };
-        let contested = Vec::from_iter(states.iter().filter(is_contested).map(|it| it.hash));
+        let contested = BTreeSet::from_iter(states.iter().filter(is_contested).map(|it| it.hash));
         if contested.is_empty() {
             return Ok(());
         }
-        let note = |link: &mut Link| {
-            let room = CONTESTED_MAX.saturating_sub(link.contested.len());
-            link.contested.extend(contested.iter().take(room).copied());
-        };
         let space = &self.sync.space;
-        Linked::read(space).await?.change(space, note).await
+        let mut linked = Linked::read(space).await?;
+        linked.change(space, |link| note(link, &contested)).await?;
+        let unnoted = contested
+            .iter()
+            .filter(|it| !linked.link.contested.contains(it));
+        self.unnoted().extend(unnoted);
+        Ok(())
+    }
+
+    fn unnoted(&self) -> MutexGuard<'_, BTreeSet<MemoryHash>> {
+        self.unnoted.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Pulls first, unless this round has. Says whether the device may have new changes.
@@ -104,10 +118,14 @@ impl Round<'_> {
         }
         let has_merged = self.pulled.is_none() && Box::pin(self.pull()).await?;
         let mut settled = self.linked.link.contested.clone();
+        settled.append(&mut self.unnoted());
         let (open, incomplete) = settle(space, &settled).await?;
         settled.retain(|hash| !open.contains(hash));
         self.incomplete.extend(incomplete);
-        let strike = |link: &mut Link| link.contested.retain(|hash| !settled.contains(hash));
+        let strike = |link: &mut Link| {
+            link.contested.retain(|hash| !settled.contains(hash));
+            note(link, &open);
+        };
         self.linked.change(space, strike).await?;
         Ok(has_merged || !settled.is_empty())
     }

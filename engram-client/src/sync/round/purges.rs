@@ -60,6 +60,7 @@ impl Round<'_> {
         while let Some(after) = ticks {
             let (page, next) = self.pending(&after).await?;
             self.note_changed(&page);
+            self.unsent.note(&page);
             has_recreated |= page
                 .memories
                 .iter()
@@ -73,13 +74,24 @@ impl Round<'_> {
             }
             ticks = page.has_more.then_some(next);
         }
-        let purged = Vec::from_iter(purged);
+        let (purged, has_semantic) = (Vec::from_iter(purged), self.unsent.has_semantic);
+        Box::pin(self.compare_successors()).await?;
         for part in purged.chunks(MEMORIES_PER_CALL) {
             let mut answered = Answered::default();
             answered.fetch.memories = part.to_vec();
             self.seal(&answered).await?;
             let received = Box::pin(self.apply(answered)).await?;
             self.note(&received);
+        }
+        if has_semantic && !purged.is_empty() {
+            // The device may have followed those purges with successors.
+            let mut ticks = Some(Ticks::new());
+            while let Some(after) = ticks {
+                let (page, next) = self.pending(&after).await?;
+                self.unsent.note(&page);
+                ticks = page.has_more.then_some(next);
+            }
+            Box::pin(self.compare_successors()).await?;
         }
         Ok(has_recreated)
     }
@@ -91,6 +103,7 @@ impl Round<'_> {
         while let Some(after) = ticks {
             let (page, next) = self.pending(&after).await?;
             self.note_changed(&page);
+            self.unsent.note(&page);
             let (mut ours, mut purges) = (PurgeTimes::new(), Vec::new());
             for state in page.memories.iter().map(|memory| &memory.state) {
                 if let Some(purge) = state.purge() {
@@ -107,6 +120,7 @@ impl Round<'_> {
             lacking.extend(purges);
             ticks = page.has_more.then_some(next);
         }
+        Box::pin(self.compare_successors()).await?;
         if lacking.iter().any(|purge| purge.is_recreated) {
             // Such a purge travels in the new version, which must not arrive without its chunks.
             Box::pin(self.push()).await

@@ -10,3 +10,4 @@ mod model;
 mod quotas;
 pub mod restore;
 mod rollbacks;
+mod successors;

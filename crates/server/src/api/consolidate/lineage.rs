@@ -8,10 +8,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use engram_core::command::{Op, Remember};
 use engram_core::consolidate::{INSTANCE_OF, Member};
+use engram_core::derivation::{REPLACES, predecessors_in, predecessors_value, successor_filter};
 use engram_core::types::{HashSlot, MemoryHash, Value};
 use engram_proto::v1;
 
-use super::stored::{is_as_consolidated, record_of, semantic_filter};
+use super::stored::{is_as_consolidated, record_of};
 use crate::api::derived::{Spared, key_of, removal_of, restoration_of};
 use crate::api::failure::Failure;
 use crate::api::history::{MergeSides, linearizable};
@@ -19,9 +20,6 @@ use crate::api::reads::Reading;
 use crate::api::token::Positions;
 use crate::api::{Services, input};
 
-/// The property of a successor with the hashes of its predecessors' ids, the latest first.
-const REPLACES: &str = "engram_replaces";
-const PREDECESSORS_KEPT: usize = 8;
 /// Differences of evidence below this come from rounding.
 const ROUNDING: f64 = 1e-6;
 
@@ -57,27 +55,13 @@ impl Relative {
 }
 
 fn predecessors_of(memory: &v1::Memory) -> Vec<MemoryHash> {
-    let stored = memory.values.get(REPLACES).cloned().map(Value::try_from);
-    let Some(Ok(Value::List(hashes))) = stored else {
-        return Vec::new();
-    };
-    let parse = |hash: &Value| match hash {
-        Value::Text(digits) => u128::from_str_radix(digits, 16).ok(),
-        _ => None,
-    };
-    let hashes = hashes.iter().take(PREDECESSORS_KEPT).filter_map(parse);
-    hashes.map(|it| MemoryHash(it.to_be_bytes())).collect()
+    let stored = memory.values.get(REPLACES).cloned();
+    predecessors_in(stored.and_then(|it| Value::try_from(it).ok()).as_ref())
 }
 
 pub(super) fn name_predecessors(successor: &mut Remember, predecessor: &v1::Memory) {
     let line = std::iter::once(MemoryHash::of(&predecessor.id)).chain(predecessors_of(predecessor));
-    let digits = |hash: MemoryHash| Value::Text(format!("{:032x}", u128::from_be_bytes(hash.0)));
-    let hashes = Value::List(line.take(PREDECESSORS_KEPT).map(digits).collect());
-    successor.values.insert(REPLACES.to_owned(), hashes);
-}
-
-fn successor_filter() -> String {
-    format!("{} and exists(property.{REPLACES})", semantic_filter())
+    (successor.values).insert(REPLACES.to_owned(), predecessors_value(line));
 }
 
 /// Finds a semantic memory by its own hash, or else by that of a predecessor.

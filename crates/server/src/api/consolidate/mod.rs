@@ -32,7 +32,6 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
-pub(super) use self::stored::semantic_filter;
 use super::failure::Failure;
 use super::reads::Reading;
 use super::token::{Freshness, Positions};

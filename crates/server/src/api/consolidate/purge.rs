@@ -11,12 +11,12 @@ use std::collections::BTreeSet;
 
 use engram_core::command::{Expected, Forget, Op, OpOutcome};
 use engram_core::consolidate::SEMANTIC_PREFIX;
-use engram_core::derivation::{Derivation, semantic_filters};
+use engram_core::derivation::{Derivation, semantic_filter, semantic_filters};
 use engram_core::types::Sequence;
 use engram_proto::peer::CountQuery;
 use engram_proto::v1;
 
-use super::stored::{record_of, semantic_filter};
+use super::stored::record_of;
 use crate::api::Services;
 use crate::api::derived::{Spared, derivation_of};
 use crate::api::failure::Failure;

@@ -6,6 +6,7 @@ use engram_core::command::{Expected, Op, OutEdge, PutEdge, Remember, Update};
 use engram_core::consolidate::{
     Centroid, INSTANCE_OF, Member, Record, SEMANTIC_LABEL, SEMANTIC_PREFIX, confidence,
 };
+use engram_core::derivation::CONSOLIDATION_SOURCE;
 use engram_core::edges::SOURCE;
 use engram_core::text::document::PROPERTY;
 use engram_core::types::{MemoryId, PropertyValue, Unit, Value, Values, set_property};
@@ -17,16 +18,10 @@ use crate::api::input;
 use crate::api::reads::Reading;
 use crate::api::token::Positions;
 
-/// The property `source` of the associations that consolidation writes.
-const EDGE_SOURCE: &str = "engram:consolidation";
 /// Memories that one read fetches, so that its answer fits a message.
 const MEMORIES_PER_READ: usize = 128;
 
 pub(super) type ById = HashMap<String, v1::Memory>;
-
-pub(in crate::api) fn semantic_filter() -> String {
-    format!("label = {SEMANTIC_LABEL:?}")
-}
 
 /// `None` unless the memory is a semantic one.
 pub(super) fn record_of(memory: &v1::Memory) -> Option<Record> {
@@ -60,7 +55,7 @@ pub(super) fn is_as_consolidated(edge: &v1::Edge) -> bool {
     edge.relation == INSTANCE_OF
         && edge.evidence == 1.0
         && edge.properties.len() == 1
-        && matches!(source, Some(Ok(Value::Text(source))) if source == EDGE_SOURCE)
+        && matches!(source, Some(Ok(Value::Text(source))) if source == CONSOLIDATION_SOURCE)
 }
 
 /// Members that are still stored as they were, and what follows from them.
@@ -116,7 +111,11 @@ impl<'a> Present<'a> {
                     weight: *weight,
                     confidence: Unit::ONE,
                 },
-                properties: [(SOURCE.to_owned(), Value::Text(EDGE_SOURCE.to_owned()))].into(),
+                properties: [(
+                    SOURCE.to_owned(),
+                    Value::Text(CONSOLIDATION_SOURCE.to_owned()),
+                )]
+                .into(),
                 replace: true,
             })
         };

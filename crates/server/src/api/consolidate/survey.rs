@@ -6,13 +6,14 @@ use engram_core::consolidate::{
     Episode, Member, Record, SEMANTIC_LABEL, SEMANTIC_PREFIX, Semantic, committed_runs,
     is_committed,
 };
+use engram_core::derivation::semantic_filter;
 use engram_core::kernel::padded_len;
 use engram_core::limits::{CONSOLIDATION_BYTES_MAX, EPISODE_BYTES_MAX, LIST_LIMIT_MAX};
 use engram_core::text::NAME_LABEL;
 use engram_core::types::{MemoryHash, MemoryId};
 use engram_proto::v1;
 
-use super::stored::{member_of, owner_of, record_of, semantic_filter};
+use super::stored::{member_of, owner_of, record_of};
 use super::{Run, interrupted};
 use crate::api::add::is_part_of_document;
 use crate::api::failure::Failure;

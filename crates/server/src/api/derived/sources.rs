@@ -3,13 +3,12 @@
 
 use std::collections::BTreeSet;
 
-use engram_core::derivation::Derivation;
+use engram_core::derivation::{Derivation, semantic_filter};
 use engram_core::types::{MemoryHash, MemoryId, SpaceId};
 use engram_proto::v1;
 
 use super::{Spared, derivation_of, parsed};
 use crate::api::Services;
-use crate::api::consolidate::semantic_filter;
 use crate::api::failure::Failure;
 use crate::api::history::linearizable;
 use crate::api::reads::Reading;

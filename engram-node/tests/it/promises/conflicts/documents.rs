@@ -138,3 +138,38 @@ async fn a_purge_leaves_the_names_that_the_other_side_still_uses() {
         }
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "takes minutes: make test-large-sync"]
+async fn more_contested_documents_than_a_registration_notes_are_all_settled() {
+    let add_all = |side: &Db, space: &str, ending: &str| {
+        let line = |number: u32| {
+            let filler = "plain words go on and on. ".repeat(20);
+            let text = format!("# one\n\n{filler}\n\n# two\n\n{filler}{ending} {number}");
+            format!(
+                "{}\n",
+                serde_json::json!({"id": format!("d{number}"), "text": text})
+            )
+        };
+        side.write("all.jsonl", String::from_iter((0..8_400).map(line)));
+        side.run(&format!("add {space} all.jsonl --embedder none"));
+    };
+    let rig = rig::rig(1, 1, &[]).await;
+    let hub = Db::of(&rig);
+    for (space, rule) in [("by-rule", "--theirs"), ("by-user", "")] {
+        hub.run(&format!("space create {space} --keywords --partitions 2"));
+        let laptop = device(&hub, space, &format!("--name laptop {rule}"));
+        add_all(&hub, space, "the ending of the hub is number");
+        add_all(&laptop, space, "the ending of the laptop is number");
+        let expected = hub.ids(space);
+        assert_eq!(expected.len(), 2 * 8_400);
+        if rule.is_empty() {
+            laptop.answer(&format!("sync all {space}"), 1);
+            laptop.run(&format!("sync resolve {space} --theirs"));
+        }
+        laptop.run(&format!("sync all {space}"));
+        for side in [&hub, &laptop] {
+            assert!(side.ids(space) == expected, "{space}");
+        }
+    }
+}
