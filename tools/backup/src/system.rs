@@ -157,6 +157,12 @@ impl ScheduleEntry {
         })
     }
 
+    /// Whether its runs forget episodes.
+    #[must_use]
+    pub fn forgets(&self) -> bool {
+        self.forget_older_than_millis.is_some() || self.forget_weaker_than.is_some()
+    }
+
     #[must_use]
     pub fn rules(&self) -> v1::ConsolidationRules {
         v1::ConsolidationRules {

@@ -17,16 +17,20 @@ use engram_core::types::PartitionId;
 use engram_proto::convert::ChunkBuilder;
 use engram_proto::{peer, v1};
 use parking_lot::Mutex;
+use tokio::sync::watch;
 
 use super::STREAMED_BYTES_MAX;
 use super::refusal::Refusal;
 use crate::config::BackupCuts;
+use crate::control::ClusterMap;
 use crate::seams::Seams;
 
 /// Views that a node pins for backups at once.
 pub const VIEWS_MAX: usize = 16;
 /// How long a view is held that nobody asks for.
 pub const VIEW_IDLE_MAX: Duration = Duration::from_secs(60);
+/// How often views are looked for that are idle, or whose partition is gone.
+const VIEW_CHECK_PERIOD: Duration = Duration::from_secs(3);
 /// How much more than a page has in data is read for it, when most of it is known.
 const PAGE_READ_FACTOR: usize = 4;
 
@@ -41,6 +45,7 @@ pub struct Backups {
 struct Inner {
     seams: Seams,
     cuts: BackupCuts,
+    map: watch::Receiver<Arc<ClusterMap>>,
     views: Mutex<Views>,
 }
 
@@ -73,10 +78,15 @@ struct State {
 
 impl Backups {
     #[must_use]
-    pub fn new(seams: Seams, cuts: BackupCuts) -> Self {
+    pub fn new(seams: Seams, cuts: BackupCuts, map: watch::Receiver<Arc<ClusterMap>>) -> Self {
         let views = Mutex::default();
         Self {
-            inner: Arc::new(Inner { seams, cuts, views }),
+            inner: Arc::new(Inner {
+                seams,
+                cuts,
+                map,
+                views,
+            }),
         }
     }
 
@@ -133,8 +143,11 @@ impl Backups {
     /// Runs while there is a view.
     async fn watch(&self) {
         loop {
-            self.inner.seams.clock.sleep(VIEW_IDLE_MAX / 4).await;
+            self.inner.seams.clock.sleep(VIEW_CHECK_PERIOD).await;
+            let map = Arc::clone(&self.inner.map.borrow());
             let mut views = self.inner.views.lock();
+            // The view of a partition that is gone would keep its records on disk.
+            (views.pinned).retain(|_, pinned| map.group_of(pinned.partition).is_some());
             views.let_go_of_idle(self.inner.seams.clock.monotonic());
             if views.pinned.is_empty() {
                 views.watched = false;

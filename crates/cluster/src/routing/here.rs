@@ -81,7 +81,7 @@ impl Here {
         cuts: BackupCuts,
     ) -> Self {
         let (stamps, removals) = Default::default();
-        let backups = Backups::new(seams.clone(), cuts);
+        let backups = Backups::new(seams.clone(), cuts, map.clone());
         Self {
             inner: Arc::new(Inner {
                 seams,

@@ -103,7 +103,9 @@ impl Walk {
                 }
                 Stage::Walking(view) => match self.page(&view).await {
                     Ok(page) => return Ok(Some(self.take(view, page))),
-                    Err(failure) if self.lost == VIEWS_LOST_MAX => return Err(failure),
+                    Err(failure) if self.lost == VIEWS_LOST_MAX || self.is_gone() => {
+                        return Err(failure);
+                    }
                     Err(failure) => {
                         tracing::info!(partition = %self.place.id, %failure, "a backup's view was lost");
                         metrics::counter!("engram_backup_views_lost_total").increment(1);
@@ -120,6 +122,12 @@ impl Walk {
                 },
             }
         }
+    }
+
+    /// Whether a split or a drop has ended the partition.
+    fn is_gone(&self) -> bool {
+        let map = self.services.router().map();
+        map.partition(self.place.id).is_none()
     }
 
     async fn open(&self) -> Result<(View, v1::BackUpBegun), Failure> {
@@ -167,7 +175,7 @@ impl Walk {
                 Ok(Answer::BackUpPage(page)) => return Ok(page),
                 Ok(_) => return Err(unfit("a page of a backup")),
                 Err(refusal) => {
-                    if !deadline.has_passed(router.seams()) {
+                    if !deadline.has_passed(router.seams()) && !self.is_gone() {
                         pauses.pause(router.seams(), deadline).await;
                         continue;
                     }

@@ -139,7 +139,7 @@ macro_rules! operations {
             Remember: Write, once remember(it: RememberRequest) -> RememberResponse
                 = adds(&it.space, 1, it).remembering(it.memory.as_slice());
             Get: Read, large get(it: GetRequest) -> GetResponse = reads(&it.space);
-            Forget: Write, once forget(it: ForgetRequest) -> ForgetResponse = changes(&it.space);
+            Forget: Write, once forget(it: ForgetRequest) -> ForgetResponse = forgets(&it.space, it.purge, 1);
             Associate: Write, once associate(it: AssociateRequest) -> EdgeChangeResponse = adds(&it.space, 0, it);
             Strengthen: Write, once strengthen(it: StrengthenRequest) -> EdgeChangeResponse = adds(&it.space, 0, it);
             Dissociate: Write, once dissociate(it: DissociateRequest) -> EdgeChangeResponse = changes(&it.space);
@@ -166,8 +166,10 @@ macro_rules! operations {
         edits_server::{Edits, EditsServer} {
             Update: Write, once update(it: UpdateRequest) -> UpdateResponse
                 = adds(&it.space, 0, it).updating(std::slice::from_ref(it));
-            ForgetWhere: Write, once forget_where(it: ForgetWhereRequest) -> ForgetWhereResponse = changes(&it.space);
-            ForgetAndDetach: Write, once forget_and_detach(it: ForgetRequest) -> ForgetAndDetachResponse = changes(&it.space);
+            ForgetWhere: Write, once forget_where(it: ForgetWhereRequest) -> ForgetWhereResponse
+                = forgets(&it.space, it.purge, u32::MAX.into());
+            ForgetAndDetach: Write, once forget_and_detach(it: ForgetRequest) -> ForgetAndDetachResponse
+                = forgets(&it.space, it.purge, 1);
             PutEdge: Write, once put_edge(it: PutEdgeRequest) -> EdgeChangeResponse = adds(&it.space, 0, it);
             UpdateMany: Write, once update_many(it: UpdateManyRequest) -> ImportAck
                 = adds(&it.space, 0, it).updating(&it.updates);

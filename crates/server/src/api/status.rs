@@ -580,7 +580,7 @@ fn judge_access(failure: &AccessFailure) -> Verdict {
             ..refused(
                 Code::ResourceExhausted,
                 "QUOTA_EXCEEDED",
-                "see what it uses with engram quota SPACE; forget with --purge, drop tags or branches, or shorten the retention",
+                "see what it uses with engram quota SPACE; forget with --purge, or have an admin drop tags or branches, shorten the retention or raise the quota",
             )
         },
         AccessFailure::NoTokenFile => refused(

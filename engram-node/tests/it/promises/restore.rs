@@ -2,6 +2,8 @@
 
 use std::fs;
 use std::path::Path;
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
 
 use engram_core::storage::RocksOptions;
 use engram_node::harness::processes::{Fate, LocalCluster};
@@ -271,4 +273,153 @@ async fn an_encrypted_backup_needs_its_identity_only_to_be_read() {
         }
     }
     assert_ne!(db.answer("backup verify r", 1)["damage"], json!([]));
+}
+
+#[test]
+fn what_a_restore_left_out_is_added_without_records_and_no_resume_undoes_a_purge() {
+    let db = Db::local();
+    db.run(
+        "space create s --dimension 2
+         remember s secret --id p
+         remember s gone --id f
+         remember s kept --id k
+         consolidate s --every 24h
+         quota s --memories 50
+         backup create r --id one
+         space drop s --yes
+         quota s --memories none",
+    );
+    let first = db.json("restore r --without quotas --without schedules");
+    assert_eq!(left_out(&first), ["quotas", "schedules"]);
+    db.run("forget s p --purge\n forget s f");
+    let refusal = db.error("restore r --id one --resume", 4);
+    assert!(refusal.to_string().contains("has had a purge"), "{refusal}");
+    let added = db.json("restore r --only quotas");
+    assert_eq!(
+        [&added["state"]["quotas"], &added["state"]["schedules"]],
+        [1, 0]
+    );
+    assert_eq!(db.ids("s"), ["k"]);
+    assert!(db.json("quota s").to_string().contains("50"));
+    let schedule = db.output("consolidate s --show-schedule").stdout;
+    assert!(!String::from_utf8_lossy(&schedule).contains("86400000"));
+}
+
+#[test]
+fn a_copy_gets_no_schedule_that_forgets_and_dangling_associations_are_named() {
+    let db = Db::local();
+    db.run(
+        "space create s --dimension 2
+         remember s text --id c
+         associate s absent c --relation r
+         consolidate s --every 24h --forget-older-than 1s",
+    );
+    assert_eq!(left_out(&db.json("backup create r")), ["associations"]);
+    let copy = db.json("restore r --space s --as copy");
+    assert_eq!(left_out(&copy), ["schedules", "associations"]);
+    assert_eq!(copy["state"]["schedules"], 0);
+}
+
+#[test]
+fn a_space_that_fills_its_quota_is_restored_under_it() {
+    let db = Db::local();
+    let line = |number| {
+        format!(
+            "{}\n",
+            json!({"id": format!("m{number}"), "content": "text"})
+        )
+    };
+    db.write("m.jsonl", String::from_iter((0..20).map(line)));
+    db.run(
+        "space create s --keywords
+         quota s --memories 20
+         import s --memories m.jsonl
+         tag create s v
+         forget s m1
+         backup create r --id one
+         space drop s --yes
+         restore r",
+    );
+    assert_eq!([db.ids("s").len(), db.ids("s:v").len()], [19, 20]);
+    db.run("space drop s --yes\n quota s --memories 5");
+    let refusal = db.error("restore r", 4).to_string();
+    assert!(
+        refusal.contains("engram quota s --memories none"),
+        "{refusal}"
+    );
+    db.run("quota s --memories none\n restore r --id one --resume");
+    assert_eq!(db.ids("s").len(), 19);
+}
+
+/// A backup of the spaces `large` and `small` that is stopped after its first chunk.
+struct StoppedBackup(Child);
+
+impl StoppedBackup {
+    async fn start(db: &Db, partitions: u32) -> Self {
+        let line = |number| json!({"id": format!("m{number}"), "content": "x".repeat(200_000)});
+        let lines = (0..150).map(|number| format!("{}\n", line(number)));
+        db.write("m.jsonl", String::from_iter(lines));
+        db.run(&format!(
+            "space create large --dimension 2 --partitions {partitions}
+             import large --memories m.jsonl
+             space create small --dimension 2"
+        ));
+        let mut backup = db.command("backup create r --parallel 1");
+        let backup = Self(backup.stdout(Stdio::piped()).spawn().expect("it starts"));
+        let has_chunk = || fs::read_dir(db.at("r/chunks")).is_ok_and(|mut it| it.next().is_some());
+        wait_until(rig::LIMIT, has_chunk).await;
+        backup.signal("-STOP");
+        backup
+    }
+
+    fn signal(&self, name: &str) {
+        let mut kill = Command::new("kill");
+        let sent = kill.args([name, &self.0.id().to_string()]).status();
+        assert!(sent.expect("kill runs").success());
+    }
+
+    fn report(mut self) -> String {
+        self.signal("-CONT");
+        let report = std::io::read_to_string(self.0.stdout.take().expect("piped")).expect("text");
+        assert!(self.0.wait().expect("it ends").success(), "{report}");
+        report
+    }
+}
+
+impl Drop for StoppedBackup {
+    fn drop(&mut self) {
+        drop(self.0.kill().and_then(|()| self.0.wait()));
+    }
+}
+
+async fn wait_until(limit: Duration, holds: impl Fn() -> bool) {
+    let clock = os::seams(RocksOptions::default()).clock.clone();
+    let deadline = clock.monotonic() + limit;
+    while !holds() {
+        assert!(clock.monotonic() < deadline, "not within {limit:?}");
+        clock.sleep(Duration::from_millis(1)).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_whole_backup_outlasts_the_drop_of_a_space() {
+    let rig = rig::rig(1, 1, &[]).await;
+    let db = Db::of(&rig);
+    let backup = StoppedBackup::start(&db, 4).await;
+    db.run("space drop small --yes");
+    assert!(backup.report().contains("small was dropped"));
+    db.run("restore r --space large --as copy");
+    assert!(db.export("copy") == db.export("large"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stalled_backup_does_not_keep_a_dropped_space_on_disk() {
+    let rig = rig::rig(1, 1, &[]).await;
+    let db = Db::of(&rig);
+    let backup = StoppedBackup::start(&db, 1).await;
+    db.run("space drop large --yes");
+    // A view that is merely idle is held for a minute.
+    let is_compacted = || db.output("compact").status.success();
+    wait_until(Duration::from_secs(45), is_compacted).await;
+    assert!(backup.report().contains("large was dropped"));
 }

@@ -249,7 +249,7 @@ commands! {
         Backup(backup::BackupArgs) => backup::run_parsed(args, matches, client, seams),
             database: args.database_use();
         /// Create spaces from a backup, with their keys, quotas, schedules and devices
-        #[command(arg = backup::identity_arg())]
+        #[command(arg = backup::identity_arg(), args = backup::part_args())]
         Restore(backup::RestoreArgs) => backup::restore_parsed(args, matches, client, seams),
             database: args.database_use();
         /// Measure throughput and latency with synthetic data in a scratch space

@@ -3,16 +3,17 @@
 //! Partitions keep their usage as it changes, so a measurement only asks them. A node adds the writes that it has
 //! admitted since (`meter`), and measures again whenever the answer could depend on what those have really added.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use engram_cluster::control::tenancy::{Quota, TenancyChange, root_space};
 use engram_cluster::routing::{CHUNK_RECORDS_MAX, Deadline};
+use engram_core::command::Op;
 use engram_core::device_sync::{Model, Push};
 use engram_core::limits::CONTENT_BYTES_MAX;
 use engram_core::types::Release;
-use engram_proto::convert::{decode_chunk, decode_record};
+use engram_proto::convert::{ChunkBuilder, decode_chunk, decode_record};
 use engram_proto::peer::StatusQuery;
 use engram_proto::peer::read_query::Query;
 use engram_proto::peer::served::Answer;
@@ -29,6 +30,7 @@ use crate::api::Services;
 use crate::api::failure::Failure;
 use crate::api::history::linearizable;
 use crate::api::reads::unfit;
+use crate::api::token::Positions;
 
 const MEASURE_LIMIT: Duration = Duration::from_secs(60);
 /// The pause after a failed measurement, and before a refused write is worth repeating.
@@ -37,6 +39,8 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 const SCAN_PAUSE_FACTOR: u32 = 20;
 /// Terms, vectors, history and the records of sync can make a write this many times larger than it looks.
 const GROWTH_FACTOR: u64 = 16;
+/// Forgets in branches add to history, but should work over quota. They end at this many times the limit of bytes.
+const BRANCH_FORGETS_FACTOR: u64 = 2;
 /// A text may become a chunk or a name for so many of its bytes.
 const TEXT_BYTES_PER_MEMORY: u64 = 128;
 
@@ -79,15 +83,6 @@ impl Need<'_> {
     pub(super) fn pushes_only_removals(&self) -> bool {
         let removes = |record| growth_of_push(record) == Amount::default();
         matches!(self.effect, super::rules::Effect::Write(Growth::Push(record)) if removes(record))
-    }
-}
-
-/// A chunk that does not decode is refused later, with its cause.
-fn growth_of_chunk(chunk: &[u8]) -> Amount {
-    let ops = decode_chunk(chunk, CHUNK_RECORDS_MAX).unwrap_or_default();
-    Amount {
-        memories: ops.iter().filter(|op| op.memory().is_some()).count() as u64,
-        bytes: stored_bytes(ops.len(), chunk.len()),
     }
 }
 
@@ -168,7 +163,11 @@ impl Services {
                 Amount { memories, bytes }
             }
             Growth::Push(record) => growth_of_push(record),
-            Growth::Chunk(chunk) => growth_of_chunk(chunk),
+            Growth::Chunk(chunk) => Box::pin(self.growth_of_chunk(revision, chunk)).await,
+            Growth::Inherited => Amount {
+                memories: 0,
+                bytes: quota.bytes.min(1),
+            },
         };
         if likely == Amount::default() {
             return Ok(None);
@@ -181,13 +180,19 @@ impl Services {
         }
         let meters = &self.inner.access.meters;
         let shared = meters.of(space, quota, &self.router().map().tenancy.quotas);
-        match Box::pin(self.decide(&shared, (space, quota), checked, write)).await {
+        let factor = match growth {
+            Growth::Inherited => BRANCH_FORGETS_FACTOR,
+            _ => 1,
+        };
+        let mut allowed = quota;
+        allowed.bytes = quota.bytes.saturating_mul(factor);
+        match Box::pin(self.decide(&shared, (space, allowed), checked, write)).await {
             Verdict::Admit => Ok(Some(Reservation { shared, write })),
             Verdict::Refuse((used, more, limit, unit)) => Err(AccessFailure::Quota {
                 space: space.to_owned(),
                 used,
                 more,
-                limit,
+                limit: limit / factor,
                 unit,
                 wait: RETRY_PAUSE,
             }
@@ -197,6 +202,38 @@ impl Services {
                 limit: 1,
             }),
         }
+    }
+
+    /// A restore leaves the memories alone that exist, and may send them again. A chunk that does not decode is
+    /// refused later, with its cause.
+    async fn growth_of_chunk(&self, revision: &str, chunk: &[u8]) -> Amount {
+        let ops = decode_chunk(chunk, CHUNK_RECORDS_MAX).unwrap_or_default();
+        let restored = |op: &Op| match op {
+            Op::RestoreMemory(it) | Op::RestoreText(it, _) => Some(it.memory.id.to_string()),
+            _ => None,
+        };
+        let (map, mut existing) = (self.router().map(), BTreeSet::new());
+        if let Some(space) = map.space(revision) {
+            let reading = linearizable(space, self.router().deadline(QUOTA_WAIT));
+            let (ids, positions) = (
+                Vec::from_iter(ops.iter().filter_map(restored)),
+                &mut Positions::default(),
+            );
+            existing = (self.existing(&reading, ids, positions).await).unwrap_or_default();
+        }
+        let (mut new, mut memories) = (ChunkBuilder::default(), 0);
+        for op in ops
+            .iter()
+            .filter(|op| restored(op).is_none_or(|id| !existing.contains(&id)))
+        {
+            new.push(op);
+            memories += u64::from(op.memory().is_some());
+        }
+        let bytes = match new.records() {
+            0 => 0,
+            records => stored_bytes(records, new.finish().len()),
+        };
+        Amount { memories, bytes }
     }
 
     fn estimate(&self, revision: &str, need: &Need<'_>, mut likely: Amount) -> Estimate {

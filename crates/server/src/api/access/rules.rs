@@ -3,6 +3,7 @@
 //! The rules are written in the table of operations, in the terms defined here. The gRPC door calls the rule
 //! for every request, so an operation without one does not compile.
 
+use engram_cluster::control::history::BRANCH_SEPARATOR;
 use engram_core::device_sync::{DeviceId, Model};
 use engram_proto::v1::*;
 use prost::Message;
@@ -56,6 +57,8 @@ pub(super) enum Growth<'a> {
         memories: u64,
         bytes: u64,
     },
+    /// A plain forget in a branch, which copies what the branch has inherited into its history.
+    Inherited,
     /// The record of a device's push, decoded only if the space has a quota.
     Push(&'a [u8]),
     /// The same for a chunk of restored records.
@@ -91,7 +94,7 @@ impl<'a> Need<'a> {
                 Some(record.len() as u64)
             }
             Effect::Administer => self.builds.then_some(0),
-            Effect::Write(Growth::None) | Effect::Read => None,
+            Effect::Write(Growth::None | Growth::Inherited) | Effect::Read => None,
         }
     }
 
@@ -191,6 +194,17 @@ fn reads(space: &str) -> Need<'_> {
 /// A write that is allowed over quota.
 fn changes(space: &str) -> Need<'_> {
     Need::new(Reach::Space(space), Effect::Write(Growth::None))
+}
+
+/// `most`: the memories that it may forget.
+fn forgets(space: &str, purge: bool, most: u64) -> Need<'_> {
+    match !purge && space.contains(BRANCH_SEPARATOR) {
+        true => Need {
+            updates: most,
+            ..Need::new(Reach::Space(space), Effect::Write(Growth::Inherited))
+        },
+        false => changes(space),
+    }
 }
 
 /// What a memory or an association takes at least beyond its bytes in a request: keys, times and index entries.

@@ -24,6 +24,8 @@ pub struct Capture<'a> {
     pub pull: &'a Pull,
     pub release: &'a str,
     pub parallel: usize,
+    /// No spaces were chosen, so one that is dropped meanwhile is left out.
+    pub is_whole: bool,
     /// What it has need not be sent again.
     pub earlier: Option<&'a Manifest>,
 }
@@ -33,10 +35,11 @@ pub type Pulled = BTreeMap<Slice, Vec<PartitionEntry>>;
 
 impl Capture<'_> {
     /// A description takes several calls, and a split or a drop may fall between them.
-    pub async fn describe(&self, name: &str) -> Result<Source, Failure> {
+    /// `None` if the space is left out.
+    pub async fn describe(&self, name: &str) -> Result<Option<Source>, Failure> {
         for _ in 1..DESCRIPTIONS_MAX {
             match Source::describe(&self.pull.client, name, self.release).await {
-                Ok(source) => return Ok(source),
+                Ok(source) => return Ok(Some(source)),
                 Err(PullError::Client(error))
                     if !matches!(error.kind, ErrorKind::NotFound | ErrorKind::Invalid) =>
                 {
@@ -45,24 +48,36 @@ impl Capture<'_> {
                 Err(_) => self.pull.seams.clock.sleep(DESCRIPTION_PAUSE).await,
             }
         }
-        Ok(Source::describe(&self.pull.client, name, self.release).await?)
+        let described = Source::describe(&self.pull.client, name, self.release).await;
+        if described.is_err() && self.is_whole {
+            let spaces = self.pull.client.list_spaces().await?;
+            if spaces.iter().all(|it| it.name != name) {
+                return Ok(None);
+            }
+        }
+        Ok(Some(described?))
     }
 
     /// Leaves in `sources` the descriptions that the result belongs to.
-    pub async fn run(&self, sources: &mut [Source]) -> Result<Pulled, Failure> {
+    pub async fn run(&self, sources: &mut Vec<Source>) -> Result<Pulled, Failure> {
         let (mut pulled, mut merged_rounds) = (Pulled::new(), 0);
         loop {
             if let Some((number, error)) = self.round(sources, &mut pulled).await {
                 let PullError::Client(_) = error else {
                     return Err(error.into());
                 };
-                sources[number] = self.changed(&sources[number]).await.ok_or(error)?;
+                match self.changed(&sources[number]).await.ok_or(error)? {
+                    Some(now) => sources[number] = now,
+                    None => drop(sources.remove(number)),
+                }
                 continue;
             }
             let mut is_settled = true;
             merged_rounds += 1;
             for source in sources.iter_mut().filter(|it| it.has_merge_records()) {
-                let now = self.describe(source.name()).await?;
+                let Some(now) = self.describe(source.name()).await? else {
+                    continue;
+                };
                 let merged = source.merged_since(&now);
                 if merged_rounds >= MERGED_ROUNDS_MAX {
                     source.forget_merges(&merged);
@@ -105,11 +120,11 @@ impl Capture<'_> {
         failure
     }
 
-    /// The space as it is now, if a partition or a state of `before` is gone.
-    async fn changed(&self, before: &Source) -> Option<Source> {
+    /// The space as it is now, if a partition or a state of `before` is gone. `Some(None)` if it is left out.
+    async fn changed(&self, before: &Source) -> Option<Option<Source>> {
         for _ in 0..DESCRIPTIONS_MAX {
             let now = self.describe(before.name()).await.ok()?;
-            if !before.is_part_of(&now) {
+            if now.as_ref().is_none_or(|now| !before.is_part_of(now)) {
                 return Some(now);
             }
             self.pull.seams.clock.sleep(DESCRIPTION_PAUSE).await;

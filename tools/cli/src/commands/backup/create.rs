@@ -18,10 +18,11 @@ use crate::context::ClientArgs;
 use crate::terminal::failure::{Exit, Failure};
 use crate::terminal::progress::{Progress, rate, thousands};
 use engram_backup::{
-    BackupId, BackupWriter, Brought, Contents, Manifest, Pull, PullError, Records, Repository,
-    RepositoryError, SpaceEntry, Stored,
+    BackupId, BackupWriter, Brought, Contents, Manifest, Omission, Pull, PullError, Records,
+    Repository, RepositoryError, SpaceEntry, Stored,
 };
 use engram_seams::Seams;
+use engram_types::state::StateKind;
 
 /// The last backups by name, in which a new one looks for its chunks.
 const EARLIER_BACKUPS_MAX: usize = 16;
@@ -85,11 +86,12 @@ pub async fn run(
         pull: &pull,
         release: &status.release,
         parallel: usize::from(args.parallel),
+        is_whole: args.spaces.is_empty(),
         earlier: earlier.as_ref().and_then(Stored::manifest),
     };
-    let mut sources = Vec::new();
-    for name in chosen(&pull.client, &args.spaces).await? {
-        sources.push(Box::pin(capture.describe(&name)).await?);
+    let (mut names, mut sources) = (chosen(&pull.client, &args.spaces).await?, Vec::new());
+    for name in &names {
+        sources.extend(Box::pin(capture.describe(name)).await?);
     }
     bar.set_length(sources.iter().map(|source| source.records).sum());
     let saving = system::save(&pull.client, &writer, &sources, args.spaces.is_empty());
@@ -102,6 +104,10 @@ pub async fn run(
     system
         .left_out
         .extend(sources.iter().flat_map(Source::omissions));
+    names.retain(|name| sources.iter().all(|it| it.name() != name));
+    let dropped = |name| format!("{name} was dropped during the backup");
+    let omission = |name| Omission::new(StateKind::SpaceSettings.name(), dropped(name));
+    system.left_out.extend(names.into_iter().map(omission));
     let spaces = sources.into_iter().map(|it| it.into_entry(&mut pulled));
     let manifest = Manifest {
         id,

@@ -90,6 +90,15 @@ impl Inventory {
             };
             inventory.counts.insert(kind, count);
         }
+        for space in spaces {
+            let branches = space.branches.iter().flat_map(|it| &it.partitions);
+            let partitions = space.partitions.iter().chain(branches);
+            let count: u64 = partitions.map(|it| it.edges_without_source).sum();
+            if count > 0 {
+                let reason = format!("{count} of {} whose source does not exist", space.name);
+                inventory.omit(StateKind::Association, 0, reason);
+            }
+        }
         inventory
     }
 

@@ -24,6 +24,7 @@ use serde_json::{Value, json};
 pub(super) use encryption::identity_arg;
 pub(super) use restore::restore_parsed;
 pub use restore::{RestoreArgs, restore};
+pub(super) use system::part_args;
 
 use self::session::with_credentials;
 use crate::context::{ClientArgs, DatabaseUse};

@@ -9,7 +9,7 @@ use v1::decay::Law;
 
 use super::history::{Plan, Rebuild};
 use super::inventory::Inventory;
-use super::system::{self, Selection};
+use super::system::{self, Parts, Selection};
 use super::{
     RepositoryArgs, backup_id, checked_chunk, encryption, manifests, session, with_credentials,
 };
@@ -91,21 +91,21 @@ pub async fn restore(
     restore_parsed(args, None, client_args, seams).await
 }
 
-/// `matches` has the option of [`encryption::identity_arg`].
+/// `matches` has the options of [`encryption::identity_arg`] and [`system::part_args`].
 pub async fn restore_parsed(
     args: &RestoreArgs,
     matches: Option<&ArgMatches>,
     client_args: &ClientArgs,
     seams: &Seams,
 ) -> Result<Exit, Failure> {
-    let identities = encryption::identities(matches)?;
+    let (identities, parts) = (encryption::identities(matches)?, Parts::of(matches));
     let place = &args.repository.place;
     session::run(place, client_args, seams, async |interrupt| {
         let repository = place.open_until(seams, interrupt)?;
         Box::pin(restore_from(
             &*repository,
             &identities,
-            args,
+            (args, &parts),
             client_args,
             seams,
         ))
@@ -117,15 +117,15 @@ pub async fn restore_parsed(
 async fn restore_from(
     repository: &dyn Repository,
     identities: &Identities,
-    args: &RestoreArgs,
+    (args, parts): (&RestoreArgs, &Parts),
     client_args: &ClientArgs,
     seams: &Seams,
 ) -> Result<Exit, Failure> {
     let _lock = repository.lock_for_reading()?;
     let backup = stored(args, repository)?.open(repository, identities)?;
     let manifest = &backup.contents.manifest;
-    let spaces = chosen(args, manifest)?;
-    let creations = spaces
+    let mut spaces = chosen(args, manifest)?;
+    let mut creations = spaces
         .iter()
         .map(|space| creation(args, space))
         .collect::<Result<Vec<_>, _>>()?;
@@ -137,7 +137,12 @@ async fn restore_from(
             .collect(),
         is_whole: args.spaces.is_empty(),
     };
-    let system = selection.apply(&backup);
+    let mut system = selection.apply(&backup);
+    parts.narrow(&mut system);
+    if !parts.has_spaces {
+        spaces.clear();
+        creations.clear();
+    }
     check(&backup, &spaces, &system)?;
     let mut inventory = Inventory::of(spaces.iter().copied(), &system);
     if args.dry_run {
@@ -158,17 +163,31 @@ async fn restore_from(
             client.create_space(creation).await?;
         }
         let filled = match plan {
-            None => fill(&client, &backup, space, &name, seams).await,
+            None => {
+                if args.resume {
+                    refuse_purged(&client.describe_space(&name).await?, &name)?;
+                }
+                fill(&client, &backup, space, &name, seams).await
+            }
             Some(plan) => {
                 let rebuild = Rebuild::begin(&client, manifest, plan, &name).await?;
                 let rebuilt = Box::pin(rebuild.run(&backup, seams)).await;
                 rebuilt.map_err(|failure| interrupted(failure, &name))
             }
         };
-        restored.push(filled.map_err(|failure| resumable(failure, manifest))?);
+        let failed = |mut failure: Failure| {
+            if failure.code == "QUOTA_EXCEEDED" {
+                failure.next = format!("engram quota {name} --memories none --bytes none");
+            }
+            resumable(failure, manifest)
+        };
+        restored.push(filled.map_err(failed)?);
     }
     let rest = Box::pin(system::restore(&client, &backup, &system, &mut inventory)).await;
     rest.map_err(|mut failure| {
+        if !parts.has_spaces {
+            return failure;
+        }
         failure.message +=
             "; the spaces are restored, but not all keys, quotas, schedules and devices";
         resumable(failure, manifest)
@@ -371,6 +390,21 @@ async fn refuse_existing(
             Err(Failure::new(Exit::Refused, message, next))
         }
     }
+}
+
+/// Resuming would bring back what was purged since the restore began.
+pub(super) fn refuse_purged(space: &v1::DescribeSpaceResponse, name: &str) -> Result<(), Failure> {
+    let mut replicas = space.partitions.iter().flat_map(|it| &it.replicas);
+    if replicas.all(|it| it.purge_last == 0) {
+        return Ok(());
+    }
+    let message = format!(
+        "space {name:?} has had a purge, which this restore would undo; it was left unchanged"
+    );
+    let next = format!(
+        "--only KIND to add keys, quotas, schedules or devices; --space {name} --as NEW-NAME for the records"
+    );
+    Err(Failure::new(Exit::Refused, message, next))
 }
 
 /// Whoever calls it says what to try after a failure.

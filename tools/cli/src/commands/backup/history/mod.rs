@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 pub use self::plan::Plan;
 use self::plan::{Line, Pin};
 use self::writer::Writer;
-use super::restore::Restored;
+use super::restore::{Restored, refuse_purged};
 use crate::terminal::failure::{Exit, Failure};
 use crate::terminal::progress::Progress;
 
@@ -64,12 +64,14 @@ impl<'a> Rebuild<'a> {
             existing: revisions(client, name).await?,
             is_finished: false,
         };
+        let described = client.describe_space(name).await?;
         let marked = rebuild.marker.as_ref().map(|tag| format!("{name}:{tag}"));
         if marked.is_some_and(|tag| rebuild.existing.contains(&tag)) {
+            refuse_purged(&described, name)?;
             return Ok(rebuild);
         }
-        let described = client.describe_space(name).await?;
         if rebuild.existing.is_empty() && described.memories + described.edges == 0 {
+            refuse_purged(&described, name)?;
             if let Some(marker) = &rebuild.marker {
                 client.space(name).create_tag(marker).await?;
             }

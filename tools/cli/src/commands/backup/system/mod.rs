@@ -3,12 +3,14 @@
 //! What must hold: only a refusal that repeating cannot overcome leaves something out, and the command
 //! then says so. Any other failure ends the command.
 
+mod parts;
 mod restore;
 mod save;
 
 use engram_backup::KeyEntry;
 use engram_client::{Error, ErrorKind};
 
+pub use self::parts::{Parts, part_args};
 pub use self::restore::{Selection, restore};
 pub use self::save::save;
 
@@ -27,7 +29,7 @@ pub fn unless_refused<T>(answer: Result<T, Error>) -> Result<Result<T, String>, 
             format!("an admin of all spaces is needed ({})", error.message)
         }
         (_, "TOKEN_FILE_REQUIRED") => {
-            "the cluster has no token file; start it with --token-file, then repeat the restore with --id ID --resume"
+            "the cluster has no token file; start it with --token-file, then repeat the restore with --only keys"
                 .to_owned()
         }
         (_, "KEY_EXISTS") => error.message.clone(),

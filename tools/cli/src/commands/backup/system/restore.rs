@@ -68,6 +68,11 @@ impl Selection<'_> {
                 );
                 (line.devices, line.sync_records) = (0, Vec::new());
             }
+            // A copy is often made to get back what the schedule has forgotten.
+            if new_name != *name && line.schedule.take_if(|it| it.forgets()).is_some() {
+                let why = format!("that of {name} would forget episodes in {new_name} at once");
+                omit(StateKind::Schedule, why);
+            }
             lines.insert(new_name, line);
         }
         let kept = self.names.iter().filter(|(old, new)| old == new);

@@ -64,6 +64,13 @@ fn or_none<T: Default>(answer: Result<T, Error>) -> Result<T, Error> {
     }
 }
 
+fn or_gone<T>(answer: Result<Option<T>, Error>) -> Result<Option<T>, Error> {
+    match answer {
+        Err(error) if error.kind == ErrorKind::NotFound => Ok(None),
+        answer => answer,
+    }
+}
+
 async fn save_devices(
     space: &SpaceClient,
     writer: &BackupWriter,
@@ -71,7 +78,7 @@ async fn save_devices(
 ) -> Result<Result<(), String>, Failure> {
     let mut after = HubRecordsAfter::default();
     loop {
-        let page = match unless_refused(space.hub_records(&mut after).await)? {
+        let page = match unless_refused(or_gone(space.hub_records(&mut after).await))? {
             Ok(Some(page)) => page,
             ended => return Ok(ended.map(drop)),
         };
