@@ -12,11 +12,12 @@ use engram_types::device_sync::{
     DeviceRead, Fetch, HubRead, Page, Pending, Places, Pull, Push, Pushed, Receive, Received,
     SyncCommand, SyncOutcome, Tick, Ticks, Verdict,
 };
-use engram_types::limits::LIST_LIMIT_MAX;
+use engram_types::limits::{LIST_LIMIT_MAX, SYNC_PAGE_ITEMS_MAX};
 use engram_types::model::{EdgeKey, MemoryHash};
 use futures::FutureExt as _;
 use futures::future::{OptionFuture, try_join, try_join3};
 
+use self::documents::Change;
 pub(super) use self::documents::{CONTESTED_MAX, settle};
 use self::successors::Unsent;
 use super::calls::Method;
@@ -53,6 +54,8 @@ enum Scope {
     BeforeRecreated,
     /// The tombstones of purged memories.
     Purges,
+    /// The tombstones that leave the hub's documents whole.
+    Removals,
 }
 
 pub(super) struct Round<'a> {
@@ -64,8 +67,8 @@ pub(super) struct Round<'a> {
     has_pushed: bool,
     /// Where a finished pull ended, and the pushes that it has passed.
     pulled: Option<(Places, Vec<u64>)>,
-    /// The pending changes that may be of documents; `true` for the first of several chunks.
-    changed: BTreeMap<MemoryHash, bool>,
+    /// The pending changes that may be of documents.
+    changed: BTreeMap<MemoryHash, Change>,
     /// Contested documents for which the registration has no room.
     unnoted: Mutex<BTreeSet<MemoryHash>>,
     unsent: Unsent,
@@ -223,6 +226,21 @@ impl<'a> Round<'a> {
     }
 
     pub async fn push(&mut self) -> Result<(), Error> {
+        match Box::pin(self.push_all()).await {
+            // The hub refuses a page as a whole, so the removals that would make room have not arrived.
+            Err(error) if matches!(error.code.as_str(), "QUOTA_EXCEEDED" | "DISK_FULL") => {
+                let before = self.report.pushed_memories;
+                Box::pin(self.push_passes(Scope::Removals)).await?;
+                if self.report.pushed_memories == before {
+                    return Err(error);
+                }
+                Box::pin(self.push_all()).await
+            }
+            outcome => outcome,
+        }
+    }
+
+    async fn push_all(&mut self) -> Result<(), Error> {
         // The hub purges the chunks that it has of such a document, so the new ones must be there first.
         if Box::pin(self.pull_purges()).await? {
             Box::pin(self.push_passes(Scope::BeforeRecreated)).await?;
@@ -260,6 +278,9 @@ impl<'a> Round<'a> {
         let (mut page, mut next) = self.pending(ticks).await?;
         loop {
             scope.narrow(&mut page);
+            if scope == Scope::Removals {
+                Box::pin(self.keep_documents_whole(&mut page)).await?;
+            }
             let count = page.memories.len() + page.edges.len();
             let reading = OptionFuture::from(page.has_more.then(|| self.pending(&next)));
             let all = try_join3(
@@ -340,6 +361,22 @@ impl<'a> Round<'a> {
     async fn read_hub(&self, read: HubRead) -> Result<(Page, Places, bool), Error> {
         let call = (self.linked.link.device, &self.linked.model, read);
         self.hub.exchange(Method::Pull, &call).await
+    }
+
+    /// The hub's states, whatever the device's filter.
+    async fn fetch(&self, mut wanted: Fetch) -> Result<Page, Error> {
+        let mut found = Page::default();
+        while !wanted.is_empty() {
+            let mut fetch = Fetch::default();
+            let rest = |all: usize| all.saturating_sub(SYNC_PAGE_ITEMS_MAX / 2);
+            fetch.memories = wanted.memories.split_off(rest(wanted.memories.len()));
+            fetch.edges = wanted.edges.split_off(rest(wanted.edges.len()));
+            let (page, ..) = self.read_hub(HubRead::Fetch(fetch)).await?;
+            found.memories.extend(page.memories);
+            found.edges.extend(page.edges);
+            wanted.append(page.rest);
+        }
+        Ok(found)
     }
 
     /// Applies an answer, and all that the device has to fetch because of it.

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::sync::{MutexGuard, PoisonError};
 
+use engram_types::derivation::Derivation;
 use engram_types::device_sync::{Fetch, HubRead, MemoryState, Page, Pending, SyncCommand};
 use engram_types::history::Policy;
 use engram_types::limits::SYNC_PAGE_ITEMS_MAX;
@@ -17,6 +18,13 @@ use crate::memories::SpaceClient;
 /// Documents that a registration notes until they are settled. With more it would be too long, so only the sync
 /// that has found the others knows of them, and then their conflicts.
 pub(in crate::sync) const CONTESTED_MAX: usize = 8_192;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Change {
+    Removal,
+    OnlyChunk,
+    FirstOfSeveralChunks,
+}
 
 pub(super) fn lacking_chunks(documents: &[String]) -> Error {
     let message = format!(
@@ -56,10 +64,34 @@ pub(in crate::sync) async fn settle(
 impl Round<'_> {
     pub(super) fn note_changed(&mut self, page: &Pending) {
         for state in page.memories.iter().map(|it| &it.state) {
-            if state.image.is_none() || state.document().is_some() {
-                (self.changed).insert(state.hash, state.begins_long_document());
-            }
+            let change = match state.document() {
+                None if state.image.is_some() => continue,
+                None => Change::Removal,
+                Some(_) if state.begins_long_document() => Change::FirstOfSeveralChunks,
+                Some(_) => Change::OnlyChunk,
+            };
+            self.changed.insert(state.hash, change);
         }
+    }
+
+    /// Takes the chunks and names out of a page of tombstones that a document on the hub needs until its new
+    /// text arrives.
+    pub(super) async fn keep_documents_whole(&self, page: &mut Pending) -> Result<(), Error> {
+        if self.changed.values().all(|it| *it == Change::Removal) {
+            return Ok(());
+        }
+        let mut fetch = Fetch::default();
+        let forgotten = page.memories.iter().filter(|it| it.state.purge().is_none());
+        (fetch.memories).extend(forgotten.map(|it| (it.state.hash, it.state.slot)));
+        let is_needed = |state: &&MemoryState| match state.derivation() {
+            Some(Derivation::Chunk(id)) => self.changed.get(&id.hash()) != Some(&Change::Removal),
+            Some(Derivation::Name) => true,
+            Some(Derivation::Semantic(_)) | None => false,
+        };
+        let theirs = self.fetch(fetch).await?.memories;
+        let needed = BTreeSet::from_iter(theirs.iter().filter(is_needed).map(|it| it.hash));
+        page.memories.retain(|it| !needed.contains(&it.state.hash));
+        Ok(())
     }
 
     /// Adds the names that the hub's versions of changed documents link to. If such a version loses, the
@@ -88,7 +120,9 @@ impl Round<'_> {
     /// Comes before the device applies the states, so that an interrupted sync leaves a note.
     pub(super) async fn note_contested(&self, states: &[MemoryState]) -> Result<(), Error> {
         let is_contested = |state: &&MemoryState| {
-            let is_long = |ours: &bool| *ours || state.begins_long_document();
+            let is_long = |ours: &Change| {
+                *ours == Change::FirstOfSeveralChunks || state.begins_long_document()
+            };
             !state.is_outside && self.changed.get(&state.hash).is_some_and(is_long)
         };
         let contested = BTreeSet::from_iter(states.iter().filter(is_contested).map(|it| it.hash));

@@ -42,6 +42,10 @@ impl Scope {
         match self {
             Self::All => {}
             Self::BeforeRecreated => page.memories.retain(|it| !is_recreated_document(&it.state)),
+            Self::Removals => {
+                page.edges.clear();
+                page.memories.retain(|it| it.state.image.is_none());
+            }
             Self::Purges => {
                 page.edges.clear();
                 (page.memories).retain(|it| it.state.purge().is_some_and(|it| !it.is_recreated));

@@ -12,11 +12,9 @@ use engram_types::derivation::{
     CONSOLIDATION_SOURCE, Derivation, REPLACES, SEMANTIC_PREFIX, predecessors_in, semantic_filter,
     successor_filter,
 };
-use engram_types::device_sync::{
-    EdgeOp, Fetch, HubRead, MemoryState, Page, Pending, PushedMemory, Seen,
-};
+use engram_types::device_sync::{EdgeOp, Fetch, MemoryState, Pending, PushedMemory, Seen};
 use engram_types::edges::SOURCE;
-use engram_types::limits::{LIST_LIMIT_MAX, SYNC_PAGE_ITEMS_MAX};
+use engram_types::limits::LIST_LIMIT_MAX;
 use engram_types::model::{EdgeKey, HashSlot, MemoryHash, Relation, Value};
 use engram_types::text::document::PROPERTY;
 
@@ -409,21 +407,5 @@ impl Round<'_> {
             }
         }
         Ok(())
-    }
-
-    /// The hub's states, whatever the device's filter.
-    async fn fetch(&self, mut wanted: Fetch) -> Result<Page, Error> {
-        let mut found = Page::default();
-        while !wanted.is_empty() {
-            let mut fetch = Fetch::default();
-            let rest = |all: usize| all.saturating_sub(SYNC_PAGE_ITEMS_MAX / 2);
-            fetch.memories = wanted.memories.split_off(rest(wanted.memories.len()));
-            fetch.edges = wanted.edges.split_off(rest(wanted.edges.len()));
-            let (page, ..) = self.read_hub(HubRead::Fetch(fetch)).await?;
-            found.memories.extend(page.memories);
-            found.edges.extend(page.edges);
-            wanted.append(page.rest);
-        }
-        Ok(found)
     }
 }

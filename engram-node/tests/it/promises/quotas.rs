@@ -3,7 +3,10 @@
 use engram_client::{Error, SpaceClient, types as v1};
 use serde_json::Value;
 
+use super::derivation::{add_document, new_section};
+use crate::db::Db;
 use crate::rig::{LIMIT, Rig, command, rig};
+use crate::sync::device;
 
 const NAME: &str = "tenant";
 const TEXT_BYTES: u64 = 50_000;
@@ -182,4 +185,57 @@ async fn concurrent_batches_stop_at_the_quota() {
     assert_eq!(importer.stored(), 2 * BATCH);
     assert!(error.is_partial(), "{error}");
     assert!(!error.to_string().contains("unknown"), "{error}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn forgets_in_branches_cannot_multiply_the_usage() {
+    let (rig, space) = tenant("--dimension 2", &format!("--bytes {QUOTA_BYTES}")).await;
+    for id in ["a", "b", "c", "d"] {
+        space.remember(large(id, 1)).await.expect("admitted");
+    }
+    for number in 0..8 {
+        run(&rig, &format!("branch create tenant b{number}"));
+    }
+    let mut admitted = Vec::new();
+    for number in 0..8 {
+        let branch = rig
+            .client
+            .with_deadline(LIMIT)
+            .space(format!("{NAME}@b{number}"));
+        for id in ["a", "b", "c", "d"] {
+            admitted.push(is_admitted(branch.forget(id).await));
+        }
+    }
+    assert!(
+        admitted[..8].iter().all(|it| *it),
+        "forgets work over quota: {admitted:?}"
+    );
+    assert!(part(&rig, "branches") < 2 * QUOTA_BYTES, "{}", bytes(&rig));
+    run(&rig, "forget tenant@b7 a --purge");
+    run(&rig, "forget tenant b");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_removals_of_a_device_make_room_for_its_writes() {
+    let rig = rig(1, 1, &[]).await;
+    let hub = Db::of(&rig);
+    hub.run(
+        "space create s --keywords --partitions 1\n remember s one --id a\n remember s two --id b",
+    );
+    add_document(&hub, "s", &new_section("Lisbon"));
+    let laptop = device(&hub, "s", "--name laptop");
+    let used = hub.json("quota s")["memories"]["used"].take();
+    hub.run(&format!("quota s --memories {used}"));
+    laptop.run("sync all s\n remember s three --id c");
+    assert_eq!(laptop.error("sync all s", 4)["code"], "QUOTA_EXCEEDED");
+    laptop.run("forget s a\n sync all s");
+    assert_eq!(hub.ids("s"), laptop.ids("s"));
+
+    // The new text does not fit, so the hub must keep all of the old one.
+    let mut expected = hub.ids("s");
+    expected.retain(|id| id != "b");
+    add_document(&laptop, "s", &new_section("Porto"));
+    laptop.run("forget s b --purge");
+    assert_eq!(laptop.error("sync all s", 4)["code"], "QUOTA_EXCEEDED");
+    assert_eq!(hub.ids("s"), expected);
 }
