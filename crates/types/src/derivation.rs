@@ -16,6 +16,8 @@ pub const EPISODES: &str = "episodes";
 pub const DOCUMENTS: &str = "documents";
 /// The label of semantic memories.
 pub const SEMANTIC_LABEL: &str = "engram:semantic";
+/// The relation from an episode to its semantic memory.
+pub const INSTANCE_OF: &str = "instance_of";
 /// The property `source` of the associations that consolidation writes.
 pub const CONSOLIDATION_SOURCE: &str = "engram:consolidation";
 /// The property of a semantic memory that a purge has put in the place of others, its predecessors. It has the

@@ -27,7 +27,7 @@ pub const SEMANTIC_LABEL: &str = crate::derivation::SEMANTIC_LABEL;
 /// Begins the id of every semantic memory.
 pub const SEMANTIC_PREFIX: &str = crate::derivation::SEMANTIC_PREFIX;
 /// The relation from an episode to its semantic memory.
-pub const INSTANCE_OF: &str = "instance_of";
+pub const INSTANCE_OF: &str = crate::derivation::INSTANCE_OF;
 
 /// What is consolidated, and how. Field order is part of the cluster map's format.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

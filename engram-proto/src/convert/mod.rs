@@ -3,6 +3,7 @@
 //! [`DecodeError`] that names the part, never a default.
 
 mod backup;
+mod consolidation;
 mod history;
 mod log;
 #[cfg(feature = "peer")]
@@ -15,6 +16,8 @@ mod walk;
 use engram_types::model::{EmbeddingError, MemoryIdError, Release};
 
 pub use backup::{ChunkBuilder, decode_chunk};
+#[doc(hidden)]
+pub use consolidation::is_as_consolidated;
 pub use history::{
     change_to_api, choice_from_api, conflict_to_api, decode_record, difference_to_api,
     encode_record, policy_from_api,

@@ -15,8 +15,8 @@ use super::{Link, Linked, Method, Round};
 use crate::error::{Error, ErrorKind};
 use crate::memories::SpaceClient;
 
-/// Documents that a registration notes until they are settled. With more it would be too long, so only the sync
-/// that has found the others knows of them, and then their conflicts.
+/// Documents that a registration notes until they are settled. With more it would be too long. The sync that finds
+/// further ones keeps them in memory, and `resolve` finds them by their conflicts.
 pub(in crate::sync) const CONTESTED_MAX: usize = 8_192;
 
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -7,14 +7,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use engram_proto::convert::is_as_consolidated;
 use engram_proto::v1;
 use engram_types::derivation::{
     CONSOLIDATION_SOURCE, Derivation, REPLACES, SEMANTIC_PREFIX, predecessors_in, semantic_filter,
     successor_filter,
 };
-use engram_types::device_sync::{EdgeOp, Fetch, MemoryState, Pending, PushedMemory, Seen};
+use engram_types::device_sync::{
+    Addition, EdgeOp, Fetch, MemoryState, Pending, PushedMemory, Seen,
+};
 use engram_types::edges::SOURCE;
-use engram_types::limits::LIST_LIMIT_MAX;
 use engram_types::model::{EdgeKey, HashSlot, MemoryHash, Relation, Value};
 use engram_types::text::document::PROPERTY;
 
@@ -24,6 +26,8 @@ use crate::memories::SpaceClient;
 
 /// A successor inherits this many associations in each direction.
 const INHERITED_EDGES: u32 = 10_000;
+/// Memories that one read fetches, so that its answer fits a message.
+const MEMORIES_PER_READ: usize = 128;
 
 /// The pending changes that a successor on either side may concern.
 #[derive(Default)]
@@ -161,16 +165,6 @@ impl Relative {
     }
 }
 
-fn is_as_consolidated(edge: &v1::Edge) -> bool {
-    let source = edge.properties.get(SOURCE).cloned();
-    let source = source.and_then(|it| Value::try_from(it).ok());
-    edge.stored_evidence.unwrap_or(edge.evidence) == 1.0 && is_consolidation(source.as_ref())
-}
-
-fn is_consolidation(source: Option<&Value>) -> bool {
-    matches!(source, Some(Value::Text(source)) if source == CONSOLIDATION_SOURCE)
-}
-
 async fn relatives(side: &SpaceClient, filter: String) -> Result<Vec<Relative>, Error> {
     let mut found = Vec::new();
     visit_matches(side, filter, |memory| found.extend(Relative::of(memory))).await?;
@@ -194,7 +188,7 @@ impl<'a> Lines<'a> {
 
 async fn existing(side: &SpaceClient, ids: &BTreeSet<String>) -> Result<BTreeSet<String>, Error> {
     let mut found = BTreeSet::new();
-    for part in Vec::from_iter(ids.iter().cloned()).chunks(LIST_LIMIT_MAX / 8) {
+    for part in Vec::from_iter(ids.iter().cloned()).chunks(MEMORIES_PER_READ) {
         let request = v1::GetRequest {
             ids: part.to_vec(),
             ..Default::default()
@@ -364,48 +358,56 @@ impl Round<'_> {
         Ok(())
     }
 
-    /// Of an association that both sides have given to one semantic memory, only the copy with more evidence
-    /// is to count. This changes the operations that carry the device's copies.
+    /// An association that both sides have given to one semantic memory is to count once. The hub's copy stays,
+    /// unless a user has given the device's more evidence. This changes the operations that carry the device's.
     pub(super) async fn count_copies_once(&self, ops: &mut [EdgeOp]) -> Result<(), Error> {
-        let is_copy = |op: &EdgeOp| {
-            let Some((addition, sums)) =
-                op.addition.as_ref().and_then(|it| Some((it, it.evidence?)))
-            else {
-                return false;
-            };
-            let created = [op.key.from, op.key.to].map(|end| self.successors.get(&end));
-            let is_inherited = created
-                .into_iter()
-                .flatten()
-                .any(|it| sums.newest.millis() <= *it);
-            let is_consolidated =
-                sums.count == 1 && is_consolidation(addition.properties.get(SOURCE));
-            op.removal.is_none() && !addition.is_initial && (is_inherited || is_consolidated)
-        };
-        let mut copies = Vec::from_iter(ops.iter_mut().filter(|op| is_copy(op)));
+        let mut copies = Vec::from_iter(ops.iter_mut().filter(|op| self.is_copy(op)));
         let mut fetch = Fetch::default();
         (fetch.edges).extend(copies.iter().map(|op| (op.key.clone(), op.slot)));
         let shared = self.fetch(fetch).await?.edges.into_iter();
         let theirs = BTreeMap::from_iter(
-            shared.filter_map(|it| Some((it.key.clone(), (it.tick, it.image()?)))),
+            shared.filter_map(|it| Some((it.key.clone(), (it.tick, it.image()?.evidence)))),
         );
         for op in &mut copies {
-            let (Some((tick, theirs)), Some(addition)) = (theirs.get(&op.key), &mut op.addition)
+            let (Some(&(pulled, theirs)), Some(ours)) = (theirs.get(&op.key), &mut op.addition)
             else {
                 continue;
             };
-            if addition
-                .evidence
-                .is_some_and(|ours| ours.sum_c > theirs.evidence.sum_c)
+            if !adds_as_consolidated(ours)
+                && ours.evidence.is_some_and(|it| it.sum_c > theirs.sum_c)
             {
                 op.removal = Some(Seen {
-                    pulled: *tick,
+                    pulled,
                     ..Seen::default()
                 });
             } else {
-                addition.evidence = None;
+                ours.evidence = None;
             }
         }
         Ok(())
     }
+
+    /// Whether it adds what consolidation has written, or what a successor has inherited.
+    fn is_copy(&self, op: &EdgeOp) -> bool {
+        let is_plain = |it: &&Addition| op.removal.is_none() && !it.is_initial;
+        let Some(addition) = op.addition.as_ref().filter(is_plain) else {
+            return false;
+        };
+        let is_older = |created: &u64| {
+            addition
+                .evidence
+                .is_some_and(|it| it.newest.millis() <= *created)
+        };
+        let ends = [op.key.from, op.key.to];
+        adds_as_consolidated(addition)
+            || ends
+                .iter()
+                .filter_map(|it| self.successors.get(it))
+                .any(is_older)
+    }
+}
+
+fn adds_as_consolidated(addition: &Addition) -> bool {
+    addition.evidence.is_some_and(|it| it.count == 1)
+        && matches!(addition.properties.get(SOURCE), Some(Value::Text(it)) if it == CONSOLIDATION_SOURCE)
 }

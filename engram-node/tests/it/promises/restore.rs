@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use engram_core::storage::RocksOptions;
 use engram_node::harness::processes::{Fate, LocalCluster};
+use engram_node::harness::wait::until;
 use engram_node::seams::os;
 use engram_node::security::{Role, tokens};
 use serde_json::{Value, json};
@@ -300,9 +301,14 @@ fn what_a_restore_left_out_is_added_without_records_and_no_resume_undoes_a_purge
         [1, 0]
     );
     assert_eq!(db.ids("s"), ["k"]);
-    assert!(db.json("quota s").to_string().contains("50"));
-    let schedule = db.output("consolidate s --show-schedule").stdout;
-    assert!(!String::from_utf8_lossy(&schedule).contains("86400000"));
+    assert_eq!(db.json("quota s")["memories"]["limit"], 50);
+    let has_schedule = || {
+        let shown = db.output("consolidate s --show-schedule").stdout;
+        String::from_utf8_lossy(&shown).contains("86400000")
+    };
+    assert!(!has_schedule());
+    db.run("restore r --only schedules");
+    assert!(has_schedule());
 }
 
 #[test]
@@ -394,11 +400,10 @@ impl Drop for StoppedBackup {
 
 async fn wait_until(limit: Duration, holds: impl Fn() -> bool) {
     let clock = os::seams(RocksOptions::default()).clock.clone();
-    let deadline = clock.monotonic() + limit;
-    while !holds() {
-        assert!(clock.monotonic() < deadline, "not within {limit:?}");
-        clock.sleep(Duration::from_millis(1)).await;
-    }
+    let held = until(&*clock, limit, "it did not happen", async || {
+        holds().then_some(())
+    });
+    held.await.expect("in time");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

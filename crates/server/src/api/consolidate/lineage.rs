@@ -10,9 +10,10 @@ use engram_core::command::{Op, Remember};
 use engram_core::consolidate::{INSTANCE_OF, Member};
 use engram_core::derivation::{REPLACES, predecessors_in, predecessors_value, successor_filter};
 use engram_core::types::{HashSlot, MemoryHash, Value};
+use engram_proto::convert::is_as_consolidated;
 use engram_proto::v1;
 
-use super::stored::{is_as_consolidated, record_of};
+use super::stored::record_of;
 use crate::api::derived::{Spared, key_of, removal_of, restoration_of};
 use crate::api::failure::Failure;
 use crate::api::history::{MergeSides, linearizable};

@@ -49,15 +49,6 @@ pub(super) fn member_of(memory: &v1::Memory, within: &str) -> Result<Member, Inp
     Ok(Member::new(id, owner.as_ref(), content, vector))
 }
 
-/// Whether the association is as [`Present::edges`] wrote it.
-pub(super) fn is_as_consolidated(edge: &v1::Edge) -> bool {
-    let source = edge.properties.get(SOURCE).cloned().map(Value::try_from);
-    edge.relation == INSTANCE_OF
-        && edge.evidence == 1.0
-        && edge.properties.len() == 1
-        && matches!(source, Some(Ok(Value::Text(source))) if source == CONSOLIDATION_SOURCE)
-}
-
 /// Members that are still stored as they were, and what follows from them.
 pub(super) struct Present<'a> {
     pub members: Vec<Member>,

@@ -12,12 +12,13 @@ use engram_core::command::{Op, OpOutcome, Rejection, Remember};
 use engram_core::consolidate::{Member, Record};
 use engram_core::planted;
 use engram_core::types::MemoryId;
+use engram_proto::convert::is_as_consolidated;
 use engram_proto::v1;
 
 use super::lineage::name_predecessors;
 use super::purge::{expected_at, is_staged, purge_at};
 use super::settle::applied;
-use super::stored::{ById, Present, creation, is_as_consolidated, owner_of, record_of};
+use super::stored::{ById, Present, creation, owner_of, record_of};
 use crate::api::Services;
 use crate::api::derived::copy_of;
 use crate::api::failure::{Failure, InputError};
