@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use engram_core::keys;
 use engram_core::partition::Partition;
-use engram_core::storage::{Batch, Durability, Family, Storage, StorageError};
+use engram_core::storage::{Batch, Durability, Family, Storage, StorageError, WritePosition};
 use engram_core::types::{PartitionId, Sequence};
 use parking_lot::Mutex;
 
@@ -20,6 +20,8 @@ pub struct Cleared {
     /// Held while they change, so that readers do not wait for the disk.
     changing: Mutex<()>,
     removals: AtomicU64,
+    /// Views from before this write position keep deleted records in the files, and something waits for that to end.
+    awaited: AtomicU64,
 }
 
 fn key(partition: PartitionId) -> Vec<u8> {
@@ -90,5 +92,16 @@ impl Cleared {
     /// To be called after the deletion was written.
     pub(crate) fn note_removal(&self) {
         self.removals.fetch_add(1, Ordering::AcqRel);
+    }
+
+    /// Tells background work that its views from before `position` hold up an erasure or the freeing of disk space.
+    pub(crate) fn await_views(&self, position: WritePosition) {
+        self.awaited.fetch_max(position.0, Ordering::AcqRel);
+    }
+
+    /// Whether something waits for the end of a view that was taken at `position`.
+    #[must_use]
+    pub fn awaits_view(&self, position: WritePosition) -> bool {
+        position.0 < self.awaited.load(Ordering::Acquire)
     }
 }

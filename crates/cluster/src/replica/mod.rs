@@ -32,7 +32,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use engram_core::command::OverlayDelta;
 use engram_core::keys;
 use engram_core::partition::{OpenError, Parents, Partition, PartitionOptions};
-use engram_core::storage::{Batch, Durability, Family, Storage, StorageError};
+use engram_core::storage::{Batch, Durability, Family, Storage, StorageError, WritePosition};
 use engram_core::types::{GroupId, Hlc, PartitionId, Release, Sequence};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::Notify;
@@ -210,6 +210,11 @@ impl Replicas {
         &self.shared.storage
     }
 
+    #[must_use]
+    pub fn write_position(&self) -> WritePosition {
+        self.storage().write_position()
+    }
+
     /// Purges of which nothing is left here.
     #[must_use]
     pub fn cleared(&self) -> &Cleared {
@@ -333,6 +338,7 @@ impl Shared {
     /// Blocks. Removes the cache file and the links' file; a left-over is harmless, since ids are never reused.
     fn remove_files(&self, partition: PartitionId) {
         self.cleared.note_removal();
+        self.cleared.await_views(self.storage.write_position());
         self.caches.remove(partition);
         if let Err(error) = self.seams.disk.remove_file(&self.index_file(partition)) {
             tracing::warn!(%partition, %error, "cannot remove an index file");

@@ -315,6 +315,7 @@ impl Reclaimer {
 
     async fn rewrite_store(&self) -> Result<(), String> {
         let upto = self.storage().write_position();
+        self.replicas.cleared().await_views(upto);
         for _ in 0..PINNED_ATTEMPTS {
             let rewrite = move |this: &Self| {
                 (this.storage()).reclaim(&Family::ALL.map(StoredRange::whole), upto)

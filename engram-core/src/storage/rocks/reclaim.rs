@@ -16,6 +16,35 @@ const WAL_WORTH_DIVISOR: u64 = 4;
 const WAL_WORTH_BYTES_MIN: u64 = 2 << 20;
 /// Ranges of a family that are compacted one by one. More are compacted as one.
 const COMPACTIONS_MAX: usize = 32;
+/// The compaction of a whole family was futile if it freed less than this share.
+const FUTILE_DIVISOR: u64 = 8;
+/// Most rounds that a family is left alone after a futile compaction.
+const ROUNDS_SKIPPED_MAX: u32 = 128;
+
+/// Small records that come and go count as many deletions, though they take little room. While writes go on, each
+/// futile compaction of a whole family doubles the time until the next.
+#[derive(Clone, Copy, Default)]
+struct Backoff {
+    rounds: u32,
+    left: u32,
+}
+
+impl Backoff {
+    fn skips_round(&mut self) -> bool {
+        let skips = self.left > 0;
+        self.left -= u32::from(skips);
+        skips
+    }
+
+    fn note(&mut self, bytes_before: u64, bytes_after: u64) {
+        let is_futile = bytes_before.saturating_sub(bytes_after) < bytes_before / FUTILE_DIVISOR;
+        self.rounds = match is_futile {
+            true => (self.rounds * 2).clamp(4, ROUNDS_SKIPPED_MAX),
+            false => 0,
+        };
+        self.left = self.rounds;
+    }
+}
 
 /// What [`Shared::tidy`] remembers. A store that was just opened counts as having deleted.
 #[derive(Default)]
@@ -30,6 +59,8 @@ pub struct Tidiness {
     sequence: AtomicU64,
     /// Replaced tables that a scan kept on the disk at the end of the last [`Shared::reclaim`].
     kept: Mutex<Vec<PathBuf>>,
+    /// By the name of the family.
+    backoffs: Mutex<BTreeMap<&'static str, Backoff>>,
     /// Held during compactions, which would compete for the reserve.
     turn: Mutex<()>,
 }
@@ -252,24 +283,36 @@ impl Shared {
             state.is_searched.store(false, Ordering::Relaxed);
         }
         if !state.is_searched.swap(true, Ordering::Relaxed) {
-            let searched = Family::ALL.into_iter().try_for_each(|it| self.collect(it));
+            let collect = |family| self.collect(family, now == earlier);
+            let searched = Family::ALL.into_iter().try_for_each(collect);
             searched.inspect_err(|_| state.is_searched.store(false, Ordering::Relaxed))?;
         }
         self.measure();
         Ok(())
     }
 
-    fn collect(&self, family: Family) -> Result<(), StorageError> {
+    fn collect(&self, family: Family, is_idle: bool) -> Result<(), StorageError> {
         let garbage = self.garbage(family)?;
         if garbage.is_empty() {
             return Ok(());
         }
         // The next round looks again: a view or a lack of room may keep some of it.
         self.tidiness.is_searched.store(false, Ordering::Relaxed);
+        let is_whole = garbage == [StoredRange::whole(family)];
+        let mut backoffs = self.tidiness.backoffs.lock();
+        let backoff = backoffs.entry(family.name()).or_default();
+        if is_whole && !is_idle && backoff.skips_round() {
+            return Ok(());
+        }
         // The compaction flushes the family first.
         let memtables = self.property(family, "rocksdb.cur-size-all-mem-tables");
         if self.reserve.lend(memtables.min(self.unflushed_bytes())) {
+            let bytes = || self.property(family, "rocksdb.live-sst-files-size");
+            let before = bytes();
             self.compact(family, &garbage)?;
+            if is_whole {
+                backoff.note(before, bytes());
+            }
         }
         Ok(())
     }
@@ -300,4 +343,22 @@ fn joined(
         }
     }
     joined
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn rounds_skipped(backoff: &mut Backoff, bytes_after: u64) -> usize {
+        backoff.note(1_000, bytes_after);
+        std::iter::from_fn(|| backoff.skips_round().then_some(())).count()
+    }
+
+    #[test]
+    fn futile_compactions_become_rare_until_one_frees_room() {
+        let mut backoff = Backoff::default();
+        let sizes = [990, 1_010, 990, 990, 990, 990, 990, 500, 990];
+        let skipped = sizes.map(|after| rounds_skipped(&mut backoff, after));
+        assert_eq!(skipped, [4, 8, 16, 32, 64, 128, 128, 0, 4]);
+    }
 }

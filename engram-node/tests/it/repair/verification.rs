@@ -14,7 +14,7 @@ use serde_json::Value;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::{MEMORIES, content, id, restart};
-use crate::rig::{DIMENSION, Rig, SPACE, command, rig};
+use crate::rig::{DIMENSION, LIMIT, Rig, SPACE, command, rig};
 
 const OFTEN: [&str; 2] = ["--verify-interval-seconds", "1"];
 
@@ -168,4 +168,35 @@ async fn a_tie_raises_an_alarm_and_deletes_nothing() {
         );
     }
     assert_eq!(super::missing(&rig).await, [0; 0]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_slow_scrub_does_not_hold_a_purge_back() {
+    let slow = [&OFTEN[..], &["--scrub-bytes-per-second", "100"]].concat();
+    let mut rig = rig(1, 1, &slow).await;
+    let space = rig.client.with_deadline(LIMIT).space(SPACE);
+    // Each partition takes several steps, between which the scrub pauses for most of an hour.
+    for number in 0..90 {
+        let memory = v1::Memory {
+            id: id(number),
+            content: "x".repeat(30_000),
+            ..Default::default()
+        };
+        space.remember(memory).await.expect("remembered");
+    }
+    rig.cluster.stop(0).await.expect("it stops");
+    restart(&mut rig, 0).await;
+    let has_begun = async || (metric(&rig, 0, "engram_scrub_bytes_total").await > 0).then_some(());
+    rig.wait("no scrub began", has_begun).await;
+    assert_eq!(metric(&rig, 0, "engram_scrubs_total").await, 0);
+
+    let request = v1::ForgetRequest {
+        id: id(0),
+        purge: true,
+        ..Default::default()
+    };
+    space.forget_with(request).await.expect("purged");
+    let purges = space.wait_for_purges(LIMIT).await.expect("an answer");
+    assert!(purges.is_finished(), "{purges:?}");
+    assert_eq!(metric(&rig, 0, "engram_scrubs_total").await, 1);
 }

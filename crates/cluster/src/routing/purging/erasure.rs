@@ -203,6 +203,7 @@ impl Purging {
         if planted!("purge-leaves-files") {
             return Ok(true);
         }
+        self.replicas.cleared().await_views(position);
         // Earlier versions of a memory had other vector ids, which nothing records. So its keys are not enough.
         let content = |id: &PartitionId| keys::ranges_of(*id, |it| it.on_purge().holds_content());
         let mut ranges = Vec::from_iter(ids.iter().flat_map(content).map(stored));

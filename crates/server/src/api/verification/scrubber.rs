@@ -1,5 +1,6 @@
 //! Scrubs this node's replicas one after another, at a bounded rate. A scrub only reads, so it
-//! wakes no group.
+//! wakes no group. Its view keeps deleted records in the files, so it does not pause while a purge or
+//! a drop waits for it.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -10,12 +11,15 @@ use engram_cluster::replica::{Replicas, ScrubResult};
 use engram_cluster::seams::Seams;
 use engram_core::partition::{Partition, Scrub, Scrubbed};
 use engram_core::planted;
+use engram_core::storage::WritePosition;
 use engram_core::types::PartitionId;
 
 /// Bytes that one step reads.
 const STEP_BYTES_MAX: u64 = 256 << 10;
 /// What a step counts at least, so that many empty partitions keep to the rate too.
 const STEP_BYTES_MIN: u64 = 64 << 10;
+/// How often a pausing scrub looks whether its view is awaited.
+const LOOK_PERIOD: Duration = Duration::from_secs(1);
 
 pub(super) struct Scrubber {
     pub seams: Seams,
@@ -30,6 +34,8 @@ struct Pass {
     partition: Arc<Partition>,
     scrub: Scrub,
     began: Duration,
+    /// Of the store, before the scrub took its view.
+    position: WritePosition,
 }
 
 impl Scrubber {
@@ -49,7 +55,12 @@ impl Scrubber {
                 continue;
             };
             let wait = at.saturating_sub(self.now());
-            if self.seams.timeout(wait, requested).await.is_ok() {
+            let (wait, is_due) = match &pass {
+                Some(begun) if self.is_awaited(begun) => (Duration::ZERO, true),
+                Some(_) => (wait.min(LOOK_PERIOD), wait <= LOOK_PERIOD),
+                None => (wait, true),
+            };
+            if self.seams.timeout(wait, requested).await.is_ok() || !is_due {
                 continue;
             }
             if pass.is_none() && queue.is_empty() {
@@ -69,6 +80,10 @@ impl Scrubber {
 
     fn now(&self) -> Duration {
         self.seams.clock.monotonic()
+    }
+
+    fn is_awaited(&self, pass: &Pass) -> bool {
+        self.replicas.cleared().awaits_view(pass.position)
     }
 
     fn next_listing(&self) -> Option<Duration> {
@@ -95,6 +110,7 @@ impl Scrubber {
         let partition = self.replicas.partition(id)?;
         Some(Pass {
             began: self.now(),
+            position: self.replicas.write_position(),
             scrub: partition.scrub(),
             partition,
         })
@@ -105,7 +121,9 @@ impl Scrubber {
         while let Some(begun) = pass {
             let pause;
             (pass, pause) = self.step(begun, self.requested_bytes_per_second).await;
-            self.seams.clock.sleep(pause).await;
+            if !pass.as_ref().is_some_and(|it| self.is_awaited(it)) {
+                self.seams.clock.sleep(pause).await;
+            }
         }
     }
 
