@@ -101,7 +101,7 @@ async fn check(seeds: &[u64]) {
     let binary = binary.map_or(env!("CARGO_BIN_EXE_engram").into(), PathBuf::from);
     let failed = Box::pin(run_batch(&binary, seeds)).await;
     for sequence in &failed {
-        let (seed, steps) = (sequence.seed, sequence.log.join("\n  "));
+        let (seed, steps) = (sequence.seed, sequence.report());
         let failure = sequence.failure.as_deref().unwrap_or_default();
         println!("seed {seed} failed: {failure}\n  {steps}");
         println!("replay: make test-promises FIRST={seed} SEQUENCES=1\n");

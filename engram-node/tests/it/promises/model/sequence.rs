@@ -38,7 +38,9 @@ pub enum Task {
 
 pub struct Sequence {
     pub seed: u64,
-    pub log: Vec<String>,
+    log: Vec<String>,
+    /// What reads have shown as changed, each with the length of the log by then.
+    changes: Vec<(usize, String)>,
     pub failure: Option<String>,
     random: StdRng,
     oracle: Oracle,
@@ -80,6 +82,7 @@ impl Sequence {
         Self {
             seed,
             log: Vec::new(),
+            changes: Vec::new(),
             failure: None,
             random: StdRng::seed_from_u64(seed),
             oracle: Oracle::new(),
@@ -92,6 +95,14 @@ impl Sequence {
             dropped: Markers::new(),
             written: Markers::new(),
         }
+    }
+
+    /// The steps so far, each followed by what it has changed.
+    pub fn report(&self) -> String {
+        let steps = self.log.iter().enumerate().map(|(at, it)| (at + 1, it));
+        let mut lines = Vec::from_iter(steps.chain(self.changes.iter().map(|(at, it)| (*at, it))));
+        lines.sort_by_key(|(at, _)| *at);
+        Vec::from_iter(lines.iter().map(|(_, it)| it.as_str())).join("\n  ")
     }
 
     /// The markers that no file of the node may hold after a [`Task::Rest`].
@@ -227,6 +238,12 @@ impl Sequence {
 
     async fn observe(&mut self, nodes: &Nodes, place: Place) -> Checked {
         let state = Box::pin(State::read(&self.space(nodes, place))).await?;
+        let before = self.states.get(&place).cloned().unwrap_or_default();
+        for (sign, records) in [('-', before.beyond(&state)), ('+', state.beyond(&before))] {
+            let line = |it| format!("    {place:?} {sign} {it}");
+            self.changes
+                .extend(records.iter().map(|it| (self.log.len(), line(it))));
+        }
         self.oracle.check(place, &state)?;
         self.states.insert(place, state);
         Ok(())
