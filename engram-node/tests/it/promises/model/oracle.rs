@@ -80,6 +80,21 @@ pub fn is_document(id: &str) -> bool {
     id.starts_with("doc")
 }
 
+/// Whether another of a memory's versions is concurrent with the forget at this position.
+fn is_contested(versions: &[(usize, &Event)], at: usize, forget: &Event) -> bool {
+    let mut others = versions.iter().filter(|(other, _)| *other != at);
+    others.any(|(other, it)| !it.past.contains(&at) && !forget.past.contains(other))
+}
+
+/// An edit that wins against a forget brings its side's associations. Only a removal after that decision is sure to hold.
+fn may_overrule(versions: &[(usize, &Event)], removal: &Event) -> bool {
+    versions.iter().any(|(at, it)| {
+        let mut known = versions.iter().filter(|(it, _)| removal.past.contains(it));
+        let is_decided = known.any(|(_, decision)| decision.decides.contains(at));
+        it.forgets() && is_contested(versions, *at, it) && !is_decided
+    })
+}
+
 impl Oracle {
     pub fn new() -> Self {
         Self {
@@ -275,11 +290,6 @@ impl Oracle {
         let has_expired = [&edge.from, &edge.to]
             .iter()
             .any(|id| self.knows(place, id, &Change::Expire));
-        let is_contested = |at: usize, forget: &Event| {
-            sources.iter().any(|(other, it)| {
-                *other != at && !it.past.contains(&at) && !forget.past.contains(other)
-            })
-        };
         let (mut least, mut most) = (0, 0);
         for (at, observation) in &events {
             let removes = |it: &Event| {
@@ -289,11 +299,8 @@ impl Oracle {
                 continue;
             }
             let removals = Vec::from_iter(events.iter().filter(|(_, it)| removes(it)));
-            // An edit that wins against a forget brings its side's associations, whatever preceded the forget.
-            let may_be_overruled = removals.iter().all(|(removal, _)| {
-                sources.iter().any(|(forget, it)| {
-                    it.forgets() && it.past.contains(removal) && is_contested(*forget, it)
-                })
+            let may_be_overruled = removals.iter().all(|(_, removal)| {
+                may_overrule(&sources, removal) || may_overrule(&targets, removal)
             });
             if !removals.is_empty() {
                 most += usize::from(may_be_overruled);
@@ -303,7 +310,7 @@ impl Oracle {
                 |it: &&(usize, &Event)| it.1.forgets() && !observation.past.contains(&it.0);
             let forgets = Vec::from_iter(sources.iter().filter(is_later));
             let is_taken = (forgets.iter())
-                .any(|(forget, it)| it.past.contains(at) && !is_contested(*forget, it));
+                .any(|(forget, it)| it.past.contains(at) && !is_contested(&sources, *forget, it));
             let is_safe = !has_expired
                 && !targets.iter().any(|it| is_later(&it))
                 && (forgets.iter()).all(|(forget, _)| self.is_overruled(&sources, *forget, *at));
