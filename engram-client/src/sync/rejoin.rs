@@ -12,6 +12,7 @@ use engram_types::device_sync::{
     Tick,
 };
 use engram_types::model::{EdgeKey, Hlc, MemoryHash};
+use engram_types::text::is_name_link;
 
 use super::calls::Method;
 use super::link::Linked;
@@ -41,7 +42,7 @@ struct Fetched {
 /// The memories whose lost associations the device does not send.
 #[derive(Default)]
 struct Yielding {
-    /// The hub has purged them since.
+    /// One side has purged them, and the other has yet to follow.
     purged: BTreeSet<MemoryHash>,
     /// One side has forgotten them and the other has changed them. The conflict decides their out-edges.
     contested: BTreeSet<MemoryHash>,
@@ -50,8 +51,13 @@ struct Yielding {
 }
 
 impl Yielding {
-    fn includes(&self, key: &EdgeKey) -> bool {
-        self.contested.contains(&key.from)
+    fn includes(&self, edge: &SharedEdge) -> bool {
+        let key = &edge.key;
+        // The link from a later chunk to a name holds a word of the chunk's document.
+        let chunk = edge.source().filter(|_| is_name_link(&key.relation));
+        let document = chunk.and_then(|id| id.as_str().rsplit_once('#'));
+        document.is_some_and(|(id, _)| self.purged.contains(&MemoryHash::of(id)))
+            || self.contested.contains(&key.from)
             || self.forgotten.contains(&key.from)
             || self.purged.contains(&key.from)
             || self.purged.contains(&key.to)
@@ -202,7 +208,8 @@ impl Comparison<'_> {
             let theirs = fetched.memories.get(&ours.hash);
             let (theirs, created) = theirs.ok_or_else(|| Error::unfit("a fetch"))?;
             let standing = ours.standing(&theirs.version, horizon);
-            if theirs.version.purged_millis > ours.version.purged_millis {
+            let (here, there) = (ours.version.purged_millis, theirs.version.purged_millis);
+            if there > here || here > there && ours.times.is_none() {
                 yielding.purged.insert(ours.hash);
             } else if standing == Standing::Diverged && ours.times.is_some() != created.is_some() {
                 yielding.contested.insert(ours.hash);
@@ -240,7 +247,7 @@ impl Comparison<'_> {
                 horizon,
                 has_removal: *has_removal,
                 has_filter: !link.filter.is_empty(),
-                yields: yielding.includes(&ours.key),
+                yields: yielding.includes(ours),
             };
             push.edges.extend(ours.resend(theirs, how));
         }

@@ -69,12 +69,13 @@ impl Services {
             .await?;
         }
         let (mut branches, mut former_names) = (BTreeSet::new(), Vec::new());
+        let spared = Spared::default();
         if purge {
             former_names = Box::pin(self.former_names(&reading, &[forget.id.hash()])).await?;
         }
         if purge && forget.expected == Expected::Anything {
             Box::pin(self.purge_in_branches(&reading, &request.id, &mut branches)).await?;
-            Box::pin(self.purge_former_names(&reading, &former_names, &[])).await?;
+            Box::pin(self.purge_former_names(&reading, (&former_names, &[]), &spared)).await?;
         }
         let op = Op::Forget(forget.clone());
         let written = self.write_one(&space, requester, op, deadline).await;
@@ -105,8 +106,8 @@ impl Services {
                 self.purge_in_branches(&reading, &request.id, &mut branches)
                     .await?;
                 let id = std::slice::from_ref(&request.id);
-                Box::pin(self.purge_semantics_of(&reading, id, &Spared::default())).await?;
-                Box::pin(self.purge_former_names(&reading, &former_names, &[])).await
+                Box::pin(self.purge_semantics_of(&reading, id, &spared)).await?;
+                Box::pin(self.purge_former_names(&reading, (&former_names, &[]), &spared)).await
             };
             Box::pin(rest).await.map_err(|cause| Failure::Incomplete {
                 what: "the memory was purged, but not from all branches, semantic memories and history",

@@ -11,7 +11,7 @@ use super::timeline::{Logged, Timeline};
 use crate::consolidate::SEMANTIC_PREFIX;
 use crate::filter::Filter;
 use crate::history::{Change, Event, HistoryError, Origin, Position, Subject};
-use crate::keys::history::Table;
+use crate::keys::{self, history::Table};
 use crate::partition::record::MemoryRecord;
 use crate::partition::{Partition, read};
 use crate::planted;
@@ -272,7 +272,8 @@ impl Partition {
         Ok(found)
     }
 
-    /// The targets of the out-edges that these memories had at earlier times.
+    /// The targets of the out-edges that these memories had at earlier times. Those of a memory that is gone or has
+    /// expired are among them, because no read shows them.
     ///
     /// # Errors
     /// When storage cannot be read.
@@ -287,6 +288,12 @@ impl Partition {
             for record in read::range(&*view.reader, Family::Edges, &range) {
                 let before = decode::<EdgeUndo>(&record?.1)?.before;
                 found.extend(before.map(|edge| edge.to).filter(&is_wanted));
+            }
+            if view.visible(*hash)?.is_none() {
+                let range = keys::out_edges(self.id, *hash);
+                for record in read::range(&*view.reader, Family::Edges, &range) {
+                    found.extend(Some(read::decode_edge(&record?.1)?.to).filter(&is_wanted));
+                }
             }
         }
         Ok(found.into_iter().collect())

@@ -298,3 +298,30 @@ async fn concurrent_purges_leave_one_replacement_in_each_branch() {
         }
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_edit_that_loses_against_a_forget_leaves_no_name() {
+    let rig = rig::rig(1, 1, &[]).await;
+    let hub = Db::of(&rig);
+    for (space, ending) in [("s1", "rule"), ("s2", "resolve"), ("s3", "purge")] {
+        hub.run(&format!("space create {space} --keywords --history off"));
+        hub.write("doc.md", "We met in Lisbon.");
+        hub.run(&format!("add {space} doc.md --id doc --embedder none"));
+        let options = if ending == "rule" { "--theirs" } else { "" };
+        let laptop = device(&hub, space, options);
+        laptop.write("doc.md", "We met in Zyxqwvut.");
+        laptop.run(&format!("add {space} doc.md --id doc --embedder none"));
+        hub.run(&format!("forget {space} doc"));
+        laptop.stdout(&format!("sync push {space}"), i32::from(ending != "rule"));
+        match ending {
+            "resolve" => laptop.run(&format!("sync resolve {space} --theirs")),
+            "purge" => drop(hub.stdout(&format!("forget {space} doc --purge"), 1)),
+            _ => {}
+        }
+        assert!(ending != "purge" || !holds(&hub, space, "zyxqwvut"));
+        laptop.run(&format!("sync all {space}"));
+        for side in [&hub, &laptop] {
+            assert_eq!(side.state(space), [""; 0], "{space}");
+        }
+    }
+}

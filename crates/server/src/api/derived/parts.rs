@@ -46,6 +46,21 @@ impl Services {
         }
     }
 
+    /// Purges those of `targets` that are names to which only the `leaving` link, and returns them.
+    pub(in crate::api) async fn purge_unused_names(
+        &self,
+        reading: &Reading<'_>,
+        (targets, leaving): (&[MemoryHash], &[MemoryHash]),
+        spared: &Spared,
+        positions: &mut Positions,
+    ) -> Result<Vec<String>, Failure> {
+        let names = Box::pin(self.unused_name_ids(reading, (targets, leaving), positions)).await?;
+        let names = self.without_spared(reading, &names, spared).await?;
+        let shared = Box::pin(self.keep_names_in_branches(reading, &names, leaving)).await?;
+        Box::pin(self.purge_derived(reading, (&names, &shared), spared)).await?;
+        Ok(names)
+    }
+
     /// The documents that have or had later chunks, here or in a branch.
     pub(in crate::api) async fn chunked_documents(
         &self,
@@ -99,11 +114,8 @@ impl Services {
         let leaving = parsed(&[documents, &chunks[..]].concat())?;
         let leaving = Vec::from_iter(leaving.iter().map(MemoryId::hash));
         let targets = self.targets_of(reading, &leaving).await?;
-        let names = self.unused_name_ids(reading, (&targets, &leaving), positions);
+        let names = self.purge_unused_names(reading, (&targets, &leaving), spared, positions);
         let names = Box::pin(names).await?;
-        let names = self.without_spared(reading, &names, spared).await?;
-        let shared = Box::pin(self.keep_names_in_branches(reading, &names, &leaving)).await?;
-        Box::pin(self.purge_derived(reading, (&names, &shared), spared)).await?;
         let chunks = self.without_spared(reading, &chunks, spared).await?;
         for part in chunks.chunks(LIST_LIMIT_MAX) {
             Box::pin(self.prepare_purge(reading, part, spared)).await?;

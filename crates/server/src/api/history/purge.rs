@@ -114,15 +114,16 @@ impl Services {
         Box::pin(self.purge_semantics_of(reading, ids, spared)).await?;
         let mut names = self.former_names(reading, &hashes).await?;
         names.retain(|name| !spared.memories.contains(&name.hash()));
-        Box::pin(self.purge_former_names(reading, &names, &hashes)).await
+        Box::pin(self.purge_former_names(reading, (&names, &hashes), spared)).await
     }
 
-    /// Erases the history of those names that do not exist. The `leaving` memories had linked to them.
+    /// Purges those names that are forgotten, or that a sync has left without links. The `leaving` memories had
+    /// linked to them.
     pub(in crate::api) async fn purge_former_names(
         &self,
         reading: &Reading<'_>,
-        names: &[MemoryId],
-        leaving: &[MemoryHash],
+        (names, leaving): (&[MemoryId], &[MemoryHash]),
+        spared: &Spared,
     ) -> Result<(), Failure> {
         if names.is_empty() {
             return Ok(());
@@ -130,6 +131,8 @@ impl Services {
         let mut ids = Vec::from_iter(names.iter().map(MemoryId::to_string));
         let positions = &mut Positions::default();
         let existing = self.existing(reading, ids.clone(), positions).await?;
+        let targets = Vec::from_iter(existing.iter().map(|id| MemoryHash::of(id)));
+        Box::pin(self.purge_unused_names(reading, (&targets, leaving), spared, positions)).await?;
         ids.retain(|id| !existing.contains(id));
         Box::pin(self.keep_names_in_branches(reading, &ids, leaving)).await?;
         self.purge_absent(reading, &parsed(&ids)?).await
@@ -213,7 +216,7 @@ impl Services {
         reading: &Reading<'_>,
         memories: &[MemoryHash],
     ) -> Result<Vec<MemoryId>, Failure> {
-        if reading.space.text.is_none() || reading.space.history.is_none() {
+        if reading.space.text.is_none() || self.require_finished_upgrade("history").is_err() {
             return Ok(Vec::new());
         }
         let question = HistoryQuestion::FormerNames(memories.to_vec());

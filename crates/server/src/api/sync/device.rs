@@ -6,8 +6,8 @@ use engram_cluster::control::SpaceRecord;
 use engram_cluster::routing::Deadline;
 use engram_core::derivation::Derivation;
 use engram_core::device_sync::{
-    Conflict, ConflictsAfter, DeviceRead, DeviceStatus, EdgeOp, Model, Pending, Receive, Received,
-    SyncCommand, SyncOutcome, SyncQuestion, Ticks,
+    Conflict, ConflictsAfter, DeviceRead, DeviceStatus, EdgeOp, MemoryState, Model, Pending,
+    Receive, Received, SyncCommand, SyncOutcome, SyncQuestion, Ticks,
 };
 use engram_core::history::Policy;
 use engram_core::limits::{SYNC_PAGE_BYTES, SYNC_PAGE_ITEMS_MAX};
@@ -192,6 +192,7 @@ impl Services {
         let reading = linearizable(space, deadline);
         Box::pin(self.screen_received(&reading, &mut memories)).await?;
         let dropped = Box::pin(self.dropped_by(&reading, &memories)).await?;
+        let (opposed, targets) = Box::pin(self.opposed_by_forgets(&reading, &memories)).await?;
         let documents = memories.iter().filter_map(|state| state.document());
         let documents = Vec::from_iter(documents.map(ToString::to_string));
         let mut shares = Shares::new(space, receive);
@@ -230,8 +231,45 @@ impl Services {
         if received.resolved > 0 {
             let relinked = Box::pin(self.relink_stale(&reading, &documents)).await;
             relinked.map_err(not_relinked)?;
+            Box::pin(self.relink_decided(&reading, &opposed, &targets)).await?;
         }
         Ok(received)
+    }
+
+    /// The memories that the device has changed and the hub has forgotten, and what they link to.
+    async fn opposed_by_forgets(
+        &self,
+        reading: &Reading<'_>,
+        states: &[MemoryState],
+    ) -> Result<(Vec<String>, Vec<MemoryHash>), Failure> {
+        if reading.space.text.is_none() {
+            return Ok(Default::default());
+        }
+        let is_forget = |it: &&MemoryState| it.image.is_none() && !it.is_outside;
+        let asked = Vec::from_iter(states.iter().filter(is_forget).map(|it| (it.hash, it.slot)));
+        let mut versions = self.sync_versions(reading, &asked).await?;
+        versions.retain(|_, it| it.is_pending);
+        let (changed, positions) = (
+            Vec::from_iter(versions.into_keys()),
+            &mut Positions::default(),
+        );
+        let ids = self.ids_of(reading, &changed, positions).await?;
+        Ok((ids, self.targets_of(reading, &changed).await?))
+    }
+
+    /// Links documents after their conflicts. `targets` are what they linked to before: no read shows the links of
+    /// one that has lost against a forget.
+    async fn relink_decided(
+        &self,
+        reading: &Reading<'_>,
+        documents: &[String],
+        targets: &[MemoryHash],
+    ) -> Result<(), Failure> {
+        let positions = &mut Positions::default();
+        let relinked = Box::pin(self.relink(reading, documents, positions)).await;
+        relinked.map_err(not_relinked)?;
+        let forgotten = self.forget_unused_names(reading, (targets, &[]), false, positions);
+        Box::pin(forgotten).await.map_err(not_relinked)
     }
 
     /// Each side of a conflict has linked its own text, and the links of both have combined.
@@ -243,13 +281,13 @@ impl Services {
     ) -> Result<u64, Failure> {
         let reading = linearizable(space, deadline);
         let before = self.documents_in_conflict(&reading).await?;
+        let hashes = Vec::from_iter(before.iter().map(|id| MemoryHash::of(id)));
+        let targets = self.targets_of(&reading, &hashes).await?;
         let resolved = self.resolve_conflicts(space, policy, deadline).await?;
         if !before.is_empty() {
             let open = self.documents_in_conflict(&reading).await;
             let decided = Vec::from_iter(before.difference(&open.map_err(not_relinked)?).cloned());
-            let mut positions = Positions::default();
-            let relinked = Box::pin(self.relink(&reading, &decided, &mut positions)).await;
-            relinked.map_err(not_relinked)?;
+            Box::pin(self.relink_decided(&reading, &decided, &targets)).await?;
         }
         Ok(resolved)
     }

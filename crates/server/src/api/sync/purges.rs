@@ -49,7 +49,10 @@ fn semantic_sources(state: &MemoryState) -> Vec<MemoryId> {
 /// What the commands decide by themselves, and what their sender answers for.
 fn spared_by(commands: &[(PartitionRecord, SyncCommand)], purges: &[NewPurge]) -> Spared {
     let purged = BTreeSet::from_iter(purges.iter().map(|it| it.hash));
-    let (mut memories, mut since_millis) = (purged.clone(), u64::MAX);
+    // A memory that this side has created since its purge stays, unless one of its sources is purged too.
+    let removed = purges.iter().filter(|it| it.id.is_some());
+    let mut memories = BTreeSet::from_iter(removed.map(|it| it.hash));
+    let mut since_millis = u64::MAX;
     for state in commands.iter().flat_map(|(_, command)| command.states()) {
         if purged.contains(&state.hash) {
             since_millis = since_millis.min(state.version.purged_millis);
@@ -212,17 +215,17 @@ impl Services {
                 ids.push(id.to_string());
             }
         }
+        let spared = Spared {
+            sender: Some(Sender::Hub),
+            ..Spared::default()
+        };
         if !ids.is_empty() {
             let positions = &mut Positions::default();
             let existing = self.existing(reading, ids.clone(), positions).await?;
             ids.retain(|id| !existing.contains(id));
-            let spared = Spared {
-                sender: Some(Sender::Hub),
-                ..Spared::default()
-            };
             Box::pin(self.purge_former(reading, &ids, &spared, Expected::Absent)).await?;
         }
-        Box::pin(self.purge_former_names(reading, &dropped.names, &dropped.purged)).await
+        Box::pin(self.purge_former_names(reading, (&dropped.names, &dropped.purged), &spared)).await
     }
 
     /// Those that a device has no record of, but may have consolidated and forgotten before it registered.

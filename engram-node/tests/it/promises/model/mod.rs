@@ -119,8 +119,16 @@ async fn sequences_keep_every_promise() {
     }
 }
 
-/// In each, a device gives an older hub the purge of a memory that only the hub's branch still has.
+/// Seeds whose hub is rolled back, so that they can share their nodes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_purge_from_a_device_reaches_what_only_a_branch_has() {
-    check(&[32, 161, 198]).await;
+async fn a_purge_from_a_device_reaches_all_that_an_older_hub_has() {
+    let only_in_a_branch = [32, 161, 198];
+    let names_without_links = [615, 748, 1197, 1287];
+    let semantic_memory_made_again = [1062, 1481];
+    let seeds = [
+        &only_in_a_branch[..],
+        &names_without_links,
+        &semantic_memory_made_again,
+    ];
+    check(&seeds.concat()).await;
 }
