@@ -325,3 +325,48 @@ async fn an_edit_that_loses_against_a_forget_leaves_no_name() {
         }
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_name_stays_while_the_other_side_links_to_it() {
+    let rig = rig::rig(1, 1, &[]).await;
+    let hub = Db::of(&rig);
+    hub.run("space create s --keywords --partitions 2");
+    let add = |side: &Db, id: &str, place: &str| {
+        side.write("doc.md", format!("The note {id} was written in {place}."));
+        side.run(&format!("add s doc.md --id {id} --embedder none"));
+    };
+    for (id, place) in [
+        ("a", "Oslo"),
+        ("b", "Lisbon"),
+        ("c", "Quito"),
+        ("d", "Perth"),
+    ] {
+        add(&hub, id, place);
+    }
+    let laptop = device(&hub, "s", "");
+    laptop.run("forget s a\n forget s name:perth");
+    add(&hub, "a2", "Oslo");
+    add(&laptop, "b", "Porto");
+    add(&hub, "b2", "Lisbon");
+    hub.run("forget s c");
+    add(&laptop, "c2", "Quito");
+    laptop.run("sync all s");
+    for side in [&hub, &laptop] {
+        let names = side.json("list s --filter label='engram:name'");
+        let mut names = column(&names["memories"], "content");
+        names.sort();
+        assert_eq!(names, ["lisbon", "oslo", "porto", "quito"]);
+    }
+}
+
+#[test]
+fn the_purge_of_an_expired_document_takes_its_names() {
+    let db = Db::local();
+    db.write("doc.md", "We met in Zyxqwvut.");
+    db.run(
+        "add s doc.md --id doc --embedder none\n update s doc --expires-at 2001-01-01T00:00:00Z",
+    );
+    db.stdout("forget s doc --purge --wait", 1);
+    assert_eq!(db.state("s"), [""; 0]);
+    assert_eq!(files::search(&db.at("data"), &["yxqwvut"]), []);
+}

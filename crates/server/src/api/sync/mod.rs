@@ -3,6 +3,7 @@
 mod branches;
 mod device;
 mod hub;
+mod names;
 mod purges;
 mod restore;
 
