@@ -6,11 +6,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use engram_cluster::control::SpaceRecord;
 use engram_core::command::{Op, OpOutcome};
-use engram_core::partition::Partition;
+use engram_core::partition::{Partition, ReadError};
+use engram_core::types::MemoryId;
 
 use super::Services;
 use super::failure::Failure;
+use super::history::linearizable;
+use super::names::is_name;
+use super::token::Positions;
 use super::writes::write_of;
 
 const SWEEP_PERIOD: Duration = Duration::from_secs(1);
@@ -52,16 +57,25 @@ impl Services {
 
     async fn sweep(&self, partition: Arc<Partition>, now_millis: u64) -> Result<usize, Failure> {
         let router = self.router();
-        let Some(place) = router
-            .map()
-            .partition(partition.id())
-            .map(|(_, place)| place)
-        else {
+        let map = router.map();
+        let Some((space, place)) = map.partition(partition.id()) else {
             return Ok(0);
         };
-        let find = move || partition.expired(now_millis, EXPIRED_PER_SWEEP_MAX);
-        let ids = router.seams().blocking(find).await;
-        let ids = ids.map_err(|error| Failure::Disk(error.to_string()))?;
+        let has_text = space.text.is_some();
+        let find = move || {
+            let ids = partition.expired(now_millis, EXPIRED_PER_SWEEP_MAX)?;
+            let linking = Vec::from_iter(ids.iter().filter(|_| has_text).map(MemoryId::hash));
+            Ok((ids, partition.former_targets(&linking, is_name)?))
+        };
+        let found: Result<_, ReadError> = router.seams().blocking(find).await;
+        let (ids, names) = found.map_err(|error| Failure::Disk(error.to_string()))?;
+        if !names.is_empty() {
+            // Another partition that is down must not keep the memories.
+            let forgotten = Box::pin(self.forget_names_of_expired(space, &names)).await;
+            if let Err(error) = forgotten {
+                tracing::debug!(partition = %place.id, %error, "names of expired memories stay");
+            }
+        }
         let ops = (0..).zip(ids.into_iter().map(Op::Expire)).collect();
         let write = write_of(self.requester(None)?, ops);
         let applied = router
@@ -70,5 +84,21 @@ impl Services {
         let removed =
             |(_, outcome): &&(u32, OpOutcome)| *outcome == OpOutcome::Forgotten { existed: true };
         Ok(applied.outcomes.iter().filter(removed).count())
+    }
+
+    /// Comes first: once the links are gone, not even a purge finds the names. A device gets this from its hub,
+    /// which may have put the expiry off.
+    async fn forget_names_of_expired(
+        &self,
+        space: &SpaceRecord,
+        names: &[MemoryId],
+    ) -> Result<(), Failure> {
+        let reading = linearizable(space, self.router().deadline(SWEEP_WAIT));
+        if !self.device_status(&reading).await?.link.is_empty() {
+            return Ok(());
+        }
+        let names = Vec::from_iter(names.iter().map(MemoryId::hash));
+        let positions = &mut Positions::default();
+        Box::pin(self.forget_unused_names(&reading, (&names, &[]), false, positions)).await
     }
 }

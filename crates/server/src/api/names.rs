@@ -161,6 +161,10 @@ impl Services {
     }
 }
 
+pub(super) fn is_name(id: &MemoryId) -> bool {
+    id.as_str().starts_with(NAME_PREFIX)
+}
+
 /// Names stay out of listings, counts and removals by filter, unless the filter has their label.
 pub(super) fn without_names(space: &SpaceRecord, filter: String) -> String {
     if space.text.is_none() || filter.contains(NAME_LABEL) {

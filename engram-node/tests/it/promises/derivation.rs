@@ -370,3 +370,20 @@ fn the_purge_of_an_expired_document_takes_its_names() {
     assert_eq!(db.state("s"), [""; 0]);
     assert_eq!(files::search(&db.at("data"), &["yxqwvut"]), []);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_document_that_expires_takes_the_names_that_only_it_has() {
+    let rig = rig::rig(1, 1, &[]).await;
+    let db = Db::of(&rig);
+    db.write("a.md", "We went from Lisbon to Zyxqwvut.");
+    db.write("b.md", "We met in Lisbon.");
+    db.run(
+        "space create s --keywords --partitions 2 --history off
+         add s a.md --id a --embedder none
+         add s b.md --id b --embedder none
+         update s a --expires-at 2001-01-01T00:00:00Z",
+    );
+    let is_swept = async || (!holds(&db, "s", "zyxqwvut")).then_some(());
+    rig.wait("the name stays", is_swept).await;
+    assert_eq!(db.memory("s", "name:lisbon")["content"], "lisbon");
+}

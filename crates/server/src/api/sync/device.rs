@@ -116,7 +116,7 @@ impl Services {
         Ok(respond(&(open, incomplete)))
     }
 
-    pub(super) async fn device_status(
+    pub(in crate::api) async fn device_status(
         &self,
         reading: &Reading<'_>,
     ) -> Result<DeviceStatus, Failure> {

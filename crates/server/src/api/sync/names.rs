@@ -4,18 +4,14 @@
 use std::collections::BTreeSet;
 
 use engram_core::device_sync::{EdgeOp, PushedMemory};
-use engram_core::text::NAME_PREFIX;
 use engram_core::types::MemoryId;
 
 use crate::api::Services;
 use crate::api::derived::parsed;
 use crate::api::failure::Failure;
+use crate::api::names::is_name;
 use crate::api::reads::Reading;
 use crate::api::token::Positions;
-
-fn is_name(id: &MemoryId) -> bool {
-    id.as_str().starts_with(NAME_PREFIX)
-}
 
 impl Services {
     /// The names that a push links to, or forgets together with a link. One that it forgets alone was forgotten by
