@@ -122,7 +122,7 @@ impl Services {
         let mut screened = Box::pin(self.screen_push(&reading, &mut memories)).await?;
         let documents = memories.iter().filter_map(|it| it.state.document());
         let mut documents = BTreeMap::from_iter(documents.map(|id| (id.hash(), id.to_string())));
-        let names = Box::pin(self.names_in_doubt(&reading, &memories, &edges)).await?;
+        let names = Box::pin(self.pushed_names(&reading, &memories, &edges)).await?;
         let mut shares = Shares::new(&space, push);
         for memory in self
             .prepare_states(&space, memories, |it| &mut it.state)
@@ -161,8 +161,8 @@ impl Services {
         let accepted = Vec::from_iter(accepted.filter_map(|(hash, _)| documents.remove(hash)));
         let relinked = Box::pin(self.relink_stale(&reading, &accepted)).await;
         relinked.map_err(not_relinked)?;
-        let restored = Box::pin(self.restore_names(&reading, names)).await;
-        restored.map_err(not_relinked)?;
+        let settled = Box::pin(self.settle_names(&reading, names)).await;
+        settled.map_err(not_relinked)?;
         metrics::counter!("engram_sync_pushed_total").increment(counts.0 + counts.1);
         Ok(respond(&pushed))
     }

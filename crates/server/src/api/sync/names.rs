@@ -1,10 +1,11 @@
-//! A side forgets a name with the last link that it knows, while the other may have added one. The hub sees both
-//! changes in a push, and writes the name again.
+//! Each side of a sync forgets a name with the last link that it knows, while the other may add or remove one. The
+//! hub sees both changes in a push, and puts the name right.
 
 use std::collections::BTreeSet;
 
-use engram_core::device_sync::{EdgeOp, PushedMemory};
-use engram_core::types::MemoryId;
+use engram_core::device_sync::{DeviceId, EdgeOp, PushedMemory};
+use engram_core::text::is_name_link;
+use engram_core::types::{MemoryHash, MemoryId};
 
 use crate::api::Services;
 use crate::api::derived::parsed;
@@ -13,41 +14,63 @@ use crate::api::names::is_name;
 use crate::api::reads::Reading;
 use crate::api::token::Positions;
 
+/// The names that a push concerns.
+#[derive(Default)]
+pub(super) struct PushedNames {
+    /// It links to them, or forgets them together with a link. A name that it forgets alone was forgotten by the user.
+    wanted: BTreeSet<MemoryId>,
+    /// It takes links away from them.
+    unlinked: BTreeSet<MemoryHash>,
+}
+
 impl Services {
-    /// The names that a push links to, or forgets together with a link. One that it forgets alone was forgotten by
-    /// the user. Asked before the push is applied.
-    pub(super) async fn names_in_doubt(
+    /// Asked before the push is applied.
+    pub(super) async fn pushed_names(
         &self,
         reading: &Reading<'_>,
         memories: &[PushedMemory],
         edges: &[EdgeOp],
-    ) -> Result<Vec<MemoryId>, Failure> {
+    ) -> Result<PushedNames, Failure> {
+        let mut names = PushedNames::default();
         if reading.space.text.is_none() {
-            return Ok(Vec::new());
+            return Ok(names);
         }
         let gone = memories.iter().filter(|it| it.state.image.is_none());
         let gone = BTreeSet::from_iter(gone.map(|it| it.state.hash));
-        let targets = edges
-            .iter()
-            .filter_map(|op| Some(&op.addition.as_ref()?.to));
-        let targets = targets.filter(|id| is_name(id) && !gone.contains(&id.hash()));
-        let mut names = BTreeSet::from_iter(targets.cloned());
-
+        let mut removed = BTreeSet::new();
+        for op in edges.iter().filter(|op| is_name_link(&op.key.relation)) {
+            match &op.addition {
+                None => drop(removed.insert((op.key.from, op.key.to))),
+                Some(it) if is_name(&it.to) && !gone.contains(&op.key.to) => {
+                    names.wanted.insert(it.to.clone());
+                }
+                Some(_) => {}
+            }
+        }
         let (hashes, positions) = (Vec::from_iter(gone.clone()), &mut Positions::default());
         let mut forgotten = parsed(&self.ids_of(reading, &hashes, positions).await?)?;
         forgotten.retain(is_name);
-        let removals = edges.iter().filter(|op| op.removal.is_some());
-        let removed = BTreeSet::from_iter(removals.map(|op| (op.key.from, op.key.to)));
         for (from, link) in self.links_to(reading, &forgotten).await? {
             if gone.contains(&from) || removed.contains(&(from, link.to.hash())) {
-                names.insert(link.to);
+                names.wanted.insert(link.to);
             }
         }
-        Ok(Vec::from_iter(names))
+        names.unlinked.extend(removed.iter().map(|(_, to)| *to));
+        (names.unlinked).extend(self.targets_of(reading, &hashes).await?);
+        Ok(names)
+    }
+
+    pub(super) async fn settle_names(
+        &self,
+        reading: &Reading<'_>,
+        names: PushedNames,
+    ) -> Result<(), Failure> {
+        Box::pin(self.restore_names(reading, Vec::from_iter(names.wanted))).await?;
+        Box::pin(self.forget_own_names(reading, &Vec::from_iter(names.unlinked))).await
     }
 
     /// Writes those of the names again that are forgotten, and to which a memory links.
-    pub(super) async fn restore_names(
+    async fn restore_names(
         &self,
         reading: &Reading<'_>,
         mut names: Vec<MemoryId>,
@@ -70,5 +93,22 @@ impl Services {
         self.write_all(reading.space, writes, reading.deadline, positions)
             .await
             .map(drop)
+    }
+
+    /// Forgets those of `targets` that are unused names and that the hub has written, maybe after the device had
+    /// forgotten them.
+    async fn forget_own_names(
+        &self,
+        reading: &Reading<'_>,
+        targets: &[MemoryHash],
+    ) -> Result<(), Failure> {
+        let positions = &mut Positions::default();
+        let unused = self.unused_name_ids(reading, (targets, &[]), positions);
+        let unused = parsed(&Box::pin(unused).await?)?;
+        let asked = Vec::from_iter(unused.iter().map(|id| (id.hash(), id.hash_slot())));
+        let mut versions = self.sync_versions(reading, &asked).await?;
+        versions.retain(|_, it| it.version.device == DeviceId::HUB);
+        let own = Vec::from_iter(versions.into_keys());
+        Box::pin(self.forget_unused_names(reading, (&own, &[]), false, positions)).await
     }
 }
