@@ -237,3 +237,19 @@ async fn a_merge_that_outlasts_its_call_leaves_documents_whole() {
     let is_whole = async || (db.state("s") == expected).then_some(());
     rig.wait("the document of the branch", is_whole).await;
 }
+
+/// The repair finds the same state when it is repeated after an interruption between a chunk and its name.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_merge_forgets_the_name_of_a_chunk_that_is_gone_before_its_repair() {
+    let rig = rig::rig(1, 1, &[]).await;
+    let db = Db::of(&rig);
+    db.run("space create s --keywords --partitions 2");
+    let section = new_section("Zyxqwvut");
+    add_document(&db, "s", &section);
+    add_note(&db, "s", "note", "we wrote to the Zyxqwvut Society");
+    db.run("branch create s b\n forget s note");
+    add_document(&db, "s", &format!("{section}\n\n{}", new_section("Lisbon")));
+    add_document(&db, "s@b", "");
+    db.run("merge s@b --into s --theirs");
+    assert!(!holds(&db, "s", "zyxqwvut"));
+}

@@ -82,7 +82,29 @@ impl Services {
             }
         }
         let unlinked = Vec::from_iter(unlinked);
-        self.relink(target, &unlinked, positions).await
+        self.relink(target, &unlinked, positions).await?;
+        for document in documents {
+            Box::pin(self.forget_names_of_sides(target, sides, &document.id, positions)).await?;
+        }
+        Ok(())
+    }
+
+    /// An earlier attempt may have stopped between a link and its name. The sides still lead to the name.
+    async fn forget_names_of_sides(
+        &self,
+        target: &Reading<'_>,
+        sides: [&Reading<'_>; 2],
+        document: &str,
+        positions: &mut Positions,
+    ) -> Result<(), Failure> {
+        let (mut names, read) = (BTreeSet::new(), &mut Positions::default());
+        for side in sides {
+            let chunks = self.all_chunks(side, document, false, read).await?;
+            let chunks = Vec::from_iter(chunks.iter().map(|it| MemoryHash::of(&it.id)));
+            names.extend(self.targets_of(side, &chunks).await?);
+        }
+        let names = Vec::from_iter(names);
+        Box::pin(self.forget_unused_names(target, (&names, &[]), false, positions)).await
     }
 
     /// A link that the source removed and the target wrote again survives a merge without its `source`
