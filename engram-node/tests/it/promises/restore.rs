@@ -15,6 +15,7 @@ use serde_json::{Value, json};
 use super::files;
 use crate::db::{Db, column};
 use crate::rig;
+use crate::text::provider::Provider;
 
 const ROOT: &str = "--token dummy-root-token";
 /// A key pair from the tests of the `age` crate.
@@ -427,4 +428,26 @@ async fn a_stalled_backup_does_not_keep_a_dropped_space_on_disk() {
     let is_compacted = || db.output("compact").status.success();
     wait_until(Duration::from_secs(45), is_compacted).await;
     assert!(backup.report().contains("large was dropped"));
+}
+
+#[test]
+fn a_restore_that_lacks_an_embedder_says_where_it_stopped_and_resumes() {
+    let (mut db, provider) = (Db::local(), Provider::listen());
+    fs::create_dir(db.at("data")).expect("created");
+    db.write("data/engram.toml", &provider.config);
+    db.run(
+        "space create first --embedder none
+         space create second --embedder mock
+         remember first one --id a
+         remember second two --id b
+         backup create r --id whole",
+    );
+    db.target.1 = "new".to_owned();
+    let error = db.error("restore r", 4).to_string();
+    for part in ["space second: ", "up to first", "--id whole --resume"] {
+        assert!(error.contains(part), "{error}");
+    }
+    db.write("new/engram.toml", &provider.config);
+    db.run("restore r --id whole --resume");
+    assert_eq!([db.ids("first"), db.ids("second")], [["a"], ["b"]]);
 }

@@ -157,10 +157,13 @@ async fn restore_from(
     let mut restored = Vec::new();
     for ((space, plan), creation) in spaces.iter().zip(&plans).zip(creations) {
         let name = creation.name.clone();
+        let not_created = |failure| not_created(failure, &name, &restored, manifest);
         if args.resume {
-            ensure::with_settings(&client, creation).await?;
+            let ensured = ensure::with_settings(&client, creation).await;
+            ensured.map_err(not_created)?;
         } else {
-            client.create_space(creation).await?;
+            let created = client.create_space(creation).await;
+            created.map_err(|error| not_created(error.into()))?;
         }
         let filled = match plan {
             None => {
@@ -195,6 +198,15 @@ async fn restore_from(
     report(repository, manifest, (&restored, &inventory), client_args)?;
     let refused = restored.iter().any(|it| it.rejected + it.expired > 0);
     Ok(Exit::answer(!refused))
+}
+
+fn not_created(mut failure: Failure, name: &str, before: &[Restored], of: &Manifest) -> Failure {
+    failure.message = format!("space {name}: {}", failure.message);
+    let Some(last) = before.last() else {
+        return failure;
+    };
+    failure.message += &format!("; the spaces up to {} are restored", last.name);
+    resumable(failure, of)
 }
 
 fn resumable(failure: Failure, manifest: &Manifest) -> Failure {
@@ -573,6 +585,9 @@ fn report(
                 space.seconds,
                 rate(space.memories + space.edges, time),
             ));
+            if space.history.is_some() {
+                lines.push("  these count each version that a tag or branch has".to_owned());
+            }
             let history = space.history.iter().flat_map(|(_, lines)| lines);
             lines.extend(history.map(|line| format!("  {line}")));
             if space.expired > 0 {
