@@ -94,6 +94,7 @@ test-long: bootstrap ## tests that take minutes: properties on 100,000 cases, sp
 	@ENGRAM_CASES_FACTOR=$${ENGRAM_CASES_FACTOR:-50} $(LONG) -p engram-core --no-default-features -- edges:: spread::tests::push spread::tests::partial
 	@ENGRAM_CASES_FACTOR=$${ENGRAM_REPLICA_CASES_FACTOR:-500} $(LONG) -p engram-core --no-default-features -- partition::tests::converge
 	@$(LONG) -p engram-core --no-default-features -- --ignored index::tests::product::vectors_of_384
+	@$(if $(ENGRAM_DATA),$(LONG) -p engram-core --no-default-features -- --ignored recall_on_wordnet,echo "SKIPPED recall_on_wordnet: it needs ENGRAM_DATA")
 	@$(LONG) -p engram-simulation --features planted -- --ignored
 
 golden: GOLDEN = engram-node/tests/golden/$(shell sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml)

@@ -32,4 +32,6 @@ offer a_full_disk_of_one_node_loses_nothing "the right to mount a file system" m
 offer a_node_whose_disk_stays_full_is_replaced "the right to mount a file system" may_mount
 offer a_disk_that_another_program_fills_is_survived "the right to mount a file system" may_mount
 offer a_disk_that_the_node_fills_is_freed_by_a_drop "the right to mount a file system" may_mount
+offer forgets_into_history_leave_room_for_a_drop "the right to mount a file system" may_mount
+offer every_node_knows_whose_disk_is_full "the right to mount a file system" may_mount
 offer a_browser_shows_the_report_of_a_violation "chromium" installed chromium

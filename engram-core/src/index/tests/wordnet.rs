@@ -1,5 +1,4 @@
-//! Recall on real text embeddings. Run it with the directory of the data set:
-//! `ENGRAM_DATA=... cargo test -p engram-core wordnet -- --ignored --nocapture`
+//! Recall on real text embeddings. `ENGRAM_DATA` names the directory that holds `wordnet/`.
 
 use std::path::PathBuf;
 
@@ -86,7 +85,7 @@ fn filled(partitions: u32, rows: &[Vec<f32>]) -> Vec<Partition> {
 }
 
 #[test]
-#[ignore = "needs the data set"]
+#[ignore = "needs the data set: make test-long, with ENGRAM_DATA"]
 fn recall_on_wordnet() {
     let (base, queries) = (rows("embeddings.f16.npy"), rows("queries.f16.npy"));
     for partitions in [1, 3] {

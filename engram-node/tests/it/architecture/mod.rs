@@ -2,6 +2,7 @@
 
 mod crates;
 mod folders;
+mod ignored;
 
 use std::fs;
 use std::path::{Path, PathBuf};

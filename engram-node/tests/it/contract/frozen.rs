@@ -88,7 +88,7 @@ fn a_changed_removed_or_added_file_is_reported_and_a_release_is_not_written_twic
 
 /// The last step of `make golden`, after the scripts have written the release's directory.
 #[test]
-#[ignore = "writes the files of this release into the repository"]
+#[ignore = "writes the files of this release into the repository: make golden"]
 fn freeze_this_release() {
     assert!(
         !is_released(workspace(), VERSION),
