@@ -1,7 +1,6 @@
 //! Files as users have them, through the readers and through `engram import` and `engram export`.
 
 use std::io::Write as _;
-use std::process::Command;
 
 use engram_client::types as v1;
 use engram_node::cli::bulk::lines::{LINE_BYTES_MAX, Lines};
@@ -10,8 +9,7 @@ use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 use serde_json::{Value, json};
 
-use crate::rig;
-use crate::rig::Rig;
+use crate::shell::Shell;
 
 const MEMORIES: &str = r#"{"id":"a","content":"kettle 🫖","embedding":[3,4],"properties":{"n":1}}
 {"id":"b","embedding":[1,0],"labels":["x"]}
@@ -19,68 +17,7 @@ const MEMORIES: &str = r#"{"id":"a","content":"kettle 🫖","embedding":[3,4],"p
 const BARE: &str = "{\"id\":\"a\"}\n{\"id\":\"b\"}\n";
 const EDGES: &str = "{\"from\":\"a\",\"to\":\"b\",\"relation\":\"r\"}\n";
 
-/// One node, and a shell in a scratch directory in which `engram` talks to it.
-struct Shell(Rig);
-
 impl Shell {
-    async fn new() -> Self {
-        Self(rig::rig(1, 1, &[]).await)
-    }
-
-    fn write(&self, name: &str, bytes: impl AsRef<[u8]>) {
-        std::fs::write(self.0.directory.path().join(name), bytes).unwrap();
-    }
-
-    /// The exit code, and standard output followed by standard error.
-    fn run(&self, script: &str) -> (i32, String) {
-        let prelude = r#"engram() { "$BINARY" "$@" --endpoint "$NODE" --deadline 60s; }"#;
-        let output = Command::new("bash")
-            .args(["-c", &format!("{prelude}\n{script}")])
-            .env("BINARY", env!("CARGO_BIN_EXE_engram"))
-            .env("NODE", self.0.cluster.endpoints().join(","))
-            .current_dir(self.0.directory.path())
-            .output()
-            .unwrap();
-        let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-        (output.status.code().unwrap_or(-1), text)
-    }
-
-    #[track_caller]
-    fn json(&self, exit: i32, script: &str) -> Value {
-        let (actual, text) = self.run(&format!("{script} -o json"));
-        assert_eq!(actual, exit, "{script}: {text}");
-        serde_json::from_str(&text).unwrap_or_else(|error| panic!("{script}: {error}: {text}"))
-    }
-
-    #[track_caller]
-    fn says(&self, exit: i32, script: &str, expected: &str) {
-        let (actual, text) = self.run(script);
-        assert!(
-            actual == exit && text.contains(expected),
-            "{script}: exit {actual}: {text}"
-        );
-    }
-
-    /// All that a space holds, without versions, which count positions in its own log.
-    async fn contents(&self, space: &str) -> (Vec<v1::Memory>, Vec<v1::Edge>) {
-        let request = v1::ExportRequest {
-            memories: true,
-            embeddings: true,
-            edges: true,
-            ..Default::default()
-        };
-        let space = self.0.client.space(space);
-        let mut stream = space.export_with_dangling_edges(request).await.unwrap();
-        let (mut memories, mut edges) = (Vec::new(), Vec::new());
-        while let Some(batch) = stream.next().await.unwrap() {
-            memories.extend(batch.memories);
-            edges.extend(batch.edges);
-        }
-        memories.iter_mut().for_each(|memory| memory.version = 0);
-        memories.sort_by(|one, other| one.id.cmp(&other.id));
-        (memories, edges)
-    }
-
     async fn timeless(&self, space: &str) -> Vec<v1::Memory> {
         let memories = self.contents(space).await.0.into_iter();
         let timeless = |memory| v1::Memory {
@@ -410,7 +347,7 @@ async fn missing_ends_are_counted_or_refused() {
 async fn the_printed_command_copies_settings_answers_and_times() {
     use v1::decay::{Exponential, Law, PowerLaw};
     let shell = Shell::new().await;
-    let client = &shell.0.client;
+    let client = shell.client();
     let memory =
         |n: u32| json!({ "id": format!("m{n}"), "embedding": [0.1 + f64::from(n), 0.7, -0.3] });
     let memories: String = (0..20).map(|n| format!("{}\n", memory(n))).collect();

@@ -1,5 +1,5 @@
 //! The tests of the whole product, most of them with real processes. They are one program, because each
-//! program links the whole product. `rig` and `db` start the nodes; every other module is a subject.
+//! program links the whole product. `rig`, `db` and `shell` start the nodes; every other module is a subject.
 
 #![allow(clippy::disallowed_methods, reason = "tests of real processes")]
 #![allow(clippy::unwrap_used, reason = "helpers of tests")]
@@ -32,5 +32,6 @@ mod purge;
 mod reembed;
 mod repair;
 mod rig;
+mod shell;
 mod sync;
 mod text;
