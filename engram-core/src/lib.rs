@@ -1,6 +1,6 @@
 //! The Engram engine: everything that is a pure function of a partition's log.
 //!
-//! `engram-node` feeds it commands that a Raft group has ordered; the embedded facade feeds it
+//! `engram-cluster` feeds it commands that a Raft group has ordered; the embedded facade feeds it
 //! directly. Nothing here knows a network, an async runtime, a wall clock or a random number
 //! generator: time, ids and random bits arrive inside commands. Nothing here spawns a thread:
 //! background work is handed out as jobs that the caller runs where it likes.

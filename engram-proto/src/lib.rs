@@ -1,4 +1,5 @@
-//! Engram's protocol buffers: generated code, and the conversions to and from core types.
+//! Engram's protocol buffers: generated code, and the conversions to and from core types. The client, the
+//! tools, the cluster and the server use it.
 //!
 //! The `.proto` files under `proto/` are the source. `engram.v1` is the public API, `engram.log.v1`
 //! the bytes of log entries. What must hold: decoding never loses a part that it does not know
@@ -49,6 +50,10 @@ pub mod peer {
         tonic::include_proto!("engram.peer.v1");
     }
 }
+
+/// The route under which a node serves the web console.
+#[doc(hidden)]
+pub const CONSOLE_PATH: &str = "/console/";
 
 /// All files, encoded as a `FileDescriptorSet`, for gRPC reflection.
 pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/engram.bin"));

@@ -1,5 +1,5 @@
 //! The seams between the node and the machine it runs on: clock, timers, tasks, randomness,
-//! sockets, datagrams and disk. Production uses `engram_node::os`; a simulation brings its own, and runs one program as
+//! sockets, datagrams and disk. Production uses `engram_cluster::os`; a simulation brings its own, and runs one program as
 //! several releases.
 //!
 //! What must hold: no code behind them calls the wall clock, the system RNG, a socket, a

@@ -40,7 +40,7 @@ async fn run(arguments: &Arguments, seams: &Seams) -> Result<bool, SplitError> {
     let binary = match binary::find() {
         Ok(binary) => binary,
         Err(error) => {
-            eprintln!("SKIPPED, not passed: {error}");
+            eprintln!("{error}");
             return Ok(false);
         }
     };

@@ -5,7 +5,7 @@ use http::{HeaderName, HeaderValue, Method, StatusCode};
 
 use super::{Response, response};
 
-pub const CONSOLE_PATH: &str = "/console/";
+pub const CONSOLE_PATH: &str = engram_proto::CONSOLE_PATH;
 
 /// Nothing inline and nothing from another origin. The only Trusted Types policy starts the layout's worker, so
 /// the browser refuses every attempt to parse a string as markup.

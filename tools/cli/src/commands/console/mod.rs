@@ -5,15 +5,13 @@ mod relay;
 
 use clap::Args;
 use engram_client::ErrorKind;
+use engram_proto::CONSOLE_PATH;
 use engram_seams::{Seams, signals};
 
 use self::relay::Relay;
 use crate::context::ClientArgs;
 use crate::terminal::failure::{Exit, Failure};
 use crate::terminal::output::{self, Output};
-
-/// The route under which a node serves the console.
-const CONSOLE_PATH: &str = "/console/";
 
 #[derive(Clone, Debug, Args)]
 pub struct ConsoleArgs {
