@@ -6,3 +6,26 @@
 
 pub mod workload;
 pub mod world;
+
+/// Only builds that can plant bugs keep so small an index after a purge.
+#[cfg(all(test, feature = "planted"))]
+mod tests {
+    use super::world::{Setup, run};
+
+    fn broken(seed: u64) -> Option<String> {
+        run(Setup::of(seed)).differences.into_iter().next()
+    }
+
+    #[test]
+    #[ignore = "takes a minute: make test-long"]
+    fn replicas_are_equal_in_three_hundred_runs() {
+        for seed in 0..300 {
+            assert_eq!(broken(seed), None, "seed {seed}");
+        }
+    }
+
+    #[test]
+    fn planted_bugs_are_found() {
+        crate::hunt::each_is_found(&["dead-vector-guides-linking"], 20, broken);
+    }
+}

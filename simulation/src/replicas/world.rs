@@ -140,6 +140,13 @@ impl Replica {
         }
     }
 
+    fn finish_purges(&self) {
+        self.run_jobs(usize::MAX);
+        self.partition
+            .delete_dead_vectors(self.partition.purges().last)
+            .unwrap_or_else(|error| panic!("delete dead vectors: {error}"));
+    }
+
     /// The process dies; the disk keeps all synced batches and the first `kept` of the others.
     fn restart(&mut self, kept: usize, index: Option<&[u8]>) {
         self.storage = self.storage.crash(kept);
@@ -188,6 +195,8 @@ impl World {
         match self.rng.random_range(0..100) {
             0..=39 => self.propose(),
             40..=84 => self.apply(chosen),
+            // The others lag in linking and keep their dead vectors, which must change no link.
+            85..=92 if chosen == 0 => self.replicas[chosen].finish_purges(),
             85..=92 => self.replicas[chosen].run_jobs(1),
             93..=96 => self.crash(chosen),
             97 => self.sync(chosen),
