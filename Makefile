@@ -66,15 +66,16 @@ test-cluster: bootstrap ## of those, only the tests of the whole product, most w
 
 .PHONY: test-all test-planted test-install
 ALL := test-compat test-planted test-long test-model test-neon test-s3 test-http test-console test-helm test-monitoring \
-  test-split test-promises test-promises-planted test-large-sync jepsen jepsen-planted test-install
-# The containers run the binary that was installed, which saves a second release build.
-COMPOSE_INSTALLED := compose-test TAG=test-all BINARY=$(TARGET_DIR)/install/release/engram
+  test-promises test-promises-planted test-large-sync jepsen jepsen-planted test-install
+# These run the binary that was installed, which saves a second release build.
+ON_INSTALLED := test-split compose-test
+INSTALLED := TAG=test-all BINARY=$(TARGET_DIR)/install/release/engram
 test-all: bootstrap ## every test that CI does not run, with a summary; the searches `fuzz`, `simulate-mutants` and `jepsen-long` are apart
 	@scripts/run-checks.sh $(foreach name,$(ALL),"$(MAKE) --no-print-directory $(name)") \
-	  "$(MAKE) --no-print-directory $(COMPOSE_INSTALLED)"
+	  $(foreach name,$(ON_INSTALLED),"$(MAKE) --no-print-directory $(name) $(INSTALLED)")
 
 test-planted: bootstrap ## the small simulations must find their planted bugs, and a release build must refuse them
-	@$(LONG) -p engram-simulation -p engram-types --features planted -- planted
+	@$(LONG_PLANTED) -- planted
 	@{ ! $(CARGO) check --locked --release -p engram-types --features planted 2>&1; } | grep 'is for tests'
 
 test-install: bootstrap ## `cargo install --git` of the last commit gives a binary that adds and searches a text
@@ -87,15 +88,17 @@ test-python: build ## the Python package and the MCP server against real nodes (
 python-stubs: ## regenerate the Python package's messages after a change of engram.v1
 	@"$$(scripts/python-venv.sh)/bin/python" python/generate_stubs.py
 
-# Without RocksDB, so that the optimised build is a matter of two minutes. Fifty times as many cases, and
+# Optimised, and without RocksDB. Fifty times as many cases, and
 # of whole replicas five hundred times: 100,000 for each property of edges.
 LONG := $(CARGO) test --locked --profile simulation --lib
+# One selection of packages, so that two targets share a build.
+LONG_PLANTED := $(LONG) -p engram-simulation -p engram-types --features planted
 test-long: bootstrap ## tests that take minutes: properties on 100,000 cases, spreads whose nodes die, index topology, 100 nodes
 	@ENGRAM_CASES_FACTOR=$${ENGRAM_CASES_FACTOR:-50} $(LONG) -p engram-core --no-default-features -- edges:: spread::tests::push spread::tests::partial
 	@ENGRAM_CASES_FACTOR=$${ENGRAM_REPLICA_CASES_FACTOR:-500} $(LONG) -p engram-core --no-default-features -- partition::tests::converge
 	@$(LONG) -p engram-core --no-default-features -- --ignored index::tests::product::vectors_of_384
 	@$(if $(ENGRAM_DATA),$(LONG) -p engram-core --no-default-features -- --ignored recall_on_wordnet,echo "SKIPPED recall_on_wordnet: it needs ENGRAM_DATA")
-	@$(LONG) -p engram-simulation --features planted -- --ignored
+	@$(LONG_PLANTED) -- --ignored
 
 golden: GOLDEN = engram-node/tests/golden/$(shell sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml)
 golden: build ## keep data and interfaces of this release for the tests of later ones; once, before it is published
@@ -145,8 +148,9 @@ test-model: bootstrap ## writer, workers and a reader of an index in orders that
 	@$(LONG) -p engram-core --no-default-features --features model -- index::tests::model
 
 test-split: RUNS ?= 20
-test-split: build-all ## split a cluster of real processes again and again, changing associations on both sides (RUNS=20)
-	@$(TARGET_DIR)/debug/split --runs $(RUNS) $(ARGS)
+# It checks a promise of speed, so the nodes are optimised.
+test-split: build-all $(if $(BINARY),,release) ## split a cluster of real processes again and again, changing associations on both sides (RUNS=20 BINARY=prebuilt)
+	@ENGRAM_BIN=$(or $(BINARY),$(RELEASE)/engram) $(TARGET_DIR)/debug/split --runs $(RUNS) $(ARGS)
 
 .PHONY: jepsen jepsen-long jepsen-planted
 JEPSEN_OUTPUT ?= $(TARGET_DIR)/jepsen/$(shell date +%Y%m%d-%H%M%S)
