@@ -69,7 +69,7 @@ ALL := test-compat test-planted test-long test-model test-neon test-s3 test-http
   test-promises test-promises-planted test-large-sync jepsen jepsen-planted test-install
 # These run the binary that was installed, which saves a second release build.
 ON_INSTALLED := test-split compose-test
-INSTALLED := TAG=test-all BINARY=$(TARGET_DIR)/install/release/engram
+INSTALLED := TAG=test-all BINARY=$(TARGET_DIR)/install/engram
 test-all: bootstrap ## every test that CI does not run, with a summary; the searches `fuzz`, `simulate-mutants` and `jepsen-long` are apart
 	@scripts/run-checks.sh $(foreach name,$(ALL),"$(MAKE) --no-print-directory $(name)") \
 	  $(foreach name,$(ON_INSTALLED),"$(MAKE) --no-print-directory $(name) $(INSTALLED)")

@@ -21,3 +21,6 @@ echo "The train to Oslo leaves at nine." >travel.txt
 bin/engram add notes kitchen.txt travel.txt --local memory
 bin/engram search notes "When does the railway depart?" --limit 1 --local memory | tee found
 grep -q Oslo found
+
+# Cargo has moved the binary out of the target directory. `make test-all` runs further tests on it.
+install bin/engram "$target/engram"
