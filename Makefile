@@ -88,8 +88,7 @@ test-python: build ## the Python package and the MCP server against real nodes (
 python-stubs: ## regenerate the Python package's messages after a change of engram.v1
 	@"$$(scripts/python-venv.sh)/bin/python" python/generate_stubs.py
 
-# Optimised, and without RocksDB. Fifty times as many cases, and
-# of whole replicas five hundred times: 100,000 for each property of edges.
+# Optimised, and without RocksDB. Properties get fifty times as many cases, and those of whole replicas five hundred times.
 LONG := $(CARGO) test --locked --profile simulation --lib
 # One selection of packages, so that two targets share a build.
 LONG_PLANTED := $(LONG) -p engram-simulation -p engram-types --features planted
