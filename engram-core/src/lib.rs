@@ -8,10 +8,10 @@
 //! What must hold: two replicas that applied the same commands have equal digests, whatever CPU,
 //! thread count, restart history or storage backend they ran on.
 
-mod blocks;
 mod by_hash;
 #[cfg(test)]
 mod cases;
+pub mod checkpoint;
 pub mod consolidate;
 pub mod edges;
 pub mod embedded;

@@ -14,7 +14,32 @@ fn main() -> std::process::ExitCode {
         // The fault harness looks for this line (jepsen/README.md).
         eprintln!("planted bug: {name}");
     }
+    #[cfg(target_os = "linux")]
+    explain_bus_errors();
     exit_at_once(engram_node::cli::exit_status())
+}
+
+/// A mapped checkpoint file is checked before each part of it is first used. If the disk fails or somebody truncates
+/// the file after that, the kernel raises SIGBUS. The process then stops as for any other failure of its disk.
+#[cfg(target_os = "linux")]
+#[allow(unsafe_code, reason = "the standard library has no signal handlers")]
+fn explain_bus_errors() {
+    extern "C" fn stop(_signal: libc::c_int) {
+        const MESSAGE: &str = "error: a mapped file can no longer be read, probably an index in the data directory's \
+            cache/. No data is lost. Check the disk and start again: a damaged index is rebuilt.\n";
+        // SAFETY: both calls are allowed in a signal handler, and the message is as long as it is said to be.
+        unsafe {
+            libc::write(libc::STDERR_FILENO, MESSAGE.as_ptr().cast(), MESSAGE.len());
+            libc::_exit(1)
+        }
+    }
+    // SAFETY: the handler has the signature that `signal` expects.
+    unsafe {
+        libc::signal(
+            libc::SIGBUS,
+            stop as extern "C" fn(libc::c_int) as libc::sighandler_t,
+        )
+    };
 }
 
 /// Ends the process without the destructors of C++ statics. A thread may still be inside RocksDB, for example when a

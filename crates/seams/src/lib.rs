@@ -109,7 +109,7 @@ pub trait Net: Send + Sync {
     }
 }
 
-/// Durable state: the ordered store, and whole files for index snapshots and staging.
+/// Durable state: the ordered store, and whole files for checkpoints, snapshots and staging.
 pub trait Disk: Send + Sync {
     /// Opens or creates the store in `directory`.
     ///
@@ -152,6 +152,13 @@ pub trait Disk: Send + Sync {
     /// # Errors
     /// When the file cannot be opened.
     fn open_file(&self, path: &Path) -> std::io::Result<Box<dyn std::io::Read + Send>>;
+    /// The file as the operating system has it, so that it can be mapped. `None` from a disk without such files.
+    ///
+    /// # Errors
+    /// When the file cannot be opened.
+    fn open_native_file(&self, _path: &Path) -> std::io::Result<Option<std::fs::File>> {
+        Ok(None)
+    }
     /// Moves a file, replacing what is at `to`, durable on return.
     ///
     /// # Errors

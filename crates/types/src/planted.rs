@@ -69,6 +69,11 @@ pub const REGISTRY: &[Bug] = &[
         "spreads: a memory at a border is not there",
     ),
     bug(
+        "checkpoint-not-verified",
+        "the blocks of a checkpoint file are used whatever their checksums say",
+        "equal answers: a replica whose index file was damaged",
+    ),
+    bug(
         "chunk-known-by-its-beginning",
         "a chunk counts as known when a known one has a hash that begins alike",
         "backups: a node's answer makes no sense, or a backup holds old records",
@@ -237,6 +242,11 @@ pub const REGISTRY: &[Bug] = &[
         "installed-too-early",
         "a snapshot counts as installed from the moment that its installation begins",
         "liveness: after a crash in the middle the replica goes on with half of it and stops",
+    ),
+    bug(
+        "journal-replays-last-image",
+        "a start removes a memory's last earlier state from the checkpoint's index, not the first",
+        "equal answers: a restarted replica finds a memory by a label that it had",
     ),
     bug(
         "late-forward-served",

@@ -8,7 +8,8 @@
 
 use std::cmp::Reverse;
 
-use super::graph::{Graph, each_link};
+use super::graph::Graph;
+use super::lists::each_link;
 use super::order::Scored;
 use super::scratch::Scratch;
 use super::stand_in::Scoring;

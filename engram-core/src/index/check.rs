@@ -12,7 +12,7 @@ pub(super) fn links(graph: &Graph) -> (bool, u64) {
     for slot in (0..graph.linked()).filter(|slot| graph.is_linked(*slot)) {
         for level in 0..=graph.level(slot) {
             sum = sum.wrapping_add(list_hash(slot, level, &graph.neighbours(slot, level)));
-            bytes += size_of_val(graph.list(slot, level)) as u64;
+            bytes += graph.list_bytes(slot, level) as u64;
         }
     }
     let expected = progress.digests.last().copied().unwrap_or_default();

@@ -28,6 +28,19 @@ impl<T: Default> Chunked<T> {
         }
     }
 
+    /// An array of single items.
+    pub(super) fn of(items: impl ExactSizeIterator<Item = T>) -> Self {
+        let (array, mut left) = (Self::new(1), items.len());
+        let mut items = items.chain(std::iter::repeat_with(T::default));
+        for (number, chunk) in array.chunks.iter().enumerate() {
+            if left > 0 {
+                chunk.get_or_init(|| items.by_ref().take(Self::groups(number)).collect());
+            }
+            left = left.saturating_sub(Self::groups(number));
+        }
+        array
+    }
+
     /// Chunk of a group, and its place there.
     #[inline]
     fn locate(group: u32) -> (usize, usize) {

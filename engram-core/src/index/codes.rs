@@ -121,7 +121,7 @@ pub(super) struct Codes {
     rotation: Rotation,
     /// Of a component of a unit vector.
     step: f32,
-    rows: Rows<u8>,
+    pub(super) rows: Rows<u8>,
 }
 
 impl Codes {

@@ -1,25 +1,25 @@
-//! One generation in memory: vectors, deaths, windows and links, all of it in flat growing arrays.
+//! One generation: vectors, deaths, windows and links, all of it in flat growing arrays.
 //!
 //! The applier alone pushes and kills; commits alone write links; anyone reads at any time. A slot
 //! is published after everything about it was written; a link is stored after the slot it names
 //! was published; a slot is the entry point only after its links were stored.
+
+mod saved;
 
 use std::cmp::Reverse;
 use std::sync::{Arc, Weak};
 
 use super::chunked::Chunked;
 use super::level::level;
+use super::lists::{List, Lists, NONE, each_link};
 use super::vectors::Vectors;
 use super::{
     GENERATION_DEAD_PERCENT, GENERATION_SLOTS_MIN, Generation, IndexShape, SLOTS_MAX,
     TopologyDigest, VectorId, WINDOW_DIVISOR, WINDOW_SLOTS_MAX,
 };
-use crate::kernel::prefetch;
 use crate::sync::{AtomicU8, AtomicU32, AtomicU64, Mutex, Ordering};
 use crate::types::{MemoryHash, Sequence};
 
-/// No slot: the end of a list, and the entry point of a graph without links.
-const NONE: u32 = u32::MAX;
 /// Death of what lives. No command has sequence 0, so no vector dies at it.
 const ALIVE: u64 = 0;
 
@@ -29,34 +29,6 @@ const DEAD: u8 = 1 << 6;
 const LEVEL: u8 = DEAD - 1;
 
 const _: () = assert!(super::level::LEVEL_MAX <= LEVEL);
-
-/// Links in a cache line.
-const LINE_LINKS: usize = 16;
-
-/// A cache line of links. Lists are whole lines; what a list does not use holds `NONE`.
-#[repr(C, align(64))]
-pub(super) struct Line([AtomicU32; LINE_LINKS]);
-
-impl Default for Line {
-    fn default() -> Self {
-        Self([const { AtomicU32::new(NONE) }; LINE_LINKS])
-    }
-}
-
-/// The slots in a list, in its order. While a commit rewrites the list, some of before and some of
-/// after.
-#[inline]
-pub(super) fn each_link(list: &[Line], mut visit: impl FnMut(u32)) {
-    for line in list {
-        for link in &line.0 {
-            let slot = link.load(Ordering::Acquire);
-            if slot == NONE {
-                return;
-            }
-            visit(slot);
-        }
-    }
-}
 
 /// A run of slots that is linked together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -88,6 +60,7 @@ pub(super) struct Graph {
     pub(super) vectors: Arc<Vectors>,
     /// Of the slots of the base; those of later ones follow from their slots.
     base_ids: Chunked<AtomicU64>,
+    /// Made for the slots that are dead.
     deaths: Chunked<AtomicU64>,
     /// Level, and whether it is a twin or dead: what a walk asks of a slot, in one byte.
     flags: Chunked<AtomicU8>,
@@ -96,8 +69,8 @@ pub(super) struct Graph {
     /// First group of a slot in `upper`: its list on level 1; the others follow.
     upper_groups: Chunked<AtomicU32>,
     /// Lists of level 0 and of the levels above.
-    ground: Chunked<Line>,
-    upper: Chunked<Line>,
+    ground: Lists,
+    upper: Lists,
     published: AtomicU32,
     dead: AtomicU32,
     /// Slots whose window was linked.
@@ -105,6 +78,8 @@ pub(super) struct Graph {
     entry: AtomicU32,
     /// The command from which dead slots have stand-ins, or 0.
     stand_ins_from: AtomicU64,
+    /// The checkpoint has no vector that was dead after this command.
+    blank_upto: Sequence,
     /// The applier's: sealed windows, and the next free group of `upper`.
     windows: Mutex<Vec<Window>>,
     upper_next: AtomicU32,
@@ -136,13 +111,14 @@ impl Graph {
             flags: Chunked::new(1),
             children: Chunked::new(1),
             upper_groups: Chunked::new(1),
-            ground: Chunked::new((2 * m).div_ceil(LINE_LINKS)),
-            upper: Chunked::new(m.div_ceil(LINE_LINKS)),
+            ground: Lists::new(2 * m),
+            upper: Lists::new(m),
             published: AtomicU32::new(0),
             dead: AtomicU32::new(0),
             linked: AtomicU32::new(0),
             entry: AtomicU32::new(NONE),
             stand_ins_from: AtomicU64::new(0),
+            blank_upto: Sequence(0),
             windows: Mutex::default(),
             upper_next: AtomicU32::new(0),
             source: Mutex::default(),
@@ -207,9 +183,8 @@ impl Graph {
             let seal = window.map_or(Sequence(0), |window| window.seal);
             let id = self.id(slot);
             bare.publish(id, self.level(slot), seal);
-            let death = self.deaths.at(slot).load(Ordering::Acquire);
-            if death != ALIVE {
-                bare.kill(id, Sequence(death));
+            if let Some(death) = self.death(slot) {
+                bare.kill(id, death);
             }
         }
         bare
@@ -259,16 +234,15 @@ impl Graph {
         if u64::from(slot) < self.generation.base_len() {
             self.base_ids.make(slot).store(id.0, Ordering::Relaxed);
         }
-        self.deaths.make(slot).store(ALIVE, Ordering::Relaxed);
         self.flags.make(slot).store(level, Ordering::Relaxed);
         self.children.make(slot);
-        self.ground.make_group(slot);
+        self.ground.make(slot);
         let group = self
             .upper_next
             .fetch_add(u32::from(level), Ordering::Relaxed);
         self.upper_groups.make(slot).store(group, Ordering::Relaxed);
         for group in group..group + u32::from(level) {
-            self.upper.make_group(group);
+            self.upper.make(group);
         }
         self.published.store(slot + 1, Ordering::Release);
         self.seal_up_to(slot + 1, sequence);
@@ -298,7 +272,7 @@ impl Graph {
         let Some(slot) = slot.filter(|slot| *slot < self.published()) else {
             return;
         };
-        let death = self.deaths.at(slot);
+        let death = self.deaths.make(slot);
         if death
             .compare_exchange(ALIVE, at.0, Ordering::AcqRel, Ordering::Acquire)
             .is_ok()
@@ -333,6 +307,12 @@ impl Graph {
             Some(after) => VectorId(self.generation.first.0 + after),
             None => VectorId(self.base_ids.at(slot).load(Ordering::Relaxed)),
         }
+    }
+
+    /// The vector that takes the next slot.
+    pub(super) fn next_id(&self) -> VectorId {
+        let slot = u64::from(self.published());
+        self.generation.vector_of(slot).unwrap_or_default()
     }
 
     /// The slot of a vector. A binary search, which is faster than the rank in the base's bitmap.
@@ -380,12 +360,13 @@ impl Graph {
     /// Whether a slot was alive after the command at `seal`.
     #[inline]
     pub(super) fn is_live_at(&self, slot: u32, seal: Sequence) -> bool {
-        if self.is_live(slot) {
-            // A death at the seal or before was entered before the window was offered.
-            return true;
-        }
-        let death = self.deaths.at(slot).load(Ordering::Acquire);
-        death == ALIVE || death > seal.0
+        // A death at the seal or before was entered before the window was offered.
+        self.death(slot).is_none_or(|death| death > seal)
+    }
+
+    #[inline]
+    fn death(&self, slot: u32) -> Option<Sequence> {
+        (!self.is_live(slot)).then(|| Sequence(self.deaths.at(slot).load(Ordering::Acquire)))
     }
 
     /// Whether a slot whose window was linked got links: it was alive at the seal.
@@ -411,16 +392,26 @@ impl Graph {
     }
 
     #[inline]
-    pub(super) fn list(&self, slot: u32, level: u8) -> &[Line] {
+    pub(super) fn list(&self, slot: u32, level: u8) -> List<'_> {
+        let (lists, number) = self.place_of_list(slot, level);
+        lists.get(number)
+    }
+
+    pub(super) fn list_bytes(&self, slot: u32, level: u8) -> usize {
+        self.place_of_list(slot, level).0.list_bytes()
+    }
+
+    #[inline]
+    fn place_of_list(&self, slot: u32, level: u8) -> (&Lists, u32) {
         if level == 0 {
-            return self.ground.group(slot);
+            return (&self.ground, slot);
         }
         debug_assert!(
             level <= self.level(slot),
             "slot {slot} has no level {level}"
         );
         let first = self.upper_groups.at(slot).load(Ordering::Relaxed);
-        self.upper.group(first + u32::from(level) - 1)
+        (&self.upper, first + u32::from(level) - 1)
     }
 
     /// Neighbours of a slot; see [`each_link`].
@@ -432,28 +423,23 @@ impl Graph {
 
     /// The first neighbour of a slot on level 0.
     pub(super) fn first_neighbour(&self, slot: u32) -> Option<u32> {
-        let first = self.ground.group(slot)[0].0[0].load(Ordering::Acquire);
-        Some(first).filter(|slot| *slot != NONE)
+        self.ground.get(slot).first()
     }
 
     /// Starts to load a slot's list on level 0.
     #[inline]
     pub(super) fn prefetch_list(&self, slot: u32) {
-        self.ground.group(slot).iter().for_each(prefetch);
+        self.ground.prefetch(slot);
     }
 
     fn store_list(&self, slot: u32, level: u8, neighbours: &[u32]) {
-        let list = self.list(slot, level);
         assert!(
             neighbours.len() <= self.links_max(level),
             "{} links of slot {slot}",
             neighbours.len()
         );
-        let links = list.iter().flat_map(|line| &line.0);
-        let ended = neighbours.iter().copied().chain(std::iter::repeat(NONE));
-        for (link, neighbour) in links.zip(ended) {
-            link.store(neighbour, Ordering::Release);
-        }
+        let (lists, number) = self.place_of_list(slot, level);
+        lists.store(number, neighbours);
     }
 
     pub(super) fn jobs_sealed(&self) -> usize {
@@ -520,15 +506,23 @@ impl Graph {
     /// codes; and of the full vectors beside codes.
     pub(super) fn bytes(&self) -> (usize, usize) {
         let (walked, full) = self.vectors.bytes();
-        let walked = walked
-            + self.base_ids.bytes()
+        let stored = self.ground.stored_bytes() + self.upper.stored_bytes();
+        (walked + stored + self.slot_bytes(), full)
+    }
+
+    /// The part of [`Self::bytes`] that is not in a checkpoint.
+    pub(super) fn resident_bytes(&self) -> usize {
+        self.vectors.resident_bytes() + self.slot_bytes()
+    }
+
+    fn slot_bytes(&self) -> usize {
+        self.base_ids.bytes()
             + self.deaths.bytes()
             + self.flags.bytes()
             + self.children.bytes()
             + self.upper_groups.bytes()
-            + self.ground.bytes()
-            + self.upper.bytes();
-        (walked, full)
+            + self.ground.resident_bytes()
+            + self.upper.resident_bytes()
     }
 }
 

@@ -82,6 +82,13 @@ pub struct LinkedWindow {
     pub(super) _lease: Arc<()>,
 }
 
+impl LinkedWindow {
+    pub(crate) fn slots(&self) -> u32 {
+        let window = self.graph.window(self.number);
+        window.map_or(0, |window| window.end - window.start)
+    }
+}
+
 /// A list that a job sets.
 pub(super) struct List {
     pub(super) level: u8,

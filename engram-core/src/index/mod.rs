@@ -8,13 +8,14 @@
 //! tells how, ADR 0004 fixes the bytes.
 //!
 //! One role per file: `generation` (the record that fixes slots), `level`, `graph` (one generation
-//! in memory), `vectors` and `codes` (and how far they are apart), `beam` (the walk that queries and links
+//! and its `lists`), `vectors` and `codes` (and how far they are apart), `beam` (the walk that queries and links
 //! share), `scratch` (what walks need), `link` (what a job computes), `prune`, `crew` (the threads that
 //! compute it), `partition` (the generations of a partition together), `search`, `snapshot`,
-//! `rebuild`, `stand_in` and `stored_links` (what lets a purge delete vectors).
+//! `checkpoint`, `rebuild`, `stand_in` and `stored_links` (what lets a purge delete vectors).
 
 mod beam;
 mod check;
+mod checkpoint;
 mod chunked;
 mod codes;
 mod crew;
@@ -22,6 +23,7 @@ mod generation;
 mod graph;
 mod level;
 mod link;
+mod lists;
 mod order;
 mod partition;
 mod prune;
@@ -38,6 +40,7 @@ mod vectors;
 use std::error::Error;
 use std::fmt;
 
+pub(crate) use checkpoint::{PinnedIndex, Stored};
 pub use crew::{Alone, Crew};
 pub use generation::{Generation, GenerationError};
 pub use link::{Job, LinkedWindow};

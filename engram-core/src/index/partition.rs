@@ -23,11 +23,13 @@ use crate::types::{IndexParameters, Metric, Sequence};
 /// [`applied`](Self::applied) and [`begin_generation`](Self::begin_generation) in log order; all
 /// else may be called by anyone at any time.
 pub struct PartitionIndex {
-    shape: IndexShape,
+    pub(super) shape: IndexShape,
     /// Ascending, never empty: the first serves, the last is the log's newest.
-    graphs: ArcSwap<Vec<Arc<Graph>>>,
+    pub(super) graphs: ArcSwap<Vec<Arc<Graph>>>,
     /// Held while `graphs` is replaced.
-    replacing: Mutex<()>,
+    pub(super) replacing: Mutex<()>,
+    /// Held by a commit, and while a checkpoint is written.
+    pub(super) committing: Mutex<()>,
     /// Everything of the commands up to this one was inserted and killed.
     applied: AtomicU64,
 }
@@ -60,6 +62,7 @@ impl PartitionIndex {
             shape,
             graphs: ArcSwap::from_pointee(graphs),
             replacing: Mutex::new(()),
+            committing: Mutex::new(()),
             applied: AtomicU64::new(applied.0),
         };
         index.drop_overtaken();
@@ -241,7 +244,12 @@ impl PartitionIndex {
     #[allow(clippy::needless_pass_by_value, reason = "a result is committed once")]
     pub fn commit(&self, linked: LinkedWindow) {
         {
-            let graph = &linked.graph;
+            let _committing = self.committing.lock();
+            // A checkpoint may have replaced the job's graph by an equal one.
+            let graphs = self.graphs.load_full();
+            let is_same = |it: &&Arc<Graph>| it.generation.number == linked.graph.generation.number;
+            let graph = graphs.iter().find(is_same).unwrap_or(&linked.graph);
+            graph.fill_base(linked.end);
             let mut progress = graph.progress.lock();
             if progress.digests.len() != linked.number {
                 return;
@@ -457,6 +465,15 @@ impl PartitionIndex {
             walked_bytes: walked as u64,
             bytes: (walked + full) as u64,
         }
+    }
+
+    /// The part of the status's bytes that is not in a checkpoint.
+    pub(crate) fn resident_bytes(&self) -> usize {
+        self.graphs
+            .load()
+            .iter()
+            .map(|it| it.resident_bytes())
+            .sum()
     }
 
     /// Writes the links of all generations held here. Vectors and deaths are not in it: storage has

@@ -98,7 +98,9 @@ impl PartitionIndex {
         let known = held.as_ref().map_or(&[][..], |(_, numbers)| numbers);
         let loaded = worth_loading(generations, known);
         let holes = stored.as_ref().map_or(&[][..], |it| &it.holes);
-        let mut loaded = load(shape, loaded, (vectors, holes), deaths)?;
+        let graphs = Vec::from_iter(loaded.into_iter().map(|it| Arc::new(Graph::new(it, shape))));
+        let applied = feed(shape, &graphs, (vectors, holes), deaths)?;
+        let mut loaded = Loaded { graphs, applied };
         if let Some((snapshot, _)) = held {
             usage = match snapshot.apply(&loaded.graphs, position) {
                 Ok(()) => SnapshotUse::Used,
@@ -150,7 +152,7 @@ fn read_snapshot(
 }
 
 /// Of all generations those that an index holds: what links are `known` of, and the newest.
-fn worth_loading(mut generations: Vec<Generation>, known: &[u64]) -> Vec<Generation> {
+pub(super) fn worth_loading(mut generations: Vec<Generation>, known: &[u64]) -> Vec<Generation> {
     let newest = generations.pop();
     generations.retain(|generation| known.contains(&generation.number));
     generations.truncate(GENERATIONS_HELD_MAX - 1);
@@ -174,34 +176,33 @@ impl Loaded {
     }
 }
 
-type Vectors<'a> = &'a mut dyn Iterator<Item = Result<(VectorId, StoredVector), SourceError>>;
+pub(crate) type Vectors<'a> =
+    dyn Iterator<Item = Result<(VectorId, StoredVector), SourceError>> + 'a;
+pub(super) type Deaths<'a> = &'a mut dyn Iterator<Item = Result<(VectorId, Sequence), SourceError>>;
 
-fn load(
+/// Gives the graphs the vectors that they lack, and all deaths. Returns the last command among these.
+pub(super) fn feed(
     shape: IndexShape,
-    generations: Vec<Generation>,
-    (vectors, holes): (Vectors<'_>, &[Hole]),
-    deaths: &mut dyn Iterator<Item = Result<(VectorId, Sequence), SourceError>>,
-) -> Result<Loaded, RebuildError> {
-    let starts = generations.iter().map(|generation| generation.start);
+    graphs: &[Arc<Graph>],
+    (vectors, holes): (&mut Vectors<'_>, &[Hole]),
+    deaths: Deaths<'_>,
+) -> Result<Sequence, RebuildError> {
+    let starts = graphs.iter().map(|graph| graph.generation.start);
     let mut applied = starts.max().unwrap_or_default();
-    let graphs: Vec<Arc<Graph>> = generations
-        .into_iter()
-        .map(|generation| Arc::new(Graph::new(generation, shape)))
-        .collect();
     let mut holes = holes.iter().peekable();
     for vector in vectors {
         let (id, vector) = vector?;
         while let Some(hole) = holes.next_if(|hole| hole.id < id) {
-            push_hole(shape, &graphs, hole)?;
+            push_hole(shape, graphs, hole)?;
         }
         applied = applied.max(vector.sequence);
-        push(shape, &graphs, id, &vector)?;
+        push(shape, graphs, id, &vector)?;
     }
-    holes.try_for_each(|hole| push_hole(shape, &graphs, hole))?;
-    for graph in &graphs {
+    holes.try_for_each(|hole| push_hole(shape, graphs, hole))?;
+    for graph in graphs {
         if u64::from(graph.published()) < graph.generation.base_len() {
             return Err(RebuildError::VectorsEnd {
-                expected: expected(graph),
+                expected: graph.next_id(),
             });
         }
     }
@@ -221,19 +222,11 @@ fn load(
         applied = applied.max(at);
         graphs.iter().for_each(|graph| graph.kill(id, at));
     }
-    Ok(Loaded { graphs, applied })
-}
-
-/// The vector that takes a graph's next slot.
-fn expected(graph: &Graph) -> VectorId {
-    graph
-        .generation
-        .vector_of(u64::from(graph.published()))
-        .unwrap_or_default()
+    Ok(applied)
 }
 
 fn check_next(graph: &Graph, found: VectorId) -> Result<(), RebuildError> {
-    match expected(graph) {
+    match graph.next_id() {
         expected if expected == found => Ok(()),
         expected => Err(RebuildError::VectorMissing { expected, found }),
     }
@@ -260,7 +253,14 @@ fn push(
     let holds = |graph: &&Arc<Graph>| graph.generation.slot_of(id).is_some();
     let mut row = None;
     for graph in graphs.iter().filter(holds) {
-        check_next(graph, id)?;
+        let fills_base = graph.missing_in_base() == Some(id);
+        if !fills_base {
+            // A checkpoint had it.
+            if id < graph.next_id() {
+                continue;
+            }
+            check_next(graph, id)?;
+        }
         if vector.components.len() != shape.dimension as usize {
             let (actual, expected) = (vector.components.len(), shape.dimension);
             return Err(RebuildError::Dimension {
@@ -270,6 +270,10 @@ fn push(
             });
         }
         let row = row.get_or_insert_with(|| Row::new(&vector.components));
+        if fills_base {
+            graph.vectors.push_base(row);
+            continue;
+        }
         let (level, mut sequence) = (graph.level_of(vector.owner), vector.sequence);
         if planted!("window-sealed-late-on-replay") {
             sequence = sequence.next();

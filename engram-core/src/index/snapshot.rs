@@ -19,7 +19,7 @@ use std::sync::Arc;
 
 use super::graph::Graph;
 use super::link::list_hash;
-use super::{IndexPosition, IndexShape, TopologyDigest};
+use super::{Generation, IndexPosition, IndexShape, TopologyDigest};
 use crate::types::{Metric, Quantization};
 
 const MAGIC: &[u8; 4] = b"EGIX";
@@ -76,7 +76,7 @@ pub(super) fn save(
     Ok(())
 }
 
-fn encode_shape(shape: IndexShape) -> Vec<u8> {
+pub(super) fn encode_shape(shape: IndexShape) -> Vec<u8> {
     let parameters = shape.parameters;
     let metric = match shape.metric {
         Metric::Cosine => 0,
@@ -103,8 +103,7 @@ fn encode_shape(shape: IndexShape) -> Vec<u8> {
 }
 
 /// What a generation is recognised by.
-fn encode_identity(graph: &Graph) -> Vec<u8> {
-    let generation = &graph.generation;
+pub(super) fn encode_identity(generation: &Generation) -> Vec<u8> {
     let mut bytes = Vec::new();
     for number in [generation.number, generation.start.0, generation.first.0] {
         bytes.extend(number.to_le_bytes());
@@ -114,7 +113,7 @@ fn encode_identity(graph: &Graph) -> Vec<u8> {
 }
 
 fn encode_graph(graph: &Graph, body: &mut Vec<u8>) {
-    body.extend(encode_identity(graph));
+    body.extend(encode_identity(&graph.generation));
     let progress = graph.progress.lock();
     body.extend((progress.digests.len() as u32).to_le_bytes());
     progress
@@ -269,7 +268,7 @@ impl Snapshot {
                 .iter()
                 .find(|graph| graph.generation.number == number);
             let Some(graph) = held else { continue };
-            let identity = encode_identity(graph);
+            let identity = encode_identity(&graph.generation);
             if cursor.take(identity.len())? != identity {
                 return Err(SnapshotError::Foreign("a generation differs"));
             }

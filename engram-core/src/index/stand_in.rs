@@ -1,7 +1,8 @@
 //! Stand-ins: from a point in the log on, a dead slot is scored by a live neighbour. Nothing reads its vector after
 //! that, so a purge can delete it without a new generation (ADR 0040).
 
-use super::graph::{Graph, each_link};
+use super::graph::Graph;
+use super::lists::each_link;
 use super::scratch::Scratch;
 use super::vectors::Probe;
 use crate::kernel::Distance;

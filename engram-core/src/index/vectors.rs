@@ -1,9 +1,12 @@
 //! The vectors of a generation, as they are or as codes, and how far they are from each other.
 
+use std::io;
+
 use super::IndexShape;
 use super::codes::{CodeBuffer, CodeProbe, Codes};
 use super::order::Scored;
-use crate::kernel::{Distance, Kernel, Row, Rows, padded_len};
+use crate::checkpoint::{Reader, Writer};
+use crate::kernel::{Distance, Kernel, Row, Rows, SavedRows, padded_len};
 use crate::types::{Metric, Quantization};
 
 /// The vectors, by slot. The graph is built and walked with codes where there are any.
@@ -86,11 +89,36 @@ impl Vectors {
         }
     }
 
+    /// Adds the next slot after the base, whose vector another copy of this generation has.
+    pub(super) fn copy_next(&self, other: &Self, slot: u32) {
+        if let (Some(codes), Some(others)) = (&self.codes, &other.codes) {
+            codes.rows.push(others.rows.row(slot));
+        }
+        if let (Some(full), Some(others)) = (&self.full, &other.full) {
+            full.push(others.row(slot));
+        }
+    }
+
     /// Slots of the base that have their vectors.
     pub(super) fn base_len(&self) -> u32 {
         let codes = self.codes.as_ref().map(Codes::base_len);
         let full = self.full.as_ref().map(Rows::base_len);
         full.or(codes).unwrap_or_default()
+    }
+
+    pub(super) fn save(&self, writer: &mut Writer<'_>, rows: &SavedRows<'_>) -> io::Result<()> {
+        (self.codes.iter()).try_for_each(|codes| codes.rows.save(writer, rows))?;
+        (self.full.iter()).try_for_each(|full| full.save(writer, rows))
+    }
+
+    pub(super) fn load(&mut self, reader: &mut Reader<'_>, slots: u32) -> io::Result<()> {
+        (self.codes.iter_mut()).try_for_each(|codes| codes.rows.load(reader, slots))?;
+        (self.full.iter_mut()).try_for_each(|full| full.load(reader, slots))
+    }
+
+    pub(super) fn resident_bytes(&self) -> usize {
+        let codes = self.codes.as_ref().map_or(0, |it| it.rows.resident_bytes());
+        codes + self.full.as_ref().map_or(0, Rows::resident_bytes)
     }
 
     /// Whether walks go by codes, so that what they find has to be scored again.

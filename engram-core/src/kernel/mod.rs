@@ -25,6 +25,7 @@ use std::sync::OnceLock;
 
 pub use row::Row;
 pub use rows::{Lane, Rows, prefetch};
+pub(crate) use rows::{SavedRows, prefetch_at};
 
 pub use engram_types::vector::LANES;
 

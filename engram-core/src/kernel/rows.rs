@@ -4,17 +4,20 @@
 //! number and never moves or changes again, so readers need no lock. Chunks double in size: an
 //! address is two shifts away, and of a chunk that is not full only the pages that were written are
 //! resident. Large chunks ask for huge pages: a search jumps between rows, and with pages of 4 KiB
-//! each jump would also miss the TLB.
+//! each jump would also miss the TLB. The first rows may be in a checkpoint instead.
 #![allow(
     unsafe_code,
     reason = "owns raw memory that is written once and then shared; each use is argued"
 )]
 
 use std::alloc::{Layout, alloc, dealloc, handle_alloc_error};
+use std::io;
 use std::marker::PhantomData;
+use std::ops::Range;
 use std::ptr::null_mut;
 use std::slice;
 
+use crate::checkpoint::{Pages, Reader, Writer, ensure};
 use crate::sync::{AtomicPtr, AtomicU32, Mutex, Ordering};
 
 /// Bytes of a cache line. Rows are whole lines and begin at one.
@@ -37,7 +40,7 @@ impl Lane for i8 {}
 impl Lane for u8 {}
 
 mod sealed {
-    pub trait Sealed {}
+    pub trait Sealed: bytemuck::Pod {}
     impl Sealed for f32 {}
     impl Sealed for i8 {}
     impl Sealed for u8 {}
@@ -128,11 +131,63 @@ impl<T: Lane> Rows<T> {
     }
 }
 
+/// Which rows a checkpoint holds.
+pub(crate) struct SavedRows<'a> {
+    /// Rows of the base that are there.
+    pub base_len: u32,
+    /// Rows from this one on are left out.
+    pub end: u32,
+    /// A row that is written as zeros.
+    pub is_blank: &'a dyn Fn(u32) -> bool,
+    /// Whether one of these rows has become blank since the last checkpoint.
+    pub has_new_blank: &'a dyn Fn(Range<u32>) -> bool,
+}
+
+impl<T: Lane> Rows<T> {
+    pub(crate) fn save(&self, writer: &mut Writer<'_>, rows: &SavedRows<'_>) -> io::Result<()> {
+        let parts = [
+            (&self.base, 0, rows.base_len),
+            (&self.rest, self.split, rows.end - self.split),
+        ];
+        for (part, first, len) in parts {
+            let is_stale = |it: Range<u32>| (rows.has_new_blank)(first + it.start..first + it.end);
+            part.stored.save(writer, len, is_stale, |number, bytes| {
+                if !(rows.is_blank)(first + number) {
+                    bytes.copy_from_slice(bytemuck::cast_slice(part.row(number)));
+                }
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Gives an empty array the `end` rows of a checkpoint. Some of the base may be still to come.
+    pub(crate) fn load(&mut self, reader: &mut Reader<'_>, end: u32) -> io::Result<()> {
+        for part in [&mut self.base, &mut self.rest] {
+            part.stored = Pages::load(reader, part.lanes * size_of::<T>())?;
+            part.blank = vec![T::default(); part.lanes];
+            part.len = AtomicU32::new(part.stored.len());
+        }
+        let fits =
+            self.base.len() <= self.split && end.checked_sub(self.split) == Some(self.rest.len());
+        ensure(fits, "the vectors do not fit their slots")
+    }
+
+    /// The part of [`Self::bytes`] that is not in a checkpoint.
+    pub(crate) fn resident_bytes(&self) -> usize {
+        let stored = self.base.stored.len() as usize + self.rest.stored.len() as usize;
+        self.bytes() - stored * self.lanes() * size_of::<T>()
+    }
+}
+
 /// Rows that are pushed one after the other.
 struct Part<T: Lane> {
     /// Elements of a row: whole cache lines.
     lanes: usize,
-    /// Rows that were pushed. Each is initialised, and nobody writes to it any more.
+    /// The first rows. The chunks hold those behind them.
+    stored: Pages,
+    /// Stands for a stored row that is damaged.
+    blank: Vec<T>,
+    /// Rows that were stored or pushed. Each is initialised, and nobody writes to it any more.
     len: AtomicU32,
     /// Null where the chunk is not there yet.
     chunks: [AtomicPtr<T>; CHUNKS],
@@ -156,6 +211,8 @@ impl<T: Lane> Part<T> {
         );
         Self {
             lanes,
+            stored: Pages::new(bytes),
+            blank: Vec::new(),
             len: AtomicU32::new(0),
             chunks: [const { AtomicPtr::new(null_mut()) }; CHUNKS],
             pushing: Mutex::new(()),
@@ -178,7 +235,7 @@ impl<T: Lane> Part<T> {
         let _pushing = self.pushing.lock();
         let number = self.len.load(Ordering::Relaxed);
         assert!(number < u32::MAX, "the array is full");
-        let (chunk, place) = locate(number);
+        let (chunk, place) = locate(number - self.stored.len());
         let mut start = self.chunks[chunk].load(Ordering::Relaxed);
         if start.is_null() {
             start = self.allocate(chunk);
@@ -223,7 +280,10 @@ impl<T: Lane> Part<T> {
     /// Where a row is. Dangling, but not to be followed, where no such row was pushed.
     #[inline]
     fn address(&self, number: u32) -> *const T {
-        let (chunk, place) = locate(number);
+        let Some(pushed) = number.checked_sub(self.stored.len()) else {
+            return self.stored.address(number).cast();
+        };
+        let (chunk, place) = locate(pushed);
         // Acquire: whoever read the row's number in `len` sees the chunk anyway.
         let start = self.chunks[chunk].load(Ordering::Acquire);
         start.wrapping_add(place * self.lanes)
@@ -235,6 +295,9 @@ impl<T: Lane> Part<T> {
             number < self.len(),
             "row {number} was read before it was pushed"
         );
+        if number < self.stored.len() {
+            return self.stored.row(number).unwrap_or(&self.blank);
+        }
         // SAFETY: `len` covers the row: it lies inside a chunk that is there, is initialised, and is
         // not written again while `self` lives. Chunks are freed by `drop` alone.
         unsafe { slice::from_raw_parts(self.address(number), self.lanes) }
@@ -260,14 +323,20 @@ impl<T: Lane> Part<T> {
 /// Starts to load what is at `item`, up to a cache line.
 #[inline]
 pub fn prefetch<T>(item: &T) {
+    prefetch_at(std::ptr::from_ref(item).cast());
+}
+
+/// As [`prefetch`], for any address.
+#[inline]
+pub(crate) fn prefetch_at(address: *const u8) {
     #[cfg(target_arch = "x86_64")]
     {
         use std::arch::x86_64::{_MM_HINT_T0, _mm_prefetch};
         // SAFETY: a prefetch is a hint: it neither faults nor reads.
-        unsafe { _mm_prefetch::<_MM_HINT_T0>(std::ptr::from_ref(item).cast()) };
+        unsafe { _mm_prefetch::<_MM_HINT_T0>(address.cast()) };
     }
     #[cfg(not(target_arch = "x86_64"))]
-    let _ = item;
+    let _ = address;
 }
 
 /// Chunk of a row, and its place there.

@@ -24,6 +24,7 @@
 //! metadata  02 p 11                               the command from which the index has stand-ins (since 0.3)
 //! metadata  02 p 12                               which links are stored (since 0.3)
 //! metadata  02 p 12 sequence(8) part(8)           a part of the stored links (since 0.3)
+//! metadata  02 p 13 sequence(8)                   what commands changed since the checkpoint (since 0.3)
 //! memories  p h                                   memory record
 //! vectors   p v                                   embedding
 //! edges     p 00 h(from) h(to) relation           edge state
@@ -74,6 +75,7 @@ const REEMBED: u8 = 0x0b;
 const STAGED: u8 = 0x0c;
 const STAND_INS: u8 = 0x11;
 const LINKS: u8 = 0x12;
+const JOURNAL: u8 = 0x13;
 
 const EDGE: u8 = 0x00;
 const REVERSE: u8 = 0x01;
@@ -188,6 +190,15 @@ pub(crate) fn stand_ins(partition: PartitionId) -> Vec<u8> {
 /// The head of the stored links, which is the first key, and their parts.
 pub(crate) fn stored_links(partition: PartitionId) -> KeyRange {
     KeyRange::of_prefix(metadata(partition, LINKS, &[]))
+}
+
+/// The entry of the journal for the run of commands that ends at `sequence`.
+pub(crate) fn journal_entry(partition: PartitionId, sequence: u64) -> Vec<u8> {
+    metadata(partition, JOURNAL, &[&sequence.to_be_bytes()])
+}
+
+pub(crate) fn journal(partition: PartitionId) -> KeyRange {
+    KeyRange::of_prefix(metadata(partition, JOURNAL, &[]))
 }
 
 pub(crate) fn links_part(partition: PartitionId, upto: u64, part: u64) -> Vec<u8> {

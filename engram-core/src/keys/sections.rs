@@ -30,6 +30,7 @@ pub(crate) enum Section {
     OverlayClosed,
     StandIns,
     StoredLinks,
+    Journal,
     Memories,
     Vectors,
     Edges,
@@ -116,9 +117,9 @@ impl Section {
                 Self::SplitState,
             ],
             StateKind::LogEntry => &[Self::Installing],
+            StateKind::IndexFile => &[Self::Journal],
             // Files, and parts of the cluster map.
-            StateKind::IndexFile
-            | StateKind::StagedTable
+            StateKind::StagedTable
             | StateKind::SpaceSettings
             | StateKind::Tag
             | StateKind::Branch
@@ -153,6 +154,7 @@ impl Section {
             Self::OverlayClosed => metadata(split::OVERLAY_CLOSED),
             Self::StandIns => metadata(super::STAND_INS),
             Self::StoredLinks => metadata(super::LINKS),
+            Self::Journal => metadata(super::JOURNAL),
             Self::Memories => (Family::Memories, None),
             Self::Vectors => (Family::Vectors, None),
             Self::Edges => edges(super::EDGE),

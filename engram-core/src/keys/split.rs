@@ -114,6 +114,7 @@ impl<'a> Kind<'a> {
             | Section::Generations
             | Section::StandIns
             | Section::StoredLinks
+            | Section::Journal
             | Section::Marks
             | Section::Installing
             | Section::SplitState => Self::Local,

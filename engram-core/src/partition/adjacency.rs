@@ -16,6 +16,7 @@ use super::names::Names;
 use super::read;
 use super::view::{PartitionView, ReadError};
 use super::{Partition, Selection};
+use crate::checkpoint::Health;
 use crate::edges::EdgeRecord;
 use crate::filter::Filter;
 use crate::keys;
@@ -29,7 +30,7 @@ pub struct PartitionAdjacency {
     graph: GraphVersion,
     projected: Option<Arc<Projected>>,
     /// Tells which memories exist, where no arrays do.
-    attributes: Option<Arc<Attributes>>,
+    attributes: Option<(Arc<Attributes>, Health)>,
     /// `None` when the query sees every memory.
     selection: Option<Arc<Selection>>,
     /// `None` follows all.
@@ -77,7 +78,8 @@ impl Partition {
             let knows_ages = |arrays: &Arc<_>| decay == Decay::None || has_ages(arrays);
             let reads_records = !published.graph.arrays().is_some_and(knows_ages);
             // Only then: writes copy parts of an index that a reader holds.
-            let attributes = reads_records.then(|| Arc::clone(&published.attributes));
+            let attributes =
+                reads_records.then(|| (Arc::clone(&published.attributes), self.health.clone()));
             (selection, view, published.graph.clone(), attributes)
         };
         let decay = ages.decay.unwrap_or(view.state.config.decay);

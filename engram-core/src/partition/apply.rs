@@ -12,6 +12,7 @@ use std::sync::atomic::Ordering;
 
 use super::apply_op::apply_op;
 use super::attributes::{Attributes, MemoryChange};
+use super::checkpoint::journal::Effects;
 use super::history::History;
 use super::load::Loading;
 use super::overlay::Received;
@@ -29,7 +30,7 @@ use crate::keys;
 use crate::limits;
 use crate::planted;
 use crate::storage::{Batch, Draft, Durability, Family, Reader, StorageError};
-use crate::types::{EdgeContext, MarkId, MemoryHash, OverlayDot, PartitionId, Sequence};
+use crate::types::{EdgeContext, MarkId, MemoryHash, OverlayDot, PartitionId, Release, Sequence};
 
 /// Why a command was not applied. All of these stop the replica: the log holds what this program
 /// or this disk cannot follow.
@@ -71,6 +72,18 @@ struct Done {
     graph_touched: Vec<MemoryHash>,
     graph_targets: Vec<MemoryHash>,
     load: Option<Loading>,
+}
+
+impl Done {
+    fn effects(&self) -> Effects<'_> {
+        Effects {
+            attributes: &self.changes,
+            text: &self.text_changes,
+            touched: &self.graph_touched,
+            targets: &self.graph_targets,
+            vectors: self.inserted.len(),
+        }
+    }
 }
 
 impl Partition {
@@ -314,6 +327,8 @@ impl Partition {
             );
         }
         self.change_tracker.note(&batch, last.load.is_some());
+        let last = &run[run.len() - 1];
+        self.note_changes(&run, (applier, &published), &mut batch);
         self.storage.write(batch, durability)?;
         applier.advance(last);
         published.frozen = None;
@@ -332,6 +347,26 @@ impl Partition {
         Ok(shown.collect())
     }
 
+    /// Tells the next checkpoint and the journal about a run, which `published` does not show yet.
+    fn note_changes(
+        &self,
+        run: &[Done],
+        (applier, published): (&mut Applier, &Published),
+        batch: &mut Batch,
+    ) {
+        let Some(last) = run.last() else { return };
+        if last.load.is_some() {
+            // It names no memory, so it leaves a gap.
+            applier.journal.pending = None;
+            return self.checkpoints.count(last.state.memories);
+        }
+        // Earlier releases would neither delete nor purge the entries.
+        let batch = (applier.release >= Release::THIRD).then_some(batch);
+        let states = (self.id, [&*published.state, &*last.state]);
+        let (effects, takes_notes) = (run.iter().map(Done::effects), published.graph.takes_notes());
+        (self.checkpoints).count(applier.journal.note(effects, states, takes_notes, batch));
+    }
+
     /// Shows what a written command did, but for what the last one of its run has the final word on.
     fn show(&self, mut done: Done, published: &mut Published) -> Applied {
         let sequence = done.state.sequence;
@@ -340,7 +375,9 @@ impl Partition {
         for change in &done.changes {
             Arc::make_mut(&mut published.attributes).apply(change);
         }
-        self.show_text(done.text_changes);
+        for change in &done.text_changes {
+            self.text.write().apply(change);
+        }
         if !done.killed.is_empty() || done.hides_inherited {
             published.last_kill = sequence;
         }

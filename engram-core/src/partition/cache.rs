@@ -1,32 +1,29 @@
-//! The cache file of a large partition: its attribute index and its arrays, which would otherwise be
-//! derived from all records after a restart.
+//! The indexes of a partition's records as one stream, for callers that keep no checkpoint files.
 //!
-//! The file has the framing of [`super::stream`]. Its chunks are [`crate::blocks`]: the version,
-//! a [`CacheKey`], the attribute index, the arrays and their notes.
+//! The stream has the framing of [`super::stream`]. Its chunks are the version, a [`CacheKey`], and the files of a
+//! checkpoint without a vector index: for each its name and size, then its bytes.
 //!
-//! What must hold: a file is used only if every byte is intact and the partition has exactly the
-//! records that it had when the file was written. The digests decide that, not the sequence, so
-//! commands that change no record (verification marks) keep a file valid, and a log that was
-//! replaced cannot. The overlay is never in the file. Nor is anything that was purged before the
-//! file was written; the caller deletes the file at a later purge.
+//! What must hold: a stream is used only if every byte is intact and the partition has exactly the
+//! records that it had when the stream was written. The digests decide that, not the sequence, so
+//! commands that change no record (verification marks) keep it valid, and a log that was
+//! replaced cannot. The overlay is never in it. Nor is anything that was purged before it was written.
 
 use std::io::{self, Read, Write};
-use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::attributes::Attributes;
+use super::checkpoint::records::RecordIndexes;
 use super::graph::GraphVersion;
 use super::record::{PurgeRecord, StateRecord};
-use super::stream::{ChunkKind, ChunkReader, ChunkWriter, StreamError};
+use super::stream::{CHUNK_BYTES, ChunkKind, ChunkReader, ChunkWriter, StreamError};
 use super::{Partition, Published};
-use crate::blocks::{BlockReader, BlockWriter, ensure};
+use crate::checkpoint::{Garbage, Health, Manifest, MemoryFiles, Target, Writer, ensure};
 use crate::keys;
 use crate::split::SplitStage;
 use crate::types::{PartitionId, Sequence, SlotRange, SpaceId};
 
 /// Raise it when the layout or the meaning of anything in the file changes.
-const FORMAT: u32 = 1;
+const FORMAT: u32 = 2;
 /// Another release may index records differently, so its files are not used.
 const RELEASE: &str = env!("CARGO_PKG_VERSION");
 /// Memories and edges below which deriving everything is quick enough.
@@ -91,8 +88,8 @@ pub enum CacheError {
 /// The contents of a cache file, pinned at one state of the partition.
 pub struct PartitionCache {
     records: Fingerprint,
-    pub(super) attributes: Option<Arc<Attributes>>,
-    pub(super) graph: Option<GraphVersion>,
+    indexes: RecordIndexes,
+    health: Health,
 }
 
 impl Published {
@@ -119,13 +116,10 @@ impl Partition {
         if !published.can_be_cached() || self.past_states.is_past() {
             return None;
         }
-        // The keyword index needs a pass over all records anyway.
-        let attributes = (self.text.read().is_empty()).then(|| Arc::clone(&published.attributes));
-        let has_arrays = published.graph.has_arrays_since(published.purges.last);
-        (attributes.is_some() || has_arrays).then(|| PartitionCache {
+        Some(PartitionCache {
             records: Fingerprint::of(self.id, &published.state, published.purges),
-            attributes,
-            graph: has_arrays.then(|| published.graph.clone()),
+            indexes: self.record_indexes(&published),
+            health: self.health.clone(),
         })
     }
 }
@@ -135,18 +129,24 @@ impl PartitionCache {
     pub fn key(&self) -> CacheKey {
         CacheKey {
             records: self.records,
-            has_attributes: self.attributes.is_some(),
-            has_arrays: self.graph.is_some(),
+            has_attributes: true,
+            has_arrays: self.indexes.graph.has_arrays_since(self.records.last_purge),
         }
     }
 
     /// Roughly the size of the file.
     #[must_use]
     pub fn bytes(&self) -> u64 {
-        let arrays = self.graph.as_ref().and_then(GraphVersion::arrays);
-        let arrays = arrays.map(|arrays| arrays.bytes()).unwrap_or_default();
-        let attributes = self.attributes.as_ref().map_or(0, |index| index.bytes());
-        (attributes + arrays.vertices + arrays.edges) as u64
+        let RecordIndexes {
+            attributes,
+            text,
+            graph,
+        } = &self.indexes;
+        let arrays = graph
+            .arrays()
+            .map(|arrays| arrays.bytes())
+            .unwrap_or_default();
+        (attributes.bytes() + text.bytes() + arrays.vertices + arrays.edges) as u64
     }
 
     /// Writes the file, for [`Partition::open_cached`].
@@ -154,16 +154,19 @@ impl PartitionCache {
     /// # Errors
     /// When the sink does not take it.
     pub fn write_to(&self, sink: &mut dyn Write) -> io::Result<()> {
+        let files = MemoryFiles::default();
+        let writer = &mut Writer::new(Target::new(&files, &self.health, &[]));
+        let (records, arrays) =
+            (self.indexes).save(writer, Garbage::None, self.records.last_purge)?;
+        self.health.check().map_err(io::Error::other)?;
+        Manifest::new((), &[Some(&records), arrays.as_ref()]).write(&files)?;
         let mut chunks = ChunkWriter::start(sink)?;
-        let mut write = |block: &[u8]| chunks.chunk(ChunkKind::Records, block);
-        let blocks = &mut BlockWriter(&mut write);
-        blocks.value(&(FORMAT, RELEASE))?;
-        blocks.value(&self.key())?;
-        if let Some(attributes) = &self.attributes {
-            attributes.save(blocks)?;
-        }
-        if let Some(graph) = &self.graph {
-            graph.save(blocks)?;
+        let mut write = |bytes: &[u8]| chunks.chunk(ChunkKind::Records, bytes);
+        write(&keys::encode(&(FORMAT, RELEASE)))?;
+        write(&keys::encode(&self.key()))?;
+        for (name, bytes) in files.contents().iter() {
+            write(&keys::encode(&(name, bytes.len())))?;
+            bytes.chunks(CHUNK_BYTES).try_for_each(&mut write)?;
         }
         chunks.finish()
     }
@@ -171,34 +174,38 @@ impl PartitionCache {
     /// Reads a file if it is of `records`, which the partition has at `sequence`.
     pub(super) fn read(
         source: &mut dyn Read,
-        records: Fingerprint,
-        sequence: Sequence,
-    ) -> Result<Self, CacheError> {
+        (records, sequence): (Fingerprint, Sequence),
+        health: &Health,
+    ) -> Result<(CacheKey, RecordIndexes), CacheError> {
         let mut chunks = ChunkReader::start(source).map_err(unreadable)?;
-        let mut read = || -> io::Result<Vec<u8>> {
-            let chunk = chunks.next().map_err(unreadable)?;
-            Ok(chunk.ok_or(io::ErrorKind::UnexpectedEof)?.1)
-        };
-        if read()? != keys::encode(&(FORMAT, RELEASE)) {
+        let mut next = || io::Result::Ok(chunks.next().map_err(unreadable)?.map(|it| it.1));
+        if next()?.unwrap_or_default() != keys::encode(&(FORMAT, RELEASE)) {
             return Err(CacheError::Version);
         }
-        let blocks = &mut BlockReader(&mut read);
-        let key: CacheKey = blocks.value()?;
+        let key: CacheKey = keys::decode(&next()?.unwrap_or_default()).map_err(io::Error::other)?;
         if key.records != records {
             return Err(CacheError::Stale);
         }
-        let attributes = key.has_attributes.then(|| Attributes::load(blocks));
-        let attributes = attributes.transpose()?.map(Arc::new);
-        let graph = key.has_arrays.then(|| GraphVersion::load(blocks, sequence));
-        let graph = graph.transpose()?;
-        // This checks the hash over the whole file.
-        let end = chunks.next().map_err(unreadable)?;
-        ensure(end.is_none(), "it has more blocks than expected")?;
-        Ok(Self {
-            records,
-            attributes,
-            graph,
-        })
+        let files = MemoryFiles::default();
+        // The end of the chunks checks the hash over the whole stream.
+        while let Some(head) = next()? {
+            let (name, len): (String, usize) = keys::decode(&head).map_err(io::Error::other)?;
+            let mut bytes = Vec::new();
+            while bytes.len() < len {
+                bytes.extend(next()?.ok_or(io::Error::from(io::ErrorKind::UnexpectedEof))?);
+            }
+            ensure(bytes.len() == len, "a file has the wrong size")?;
+            files.contents().insert(name, bytes);
+        }
+        let mut manifest = Manifest::<()>::read(&files)?;
+        let [first, second] = [0, 1].map(|place| manifest.take_part(place, &files, health));
+        let first = first.ok_or(io::Error::from(io::ErrorKind::UnexpectedEof))?;
+        let mut indexes = RecordIndexes::load(&first?)?;
+        if let Some(arrays) = second {
+            indexes.graph = GraphVersion::load(&mut arrays?.reader(), sequence)?;
+            indexes.graph.read_arrays();
+        }
+        Ok((key, indexes))
     }
 }
 

@@ -13,8 +13,9 @@
 //! edges into a memory that is not noted as a target are those of the arrays' sources, as their
 //! notes have them. Changes in the overlay are noted too and always read from the store.
 
+mod saved;
+
 use std::collections::BTreeMap;
-use std::io;
 use std::ops::ControlFlow;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
@@ -22,10 +23,11 @@ use std::sync::{Arc, OnceLock};
 use super::names::Names;
 use super::view::{PartitionView, ReadError};
 use super::{Partition, Published, read};
-use crate::blocks::{BlockReader, BlockWriter, ensure};
 use crate::edges::{EdgeRecord, decayed};
 use crate::keys::{self, KeyRange};
-use crate::spread::{ChangedVertices, OutEdge, Projection, ProjectionBuilder, ProjectionError};
+use crate::spread::{
+    ChangedVertices, OutEdge, Projection, ProjectionBuilder, ProjectionError, StoredProjection,
+};
 use crate::storage::{Family, StorageError};
 use crate::types::{
     Decay, EdgeKey, HashSlot, MemoryHash, MemoryId, PartitionId, Relation, Sequence, SpaceConfig,
@@ -44,6 +46,8 @@ const SHARDS: usize = 256;
 #[derive(Clone, Default)]
 pub struct GraphVersion {
     arrays: Option<Arc<Projection>>,
+    /// The arrays in a checkpoint. After a start they are only here, until a job has verified them.
+    stored: Option<Arc<StoredProjection>>,
     /// The arrays hold nothing that was removed up to this command.
     built_at: Sequence,
     /// Noted memories that have a number in the arrays.
@@ -128,12 +132,15 @@ pub struct GraphJob {
     view: PartitionView,
     names: Arc<Names>,
     era: u64,
+    /// They save the build unless they are damaged.
+    stored: Option<Arc<StoredProjection>>,
 }
 
 /// Arrays that wait for their commit.
 pub struct BuiltGraph {
     arrays: Projection,
-    sequence: Sequence,
+    /// `None` for those of the checkpoint.
+    sequence: Option<Sequence>,
     era: u64,
 }
 
@@ -232,7 +239,7 @@ impl GraphVersion {
     /// For a branch or a past state, which shares the arrays. Its notes are its own, since each keeps
     /// what was read for it.
     pub fn detach(&mut self) {
-        let (Some(_), Some(notes)) = (&self.arrays, self.notes.take()) else {
+        let Some(notes) = self.notes.take().filter(|_| self.vertices().is_some()) else {
             return self.let_go();
         };
         let mut own = Notes::new();
@@ -251,10 +258,23 @@ impl GraphVersion {
         };
     }
 
+    /// Of the arrays, read or not.
+    fn vertices(&self) -> Option<usize> {
+        let stored = || self.stored.as_ref().map(|it| it.vertices());
+        (self.arrays.as_ref().map(|it| it.vertices() as usize)).or_else(stored)
+    }
+
+    fn set_arrays(&mut self, arrays: Projection) {
+        self.changed = ChangedVertices::default();
+        for memory in self.notes.iter().flat_map(Notes::memories) {
+            (arrays.find(memory).into_iter()).for_each(|vertex| self.changed.insert(vertex));
+        }
+        self.arrays = Some(Arc::new(arrays));
+    }
+
     /// Changes `beside` the log stay noted until the log has them, whatever is built.
     fn is_rebuild_due(&self, beside: usize) -> bool {
-        let vertices = self.arrays.as_ref().map_or(0, |arrays| arrays.vertices());
-        let allowed = REBUILD_NOTES_MIN.max(vertices as usize / REBUILD_SHARE);
+        let allowed = REBUILD_NOTES_MIN.max(self.vertices().unwrap_or(0) / REBUILD_SHARE);
         let notes = self.notes.as_ref().map_or(0, |notes| notes.len);
         notes > beside + allowed
     }
@@ -374,37 +394,6 @@ impl GraphVersion {
     }
 }
 
-impl GraphVersion {
-    /// Whether there are arrays, and they hold nothing that a purge at this command removed.
-    pub fn has_arrays_since(&self, purge: Sequence) -> bool {
-        self.arrays.is_some() && self.notes.is_some() && self.built_at >= purge
-    }
-
-    /// Writes the arrays, and which memories are noted.
-    pub fn save(&self, blocks: &mut BlockWriter<'_>) -> io::Result<()> {
-        let (Some(arrays), Some(notes)) = (&self.arrays, &self.notes) else {
-            return ensure(false, "there are no arrays to save");
-        };
-        arrays.save(blocks)?;
-        let targets = self.targets.shards.iter().flat_map(|shard| shard.keys());
-        blocks.array(&Vec::from_iter(notes.memories()), |memory| memory.0)?;
-        blocks.array(&Vec::from_iter(targets), |memory| memory.0)
-    }
-
-    /// Reads what [`Self::save`] wrote, for a partition with the same records at `sequence`.
-    pub fn load(blocks: &mut BlockReader<'_>, sequence: Sequence) -> io::Result<Self> {
-        let mut graph = Self {
-            arrays: Some(Arc::new(Projection::load(blocks)?)),
-            built_at: sequence,
-            notes: Some(Notes::new()),
-            ..Self::default()
-        };
-        graph.note(blocks.array(MemoryHash)?, sequence);
-        graph.note_targets(blocks.array(MemoryHash)?, sequence);
-        Ok(graph)
-    }
-}
-
 impl Published {
     /// Notes the sources of the overlay's edges, which arrays never hold.
     pub(super) fn note_overlay(&mut self) {
@@ -490,7 +479,11 @@ impl Partition {
             published.graph.notes = Some(Notes::new());
             published.graph.targets = Targets::default();
         }
+        let is_due = published
+            .graph
+            .is_rebuild_due(published.overlay.stats().deltas);
         Some(GraphJob {
+            stored: published.graph.stored.clone().filter(|_| !is_due),
             era: published.graph.era,
             view: self.view_of(&published),
             names: Arc::clone(&self.names),
@@ -499,25 +492,19 @@ impl Partition {
 
     /// Puts arrays in the place of those before.
     pub fn commit_graph(&self, built: BuiltGraph) {
-        let arrays = Arc::new(built.arrays);
         {
             let mut published = self.published.write();
             let graph = &mut published.graph;
             if graph.era == built.era
                 && let Some(notes) = &mut graph.notes
             {
-                notes.retain_after(built.sequence);
-                graph.targets.retain_after(built.sequence);
-                let mut changed = ChangedVertices::default();
-                for memory in notes.memories() {
-                    arrays
-                        .find(memory)
-                        .into_iter()
-                        .for_each(|vertex| changed.insert(vertex));
+                if let Some(sequence) = built.sequence {
+                    notes.retain_after(sequence);
+                    graph.targets.retain_after(sequence);
+                    (graph.built_at, graph.stored) = (sequence, None);
+                    self.checkpoints.count_arrays(&built.arrays);
                 }
-                graph.changed = changed;
-                graph.arrays = Some(arrays);
-                graph.built_at = built.sequence;
+                graph.set_arrays(built.arrays);
                 published.note_overlay();
             }
         }
@@ -542,6 +529,13 @@ impl GraphJob {
     /// # Errors
     /// When storage fails, or the graph has more vertices or edges than can be numbered.
     pub fn build(&self) -> Result<BuiltGraph, GraphError> {
+        if let Some(arrays) = self.stored.as_ref().and_then(|stored| stored.open()) {
+            return Ok(BuiltGraph {
+                arrays,
+                sequence: None,
+                era: self.era,
+            });
+        }
         let view = &self.view;
         let config: &SpaceConfig = &view.state.config;
         let mut builder = ProjectionBuilder::new(config.decay != Decay::None);
@@ -568,7 +562,7 @@ impl GraphJob {
         })?;
         Ok(BuiltGraph {
             arrays: builder.finish(),
-            sequence: view.sequence(),
+            sequence: Some(view.sequence()),
             era: self.era,
         })
     }

@@ -16,8 +16,8 @@
 //! (the edges as arrays), `attributes` (the index of labels and properties), `select` (the memories
 //! that pass a filter), `text_index` (postings), `reembed` and `switch` (a change of model), `history`
 //! (the change feed, past states and branches), `device_sync` (versions and queues for devices),
-//! `split` (copying into children), `cache` (the attribute index and the arrays in a file), `usage` (what
-//! counts towards a quota).
+//! `split` (copying into children), `checkpoint` (the indexes in files), `cache` (some of them as a stream),
+//! `usage` (what counts towards a quota).
 
 mod adjacency;
 mod apply;
@@ -25,6 +25,7 @@ mod apply_op;
 mod attributes;
 mod backup;
 mod cache;
+mod checkpoint;
 mod compare;
 mod device_sync;
 mod digest;
@@ -33,7 +34,6 @@ mod expand;
 mod folding;
 mod graph;
 mod history;
-mod lazy_text;
 pub(crate) mod load;
 mod local;
 mod names;
@@ -75,6 +75,8 @@ pub use adjacency::{EdgeAges, PartitionAdjacency};
 pub use apply::{ApplyError, Logged};
 pub use backup::{BackupKey, BackupRecord};
 pub use cache::{CacheError, CacheKey, PartitionCache};
+pub use checkpoint::CheckpointError;
+pub use checkpoint::restore::{Restored, Verify};
 pub use compare::Compared;
 pub use folding::{FoldPage, FoldScan, NumberedConflict};
 pub use graph::{BuiltGraph, GraphError, GraphJob, InEdge};
@@ -106,15 +108,17 @@ pub use view::{
 };
 
 use self::attributes::Attributes;
+use self::checkpoint::Checkpoints;
+use self::checkpoint::journal::Journal;
 use self::graph::GraphVersion;
 use self::history::{Heirs, History, Inherited, PastStates, RecentChanges};
-use self::lazy_text::LazyText;
 use self::names::Names;
 use self::overlay::Overlay;
 use self::record::{LoadRecord, PurgeRecord, StateRecord};
 use self::reembed::ReembedRecord;
 use self::requests::RequestTable;
 use self::text_index::TextIndex;
+use crate::checkpoint::Health;
 use crate::index::{
     Crew, Generation, IndexPosition, IndexStatus, Job, LinkedWindow, PartitionIndex,
     TopologyDigest, VectorId,
@@ -145,7 +149,10 @@ pub struct Partition {
     heirs: Heirs,
     past_states: PastStates,
     recent_changes: RecentChanges,
-    lazy_text: LazyText,
+    checkpoints: Checkpoints,
+    health: Health,
+    /// See [`Partition::prepare_text`].
+    is_text_prepared: AtomicBool,
     change_tracker: split::ChangeTracker,
     usage: usage::UsageCounter,
     /// What only the applier needs; held for the length of a command.
@@ -201,6 +208,7 @@ struct Published {
     /// The last command that took a vector out of the index.
     last_kill: Sequence,
     split: SplitState,
+    health: Health,
     dropped: bool,
 }
 
@@ -226,6 +234,7 @@ struct Applier {
     purges: PurgeRecord,
     reembed: Arc<ReembedRecord>,
     history: History,
+    journal: Journal,
     /// See [`Partition::set_release`].
     release: crate::types::Release,
     /// A run is being applied, or failed: this is ahead of what is written.
@@ -473,7 +482,7 @@ impl Partition {
     /// it offered again.
     #[must_use]
     pub fn next_job(&self) -> Option<Job> {
-        self.index.next_job()
+        self.index.next_job().filter(|_| !self.has_damaged_index())
     }
 
     /// Computes a job's links: takes long, changes nothing, runs beside everything else.
@@ -493,7 +502,13 @@ impl Partition {
     /// # Errors
     /// When storage cannot let go of it; the links are in place all the same.
     pub fn commit(&self, linked: LinkedWindow) -> Result<(), StorageError> {
+        // The job may have read the damaged part.
+        if self.has_damaged_index() {
+            return Ok(());
+        }
+        let slots = linked.slots();
         self.index.commit(linked);
+        self.checkpoints.count(slots.into());
         self.let_go()
     }
 
@@ -567,14 +582,14 @@ impl Partition {
     }
 
     /// Whether the partition was dropped, replaced by a snapshot or switched to another model since
-    /// this object was taken; of a past state, also whether its history has been trimmed or purged.
+    /// this object was taken, or has a damaged index; of a past state, also whether its history has been trimmed or purged.
     #[must_use]
     pub fn is_retired(&self) -> bool {
         let (dropped, sequence) = {
             let published = self.published.read();
             (published.dropped, published.state.sequence)
         };
-        dropped || self.past_states.is_outdated(sequence)
+        dropped || self.has_damaged_index() || self.past_states.is_outdated(sequence)
     }
 
     /// Adds to `batch` the deletion of everything that belongs to the partition, its overlay

@@ -8,17 +8,18 @@ use std::sync::{Arc, OnceLock};
 use parking_lot::{Mutex, RwLock};
 use roaring::RoaringTreemap;
 
-use super::attributes::Attributes;
 use super::cache::{CacheError, CacheKey, Fingerprint, PartitionCache};
-use super::graph::GraphVersion;
+use super::checkpoint::Checkpoints;
+use super::checkpoint::journal::{Journal, vector_changes};
+use super::checkpoint::records::RecordIndexes;
+use super::checkpoint::restore::{Restored, Restoring, Verify};
 use super::history::{BranchStorage, History, Inheritance, PastStates, Settings};
-use super::lazy_text::LazyText;
 use super::overlay::Overlay;
 use super::record::{LoadRecord, MarkRecord, PurgeRecord, StateRecord, VectorRecord};
 use super::reembed::ReembedRecord;
 use super::requests::{RequestBounds, RequestTable};
-use super::text_index::{IndexedText, TextIndex};
 use super::{Applier, Newest, Partition, Published, digest, read};
+use crate::checkpoint::{Files, Health};
 use crate::history::{Fork, HistoryError};
 use crate::index::{
     Generation, IndexShape, PartitionIndex, RebuildError, SourceError, StoredVector, VectorId,
@@ -69,13 +70,25 @@ pub enum OpenError {
     },
 }
 
-/// An open partition, and what became of its cache file.
+/// An open partition, and what became of its cache file and its checkpoint.
 #[non_exhaustive]
 pub struct Opened {
     pub partition: Arc<Partition>,
     /// `None` when no file was read.
     pub cache: Option<Result<CacheKey, CacheError>>,
+    pub checkpoint: Restored,
 }
+
+/// What saves a partition that opens from deriving its indexes.
+#[derive(Default)]
+struct Sources<'a> {
+    checkpoint: Option<(&'a dyn Files, Verify)>,
+    links: Option<&'a mut dyn Read>,
+    cache: Option<&'a mut dyn Read>,
+}
+
+/// What became of the sources.
+type Used = (Option<Result<CacheKey, CacheError>>, Restored);
 
 impl Partition {
     /// Whether storage holds the partition, whole or half installed.
@@ -183,6 +196,8 @@ impl Partition {
             return Err(HistoryError::Expired);
         }
         let inheritance = Inheritance::of(self, fork.at, None)?;
+        // The count of memories comes from the attribute index.
+        self.health.check()?;
         let inherited = &inheritance.state;
         let state = StateRecord {
             sequence: fork.at,
@@ -200,6 +215,7 @@ impl Partition {
         };
         let storage = BranchStorage::open(&self.store, id, &settings)?;
         let mut parts = Parts::empty(id, state, settings, PartitionOptions::default());
+        parts.health = self.health.clone();
         parts.heritage = Some(Heritage {
             storage: Arc::new(storage),
             inheritance,
@@ -219,6 +235,7 @@ impl Partition {
     ) -> Arc<Self> {
         let (state, options) = (inheritance.state.clone(), PartitionOptions::default());
         let mut parts = Parts::empty(self.id, state, Settings::default(), options);
+        parts.health = self.health.clone();
         parts.heritage = Some(Heritage {
             storage,
             inheritance,
@@ -266,7 +283,7 @@ impl Partition {
         Ok(Self::open_cached(storage, id, index_snapshot, None, among)?.partition)
     }
 
-    /// As [`Self::open_among`]. The attribute index and the arrays come from `cache`, a file that
+    /// As [`Self::open_among`]. The attribute index, the keyword index and the arrays come from `cache`, a file that
     /// [`PartitionCache::write_to`] wrote, if it is intact and of the same records.
     ///
     /// # Errors
@@ -276,10 +293,48 @@ impl Partition {
         id: PartitionId,
         index_snapshot: Option<&mut dyn Read>,
         cache: Option<&mut dyn Read>,
+        among: (PartitionOptions, Parents<'_>),
+    ) -> Result<Opened, OpenError> {
+        let sources = Sources {
+            links: index_snapshot.map(|it| it as &mut dyn Read),
+            cache: cache.map(|it| it as &mut dyn Read),
+            ..Sources::default()
+        };
+        Self::open_from(storage, id, sources, among)
+    }
+
+    /// As [`Self::open_among`]. The indexes come from the files that [`Self::checkpoint`] wrote, as far as they fit,
+    /// and only what followed is read from the records. Files that are of no use are removed. `index_snapshot` is read
+    /// only if the checkpoint has no vector index.
+    ///
+    /// # Errors
+    /// See [`OpenError`]. An unusable file is no error.
+    pub fn open_checkpointed(
+        storage: Arc<dyn Storage>,
+        id: PartitionId,
+        (files, verify): (&dyn Files, Verify),
+        index_snapshot: Option<&mut dyn Read>,
+        among: (PartitionOptions, Parents<'_>),
+    ) -> Result<Opened, OpenError> {
+        let sources = Sources {
+            checkpoint: Some((files, verify)),
+            links: index_snapshot.map(|it| it as &mut dyn Read),
+            cache: None,
+        };
+        let opened = Self::open_from(storage, id, sources, among)?;
+        opened.partition.checkpoints.remove_unused(files);
+        Ok(opened)
+    }
+
+    fn open_from(
+        storage: Arc<dyn Storage>,
+        id: PartitionId,
+        sources: Sources<'_>,
         (options, parents): (PartitionOptions, Parents<'_>),
     ) -> Result<Opened, OpenError> {
         let view = storage.view();
-        let (mut parts, cache) = Parts::load(&*view, id, index_snapshot, cache, options)?;
+        let (mut parts, (cache, checkpoint)) =
+            Parts::load(&*view, id, sources, (options, parents))?;
         if let Some(fork) = parts.history.settings.fork {
             let incomplete = || OpenError::Incomplete { partition: id };
             let first_vector = Some(parts.history.settings.first_vector);
@@ -297,11 +352,16 @@ impl Partition {
             });
         }
         let partition = parts.assemble(storage, id);
-        // The arrays may come from the cache file, or from the parent.
+        partition.sweep_journal()?;
+        // The arrays may come from a file, or from the parent.
         partition.published.write().note_overlay();
         partition.let_go()?;
         partition.sweep_unfinished_load()?;
-        Ok(Opened { partition, cache })
+        Ok(Opened {
+            partition,
+            cache,
+            checkpoint,
+        })
     }
 }
 
@@ -348,9 +408,10 @@ struct Parts {
     adopted: OverlayContext,
     overlay: Overlay,
     index: PartitionIndex,
-    attributes: Arc<Attributes>,
-    graph: GraphVersion,
-    text: TextIndex,
+    indexes: RecordIndexes,
+    checkpoints: Checkpoints,
+    has_journal: bool,
+    health: Health,
     requests: RequestTable,
     alive: RoaringTreemap,
     newest: Newest,
@@ -382,9 +443,10 @@ impl Parts {
     ) -> Self {
         let generation = first_generation(&state);
         Self {
-            attributes: Arc::default(),
-            graph: GraphVersion::default(),
-            text: TextIndex::default(),
+            indexes: RecordIndexes::default(),
+            checkpoints: Checkpoints::default(),
+            has_journal: false,
+            health: Health::default(),
             requests: RequestTable::new(id, options.requests),
             alive: RoaringTreemap::new(),
             newest: Newest::from(&generation),
@@ -420,28 +482,29 @@ impl Parts {
     }
 
     fn assemble(self, store: Arc<dyn Storage>, id: PartitionId) -> Arc<Partition> {
-        let (storage, attributes, graph, inherited, past_states) = match self.heritage {
+        let (storage, indexes, inherited, past_states) = match self.heritage {
             Some(Heritage {
                 storage,
                 inheritance,
                 past_states,
-            }) => {
-                let Inheritance {
-                    attributes,
-                    graph,
-                    vectors,
-                    ..
-                } = inheritance;
-                (storage, attributes, graph, vectors, past_states)
-            }
+            }) => (
+                storage,
+                inheritance.indexes,
+                inheritance.vectors,
+                past_states,
+            ),
             None => (
                 Arc::clone(&store),
-                self.attributes,
-                self.graph,
+                self.indexes,
                 Vec::new(),
                 PastStates::default(),
             ),
         };
+        let RecordIndexes {
+            attributes,
+            text,
+            graph,
+        } = indexes;
         let Self {
             mut requests,
             alive,
@@ -471,6 +534,7 @@ impl Parts {
             reembed: Arc::clone(&self.reembed),
             purges,
             split: self.split,
+            health: self.health.clone(),
             dropped: false,
         };
         Arc::new(Partition {
@@ -478,7 +542,9 @@ impl Parts {
             storage,
             store,
             index: Arc::new(self.index),
-            lazy_text: LazyText::new(!inherited.is_empty()),
+            checkpoints: self.checkpoints,
+            health: self.health,
+            is_text_prepared: AtomicBool::new(inherited.is_empty()),
             change_tracker: Default::default(),
             usage: Default::default(),
             inherited,
@@ -495,13 +561,17 @@ impl Parts {
                 purges,
                 reembed: self.reembed,
                 history: self.history,
+                journal: Journal {
+                    is_on: self.has_journal,
+                    pending: None,
+                },
                 release: crate::types::Release::THIRD,
                 is_ahead: false,
             }),
             overlay_writer: Mutex::new(()),
             actor: OnceLock::new(),
             published: RwLock::new(published),
-            text: RwLock::new(self.text),
+            text: RwLock::new(text),
             overlay_conflicts: AtomicU64::new(0),
             oldest_generation: Mutex::new(self.oldest),
             kept_from: AtomicU64::new(self.oldest),
@@ -516,10 +586,9 @@ impl Parts {
     fn load(
         reader: &dyn Reader,
         id: PartitionId,
-        index_snapshot: Option<&mut dyn Read>,
-        cache: Option<&mut dyn Read>,
-        options: PartitionOptions,
-    ) -> Result<(Self, Option<Result<CacheKey, CacheError>>), OpenError> {
+        sources: Sources<'_>,
+        (options, parents): (PartitionOptions, Parents<'_>),
+    ) -> Result<(Self, Used), OpenError> {
         if reader
             .get(Family::Metadata, &keys::installing(id))?
             .is_some()
@@ -539,7 +608,7 @@ impl Parts {
                 overlay,
                 ..empty
             };
-            return Ok((parts, None));
+            return Ok((parts, Used::default()));
         }
         let adopted: OverlayContext =
             read::record(reader, metadata, &keys::adopted(id), "the adopted dots")?
@@ -558,56 +627,52 @@ impl Parts {
             load_alive(reader, id, newest, state.next_vector)?,
         );
         let newest = Newest::from(newest);
-        let stored_links = super::purges::stored_links(reader, id)?;
-        let index = PartitionIndex::rebuild_with(
-            shape(&state.config, options),
-            generations,
-            &mut vectors(reader, id),
-            &mut deaths(reader, id).map(|entry| entry.map_err(SourceError::new)),
-            (index_snapshot, stored_links.as_deref()),
-        )
-        .map_err(|source| OpenError::Index {
-            partition: id,
-            source,
-        })?
-        .index;
-        drop(stored_links);
+        let history = History::read(reader, id)?;
+        let fork = history.settings.fork;
+        let parent = fork.and_then(|fork| parents(fork.parent));
+        let health = parent.map(|it| it.health.clone()).unwrap_or_default();
+        let mut restoring = Restoring::begin(sources.checkpoint, &health, id, (reader, &state));
+        let shape = shape(&state.config, options);
+        let index = match restoring.vector_index(shape, &generations) {
+            Some(index) => index,
+            None => {
+                restoring.replayed += vector_changes(alive.len(), shape.dimension);
+                rebuild_index(reader, id, (shape, generations), sources.links)?
+            }
+        };
         let stand_ins = read::record(reader, metadata, &keys::stand_ins(id), "the stand-ins")?;
         index.use_stand_ins(stand_ins.unwrap_or_default());
         // Windows that the last commands sealed are offered again as jobs.
         let _due = index.applied(state.sequence);
-        let mut text = TextIndex::default();
-        let index_text = |hash, record: &_| {
-            IndexedText::of(record).inspect(|indexed| text.insert(hash, indexed));
-        };
-        let history = History::read(reader, id)?;
         let purges: PurgeRecord =
             read::record(reader, metadata, &keys::purges(id), "the purges")?.unwrap_or_default();
-        let records = Fingerprint::of(id, &state, purges);
-        let (attributes, graph, cache) =
-            match cache.map(|file| PartitionCache::read(file, records, state.sequence)) {
-                Some(Ok(cache)) => {
-                    let key = cache.key();
-                    (cache.attributes, cache.graph, Some(Ok(key)))
-                }
-                Some(Err(error)) => (None, None, Some(Err(error))),
-                None => (None, None, None),
-            };
+        let records = (Fingerprint::of(id, &state, purges), state.sequence);
+        let cache = (sources.cache).map(|file| PartitionCache::read(file, records, &health));
+        let (cache, saved) = match cache {
+            Some(Ok((key, indexes))) => (Some(Ok(key)), Some(indexes)),
+            Some(Err(error)) => (Some(Err(error)), None),
+            None => (None, restoring.record_indexes()),
+        };
         // Records that the state does not count are those of an unfinished load.
         // A branch derives its indexes from its parent's.
-        let attributes = match (attributes, state.memories, history.settings.fork) {
-            (Some(cached), ..) => cached,
-            (None, 0, _) | (None, _, Some(_)) => Arc::default(),
-            (None, _, None) => Arc::new(Attributes::read_with(reader, id, index_text)?),
+        let indexes = match (saved, state.memories, fork) {
+            (Some(saved), ..) => saved,
+            (None, 0, _) | (None, _, Some(_)) => RecordIndexes::default(),
+            (None, memories, None) => {
+                restoring.replayed += memories;
+                RecordIndexes::read(reader, id)?
+            }
         };
+        let (checkpoints, restored) = restoring.finish();
         let parts = Self {
             history,
             heritage: None,
             split,
             overlay: load_overlay(reader, id, &adopted)?,
-            attributes,
-            graph: graph.unwrap_or_default(),
-            text,
+            indexes,
+            checkpoints,
+            has_journal: restored.has_record_indexes,
+            health,
             marks: load_marks(reader, id)?,
             conflicts: load_conflicts(reader, id)?,
             purges,
@@ -622,8 +687,29 @@ impl Parts {
             has_stand_ins: stand_ins.is_some(),
             oldest,
         };
-        Ok((parts, cache))
+        Ok((parts, (cache, restored)))
     }
+}
+
+/// Reads all vectors. The links come from `links` or from the store where they fit.
+fn rebuild_index(
+    reader: &dyn Reader,
+    id: PartitionId,
+    (shape, generations): (IndexShape, Vec<Generation>),
+    links: Option<&mut dyn Read>,
+) -> Result<PartitionIndex, OpenError> {
+    let stored_links = super::purges::stored_links(reader, id)?;
+    let rebuilt = PartitionIndex::rebuild_with(
+        shape,
+        generations,
+        &mut vectors(reader, id, VectorId(0)),
+        &mut deaths(reader, id).map(|entry| entry.map_err(SourceError::new)),
+        (links, stored_links.as_deref()),
+    );
+    let partition = id;
+    Ok(rebuilt
+        .map_err(|source| OpenError::Index { partition, source })?
+        .index)
 }
 
 fn load_generations(reader: &dyn Reader, id: PartitionId) -> Result<Vec<Generation>, StorageError> {
@@ -651,11 +737,13 @@ pub(super) fn deaths(
     })
 }
 
-fn vectors(
+pub(super) fn vectors(
     reader: &dyn Reader,
     id: PartitionId,
+    first: VectorId,
 ) -> impl Iterator<Item = Result<(VectorId, StoredVector), SourceError>> + '_ {
-    let range = keys::partition_records(id);
+    let mut range = keys::partition_records(id);
+    range.start = keys::vector(id, first.0);
     let decode = |entry: Result<_, StorageError>| {
         let (key, value): (Box<[u8]>, Box<[u8]>) = entry?;
         let vector = keys::parse_number(&key).ok_or_else(|| read::bad_key("a vector"))?;

@@ -42,6 +42,14 @@ fn links_head(reader: &dyn Reader, id: PartitionId) -> Result<Option<LinksHead>,
     read::record(reader, Family::Metadata, &key, "the stored links")
 }
 
+/// The vectors that were dead after this command are deleted in favour of stored links.
+pub(super) fn vectors_deleted_upto(
+    reader: &dyn Reader,
+    id: PartitionId,
+) -> Result<Sequence, StorageError> {
+    Ok(links_head(reader, id)?.unwrap_or_default().upto)
+}
+
 pub(super) fn stored_links(
     reader: &dyn Reader,
     id: PartitionId,
@@ -139,7 +147,7 @@ impl Partition {
     /// Those that were dead after the command `at`.
     fn stored_dead_vectors(&self, at: Sequence) -> Result<Vec<VectorId>, StorageError> {
         let (view, mut found) = (self.store.view(), Vec::new());
-        let deleted_upto = links_head(&*view, self.id)?.unwrap_or_default().upto;
+        let deleted_upto = vectors_deleted_upto(&*view, self.id)?;
         for death in deaths(&*view, self.id) {
             let (vector, death) = death?;
             found.extend((deleted_upto < death && death <= at).then_some(vector));
@@ -153,6 +161,7 @@ impl Partition {
         let Some(links) = self.index.links_to_store(last, applied) else {
             return Ok(false);
         };
+        self.health.check()?;
         let (id, upto, mut parts) = (self.id, links.upto, 0);
         if links_head(&*self.store, id)?.is_some_and(|head| head.upto >= upto) {
             return Ok(true);

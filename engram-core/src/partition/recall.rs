@@ -123,6 +123,7 @@ impl Partition {
         // No vector has died since the view, so each still has the owner that it had then.
         let owned = |hit: Hit| held.attributes.owner(hit.id).map(|owner| (hit, owner));
         let hits = hits.into_iter().filter_map(owned).collect();
+        self.health.check()?;
         Ok((view, hits))
     }
 
@@ -155,7 +156,7 @@ impl Partition {
             steps.spend(bytes.len())?;
             recalled.add(hit, Some(MemoryRecord::decode(&bytes).ok()?));
         }
-        Some(recalled)
+        self.health.check().ok().map(|()| recalled)
     }
 
     /// `attributes` tell a branch or a past state which of its ancestors' vectors it has.

@@ -7,6 +7,7 @@ use super::record::{MarkRecord, MemoryRecord};
 use super::reembed::ReembedRecord;
 use super::view::{PartitionView, ReadError};
 use super::{Partition, digest, read};
+use crate::checkpoint::{Health, Segment};
 use crate::edges;
 use crate::index::{IndexPosition, PartitionIndex, TopologyDigest};
 use crate::keys::{self, KeyRange, Section};
@@ -101,6 +102,8 @@ impl Partition {
             records: RecordSum::new(self.view()),
             is_filling: self.is_filling(),
             index: Arc::clone(&self.index),
+            segments: self.checkpoints.segments(),
+            health: self.health.clone(),
         }
     }
 }
@@ -136,22 +139,31 @@ pub enum Scrubbed {
     Damaged(String),
 }
 
-/// A check of one view's records, and then of the index links, against their digests. It runs in
+/// A check of the checkpoint files, of one view's records, and then of the index links, against their digests. It runs in
 /// steps, so that the caller sets the pace.
 pub struct Scrub {
     records: RecordSum,
     is_filling: bool,
     index: Arc<PartitionIndex>,
+    /// The checkpoint files that are still to be read.
+    segments: Vec<Arc<Segment>>,
+    health: Health,
 }
 
 impl Scrub {
     /// Reads about `bytes_max` bytes. The last step reads all links.
     ///
     /// # Errors
-    /// When storage fails for another reason than corruption, which is a finding.
+    /// When storage fails for another reason than corruption, which is a finding. Also when a checkpoint file is
+    /// damaged, which says nothing about the replica: see [`Partition::has_damaged_index`].
     pub fn step(&mut self, bytes_max: u64) -> Result<Scrubbed, StorageError> {
         if self.is_filling {
             return Ok(Scrubbed::Clean);
+        }
+        if let Some(segment) = self.segments.pop() {
+            segment.scrub();
+            self.records.bytes += segment.len() as u64;
+            return self.health.check().map(|()| Scrubbed::Partly);
         }
         let found = match self.records.advance(bytes_max) {
             Ok(Some(found)) => found,
@@ -170,6 +182,7 @@ impl Scrub {
             (true, false) => "edges on disk",
             (true, true) => {
                 let (links_match, bytes) = self.index.check_links();
+                self.health.check()?;
                 self.records.bytes += bytes;
                 if links_match {
                     return Ok(Scrubbed::Clean);
@@ -228,6 +241,7 @@ impl Share {
             | Section::Generations
             | Section::StandIns
             | Section::StoredLinks
+            | Section::Journal
             | Section::Deaths
             | Section::Clients
             | Section::Requests

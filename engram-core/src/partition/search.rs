@@ -1,5 +1,9 @@
 //! A partition's part of a text search, and its answers for the embedding cache.
 
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use super::text_index::IndexedText;
 use super::view::ReadError;
 use super::{Partition, read};
 use crate::filter::Filter;
@@ -32,11 +36,37 @@ impl Partition {
     #[must_use]
     pub fn try_keyword_statistics(&self, terms: &[Term]) -> Option<Statistics> {
         let published = self.published.try_read()?;
-        let index = self
-            .text
-            .try_read()
-            .filter(|_| !self.lazy_text.is_missing())?;
-        Some(index.statistics(terms, published.attributes.len() as u64))
+        let index = self.text.try_read()?;
+        let statistics = index.statistics(terms, published.attributes.len() as u64);
+        let is_final = statistics.pending == 0 || self.is_text_prepared.load(Ordering::Acquire);
+        (is_final && !self.has_damaged_index()).then_some(statistics)
+    }
+
+    /// Gives a branch or a past state, once, the terms that its parent's backfill has stored since it was derived. Call
+    /// it before a search by text.
+    ///
+    /// # Errors
+    /// When storage cannot be read.
+    pub fn prepare_text(&self) -> Result<(), ReadError> {
+        if self.is_text_prepared.load(Ordering::Acquire) {
+            return Ok(());
+        }
+        if self.keyword_statistics(&[]).pending > 0 {
+            let attributes = Arc::clone(&self.published.read().attributes);
+            for hash in attributes.in_order(None).map(|row| attributes.hash(row)) {
+                let published = self.published.read();
+                if self.text.read().is_name(hash).is_none()
+                    && let Some(record) = self.view_of(&published).record(hash)?
+                    && let Some(indexed) = IndexedText::of(&record)
+                    && let mut text = self.text.write()
+                    && text.is_name(hash).is_none()
+                {
+                    text.insert(hash, &indexed);
+                }
+            }
+        }
+        self.is_text_prepared.store(true, Ordering::Release);
+        Ok(())
     }
 
     /// The memories with the best BM25 scores, best first.
@@ -59,7 +89,9 @@ impl Partition {
                 .as_ref()
                 .map_or(Ok(true), |it| it.has_memory(hash))
         };
-        Ok(index.best(query, limit, accept)?)
+        let best = index.best(query, limit, accept)?;
+        self.health.check()?;
+        Ok(best)
     }
 
     /// Both scores of those memories that are here and pass the filter. An empty vector is not
@@ -107,6 +139,7 @@ impl Partition {
                 memory: record.memory,
             });
         }
+        self.health.check()?;
         Ok(scored)
     }
 
@@ -121,6 +154,7 @@ impl Partition {
                 ids.extend(view.id_of(hash)?);
             }
         }
+        self.health.check()?;
         Ok(ids)
     }
 
@@ -148,6 +182,7 @@ impl Partition {
             let stored = read::vector(&*view.reader, self.id, id)?;
             found.extend(stored.map(|stored| (key, stored.components)));
         }
+        self.health.check()?;
         Ok(found)
     }
 
@@ -183,6 +218,7 @@ impl Partition {
                 memories.push(record.memory);
             }
         }
+        self.health.check()?;
         Ok(memories)
     }
 }

@@ -60,6 +60,7 @@ impl Partition {
         vertex: MemoryHash,
     ) -> Result<VertexKind, ReadError> {
         let is_name = self.text.read().is_name(vertex);
+        self.health.check()?;
         Ok(match is_name {
             None => VertexKind::Absent,
             Some(true) => VertexKind::Name,

@@ -7,6 +7,7 @@ use std::sync::{Arc, OnceLock};
 use super::attributes::{Attributes, Matches, Row};
 use super::view::{Direction, FoundMemory, PartitionView, ReadError};
 use super::{Partition, Published};
+use crate::checkpoint::Health;
 use crate::filter::{EdgeTest, Filter};
 use crate::index::VectorId;
 use crate::limits::LIST_LIMIT_MAX;
@@ -21,6 +22,7 @@ const SPARSE_SHARE: usize = 256;
 pub struct Selection {
     view: PartitionView,
     attributes: Arc<Attributes>,
+    health: Health,
     filter: Option<Filter>,
     /// Compiled at first use, which is on a thread that may block.
     matches: OnceLock<Result<Matches, StorageError>>,
@@ -79,6 +81,7 @@ impl Partition {
             let record = view.record(attributes.hash(row))?;
             ids.extend(record.map(|record| record.memory.id));
         }
+        self.health.check()?;
         Ok(ids)
     }
 }
@@ -105,6 +108,7 @@ impl Selection {
         Self {
             view,
             attributes: Arc::clone(&published.attributes),
+            health: published.health.clone(),
             filter,
             matches: OnceLock::new(),
         }
@@ -138,7 +142,8 @@ impl Selection {
 
     pub(super) fn has_memory(&self, hash: MemoryHash) -> Result<bool, StorageError> {
         let row = self.attributes.row_of(hash);
-        row.map_or(Ok(false), |row| self.passes(row))
+        let passes = row.map_or(Ok(false), |row| self.passes(row));
+        self.health.check().and(passes)
     }
 
     #[inline]
@@ -170,6 +175,7 @@ impl Selection {
             counted.scanned += 1;
             counted.matches -= u64::from(!self.passes(row)?);
         }
+        self.health.check()?;
         Ok(counted)
     }
 
@@ -209,6 +215,7 @@ impl Selection {
             bytes += found.embedding.as_ref().map_or(0, |row| row.len() * 4);
             listed.memories.push(found);
         }
+        self.health.check()?;
         Ok(listed)
     }
 

@@ -265,6 +265,8 @@ fn check_header(chunks: &mut ChunkReader<'_>, id: PartitionId) -> Result<(), Ins
 fn clear(storage: &dyn Storage, id: PartitionId) -> Result<(), StorageError> {
     let mut batch = Batch::new();
     batch.put(Family::Metadata, keys::installing(id), keys::encode(&()));
+    let journal = keys::journal(id);
+    batch.delete_range(Family::Metadata, journal.start, journal.end);
     for (family, range) in ranges(id) {
         if !(family == Family::Memories && planted!("snapshot-keeps-old-records")) {
             batch.delete_range(family, range.start, range.end);

@@ -77,9 +77,9 @@ struct Scale {
 }
 
 /// Whether a kind counts by its own records. A vector counts with its memory, because each replica deletes dead
-/// ones at its own time.
+/// ones at its own time. So do the indexes.
 fn is_weighed(kind: StateKind) -> bool {
-    kind.usage_part().is_some() && kind != StateKind::Vector
+    kind.usage_part().is_some() && !matches!(kind, StateKind::Vector | StateKind::IndexFile)
 }
 
 impl Scale {

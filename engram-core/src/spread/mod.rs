@@ -41,6 +41,7 @@ pub use outcome::{Activated, HopStats, PathStep, SpreadOutcome};
 pub use parameters::{Normalization, SpreadParameters, SpreadParametersError};
 pub use participant::{Pace, Participant, ParticipantError, Received, Step};
 pub use plan::PlanError;
+pub(crate) use projection::StoredProjection;
 pub use projection::{
     ChangedVertices, PROJECTION_MAX, Projected, ProjectedEdge, Projection, ProjectionBuilder,
     ProjectionBytes, ProjectionError,

@@ -19,17 +19,20 @@
 //! adds nothing to any sum. Immutable once built; what changes later is told by
 //! [`Projected`].
 
+mod builder;
 mod saved;
 
-use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
+use bytemuck::{Pod, Zeroable};
 use parking_lot::Mutex;
 
+pub use self::builder::ProjectionBuilder;
+pub(crate) use self::saved::StoredProjection;
 use super::scratch::Scratch;
 use super::split::Reciprocal;
-use crate::planted;
+use crate::checkpoint::Array;
 use crate::types::{Decay, HashSlot, MemoryHash, Relation, SlotRange, Unit};
 
 /// Vertices, and edges, that one projection can number.
@@ -52,35 +55,39 @@ pub enum ProjectionError {
 
 /// See the module.
 pub struct Projection {
-    names: Vec<MemoryHash>,
-    buckets: Vec<u32>,
+    names: Array<[u8; 16]>,
+    buckets: Array<u32>,
     /// How far a hash's top 64 bits are shifted to give its bucket.
     bucket_shift: u32,
-    slots: Vec<u16>,
-    here: Bits,
+    slots: Array<u16>,
+    /// One bit for each vertex.
+    here: Array<u64>,
     /// One more than vertices: the last holds the number of edges.
-    sources: Vec<Source>,
-    edges: Vec<Edge>,
-    relations: Vec<u32>,
+    sources: Array<Source>,
+    edges: Array<Edge>,
+    relations: Array<u32>,
     relation_names: Vec<Relation>,
     /// Milliseconds of the newest evidence; empty when weights do not decay.
-    stamps: Vec<[u8; 6]>,
+    stamps: Array<[u8; 6]>,
     /// One more than vertices: places in `reverse`.
-    reverse_starts: Vec<u32>,
-    reverse: Vec<u32>,
+    reverse_starts: Array<u32>,
+    reverse: Array<u32>,
     scratch: Mutex<Vec<Scratch>>,
 }
 
 /// What a vertex's out-edges begin with.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, Pod, Zeroable)]
+#[repr(C)]
 pub(super) struct Source {
     pub(super) first: u32,
+    padding: u32,
     /// Of the weights before decay, without relation factors.
     pub(super) reciprocal: Reciprocal,
 }
 
 /// An out-edge. Weights are 1 to 2^32, stored one less.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Pod, Zeroable)]
+#[repr(C)]
 pub(super) struct Edge {
     pub(super) to: u32,
     weight_less_one: u32,
@@ -90,32 +97,6 @@ impl Edge {
     #[inline]
     pub(super) fn weight(self) -> u64 {
         u64::from(self.weight_less_one) + 1
-    }
-}
-
-/// One bit for each vertex.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Bits(Vec<u64>);
-
-impl Bits {
-    /// Whether the bit is there and set.
-    #[inline]
-    pub(super) fn get(&self, index: u32) -> bool {
-        self.0
-            .get(index as usize / 64)
-            .is_some_and(|word| word >> (index % 64) & 1 == 1)
-    }
-
-    pub(super) fn set(&mut self, index: u32) {
-        let word = index as usize / 64;
-        if word >= self.0.len() {
-            self.0.resize(word + 1, 0);
-        }
-        self.0[word] |= 1 << (index % 64);
-    }
-
-    fn bytes(&self) -> usize {
-        self.0.capacity() * 8
     }
 }
 
@@ -153,32 +134,29 @@ impl Projection {
     #[must_use]
     pub fn bytes(&self) -> ProjectionBytes {
         ProjectionBytes {
-            vertices: self.names.capacity() * 16
-                + self.buckets.capacity() * 4
-                + self.slots.capacity() * 2
-                + self.here.bytes()
-                + self.sources.capacity() * size_of::<Source>()
-                + self.reverse_starts.capacity() * 4,
-            edges: self.edges.capacity() * size_of::<Edge>()
-                + self.relations.capacity() * 4
-                + self.stamps.capacity() * 6
-                + self.reverse.capacity() * 4,
+            vertices: self.names.len() * 16
+                + self.buckets.len() * 4
+                + self.slots.len() * 2
+                + self.here.len() * 8
+                + self.sources.len() * size_of::<Source>()
+                + self.reverse_starts.len() * 4,
+            edges: self.edges.len() * size_of::<Edge>()
+                + self.relations.len() * 4
+                + self.stamps.len() * 6
+                + self.reverse.len() * 4,
         }
     }
 
     /// The vertex of this hash.
     #[must_use]
     pub fn find(&self, memory: MemoryHash) -> Option<u32> {
-        let bucket = bucket_of(memory, self.bucket_shift);
-        let range = self.buckets[bucket] as usize..self.buckets[bucket + 1] as usize;
-        let place = self.names[range.clone()].binary_search(&memory).ok()?;
-        Some((range.start + place) as u32)
+        find(&self.names, (&self.buckets, self.bucket_shift), memory)
     }
 
     /// The hash of a vertex below [`Self::vertices`].
     #[must_use]
     pub fn name(&self, vertex: u32) -> MemoryHash {
-        self.names[vertex as usize]
+        MemoryHash(self.names[vertex as usize])
     }
 
     /// Hash slot of a vertex's id, if an edge leads to it.
@@ -192,7 +170,8 @@ impl Projection {
     #[inline]
     #[must_use]
     pub fn is_here(&self, vertex: u32) -> bool {
-        self.here.get(vertex)
+        let word = self.here.get(vertex as usize / 64);
+        word.is_some_and(|word| word >> (vertex % 64) & 1 == 1)
     }
 
     #[must_use]
@@ -342,219 +321,13 @@ pub struct Projected {
     pub filtered: bool,
 }
 
-fn bucket_of(memory: MemoryHash, shift: u32) -> usize {
-    let [a, b, c, d, e, f, g, h, ..] = memory.0;
+fn find(names: &[[u8; 16]], (buckets, shift): (&[u32], u32), memory: MemoryHash) -> Option<u32> {
+    let bucket = bucket_of(memory.0, shift);
+    let range = buckets[bucket] as usize..buckets[bucket + 1] as usize;
+    let place = names[range.clone()].binary_search(&memory.0).ok()?;
+    Some((range.start + place) as u32)
+}
+
+fn bucket_of([a, b, c, d, e, f, g, h, ..]: [u8; 16], shift: u32) -> usize {
     (u64::from_be_bytes([a, b, c, d, e, f, g, h]) >> shift) as usize
-}
-
-/// Builds a [`Projection`] from vertices and then edges, both in the order of hashes: that in
-/// which a store has them.
-pub struct ProjectionBuilder {
-    projection: Projection,
-    with_stamps: bool,
-    relation_numbers: BTreeMap<Relation, u32>,
-    /// Vertex whose edges are being added, and the sum of their weights.
-    current: Option<u32>,
-    sum: u64,
-}
-
-impl ProjectionBuilder {
-    #[must_use]
-    pub fn new(with_stamps: bool) -> Self {
-        Self {
-            projection: Projection {
-                names: Vec::new(),
-                buckets: Vec::new(),
-                bucket_shift: 0,
-                slots: Vec::new(),
-                here: Bits::default(),
-                sources: Vec::new(),
-                edges: Vec::new(),
-                relations: Vec::new(),
-                relation_names: Vec::new(),
-                stamps: Vec::new(),
-                reverse_starts: Vec::new(),
-                reverse: Vec::new(),
-                scratch: Mutex::default(),
-            },
-            with_stamps,
-            relation_numbers: BTreeMap::new(),
-            current: None,
-            sum: 0,
-        }
-    }
-
-    /// The next vertex; `is_here` when the partition holds this memory.
-    ///
-    /// # Errors
-    /// When there are too many, or their order is not that of hashes.
-    pub fn vertex(&mut self, memory: MemoryHash, is_here: bool) -> Result<(), ProjectionError> {
-        let projection = &mut self.projection;
-        if projection.names.last().is_some_and(|last| *last >= memory) {
-            return Err(ProjectionError::OutOfOrder { what: "vertices" });
-        }
-        if projection.names.len() >= PROJECTION_MAX {
-            return Err(ProjectionError::TooMany { what: "vertices" });
-        }
-        if is_here {
-            projection.here.set(projection.names.len() as u32);
-        }
-        projection.names.push(memory);
-        Ok(())
-    }
-
-    /// Ends the vertices; edges follow.
-    pub fn seal_vertices(&mut self) {
-        let projection = &mut self.projection;
-        let len = projection.names.len();
-        projection.names.shrink_to_fit();
-        projection.slots = vec![SLOT_UNKNOWN; len];
-        projection.sources = vec![Source::default(); len + 1];
-        // Four vertices a bucket, and at least one bucket.
-        let bits = (len / 4).max(1).ilog2().max(1);
-        projection.bucket_shift = 64 - bits;
-        let mut starts = vec![0_u32; (1 << bits) + 1];
-        for name in &projection.names {
-            starts[bucket_of(*name, projection.bucket_shift) + 1] += 1;
-        }
-        for bucket in 1..starts.len() {
-            starts[bucket] += starts[bucket - 1];
-        }
-        projection.buckets = starts;
-    }
-
-    /// The next edge, by source and, where lookups shall be quick, by target. One of weight 0 is
-    /// left out. `slot` is the target's.
-    ///
-    /// # Errors
-    /// When an end was not declared, there are too many, or their order is not that of sources.
-    pub fn edge(
-        &mut self,
-        from: MemoryHash,
-        to: MemoryHash,
-        slot: impl FnOnce() -> HashSlot,
-        relation: &Relation,
-        weight: Unit,
-        stamp_millis: u64,
-    ) -> Result<(), ProjectionError> {
-        let Some(weight_less_one) = weight.bits().checked_sub(1) else {
-            return Ok(());
-        };
-        let from = match self.current {
-            Some(current) if self.projection.names[current as usize] == from => current,
-            _ => self.open(from)?,
-        };
-        let target = self
-            .projection
-            .find(to)
-            .ok_or(ProjectionError::UnknownVertex)?;
-        let number = self.relation_number(relation);
-        let projection = &mut self.projection;
-        if projection.edges.len() >= PROJECTION_MAX {
-            return Err(ProjectionError::TooMany { what: "edges" });
-        }
-        debug_assert_eq!(self.current, Some(from), "edges go to the open source");
-        projection.slots[target as usize] = slot().0;
-        projection.edges.push(Edge {
-            to: target,
-            weight_less_one: weight_less_one as u32,
-        });
-        projection.relations.push(number);
-        if self.with_stamps {
-            let bytes = stamp_millis.to_le_bytes();
-            let mut narrow = [0; 6];
-            let kept = match planted!("arrays-cut-times-short") {
-                true => 4,
-                false => narrow.len(),
-            };
-            narrow[..kept].copy_from_slice(&bytes[..kept]);
-            projection.stamps.push(narrow);
-        }
-        self.sum += weight.bits();
-        Ok(())
-    }
-
-    fn open(&mut self, from: MemoryHash) -> Result<u32, ProjectionError> {
-        let vertex = self
-            .projection
-            .find(from)
-            .ok_or(ProjectionError::UnknownVertex)?;
-        if self.current.is_some_and(|current| current >= vertex) {
-            return Err(ProjectionError::OutOfOrder { what: "edges" });
-        }
-        self.close();
-        let before = self.current.map_or(0, |current| current as usize + 1);
-        let first = self.projection.edges.len() as u32;
-        for source in &mut self.projection.sources[before..=vertex as usize] {
-            source.first = first;
-        }
-        self.current = Some(vertex);
-        Ok(vertex)
-    }
-
-    fn close(&mut self) {
-        let sum = std::mem::take(&mut self.sum);
-        if let Some(current) = self.current
-            && sum > 0
-        {
-            self.projection.sources[current as usize].reciprocal = Reciprocal::of(sum);
-        }
-    }
-
-    fn relation_number(&mut self, relation: &Relation) -> u32 {
-        let names = &mut self.projection.relation_names;
-        // Runs of the same one are common.
-        if let Some(last) = self.projection.relations.last()
-            && names[*last as usize] == *relation
-        {
-            return *last;
-        }
-        if let Some(number) = self.relation_numbers.get(relation) {
-            return *number;
-        }
-        let number = names.len() as u32;
-        names.push(relation.clone());
-        self.relation_numbers.insert(relation.clone(), number);
-        number
-    }
-
-    #[must_use]
-    pub fn finish(mut self) -> Projection {
-        self.close();
-        let before = self.current.map_or(0, |current| current as usize + 1);
-        let mut projection = self.projection;
-        let end = projection.edges.len() as u32;
-        for source in &mut projection.sources[before..] {
-            source.first = end;
-        }
-        projection.edges.shrink_to_fit();
-        projection.relations.shrink_to_fit();
-        projection.stamps.shrink_to_fit();
-        reverse(&mut projection);
-        projection
-    }
-}
-
-/// Sources by target: a counting sort, stable, so that they ascend.
-fn reverse(projection: &mut Projection) {
-    let vertices = projection.names.len();
-    let mut starts = vec![0_u32; vertices + 1];
-    for edge in &projection.edges {
-        starts[edge.to as usize + 1] += 1;
-    }
-    for vertex in 0..vertices {
-        starts[vertex + 1] += starts[vertex];
-    }
-    let mut next = starts.clone();
-    let mut sources = vec![0; projection.edges.len()];
-    for vertex in 0..vertices as u32 {
-        let (_, range) = projection.source(vertex);
-        for edge in range {
-            let place = &mut next[projection.edges[edge].to as usize];
-            sources[*place as usize] = vertex;
-            *place += 1;
-        }
-    }
-    projection.reverse_starts = starts;
-    projection.reverse = sources;
 }

@@ -28,7 +28,8 @@ fn share(amount: u64, decay: Unit, weight: Unit, sum: u128, normalization: Norma
 
 /// The reciprocal of a sum of weights, in 64 bits: `floor(2^(64 + b) / sum)` rounded down to a
 /// multiple of 64, where b + 1 is the bit length of the sum, which takes the low 6 bits.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, bytemuck::Pod, bytemuck::Zeroable)]
+#[repr(transparent)]
 pub(super) struct Reciprocal(pub(super) u64);
 
 const LENGTH_BITS: u32 = 6;

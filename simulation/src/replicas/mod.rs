@@ -1,9 +1,11 @@
 //! Replicas of one partition around one log: the production state machine, index, edges and
-//! snapshots over the in-memory store, which loses what was not synced when a replica crashes.
+//! snapshots over the in-memory store, which loses what was not synced when a replica crashes. Checkpoint files are
+//! lost, torn and corrupted then.
 //!
-//! What must hold: replicas that applied the same log are equal in every digest, whatever crashed,
+//! What must hold: replicas that applied the same log are equal in every digest and answer, whatever crashed,
 //! was restored or was delayed on the way; and a planted fault is found.
 
+mod answers;
 pub mod workload;
 pub mod world;
 
@@ -13,7 +15,11 @@ mod tests {
     use super::world::{Setup, run};
 
     fn broken(seed: u64) -> Option<String> {
-        run(Setup::of(seed)).differences.into_iter().next()
+        // Unverified bytes may send an index out of its bounds.
+        let report = std::panic::catch_unwind(|| run(Setup::of(seed)));
+        report.map_or(Some("a panic".into()), |it| {
+            it.differences.into_iter().next()
+        })
     }
 
     #[test]
@@ -26,6 +32,14 @@ mod tests {
 
     #[test]
     fn planted_bugs_are_found() {
-        crate::hunt::each_is_found(&["dead-vector-guides-linking"], 20, broken);
+        crate::hunt::each_is_found(
+            &[
+                "checkpoint-not-verified",
+                "dead-vector-guides-linking",
+                "journal-replays-last-image",
+            ],
+            20,
+            broken,
+        );
     }
 }

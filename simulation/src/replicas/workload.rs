@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use engram_core::command::{
     Associate, Dissociate, Expected, Forget, Op, OutEdge, PartitionCommand, Remember, Write,
 };
+use engram_core::text::MemoryText;
 use engram_core::types::{
     ClientId, EdgeContext, Embedding, Hlc, MarkId, MemoryId, Metric, Relation, Sequence, Unit,
 };
@@ -78,7 +79,11 @@ fn op(rng: &mut StdRng, seen: Sequence) -> Op {
         ..EdgeContext::default()
     };
     match rng.random_range(0..10) {
-        0..=4 => Op::Remember(remember(rng)),
+        0..=1 => Op::Remember(remember(rng)),
+        2..=4 => {
+            let words = [6, 20].map(|count| format!("word{}", rng.random_range(0..count)));
+            Op::RememberText(remember(rng), MemoryText::of(&words.join(" ")))
+        }
         5 => Op::Forget(Forget {
             id: id(rng),
             expected: Expected::Anything,

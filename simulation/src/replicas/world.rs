@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use engram_core::checkpoint::MemoryFiles;
 use engram_core::command::{OpOutcome, PartitionCommand, Rejection};
-use engram_core::partition::{Logged, Partition, PartitionOptions, RequestBounds};
+use engram_core::partition::{Logged, Parents, Partition, PartitionOptions, RequestBounds, Verify};
 use engram_core::storage::{Batch, Durability, MemoryStorage, Storage};
 use engram_core::types::{
     ClientId, Decay, IndexParameters, MarkId, Metric, PartitionId, Sequence, SlotRange,
@@ -13,6 +14,7 @@ use engram_core::types::{
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
+use super::answers::{answers, damage};
 use super::workload::{self, DIMENSION};
 
 const PARTITION: PartitionId = PartitionId(7);
@@ -59,12 +61,13 @@ pub struct Report {
     pub entries: usize,
     pub crashes: usize,
     pub installs: usize,
-    /// One line per replica that differs from the first, and per request with two outcomes.
+    /// One line per replica that differs from the first, per request with two outcomes, and per read with two answers.
     pub differences: Vec<String>,
 }
 
 struct Replica {
     storage: MemoryStorage,
+    files: MemoryFiles,
     partition: Arc<Partition>,
     /// Position in the log of the next entry to apply.
     next: usize,
@@ -81,6 +84,8 @@ struct World {
     /// What was first said of each operation of a request: nothing else is said of a repetition.
     outcomes: BTreeMap<(ClientId, u64, u32), OpOutcome>,
     twice: Vec<String>,
+    /// What the indexes of the first replica that was asked at each position of the log said.
+    answers: BTreeMap<usize, String>,
 }
 
 /// A request table that forgets within a run.
@@ -123,6 +128,7 @@ impl Replica {
             .unwrap_or_else(|error| panic!("create: {error}"));
         Self {
             storage,
+            files: MemoryFiles::default(),
             partition,
             next: 0,
         }
@@ -142,24 +148,54 @@ impl Replica {
 
     fn finish_purges(&self) {
         self.run_jobs(usize::MAX);
-        self.partition
-            .delete_dead_vectors(self.partition.purges().last)
-            .unwrap_or_else(|error| panic!("delete dead vectors: {error}"));
+        let deleted = self
+            .partition
+            .delete_dead_vectors(self.partition.purges().last);
+        self.expect("delete dead vectors", deleted);
+    }
+
+    fn checkpoint(&self) {
+        self.expect("checkpoint", self.partition.checkpoint(&self.files));
+    }
+
+    /// Only a damaged file is a reason to fail.
+    fn expect<T>(&self, what: &str, outcome: Result<T, impl std::fmt::Display>) -> Option<T> {
+        if let Err(error) = &outcome {
+            assert!(self.partition.has_damaged_index(), "{what}: {error}");
+        }
+        outcome.ok()
+    }
+
+    /// What the indexes say. A replica that meets a damaged file opens again, as on a node.
+    fn answers(&mut self) -> String {
+        loop {
+            match self.expect("a read", answers(&self.partition)) {
+                Some(answers) => return answers,
+                None => self.open(None, Verify::AtOnce),
+            }
+        }
     }
 
     /// The process dies; the disk keeps all synced batches and the first `kept` of the others.
     fn restart(&mut self, kept: usize, index: Option<&[u8]>) {
         self.storage = self.storage.crash(kept);
+        self.open(index, Verify::AtFirstUse);
+    }
+
+    fn open(&mut self, mut index: Option<&[u8]>, verify: Verify) {
         let shared: Arc<dyn Storage> = Arc::new(self.storage.clone());
-        let mut index = index;
         let snapshot = index.as_mut().map(|bytes| bytes as &mut dyn std::io::Read);
-        self.partition = Partition::open_with(shared, PARTITION, snapshot, options())
-            .unwrap_or_else(|error| panic!("open after a crash: {error}"));
+        let among = (options(), &(|_| None) as Parents<'_>);
+        self.partition =
+            Partition::open_checkpointed(shared, PARTITION, (&self.files, verify), snapshot, among)
+                .unwrap_or_else(|error| panic!("open after a crash: {error}"))
+                .partition;
         self.next = (self.partition.sequence().0 - 1) as usize;
     }
 
     fn install(&mut self, snapshot: &[u8]) {
         let shared: Arc<dyn Storage> = Arc::new(self.storage.clone());
+        self.files = MemoryFiles::default();
         let mut source = snapshot;
         let batch = Batch::new();
         self.partition = Partition::install_with(shared, PARTITION, &mut source, batch, options())
@@ -180,6 +216,7 @@ impl World {
             installs: 0,
             outcomes: BTreeMap::new(),
             twice: Vec::new(),
+            answers: BTreeMap::new(),
         }
     }
 
@@ -194,7 +231,9 @@ impl World {
         let chosen = self.rng.random_range(0..self.replicas.len());
         match self.rng.random_range(0..100) {
             0..=39 => self.propose(),
-            40..=84 => self.apply(chosen),
+            40..=78 => self.apply(chosen),
+            79..=80 => self.replicas[chosen].checkpoint(),
+            81..=84 => self.ask(chosen),
             // The others lag in linking and keep their dead vectors, which must change no link.
             85..=92 if chosen == 0 => self.replicas[chosen].finish_purges(),
             85..=92 => self.replicas[chosen].run_jobs(1),
@@ -251,6 +290,20 @@ impl World {
         self.note("apply", [chosen, outcomes]);
     }
 
+    fn ask(&mut self, chosen: usize) {
+        let replica = &mut self.replicas[chosen];
+        let said = replica.answers();
+        let first = self
+            .answers
+            .entry(replica.next)
+            .or_insert_with(|| said.clone());
+        if said != *first {
+            self.twice.push(format!(
+                "replica {chosen} answers {said}, another one {first}"
+            ));
+        }
+    }
+
     fn sync(&mut self, chosen: usize) {
         let storage = &self.replicas[chosen].storage;
         storage
@@ -270,6 +323,9 @@ impl World {
                 .partition
                 .save_index(&mut index)
                 .unwrap_or_else(|error| panic!("save the index: {error}"));
+        }
+        if self.rng.random_bool(0.4) {
+            replica.files.edit(|files| damage(files, &mut self.rng));
         }
         // The links may be newer than the records that survive: then they must not be used.
         replica.restart(kept, with_index.then_some(&index[..]));
@@ -306,6 +362,11 @@ impl World {
         for chosen in 0..self.replicas.len() {
             while self.replicas[chosen].next < self.log.len() {
                 self.apply(chosen);
+            }
+            // Linking may be the first to meet a damaged file.
+            for _ in 0..2 {
+                self.replicas[chosen].run_jobs(usize::MAX);
+                self.ask(chosen);
             }
             self.replicas[chosen].run_jobs(usize::MAX);
         }

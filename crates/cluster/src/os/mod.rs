@@ -269,6 +269,10 @@ impl Disk for OsDisk {
         Ok(Box::new(std::io::BufReader::with_capacity(1 << 18, file)))
     }
 
+    fn open_native_file(&self, path: &Path) -> std::io::Result<Option<std::fs::File>> {
+        std::fs::File::open(path).map(Some)
+    }
+
     fn rename_file(&self, from: &Path, to: &Path) -> std::io::Result<()> {
         self.create_directory_of(to)?;
         std::fs::rename(from, to)?;

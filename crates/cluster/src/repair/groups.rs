@@ -91,7 +91,7 @@ pub fn reconcile(
         let indexes = indexes.map(|name| Path::new(INDEXES).join(name));
         changes.obsolete_files.extend(indexes);
     }
-    // A cache file may have been made from damaged records.
+    // A checkpoint may have been made from damaged records.
     let caches = disk.list_files(&data_dir.join(CACHES))?.into_iter();
     let caches = caches.map(|name| Path::new(CACHES).join(name));
     changes.obsolete_files.extend(caches);

@@ -1,30 +1,22 @@
 //! Index jobs of all partitions, and edges as arrays, on blocking threads, off the write path.
 //!
 //! One worker per core but one (at least one); each links one window at a time, with the help of the
-//! cores that link nothing ([`super::crew`]), and yields the thread between two. Links are saved
-//! every [`SAVE_EVERY`] where they changed. Metrics: `engram_index_jobs_total`,
+//! cores that link nothing ([`super::crew`]), and yields the thread between two. Workers also open
+//! partitions again whose checkpoint is damaged. Metrics: `engram_index_jobs_total`,
 //! `engram_index_job_seconds`, `engram_graph_builds_total`, `engram_graph_build_seconds`,
 //! `engram_graph_bytes`.
 
-use std::collections::BTreeMap;
-use std::io::Write as _;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use engram_core::partition::Partition;
-use engram_core::types::PartitionId;
 
-use super::Shared;
+use super::{Shared, checkpoints};
 
-/// How often changed links are saved.
-const SAVE_EVERY: Duration = Duration::from_secs(60);
 /// A worker looks for jobs at least so often: the pause of one that lost a race, and how late it may see that
 /// walks want the edges as arrays, or that those are out of date.
 const IDLE_PAUSE: Duration = Duration::from_secs(2);
-
-/// What of a partition's links was saved: generation and jobs done.
-type Saved = BTreeMap<PartitionId, (u64, u64)>;
 
 pub fn start(shared: &Arc<Shared>) {
     for _ in 0..shared.hands.steady() {
@@ -34,7 +26,7 @@ pub fn start(shared: &Arc<Shared>) {
     }
     shared
         .seams
-        .spawn("index-saves", save(Arc::downgrade(shared)));
+        .spawn("checkpoints", checkpoints::run(Arc::downgrade(shared)));
 }
 
 /// Runs jobs until the registry is gone.
@@ -56,6 +48,14 @@ async fn work(registry: Weak<Shared>) {
 /// Blocks. Runs one job of the partition that has most to do; `false` when there is none.
 fn run_one(shared: &Shared) -> bool {
     let all = shared.all();
+    if let Some((group, _)) = all.iter().find(|(_, it)| it.has_damaged_index()) {
+        let lock = shared.group_lock(*group);
+        let _no_entries = lock.lock();
+        if let Err((id, error)) = shared.reopen_damaged(*group) {
+            tracing::error!(partition = %id, %error, "cannot open a partition again");
+        }
+        return true;
+    }
     if all
         .iter()
         .any(|(_, partition)| make_arrays(shared, partition))
@@ -95,11 +95,6 @@ fn make_arrays(shared: &Shared, partition: &Partition) -> bool {
         return false;
     };
     let (id, began) = (partition.id(), shared.seams.clock.monotonic());
-    let digests = || {
-        let state = partition.summary();
-        (state.memory_digest, state.edge_digest)
-    };
-    let before = digests();
     match job.build() {
         Ok(built) => partition.commit_graph(built),
         Err(error) => {
@@ -112,12 +107,6 @@ fn make_arrays(shared: &Shared, partition: &Partition) -> bool {
     metrics::counter!("engram_graph_builds_total").increment(1);
     metrics::histogram!("engram_graph_build_seconds").record(took.as_secs_f64());
     report_arrays(partition);
-    // Its view of the store is no longer needed.
-    drop(job);
-    // While writes go on, a file would be stale at once.
-    if digests() == before {
-        shared.caches.save(partition);
-    }
     true
 }
 
@@ -127,57 +116,4 @@ pub fn report_arrays(partition: &Partition) {
         let (id, bytes) = (partition.id(), bytes.vertices + bytes.edges);
         metrics::gauge!("engram_graph_bytes", "partition" => id.to_string()).set(bytes as f64);
     }
-}
-
-async fn save(registry: Weak<Shared>) {
-    let mut saved = Saved::new();
-    while let Some(shared) = registry.upgrade() {
-        let seams = shared.seams.clone();
-        saved = seams
-            .blocking(move || {
-                shared.caches.sweep(&*shared.storage);
-                save_all(&shared, &mut saved);
-                saved
-            })
-            .await;
-        seams.clock.sleep(SAVE_EVERY).await;
-    }
-}
-
-/// Blocks. Saves the links of every partition where they changed since they were `saved`.
-pub fn save_all(shared: &Shared, saved: &mut Saved) {
-    let open = shared.all();
-    saved.retain(|id, _| open.iter().any(|(_, partition)| partition.id() == *id));
-    for (_, partition) in open {
-        let newest = partition.status().index.newest;
-        let now = (newest.generation, newest.jobs);
-        if newest.jobs == 0 || saved.get(&partition.id()) == Some(&now) {
-            continue;
-        }
-        match save_one(shared, &partition) {
-            Ok(()) => {
-                saved.insert(partition.id(), now);
-            }
-            // Without it a restart takes longer, no more.
-            Err(error) => {
-                let id = partition.id();
-                tracing::warn!(partition = %id, error, "cannot save the links of an index");
-            }
-        }
-    }
-}
-
-fn save_one(shared: &Shared, partition: &Partition) -> Result<(), String> {
-    let path = shared.index_file(partition.id());
-    let mut file = shared
-        .seams
-        .disk
-        .create_file(&path)
-        .map_err(|error| error.to_string())?;
-    partition
-        .save_index(&mut file)
-        .map_err(|error| error.to_string())?;
-    file.flush().map_err(|error| error.to_string())?;
-    // A partition dropped meanwhile leaves a file without an owner, never to be read.
-    file.finish().map_err(|error| error.to_string())
 }

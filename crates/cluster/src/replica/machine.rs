@@ -9,15 +9,15 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use engram_core::command::{Applied, Op, OpOutcome, PartitionCommand, Rejection};
-use engram_core::history::HistoryError;
+use engram_core::history::{Fork, HistoryError};
 use engram_core::partition::{
     ApplyError, InstallError, Logged, OpenError, Parents, Partition, PartitionOptions,
-    PartitionSnapshot, SnapshotWriteError,
+    PartitionSnapshot, SnapshotWriteError, Verify,
 };
 use engram_core::planted;
 use engram_core::split::SplitCommand;
 use engram_core::storage::{Batch, Durability, StorageError};
-use engram_core::types::{GroupId, PartitionId, Sequence};
+use engram_core::types::{GroupId, Hlc, PartitionId, Sequence, SpaceConfig};
 use engram_proto::convert::{DecodeError, decode_group_command, encode_applied, release_of};
 use parking_lot::Mutex;
 
@@ -36,18 +36,22 @@ pub struct DataMachine {
     group: GroupId,
     shared: Arc<Shared>,
     partitions: Mutex<GroupPartitions>,
+    /// See [`Shared::group_lock`].
+    applying: Arc<Mutex<()>>,
 }
 
 impl DataMachine {
     /// Blocks while it opens the group's partitions.
     pub(super) fn open(group: GroupId, shared: Arc<Shared>) -> Result<Self, MachineError> {
+        let applying = shared.group_lock(group);
+        let opening = applying.lock();
         let partitions = GroupPartitions::load(group, shared.storage.as_ref())?;
         for id in &partitions.alive {
             // From an attempt that failed further on: what it accepts is not seen by the one that follows.
             if let Some(before) = shared.get(*id) {
                 before.retire();
             }
-            match shared.open_partition(*id) {
+            match shared.open_partition(*id, Verify::AtFirstUse) {
                 Ok(partition) => {
                     shared.cleared.load(&partition, &*shared.storage)?;
                     shared.register(group, partition);
@@ -61,9 +65,11 @@ impl DataMachine {
                 Err(error @ OpenError::Index { .. }) => return Err(corrupt(*id, error).into()),
             }
         }
+        drop(opening);
         Ok(Self {
             group,
             shared,
+            applying,
             partitions: Mutex::new(partitions),
         })
     }
@@ -126,15 +132,33 @@ impl DataMachine {
                 stamp,
                 ..
             } if self.partitions.lock().alive.contains(&fork.parent) => {
-                let parent = self.shared.get(fork.parent);
-                let parent = parent.ok_or_else(|| corrupt(fork.parent, "it is incomplete"))?;
-                match parent.create_branch(id, (config, fork), stamp, batch) {
-                    Err(HistoryError::Storage(error)) => return Err(error.into()),
-                    branch => branch.ok(),
-                }
+                self.fork(id, (&config, fork), stamp, batch)?
             }
             _ => None,
         })
+    }
+
+    fn fork(
+        &self,
+        id: PartitionId,
+        (config, fork): (&SpaceConfig, Fork),
+        stamp: Hlc,
+        batch: &mut Batch,
+    ) -> Result<Option<Arc<Partition>>, MachineError> {
+        let mut has_reopened = false;
+        loop {
+            let parent = self.shared.get(fork.parent);
+            let parent = parent.ok_or_else(|| corrupt(fork.parent, "it is incomplete"))?;
+            match parent.create_branch(id, (config.clone(), fork), stamp, batch) {
+                Err(HistoryError::Storage(_)) if parent.has_damaged_index() && !has_reopened => {
+                    let reopened = self.shared.reopen_damaged(self.group);
+                    reopened.map_err(|(id, error)| open_error(id, error))?;
+                    has_reopened = true;
+                }
+                Err(HistoryError::Storage(error)) => return Err(error.into()),
+                branch => return Ok(branch.ok()),
+            }
+        }
     }
 
     /// Opens the branches again from under which a write to `id` has purged a memory. A purge goes
@@ -221,19 +245,8 @@ impl DataMachine {
     }
 
     fn reopen(&self, id: PartitionId) -> Result<(), MachineError> {
-        match self.shared.open_partition(id) {
-            Ok(partition) => {
-                self.shared.register(self.group, partition);
-                Ok(())
-            }
-            Err(error) => {
-                self.shared.unregister(id);
-                Err(match error {
-                    OpenError::Storage(error) => error.into(),
-                    error => corrupt(id, error).into(),
-                })
-            }
-        }
+        let reopened = self.shared.reopen(self.group, id, Verify::AtFirstUse);
+        reopened.map_err(|error| open_error(id, error))
     }
 
     /// The space is gone before its partition was ever created here: who proposes that later, with
@@ -345,7 +358,8 @@ impl DataMachine {
             (command @ (PartitionCommand::Reembed(_) | PartitionCommand::Split(_)), Some(open)) => {
                 let applied = open.apply(&command, entry, batch).map_err(apply_error)?;
                 if open.is_retired() {
-                    // It has other vectors now, so its links are of no use.
+                    // It has other vectors now, so its files are of no use.
+                    open.retire();
                     self.shared.remove_files(id);
                     self.reopen(id)?;
                 }
@@ -364,6 +378,13 @@ fn corrupt(partition: PartitionId, reason: impl std::fmt::Display) -> StorageErr
     StorageError::Corrupt {
         what: format!("partition {partition}"),
         reason: reason.to_string(),
+    }
+}
+
+fn open_error(partition: PartitionId, error: OpenError) -> MachineError {
+    match error {
+        OpenError::Storage(error) => error.into(),
+        error => corrupt(partition, error).into(),
     }
 }
 
@@ -405,6 +426,7 @@ impl Machine for DataMachine {
     }
 
     fn apply(&self, entry: &[u8], batch: Batch) -> Result<Bytes, MachineError> {
+        let _applying = self.applying.lock();
         let (id, command) = self.decode(entry)?;
         self.apply_decoded(id, command, entry, batch)
     }
@@ -418,6 +440,7 @@ impl Machine for DataMachine {
         let Some((first, others)) = entries.split_first() else {
             return Ok(Vec::new());
         };
+        let _applying = self.applying.lock();
         let (id, command) = self.decode(first)?;
         let open = self.shared.get(id);
         let Some(open) = open.filter(|_| matches!(command, PartitionCommand::Write(_))) else {
@@ -468,6 +491,7 @@ impl Machine for DataMachine {
     }
 
     fn install(&self, source: &mut dyn Read, batch: Batch) -> Result<(), MachineError> {
+        let _applying = self.applying.lock();
         let installed = read_list(self.group, source)?;
         let mut partitions = self.partitions.lock();
         for id in &partitions.alive {
@@ -485,7 +509,7 @@ impl Machine for DataMachine {
             // The snapshot may have what was purged here.
             self.shared.cleared.forget(*id, &mut first);
             // A file that was made from damaged records may have the same digests as the snapshot.
-            self.shared.caches.remove(*id);
+            self.shared.files.remove(*id);
         }
         let gone: BTreeSet<_> = partitions
             .alive

@@ -2,47 +2,47 @@
 //!
 //! [`Replicas`] is the registry that routing and the services read; it gives consensus the
 //! machine of each data group and drives the index jobs of all partitions. [`machine`] applies
-//! log entries to the partitions of one group; [`jobs`] links windows on blocking threads and
-//! saves the links now and then, so that a restart need not link again; [`caches`] keeps the other indexes of large
-//! partitions in files; [`gate`] holds writers back while it lags;
+//! log entries to the partitions of one group; [`jobs`] links windows on blocking threads, and [`gate`] holds writers
+//! back while that lags; [`checkpoints`] saves the indexes into [`files`], from which [`opening`] reads them;
 //! [`Purging`] makes what was purged go away. What must hold: a
 //! partition is in the registry only while its state is whole; which partitions a group has is
 //! itself state of the group, changed by its log.
 
 mod abandoned;
 mod advances;
-mod caches;
+mod checkpoints;
 mod cleared;
 mod crew;
+mod files;
 mod findings;
 mod gate;
 mod group;
 mod jobs;
 mod machine;
+mod opening;
 mod reclaiming;
 #[cfg(test)]
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use engram_core::command::OverlayDelta;
 use engram_core::keys;
-use engram_core::partition::{OpenError, Parents, Partition, PartitionOptions};
+use engram_core::partition::Partition;
 use engram_core::storage::{Batch, Durability, Family, Storage, StorageError, WritePosition};
 use engram_core::types::{GroupId, Hlc, PartitionId, Release, Sequence};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::Notify;
 
 pub(crate) use self::abandoned::{Abandoned, Departure};
-use self::caches::Caches;
-#[doc(hidden)]
-pub use self::caches::DIRECTORY as CACHES;
 pub use self::cleared::Cleared;
 pub use self::crew::Hands;
+#[doc(hidden)]
+pub use self::files::DIRECTORY as CACHES;
+use self::files::Directory;
 pub use self::findings::Findings;
 #[doc(hidden)]
 pub use self::findings::ScrubResult;
@@ -74,9 +74,9 @@ struct Shared {
     /// The newest release whose entries this program applies.
     reads: Release,
     storage: Arc<dyn Storage>,
-    /// Links of the partitions, one file each.
     index_dir: PathBuf,
-    caches: Caches,
+    files: Directory,
+    group_locks: Mutex<BTreeMap<GroupId, Arc<Mutex<()>>>>,
     open: RwLock<BTreeMap<PartitionId, (GroupId, Arc<Partition>)>>,
     /// Woken when a partition may have a job.
     work: Arc<Notify>,
@@ -108,7 +108,8 @@ impl Replicas {
         let shared = Arc::new(Shared {
             hands: Hands::new(seams.tasks.cores()),
             reads: seams.release(),
-            caches: Caches::new(Arc::clone(&seams.disk), data_dir),
+            files: Directory::new(Arc::clone(&seams.disk), data_dir),
+            group_locks: Mutex::default(),
             seams,
             storage,
             index_dir: data_dir.join("index"),
@@ -259,39 +260,34 @@ impl Replicas {
         self.shared.has_linked.load(Ordering::Relaxed)
     }
 
-    /// Removes a partition's cache file if it is from before this purge. Returns whether no such file is left.
-    pub(crate) async fn purge_cache(&self, id: PartitionId, last_purge: Sequence) -> bool {
-        if !self.shared.caches.may_hold_purged(id, last_purge) {
-            return true;
-        }
-        let shared = Arc::clone(&self.shared);
-        let remove = move || shared.caches.remove_purged(id, last_purge);
-        self.shared.seams.blocking(remove).await;
-        !self.shared.caches.may_hold_purged(id, last_purge)
+    /// Rewrites a partition's checkpoint without what was purged up to `last`. Returns whether no file holds any of it.
+    pub(crate) async fn purge_files(&self, partition: &Arc<Partition>, last: Sequence) -> bool {
+        let (shared, partition) = (Arc::clone(&self.shared), Arc::clone(partition));
+        (self.shared.seams)
+            .blocking(move || shared.purge_files(&partition, last))
+            .await
     }
 
-    /// Saves the links of all partitions, for a quick start next time. To be called when no more
-    /// entries are applied.
+    /// Writes the checkpoints that will make the next start quicker.
     pub async fn save_indexes(&self) {
         let shared = Arc::clone(&self.shared);
-        self.shared
-            .seams
-            .blocking(move || jobs::save_all(&shared, &mut BTreeMap::new()))
-            .await;
+        self.shared.seams.blocking(move || shared.save_all()).await;
     }
 
-    /// Writes the cache files of large partitions, unless they are up to date. To be called when no
-    /// more entries are applied.
-    #[doc(hidden)]
-    pub async fn save_caches(&self) {
+    /// Memory of all indexes that is not backed by checkpoint files.
+    #[must_use]
+    pub fn resident_bytes(&self) -> u64 {
+        self.partitions()
+            .iter()
+            .map(|(_, it)| it.resident_bytes())
+            .sum()
+    }
+
+    /// Writes checkpoints until [`Self::resident_bytes`] is at most `bytes_max`, as far as they can do that.
+    pub async fn release_memory(&self, bytes_max: u64) {
         let shared = Arc::clone(&self.shared);
-        self.shared
-            .seams
-            .blocking(move || {
-                for (_, partition) in shared.all() {
-                    shared.caches.save(&partition);
-                }
-            })
+        (self.shared.seams)
+            .blocking(move || shared.release_memory(bytes_max))
             .await;
     }
 }
@@ -331,32 +327,12 @@ impl Shared {
         }
     }
 
-    fn index_file(&self, partition: PartitionId) -> PathBuf {
-        self.index_dir.join(format!("{:016x}.snap", partition.0))
-    }
-
-    /// Blocks. Removes the cache file and the links' file; a left-over is harmless, since ids are never reused.
+    /// Blocks. Removes the files of a partition that has been retired.
     fn remove_files(&self, partition: PartitionId) {
         self.cleared.note_removal();
         self.cleared.await_views(self.storage.write_position());
-        self.caches.remove(partition);
-        if let Err(error) = self.seams.disk.remove_file(&self.index_file(partition)) {
-            tracing::warn!(%partition, %error, "cannot remove an index file");
-        }
-    }
-
-    /// Blocks. Opens a partition with the links and the cache file that were saved, when there are any.
-    fn open_partition(&self, partition: PartitionId) -> Result<Arc<Partition>, OpenError> {
-        let storage = Arc::clone(&self.storage);
-        let parents = |parent| self.get(parent);
-        let among = (PartitionOptions::default(), &parents as Parents<'_>);
-        let mut links = self.seams.disk.open_file(&self.index_file(partition)).ok();
-        let opened = self.caches.open(partition, |cache| {
-            let links = links.as_mut().map(|links| links as &mut dyn Read);
-            Partition::open_cached(storage, partition, links, cache, among)
-        })?;
-        jobs::report_arrays(&opened);
-        Ok(opened)
+        self.files.remove(partition);
+        self.remove_links_file(partition);
     }
 }
 
@@ -367,6 +343,8 @@ impl MachineFactory for Replicas {
     }
 
     fn destroy(&self, group: GroupId, mut batch: Batch) -> Result<(), MachineError> {
+        let lock = self.shared.group_lock(group);
+        let _no_reopening = lock.lock();
         let partitions = GroupPartitions::load(group, self.shared.storage.as_ref())?;
         let departure = |id: &PartitionId| self.shared.departure(group, *id);
         let departures = Vec::from_iter(partitions.alive.iter().map(departure));

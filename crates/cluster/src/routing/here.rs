@@ -458,10 +458,16 @@ impl Here {
             }
             _ => answer::execute(&state, &query),
         };
-        let mut served = match inline {
-            Some(answer) => answer::served(&replica, answer),
-            None => self.inner.seams.blocking(execute).await?,
+        let served = match inline {
+            Some(answer) => Ok(answer::served(&replica, answer)),
+            None => self.inner.seams.blocking(execute).await,
         };
+        if replica.has_damaged_index() {
+            // A job opens it again.
+            self.inner.locals.wake_jobs();
+            return Err(Refusal::NoReplica);
+        }
+        let mut served = served?;
         if replica.is_retired() {
             // Its records may have been replaced while they were read.
             return Err(Refusal::NoReplica);

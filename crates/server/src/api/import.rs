@@ -141,7 +141,7 @@ impl Services {
                 .iter()
                 .any(|it| !it.embedding.is_empty() || space.embedder().is_some());
         if grows_index && !requester.retried {
-            self.inner.room.admit_embeddings()?;
+            self.inner.room.admit_embeddings().await?;
         }
         let release = self.router().map().release;
         let mut sorted = if batch.chunk.is_empty() {

@@ -75,7 +75,7 @@ impl Services {
         };
         // A repeated batch may have been applied, so a refusal could not say that it was not.
         if updates.iter().any(grows_index) && !requester.retried {
-            self.inner.room.admit_embeddings()?;
+            self.inner.room.admit_embeddings().await?;
         }
         let mut ops = Vec::from_iter(updates.into_iter().map(|(at, it)| (at, Op::Update(it))));
         let mut revisions = Box::pin(self.revise(&space, &mut ops, Door::Edit, deadline)).await?;

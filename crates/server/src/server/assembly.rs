@@ -326,7 +326,6 @@ impl Parts {
         );
         Ok(Server {
             grace: self.config.limits.shutdown_grace,
-            is_local: self.is_local,
             call_places: services.call_places(),
             services,
             seams: self.seams,

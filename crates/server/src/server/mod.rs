@@ -100,7 +100,6 @@ pub enum ServerError {
 pub struct Server {
     seams: Seams,
     grace: Duration,
-    is_local: bool,
     services: Services,
     in_process: engram_client::InProcess,
     call_places: Arc<Semaphore>,
@@ -261,11 +260,7 @@ impl Server {
         self.client.serving.cancel();
         self.background.cancel();
         self.consensus.shutdown().await;
-        // A one-shot command that linked nothing should not rewrite every index file.
-        if !self.is_local || self.replicas.has_linked() {
-            self.replicas.save_indexes().await;
-        }
-        self.replicas.save_caches().await;
+        self.replicas.save_indexes().await;
         self.peer.accepting.cancel();
         self.peer.serving.cancel();
         self.peer_done.recv().await;

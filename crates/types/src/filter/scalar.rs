@@ -35,6 +35,23 @@ impl Number {
         }
     }
 
+    #[doc(hidden)]
+    #[inline]
+    pub fn to_bytes(self) -> [u8; 10] {
+        let [a, b] = self.remainder.to_le_bytes();
+        let [c, d, e, f, g, h, i, j] = self.nearest.to_le_bytes();
+        [a, b, c, d, e, f, g, h, i, j]
+    }
+
+    #[doc(hidden)]
+    #[inline]
+    pub fn from_bytes([a, b, nearest @ ..]: [u8; 10]) -> Self {
+        Self {
+            nearest: u64::from_le_bytes(nearest),
+            remainder: i16::from_le_bytes([a, b]),
+        }
+    }
+
     /// Floats of up to 64 bits lie at most 2,048 apart, so the remainder fits.
     pub(crate) fn integer(integer: i128) -> Self {
         let nearest = integer as f64;

@@ -13,6 +13,8 @@ mod stop_words;
 mod terms;
 
 pub use analyser::{ANALYSER_VERSION, TOKEN_BYTES_MAX, tokens};
+#[doc(hidden)]
+pub use bm25::Scorer;
 pub use bm25::{KeywordQuery, Statistics};
 #[doc(hidden)]
 pub use excerpt::Excerpts;

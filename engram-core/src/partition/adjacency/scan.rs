@@ -20,7 +20,11 @@ impl Scan for PartitionAdjacency {
 
     fn contains(&self, memory: MemoryHash) -> Result<bool, ReadError> {
         match (&self.selection, &self.attributes) {
-            (None, Some(attributes)) => Ok(attributes.row_of(memory).is_some()),
+            (None, Some((attributes, health))) => {
+                let row = attributes.row_of(memory);
+                health.check()?;
+                Ok(row.is_some())
+            }
             _ => self.resolve(memory),
         }
     }

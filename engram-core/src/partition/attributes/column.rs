@@ -2,8 +2,7 @@
 
 use std::sync::Arc;
 
-use serde::{Deserialize, Serialize};
-
+use super::key::Key;
 use super::rows::Row;
 use super::sorted::Sorted;
 use crate::filter::{Number, Scalar};
@@ -18,19 +17,14 @@ pub enum Edit {
 
 impl Edit {
     /// Applies the edit and accounts for it in `bytes`.
-    pub fn apply<K: Clone + Ord>(
-        self,
-        sorted: &mut Sorted<K>,
-        key: K,
-        row: Row,
-        bytes: &mut usize,
-    ) {
+    pub fn apply<K: Key>(self, sorted: &mut Sorted<K>, key: K, row: Row, bytes: &mut usize) {
         match self {
             Self::Insert => {
                 *bytes += usize::from(sorted.insert(key, row)) * Sorted::<K>::PAIR_BYTES
             }
             Self::Remove => {
-                *bytes -= usize::from(sorted.remove(&key, row)) * Sorted::<K>::PAIR_BYTES
+                let freed = usize::from(sorted.remove(key.query(), row)) * Sorted::<K>::PAIR_BYTES;
+                *bytes = bytes.saturating_sub(freed);
             }
         }
     }
@@ -48,10 +42,9 @@ impl Edit {
                 *bytes += usize::from(is_new) * Texts::PAIR_BYTES;
             }
             Self::Remove if sorted.remove(text, row) => {
-                *bytes -= Texts::PAIR_BYTES;
-                if sorted.get(text).is_none() {
-                    *bytes -= shared_bytes;
-                }
+                let freed = usize::from(sorted.get(text).is_none()) * shared_bytes;
+                // A damaged chunk may hide other pairs of the text.
+                *bytes = bytes.saturating_sub(Texts::PAIR_BYTES + freed);
             }
             Self::Remove => {}
         }
@@ -61,7 +54,7 @@ impl Edit {
 pub type Texts = Sorted<Arc<str>>;
 
 /// A value of which the index keeps only the kind.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Unvalued {
     LongText,
     ListOrObject,

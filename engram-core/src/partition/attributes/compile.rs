@@ -1,8 +1,7 @@
 //! From a filter to the rows that pass it, by the attribute index.
 
-use std::borrow::Borrow;
-
 use super::column::{Column, Unvalued};
+use super::key::Key;
 use super::properties::{ANY_KEY, Path};
 use super::rows::{Row, RowSet};
 use super::sorted::{Place, Sorted};
@@ -327,7 +326,7 @@ impl Compiler<'_> {
         self.with_unindexed(Matches::exactly(rows), name)
     }
 
-    fn add_all<K: Clone + Ord>(&self, rows: &mut RowSet, sorted: &Sorted<K>) {
+    fn add_all<K: Key>(&self, rows: &mut RowSet, sorted: &Sorted<K>) {
         self.add_range(rows, sorted, PerRow::Many, (Place::default(), sorted.end()));
     }
 
@@ -371,21 +370,18 @@ impl Compiler<'_> {
     }
 
     /// Adds the rows with an entry that compares so with `key`.
-    fn add<K, Q>(
+    fn add<K: Key>(
         &self,
         rows: &mut RowSet,
         sorted: &Sorted<K>,
         per_row: PerRow,
         how: Comparison,
-        key: &Q,
-    ) where
-        K: Clone + Ord + Borrow<Q>,
-        Q: Ord + ?Sized,
-    {
+        key: &K::Query,
+    ) {
         self.add_range(rows, sorted, per_row, range(sorted, how, key));
     }
 
-    fn add_range<K: Clone + Ord>(
+    fn add_range<K: Key>(
         &self,
         rows: &mut RowSet,
         sorted: &Sorted<K>,
@@ -419,11 +415,7 @@ impl Compiler<'_> {
 }
 
 /// The entries that compare so with `key`.
-fn range<K, Q>(sorted: &Sorted<K>, how: Comparison, key: &Q) -> (Place, Place)
-where
-    K: Clone + Ord + Borrow<Q>,
-    Q: Ord + ?Sized,
-{
+fn range<K: Key>(sorted: &Sorted<K>, how: Comparison, key: &K::Query) -> (Place, Place) {
     let (start, end) = (Place::default(), sorted.end());
     match how {
         Comparison::Equal => (sorted.before(key), sorted.after(key)),
@@ -468,11 +460,10 @@ impl Side {
     }
 }
 
-fn rows_of<'a, K, Q>(sorted: &'a Sorted<K>, key: &Q) -> impl Iterator<Item = Row> + use<'a, K, Q>
-where
-    K: Clone + Ord + Borrow<Q>,
-    Q: Ord + ?Sized,
-{
+fn rows_of<'a, K: Key>(
+    sorted: &'a Sorted<K>,
+    key: &K::Query,
+) -> impl Iterator<Item = Row> + use<'a, K> {
     let runs = sorted.rows(sorted.before(key), sorted.after(key));
     runs.flatten().copied()
 }

@@ -1,19 +1,22 @@
 //! The attribute index: which memories have which labels, property values, confidence and expiry.
 //!
-//! It lives in memory. It is read from the memory records, or from the cache file, when the partition opens and follows
+//! It is read from a checkpoint, or else from the memory records, when the partition opens, and follows
 //! every applied command, so it adds nothing to digests, snapshots or backups. Readers keep the
 //! version that belongs to their view. See ADR 0020.
 
 mod column;
 mod compile;
+mod key;
 mod properties;
 mod rows;
 mod saved;
 mod sorted;
 mod steps;
+mod table;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
 
 use self::column::{Edit, Texts};
 pub(super) use self::compile::Matches;
@@ -24,6 +27,7 @@ pub(super) use self::rows::Row;
 use self::rows::RowSet;
 use self::sorted::{Place, Sorted};
 pub(super) use self::steps::Steps;
+use self::table::{Entry, Table};
 use super::read;
 use super::record::MemoryRecord;
 use crate::index::VectorId;
@@ -32,12 +36,8 @@ use crate::planted;
 use crate::storage::{Family, Reader, StorageError};
 use crate::types::{MemoryHash, PartitionId, PropertyValue, Unit, Values};
 
-/// Rows in one shared block of the row table.
-const BLOCK_ROWS: usize = 512;
-const NO_VECTOR: VectorId = VectorId(u64::MAX);
-
 /// The parts of a memory that the index holds.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Indexed {
     labels: BTreeSet<String>,
     properties: BTreeMap<String, PropertyValue>,
@@ -58,6 +58,11 @@ impl Indexed {
             expires_at_millis: memory.expires_at_millis,
             vector: record.vector,
         }
+    }
+
+    /// Roughly its entries in the index.
+    pub fn entries(&self) -> usize {
+        self.labels.len() + self.properties.len() + self.values.len()
     }
 
     fn differs_only_in_properties(&self, other: &Self) -> bool {
@@ -93,8 +98,7 @@ pub struct MemoryChange {
 
 #[derive(Clone, Default)]
 pub struct Attributes {
-    /// The memory and the vector of each row.
-    table: Vec<Arc<Vec<(MemoryHash, VectorId)>>>,
+    table: Table,
     live: RowSet,
     /// Rows of removed memories.
     free: Sorted<()>,
@@ -168,6 +172,8 @@ impl Attributes {
         if let (Some(before), Some(row)) = (&change.before, self.row_of(change.hash)) {
             self.edit(Edit::Remove, change.hash, before, row);
             self.live.remove(row);
+            // The memory may have been purged.
+            self.table.set(row, Entry::default());
             Edit::Insert.apply(&mut self.free, (), row, &mut self.bytes);
         }
         if let Some(after) = &change.after {
@@ -177,23 +183,22 @@ impl Attributes {
 
     fn insert(&mut self, hash: MemoryHash, memory: &Indexed) {
         let row = self.take_row();
-        let block = Arc::make_mut(&mut self.table[row as usize / BLOCK_ROWS]);
-        block[row as usize % BLOCK_ROWS] = (hash, memory.vector.unwrap_or(NO_VECTOR));
+        let entry = Entry {
+            hash: hash.0,
+            vector: memory.vector.map_or(0, |id| id.0 + 1),
+        };
+        self.table.set(row, entry);
         self.live.insert(row);
         self.edit(Edit::Insert, hash, memory, row);
     }
 
     fn take_row(&mut self) -> Row {
-        if let Some((_, row)) = self.free.get(&()) {
+        if let Some(row) = self.free.get(&()) {
             Edit::Remove.apply(&mut self.free, (), row, &mut self.bytes);
             return row;
         }
-        let row = self.len();
-        if row.is_multiple_of(BLOCK_ROWS) {
-            self.table.push(Arc::default());
-        }
-        Arc::make_mut(&mut self.table[row / BLOCK_ROWS]).push((MemoryHash([0; 16]), NO_VECTOR));
-        self.bytes += size_of::<(MemoryHash, VectorId)>();
+        let row = self.table.len();
+        self.bytes += size_of::<Entry>();
         let row = Row::try_from(row).unwrap_or_else(|_| panic!("{row} memories in one partition"));
         self.live.reserve(row);
         row
@@ -225,26 +230,21 @@ impl Attributes {
     }
 
     pub fn row_of(&self, hash: MemoryHash) -> Option<Row> {
-        self.by_hash.get(&hash).map(|(_, row)| row)
+        self.by_hash.get(&hash)
     }
 
     #[inline]
     pub fn row_of_vector(&self, vector: VectorId) -> Option<Row> {
-        self.by_vector.get(&vector).map(|(_, row)| row)
-    }
-
-    #[inline]
-    fn entry(&self, row: Row) -> &(MemoryHash, VectorId) {
-        &self.table[row as usize / BLOCK_ROWS][row as usize % BLOCK_ROWS]
+        self.by_vector.get(&vector)
     }
 
     pub fn hash(&self, row: Row) -> MemoryHash {
-        self.entry(row).0
+        MemoryHash(self.table.get(row).hash)
     }
 
     #[inline]
     pub fn vector(&self, row: Row) -> Option<VectorId> {
-        Some(self.entry(row).1).filter(|vector| *vector != NO_VECTOR)
+        self.table.get(row).vector.checked_sub(1).map(VectorId)
     }
 
     /// The memory of a vector.

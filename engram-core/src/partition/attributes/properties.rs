@@ -199,7 +199,7 @@ impl Walk<'_> {
         column.edit(self.edit, value, self.row, bytes);
         if path.values.is_empty() && path.members.is_empty() {
             paths.remove(name);
-            *bytes -= PATH_BYTES;
+            *bytes = bytes.saturating_sub(PATH_BYTES);
         }
     }
 }

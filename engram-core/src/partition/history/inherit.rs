@@ -1,4 +1,4 @@
-//! Derives the in-memory indexes of a past state or a branch from its parent's. They share all that
+//! Derives the indexes of a past state or a branch from its parent's. They share all that
 //! has not changed, so the work follows the number of changes.
 
 use std::collections::BTreeSet;
@@ -11,8 +11,7 @@ use crate::history::{HistoryError, Position, Subject};
 use crate::index::VectorId;
 use crate::keys;
 use crate::keys::history::{Table, parse_edge_name};
-use crate::partition::attributes::{Attributes, Indexed, MemoryChange};
-use crate::partition::graph::GraphVersion;
+use crate::partition::checkpoint::records::RecordIndexes;
 use crate::partition::record::{MemoryRecord, StateRecord};
 use crate::partition::{Partition, read};
 use crate::storage::{Reader, StorageError};
@@ -25,8 +24,7 @@ pub type Inherited = Vec<Arc<VectorLayer>>;
 pub struct Inheritance {
     /// The parent's, with the sequence and the counts of that time.
     pub state: StateRecord,
-    pub attributes: Arc<Attributes>,
-    pub graph: GraphVersion,
+    pub indexes: RecordIndexes,
     pub vectors: Inherited,
     /// Purges that the parent had applied.
     pub purges: u64,
@@ -51,14 +49,13 @@ impl Inheritance {
                     sequence: at,
                     ..(*published.state).clone()
                 },
-                attributes: Arc::clone(&published.attributes),
-                graph: published.graph.clone(),
+                indexes: parent.record_indexes(&published),
                 vectors: parent.inherited.iter().cloned().chain([own]).collect(),
                 purges: published.purges.asked,
                 parent: timeline,
             }
         };
-        heir.graph.detach();
+        heir.indexes.graph.detach();
         let (timeline, mut seen) = (heir.parent.clone(), BTreeSet::new());
         for logged in timeline.log(Position::after(at), timeline.sequence) {
             match logged?.subject().filter(|it| seen.insert((*it).clone())) {
@@ -67,7 +64,7 @@ impl Inheritance {
                 None => {}
             }
         }
-        heir.state.memories = heir.attributes.len() as u64;
+        heir.state.memories = heir.indexes.attributes.len() as u64;
         Ok(heir)
     }
 
@@ -95,14 +92,7 @@ impl Inheritance {
         before: Option<&MemoryRecord>,
         after: Option<&MemoryRecord>,
     ) {
-        Arc::make_mut(&mut self.attributes).apply(&MemoryChange {
-            hash,
-            before: before.map(Indexed::of),
-            after: after.map(Indexed::of),
-        });
-        if before.is_some() != after.is_some() {
-            self.graph.note([hash], self.state.sequence);
-        }
+        (self.indexes).replace_memory(hash, [before, after], self.state.sequence);
     }
 
     fn undo_edge(&mut self, key: &EdgeKey) -> Result<(), StorageError> {
@@ -114,8 +104,10 @@ impl Inheritance {
     }
 
     fn note_edge(&mut self, key: &EdgeKey) {
-        self.graph.note([key.from], self.state.sequence);
-        self.graph.note_targets([key.to], self.state.sequence);
+        self.indexes.graph.note([key.from], self.state.sequence);
+        self.indexes
+            .graph
+            .note_targets([key.to], self.state.sequence);
     }
 
     /// Adds what a branch has written since its fork.

@@ -199,13 +199,13 @@ fn nothing_of_a_purged_memory_is_saved() {
 }
 
 #[test]
-fn a_keyword_index_is_still_read_from_the_records() {
+fn the_keyword_index_is_in_the_file() {
     let mut driven = filled(12);
     let text = MemoryText::of("green tea");
     driven.op(Op::RememberText(remember("tea", None), text));
     let file = driven.cache_file();
     driven.reopen_cached(&file).expect("the file is used");
-    assert!(has_arrays(&driven) && !driven.partition.text.read().is_empty());
+    assert!(has_arrays(&driven) && driven.partition.text.read().len() == 1);
     assert_eq!(driven.partition.published.read().attributes.len(), 13);
 }
 

@@ -12,7 +12,7 @@ use crate::command::{Op, Update};
 use crate::filter::Filter;
 use crate::limits::INDEXED_TEXT_BYTES_MAX;
 use crate::partition::attributes::{Attributes, Budget};
-use crate::partition::{Partition, RecallQuery};
+use crate::partition::{Partition, RecallQuery, Verify};
 use crate::spread::Adjacency as _;
 use crate::storage::{Batch, MemoryStorage};
 use crate::types::{MemoryId, Value, Values, set_property};
@@ -92,6 +92,8 @@ enum Event {
     Forget(u8),
     Restart,
     CachedRestart,
+    Checkpoint,
+    CheckpointedRestart,
     Snapshot,
 }
 
@@ -121,6 +123,8 @@ fn event() -> impl Strategy<Value = Event> {
         2 => (0..MEMORIES).prop_map(Event::Forget),
         1 => Just(Event::Restart),
         1 => Just(Event::CachedRestart),
+        1 => Just(Event::Checkpoint),
+        1 => Just(Event::CheckpointedRestart),
         1 => Just(Event::Snapshot),
     ]
 }
@@ -141,6 +145,8 @@ fn happen(driven: &mut Driven, event: Event) {
             driven.reopen_cached(&file).expect("the file is used");
             assert_eq!(driven.partition.attribute_bytes(), bytes);
         }
+        Event::Checkpoint => drop(driven.checkpoint()),
+        Event::CheckpointedRestart => drop(driven.reopen_checkpointed(Verify::AtFirstUse)),
         Event::Snapshot => {
             let mut bytes = Vec::new();
             let snapshot = driven.partition.snapshot().expect("saves");

@@ -4,6 +4,7 @@ mod arrays;
 mod backup;
 mod basics;
 mod cache;
+mod checkpoints;
 mod converge;
 mod device_sync;
 mod filters;

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use crate::checkpoint::MemoryFiles;
 use crate::command::{
     Applied, Associate, Dissociate, Expected, Forget, Op, OpOutcome, OutEdge, PartitionCommand,
     Remember, Write,
@@ -10,7 +11,7 @@ use crate::command::{
 use crate::load::LOAD_SEQUENCE;
 use crate::partition::{
     CacheError, CacheKey, Direction, Neighbors, NeighborsQuery, Parents, Partition,
-    PartitionOptions, RecallQuery,
+    PartitionOptions, RecallQuery, Restored, Verify,
 };
 use crate::storage::{Batch, Durability, MemoryStorage, Storage};
 use crate::types::{
@@ -133,6 +134,7 @@ pub struct Driven {
     /// The place in the log of the load that was taken.
     pub load_at: Option<usize>,
     pub options: PartitionOptions,
+    pub files: MemoryFiles,
     counter: u64,
 }
 
@@ -153,6 +155,7 @@ impl Driven {
             log: Vec::new(),
             load_at: None,
             options,
+            files: MemoryFiles::default(),
             counter: 0,
         }
     }
@@ -194,6 +197,21 @@ impl Driven {
         let source = index.as_mut().map(|index| index as &mut dyn std::io::Read);
         self.partition = Partition::open_with(shared, P, source, self.options).expect("opens");
         self.replay();
+    }
+
+    /// Returns the bytes that were written.
+    pub fn checkpoint(&self) -> u64 {
+        self.partition.checkpoint(&self.files).expect("is written")
+    }
+
+    pub fn reopen_checkpointed(&mut self, verify: Verify) -> Restored {
+        let storage = Arc::new(self.storage.clone());
+        let among = (self.options, &(|_| None) as Parents<'_>);
+        let opened = Partition::open_checkpointed(storage, P, (&self.files, verify), None, among);
+        let opened = opened.expect("opens");
+        self.partition = opened.partition;
+        self.replay();
+        opened.checkpoint
     }
 
     /// The cache file of the partition as it is now.

@@ -18,7 +18,7 @@ const LAYERS: &[(&str, &str)] = &[
     ),
     (
         "engram-core",
-        "cases by_hash sync storage edges reach walk kernel keys search blocks index consolidate spread partition \
+        "cases by_hash sync storage checkpoint edges reach walk kernel keys search index consolidate spread partition \
          load embedded",
     ),
     (

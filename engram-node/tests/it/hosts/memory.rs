@@ -50,7 +50,7 @@ async fn bulk_loads_past_the_budget_are_refused_and_a_small_one_follows() {
 }
 
 #[tokio::test]
-async fn an_import_is_refused_once_the_indexes_fill_the_budget() {
+async fn an_import_outgrows_the_budget_and_is_refused_only_while_no_checkpoint_can_be_written() {
     let (node, client) =
         small_node("--dimension 4096 --partitions 4 --m 4 --ef-construction 8").await;
     let space = client.space("s");
@@ -69,15 +69,21 @@ async fn an_import_is_refused_once_the_indexes_fill_the_budget() {
         importer.finish().await
     };
     // Each batch has 2 MiB of vectors.
+    for batch in 0..16 {
+        import(batch, 4_096).await.expect("imported");
+    }
+    let files = node.directory.path().join("data/cache");
+    std::fs::rename(&files, files.with_extension("moved")).unwrap();
+    std::fs::write(files, "no directory").unwrap();
     let mut refusal = None;
-    for batch in 0..32 {
+    for batch in 16..48 {
         if let Err(error) = import(batch, 4_096).await {
             refusal = Some((batch, error.code));
             break;
         }
     }
     let (batch, code) = refusal.expect("an import is refused");
-    assert!(batch > 0 && code == "MEMORY_FULL", "batch {batch}: {code}");
+    assert!(code == "MEMORY_FULL", "batch {batch}: {code}");
     assert!(space.get("0-0").await.unwrap().is_some());
     import(99, 0)
         .await

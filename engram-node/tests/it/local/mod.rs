@@ -1,7 +1,7 @@
 //! Local mode, from Rust and from the command line.
 
 mod bench;
-mod cache_files;
+mod checkpoints;
 mod commands;
 mod deleted;
 mod directories;

@@ -1,10 +1,12 @@
 //! Replicas that are wrong behind valid checksums, which only background verification finds.
 
 use std::fs;
+use std::sync::Arc;
 
 use engram_client::types::verification_event::Kind;
 use engram_client::types::{self as v1, VerificationEvent};
 use engram_core::keys;
+use engram_core::partition::Partition;
 use engram_core::storage::{
     Batch, Durability, Family, Order, Reader as _, RocksOptions, RocksStorage, Storage as _,
 };
@@ -51,7 +53,23 @@ fn alter_memory(rig: &Rig, index: usize, partition: u64) {
     store.write(batch, Durability::Sync).expect("written");
 }
 
-/// Redirects a link of the first slot in a stopped node's index file. The file's digest and checksum
+/// The links of a stopped node, as releases 0.1 and 0.2 saved them. Its checkpoints are removed.
+fn links_file(rig: &Rig, index: usize, partition: u64) -> Vec<u8> {
+    let directory = rig.cluster.data_dir(index);
+    drop(fs::remove_dir_all(directory.join("cache")));
+    fs::create_dir_all(directory.join("index")).expect("created");
+    let store = RocksStorage::open(&directory.join("store"), RocksOptions::default());
+    let store = Arc::new(store.expect("it opens"));
+    let partition = Partition::open(store, PartitionId(partition), None).expect("it opens");
+    while let Some(job) = partition.next_job() {
+        partition.commit(partition.run(&job)).expect("committed");
+    }
+    let mut file = Vec::new();
+    partition.save_index(&mut file).expect("saved");
+    file
+}
+
+/// Gives a stopped node an index file in which a link of the first slot is redirected. The file's digest and checksum
 /// follow, as if the node had computed that link (see `engram-core/src/index/snapshot.rs`).
 fn alter_link(rig: &Rig, index: usize, partition: u64) {
     const BODY: usize = 4 + 1 + 32;
@@ -59,7 +77,7 @@ fn alter_link(rig: &Rig, index: usize, partition: u64) {
     const JOBS: usize = BODY + 26 + 1 + 8 + 56;
     let name = format!("index/{partition:016x}.snap");
     let path = rig.cluster.data_dir(index).join(name);
-    let mut file = fs::read(&path).expect("the links were saved");
+    let mut file = links_file(rig, index, partition);
     let jobs = u32::from_le_bytes(file[JOBS..][..4].try_into().expect("4 bytes")) as usize;
     let digest = JOBS + 4 + 16 * (jobs - 1);
     let count = digest + 16 + 4 + 1;

@@ -23,7 +23,7 @@ pub(super) struct Erasure {
 }
 
 enum Stage {
-    /// The dead vectors leave the index and the records, and the cache files go.
+    /// The dead vectors leave the index and the records, and the checkpoints are rewritten.
     Deleting,
     /// The copies that a split, a move or a dropped branch holds go.
     AwaitingCopies,
@@ -116,16 +116,13 @@ impl Purging {
         }))
     }
 
-    /// Returns whether no record and no cache file holds what was purged up to `last`.
+    /// Returns whether no record and no checkpoint file holds what was purged up to `last`.
     async fn delete(
         &mut self,
         group: GroupId,
         partition: &Arc<Partition>,
         last: Sequence,
     ) -> Result<bool, StorageError> {
-        if !self.replicas.purge_cache(partition.id(), last).await {
-            return Ok(false);
-        }
         let (open, began) = (Arc::clone(partition), self.seams.clock.monotonic());
         let dead = self
             .seams
@@ -137,7 +134,10 @@ impl Purging {
             DeadVectors::Deleted
                 if purges.are_served || self.router.map().release >= Release::THIRD =>
             {
-                return Ok(true);
+                let began = self.seams.clock.monotonic();
+                let is_clean = self.replicas.purge_files(partition, last).await;
+                (self.pace).worked(self.seams.clock.monotonic().saturating_sub(began));
+                return Ok(is_clean);
             }
             // Replicas of earlier releases wait for a generation in any case.
             DeadVectors::Deleted => !purges.are_begun && partition.status().index.generations == 1,

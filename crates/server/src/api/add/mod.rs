@@ -86,7 +86,7 @@ impl Services {
         let check = move || checked(request);
         let (documents, removals) = self.router().seams().blocking(check).await?;
         if space.embedder().is_some() && !documents.is_empty() {
-            self.inner.room.admit_embeddings()?;
+            self.inner.room.admit_embeddings().await?;
         }
         let (mut response, mut positions) = (v1::AddResponse::default(), Positions::default());
         let mut plan = Plan::new(self.router(), deadline);

@@ -8,7 +8,7 @@ use engram_cluster::replica::Replicas;
 
 use crate::api::failure::Failure;
 
-/// Checks the vector indexes and the rows of the bulk load against the node's budget.
+/// Checks what the indexes hold in memory and the rows of the bulk load against the node's budget.
 pub struct Room {
     budget: MemoryBudget,
     replicas: Arc<Replicas>,
@@ -27,14 +27,10 @@ impl Room {
         }
     }
 
-    fn index_bytes(&self) -> u64 {
-        let partitions = self.replicas.partitions().into_iter();
-        partitions.map(|(_, it)| it.status().index.bytes).sum()
-    }
-
     /// What the rows of the bulk load may take in all, in bytes.
     pub(super) fn load_bytes_max(&self) -> usize {
-        usize::try_from(self.budget.load_bytes(self.index_bytes())).unwrap_or(usize::MAX)
+        usize::try_from(self.budget.load_bytes(self.replicas.resident_bytes()))
+            .unwrap_or(usize::MAX)
     }
 
     pub(super) fn set_load_bytes(&self, bytes: usize) {
@@ -42,14 +38,19 @@ impl Room {
         metrics::gauge!("engram_bulk_load_bytes").set(bytes as f64);
     }
 
-    /// Refuses to import more embeddings once the budget is used up.
-    pub fn admit_embeddings(&self) -> Result<(), Failure> {
+    /// Makes room for more embeddings by moving indexes into their files. Refuses them if that does not help.
+    pub async fn admit_embeddings(&self) -> Result<(), Failure> {
         let Some(max) = self.budget.data_bytes() else {
             return Ok(());
         };
         // An index grows in steps of up to a quarter of its size.
         let max = max / 5 * 4;
-        let used = self.index_bytes() + self.load_bytes.load(Ordering::Relaxed);
+        let used = || self.replicas.resident_bytes() + self.load_bytes.load(Ordering::Relaxed);
+        if used() < max {
+            return Ok(());
+        }
+        self.replicas.release_memory(max / 2).await;
+        let used = used();
         match used < max {
             true => Ok(()),
             false => Err(Failure::MemoryFull { used, max }),

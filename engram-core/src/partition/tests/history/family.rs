@@ -3,13 +3,16 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use parking_lot::Mutex;
+
 use super::super::support::{P, bytes_of, config, write};
+use crate::checkpoint::MemoryFiles;
 use crate::command::{Op, OpOutcome, PartitionCommand};
 use crate::history::{
     Change, Fork, HistoryCommand, HistoryOutcome, MergeKind, MergeProgress, MergeSpec, PinId,
     Policy, Position,
 };
-use crate::partition::{ChangeQuery, Parents, Partition, PartitionOptions};
+use crate::partition::{ChangeQuery, Parents, Partition, PartitionOptions, Verify};
 use crate::storage::{Batch, Durability, MemoryStorage, Storage};
 use crate::types::{ClientId, Hlc, PartitionId, Sequence, SlotRange};
 
@@ -18,6 +21,7 @@ pub const MERGER: ClientId = ClientId([5; 16]);
 pub struct Family {
     pub storage: Arc<dyn Storage>,
     pub partitions: BTreeMap<PartitionId, Arc<Partition>>,
+    pub files: Mutex<BTreeMap<PartitionId, MemoryFiles>>,
     /// Counts commands, and is the time of each.
     pub clock: u64,
 }
@@ -33,6 +37,7 @@ impl Family {
         Self {
             storage,
             partitions: [(P, root)].into(),
+            files: Mutex::default(),
             clock: 0,
         }
     }
@@ -150,14 +155,26 @@ impl Family {
         for id in Vec::from_iter(self.partitions.keys().copied()) {
             let parents = |parent| self.partitions.get(&parent).cloned();
             let among = (PartitionOptions::default(), &parents as Parents<'_>);
-            let open = Partition::open_among(Arc::clone(&self.storage), id, None, among);
-            self.partitions.insert(id, open.expect("opens"));
+            let (storage, files) = (
+                Arc::clone(&self.storage),
+                self.files.lock().remove(&id).unwrap_or_default(),
+            );
+            let open = Partition::open_checkpointed(
+                storage,
+                id,
+                (&files, Verify::AtFirstUse),
+                None,
+                among,
+            );
+            self.files.lock().insert(id, files);
+            self.partitions.insert(id, open.expect("opens").partition);
         }
     }
 
     /// Goes on in another store, through snapshots.
     pub fn move_away(&mut self) {
         self.storage = Arc::new(MemoryStorage::new());
+        self.files.lock().clear();
         for id in Vec::from_iter(self.partitions.keys().copied()) {
             let mut stream = Vec::new();
             let snapshot = self.get(id).snapshot().expect("is taken");
@@ -181,6 +198,9 @@ impl Family {
             if let Some(job) = partition.graph_job() {
                 partition.commit_graph(job.build().expect("builds"));
             }
+            let mut files = self.files.lock();
+            let files = files.entry(partition.id()).or_default();
+            partition.checkpoint(files).expect("is written");
         }
     }
 

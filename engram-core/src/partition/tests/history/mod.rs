@@ -1,7 +1,7 @@
 //! History against a model that keeps a full copy of every state, and the cases of the merge table.
 
 mod cached;
-mod family;
+pub mod family;
 mod merges;
 mod model;
 mod purges;

@@ -1,0 +1,196 @@
+//! When the partitions of this node write their checkpoints (ADR 0041).
+//!
+//! Metrics: `engram_checkpoints_total`, `engram_checkpoint_failures_total`, `engram_checkpoint_bytes_total`,
+//! `engram_checkpoint_seconds`.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use engram_core::checkpoint::Files;
+use engram_core::partition::Partition;
+use engram_core::planted;
+use engram_core::types::{PartitionId, Sequence};
+
+use super::Shared;
+
+/// How often the node looks at its partitions, and at the directory.
+const PERIOD: Duration = Duration::from_secs(1);
+const SWEEP_PERIOD: Duration = Duration::from_secs(60);
+/// So many unsaved changes are written at once. This bounds what a start replays, and what the indexes hold in memory.
+const UNSAVED_CHANGES_MAX: u64 = planted::bound(131_072, 256) as u64;
+/// Fewer unsaved changes are not written: a start reads them from the records.
+const UNSAVED_CHANGES_MIN: u64 = planted::bound(512, 16) as u64;
+/// Changes between these two are written when they have waited so long, or when writes have paused.
+const WAIT: Duration = Duration::from_secs(planted::bound(60, 5) as u64);
+const PAUSE: Duration = Duration::from_secs(5);
+/// After a pause, fewer changes still wait: a trickle of writes would cause a checkpoint each.
+const PAUSED_CHANGES_MIN: u64 = 8 * UNSAVED_CHANGES_MIN;
+
+/// A partition with enough unsaved changes.
+#[derive(Clone, Copy)]
+struct Waiting {
+    since: Duration,
+    changes: u64,
+    changed_at: Duration,
+    /// The last attempt failed, at `since`.
+    has_failed: bool,
+}
+
+impl Waiting {
+    fn new(now: Duration) -> Self {
+        Self {
+            since: now,
+            changes: 0,
+            changed_at: now,
+            has_failed: false,
+        }
+    }
+
+    /// Notes the unsaved changes, and returns whether a checkpoint is due.
+    fn observe(&mut self, now: Duration, changes: u64) -> bool {
+        if std::mem::replace(&mut self.changes, changes) != changes {
+            self.changed_at = now;
+        }
+        let has_paused = changes >= PAUSED_CHANGES_MIN && now >= self.changed_at + PAUSE;
+        let is_urgent = changes >= UNSAVED_CHANGES_MAX || has_paused;
+        now >= self.since + WAIT || is_urgent && !self.has_failed
+    }
+}
+
+/// Runs until the registry is gone.
+pub async fn run(registry: Weak<Shared>) {
+    let (mut waiting, mut next_sweep) = (BTreeMap::<PartitionId, Waiting>::new(), Duration::ZERO);
+    while let Some(shared) = registry.upgrade() {
+        let (seams, now) = (shared.seams.clone(), shared.seams.clock.monotonic());
+        if now >= next_sweep {
+            next_sweep = now + SWEEP_PERIOD;
+            let shared = Arc::clone(&shared);
+            seams
+                .blocking(move || shared.files.sweep(&*shared.storage))
+                .await;
+        }
+        let mut before = std::mem::take(&mut waiting);
+        for partition in shared.with_unsaved_changes() {
+            let id = partition.id();
+            let mut note = before.remove(&id).unwrap_or(Waiting::new(now));
+            if note.observe(now, partition.unsaved_changes()) {
+                let shared = Arc::clone(&shared);
+                let is_saved = seams.blocking(move || shared.save(&partition)).await;
+                note = Waiting {
+                    has_failed: !is_saved,
+                    ..Waiting::new(seams.clock.monotonic())
+                };
+            }
+            waiting.insert(id, note);
+        }
+        drop(shared);
+        seams.until_next_look(PERIOD).await;
+    }
+}
+
+impl Shared {
+    fn with_unsaved_changes(&self) -> Vec<Arc<Partition>> {
+        let open = self.open.read();
+        let partitions = open.values().map(|(_, partition)| partition);
+        let worth_it = partitions.filter(|it| it.unsaved_changes() >= UNSAVED_CHANGES_MIN);
+        worth_it.cloned().collect()
+    }
+
+    /// Blocks. Saves all partitions for which that pays.
+    pub(super) fn save_all(&self) {
+        for partition in self.with_unsaved_changes() {
+            self.save(&partition);
+        }
+    }
+
+    /// Blocks. Saves partitions, the largest first, until the indexes hold at most so many bytes in memory.
+    pub(super) fn release_memory(&self, bytes_max: u64) {
+        let sizes = self.all().into_iter().map(|(_, it)| it.resident_bytes());
+        let (mut held, mut partitions) = (sizes.sum::<u64>(), self.with_unsaved_changes());
+        partitions.sort_by_cached_key(|partition| Reverse(partition.resident_bytes()));
+        for partition in partitions {
+            if held <= bytes_max {
+                return;
+            }
+            held = held.saturating_sub(partition.resident_bytes());
+            self.save(&partition);
+            held += partition.resident_bytes();
+        }
+    }
+
+    /// Blocks. Returns whether no file holds what was purged up to `last`. Its vectors must be deleted by now.
+    pub(super) fn purge_files(&self, partition: &Partition, last: Sequence) -> bool {
+        self.files.with(partition.id(), |files| {
+            // The files of a retired partition are its successor's.
+            let holds_purged =
+                || partition.is_retired() || partition.files_may_hold_purged(files, last);
+            if holds_purged()
+                && !self.write(partition, files)
+                && !partition.is_retired()
+                && let Err(error) = partition.discard_checkpoint(files)
+            {
+                tracing::warn!(partition = %partition.id(), %error, "cannot remove a checkpoint");
+            }
+            !holds_purged()
+        })
+    }
+
+    /// Blocks. Returns false if it failed.
+    fn save(&self, partition: &Partition) -> bool {
+        self.files.with(partition.id(), |files| {
+            // Another caller may just have done it.
+            partition.unsaved_changes() < UNSAVED_CHANGES_MIN || self.write(partition, files)
+        })
+    }
+
+    fn write(&self, partition: &Partition, files: &dyn Files) -> bool {
+        if partition.is_retired() {
+            return false;
+        }
+        let (id, began) = (partition.id(), self.seams.clock.monotonic());
+        match partition.checkpoint(files) {
+            Ok(bytes) => {
+                let took = self.seams.clock.monotonic().saturating_sub(began);
+                metrics::counter!("engram_checkpoints_total").increment(1);
+                metrics::counter!("engram_checkpoint_bytes_total").increment(bytes);
+                metrics::histogram!("engram_checkpoint_seconds").record(took.as_secs_f64());
+                self.remove_links_file(id);
+                true
+            }
+            // Without it the indexes stay in memory and a start takes longer, no more.
+            Err(error) => {
+                metrics::counter!("engram_checkpoint_failures_total").increment(1);
+                tracing::warn!(partition = %id, %error, "cannot write a checkpoint");
+                false
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The second at which a checkpoint is due, given the unsaved changes at each.
+    fn due_at(has_failed: bool, changes: impl Fn(u64) -> u64) -> Option<u64> {
+        let mut waiting = Waiting {
+            has_failed,
+            ..Waiting::new(Duration::ZERO)
+        };
+        (0..600).find(|second| waiting.observe(Duration::from_secs(*second), changes(*second)))
+    }
+
+    #[test]
+    fn many_changes_are_saved_at_once_and_few_after_a_wait() {
+        assert_eq!(due_at(false, |_| UNSAVED_CHANGES_MAX), Some(0));
+        assert_eq!(due_at(false, |_| PAUSED_CHANGES_MIN), Some(PAUSE.as_secs()));
+        assert_eq!(
+            due_at(false, |second| PAUSED_CHANGES_MIN + second),
+            Some(WAIT.as_secs())
+        );
+        assert_eq!(due_at(false, |_| UNSAVED_CHANGES_MIN), Some(WAIT.as_secs()));
+        assert_eq!(due_at(true, |_| UNSAVED_CHANGES_MAX), Some(WAIT.as_secs()));
+    }
+}

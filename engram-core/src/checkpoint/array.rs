@@ -1,0 +1,53 @@
+//! An immutable array in memory or in a verified block, read at the cost of a slice.
+#![allow(
+    unsafe_code,
+    reason = "keeps a slice beside its owner; the use is argued"
+)]
+
+use std::ops::Deref;
+use std::ptr::NonNull;
+
+use bytemuck::Pod;
+
+use super::Block;
+
+pub(crate) struct Array<T: Pod> {
+    items: NonNull<[T]>,
+    /// One of the two holds the items.
+    _owner: (Vec<T>, Option<Block>),
+}
+
+// SAFETY: the items are plain data that nobody changes, and both owners may be shared and sent.
+unsafe impl<T: Pod + Send + Sync> Send for Array<T> {}
+// SAFETY: as above.
+unsafe impl<T: Pod + Send + Sync> Sync for Array<T> {}
+
+impl<T: Pod> Array<T> {
+    /// Verifies the whole block. `None` if it is damaged.
+    pub fn of_block(block: &Block) -> Option<Self> {
+        Some(Self {
+            items: NonNull::from(block.checked()?),
+            _owner: (Vec::new(), Some(block.clone())),
+        })
+    }
+}
+
+impl<T: Pod> From<Vec<T>> for Array<T> {
+    fn from(mut items: Vec<T>) -> Self {
+        items.shrink_to_fit();
+        Self {
+            items: NonNull::from(items.as_slice()),
+            _owner: (items, None),
+        }
+    }
+}
+
+impl<T: Pod> Deref for Array<T> {
+    type Target = [T];
+
+    #[inline]
+    fn deref(&self) -> &[T] {
+        // SAFETY: the owner lives as long as `self` and is never changed, and moving it does not move its items.
+        unsafe { self.items.as_ref() }
+    }
+}

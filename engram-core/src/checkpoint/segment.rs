@@ -1,0 +1,201 @@
+//! A segment file, verified piece by piece, and the blocks in it.
+
+use std::ops::Range;
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, LazyLock};
+
+use bytemuck::Pod;
+
+use super::{Mapping, scaled};
+use crate::planted;
+use crate::storage::StorageError;
+
+/// Bytes under one checksum.
+const PIECE_BYTES: usize = scaled(16 << 10, 256);
+/// Pieces in a word of the bitmap.
+const WORD_PIECES: usize = u64::BITS as usize;
+
+/// Whether an index has met a damaged file. A partition shares it with its branches and past states.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Health(Arc<AtomicBool>);
+
+impl Health {
+    #[inline]
+    pub fn is_damaged(&self) -> bool {
+        self.0.load(Ordering::Acquire)
+    }
+
+    /// To be called after an index was read, and before the result is used.
+    #[inline]
+    pub fn check(&self) -> Result<(), StorageError> {
+        match self.is_damaged() {
+            false => Ok(()),
+            true => Err(StorageError::Read {
+                family: "an index file",
+                reason: "it is damaged and will be rebuilt from the records; try again".into(),
+            }),
+        }
+    }
+}
+
+pub(crate) struct Segment {
+    pub(super) number: u64,
+    pub(super) checksums: Vec<u32>,
+    mapping: Mapping,
+    /// One bit for each piece.
+    verified: Box<[AtomicU64]>,
+    unverified: AtomicUsize,
+    health: Health,
+}
+
+pub(super) fn checksums(bytes: &[u8]) -> Vec<u32> {
+    bytes.chunks(PIECE_BYTES).map(crc32c::crc32c).collect()
+}
+
+pub(super) fn name_of(number: u64) -> String {
+    format!("{number}.segment")
+}
+
+impl Segment {
+    pub(super) fn new(number: u64, mapping: Mapping, checksums: Vec<u32>, health: &Health) -> Self {
+        let pieces = mapping.bytes().len().div_ceil(PIECE_BYTES);
+        let words = std::iter::repeat_with(AtomicU64::default);
+        Self {
+            number,
+            checksums,
+            mapping,
+            verified: words.take(pieces.div_ceil(WORD_PIECES)).collect(),
+            unverified: AtomicUsize::new(pieces),
+            health: health.clone(),
+        }
+    }
+
+    pub fn len(&self) -> usize {
+        self.mapping.bytes().len()
+    }
+
+    /// Whether a range has its checksums. Only pieces that were not verified before are read.
+    #[inline]
+    pub(super) fn is_intact(&self, bytes: Range<usize>) -> bool {
+        self.unverified.load(Ordering::Relaxed) == 0 || self.verify(bytes)
+    }
+
+    fn verify(&self, bytes: Range<usize>) -> bool {
+        let (mut first, end) = (bytes.start / PIECE_BYTES, bytes.end.div_ceil(PIECE_BYTES));
+        while first < end {
+            let (word, bit) = (&self.verified[first / WORD_PIECES], first % WORD_PIECES);
+            let count = (end - first).min(WORD_PIECES - bit);
+            let mask = u64::MAX >> (WORD_PIECES - count) << bit;
+            let missing = mask & !word.load(Ordering::Relaxed);
+            if missing != 0 {
+                let base = first - bit;
+                let (low, high) = (missing.trailing_zeros(), missing.ilog2());
+                if !self.has_checksums(base + low as usize..base + high as usize + 1) {
+                    return false;
+                }
+                let new = missing & !word.fetch_or(missing, Ordering::Relaxed);
+                (self.unverified).fetch_sub(new.count_ones() as usize, Ordering::Relaxed);
+            }
+            first += count;
+        }
+        true
+    }
+
+    #[cold]
+    fn has_checksums(&self, pieces: Range<usize>) -> bool {
+        let bytes = pieces.start * PIECE_BYTES..self.len().min(pieces.end * PIECE_BYTES);
+        self.mapping.load(bytes.clone())
+            && (self.checksums.get(pieces) == Some(&checksums(&self.mapping.bytes()[bytes]))
+                || planted!("checkpoint-not-verified"))
+    }
+
+    /// Reads the whole file again, and marks the health if it is damaged.
+    pub fn scrub(&self) {
+        let pieces = self.len().div_ceil(PIECE_BYTES);
+        let mut firsts = (0..pieces).step_by(WORD_PIECES);
+        if !firsts.all(|first| self.has_checksums(first..pieces.min(first + WORD_PIECES))) {
+            self.note_damage();
+        }
+    }
+
+    #[cold]
+    fn note_damage(&self) {
+        self.health.0.store(true, Ordering::Release);
+    }
+}
+
+/// Contiguous bytes of a segment. They begin at a cache line.
+#[derive(Clone)]
+pub(crate) struct Block {
+    pub(super) segment: Arc<Segment>,
+    pub(super) offset: usize,
+    pub(super) len: usize,
+}
+
+impl Default for Block {
+    fn default() -> Self {
+        static EMPTY: LazyLock<Arc<Segment>> = LazyLock::new(|| {
+            let (nothing, health) = (Mapping::copy_of(&[]), Health::default());
+            Arc::new(Segment::new(u64::MAX, nothing, Vec::new(), &health))
+        });
+        Self {
+            segment: Arc::clone(&EMPTY),
+            offset: 0,
+            len: 0,
+        }
+    }
+}
+
+impl Block {
+    /// In bytes.
+    pub fn len(&self) -> usize {
+        self.len
+    }
+
+    /// Some of the block's bytes, as items. `None` if they are damaged or not in the block.
+    #[inline]
+    pub fn part<T: Pod>(&self, bytes: Range<usize>) -> Option<&[T]> {
+        if bytes.start > bytes.end || bytes.end > self.len {
+            return None;
+        }
+        let bytes = self.offset + bytes.start..self.offset + bytes.end;
+        if !self.segment.is_intact(bytes.clone()) {
+            self.segment.note_damage();
+            return None;
+        }
+        bytemuck::try_cast_slice(&self.segment.mapping.bytes()[bytes]).ok()
+    }
+
+    /// The items at these positions; none if they are damaged or not in the block.
+    #[inline]
+    pub fn items<T: Pod>(&self, range: Range<usize>) -> &[T] {
+        let bytes = range.start * size_of::<T>()..range.end * size_of::<T>();
+        self.part(bytes).unwrap_or_default()
+    }
+
+    #[inline]
+    pub fn item<T: Pod>(&self, at: usize) -> Option<T> {
+        self.items(at..at + 1).first().copied()
+    }
+
+    /// All items; none if they are damaged.
+    #[inline]
+    pub fn all<T: Pod>(&self) -> &[T] {
+        self.part(0..self.len).unwrap_or_default()
+    }
+
+    /// As [`Self::all`], for a caller that deals with damage itself: the health stays as it is.
+    pub fn checked<T: Pod>(&self) -> Option<&[T]> {
+        let bytes = self.offset..self.offset + self.len;
+        let is_intact = self.segment.is_intact(bytes.clone());
+        let bytes = is_intact.then(|| &self.segment.mapping.bytes()[bytes])?;
+        bytemuck::try_cast_slice(bytes).ok()
+    }
+
+    /// Where a byte is. For prefetching only: it may be unverified.
+    #[inline]
+    pub fn address(&self, byte: usize) -> *const u8 {
+        let start = self.segment.mapping.bytes().as_ptr();
+        start.wrapping_add(self.offset + byte)
+    }
+}

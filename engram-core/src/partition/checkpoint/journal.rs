@@ -1,0 +1,236 @@
+//! What commands have changed since the checkpoint, in the store of one replica.
+//!
+//! An entry is written with each run of commands that changes records. It names the memories, with what the indexes
+//! held of them before; a start reads the rest from the records. Entries are chained by the records' digests, so a
+//! gap shows, whatever caused it. A checkpoint deletes the entries up to its own sequence.
+
+use std::collections::BTreeMap;
+use std::io;
+
+use serde::{Deserialize, Serialize};
+
+use super::records::{Changes, RecordIndexes};
+use super::{Digests, EDGES_PER_CHANGE, Head};
+use crate::checkpoint::ensure;
+use crate::keys;
+use crate::partition::attributes::{Indexed, MemoryChange};
+use crate::partition::record::StateRecord;
+use crate::partition::text_index::{IndexedText, TextChange};
+use crate::partition::{Partition, read};
+use crate::planted;
+use crate::storage::{Batch, Durability, Family, Reader, Storage, StorageError};
+use crate::types::{MemoryHash, PartitionId, Sequence};
+
+/// So many labels and properties, terms, components of vectors, or bytes of an entry count as one change.
+const ENTRIES_PER_CHANGE: usize = 4;
+const TERMS_PER_CHANGE: usize = 16;
+const COMPONENTS_PER_CHANGE: usize = 384;
+const BYTES_PER_CHANGE: usize = 512;
+
+/// The applier's part in checkpoints.
+#[derive(Default)]
+pub struct Journal {
+    pub is_on: bool,
+    /// While a checkpoint is written: what its indexes lack.
+    pub pending: Option<Changes>,
+}
+
+/// What one command did to the indexes.
+#[derive(Clone, Copy)]
+pub struct Effects<'a> {
+    pub attributes: &'a [MemoryChange],
+    pub text: &'a [TextChange],
+    pub touched: &'a [MemoryHash],
+    pub targets: &'a [MemoryHash],
+    pub vectors: usize,
+}
+
+/// `A` and `T` are what the attribute index and the keyword index held of a memory.
+#[derive(Serialize, Deserialize)]
+struct Entry<A, T> {
+    before: Digests,
+    after: Digests,
+    attributes: Vec<(MemoryHash, Option<A>)>,
+    text: Vec<(MemoryHash, Option<T>)>,
+    /// The notes of the arrays and their targets. `None` if there were no arrays.
+    notes: Option<[Vec<MemoryHash>; 2]>,
+}
+
+/// Changes that so many vectors count as.
+pub fn vector_changes(vectors: u64, dimension: u32) -> u64 {
+    vectors * (dimension as usize).div_ceil(COMPONENTS_PER_CHANGE) as u64
+}
+
+fn memory_changes(attributes: &[MemoryChange], text: &[TextChange]) -> u64 {
+    let entries = attributes
+        .iter()
+        .filter_map(|it| it.after.as_ref())
+        .map(Indexed::entries);
+    let terms = text
+        .iter()
+        .filter_map(|it| it.after.as_ref())
+        .map(|it| it.postings().count());
+    let parts = entries
+        .map(|it| it.div_ceil(ENTRIES_PER_CHANGE))
+        .sum::<usize>()
+        + terms.map(|it| it.div_ceil(TERMS_PER_CHANGE)).sum::<usize>();
+    (attributes.len() + parts) as u64
+}
+
+impl Journal {
+    /// Notes a run of commands between two states, and returns how many changes it counts as. Without `batch` there is
+    /// no entry.
+    pub fn note<'a>(
+        &mut self,
+        run: impl Iterator<Item = Effects<'a>> + Clone,
+        (partition, [before, after]): (PartitionId, [&StateRecord; 2]),
+        takes_notes: bool,
+        batch: Option<&mut Batch>,
+    ) -> u64 {
+        let mut changes = 0;
+        for effects in run.clone() {
+            changes += memory_changes(effects.attributes, effects.text)
+                + vector_changes(effects.vectors as u64, after.config.dimension);
+            if let Some(pending) = &mut self.pending {
+                pending.attributes.extend_from_slice(effects.attributes);
+                pending.text.extend_from_slice(effects.text);
+            }
+        }
+        let (before, sequence, after) = (Digests::of(before), after.sequence, Digests::of(after));
+        let Some(batch) = batch.filter(|_| self.is_on && (before != after || changes > 0)) else {
+            return changes;
+        };
+        let attributes = run.clone().flat_map(|it| it.attributes);
+        let attributes = attributes.filter(|it| it.before != it.after);
+        let text = run.clone().flat_map(|it| it.text);
+        let hashes = |of: fn(Effects<'a>) -> &'a [MemoryHash]| {
+            let mut hashes = Vec::from_iter(run.clone().flat_map(of).copied());
+            hashes.dedup();
+            hashes
+        };
+        let entry = Entry {
+            before,
+            after,
+            attributes: attributes.map(|it| (it.hash, it.before.as_ref())).collect(),
+            text: text.map(|it| (it.hash, it.before.as_ref())).collect(),
+            notes: takes_notes.then(|| [hashes(|it| it.touched), hashes(|it| it.targets)]),
+        };
+        let notes: usize = entry.notes.iter().flatten().map(Vec::len).sum();
+        let bytes = keys::encode(&entry);
+        changes += 1 + (bytes.len() / BYTES_PER_CHANGE) as u64 + notes as u64 / EDGES_PER_CHANGE;
+        batch.put(
+            Family::Metadata,
+            keys::journal_entry(partition, sequence.0),
+            bytes,
+        );
+        changes
+    }
+}
+
+/// Brings the indexes of a checkpoint to the state of the store. Returns how many changes that took.
+pub(super) fn replay(
+    indexes: &mut RecordIndexes,
+    head: &Head,
+    (reader, state): (&dyn Reader, &StateRecord),
+) -> io::Result<u64> {
+    let (id, mut digests, mut count) = (head.owner.0, head.digests, 0);
+    let range = keys::journal(id).after(&keys::journal_entry(id, head.sequence.0));
+    let mut images: BTreeMap<MemoryHash, Images> = BTreeMap::new();
+    for record in read::range(reader, Family::Metadata, &range) {
+        let entry = keys::decode(&record.map_err(io::Error::other)?.1);
+        let entry: Entry<Indexed, IndexedText> = entry.map_err(io::Error::other)?;
+        ensure(entry.before == digests, "the journal has a gap")?;
+        (digests, count) = (entry.after, count + 1);
+        for (hash, before) in entry.attributes {
+            let image = &mut images.entry(hash).or_default().attributes;
+            if image.is_none() || planted!("journal-replays-last-image") {
+                *image = Some(before);
+            }
+        }
+        for (hash, before) in entry.text {
+            images.entry(hash).or_default().text.get_or_insert(before);
+        }
+        match entry.notes {
+            Some([touched, targets]) => {
+                count += (touched.len() + targets.len()) as u64 / EDGES_PER_CHANGE;
+                indexes.graph.note(touched, state.sequence);
+                indexes.graph.note_targets(targets, state.sequence);
+            }
+            None => indexes.graph.let_go(),
+        }
+    }
+    ensure(
+        digests == Digests::of(state),
+        "the records have changed without a journal",
+    )?;
+    let mut changes = Changes::default();
+    for (hash, images) in images {
+        let record = read::memory(reader, id, hash).map_err(io::Error::other)?;
+        changes
+            .attributes
+            .extend(images.attributes.map(|before| MemoryChange {
+                hash,
+                before,
+                after: record.as_ref().map(Indexed::of),
+            }));
+        changes.text.extend(images.text.map(|before| TextChange {
+            hash,
+            before,
+            after: record.as_ref().and_then(IndexedText::of),
+        }));
+        indexes.apply(&changes);
+        count += memory_changes(&changes.attributes, &changes.text);
+        changes.attributes.clear();
+        changes.text.clear();
+    }
+    Ok(count)
+}
+
+/// What each index of the checkpoint holds of a memory; `None` where that has not changed.
+#[derive(Default)]
+struct Images {
+    attributes: Option<Option<Indexed>>,
+    text: Option<Option<IndexedText>>,
+}
+
+/// Deletes the entries up to a command.
+fn trim(store: &dyn Storage, id: PartitionId, upto: Sequence) -> Result<(), StorageError> {
+    let mut range = keys::journal(id);
+    range.end = range.clone().after(&keys::journal_entry(id, upto.0)).start;
+    if read::range(store, Family::Metadata, &range)
+        .next()
+        .is_none()
+    {
+        return Ok(());
+    }
+    let mut batch = Batch::new();
+    batch.delete_range(Family::Metadata, range.start, range.end);
+    store.write(batch, Durability::Buffered)
+}
+
+impl Partition {
+    /// Deletes the journal and writes no more of it: there is no checkpoint that it could continue.
+    pub(super) fn stop_journal(&self) -> Result<(), StorageError> {
+        self.applier.lock().journal.is_on = false;
+        self.trim_journal(Sequence(u64::MAX))
+    }
+
+    /// For a partition that has just been opened: deletes the entries that no start needs, which a crash may have left.
+    pub(in crate::partition) fn sweep_journal(&self) -> Result<(), StorageError> {
+        let (is_on, saved) = (
+            self.applier.lock().journal.is_on,
+            self.checkpoints.saved.lock().sequence,
+        );
+        self.trim_journal(if is_on { saved } else { Sequence(u64::MAX) })
+    }
+
+    /// The journal of a retired partition belongs to its successor.
+    pub(super) fn trim_journal(&self, upto: Sequence) -> Result<(), StorageError> {
+        let _applier = self.applier.lock();
+        let is_dropped = self.published.read().dropped;
+        match is_dropped {
+            true => Ok(()),
+            false => trim(&*self.store, self.id, upto),
+        }
+    }
+}

@@ -1,0 +1,160 @@
+//! A partition's indexes in files: a checkpoint of one state, and in memory what followed it (ADR 0041).
+//!
+//! [`write`] makes a checkpoint beside the commands, [`restore`] opens one, and the [`journal`] in the store tells a
+//! start what has changed since. [`records`] has the indexes that are derived from memories and edges.
+//!
+//! What must hold: when a replica checkpoints changes no digest and no answer. The store is durable up to the
+//! checkpoint before its manifest is written. A checkpoint holds nothing that was purged up to its `clean_upto`.
+
+pub(super) mod journal;
+pub(super) mod records;
+pub(super) mod restore;
+mod write;
+
+use std::collections::BTreeSet;
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+
+use super::Partition;
+use super::record::StateRecord;
+use crate::checkpoint::{Files, MANIFEST, Segment};
+use crate::spread::Projection;
+use crate::storage::StorageError;
+use crate::types::{PartitionId, Sequence, SlotRange, SpaceId};
+
+/// Another release may index records differently, so only its vector index is used.
+const RELEASE: &str = env!("CARGO_PKG_VERSION");
+/// Positions in the manifest. Each generation of the vector index is a part of its own.
+const RECORDS_PART: usize = 0;
+const ARRAYS_PART: usize = 1;
+const FIRST_GENERATION_PART: usize = 2;
+/// So many edges or notes of the arrays count as one change.
+const EDGES_PER_CHANGE: u64 = 8;
+
+/// Why a checkpoint was not written. The partition goes on without it.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum CheckpointError {
+    #[error("writing a checkpoint file: {0}")]
+    Io(#[from] io::Error),
+    #[error(transparent)]
+    Storage(#[from] StorageError),
+}
+
+/// Identifies the records from which indexes are derived.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Digests(u128, u128);
+
+impl Digests {
+    fn of(state: &StateRecord) -> Self {
+        Self(state.memory_digest, state.edge_digest)
+    }
+}
+
+/// Of which state a checkpoint is.
+#[derive(Serialize, Deserialize)]
+struct Head {
+    release: String,
+    owner: (PartitionId, SpaceId, SlotRange),
+    sequence: Sequence,
+    digests: Digests,
+    /// The files hold nothing that a purge up to this command removed.
+    clean_upto: Sequence,
+}
+
+/// The checkpoint that is on disk.
+#[derive(Clone, Default)]
+struct Saved {
+    names: BTreeSet<String>,
+    /// Those that the indexes in memory use.
+    segments: Vec<Arc<Segment>>,
+    sequence: Sequence,
+    clean_upto: Sequence,
+}
+
+impl Saved {
+    /// Removes all other files. The manifest goes first, so that a crash leaves none that lacks its segments.
+    fn remove_others(&self, files: &dyn Files) -> io::Result<()> {
+        let mut others = files.names();
+        others.retain(|name| !self.names.contains(name));
+        others.sort_by_key(|name| name != MANIFEST);
+        others.iter().try_for_each(|name| files.remove(name))
+    }
+}
+
+#[derive(Default)]
+pub(super) struct Checkpoints {
+    /// Held while files are written or removed.
+    writing: Mutex<()>,
+    saved: Mutex<Saved>,
+    /// See [`Partition::unsaved_changes`].
+    unsaved: AtomicU64,
+}
+
+impl Checkpoints {
+    pub fn count(&self, changes: u64) {
+        self.unsaved.fetch_add(changes, Ordering::Relaxed);
+    }
+
+    pub fn count_arrays(&self, arrays: &Projection) {
+        self.count((u64::from(arrays.vertices()) + u64::from(arrays.edges())) / EDGES_PER_CHANGE);
+    }
+
+    pub fn segments(&self) -> Vec<Arc<Segment>> {
+        self.saved.lock().segments.clone()
+    }
+}
+
+impl Partition {
+    /// How much the indexes have changed since the last checkpoint. One change costs a start a few microseconds, and
+    /// about a kilobyte of memory until it is saved. A new memory with text and an embedding is about five.
+    #[must_use]
+    pub fn unsaved_changes(&self) -> u64 {
+        self.checkpoints.unsaved.load(Ordering::Relaxed)
+    }
+
+    /// Memory of the indexes that is not backed by a checkpoint file.
+    #[must_use]
+    pub fn resident_bytes(&self) -> u64 {
+        let published = self.published.read();
+        let derived = published.attributes.resident_bytes() + published.graph.resident_bytes();
+        (derived + self.text.read().resident_bytes() + self.index.resident_bytes()) as u64
+    }
+
+    /// Whether a read has met a damaged checkpoint file of this partition or of a relative. Reads fail from then on,
+    /// and commands are still applied. Open the partition and its branches again, with [`Verify::AtOnce`].
+    ///
+    /// [`Verify::AtOnce`]: restore::Verify::AtOnce
+    #[must_use]
+    pub fn has_damaged_index(&self) -> bool {
+        self.health.is_damaged()
+    }
+
+    /// Whether the files may hold something that a purge up to the command `last` removed. A checkpoint ends that once
+    /// [`Self::delete_dead_vectors`] has deleted the vectors.
+    #[must_use]
+    pub fn files_may_hold_purged(&self, files: &dyn Files, last: Sequence) -> bool {
+        let Some(_idle) = self.checkpoints.writing.try_lock() else {
+            return true;
+        };
+        let saved = self.checkpoints.saved.lock();
+        let is_clean = |name: &String| saved.clean_upto >= last && saved.names.contains(name);
+        !files.names().iter().all(is_clean)
+    }
+
+    /// Blocks. Removes the checkpoint and its journal. The indexes keep what they have mapped.
+    ///
+    /// # Errors
+    /// When a file cannot be removed, or storage cannot be written.
+    pub fn discard_checkpoint(&self, files: &dyn Files) -> Result<(), CheckpointError> {
+        let _writing = self.checkpoints.writing.lock();
+        self.stop_journal()?;
+        *self.checkpoints.saved.lock() = Saved::default();
+        self.checkpoints.count(self.summary().memories);
+        Ok(Saved::default().remove_others(files)?)
+    }
+}

@@ -1,0 +1,108 @@
+//! The indexes that are derived from a partition's memories and edges, at one state.
+
+use std::io;
+use std::sync::Arc;
+
+use crate::checkpoint::{Garbage, Part, Writer};
+use crate::partition::attributes::{Attributes, Indexed, MemoryChange};
+use crate::partition::graph::GraphVersion;
+use crate::partition::record::MemoryRecord;
+use crate::partition::text_index::{IndexedText, TextChange, TextIndex};
+use crate::partition::{Partition, Published};
+use crate::storage::{Reader, StorageError};
+use crate::types::{MemoryHash, PartitionId, Sequence};
+
+/// A clone shares nearly everything.
+#[derive(Clone, Default)]
+pub struct RecordIndexes {
+    pub attributes: Arc<Attributes>,
+    pub text: TextIndex,
+    pub graph: GraphVersion,
+}
+
+/// Changes of memories, in their order.
+#[derive(Default)]
+pub struct Changes {
+    pub attributes: Vec<MemoryChange>,
+    pub text: Vec<TextChange>,
+}
+
+impl Partition {
+    pub(in crate::partition) fn record_indexes(&self, published: &Published) -> RecordIndexes {
+        RecordIndexes {
+            attributes: Arc::clone(&published.attributes),
+            text: self.text.read().clone(),
+            graph: published.graph.clone(),
+        }
+    }
+}
+
+impl RecordIndexes {
+    /// Reads all memories. There are no arrays.
+    pub fn read(reader: &dyn Reader, partition: PartitionId) -> Result<Self, StorageError> {
+        let mut text = TextIndex::default();
+        let attributes = Attributes::read_with(reader, partition, |hash, record| {
+            IndexedText::of(record).inspect(|indexed| text.insert(hash, indexed));
+        })?;
+        Ok(Self {
+            attributes: Arc::new(attributes),
+            text,
+            graph: GraphVersion::default(),
+        })
+    }
+
+    pub fn apply(&mut self, changes: &Changes) {
+        for change in &changes.attributes {
+            Arc::make_mut(&mut self.attributes).apply(change);
+        }
+        changes
+            .text
+            .iter()
+            .for_each(|change| self.text.apply(change));
+    }
+
+    pub fn replace_memory(
+        &mut self,
+        hash: MemoryHash,
+        [before, after]: [Option<&MemoryRecord>; 2],
+        at: Sequence,
+    ) {
+        Arc::make_mut(&mut self.attributes).apply(&MemoryChange {
+            hash,
+            before: before.map(Indexed::of),
+            after: after.map(Indexed::of),
+        });
+        TextChange::between(hash, before, after).inspect(|change| self.text.apply(change));
+        if before.is_some() != after.is_some() {
+            self.graph.note([hash], at);
+        }
+    }
+
+    /// Writes the attribute and keyword indexes, and the arrays unless they are from before the last purge.
+    pub fn save(
+        &self,
+        writer: &mut Writer<'_>,
+        garbage: Garbage,
+        last_purge: Sequence,
+    ) -> io::Result<(Part, Option<Part>)> {
+        self.text.save(writer, garbage)?;
+        writer.separate()?;
+        self.attributes.save(writer)?;
+        let records = writer.finish(garbage)?;
+        if !self.graph.has_arrays_since(last_purge) {
+            return Ok((records, None));
+        }
+        self.graph.save(writer)?;
+        Ok((records, Some(writer.finish(garbage)?)))
+    }
+
+    /// There are no arrays.
+    pub fn load(records: &Part) -> io::Result<Self> {
+        let mut reader = records.reader();
+        Ok(Self {
+            text: TextIndex::load(&mut reader)?,
+            attributes: Arc::new(Attributes::load(&mut reader)?),
+            graph: GraphVersion::default(),
+        })
+    }
+}

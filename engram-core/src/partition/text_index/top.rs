@@ -1,0 +1,244 @@
+//! The documents with the best scores, by block-max MaxScore.
+//!
+//! Documents are taken a window at a time. The terms whose greatest scores in the window cannot together reach the
+//! results are not read; they are only looked up for the documents that the other terms bring near enough. A score is
+//! always summed in the query's order of terms, so it has the same bits whatever was skipped.
+
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+
+use bytemuck::{Pod, Zeroable};
+
+use super::{Layer, Posting};
+use crate::checkpoint::scaled;
+use crate::storage::StorageError;
+use crate::text::{KeywordQuery, Scorer};
+use crate::types::MemoryHash;
+
+/// Documents whose scores are added up together; their sums fit the first-level cache.
+const WINDOW: usize = scaled(2_048, 64);
+/// Postings under one bound.
+pub const BLOCK_POSTINGS: usize = scaled(128, 8);
+/// Bounds are multiplied by this, which is far more than rounding can add to a sum.
+const SLACK: f64 = 1.0 + 1e-9;
+
+/// What no posting of a block exceeds. Most terms occur once, so those postings have a bound of their own.
+#[derive(Clone, Copy, Pod, Zeroable)]
+#[repr(C)]
+pub struct Bound {
+    shortest_of_single: u32,
+    shortest_of_repeated: u32,
+    greatest_count: u32,
+}
+
+impl Bound {
+    pub(super) fn of(postings: &[Posting], lengths: &[u32]) -> Self {
+        let shortest = |is_single: bool| {
+            let postings = postings
+                .iter()
+                .filter(|it| ({ it.count } <= 1) == is_single);
+            let lengths = postings.map(|it| lengths[it.document as usize]);
+            lengths.min().unwrap_or(u32::MAX)
+        };
+        Self {
+            shortest_of_single: shortest(true),
+            shortest_of_repeated: shortest(false),
+            greatest_count: postings
+                .iter()
+                .map(|it| it.count)
+                .max()
+                .unwrap_or_default()
+                .into(),
+        }
+    }
+
+    fn score(&self, scorer: Scorer, weight: f64) -> f64 {
+        let single = scorer.score(weight, 1, self.shortest_of_single);
+        single.max(scorer.score(
+            weight,
+            self.greatest_count as u16,
+            self.shortest_of_repeated,
+        ))
+    }
+}
+
+/// The postings of one term, by ascending document.
+#[derive(Clone, Copy, Default)]
+pub struct List<'a> {
+    pub(super) postings: &'a [Posting],
+    /// None for a list in memory.
+    pub bounds: &'a [Bound],
+    /// The position of the first posting among those under `bounds`.
+    pub offset: usize,
+}
+
+/// A term's postings in one window.
+struct Share<'a> {
+    postings: &'a [Posting],
+    weight: f64,
+    /// No posting scores more.
+    bound: f64,
+    is_skipped: bool,
+}
+
+impl<'a> List<'a> {
+    /// Takes the postings of the documents below `end`.
+    fn take(&mut self, end: usize, (scorer, weight): (Scorer, f64)) -> Share<'a> {
+        let count = self.postings[..self.postings.len().min(WINDOW)]
+            .partition_point(|posting| (posting.document as usize) < end);
+        let blocks = self.offset / BLOCK_POSTINGS..(self.offset + count).div_ceil(BLOCK_POSTINGS);
+        let bound = match self.bounds.get(blocks) {
+            _ if count == 0 => 0.0,
+            Some(bounds) => bounds
+                .iter()
+                .map(|it| it.score(scorer, weight))
+                .fold(0.0, f64::max),
+            None => weight.max(0.0),
+        };
+        let (postings, rest) = self.postings.split_at(count);
+        (self.postings, self.offset) = (rest, self.offset + count);
+        Share {
+            postings,
+            weight,
+            bound,
+            is_skipped: false,
+        }
+    }
+}
+
+type Accept<'a> = &'a dyn Fn(MemoryHash) -> Result<bool, StorageError>;
+
+pub struct Top<'a> {
+    query: &'a KeywordQuery,
+    limit: usize,
+    accept: Accept<'a>,
+    /// Positive floats are ordered like their bits. The worst is on top.
+    best: BinaryHeap<(Reverse<u64>, MemoryHash)>,
+    /// A lower score is no result.
+    floor: f64,
+    /// By document of the window; zero between windows.
+    sums: Vec<f64>,
+}
+
+impl<'a> Top<'a> {
+    pub fn new(query: &'a KeywordQuery, limit: usize, accept: Accept<'a>) -> Self {
+        Self {
+            query,
+            limit,
+            accept,
+            best: BinaryHeap::new(),
+            floor: f64::MIN_POSITIVE,
+            sums: vec![0.0; WINDOW],
+        }
+    }
+
+    pub(super) fn search(&mut self, layer: &impl Layer) -> Result<(), StorageError> {
+        let (scorer, lengths) = (self.query.scorer(), layer.lengths());
+        // They are missing if the file is damaged.
+        let terms = self.query.terms.iter().filter(|_| !lengths.is_empty());
+        let mut lists = Vec::from_iter(terms.map(|(term, weight)| (layer.list(*term), *weight)));
+        let (mut shares, mut order) = (Vec::new(), Vec::new());
+        loop {
+            let heads = lists.iter().filter_map(|(list, _)| list.postings.first());
+            let Some(start) = heads.map(|posting| posting.document as usize).min() else {
+                return Ok(());
+            };
+            shares.clear();
+            let each = lists
+                .iter_mut()
+                .map(|(list, weight)| list.take(start + WINDOW, (scorer, *weight)));
+            shares.extend(each.filter(|share| !share.postings.is_empty()));
+            let skipped = self.skip(&mut shares, &mut order);
+            self.score_window(layer, (start, lengths), &shares, skipped)?;
+        }
+    }
+
+    /// Marks the terms that cannot make a result by themselves, and returns what they can add at most.
+    fn skip(&self, shares: &mut [Share<'_>], order: &mut Vec<usize>) -> Option<f64> {
+        order.clear();
+        order.extend(0..shares.len());
+        order.sort_unstable_by(|one, other| shares[*one].bound.total_cmp(&shares[*other].bound));
+        let mut skipped = None;
+        for place in order {
+            let sum = skipped.unwrap_or(0.0) + shares[*place].bound;
+            if sum * SLACK >= self.floor {
+                break;
+            }
+            (shares[*place].is_skipped, skipped) = (true, Some(sum));
+        }
+        skipped
+    }
+
+    fn score_window(
+        &mut self,
+        layer: &impl Layer,
+        (start, lengths): (usize, &[u32]),
+        shares: &[Share<'_>],
+        skipped: Option<f64>,
+    ) -> Result<(), StorageError> {
+        let scorer = self.query.scorer();
+        let part = |share: &Share<'_>, posting: &Posting| {
+            scorer.score(
+                share.weight,
+                posting.count,
+                lengths[posting.document as usize],
+            )
+        };
+        let read = || shares.iter().filter(|share| !share.is_skipped);
+        for share in read() {
+            for posting in share.postings {
+                self.sums[posting.document as usize - start] += part(share, posting);
+            }
+        }
+        let whole = |document: u32| {
+            let parts = shares.iter().filter_map(|share| {
+                let at = share
+                    .postings
+                    .binary_search_by_key(&document, |it| it.document);
+                Some(part(share, &share.postings[at.ok()?]))
+            });
+            parts.fold(0.0, |sum, part| sum + part)
+        };
+        for document in read()
+            .flat_map(|share| share.postings)
+            .map(|it| it.document)
+        {
+            let sum = std::mem::take(&mut self.sums[document as usize - start]);
+            let score = match skipped {
+                // Zero: an earlier term has brought it here.
+                Some(most) if sum != 0.0 && (sum + most) * SLACK >= self.floor => whole(document),
+                Some(_) => continue,
+                None => sum,
+            };
+            if score >= self.floor
+                && let Some(document) = layer.document(document)
+            {
+                self.offer(MemoryHash(document.hash), score)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn offer(&mut self, hash: MemoryHash, score: f64) -> Result<(), StorageError> {
+        if (self.accept)(hash)? {
+            self.best.push((Reverse(score.to_bits()), hash));
+        }
+        if self.best.len() > self.limit {
+            self.best.pop();
+        }
+        if self.best.len() == self.limit {
+            self.floor = self
+                .best
+                .peek()
+                .map_or(f64::MAX, |it| f64::from_bits(it.0.0));
+        }
+        Ok(())
+    }
+
+    /// Best first; equal scores are ordered by hash.
+    pub fn finish(self) -> Vec<(MemoryHash, f64)> {
+        let best = self.best.into_sorted_vec().into_iter();
+        best.map(|(score, hash)| (hash, f64::from_bits(score.0)))
+            .collect()
+    }
+}
