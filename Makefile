@@ -304,6 +304,10 @@ bench-filter: release ## filtered recall beside pgvector and Qdrant Edge (ENGRAM
 	@$(BUILD_RELEASE) --bin filter_local
 	@scripts/bench-filter.sh $(RELEASE) $(ARGS)
 
+.PHONY: bench-large
+bench-large: $(if $(BINARY),,release) ## a million memories beside Qdrant Edge: memory, disk, starts, queries (ENGRAM_DATA=directory that holds wordnet/, ARGS="--scale 3 --limit")
+	@benches/large/run.sh $(or $(BINARY),$(RELEASE)/engram) $(ARGS)
+
 .PHONY: check-code-precision
 check-code-precision: bootstrap ## resolved calls against jedi, and against rust-analyzer (ARGS="--rust-analyzer PROGRAM")
 	@$(BUILD_RELEASE) --example resolved_calls

@@ -5,7 +5,7 @@ import json
 import subprocess
 import sys
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
@@ -39,17 +39,19 @@ class Server:
         self.endpoint = self.peer = ""
 
     @contextmanager
-    def running(self, *options: str) -> Iterator[None]:
+    def running(self, *options: str, before: Sequence[str] = ()) -> Iterator[None]:
+        """`before` is a command that runs the node."""
         ports = [f"--{port}=127.0.0.1:0" for port in ("listen", "peer-listen", "http-listen")]
         command = [str(self.binary), "start", f"--data-dir={self.data}", *ports, *options]
         addresses = self.data / "addresses.json"
+        addresses.unlink(missing_ok=True)
         with (self.scratch / "engram.log").open("w") as log:
-            node = subprocess.Popen(command, stderr=log, stdout=log)
+            node = self.process = subprocess.Popen([*before, *command], stderr=log, stdout=log)
         try:
             while not addresses.exists():
                 if node.poll() is not None:
                     raise RuntimeError((self.scratch / "engram.log").read_text())
-                time.sleep(0.05)
+                time.sleep(0.005)
             bound = json.loads(addresses.read_text())
             self.endpoint, self.peer = bound["client"], bound["peer"]
             yield

@@ -26,7 +26,7 @@ fn main() -> std::process::ExitCode {
 fn explain_bus_errors() {
     extern "C" fn stop(_signal: libc::c_int) {
         const MESSAGE: &str = "error: a mapped file can no longer be read, probably an index in the data directory's \
-            cache/. No data is lost. Check the disk and start again: a damaged index is rebuilt.\n";
+            cache/. No data is lost. Check the disk and start again. If this repeats, delete cache/: it is rebuilt.\n";
         // SAFETY: both calls are allowed in a signal handler, and the message is as long as it is said to be.
         unsafe {
             libc::write(libc::STDERR_FILENO, MESSAGE.as_ptr().cast(), MESSAGE.len());

@@ -24,7 +24,7 @@ pub(crate) use manifest::{MANIFEST, Manifest};
 pub use mapping::Mapping;
 pub(crate) use pages::Pages;
 pub(crate) use part::{Part, Reader, ensure};
-pub(crate) use segment::{Block, Health, Segment};
+pub(crate) use segment::{Block, Health, Segment, without_loading};
 pub(crate) use writer::{Garbage, Target, Writer};
 
 /// `usual`, or `small` in tests and in the simulation, whose indexes must span many pieces, pages and segments.

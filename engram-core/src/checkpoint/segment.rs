@@ -1,5 +1,6 @@
 //! A segment file, verified piece by piece, and the blocks in it.
 
+use std::cell::Cell;
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock};
@@ -14,6 +15,19 @@ use crate::storage::StorageError;
 const PIECE_BYTES: usize = scaled(16 << 10, 256);
 /// Pieces in a word of the bitmap.
 const WORD_PIECES: usize = u64::BITS as usize;
+
+thread_local! {
+    /// Set during [`without_loading`]: whether a piece was needed that has not been read yet.
+    static HAS_DECLINED: Cell<Option<bool>> = const { Cell::new(None) };
+}
+
+/// Runs a read that must not wait for the disk. `None` if it needed a piece for the first time.
+pub(crate) fn without_loading<R>(read: impl FnOnce() -> Option<R>) -> Option<R> {
+    HAS_DECLINED.set(Some(false));
+    let result = read();
+    let has_declined = HAS_DECLINED.take() == Some(true);
+    result.filter(|_| !has_declined)
+}
 
 /// Whether an index has met a damaged file. A partition shares it with its branches and past states.
 #[derive(Clone, Debug, Default)]
@@ -70,6 +84,10 @@ impl Segment {
         }
     }
 
+    pub fn name(&self) -> String {
+        name_of(self.number)
+    }
+
     pub fn len(&self) -> usize {
         self.mapping.bytes().len()
     }
@@ -103,6 +121,10 @@ impl Segment {
 
     #[cold]
     fn has_checksums(&self, pieces: Range<usize>) -> bool {
+        if HAS_DECLINED.get().is_some() {
+            HAS_DECLINED.set(Some(true));
+            return false;
+        }
         let bytes = pieces.start * PIECE_BYTES..self.len().min(pieces.end * PIECE_BYTES);
         self.mapping.load(bytes.clone())
             && (self.checksums.get(pieces) == Some(&checksums(&self.mapping.bytes()[bytes]))
@@ -120,7 +142,9 @@ impl Segment {
 
     #[cold]
     fn note_damage(&self) {
-        self.health.0.store(true, Ordering::Release);
+        if HAS_DECLINED.get().is_none() {
+            self.health.0.store(true, Ordering::Release);
+        }
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::graph::Graph;
 use super::rebuild::{Deaths, Vectors, feed, worth_loading};
@@ -78,7 +79,18 @@ fn describe(shape: IndexShape) -> Vec<u8> {
 impl PartitionIndex {
     /// Keeps jobs from committing until the guard is dropped. Pin, save and adopt under one guard.
     pub(crate) fn pause_commits(&self) -> impl Sized + '_ {
-        self.committing.lock()
+        struct Paused<'a>(&'a AtomicBool);
+        impl Drop for Paused<'_> {
+            fn drop(&mut self) {
+                self.0.store(false, Ordering::Relaxed);
+            }
+        }
+        self.is_paused.store(true, Ordering::Relaxed);
+        (self.committing.lock(), Paused(&self.is_paused))
+    }
+
+    pub(crate) fn is_paused(&self) -> bool {
+        self.is_paused.load(Ordering::Relaxed)
     }
 
     /// To be called while no command is applied.

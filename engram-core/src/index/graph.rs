@@ -244,8 +244,9 @@ impl Graph {
         for group in group..group + u32::from(level) {
             self.upper.make(group);
         }
-        self.published.store(slot + 1, Ordering::Release);
+        // First, so that a checkpoint that copies the slot finds the seal of its window.
         self.seal_up_to(slot + 1, sequence);
+        self.published.store(slot + 1, Ordering::Release);
     }
 
     fn seal_up_to(&self, slots: u32, sequence: Sequence) {

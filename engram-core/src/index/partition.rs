@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use arc_swap::ArcSwap;
 use roaring::RoaringTreemap;
@@ -30,6 +31,8 @@ pub struct PartitionIndex {
     pub(super) replacing: Mutex<()>,
     /// Held by a commit, and while a checkpoint is written.
     pub(super) committing: Mutex<()>,
+    /// Set meanwhile, so that workers turn to other partitions instead of waiting.
+    pub(super) is_paused: AtomicBool,
     /// Everything of the commands up to this one was inserted and killed.
     applied: AtomicU64,
 }
@@ -63,6 +66,7 @@ impl PartitionIndex {
             graphs: ArcSwap::from_pointee(graphs),
             replacing: Mutex::new(()),
             committing: Mutex::new(()),
+            is_paused: AtomicBool::new(false),
             applied: AtomicU64::new(applied.0),
         };
         index.drop_overtaken();

@@ -249,6 +249,12 @@ impl GraphVersion {
         self.notes = Some(own);
     }
 
+    /// Takes the place of another version of the same state. A job that is under way cannot be committed.
+    pub fn swap(&mut self, other: &mut Self) {
+        std::mem::swap(self, other);
+        self.era = other.era + 1;
+    }
+
     /// Without arrays, until readers miss them and a job makes new ones.
     pub fn let_go(&mut self) {
         let era = self.era;

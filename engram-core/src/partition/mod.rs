@@ -482,7 +482,12 @@ impl Partition {
     /// it offered again.
     #[must_use]
     pub fn next_job(&self) -> Option<Job> {
-        self.index.next_job().filter(|_| !self.has_damaged_index())
+        self.can_link().then(|| self.index.next_job())?
+    }
+
+    /// A job may have read a damaged file, and a commit would wait for a checkpoint that is being written.
+    fn can_link(&self) -> bool {
+        !self.has_damaged_index() && !self.index.is_paused()
     }
 
     /// Computes a job's links: takes long, changes nothing, runs beside everything else.
@@ -502,8 +507,8 @@ impl Partition {
     /// # Errors
     /// When storage cannot let go of it; the links are in place all the same.
     pub fn commit(&self, linked: LinkedWindow) -> Result<(), StorageError> {
-        // The job may have read the damaged part.
-        if self.has_damaged_index() {
+        // The job is offered again.
+        if !self.can_link() {
             return Ok(());
         }
         let slots = linked.slots();

@@ -13,6 +13,7 @@ use super::attributes::{Attributes, Steps};
 use super::record::MemoryRecord;
 use super::view::{PartitionView, ReadError};
 use super::{Partition, Published, Selection, read};
+use crate::checkpoint::without_loading;
 use crate::filter::Filter;
 use crate::index::{Ask, DEFAULT_EFFORT, Hit, VectorId};
 use crate::keys;
@@ -131,6 +132,10 @@ impl Partition {
     /// wait for a write, nor more than `steps` of about a nanosecond each. An async task may call it.
     #[must_use]
     pub fn recall_within(&self, query: &RecallQuery<'_>, steps: usize) -> Option<Recalled> {
+        without_loading(|| self.short_recall(query, steps))
+    }
+
+    fn short_recall(&self, query: &RecallQuery<'_>, steps: usize) -> Option<Recalled> {
         let filter = query
             .filter
             .filter(|_| query.exclude.is_none() && query.limit > 0 && self.inherited.is_empty())?;

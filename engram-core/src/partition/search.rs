@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 use super::text_index::IndexedText;
 use super::view::ReadError;
 use super::{Partition, read};
+use crate::checkpoint::without_loading;
 use crate::filter::Filter;
 use crate::kernel::{Kernel, Row};
 use crate::text::{KeywordQuery, Statistics, Term, VectorKey};
@@ -32,12 +33,13 @@ impl Partition {
             .statistics(terms, published.attributes.len() as u64)
     }
 
-    /// As [`Self::keyword_statistics`], unless it would wait for a write. An async task may call it.
+    /// As [`Self::keyword_statistics`], unless it would wait for a write or read a file. An async task may call it.
     #[must_use]
     pub fn try_keyword_statistics(&self, terms: &[Term]) -> Option<Statistics> {
         let published = self.published.try_read()?;
         let index = self.text.try_read()?;
-        let statistics = index.statistics(terms, published.attributes.len() as u64);
+        let memories = published.attributes.len() as u64;
+        let statistics = without_loading(|| Some(index.statistics(terms, memories)))?;
         let is_final = statistics.pending == 0 || self.is_text_prepared.load(Ordering::Acquire);
         (is_final && !self.has_damaged_index()).then_some(statistics)
     }

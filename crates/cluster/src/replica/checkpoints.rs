@@ -5,6 +5,7 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -12,6 +13,7 @@ use engram_core::checkpoint::Files;
 use engram_core::partition::Partition;
 use engram_core::planted;
 use engram_core::types::{PartitionId, Sequence};
+use parking_lot::Mutex;
 
 use super::Shared;
 
@@ -27,6 +29,20 @@ const WAIT: Duration = Duration::from_secs(planted::bound(60, 5) as u64);
 const PAUSE: Duration = Duration::from_secs(5);
 /// After a pause, fewer changes still wait: a trickle of writes would cause a checkpoint each.
 const PAUSED_CHANGES_MIN: u64 = 8 * UNSAVED_CHANGES_MIN;
+
+/// How long a sum of the indexes' memory is used. Taking it visits every partition.
+const RESIDENT_BYTES_AGE: Duration = Duration::from_millis(200);
+/// After a checkpoint for a request has failed, requests start none for so long.
+const RELEASE_PAUSE: Duration = Duration::from_secs(5);
+
+/// What the indexes hold in memory.
+#[derive(Default)]
+pub struct Residency {
+    /// The sum, and until when it is used.
+    known: Mutex<(u64, Duration)>,
+    /// Held while memory is released. The time of the next attempt.
+    next_release: Mutex<Duration>,
+}
 
 /// A partition with enough unsaved changes.
 #[derive(Clone, Copy)]
@@ -67,9 +83,7 @@ pub async fn run(registry: Weak<Shared>) {
         if now >= next_sweep {
             next_sweep = now + SWEEP_PERIOD;
             let shared = Arc::clone(&shared);
-            seams
-                .blocking(move || shared.files.sweep(&*shared.storage))
-                .await;
+            seams.blocking(move || shared.files.sweep()).await;
         }
         let mut before = std::mem::take(&mut waiting);
         for partition in shared.with_unsaved_changes() {
@@ -105,24 +119,45 @@ impl Shared {
         }
     }
 
+    pub(super) fn resident_bytes(&self) -> u64 {
+        let (bytes, until) = *self.residency.known.lock();
+        match self.seams.clock.monotonic() < until {
+            true => bytes,
+            false => self.count_resident_bytes(),
+        }
+    }
+
+    fn count_resident_bytes(&self) -> u64 {
+        let bytes = self.all().iter().map(|(_, it)| it.resident_bytes()).sum();
+        *self.residency.known.lock() = (bytes, self.seams.clock.monotonic() + RESIDENT_BYTES_AGE);
+        bytes
+    }
+
     /// Blocks. Saves partitions, the largest first, until the indexes hold at most so many bytes in memory.
     pub(super) fn release_memory(&self, bytes_max: u64) {
-        let sizes = self.all().into_iter().map(|(_, it)| it.resident_bytes());
-        let (mut held, mut partitions) = (sizes.sum::<u64>(), self.with_unsaved_changes());
+        let mut next_release = self.residency.next_release.lock();
+        let (mut held, mut partitions) = (self.count_resident_bytes(), self.with_unsaved_changes());
+        if self.seams.clock.monotonic() < *next_release {
+            return;
+        }
         partitions.sort_by_cached_key(|partition| Reverse(partition.resident_bytes()));
         for partition in partitions {
             if held <= bytes_max {
-                return;
+                break;
             }
             held = held.saturating_sub(partition.resident_bytes());
-            self.save(&partition);
+            if !self.save(&partition) {
+                *next_release = self.seams.clock.monotonic() + RELEASE_PAUSE;
+                break;
+            }
             held += partition.resident_bytes();
         }
+        self.count_resident_bytes();
     }
 
     /// Blocks. Returns whether no file holds what was purged up to `last`. Its vectors must be deleted by now.
     pub(super) fn purge_files(&self, partition: &Partition, last: Sequence) -> bool {
-        self.files.with(partition.id(), |files| {
+        self.files.with_open(partition, |files| {
             // The files of a retired partition are its successor's.
             let holds_purged =
                 || partition.is_retired() || partition.files_may_hold_purged(files, last);
@@ -139,7 +174,7 @@ impl Shared {
 
     /// Blocks. Returns false if it failed.
     fn save(&self, partition: &Partition) -> bool {
-        self.files.with(partition.id(), |files| {
+        self.files.with_open(partition, |files| {
             // Another caller may just have done it.
             partition.unsaved_changes() < UNSAVED_CHANGES_MIN || self.write(partition, files)
         })
@@ -150,20 +185,56 @@ impl Shared {
             return false;
         }
         let (id, began) = (partition.id(), self.seams.clock.monotonic());
-        match partition.checkpoint(files) {
+        // Its branches share what a purge removes, or indexes that are wholly in memory.
+        let last_purge = partition.purges().last;
+        let outdates_branches = partition.has_branches()
+            && (last_purge > Sequence(0) && partition.files_may_hold_purged(files, last_purge)
+                || partition.unsaved_changes() >= partition.summary().memories);
+        let has_room = self.files.check_room(partition.resident_bytes());
+        let written = match has_room {
+            Ok(()) => partition.checkpoint(files),
+            // The journal would grow on a disk that is nearly full.
+            Err(error) => partition
+                .stop_journal()
+                .map_err(Into::into)
+                .and(Err(error.into())),
+        };
+        // Linking has paused meanwhile.
+        self.work.notify_one();
+        match written {
             Ok(bytes) => {
                 let took = self.seams.clock.monotonic().saturating_sub(began);
                 metrics::counter!("engram_checkpoints_total").increment(1);
                 metrics::counter!("engram_checkpoint_bytes_total").increment(bytes);
                 metrics::histogram!("engram_checkpoint_seconds").record(took.as_secs_f64());
-                self.remove_links_file(id);
+                // Until then the node may go back to a release that reads it.
+                if self.is_upgraded.load(Ordering::Relaxed) {
+                    self.remove_links_file(id);
+                }
+                if outdates_branches {
+                    self.derive_branches_again(id);
+                }
                 true
             }
+            Err(_) if partition.is_retired() => false,
             // Without it the indexes stay in memory and a start takes longer, no more.
             Err(error) => {
                 metrics::counter!("engram_checkpoint_failures_total").increment(1);
                 tracing::warn!(partition = %id, %error, "cannot write a checkpoint");
                 false
+            }
+        }
+    }
+
+    fn derive_branches_again(&self, root: PartitionId) {
+        let mut family = BTreeMap::from_iter(self.get(root).map(|it| (root, it)));
+        // Branches come after their parents.
+        for (_, branch) in self.all().into_iter().filter(|(_, it)| it.id() > root) {
+            if let Some(parent) = branch.fork().and_then(|fork| family.get(&fork.parent)) {
+                if let Err(error) = branch.derive_again(parent) {
+                    tracing::warn!(partition = %branch.id(), %error, "a branch keeps its former indexes");
+                }
+                family.insert(branch.id(), branch);
             }
         }
     }

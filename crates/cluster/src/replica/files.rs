@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use engram_core::checkpoint::{Files, Mapping};
 use engram_core::partition::Partition;
-use engram_core::storage::Reader;
+use engram_core::storage::Storage;
 use engram_core::types::PartitionId;
 use parking_lot::Mutex;
 
@@ -18,7 +18,7 @@ use crate::seams::Disk;
 
 /// The directory within a data directory.
 pub const DIRECTORY: &str = "cache";
-/// A file is written only if the disk has room for so many times its size: a full disk stops all replicas.
+/// A file is written only if there is room for so many times its size beyond the store's reserve.
 const ROOM_FACTOR: u64 = 3;
 /// Stands for the files that there may be while the directory cannot be listed.
 const UNLISTED: &str = "unlisted";
@@ -27,6 +27,7 @@ type Names = BTreeMap<PartitionId, BTreeSet<String>>;
 
 pub struct Directory {
     disk: Arc<dyn Disk>,
+    store: Arc<dyn Storage>,
     path: PathBuf,
     /// The directory is listed once, so that the cost of a call does not grow with the number of partitions.
     names: Mutex<Option<Names>>,
@@ -34,9 +35,10 @@ pub struct Directory {
 }
 
 impl Directory {
-    pub fn new(disk: Arc<dyn Disk>, data_dir: &Path) -> Self {
+    pub fn new(disk: Arc<dyn Disk>, store: Arc<dyn Storage>, data_dir: &Path) -> Self {
         Self {
             disk,
+            store,
             path: data_dir.join(DIRECTORY),
             names: Mutex::default(),
             in_use: Mutex::default(),
@@ -45,12 +47,37 @@ impl Directory {
 
     /// Lends the files of a partition, once nobody else uses them.
     pub fn with<R>(&self, id: PartitionId, work: impl FnOnce(&dyn Files) -> R) -> R {
+        self.lend(id, None, work)
+    }
+
+    /// As [`Self::with`]. Writes fail once the partition is retired, so that nobody waits for a useless checkpoint.
+    pub fn with_open<R>(&self, partition: &Partition, work: impl FnOnce(&dyn Files) -> R) -> R {
+        self.lend(partition.id(), Some(partition), work)
+    }
+
+    /// Fails unless so many bytes fit on the disk with some to spare.
+    pub fn check_room(&self, bytes: u64) -> io::Result<()> {
+        match self.store.room() {
+            Some(room) if room.spare_bytes / ROOM_FACTOR < bytes => {
+                Err(io::Error::other("the disk has too little free space"))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn lend<R>(
+        &self,
+        id: PartitionId,
+        owner: Option<&Partition>,
+        work: impl FnOnce(&dyn Files) -> R,
+    ) -> R {
         let lock = Arc::clone(self.in_use.lock().entry(id).or_default());
         let result = {
             let _in_use = lock.lock();
             work(&PartitionFiles {
                 directory: self,
                 id,
+                owner,
             })
         };
         let mut in_use = self.in_use.lock();
@@ -68,9 +95,9 @@ impl Directory {
     }
 
     /// Removes the files of partitions that are gone, which a crash may have left.
-    pub fn sweep(&self, store: &dyn Reader) {
+    pub fn sweep(&self) {
         let owners = self.with_names(|names| Vec::from_iter(names.keys().copied()));
-        let is_gone = |id| matches!(Partition::exists(store, id), Ok(false));
+        let is_gone = |id| matches!(Partition::exists(&*self.store, id), Ok(false));
         for id in owners.into_iter().flatten().filter(|id| is_gone(*id)) {
             self.with(id, |files| is_gone(id).then(|| remove_all(id, files)));
         }
@@ -107,6 +134,7 @@ fn remove_all(id: PartitionId, files: &dyn Files) {
 struct PartitionFiles<'a> {
     directory: &'a Directory,
     id: PartitionId,
+    owner: Option<&'a Partition>,
 }
 
 impl PartitionFiles<'_> {
@@ -124,17 +152,14 @@ impl Files for PartitionFiles<'_> {
     }
 
     fn write(&self, name: &str, bytes: &[u8]) -> io::Result<()> {
-        let Directory { disk, path, .. } = self.directory;
+        if self.owner.is_some_and(Partition::is_retired) {
+            return Err(io::Error::other("the partition was closed"));
+        }
+        self.directory.check_room(bytes.len() as u64)?;
         // First, because a write that fails may leave the file all the same.
         (self.directory)
             .with_names(|names| names.entry(self.id).or_default().insert(name.to_owned()))?;
-        // This also creates the directory.
-        let mut file = disk.create_file(&self.path(name))?;
-        if disk.free_bytes(path)? / ROOM_FACTOR < bytes.len() as u64 {
-            return Err(io::Error::other("the disk has too little free space"));
-        }
-        file.write_all(bytes)?;
-        file.finish()
+        self.directory.disk.write_file(&self.path(name), bytes)
     }
 
     fn open(&self, name: &str) -> io::Result<Mapping> {

@@ -48,12 +48,15 @@ async fn work(registry: Weak<Shared>) {
 /// Blocks. Runs one job of the partition that has most to do; `false` when there is none.
 fn run_one(shared: &Shared) -> bool {
     let all = shared.all();
-    if let Some((group, _)) = all.iter().find(|(_, it)| it.has_damaged_index()) {
+    if let Some((group, _)) = all.iter().find(|(_, it)| it.has_damaged_index())
+        && !shared.is_reopening.swap(true, Ordering::AcqRel)
+    {
         let lock = shared.group_lock(*group);
         let _no_entries = lock.lock();
         if let Err((id, error)) = shared.reopen_damaged(*group) {
             tracing::error!(partition = %id, %error, "cannot open a partition again");
         }
+        shared.is_reopening.store(false, Ordering::Release);
         return true;
     }
     if all

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Read, Write};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use engram_core::command::{Applied, Op, OpOutcome, PartitionCommand, Rejection};
@@ -17,7 +18,7 @@ use engram_core::partition::{
 use engram_core::planted;
 use engram_core::split::SplitCommand;
 use engram_core::storage::{Batch, Durability, StorageError};
-use engram_core::types::{GroupId, Hlc, PartitionId, Sequence, SpaceConfig};
+use engram_core::types::{GroupId, Hlc, PartitionId, Release, Sequence, SpaceConfig};
 use engram_proto::convert::{DecodeError, decode_group_command, encode_applied, release_of};
 use parking_lot::Mutex;
 
@@ -286,6 +287,9 @@ impl DataMachine {
     }
 
     fn decode(&self, entry: &[u8]) -> Result<(PartitionId, PartitionCommand), MachineError> {
+        if release_of(entry) >= Release::THIRD {
+            self.shared.is_upgraded.store(true, Ordering::Relaxed);
+        }
         let decoded = match decode_group_command(self.shared.reads, entry) {
             Err(DecodeError::Release { .. }) if planted!("unread-entry-skipped") => {
                 let nobody = PartitionId(u64::MAX);

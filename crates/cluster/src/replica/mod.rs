@@ -76,6 +76,11 @@ struct Shared {
     storage: Arc<dyn Storage>,
     index_dir: PathBuf,
     files: Directory,
+    residency: checkpoints::Residency,
+    /// A worker is opening damaged partitions again.
+    is_reopening: AtomicBool,
+    /// An entry of release 0.3 or later was applied.
+    is_upgraded: AtomicBool,
     group_locks: Mutex<BTreeMap<GroupId, Arc<Mutex<()>>>>,
     open: RwLock<BTreeMap<PartitionId, (GroupId, Arc<Partition>)>>,
     /// Woken when a partition may have a job.
@@ -108,7 +113,10 @@ impl Replicas {
         let shared = Arc::new(Shared {
             hands: Hands::new(seams.tasks.cores()),
             reads: seams.release(),
-            files: Directory::new(Arc::clone(&seams.disk), data_dir),
+            files: Directory::new(Arc::clone(&seams.disk), Arc::clone(&storage), data_dir),
+            residency: Default::default(),
+            is_reopening: AtomicBool::new(false),
+            is_upgraded: AtomicBool::new(false),
             group_locks: Mutex::default(),
             seams,
             storage,
@@ -274,13 +282,10 @@ impl Replicas {
         self.shared.seams.blocking(move || shared.save_all()).await;
     }
 
-    /// Memory of all indexes that is not backed by checkpoint files.
+    /// Memory of all indexes that is not backed by checkpoint files, as it was a moment ago.
     #[must_use]
     pub fn resident_bytes(&self) -> u64 {
-        self.partitions()
-            .iter()
-            .map(|(_, it)| it.resident_bytes())
-            .sum()
+        self.shared.resident_bytes()
     }
 
     /// Writes checkpoints until [`Self::resident_bytes`] is at most `bytes_max`, as far as they can do that.

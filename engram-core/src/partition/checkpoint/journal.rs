@@ -209,8 +209,12 @@ fn trim(store: &dyn Storage, id: PartitionId, upto: Sequence) -> Result<(), Stor
 }
 
 impl Partition {
-    /// Deletes the journal and writes no more of it: there is no checkpoint that it could continue.
-    pub(super) fn stop_journal(&self) -> Result<(), StorageError> {
+    /// Blocks. Deletes the journal, and writes none until the next checkpoint. A start before that derives the
+    /// attribute and keyword indexes from the records.
+    ///
+    /// # Errors
+    /// When storage cannot be written.
+    pub fn stop_journal(&self) -> Result<(), StorageError> {
         self.applier.lock().journal.is_on = false;
         self.trim_journal(Sequence(u64::MAX))
     }

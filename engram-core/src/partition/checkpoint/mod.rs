@@ -22,8 +22,9 @@ use serde::{Deserialize, Serialize};
 use super::Partition;
 use super::record::StateRecord;
 use crate::checkpoint::{Files, MANIFEST, Segment};
+use crate::keys;
 use crate::spread::Projection;
-use crate::storage::StorageError;
+use crate::storage::{Family, Reader, StorageError};
 use crate::types::{PartitionId, Sequence, SlotRange, SpaceId};
 
 /// Another release may index records differently, so only its vector index is used.
@@ -62,8 +63,20 @@ struct Head {
     owner: (PartitionId, SpaceId, SlotRange),
     sequence: Sequence,
     digests: Digests,
+    /// The newest vector, and the hash of its record. A store with another history has another one there.
+    last_vector: Option<(u64, [u8; blake3::OUT_LEN])>,
     /// The files hold nothing that a purge up to this command removed.
     clean_upto: Sequence,
+}
+
+/// `None` if the record is not there.
+fn hash_of_vector(
+    reader: &dyn Reader,
+    id: PartitionId,
+    vector: u64,
+) -> Result<Option<[u8; blake3::OUT_LEN]>, StorageError> {
+    let record = reader.get(Family::Vectors, &keys::vector(id, vector))?;
+    Ok(record.map(|bytes| blake3::hash(&bytes).into()))
 }
 
 /// The checkpoint that is on disk.
@@ -72,15 +85,23 @@ struct Saved {
     names: BTreeSet<String>,
     /// Those that the indexes in memory use.
     segments: Vec<Arc<Segment>>,
+    /// What the vector index and the other indexes went on with in a checkpoint that failed later.
+    adopted: [Vec<Arc<Segment>>; 2],
     sequence: Sequence,
     clean_upto: Sequence,
 }
 
 impl Saved {
+    fn in_use(&self) -> Vec<Arc<Segment>> {
+        let adopted = self.adopted.iter().flatten();
+        self.segments.iter().chain(adopted).cloned().collect()
+    }
+
     /// Removes all other files. The manifest goes first, so that a crash leaves none that lacks its segments.
     fn remove_others(&self, files: &dyn Files) -> io::Result<()> {
         let mut others = files.names();
-        others.retain(|name| !self.names.contains(name));
+        let adopted = BTreeSet::from_iter(self.adopted.iter().flatten().map(|it| it.name()));
+        others.retain(|name| !self.names.contains(name) && !adopted.contains(name));
         others.sort_by_key(|name| name != MANIFEST);
         others.iter().try_for_each(|name| files.remove(name))
     }
@@ -105,7 +126,7 @@ impl Checkpoints {
     }
 
     pub fn segments(&self) -> Vec<Arc<Segment>> {
-        self.saved.lock().segments.clone()
+        self.saved.lock().in_use()
     }
 }
 
@@ -117,9 +138,13 @@ impl Partition {
         self.checkpoints.unsaved.load(Ordering::Relaxed)
     }
 
-    /// Memory of the indexes that is not backed by a checkpoint file.
+    /// Memory of the indexes that is not backed by a checkpoint file. What a branch derives from its parent's indexes
+    /// is mostly shared, and does not count.
     #[must_use]
     pub fn resident_bytes(&self) -> u64 {
+        if !self.inherited.is_empty() {
+            return self.index.resident_bytes() as u64;
+        }
         let published = self.published.read();
         let derived = published.attributes.resident_bytes() + published.graph.resident_bytes();
         (derived + self.text.read().resident_bytes() + self.index.resident_bytes()) as u64

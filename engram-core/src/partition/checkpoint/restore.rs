@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::records::RecordIndexes;
 use super::{
     ARRAYS_PART, Checkpoints, Digests, FIRST_GENERATION_PART, Head, RECORDS_PART, RELEASE, Saved,
-    journal,
+    hash_of_vector, journal,
 };
 use crate::checkpoint::{Files, Health, Manifest, Part, Segment, ensure};
 use crate::index::{
@@ -72,7 +72,7 @@ impl Source<'_> {
 fn read_manifest(
     files: &dyn Files,
     id: PartitionId,
-    state: &StateRecord,
+    (reader, state): (&dyn Reader, &StateRecord),
 ) -> io::Result<Manifest<Head>> {
     let manifest = Manifest::<Head>::read(files)?;
     let head = &manifest.head;
@@ -85,6 +85,13 @@ fn read_manifest(
         head.sequence < state.sequence || is_now,
         "it is of a state that the store does not have",
     )?;
+    if let Some((vector, hash)) = head.last_vector {
+        let stored = hash_of_vector(reader, id, vector).map_err(io::Error::other)?;
+        ensure(
+            stored.is_none_or(|it| it == hash),
+            "it is of another history",
+        )?;
+    }
     Ok(manifest)
 }
 
@@ -103,16 +110,16 @@ impl<'a> Restoring<'a> {
             restored: Restored::default(),
         };
         if let Some((files, verify)) = files.filter(|(files, _)| !files.names().is_empty()) {
-            let manifest = restoring.or_refuse("the checkpoint", read_manifest(files, id, store.1));
+            let manifest = restoring.or_refuse("the checkpoint", read_manifest(files, id, store));
             restoring.source = manifest.map(|manifest| Source {
                 files,
                 health,
                 verify,
                 saved: Saved {
                     names: manifest.names(),
-                    segments: Vec::new(),
                     sequence: manifest.head.sequence,
                     clean_upto: manifest.head.clean_upto,
+                    ..Saved::default()
                 },
                 manifest,
             });

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use super::records::{Changes, RecordIndexes};
-use super::{CheckpointError, Digests, Head, RELEASE, Saved};
-use crate::checkpoint::{Files, Garbage, Manifest, Part, Target, Writer, scaled};
+use super::{CheckpointError, Digests, Head, RELEASE, Saved, hash_of_vector};
+use crate::checkpoint::{Files, Garbage, Manifest, Part, Segment, Target, Writer, scaled};
 use crate::index::PinnedIndex;
 use crate::partition::record::StateRecord;
 use crate::partition::{Partition, purges};
@@ -27,6 +27,14 @@ struct Pinned {
     vectors: PinnedIndex,
     /// A branch derives them from its parent's.
     records: Option<RecordIndexes>,
+}
+
+fn segments_of<'a>(parts: impl IntoIterator<Item = &'a Part>) -> Vec<Arc<Segment>> {
+    parts
+        .into_iter()
+        .flat_map(Part::segments)
+        .cloned()
+        .collect()
 }
 
 impl Partition {
@@ -61,7 +69,7 @@ impl Partition {
             true => Garbage::None,
             false => Garbage::UpToHalf,
         };
-        let writer = &mut Writer::new(Target::new(files, &self.health, &before.segments));
+        let writer = &mut Writer::new(Target::new(files, &self.health, &before.in_use()));
 
         let deleted_upto = purges::vectors_deleted_upto(&*self.store, self.id)?;
         let vectors = pinned.vectors.save(writer, garbage, deleted_upto)?;
@@ -73,6 +81,7 @@ impl Partition {
         drop(paused);
         let kept_upto = vectors.first_death.map(|death| Sequence(death.0 - 1));
         let generations = vectors.into_parts();
+        self.checkpoints.saved.lock().adopted[0] = segments_of(&generations);
 
         let (mut records, mut arrays) = (None, None);
         if let Some(indexes) = pinned.records {
@@ -80,10 +89,13 @@ impl Partition {
             self.health.check()?;
             self.adopt(indexes, &parts.0, parts.1.as_ref())?;
             (records, arrays) = (Some(parts.0), parts.1);
+            self.checkpoints.saved.lock().adopted[1] = segments_of(records.iter().chain(&arrays));
         }
 
         let state = &pinned.state;
+        let last = state.next_vector.wrapping_sub(1);
         let head = Head {
+            last_vector: hash_of_vector(&*self.store, self.id, last)?.map(|hash| (last, hash)),
             release: RELEASE.to_owned(),
             owner: (self.id, state.config.space, state.slots),
             sequence: state.sequence,
@@ -97,10 +109,10 @@ impl Partition {
         let manifest = Manifest::new(head, &parts);
         self.store.write(Batch::new(), Durability::Sync)?;
         manifest.write(files)?;
-        let segments = parts.into_iter().flatten().flat_map(Part::segments);
         let saved = Saved {
             names: manifest.names(),
-            segments: segments.cloned().collect(),
+            segments: segments_of(parts.into_iter().flatten()),
+            adopted: Default::default(),
             sequence: state.sequence,
             clean_upto: manifest.head.clean_upto,
         };

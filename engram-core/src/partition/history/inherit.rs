@@ -7,7 +7,7 @@ use std::sync::Arc;
 use super::tables;
 use super::timeline::Timeline;
 use super::vectors::VectorLayer;
-use crate::history::{HistoryError, Position, Subject};
+use crate::history::{Fork, HistoryError, Position, Subject};
 use crate::index::VectorId;
 use crate::keys;
 use crate::keys::history::{Table, parse_edge_name};
@@ -128,6 +128,37 @@ impl Inheritance {
 }
 
 impl Partition {
+    /// Whether a branch or a past state shares this partition's indexes.
+    #[must_use]
+    pub fn has_branches(&self) -> bool {
+        !self.heirs.is_empty()
+    }
+
+    /// Blocks. Derives a branch's attribute index, keyword index and arrays again from those that its parent has now.
+    /// That frees the memory and the removed files that it has shared with the parent's former ones.
+    ///
+    /// # Errors
+    /// When storage cannot be read, or the fork is no longer kept. The branch stays as it is.
+    pub fn derive_again(&self, parent: &Self) -> Result<(), HistoryError> {
+        let applier = self.applier.lock();
+        let settings = &applier.history.settings;
+        let is_current =
+            |fork: &Fork| fork.parent == parent.id && !self.is_retired() && !parent.is_retired();
+        let Some(fork) = settings.fork.filter(is_current) else {
+            return Ok(());
+        };
+        let mut heir = Inheritance::of(parent, fork.at, Some(settings.first_vector))?;
+        heir.add_own(&*self.store.view(), self.id)?;
+        parent.health.check()?;
+        let indexes = &mut heir.indexes;
+        let mut published = self.published.write();
+        std::mem::swap(&mut published.attributes, &mut indexes.attributes);
+        std::mem::swap(&mut *self.text.write(), &mut indexes.text);
+        published.graph.swap(&mut indexes.graph);
+        published.note_overlay();
+        Ok(())
+    }
+
     /// Whether a purge in an ancestor has erased one of these memories under this branch's indexes.
     /// The branch has to be opened again then.
     ///

@@ -33,6 +33,10 @@ struct Removed {
 pub struct Heirs(Mutex<Vec<Weak<VectorLayer>>>);
 
 impl Heirs {
+    pub fn is_empty(&self) -> bool {
+        self.0.lock().iter().all(|layer| layer.strong_count() == 0)
+    }
+
     /// To be called while no command is being shown.
     pub fn subscribe(&self, index: &Arc<PartitionIndex>, end: VectorId) -> Arc<VectorLayer> {
         let layer = Arc::new(VectorLayer {

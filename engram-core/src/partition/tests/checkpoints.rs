@@ -518,3 +518,89 @@ fn branches_and_past_states_share_the_files_and_build_no_index() {
         assert_eq!(answers(heir).unwrap(), expected);
     }
 }
+
+#[test]
+fn a_branch_that_is_derived_again_lets_go_of_its_parents_former_indexes() {
+    let mut family = Family::new();
+    family.write(P, (0..400).map(|it| memory(it, it as u8 % 7)).collect());
+    build_arrays(family.get(P));
+    let branch = family.fork(P, None);
+    family.write(P, vec![memory(3, 1), removal(4, false)]);
+    family.write(
+        branch,
+        vec![memory(3, 2), memory(500, 1), removal(5, false)],
+    );
+    family.run_jobs();
+    let (parent, branch) = (family.get(P), family.get(branch));
+    let said = || {
+        (
+            answers(branch).unwrap(),
+            spreads(&branch.adjacency(None, None, 0), &[0, 3]),
+        )
+    };
+    let (expected, held) = (said(), branch.text.read().resident_bytes());
+    branch.derive_again(parent).unwrap();
+    assert!(branch.text.read().resident_bytes() < held / 20);
+    assert_eq!(said(), expected);
+}
+
+#[test]
+fn a_checkpoint_of_another_history_is_not_used() {
+    let (mut saved, mut other) = (filled(100), filled(100));
+    write_one(&mut saved, memory(100, 1));
+    saved.checkpoint();
+    (100..103).for_each(|it| write_one(&mut other, memory(it, 2)));
+    other.files = saved.files;
+    assert!(
+        !other
+            .reopen_checkpointed(Verify::AtFirstUse)
+            .has_vector_index
+    );
+}
+
+#[test]
+fn a_failed_checkpoint_keeps_the_files_that_are_in_use_for_the_next() {
+    let (driven, unfailing) = (filled(1_000), filled(1_000));
+    let whole = unfailing.checkpoint();
+    let busy = Busy {
+        files: &driven.files,
+        partition: &driven.partition,
+        commands: Mutex::default(),
+        writes_left: Mutex::new(unfailing.files.names().len() - 1),
+    };
+    assert!(driven.partition.checkpoint(&busy).is_err());
+    assert!(driven.checkpoint() < whole / 4);
+    assert_eq!(
+        answers(&driven.partition).unwrap(),
+        answers(&unfailing.partition).unwrap()
+    );
+}
+
+#[test]
+fn a_read_that_must_not_wait_declines_until_the_pieces_were_read() {
+    let mut driven = filled(300);
+    driven.checkpoint();
+    driven.reopen_checkpointed(Verify::AtFirstUse);
+    let (partition, filter) = (&driven.partition, Filter::parse("label = 'l1'").unwrap());
+    let terms = Vec::from_iter(Terms::of("w1").iter().map(|it| it.0));
+    let query = RecallQuery {
+        filter: Some(&filter),
+        ..RecallQuery::new(&[90.0; 4], 7)
+    };
+    let short = || {
+        (
+            partition.try_keyword_statistics(&terms),
+            partition.recall_within(&query, usize::MAX),
+        )
+    };
+    assert_eq!(
+        (short(), partition.has_damaged_index()),
+        ((None, None), false)
+    );
+    let whole = (
+        Some(partition.keyword_statistics(&terms)),
+        partition.recall(&query).ok(),
+    );
+    assert_eq!(short().0, whole.0);
+    assert!(short().1.is_none_or(|it| Some(it) == whole.1));
+}

@@ -29,18 +29,17 @@ impl TextIndex {
             merged.push(run);
             size += run.size();
         }
-        writer.value(&(self.totals, runs.len() + usize::from(size > 0)));
+        // After a rebuild from the records, all documents are recent.
+        let pieces = size.div_ceil(MERGED_SIZE_MAX);
+        writer.value(&(self.totals, runs.len() + pieces));
         for run in runs {
             let (documents, removed) = run.counts();
             match removed > 0 && (garbage == Garbage::None || removed * REMOVED_SHARE > documents) {
-                true => merge(&[run]).save(writer)?,
+                true => merge(&[run], (0, 1)).save(writer)?,
                 false => run.save(writer)?,
             }
         }
-        match size {
-            0 => Ok(()),
-            _ => merge(&merged).save(writer),
-        }
+        (0..pieces).try_for_each(|piece| merge(&merged, (piece, pieces)).save(writer))
     }
 
     pub fn load(reader: &mut Reader<'_>) -> io::Result<Self> {
@@ -55,23 +54,24 @@ impl TextIndex {
     }
 }
 
-/// The documents that are not removed, layer after layer.
-fn merge(layers: &[&dyn Layer]) -> NewRun {
+/// One of so many equal pieces of each layer, without the removed documents.
+fn merge(layers: &[&dyn Layer], (piece, pieces): (usize, usize)) -> NewRun {
     let (mut run, mut numbers, mut lists) = (NewRun::default(), Vec::new(), Vec::new());
     for (place, layer) in layers.iter().enumerate() {
-        let renumber = |(number, length): (u32, &u32)| {
-            run.documents.push(layer.document(number)?);
-            run.lengths.push(*length);
+        let lengths = layer.lengths();
+        let [first, end] = [piece, piece + 1].map(|it| lengths.len() * it / pieces);
+        let renumber = |number: usize| {
+            run.documents.push(layer.document(number as u32)?);
+            run.lengths.push(lengths[number]);
             Some(run.documents.len() as u32 - 1)
         };
-        numbers.push(Vec::from_iter((0..).zip(layer.lengths()).map(renumber)));
-        lists.extend(
-            layer
-                .lists()
-                .into_iter()
-                .map(|(term, list)| (term, place, list)),
-        );
+        numbers.push((first, Vec::from_iter((first..end).map(renumber))));
+        lists.extend(layer.lists().into_iter().map(|(term, list)| {
+            let before = |number| list.partition_point(|it| (it.document as usize) < number);
+            (term, place, &list[before(first)..before(end)])
+        }));
     }
+    lists.retain(|(.., list)| !list.is_empty());
     lists.sort_unstable_by_key(|(term, place, _)| (*term, *place));
     run.postings
         .reserve_exact(lists.iter().map(|(.., list)| list.len()).sum());
@@ -79,7 +79,8 @@ fn merge(layers: &[&dyn Layer]) -> NewRun {
         let start = run.postings.len();
         for (_, place, list) in of_term {
             run.postings.extend(list.iter().filter_map(|posting| {
-                let document = (*numbers[*place].get(posting.document as usize)?)?;
+                let (first, numbers) = &numbers[*place];
+                let document = numbers[posting.document as usize - first]?;
                 let count = posting.count;
                 Some(Posting { document, count })
             }));

@@ -1,0 +1,199 @@
+"""A large space on one node, beside Qdrant Edge: memory, disk, starts and queries."""
+
+import argparse
+import json
+import os
+import statistics
+import subprocess
+import sys
+import tempfile
+import threading
+import time
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+import engram_graph
+import machine
+import numpy as np
+from measure import Search, in_turns, timed
+from ours import SPACE, WINDOW, Server, write_memories
+from workload import Query, Workload
+
+WORKER = [sys.executable, "-B", str(Path(__file__).with_name("edge_worker.py"))]
+EFFORTS = (32, 48, 64, 96, 128, 192, 256, 384, 512)
+RECALL = 0.95
+ASSOCIATIONS = 5
+# Four of a memory's associations lead to one of so many rows around it, and one anywhere.
+NEIGHBOURHOOD = 1_000
+IDLE_SECONDS = 30
+WRITE_SECONDS = 8
+
+
+def report(what: str, ours: object, theirs: object = "") -> None:
+    print(f"| {what} | {ours} | {theirs} |", flush=True)
+
+
+def write_files(workload: Workload, scratch: Path) -> list[Path]:
+    paths = [scratch / name for name in ("memories.jsonl", "embeddings.npy", "edges.csv")]
+    write_memories(workload, paths[0])
+    np.save(paths[1], workload.vectors)
+    sources = np.repeat(np.arange(workload.size), ASSOCIATIONS)
+    reach = np.where(np.arange(len(sources)) % ASSOCIATIONS, NEIGHBOURHOOD, workload.size)
+    targets = (sources + workload.random.integers(1, reach)) % workload.size
+    with paths[2].open("w") as lines:
+        lines.write("from,to,relation\n")
+        pairs = zip(sources.tolist(), targets.tolist(), strict=True)
+        lines.writelines(f"{source},{target},near\n" for source, target in pairs)
+    return paths
+
+
+def load(server: Server, files: list[Path], create: list[str]) -> tuple[float, float]:
+    """The node's processor time for the memories, and then for the associations."""
+    server.run("space", "create", SPACE, "--dimension=384", "--keywords", *create)
+    server.run("import", SPACE, "--memories", files[0], "--embeddings", files[1])
+    describe = partial(server.run, "space", "describe", SPACE)
+    while describe()["partitions"][0]["replicas"][0]["index_tail"] >= WINDOW:
+        time.sleep(0.5)
+    for_memories = machine.processor_seconds(server.process.pid)
+    server.run("import", SPACE, "--edges", files[2])
+    return for_memories, machine.processor_seconds(server.process.pid) - for_memories
+
+
+class Client:
+    def __init__(self, server: Server, workload: Workload) -> None:
+        self.space = engram_graph.connect(f"http://{server.endpoint}").space(SPACE)
+        self.workload = workload
+
+    def recall(self, effort: int, query: Query) -> list[int]:
+        hits = self.space.recall(query.vector, effort=effort, with_content=False)
+        return [int(hit.id) for hit in hits]
+
+    def calls(self) -> dict[str, Callable[[int], object]]:
+        """Each takes the number of a query."""
+        questions, contents = self.workload.questions, self.workload.contents
+        return {
+            "recall": lambda it: self.recall(0, Query(questions[it], [])),
+            "search": lambda it: self.space.search(contents[it * 97], vector=questions[it]),
+            "spread": lambda it: self.space.spread([str(it * 97)]),
+        }
+
+    def write_until_it_fails(self) -> None:
+        vectors, contents = self.workload.vectors, self.workload.contents
+        with suppress(engram_graph.EngramError):
+            for start in range(0, self.workload.size, 100):
+                rows = range(start, start + 100)
+                memories = [{"id": str(self.workload.size + it), "content": contents[it]} for it in rows]
+                self.space.remember_many(memories, embeddings=-vectors[rows], progress=False)
+
+
+@contextmanager
+def qdrant_edge(directory: Path, before: Sequence[str] = ()) -> Iterator[tuple[int, Any]]:
+    """The process's id, and a search that takes the effort first."""
+    command, pipe = [*before, *WORKER, "serve", str(directory)], subprocess.PIPE
+    with subprocess.Popen(command, stdin=pipe, stdout=pipe, text=True) as process:
+
+        def search(effort: int, queries: list[Query]) -> Any:
+            assert process.stdin and process.stdout
+            asked = [effort, [query.vector.tolist() for query in queries]]
+            print(json.dumps(asked), file=process.stdin, flush=True)
+            return json.loads(process.stdout.readline())
+
+        yield process.pid, search
+
+
+def compare(what: str, client: Client, theirs: Any, cases: tuple[list[Query], list[set[int]]]) -> None:
+    """Both in turns, each at the least effort that reaches the recall."""
+
+    def least(search: Callable[[int], Search]) -> Search:
+        enough = (it for it in EFFORTS if in_turns([search(it)], *cases)[0].recall >= RECALL)
+        return search(next(enough, EFFORTS[-1]))
+
+    ours = least(lambda effort: timed(partial(client.recall, effort)))
+    report(what, *in_turns([ours, least(lambda effort: partial(theirs, effort))], *cases))
+
+
+def seconds(call: Callable[[], object]) -> float:
+    began = time.perf_counter()
+    call()
+    return time.perf_counter() - began
+
+
+def measure_starts(server: Server, workload: Workload) -> None:
+    with server.running():
+        writer = threading.Thread(target=Client(server, workload).write_until_it_fails)
+        writer.start()
+        time.sleep(WRITE_SECONDS)
+        server.process.kill()
+    writer.join()
+    began = time.perf_counter()
+    with server.running():
+        for name, call in Client(server, workload).calls().items():
+            call(0)
+            report(f"First {name} after `kill -9`, s", f"{time.perf_counter() - began:.2f}")
+    get = [str(server.binary), "get", SPACE, "7", f"--local={server.data}"]
+    run = partial(subprocess.run, get, check=True, stdout=subprocess.DEVNULL)
+    report("`get --local`, s", f"{statistics.median(seconds(run) for _ in range(5)):.2f}")
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("binary", type=Path)
+    parser.add_argument("--scale", type=int, default=25, help="multiplies 40,000 memories")
+    parser.add_argument("--queries", type=int, default=100)
+    parser.add_argument("--quantization", help="of the space, instead of the default")
+    parser.add_argument("--limit", action="store_true", help="also serve under a cgroup limit")
+    parser.add_argument("--keep", type=Path, help="a new directory for the data, which stays")
+    options = parser.parse_args()
+    workload = Workload(Path(os.environ["ENGRAM_DATA"]) / "wordnet", options.scale)
+    workload.columns = {it: workload.columns[it] for it in ("created", "owner1000", "archived10")}
+    queries = workload.queries("none", 1, options.queries)
+    cases = (queries, workload.nearest(queries))
+    text_bytes = sum(len(content.encode()) for content in workload.contents)
+    sizes = [round(it / machine.MEBIBYTE) for it in (workload.vectors.nbytes, text_bytes)]
+    print(f"{workload.size} memories: {sizes[0]} MiB of vectors, {sizes[1]} MiB of text\n")
+    print("| | Engram | Qdrant Edge |\n| --- | --- | --- |")
+
+    with tempfile.TemporaryDirectory() as directory:
+        scratch = options.keep or Path(directory)
+        scratch.mkdir(exist_ok=not options.keep)
+        files, shard = write_files(workload, scratch), scratch / "qdrant"
+        loading = subprocess.check_output([*WORKER, "load", str(shard), *map(str, files[:2])])
+        server = Server(options.binary, scratch)
+        with server.running():
+            create = [f"--quantization={options.quantization}"] if options.quantization else []
+            memories, edges = load(server, files, create)
+            report("Processor time to load and index, s", f"{memories:.0f}", f"{float(loading):.0f}")
+            report("Processor time for the associations, s", f"{edges:.0f}")
+            Client(server, workload).calls()["spread"](0)
+            time.sleep(IDLE_SECONDS)
+            anonymous = machine.anonymous_mebibytes(server.process.pid)
+            report("Anonymous memory after the load, MiB", f"{anonymous:.0f}")
+            report("Disk, MiB", *(f"{machine.disk_mebibytes(it):.0f}" for it in (server.data, shard)))
+            report("Of that, checkpoints", f"{machine.disk_mebibytes(server.data / 'cache'):.0f}")
+        with server.running(), qdrant_edge(shard) as (pid, theirs):
+            client = Client(server, workload)
+            compare("Recall p50, ms (recall@10)", client, theirs, cases)
+            for name, call in client.calls().items():
+                times = [seconds(partial(call, it)) for it in range(options.queries)]
+                report(f"Default {name} p50, ms", f"{1_000 * statistics.median(times):.2f}")
+            anonymous_sizes = map(machine.anonymous_mebibytes, (server.process.pid, pid))
+            report("Anonymous memory after a start and queries, MiB", *map(round, anonymous_sizes))
+        measure_starts(server, workload)
+        if options.limit:
+            machine.evict(scratch)
+            half = workload.vectors.nbytes // 2
+            with (
+                machine.memory_limit("engram", half) as before_ours,
+                machine.memory_limit("qdrant", half) as before_theirs,
+                server.running(before=before_ours),
+                qdrant_edge(shard, before_theirs) as (_, theirs),
+            ):
+                what = "Recall p50 in half the vectors' size, ms (recall@10)"
+                compare(what, Client(server, workload), theirs, cases)
+
+
+if __name__ == "__main__":
+    main()
