@@ -140,8 +140,8 @@ impl<'a> Scope<'a> {
             text.strip_suffix(')').and_then(|it| it.split_once('('))
         {
             let factor = match function.rsplit("::").next()? {
-                // The second argument applies only in the simulation.
-                "bound" => return self.evaluate(split_last(arguments, &[", "])?.0),
+                // The second argument applies only in tests or in the simulation.
+                "bound" | "scaled" => return self.evaluate(split_last(arguments, &[", "])?.0),
                 "" | "from_millis" => 1,
                 "from_secs" => 1_000,
                 "from_mins" => 60_000,
