@@ -12,15 +12,17 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from functools import partial
+from http.client import HTTPConnection
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
-import engram_graph
 import machine
 import numpy as np
 from measure import Search, in_turns, timed
 from ours import SPACE, WINDOW, Server, write_memories
 from workload import Query, Workload
+
+import engram_graph
 
 WORKER = [sys.executable, "-B", str(Path(__file__).with_name("edge_worker.py"))]
 EFFORTS = (32, 48, 64, 96, 128, 192, 256, 384, 512)
@@ -30,6 +32,14 @@ ASSOCIATIONS = 5
 NEIGHBOURHOOD = 1_000
 IDLE_SECONDS = 30
 WRITE_SECONDS = 8
+
+Cases = tuple[list[Query], list[set[int]]]
+
+
+class Peer(NamedTuple):
+    pid: int
+    # Takes the effort.
+    search: Callable[[int], Search]
 
 
 def report(what: str, ours: object, theirs: object = "") -> None:
@@ -85,13 +95,18 @@ class Client:
         with suppress(engram_graph.EngramError):
             for start in range(0, self.workload.size, 100):
                 rows = range(start, start + 100)
-                memories = [{"id": str(self.workload.size + it), "content": contents[it]} for it in rows]
+                memories = [
+                    {"id": str(self.workload.size + it), "content": contents[it]} for it in rows
+                ]
                 self.space.remember_many(memories, embeddings=-vectors[rows], progress=False)
 
 
 @contextmanager
-def qdrant_edge(directory: Path, before: Sequence[str] = ()) -> Iterator[tuple[int, Any]]:
-    """The process's id, and a search that takes the effort first."""
+def qdrant_edge(directory: Path, before: Sequence[str] = ()) -> Iterator[list[Peer]]:
+    """Nobody if it was not loaded."""
+    if not directory.exists():
+        yield []
+        return
     command, pipe = [*before, *WORKER, "serve", str(directory)], subprocess.PIPE
     with subprocess.Popen(command, stdin=pipe, stdout=pipe, text=True) as process:
 
@@ -101,18 +116,26 @@ def qdrant_edge(directory: Path, before: Sequence[str] = ()) -> Iterator[tuple[i
             print(json.dumps(asked), file=process.stdin, flush=True)
             return json.loads(process.stdout.readline())
 
-        yield process.pid, search
+        yield [Peer(process.pid, lambda effort: partial(search, effort))]
 
 
-def compare(what: str, client: Client, theirs: Any, cases: tuple[list[Query], list[set[int]]]) -> None:
-    """Both in turns, each at the least effort that reaches the recall."""
+def compare(what: str, client: Client, peers: list[Peer], cases: Cases) -> None:
+    """All in turns, each at the least effort that reaches the recall."""
 
     def least(search: Callable[[int], Search]) -> Search:
         enough = (it for it in EFFORTS if in_turns([search(it)], *cases)[0].recall >= RECALL)
         return search(next(enough, EFFORTS[-1]))
 
     ours = least(lambda effort: timed(partial(client.recall, effort)))
-    report(what, *in_turns([ours, least(lambda effort: partial(theirs, effort))], *cases))
+    report(what, *in_turns([ours, *(least(peer.search) for peer in peers)], *cases))
+
+
+def metric(server: Server, name: str) -> float:
+    address = json.loads((server.data / "addresses.json").read_text())["http"]
+    connection = HTTPConnection(address)
+    connection.request("GET", "/metrics")
+    lines = connection.getresponse().read().decode().splitlines()
+    return sum(float(line.split()[-1]) for line in lines if line.startswith(f"{name} "))
 
 
 def seconds(call: Callable[[], object]) -> float:
@@ -123,11 +146,10 @@ def seconds(call: Callable[[], object]) -> float:
 
 def measure_starts(server: Server, workload: Workload) -> None:
     with server.running():
-        writer = threading.Thread(target=Client(server, workload).write_until_it_fails)
-        writer.start()
+        # The client goes on retrying for minutes, at an address that the next start does not have.
+        threading.Thread(target=Client(server, workload).write_until_it_fails, daemon=True).start()
         time.sleep(WRITE_SECONDS)
         server.process.kill()
-    writer.join()
     began = time.perf_counter()
     with server.running():
         for name, call in Client(server, workload).calls().items():
@@ -138,6 +160,51 @@ def measure_starts(server: Server, workload: Workload) -> None:
     report("`get --local`, s", f"{statistics.median(seconds(run) for _ in range(5)):.2f}")
 
 
+def measure_load(server: Server, workload: Workload, shard: Path, options: Any) -> None:
+    files, theirs = write_files(workload, server.scratch), []
+    if not options.no_peer:
+        used = subprocess.check_output([*WORKER, "load", str(shard), *map(str, files[:2])])
+        theirs = [round(float(used))]
+    with server.running():
+        create = [f"--quantization={options.quantization}"] if options.quantization else []
+        memories, edges = load(server, files, create)
+        report("Processor time to load and index, s", round(memories), *theirs)
+        report("Processor time for the associations, s", round(edges))
+        Client(server, workload).calls()["spread"](0)
+        time.sleep(IDLE_SECONDS)
+        written = metric(server, "engram_checkpoint_bytes_total") / machine.MEBIBYTE
+        report("Written to checkpoints, MiB", round(written))
+        anonymous = machine.anonymous_mebibytes(server.process.pid)
+        report("Anonymous memory after the load, MiB", round(anonymous))
+        directories = filter(Path.exists, (server.data, shard))
+        report("Disk, MiB", *(round(machine.disk_mebibytes(it)) for it in directories))
+        report("Of that, checkpoints", round(machine.disk_mebibytes(server.data / "cache")))
+
+
+def measure_queries(server: Server, workload: Workload, shard: Path, cases: Cases) -> None:
+    with server.running(), qdrant_edge(shard) as peers:
+        client = Client(server, workload)
+        compare("Recall p50, ms (recall@10)", client, peers, cases)
+        for name, call in client.calls().items():
+            times = [seconds(partial(call, it)) for it in range(len(cases[0]))]
+            report(f"Default {name} p50, ms", f"{1_000 * statistics.median(times):.2f}")
+        sizes = map(machine.anonymous_mebibytes, [server.process.pid, *(it.pid for it in peers)])
+        report("Anonymous memory after a start and queries, MiB", *map(round, sizes))
+
+
+def measure_under_limit(server: Server, workload: Workload, shard: Path, cases: Cases) -> None:
+    machine.evict(server.scratch)
+    half = workload.vectors.nbytes // 2
+    with (
+        machine.memory_limit("engram", half) as before_ours,
+        machine.memory_limit("qdrant", half) as before_theirs,
+        server.running(before=before_ours),
+        qdrant_edge(shard, before_theirs) as peers,
+    ):
+        what = "Recall p50 in half the vectors' size, ms (recall@10)"
+        compare(what, Client(server, workload), peers, cases)
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("binary", type=Path)
@@ -145,6 +212,7 @@ def main() -> None:
     parser.add_argument("--queries", type=int, default=100)
     parser.add_argument("--quantization", help="of the space, instead of the default")
     parser.add_argument("--limit", action="store_true", help="also serve under a cgroup limit")
+    parser.add_argument("--no-peer", action="store_true")
     parser.add_argument("--keep", type=Path, help="a new directory for the data, which stays")
     options = parser.parse_args()
     workload = Workload(Path(os.environ["ENGRAM_DATA"]) / "wordnet", options.scale)
@@ -159,40 +227,12 @@ def main() -> None:
     with tempfile.TemporaryDirectory() as directory:
         scratch = options.keep or Path(directory)
         scratch.mkdir(exist_ok=not options.keep)
-        files, shard = write_files(workload, scratch), scratch / "qdrant"
-        loading = subprocess.check_output([*WORKER, "load", str(shard), *map(str, files[:2])])
-        server = Server(options.binary, scratch)
-        with server.running():
-            create = [f"--quantization={options.quantization}"] if options.quantization else []
-            memories, edges = load(server, files, create)
-            report("Processor time to load and index, s", f"{memories:.0f}", f"{float(loading):.0f}")
-            report("Processor time for the associations, s", f"{edges:.0f}")
-            Client(server, workload).calls()["spread"](0)
-            time.sleep(IDLE_SECONDS)
-            anonymous = machine.anonymous_mebibytes(server.process.pid)
-            report("Anonymous memory after the load, MiB", f"{anonymous:.0f}")
-            report("Disk, MiB", *(f"{machine.disk_mebibytes(it):.0f}" for it in (server.data, shard)))
-            report("Of that, checkpoints", f"{machine.disk_mebibytes(server.data / 'cache'):.0f}")
-        with server.running(), qdrant_edge(shard) as (pid, theirs):
-            client = Client(server, workload)
-            compare("Recall p50, ms (recall@10)", client, theirs, cases)
-            for name, call in client.calls().items():
-                times = [seconds(partial(call, it)) for it in range(options.queries)]
-                report(f"Default {name} p50, ms", f"{1_000 * statistics.median(times):.2f}")
-            anonymous_sizes = map(machine.anonymous_mebibytes, (server.process.pid, pid))
-            report("Anonymous memory after a start and queries, MiB", *map(round, anonymous_sizes))
+        server, shard = Server(options.binary, scratch), scratch / "qdrant"
+        measure_load(server, workload, shard, options)
+        measure_queries(server, workload, shard, cases)
         measure_starts(server, workload)
         if options.limit:
-            machine.evict(scratch)
-            half = workload.vectors.nbytes // 2
-            with (
-                machine.memory_limit("engram", half) as before_ours,
-                machine.memory_limit("qdrant", half) as before_theirs,
-                server.running(before=before_ours),
-                qdrant_edge(shard, before_theirs) as (_, theirs),
-            ):
-                what = "Recall p50 in half the vectors' size, ms (recall@10)"
-                compare(what, Client(server, workload), theirs, cases)
+            measure_under_limit(server, workload, shard, cases)
 
 
 if __name__ == "__main__":
