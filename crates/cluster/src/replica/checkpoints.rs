@@ -10,6 +10,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use engram_core::checkpoint::Files;
+use engram_core::index::{WINDOW_DIVISOR, WINDOW_SLOTS_MAX};
 use engram_core::partition::Partition;
 use engram_core::planted;
 use engram_core::types::{PartitionId, Sequence};
@@ -75,6 +76,13 @@ impl Waiting {
     }
 }
 
+/// One full window of links is saved too: short commands in local mode would otherwise link it again and again.
+fn pays_at_shutdown(changes: u64, memories: u64, has_linked: bool) -> bool {
+    let window = u64::from(WINDOW_SLOTS_MAX);
+    let has_full_windows = memories >= window * u64::from(WINDOW_DIVISOR);
+    changes >= UNSAVED_CHANGES_MIN || has_linked && has_full_windows && changes >= window
+}
+
 /// Runs until the registry is gone.
 pub async fn run(registry: Weak<Shared>) {
     let (mut waiting, mut next_sweep) = (BTreeMap::<PartitionId, Waiting>::new(), Duration::ZERO);
@@ -114,8 +122,16 @@ impl Shared {
 
     /// Blocks. Saves all partitions for which that pays.
     pub(super) fn save_all(&self) {
-        for partition in self.with_unsaved_changes() {
-            self.save(&partition);
+        for (_, partition) in self.all() {
+            let has_linked = self.has_linked.load(Ordering::Relaxed);
+            if pays_at_shutdown(
+                partition.unsaved_changes(),
+                partition.summary().memories,
+                has_linked,
+            ) {
+                self.files
+                    .with_open(&partition, |files| self.write(&partition, files));
+            }
         }
     }
 
@@ -263,5 +279,11 @@ mod tests {
         );
         assert_eq!(due_at(false, |_| UNSAVED_CHANGES_MIN), Some(WAIT.as_secs()));
         assert_eq!(due_at(true, |_| UNSAVED_CHANGES_MAX), Some(WAIT.as_secs()));
+    }
+
+    #[test]
+    fn one_linked_window_of_a_large_partition_outlasts_a_shutdown() {
+        assert!(pays_at_shutdown(WINDOW_SLOTS_MAX.into(), 1_000_000, true));
+        assert!(!pays_at_shutdown(5, 1_000_000, true));
     }
 }

@@ -17,6 +17,9 @@ use super::{Shared, checkpoints};
 /// A worker looks for jobs at least so often: the pause of one that lost a race, and how late it may see that
 /// walks want the edges as arrays, or that those are out of date.
 const IDLE_PAUSE: Duration = Duration::from_secs(2);
+/// After a start, linking waits so long unless an entry is applied. A short read in local mode ends before that, and
+/// would otherwise wait at its exit for a window that an earlier process has left.
+pub(super) const FIRST_LINK_DELAY: Duration = Duration::from_secs(1);
 
 pub fn start(shared: &Arc<Shared>) {
     for _ in 0..shared.hands.steady() {
@@ -64,6 +67,10 @@ fn run_one(shared: &Shared) -> bool {
         .any(|(_, partition)| make_arrays(shared, partition))
     {
         return true;
+    }
+    let is_starting = shared.seams.clock.monotonic() < shared.started + FIRST_LINK_DELAY;
+    if is_starting && !shared.has_applied.load(Ordering::Relaxed) {
+        return false;
     }
     let mut waiting: Vec<(u64, Arc<Partition>)> = all
         .into_iter()

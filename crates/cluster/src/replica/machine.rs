@@ -314,6 +314,7 @@ impl DataMachine {
 
     /// Wakes the watchers and the index jobs of a partition that has applied a command.
     fn wake_waiters(&self, partition: PartitionId) {
+        self.shared.has_applied.store(true, Ordering::Relaxed);
         self.shared.advances.announce(partition);
         let open = self.shared.get(partition);
         if open.is_some_and(|open| open.has_jobs()) {

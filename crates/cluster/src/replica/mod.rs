@@ -28,6 +28,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use engram_core::command::OverlayDelta;
 use engram_core::keys;
@@ -89,6 +90,8 @@ struct Shared {
     hands: Hands,
     /// Where writers wait for linking.
     gate: LinkGate,
+    started: Duration,
+    has_applied: AtomicBool,
     has_linked: AtomicBool,
     cleared: Cleared,
     abandoned: Abandoned,
@@ -113,6 +116,8 @@ impl Replicas {
         let shared = Arc::new(Shared {
             hands: Hands::new(seams.tasks.cores()),
             reads: seams.release(),
+            started: seams.clock.monotonic(),
+            has_applied: AtomicBool::new(false),
             files: Directory::new(Arc::clone(&seams.disk), Arc::clone(&storage), data_dir),
             residency: Default::default(),
             is_reopening: AtomicBool::new(false),

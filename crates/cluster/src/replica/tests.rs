@@ -306,6 +306,17 @@ async fn jobs_are_run_and_their_links_are_there_after_a_restart() {
     );
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_start_without_entries_links_only_after_a_delay() {
+    let node = Node::new();
+    node.apply(FIRST, &create());
+    (1..50).for_each(|counter| drop(node.apply(FIRST, &remember(counter))));
+    let node = node.restart();
+    node.until_linked(FIRST).await;
+    let since_start = node.seams.clock.monotonic() - node.replicas.shared.started;
+    assert!(since_start >= super::jobs::FIRST_LINK_DELAY);
+}
+
 /// Nobody links, and a writer is refused; somebody does, and it goes on.
 #[tokio::test]
 async fn writers_wait_while_linking_lags() {

@@ -102,18 +102,19 @@ impl Journal {
         };
         let attributes = run.clone().flat_map(|it| it.attributes);
         let attributes = attributes.filter(|it| it.before != it.after);
-        let text = run.clone().flat_map(|it| it.text);
         let hashes = |of: fn(Effects<'a>) -> &'a [MemoryHash]| {
             let mut hashes = Vec::from_iter(run.clone().flat_map(of).copied());
             hashes.dedup();
             hashes
         };
+        let notes = takes_notes.then(|| [hashes(|it| it.touched), hashes(|it| it.targets)]);
+        let text = run.flat_map(|it| it.text);
         let entry = Entry {
             before,
             after,
             attributes: attributes.map(|it| (it.hash, it.before.as_ref())).collect(),
             text: text.map(|it| (it.hash, it.before.as_ref())).collect(),
-            notes: takes_notes.then(|| [hashes(|it| it.touched), hashes(|it| it.targets)]),
+            notes,
         };
         let notes: usize = entry.notes.iter().flatten().map(Vec::len).sum();
         let bytes = keys::encode(&entry);
