@@ -113,13 +113,13 @@ fn a_removed_memory_leaves_no_term_and_no_key() {
 #[test]
 fn a_common_term_beside_a_rare_one_is_not_read() {
     let mut index = TextIndex::default();
-    for number in 0..350 {
+    for number in 0..300 {
         let words: &[u8] = if number % 50 == 0 { &[1, 2] } else { &[1, 3] };
         index.insert(hash(number), &indexed(words));
     }
     let (index, asked) = (saved(&index, Garbage::None).0, indexed(&[1, 2]).text.terms);
     let terms = Vec::from_iter(asked.iter().map(|(term, _)| term));
-    let query = KeywordQuery::weighted(&asked, &index.statistics(&terms, 350));
+    let query = KeywordQuery::weighted(&asked, &index.statistics(&terms, 300));
 
     struct CutShort<'a>(&'a Run, Vec<u32>);
     impl Layer for CutShort<'_> {
@@ -137,7 +137,7 @@ fn a_common_term_beside_a_rare_one_is_not_read() {
         }
     }
     // The lengths end behind the last document with the rare term: scoring a later one would panic.
-    let layer = CutShort(&index.runs[0], index.runs[0].lengths()[..301].to_vec());
+    let layer = CutShort(&index.runs[0], index.runs[0].lengths()[..251].to_vec());
     let mut top = Top::new(&query, 3, &|_| Ok(true));
     top.search(&layer).unwrap();
     assert_eq!(top.finish(), index.best(&query, 3, |_| Ok(true)).unwrap());
