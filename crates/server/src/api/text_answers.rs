@@ -21,7 +21,7 @@ const TERM_STEPS: usize = 200;
 impl PartitionRead for TextQuery {
     fn answer(&self, partition: &Partition) -> Result<TextAnswer, Refusal> {
         let filter = parse_filter(&self.filter)?;
-        // A branch without its index caches no vectors, and its parent has most of them.
+        // A vector that the cache misses is only embedded again, so that lookup need not wait.
         if !matches!(self.query, Some(Query::Cached(_))) {
             partition.prepare_text()?;
         }
