@@ -297,16 +297,19 @@ bench-spread-cluster: release ## spreads through three real nodes, and one: targ
 	@$(BUILD_RELEASE) --bin spread_cluster
 	@scripts/bench_spread_cluster.py $(RELEASE) $(ARGS)
 
-bench-index: bootstrap ## the vector index beside hnswlib, usearch, faiss and hnsw_rs (ENGRAM_DATA=directory that holds wordnet/)
+bench-index: bootstrap ## the vector index beside hnswlib, usearch, faiss, SymphonyQG and hnsw_rs (ENGRAM_DATA=directory that holds wordnet/)
 	@scripts/bench-index.sh $(ARGS)
 
 bench-filter: release ## filtered recall beside pgvector and Qdrant Edge (ENGRAM_DATA=directory that holds wordnet/, ARGS="--scale 10 --no-peers")
 	@$(BUILD_RELEASE) --bin filter_local
 	@scripts/bench-filter.sh $(RELEASE) $(ARGS)
 
-.PHONY: bench-large
+.PHONY: bench-large bench-spaces
+bench-spaces: $(if $(BINARY),,release) ## 100,000 small spaces on one node: memory, starts, first queries (ENGRAM_DATA=directory that holds wordnet/, ARGS="--spaces N")
+	@benches/large/run.sh spaces $(or $(BINARY),$(RELEASE)/engram) $(ARGS)
+
 bench-large: $(if $(BINARY),,release) ## a million memories beside Qdrant Edge: memory, disk, starts, queries (ENGRAM_DATA=directory that holds wordnet/, ARGS="--scale 3 --limit")
-	@benches/large/run.sh $(or $(BINARY),$(RELEASE)/engram) $(ARGS)
+	@benches/large/run.sh large $(or $(BINARY),$(RELEASE)/engram) $(ARGS)
 
 .PHONY: check-code-precision
 check-code-precision: bootstrap ## resolved calls against jedi, and against rust-analyzer (ARGS="--rust-analyzer PROGRAM")

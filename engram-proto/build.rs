@@ -8,6 +8,7 @@ const FILES: &[&str] = &[
     "engram/v1/disks.proto",
     "engram/v1/edits.proto",
     "engram/v1/history.proto",
+    "engram/v1/indexes.proto",
     "engram/v1/lookup.proto",
     "engram/v1/recovery.proto",
     "engram/v1/splits.proto",

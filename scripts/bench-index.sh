@@ -30,6 +30,7 @@ if [ ! -x "$venv/bin/python" ]; then
   # It comes as source alone: a small C++ extension, which its build compiles for this CPU.
   "$venv/bin/pip" install --quiet --no-build-isolation --no-deps hnswlib
 fi
+"$venv/bin/pip" install --quiet --only-binary :all: rabitqlib
 
 bench() {
   ${QUIET:-} "$venv/bin/python" scripts/bench_index.py "$@" --out "$out" \

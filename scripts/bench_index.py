@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Engram's vector index beside hnswlib, usearch, faiss and hnsw_rs: `make bench-index`.
+"""Engram's vector index beside hnswlib, usearch, faiss, SymphonyQG and hnsw_rs: `make bench-index`.
 
 Each index lives in a process of its own (a worker) and does only what it is told, so that all take turns
 on the same data, in rounds, and none is measured while another works. Rates are queries per second of
@@ -10,7 +10,7 @@ processor time of one thread; the median of the rounds. Writes a JSON file, a ta
     bench_index.py report --out DIR                               table and plots from what was measured
 
 `--data` is a directory that holds wordnet/ (real, 384 dimensions). `--set synthetic` makes clusters of 768
-dimensions from a seed instead and needs no data. hnswlib, usearch, faiss-cpu and numpy come from PyPI.
+dimensions from a seed instead and needs no data. hnswlib, usearch, faiss-cpu, rabitqlib and numpy come from PyPI.
 """
 
 import argparse
@@ -34,8 +34,8 @@ SYNTHETIC_DIMENSION = 768
 CLUSTERS = 400
 SEED = 20_261_126
 
-PEERS = ["hnswlib", "usearch", "faiss", "faiss-sq8", "hnsw_rs"]
-SUBJECTS = ["engram", "engram-int8", *PEERS]
+PEERS = ["hnswlib", "usearch", "faiss", "faiss-sq8", "symphonyqg", "hnsw_rs"]
+SUBJECTS = ["engram", "engram-int8", "engram-int4", *PEERS]
 
 
 # --- data ---------------------------------------------------------------------------------------
@@ -160,7 +160,21 @@ class FaissSq8(Faiss):
     codes = True
 
 
-CLASSES = {"hnswlib": Hnswlib, "usearch": Usearch, "faiss": Faiss, "faiss-sq8": FaissSq8}
+class SymphonyQg:
+    def build(self, base, threads):
+        from rabitqlib import SymqgIndex
+
+        self.index = SymqgIndex(base.shape[1], max_degree=2 * M, ef_construction=EF_CONSTRUCTION, seed=7)
+        self.index.add(base, num_threads=threads)
+
+    def search(self, queries, effort):
+        return self.index.search(queries, LIMIT, effort, num_threads=1)[0]
+
+    def save(self, path):
+        self.index.save(path)
+
+
+CLASSES = {"hnswlib": Hnswlib, "usearch": Usearch, "faiss": Faiss, "faiss-sq8": FaissSq8, "symphonyqg": SymphonyQg}
 
 
 def resident():
@@ -245,8 +259,8 @@ def command(name, args, paths, dimension):
     flags = ["--base", paths[0], "--queries", paths[1], "--dimension", str(dimension)]
     if name == "engram":
         return [args.engram, *flags]
-    if name == "engram-int8":
-        return [args.engram, *flags, "--quantization", "int8"]
+    if name.startswith("engram-"):
+        return [args.engram, *flags, "--quantization", name.removeprefix("engram-")]
     if name == "hnsw_rs":
         return [args.hnsw_rs, *paths, str(dimension)]
     return [sys.executable, __file__, "work", name, *paths, str(dimension)]
@@ -274,7 +288,7 @@ def conditions():
 def versions():
     import importlib.metadata as metadata
 
-    names = {"hnswlib": "hnswlib", "usearch": "usearch", "faiss": "faiss-cpu"}
+    names = {"hnswlib": "hnswlib", "usearch": "usearch", "faiss": "faiss-cpu", "symphonyqg": "rabitqlib"}
     return {name: metadata.version(package) for name, package in names.items()}
 
 
@@ -400,7 +414,7 @@ def table(result):
     return "\n".join(lines)
 
 
-COLOURS = ["#0b6e4f", "#6bbf59", "#c1121f", "#f4a261", "#1d3557", "#457b9d", "#7b2cbf"]
+COLOURS = ["#0b6e4f", "#6bbf59", "#c1121f", "#f4a261", "#1d3557", "#457b9d", "#7b2cbf", "#8d6e63", "#222222"]
 
 
 def plot(result):

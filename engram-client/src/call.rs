@@ -118,7 +118,10 @@ macro_rules! send_read {
         let sent = $space.client.call(
             $call,
             |_| $request.clone(),
-            |channel, request| async move { $service(channel).$method(request).await },
+            |channel, request| {
+                let remote = |request| async move { $service(channel).$method(request).await };
+                $space.client.inner.read(request, remote)
+            },
         );
         let answer = sent.await?;
         $space.client.absorb(answer.token.as_ref());
@@ -418,7 +421,26 @@ impl Client {
 }
 
 impl Inner {
-    /// One attempt. In local mode HTTP/2 and its tasks would take longer than a recall among few memories.
+    /// One attempt. In local mode gRPC would take longer than a read of few memories.
+    pub(crate) async fn read<Q: Send + 'static, R: 'static, F>(
+        &self,
+        request: Request<Q>,
+        remote: impl FnOnce(Request<Q>) -> F,
+    ) -> Result<Response<R>, Status>
+    where
+        F: Future<Output = Result<Response<R>, Status>>,
+    {
+        let Some(node) = self.source.direct() else {
+            return Box::pin(remote(request)).await;
+        };
+        let (metadata, extensions, message) = request.into_parts();
+        let head = Request::from_parts(metadata, extensions, ());
+        let answer = node.read(head, Box::new(message)).await?.downcast();
+        let answer = answer.map_err(|_| Status::internal("the response has the wrong type"))?;
+        Ok(Response::new(*answer))
+    }
+
+    /// One attempt over gRPC, without a connection where the machine offers that.
     pub(crate) async fn recall(
         &self,
         channel: Channel,

@@ -35,6 +35,7 @@ mod error;
 pub mod files;
 mod history;
 mod import;
+mod indexes;
 mod load;
 mod lookup;
 mod machine;
@@ -63,6 +64,8 @@ pub use error::{Error, ErrorKind, Outcome};
 pub use history::{DiffStream, WatchStream};
 pub use import::{BatchReport, Importer};
 pub use load::BulkLoad;
+#[doc(hidden)]
+pub use machine::{AnyMessage, Direct};
 pub use machine::{Connecting, Connection, InProcess, Machine};
 pub use memories::SpaceClient;
 pub use purges::Purges;

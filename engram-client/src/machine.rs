@@ -7,15 +7,18 @@
     reason = "the client runs inside other programs; they bring a tokio runtime, not seams"
 )]
 
+use std::any::Any;
 use std::convert::Infallible;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::Instant;
 use tonic::body::Body;
+use tonic::{Request, Status};
 use tower::util::BoxCloneSyncService;
 
 /// A byte stream to a node.
@@ -29,6 +32,20 @@ pub type Connecting =
 /// The gRPC services of a node in this process.
 pub type InProcess = BoxCloneSyncService<http::Request<Body>, http::Response<Body>, Infallible>;
 
+/// A message of `engram.v1`.
+#[doc(hidden)]
+pub type AnyMessage = Box<dyn Any + Send>;
+
+/// The reads of a node in this process, which take and return messages as they are.
+#[doc(hidden)]
+pub trait Direct: Send + Sync {
+    fn read(
+        &self,
+        head: Request<()>,
+        message: AnyMessage,
+    ) -> BoxFuture<'_, Result<AnyMessage, Status>>;
+}
+
 /// The machine that a client runs on, where it is not the real one.
 pub trait Machine: Send + Sync + 'static {
     /// Milliseconds since the Unix epoch.
@@ -38,6 +55,11 @@ pub trait Machine: Send + Sync + 'static {
     fn connect(&self, address: &str) -> Connecting;
     /// The node, while it runs in this process. Recalls then use no connection.
     fn in_process(&self) -> Option<InProcess> {
+        None
+    }
+    /// As [`Self::in_process`], for all unary reads and without gRPC.
+    #[doc(hidden)]
+    fn direct(&self) -> Option<Arc<dyn Direct>> {
         None
     }
 }
@@ -58,6 +80,10 @@ impl Source {
 
     pub(crate) fn in_process(&self) -> Option<InProcess> {
         self.0.as_ref()?.in_process()
+    }
+
+    pub(crate) fn direct(&self) -> Option<Arc<dyn Direct>> {
+        self.0.as_ref()?.direct()
     }
 
     /// A UUIDv7: 16 bytes that order roughly by the time of their making.

@@ -181,6 +181,9 @@ impl SpaceClient {
     /// # Errors
     /// See [`Error`].
     pub async fn get_with(&self, mut request: v1::GetRequest) -> Result<v1::GetResponse, Error> {
+        if self.client.inner.source.direct().is_some() {
+            return send_read!(self, request, Call::read("get", Route::Any), memories.get);
+        }
         request.space.clone_from(&self.name);
         request.token = self.session_for(request.token, request.consistency);
         let route = match request.ids.as_slice() {
@@ -262,7 +265,10 @@ impl SpaceClient {
             .call(
                 call,
                 |_| request.clone(),
-                |channel, request| self.client.inner.recall(channel, request),
+                |channel, request| {
+                    let inner = &self.client.inner;
+                    inner.read(request, |request| inner.recall(channel, request))
+                },
             )
             .await?;
         self.client.absorb(answer.token.as_ref());

@@ -619,6 +619,11 @@ pub const REGISTRY: &[Bug] = &[
         "who rests has a leader",
     ),
     bug(
+        "switch-keeps-old-codes",
+        "the generation that a switch of codes begins has the former codes until its replica restarts",
+        "digests: the replicas link it differently",
+    ),
+    bug(
         "sync-conflict-overwrites",
         "the hub accepts a version that is concurrent with its own",
         "sync: a write is lost although no rule chose the other side",

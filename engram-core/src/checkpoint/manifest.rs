@@ -11,7 +11,7 @@ use super::segment::name_of;
 use super::{Block, Files, Health, Part, Segment, ensure, scaled};
 
 pub(crate) const MANIFEST: &str = "manifest";
-const MAGIC: &[u8; 4] = b"EGCP";
+const MAGIC: &[u8; 4] = b"EGC2";
 /// Raise it when the layout of anything in the files changes. Builds with small pieces have a format of their own.
 const FORMAT: u32 = scaled(1, 1_001) as u32;
 

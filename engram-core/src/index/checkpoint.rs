@@ -6,14 +6,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::graph::Graph;
 use super::rebuild::{Deaths, Vectors, feed, worth_loading};
-use super::snapshot::encode_shape;
 use super::{Generation, IndexShape, PartitionIndex, VectorId};
 use crate::checkpoint::{Garbage, Part, Writer, ensure};
-use crate::types::Sequence;
+use crate::types::{IndexParameters, Metric, Sequence};
 
 /// The generations at one command, each with its slots.
 pub(crate) struct PinnedIndex {
-    shape: IndexShape,
     graphs: Vec<(Arc<Graph>, u32)>,
 }
 
@@ -43,12 +41,12 @@ impl PinnedIndex {
     ) -> io::Result<SavedIndex> {
         let (mut parts, mut deaths, mut graphs) = (Vec::new(), Vec::new(), Vec::new());
         for (graph, slots) in self.graphs.into_iter().filter(|(_, slots)| *slots > 0) {
-            writer.value(&(describe(self.shape), graph.generation.number));
+            writer.value(&(describe(graph.shape), graph.generation.number));
             deaths.extend(graph.save(writer, slots, deleted_upto)?);
             let part = writer.finish(garbage)?;
             let mut reader = part.reader();
-            reader.value::<(Vec<u8>, u64)>()?;
-            let saved = Graph::load(&mut reader, graph.generation.clone(), self.shape)?;
+            reader.value::<(Description, u64)>()?;
+            let saved = Graph::load(&mut reader, graph.generation.clone(), graph.shape)?;
             saved.catch_up(&graph);
             graphs.push((graph, Arc::new(saved)));
             parts.push(part);
@@ -67,13 +65,28 @@ impl SavedIndex {
     }
 }
 
-/// Unlike a snapshot of the links, a checkpoint depends on where the full vectors are.
-fn describe(shape: IndexShape) -> Vec<u8> {
-    [
-        encode_shape(shape),
-        vec![shape.parameters.quantization as u8],
-    ]
-    .concat()
+type Description = (IndexParameters, u32, Metric);
+
+fn describe(shape: IndexShape) -> Description {
+    (shape.parameters, shape.dimension, shape.metric)
+}
+
+/// The shape of a saved generation, which may be older than a switch of codes.
+fn shape_of(described: Description, newest: IndexShape) -> io::Result<IndexShape> {
+    let parameters = IndexParameters {
+        algorithm: described.0.algorithm,
+        quantization: described.0.quantization,
+        ..newest.parameters
+    };
+    let shape = IndexShape {
+        parameters,
+        ..newest
+    };
+    ensure(
+        described == describe(shape),
+        "parameters, dimension or metric differ",
+    )?;
+    Ok(shape)
 }
 
 impl PartitionIndex {
@@ -97,7 +110,6 @@ impl PartitionIndex {
     pub(crate) fn pin(&self) -> PinnedIndex {
         let graphs = self.graphs.load();
         PinnedIndex {
-            shape: self.shape,
             graphs: (graphs.iter().map(|it| (Arc::clone(it), it.published()))).collect(),
         }
     }
@@ -127,12 +139,16 @@ impl PartitionIndex {
     ) -> io::Result<(Self, u64)> {
         let mut readers = Vec::new();
         for mut reader in parts.iter().map(Part::reader) {
-            let (described, number): (Vec<u8>, u64) = reader.value()?;
+            let (described, number): (Description, u64) = reader.value()?;
+            let is_newest = stored
+                .generations
+                .last()
+                .is_some_and(|it| it.number == number);
             ensure(
-                described == describe(shape),
-                "parameters, dimension or metric differ",
+                !is_newest || described == describe(shape),
+                "the codes differ",
             )?;
-            readers.push((number, reader));
+            readers.push((number, (reader, shape_of(described, shape)?)));
         }
         let known = Vec::from_iter(readers.iter().map(|(number, _)| *number));
         let is_kept = stored
@@ -146,8 +162,8 @@ impl PartitionIndex {
                 .iter_mut()
                 .find(|(number, _)| *number == generation.number)
             {
-                Some((_, reader)) => {
-                    let graph = Graph::load(reader, generation, shape)?;
+                Some((_, (reader, shape))) => {
+                    let graph = Graph::load(reader, generation, *shape)?;
                     graphs.first().inspect(|serving| graph.fill_from(serving));
                     graph
                 }
@@ -164,6 +180,6 @@ impl PartitionIndex {
         drop(vectors);
         let is_whole = graphs.iter().all(|it| wanted(it) == stored.next_vector);
         ensure(is_whole, "the stored vectors do not continue it")?;
-        Ok((Self::from_graphs(shape, graphs, applied), read))
+        Ok((Self::from_graphs(graphs, applied), read))
     }
 }

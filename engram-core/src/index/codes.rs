@@ -1,14 +1,13 @@
 //! Vectors as codes of one byte for each component.
 //!
-//! A unit vector is turned by a fixed rotation, after which its components are of like size
-//! whatever the model that made it, and cut off at a fixed bound. Nothing is learned from data:
-//! what a code is does not depend on what came before. The rotation is additions, subtractions and
-//! products of f32 in one order, so all CPUs agree on every code.
+//! A unit vector is turned by the fixed [`Rotation`], and cut off at a fixed bound. Nothing is learned
+//! from data: what a code is does not depend on what came before.
 //!
 //! A row of codes holds the components biased by 128 and, unless all vectors are of unit length, a
 //! line with the two numbers that give it its length back.
 
 use super::IndexShape;
+use super::rotation::Rotation;
 use crate::kernel::{Distance, Kernel, LANES, Row, Rows, Signed, biased, padded_len, unbiased};
 use crate::types::Metric;
 
@@ -18,69 +17,6 @@ use crate::types::Metric;
 const BOUND: f32 = 4.0;
 /// The code of the bound.
 const CODE_MAX: f32 = 127.0;
-/// Where the signs of the rotation come from: the fractional digits of the golden ratio.
-const SIGN_SEED: u64 = 0x9E37_79B9_7F4A_7C15;
-
-/// The rotation: signs, then a Hadamard transform of the first components; signs, then one of the
-/// last. Each takes the greatest power of two of them, so together they reach all.
-struct Rotation {
-    signs: [Vec<f32>; 2],
-    width: usize,
-    /// Makes a transform keep lengths.
-    scale: f32,
-}
-
-impl Rotation {
-    fn new(dimension: usize) -> Self {
-        let mut state = SIGN_SEED;
-        let mut sign = || {
-            // Splitmix64.
-            state = state.wrapping_add(SIGN_SEED);
-            let mut mixed = state;
-            mixed = (mixed ^ mixed >> 30).wrapping_mul(0xBF58_476D_1CE4_E5B9);
-            mixed = (mixed ^ mixed >> 27).wrapping_mul(0x94D0_49BB_1331_11EB);
-            if (mixed ^ mixed >> 31) >> 63 == 0 {
-                1.0
-            } else {
-                -1.0
-            }
-        };
-        let width = 1 << dimension.ilog2();
-        let mut signs = || (0..dimension).map(|_| sign()).collect();
-        Self {
-            signs: [signs(), signs()],
-            width,
-            scale: 1.0 / (width as f32).sqrt(),
-        }
-    }
-
-    fn turn(&self, components: &mut [f32]) {
-        let last = components.len() - self.width;
-        for (signs, start) in self.signs.iter().zip([0, last]) {
-            for (component, sign) in components.iter_mut().zip(signs) {
-                *component *= sign;
-            }
-            let part = &mut components[start..start + self.width];
-            transform(part);
-            part.iter_mut()
-                .for_each(|component| *component *= self.scale);
-        }
-    }
-}
-
-/// The Walsh-Hadamard transform, without a scale.
-fn transform(part: &mut [f32]) {
-    let mut half = 1;
-    while half < part.len() {
-        for pair in part.chunks_exact_mut(2 * half) {
-            let (low, high) = pair.split_at_mut(half);
-            for (low, high) in low.iter_mut().zip(high) {
-                (*low, *high) = (*low + *high, *low - *high);
-            }
-        }
-        half *= 2;
-    }
-}
 
 /// What a code stands for: components are `scale` times their codes.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -93,8 +29,8 @@ struct Terms {
 /// Where codes are made.
 #[derive(Default)]
 pub(super) struct CodeBuffer {
-    unit: Row,
-    codes: Row<i8>,
+    pub(super) unit: Row,
+    pub(super) codes: Row<i8>,
 }
 
 impl CodeBuffer {
@@ -172,7 +108,7 @@ impl Codes {
         }
     }
 
-    fn store(&self, row: &[f32]) -> Vec<u8> {
+    pub(super) fn store(&self, row: &[f32]) -> Vec<u8> {
         let mut buffer = CodeBuffer::default();
         let terms = self.encode(row, &mut buffer);
         let mut stored: Vec<u8> = buffer.codes.iter().map(|code| biased(*code)).collect();
@@ -182,19 +118,6 @@ impl Codes {
             stored.resize(self.rows.lanes(), 0);
         }
         stored
-    }
-
-    pub(super) fn push(&self, row: &[f32]) {
-        self.rows.push(&self.store(row));
-    }
-
-    pub(super) fn push_base(&self, row: &[f32]) {
-        self.rows.push_base(&self.store(row));
-    }
-
-    /// Adds the next slot of the base, whose codes another generation has.
-    pub(super) fn copy_base(&self, other: &Self, slot: u32) {
-        self.rows.push_base(other.rows.row(slot));
     }
 
     /// A query, to be compared with slots; `buffer` holds its codes.
@@ -279,40 +202,13 @@ impl Codes {
         let each = slots.iter().zip(dots.iter());
         found.extend(each.map(|(slot, dot)| self.distance(probe, *slot, *dot)));
     }
-
-    pub(super) fn prefetch(&self, slot: u32) {
-        self.rows.prefetch(slot);
-    }
-
-    pub(super) fn are_copies(&self, a: u32, b: u32) -> bool {
-        self.rows.row(a) == self.rows.row(b)
-    }
-
-    pub(super) fn base_len(&self) -> u32 {
-        self.rows.base_len()
-    }
-
-    pub(super) fn bytes(&self) -> usize {
-        self.rows.bytes()
-    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::index::rotation::tests::numbers;
     use crate::types::IndexParameters;
-
-    /// Numbers in [-1, 1) that any language can make again: a 32-bit xorshift.
-    fn numbers(count: usize) -> Vec<f32> {
-        let mut state = 0x9E37_79B9_u32;
-        let mut next = || {
-            state ^= state << 13;
-            state ^= state >> 17;
-            state ^= state << 5;
-            (state >> 8) as f32 / (1 << 23) as f32 - 1.0
-        };
-        (0..count).map(|_| next()).collect()
-    }
 
     fn codes(dimension: usize, metric: Metric) -> Codes {
         let shape = IndexShape::new(IndexParameters::new(1), dimension as u32, metric);
@@ -337,28 +233,6 @@ mod tests {
         }
     }
 
-    /// A rotation keeps lengths and angles, of any dimension.
-    #[test]
-    fn turning_keeps_products() {
-        for dimension in [1, 2, 3, 16, 63, 100, 384, 768] {
-            let rotation = Rotation::new(dimension);
-            let (mut a, mut b) = (numbers(dimension), numbers(dimension));
-            b.reverse();
-            let dot = |a: &[f32], b: &[f32]| -> f64 {
-                a.iter()
-                    .zip(b)
-                    .map(|(a, b)| f64::from(*a) * f64::from(*b))
-                    .sum()
-            };
-            let before = (dot(&a, &a), dot(&a, &b));
-            rotation.turn(&mut a);
-            rotation.turn(&mut b);
-            let scale = before.0 * 1e-5;
-            assert!((dot(&a, &a) - before.0).abs() < scale, "{dimension}");
-            assert!((dot(&a, &b) - before.1).abs() < scale, "{dimension}");
-        }
-    }
-
     /// One component holds it all: it is spread, not cut off.
     #[test]
     fn a_spike_fits() {
@@ -374,7 +248,7 @@ mod tests {
         for metric in [Metric::Cosine, Metric::Dot, Metric::L2] {
             let codes = codes(100, metric);
             let row: Vec<f32> = numbers(100).iter().map(|lane| lane * 3.0).collect();
-            codes.push(&Row::new(&row));
+            codes.rows.push(&codes.store(&Row::new(&row)));
             let (mut stored, mut asked) = (CodeBuffer::default(), CodeBuffer::default());
             let stored = codes.probe(0, &mut stored);
             let asked = codes.query(&Row::new(&row), &mut asked);

@@ -20,7 +20,7 @@ impl Crew for Alone {
 }
 
 /// What `make` gives for each number below `count`, in order; a crew shares pieces of `size`.
-pub(super) fn gather<T: Send + Sync>(
+pub(crate) fn gather<T: Send + Sync>(
     crew: &dyn Crew,
     count: usize,
     size: usize,

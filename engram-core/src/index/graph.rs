@@ -17,6 +17,7 @@ use super::{
     GENERATION_DEAD_PERCENT, GENERATION_SLOTS_MIN, Generation, IndexShape, SLOTS_MAX,
     TopologyDigest, VectorId, WINDOW_DIVISOR, WINDOW_SLOTS_MAX,
 };
+use crate::kernel::Row;
 use crate::sync::{AtomicU8, AtomicU32, AtomicU64, Mutex, Ordering};
 use crate::types::{MemoryHash, Sequence};
 
@@ -127,12 +128,13 @@ impl Graph {
     }
 
     /// A generation whose base lives in an older one, which has all its vectors: it serves, so the
-    /// jobs of its own base are done. They are copied window by window, by the jobs that link them.
+    /// jobs of its own base are done. They are copied window by window, by the jobs that link them, or read from
+    /// storage if its codes are others.
     ///
     /// # Panics
     /// When the base is not what lives there.
-    pub(super) fn begin(generation: Generation, older: &Arc<Self>) -> Self {
-        let graph = Self::new(generation, older.shape);
+    pub(super) fn begin(generation: Generation, shape: IndexShape, older: &Arc<Self>) -> Self {
+        let graph = Self::new(generation, shape);
         graph.use_stand_ins(older.stand_ins_from().unwrap_or_default());
         let start = graph.generation.start;
         for slot in 0..older.published() {
@@ -150,23 +152,48 @@ impl Graph {
         graph
     }
 
-    /// Brings in the vectors of the base up to slot `end`, and with the last window that lies in
-    /// the base whole, those that no window of it takes.
-    pub(super) fn fill_base(&self, end: u32) {
-        let mut source = self.source.lock();
-        let Some(older) = source.as_ref() else { return };
+    /// Brings in the vectors of the base for the window that ends at `end`. `stored` reads those that the older
+    /// generation has in other codes. Returns false if it does not give one.
+    pub(super) fn fill_base(
+        &self,
+        end: u32,
+        stored: &dyn Fn(VectorId) -> Option<Vec<f32>>,
+    ) -> bool {
         let base = self.generation.base_len() as u32;
+        // The last window that lies in the base also takes what no such window does.
         let end = if window_end(end) > base { base } else { end };
-        for slot in self.vectors.base_len()..end {
+        self.extend_base(end, |older, slot| {
             let id = self.id(slot);
+            if older.shape.parameters.codes() != self.shape.parameters.codes() {
+                let row = stored(id).map(|components| Row::new(&components));
+                return row.map(|row| self.vectors.push_base(&row)).is_some();
+            }
             match older.generation.slot_of(id) {
                 Some(slot) => self.vectors.copy_base(&older.vectors, slot as u32),
                 None => unreachable!("a base holds vector {id}, the generation before does not"),
             }
-        }
-        if self.vectors.base_len() == base {
+            true
+        })
+    }
+
+    /// Brings in the vectors of the base that another copy of this generation has.
+    pub(super) fn fill_base_like(&self, other: &Self) {
+        self.extend_base(other.vectors.base_len(), |_, slot| {
+            self.vectors.copy_base(&other.vectors, slot);
+            true
+        });
+    }
+
+    fn extend_base(&self, end: u32, push: impl Fn(&Self, u32) -> bool) -> bool {
+        let mut source = self.source.lock();
+        let Some(older) = source.as_ref() else {
+            return true;
+        };
+        let is_filled = (self.vectors.base_len()..end).all(|slot| push(older, slot));
+        if u64::from(self.vectors.base_len()) == self.generation.base_len() {
             *source = None;
         }
+        is_filled
     }
 
     /// The same generation, windows and deaths, with no job done.

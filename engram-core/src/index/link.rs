@@ -27,7 +27,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::TopologyDigest;
 use super::beam::{Bounds, Fate, descend, walk};
 use super::codes::CodeBuffer;
 use super::crew::{Crew, gather};
@@ -37,6 +36,7 @@ use super::prune::Chosen;
 use super::scratch::{Scratch, with_scratch};
 use super::stand_in::Scoring;
 use super::vectors::{Measured, Probe};
+use super::{TopologyDigest, VectorId};
 use crate::planted;
 
 /// Members that a thread searches for, and lists that it chooses anew, before it takes more.
@@ -65,6 +65,11 @@ impl Job {
     #[must_use]
     pub fn slots(&self) -> u32 {
         self.window.end - self.window.start
+    }
+
+    /// See [`Graph::fill_base`].
+    pub(crate) fn fill_base(&self, stored: &dyn Fn(VectorId) -> Option<Vec<f32>>) -> bool {
+        self.graph.fill_base(self.window.end, stored)
     }
 }
 
@@ -98,7 +103,10 @@ pub(super) struct List {
 
 /// Computes the links of a job.
 pub(super) fn link(job: &Job, crew: &dyn Crew) -> LinkedWindow {
-    job.graph.fill_base(job.window.end);
+    assert!(
+        job.fill_base(&|_| None),
+        "a job with other codes was not given its vectors"
+    );
     let linking = Linking::new(job);
     let count = linking.members.len();
     let mut found = gather(crew, count, MEMBERS_PER_PIECE, &|member| {

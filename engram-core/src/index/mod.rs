@@ -8,9 +8,9 @@
 //! tells how, ADR 0004 fixes the bytes.
 //!
 //! One role per file: `generation` (the record that fixes slots), `level`, `graph` (one generation
-//! and its `lists`), `vectors` and `codes` (and how far they are apart), `beam` (the walk that queries and links
+//! and its `lists`), `vectors`, `codes` and `nibbles` (and how far they are apart), `rotation`, `beam` (the walk that queries and links
 //! share), `scratch` (what walks need), `link` (what a job computes), `prune`, `crew` (the threads that
-//! compute it), `partition` (the generations of a partition together), `search`, `snapshot`,
+//! compute it), `partition` (the generations of a partition together), `search`, `shortlist`, `snapshot`,
 //! `checkpoint`, `rebuild`, `stand_in` and `stored_links` (what lets a purge delete vectors).
 
 mod beam;
@@ -24,12 +24,15 @@ mod graph;
 mod level;
 mod link;
 mod lists;
+mod nibbles;
 mod order;
 mod partition;
 mod prune;
 mod rebuild;
+mod rotation;
 mod scratch;
 mod search;
+mod shortlist;
 mod snapshot;
 mod stand_in;
 mod stored_links;
@@ -41,6 +44,7 @@ use std::error::Error;
 use std::fmt;
 
 pub(crate) use checkpoint::{PinnedIndex, Stored};
+pub(crate) use crew::gather;
 pub use crew::{Alone, Crew};
 pub use generation::{Generation, GenerationError};
 pub use link::{Job, LinkedWindow};

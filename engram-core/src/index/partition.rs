@@ -18,13 +18,12 @@ use super::{
 };
 use crate::kernel::Row;
 use crate::sync::{AtomicU64, Mutex, Ordering};
-use crate::types::{IndexParameters, Metric, Sequence};
+use crate::types::{IndexCodes, IndexParameters, Metric, Sequence};
 
 /// The index of a partition. One applier calls [`insert`](Self::insert), [`kill`](Self::kill),
 /// [`applied`](Self::applied) and [`begin_generation`](Self::begin_generation) in log order; all
 /// else may be called by anyone at any time.
 pub struct PartitionIndex {
-    pub(super) shape: IndexShape,
     /// Ascending, never empty: the first serves, the last is the log's newest.
     pub(super) graphs: ArcSwap<Vec<Arc<Graph>>>,
     /// Held while `graphs` is replaced.
@@ -52,17 +51,12 @@ impl PartitionIndex {
     /// An empty index, of a generation without a base.
     pub(crate) fn beginning_with(shape: IndexShape, generation: Generation) -> Self {
         let graph = Arc::new(Graph::new(generation, shape));
-        Self::from_graphs(shape, vec![graph], Sequence(0))
+        Self::from_graphs(vec![graph], Sequence(0))
     }
 
-    pub(super) fn from_graphs(
-        shape: IndexShape,
-        graphs: Vec<Arc<Graph>>,
-        applied: Sequence,
-    ) -> Self {
+    pub(super) fn from_graphs(graphs: Vec<Arc<Graph>>, applied: Sequence) -> Self {
         assert!(!graphs.is_empty(), "an index has a generation");
         let index = Self {
-            shape,
             graphs: ArcSwap::from_pointee(graphs),
             replacing: Mutex::new(()),
             committing: Mutex::new(()),
@@ -104,14 +98,14 @@ impl PartitionIndex {
     /// not declared [`applied`](Self::applied) yet, the space's dimension.
     pub fn insert(&self, vector: NewVector<'_>) {
         self.assert_open(vector.sequence);
-        let dimension = self.shape.dimension as usize;
+        let graphs = self.graphs.load_full();
+        let dimension = graphs[0].shape.dimension as usize;
         assert!(
             vector.components.len() == dimension,
             "vector {} has the wrong length",
             vector.id
         );
         let row = Row::new(vector.components);
-        let graphs = self.graphs.load_full();
         let level = graphs[0].level_of(vector.owner);
         for graph in graphs.iter() {
             graph.push(vector.id, &row, level, vector.sequence);
@@ -187,12 +181,26 @@ impl PartitionIndex {
     /// # Panics
     /// When it is not the next generation, or its base is not what lives here.
     pub fn begin_generation(&self, generation: Generation) {
+        self.begin_generation_with(generation, self.newest().shape.parameters);
+    }
+
+    /// As [`Self::begin_generation`]. If the codes change, call [`Job::fill_base`] before each of its jobs.
+    pub(crate) fn begin_generation_with(
+        &self,
+        generation: Generation,
+        parameters: IndexParameters,
+    ) {
+        let serving = self.serving();
+        let shape = IndexShape {
+            parameters,
+            ..serving.shape
+        };
         let number = self.newest().generation.number + 1;
         assert!(
             generation.number == number,
             "generation {number} comes next"
         );
-        let graph = Graph::begin(generation, &self.serving());
+        let graph = Graph::begin(generation, shape, &serving);
         {
             let _replacing = self.replacing.lock();
             let mut graphs = self.graphs.load().to_vec();
@@ -253,7 +261,7 @@ impl PartitionIndex {
             let graphs = self.graphs.load_full();
             let is_same = |it: &&Arc<Graph>| it.generation.number == linked.graph.generation.number;
             let graph = graphs.iter().find(is_same).unwrap_or(&linked.graph);
-            graph.fill_base(linked.end);
+            graph.fill_base_like(&linked.graph);
             let mut progress = graph.progress.lock();
             if progress.digests.len() != linked.number {
                 return;
@@ -419,6 +427,18 @@ impl PartitionIndex {
         (serving.generation.number == number).then_some(serving.generation.start)
     }
 
+    /// The codes that searches go by, and whether a generation with others is to take over.
+    pub(crate) fn codes(&self) -> (IndexCodes, bool) {
+        let graphs = self.graphs.load();
+        let serving = graphs[0].shape.parameters.codes();
+        (
+            serving,
+            graphs
+                .iter()
+                .any(|it| it.shape.parameters.codes() != serving),
+        )
+    }
+
     /// Slots of the serving generation that every search scans.
     #[must_use]
     pub fn tail(&self) -> u32 {
@@ -480,13 +500,16 @@ impl PartitionIndex {
             .sum()
     }
 
-    /// Writes the links of all generations held here. Vectors and deaths are not in it: storage has
+    /// Writes the links of all generations held here that have the newest codes. Vectors and deaths are not in it: storage has
     /// them. Commits wait while their generation's links are copied to memory.
     ///
     /// # Errors
     /// When the sink does not take it.
     pub fn save(&self, sink: &mut dyn std::io::Write) -> Result<(), snapshot::SnapshotError> {
-        snapshot::save(self.shape, &self.graphs.load_full(), sink)
+        let mut graphs = self.graphs.load().to_vec();
+        let shape = graphs[graphs.len() - 1].shape;
+        graphs.retain(|it| it.shape.parameters == shape.parameters);
+        snapshot::save(shape, &graphs, sink)
     }
 
     /// Linked slots of the serving generation: those that walks can reach, and all. Takes long; for checks.

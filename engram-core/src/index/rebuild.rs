@@ -83,8 +83,11 @@ impl PartitionIndex {
         (snapshot, stored): (Option<&mut dyn Read>, Option<&[u8]>),
     ) -> Result<Rebuilt, RebuildError> {
         check_order(&generations)?;
-        let stored = stored.map(|bytes| StoredLinks::read(bytes, shape));
-        let stored = stored.transpose().map_err(SourceError::new)?;
+        let stored = match stored.map(|bytes| StoredLinks::read(bytes, shape)) {
+            // They are of a generation before a switch of codes, which is not built again.
+            Some(Err(SnapshotError::Foreign(_))) => None,
+            stored => stored.transpose().map_err(SourceError::new)?,
+        };
         let position = stored.as_ref().map(|it| it.snapshot.position(shape));
         let position = position.transpose().map_err(SourceError::new)?;
         let mut usage = SnapshotUse::Absent;
@@ -114,7 +117,7 @@ impl PartitionIndex {
             let applied = stored.snapshot.apply(&loaded.graphs, position);
             applied.map_err(SourceError::new)?;
         }
-        let index = Self::from_graphs(shape, loaded.graphs, loaded.applied);
+        let index = Self::from_graphs(loaded.graphs, loaded.applied);
         Ok(Rebuilt {
             index,
             snapshot: usage,

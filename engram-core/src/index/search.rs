@@ -7,9 +7,11 @@ use super::beam::{Bounds, Fate, Walked, descend, walk};
 use super::graph::Graph;
 use super::order::Scored;
 use super::scratch::{Scratch, with_scratch};
+use super::shortlist::{SCAN_DEVIATIONS, Shortlist, WALK_DEVIATIONS};
 use super::stand_in::Scoring;
 use super::vectors::Probe;
 use super::{DEFAULT_EFFORT, Hit, SCAN_LIVE_MAX, VectorId};
+use crate::kernel::Row;
 use crate::types::Metric;
 
 /// A walk that scored so many slots per result that it keeps, or so large a share of the live
@@ -22,7 +24,7 @@ const KEPT_PER_RESULT: usize = 3;
 const SCORED_PER_COVERED: usize = 20;
 /// Slots that a scan scores at once.
 const SCAN_BATCH: usize = 256;
-/// For each result so many of those nearest by their codes are scored again.
+/// For each result so many of those nearest by their int8 codes are scored again.
 const RESCORED_PER_RESULT: usize = 2;
 /// As above, where nothing but codes is in memory and all of them are scanned.
 const RESCORED_OF_SCAN: usize = 4;
@@ -120,11 +122,13 @@ fn walk_and_tail(
         true => ask.limit * RESCORED_PER_RESULT,
         false => ask.limit,
     };
-    let mut nearest = Nearest::new(graph, probe, keep, scratch);
-    let results = scratch.pool.results();
+    let mut nearest = Nearest::new(graph, probe, keep, scratch).within(ask, WALK_DEVIATIONS);
     // The others are in the tail.
-    let found = results.filter(|found| found.slot() < linked).take(keep);
-    nearest.found.extend(found);
+    let found = scratch.pool.results().filter(|found| found.slot() < linked);
+    match &mut nearest.shortlist {
+        Some(shortlist) => found.for_each(|found| shortlist.offer(found, || true)),
+        None => nearest.found.extend(found.take(keep)),
+    }
     nearest.scan(linked, ask, scratch);
     let found = nearest.finish(ask, row, scratch);
     // That may be all that `accept` takes, or all that the walk could come to.
@@ -187,6 +191,8 @@ struct Nearest<'a> {
     probe: Probe<'a>,
     keep: usize,
     found: BinaryHeap<Scored>,
+    /// Takes the place of `found` where the codes bound their error.
+    shortlist: Option<Shortlist<'a>>,
 }
 
 impl<'a> Nearest<'a> {
@@ -196,7 +202,15 @@ impl<'a> Nearest<'a> {
             probe,
             keep,
             found: std::mem::take(&mut scratch.nearest),
+            shortlist: None,
         }
+    }
+
+    fn within(mut self, ask: Ask<'_>, deviations: f32) -> Self {
+        if let Probe::Int4(nibbles, probe) = self.probe {
+            self.shortlist = Some(Shortlist::new(nibbles, probe, ask.limit, deviations));
+        }
+        self
     }
 
     /// Compares with the full vectors where they are in memory, else with the codes.
@@ -208,7 +222,8 @@ impl<'a> Nearest<'a> {
     ) -> Self {
         match graph.vectors.full_query(row) {
             Some(full) => Self::new(graph, full, ask.limit, scratch),
-            None => Self::new(graph, probe, ask.limit * RESCORED_OF_SCAN, scratch),
+            None => Self::new(graph, probe, ask.limit * RESCORED_OF_SCAN, scratch)
+                .within(ask, SCAN_DEVIATIONS),
         }
     }
 
@@ -244,7 +259,9 @@ impl<'a> Nearest<'a> {
         self.graph.vectors.measure(self.probe, batch, measured);
         for (slot, distance) in batch.drain(..).zip(&measured.distances) {
             let found = Scored::new(*distance, slot);
-            if self.found.len() < self.keep {
+            if let Some(shortlist) = &mut self.shortlist {
+                shortlist.offer(found, || confirm(self.graph.id(slot)));
+            } else if self.found.len() < self.keep {
                 self.found
                     .extend(confirm(self.graph.id(slot)).then_some(found));
             } else if let Some(mut worst) = self.found.peek_mut()
@@ -259,8 +276,11 @@ impl<'a> Nearest<'a> {
     /// The answer, nearest first.
     fn finish(self, ask: Ask<'_>, row: &[f32], scratch: &mut Scratch) -> Vec<Hit> {
         let graph = self.graph;
-        let mut found = self.found.into_sorted_vec();
-        if let Probe::Codes(_) = self.probe {
+        let mut found = match self.shortlist {
+            Some(shortlist) => shortlist.finish(graph, ask, row),
+            None => self.found.into_sorted_vec(),
+        };
+        if let Probe::Int8(..) = self.probe {
             rescore(graph, ask, row, &mut found, scratch);
         }
         let hit = |found: &Scored| Hit {
@@ -287,7 +307,7 @@ fn rescore(graph: &Graph, ask: Ask<'_>, row: &[f32], found: &mut [Scored], scrat
         None => {
             measured.distances.clear();
             let distance = |found: &Scored| match (ask.stored)(graph.id(found.slot())) {
-                Some(other) => graph.vectors.distance(row, &other),
+                Some(other) => graph.vectors.distance(row, &Row::new(&other)),
                 None => found.distance(),
             };
             let distances = found.iter().map(distance);

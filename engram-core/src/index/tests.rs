@@ -63,6 +63,11 @@ fn quantized(shape: IndexShape, quantization: Quantization) -> IndexShape {
     }
 }
 
+fn with_int4(mut shape: IndexShape) -> IndexShape {
+    shape.parameters.algorithm = IndexParameters::ALGORITHM_INT4;
+    shape
+}
+
 fn owner(random: &mut impl Rng) -> MemoryHash {
     MemoryHash(random.random())
 }

@@ -4,25 +4,55 @@ use std::io;
 
 use super::IndexShape;
 use super::codes::{CodeBuffer, CodeProbe, Codes};
+use super::nibbles::{NibbleProbe, Nibbles};
 use super::order::Scored;
 use crate::checkpoint::{Reader, Writer};
-use crate::kernel::{Distance, Kernel, Row, Rows, SavedRows, padded_len};
-use crate::types::{Metric, Quantization};
+use crate::kernel::{Distance, Kernel, Rows, SavedRows, padded_len};
+use crate::types::{IndexCodes, Metric};
 
 /// The vectors, by slot. The graph is built and walked with codes where there are any.
 pub(super) struct Vectors {
     kernel: Kernel,
     metric: Metric,
-    codes: Option<Codes>,
+    codes: Option<Coded>,
     /// None where they are in storage alone.
     full: Option<Rows<f32>>,
+}
+
+enum Coded {
+    Int8(Codes),
+    Int4(Nibbles),
+}
+
+impl Coded {
+    fn rows(&self) -> &Rows<u8> {
+        match self {
+            Self::Int8(codes) => &codes.rows,
+            Self::Int4(nibbles) => &nibbles.rows,
+        }
+    }
+
+    fn rows_mut(&mut self) -> &mut Rows<u8> {
+        match self {
+            Self::Int8(codes) => &mut codes.rows,
+            Self::Int4(nibbles) => &mut nibbles.rows,
+        }
+    }
+
+    fn store(&self, row: &[f32]) -> Vec<u8> {
+        match self {
+            Self::Int8(codes) => codes.store(row),
+            Self::Int4(nibbles) => nibbles.store(row),
+        }
+    }
 }
 
 /// What slots are compared with.
 #[derive(Clone, Copy)]
 pub(super) enum Probe<'a> {
     Full(&'a [f32]),
-    Codes(CodeProbe<'a>),
+    Int8(&'a Codes, CodeProbe<'a>),
+    Int4(&'a Nibbles, NibbleProbe<'a>),
 }
 
 /// Distances of a batch, and what they are made from.
@@ -44,12 +74,13 @@ impl Measured {
 impl Vectors {
     /// Without vectors; the first `base` slots get theirs at a time of their own.
     pub(super) fn new(shape: IndexShape, base: u32) -> Self {
-        let codes = || Codes::new(shape, base);
+        let int8 = || Coded::Int8(Codes::new(shape, base));
         let full = || Rows::new(padded_len(shape.dimension as usize), base);
-        let (codes, full) = match shape.parameters.quantization {
-            Quantization::None => (None, Some(full())),
-            Quantization::Int8 => (Some(codes()), Some(full())),
-            Quantization::Int8OnDisk => (Some(codes()), None),
+        let (codes, full) = match shape.parameters.codes() {
+            IndexCodes::F32 => (None, Some(full())),
+            IndexCodes::Int8 => (Some(int8()), Some(full())),
+            IndexCodes::Int8OnDisk => (Some(int8()), None),
+            IndexCodes::Int4 => (Some(Coded::Int4(Nibbles::new(shape, base))), None),
         };
         Self {
             kernel: shape.kernel,
@@ -59,10 +90,14 @@ impl Vectors {
         }
     }
 
+    fn code_rows(&self) -> Option<&Rows<u8>> {
+        self.codes.as_ref().map(Coded::rows)
+    }
+
     /// Adds the vector of the next slot after the base.
     pub(super) fn push(&self, row: &[f32]) {
         if let Some(codes) = &self.codes {
-            codes.push(row);
+            codes.rows().push(&codes.store(row));
         }
         if let Some(full) = &self.full {
             full.push(row);
@@ -72,17 +107,17 @@ impl Vectors {
     /// Adds the vector of the next slot of the base.
     pub(super) fn push_base(&self, row: &[f32]) {
         if let Some(codes) = &self.codes {
-            codes.push_base(row);
+            codes.rows().push_base(&codes.store(row));
         }
         if let Some(full) = &self.full {
             full.push_base(row);
         }
     }
 
-    /// Adds the next slot of the base, whose vector another generation has.
+    /// Adds the next slot of the base, whose vector another generation with the same codes has.
     pub(super) fn copy_base(&self, other: &Self, slot: u32) {
-        if let (Some(codes), Some(others)) = (&self.codes, &other.codes) {
-            codes.copy_base(others, slot);
+        if let (Some(codes), Some(others)) = (self.code_rows(), other.code_rows()) {
+            codes.push_base(others.row(slot));
         }
         if let (Some(full), Some(others)) = (&self.full, &other.full) {
             full.push_base(others.row(slot));
@@ -91,8 +126,8 @@ impl Vectors {
 
     /// Adds the next slot after the base, whose vector another copy of this generation has.
     pub(super) fn copy_next(&self, other: &Self, slot: u32) {
-        if let (Some(codes), Some(others)) = (&self.codes, &other.codes) {
-            codes.rows.push(others.rows.row(slot));
+        if let (Some(codes), Some(others)) = (self.code_rows(), other.code_rows()) {
+            codes.push(others.row(slot));
         }
         if let (Some(full), Some(others)) = (&self.full, &other.full) {
             full.push(others.row(slot));
@@ -101,23 +136,23 @@ impl Vectors {
 
     /// Slots of the base that have their vectors.
     pub(super) fn base_len(&self) -> u32 {
-        let codes = self.codes.as_ref().map(Codes::base_len);
+        let codes = self.code_rows().map(Rows::base_len);
         let full = self.full.as_ref().map(Rows::base_len);
         full.or(codes).unwrap_or_default()
     }
 
     pub(super) fn save(&self, writer: &mut Writer<'_>, rows: &SavedRows<'_>) -> io::Result<()> {
-        (self.codes.iter()).try_for_each(|codes| codes.rows.save(writer, rows))?;
+        (self.codes.iter()).try_for_each(|codes| codes.rows().save(writer, rows))?;
         (self.full.iter()).try_for_each(|full| full.save(writer, rows))
     }
 
     pub(super) fn load(&mut self, reader: &mut Reader<'_>, slots: u32) -> io::Result<()> {
-        (self.codes.iter_mut()).try_for_each(|codes| codes.rows.load(reader, slots))?;
+        (self.codes.iter_mut()).try_for_each(|codes| codes.rows_mut().load(reader, slots))?;
         (self.full.iter_mut()).try_for_each(|full| full.load(reader, slots))
     }
 
     pub(super) fn resident_bytes(&self) -> usize {
-        let codes = self.codes.as_ref().map_or(0, |it| it.rows.resident_bytes());
+        let codes = self.code_rows().map_or(0, Rows::resident_bytes);
         codes + self.full.as_ref().map_or(0, Rows::resident_bytes)
     }
 
@@ -127,9 +162,10 @@ impl Vectors {
     }
 
     /// A query, in the form in which graphs are walked.
-    pub(super) fn query<'a>(&self, row: &'a [f32], buffer: &'a mut CodeBuffer) -> Probe<'a> {
+    pub(super) fn query<'a>(&'a self, row: &'a [f32], buffer: &'a mut CodeBuffer) -> Probe<'a> {
         match &self.codes {
-            Some(codes) => Probe::Codes(codes.query(row, buffer)),
+            Some(Coded::Int8(codes)) => Probe::Int8(codes, codes.query(row, buffer)),
+            Some(Coded::Int4(nibbles)) => Probe::Int4(nibbles, nibbles.query(row, buffer)),
             None => Probe::Full(row),
         }
     }
@@ -139,15 +175,16 @@ impl Vectors {
         self.full.as_ref().map(|_| Probe::Full(row))
     }
 
-    /// Distance from a query to a full vector that storage gave.
+    /// Distance from a query to a full vector that storage gave. Both are padded.
     pub(super) fn distance(&self, row: &[f32], other: &[f32]) -> Distance {
-        self.kernel.distance(self.metric, row, &Row::new(other))
+        self.kernel.distance(self.metric, row, other)
     }
 
     /// A slot, to be compared with others.
     pub(super) fn probe<'a>(&'a self, slot: u32, buffer: &'a mut CodeBuffer) -> Probe<'a> {
         match &self.codes {
-            Some(codes) => Probe::Codes(codes.probe(slot, buffer)),
+            Some(Coded::Int8(codes)) => Probe::Int8(codes, codes.probe(slot, buffer)),
+            Some(Coded::Int4(nibbles)) => Probe::Int4(nibbles, nibbles.probe(slot, buffer)),
             None => Probe::Full(self.full().row(slot)),
         }
     }
@@ -161,21 +198,11 @@ impl Vectors {
     }
 
     #[inline]
-    fn codes(&self) -> &Codes {
-        match &self.codes {
-            Some(codes) => codes,
-            None => unreachable!("codes are compared where none are kept"),
-        }
-    }
-
-    #[inline]
     pub(super) fn score(&self, probe: Probe<'_>, slot: u32) -> Scored {
         let distance = match probe {
-            Probe::Full(row) => {
-                let other = self.full().row(slot);
-                self.kernel.distance(self.metric, row, other)
-            }
-            Probe::Codes(codes) => self.codes().score(codes, slot),
+            Probe::Full(row) => self.distance(row, self.full().row(slot)),
+            Probe::Int8(codes, probe) => codes.score(probe, slot),
+            Probe::Int4(nibbles, probe) => nibbles.score(&probe, slot),
         };
         Scored::new(distance, slot)
     }
@@ -189,14 +216,15 @@ impl Vectors {
                 self.kernel
                     .distances(self.metric, row, self.full(), slots, distances);
             }
-            Probe::Codes(codes) => self.codes().distances(codes, slots, dots, distances),
+            Probe::Int8(codes, probe) => codes.distances(probe, slots, dots, distances),
+            Probe::Int4(nibbles, probe) => nibbles.distances(&probe, slots, distances),
         }
     }
 
     /// Starts to load what links are chosen by.
     #[inline]
     pub(super) fn prefetch(&self, slot: u32) {
-        match &self.codes {
+        match self.code_rows() {
             Some(codes) => codes.prefetch(slot),
             None => self.full().prefetch(slot),
         }
@@ -204,20 +232,16 @@ impl Vectors {
 
     /// Whether two slots are the same to the graph.
     pub(super) fn are_copies(&self, a: u32, b: u32) -> bool {
-        match &self.codes {
-            Some(codes) => codes.are_copies(a, b),
+        match self.code_rows() {
+            Some(codes) => codes.row(a) == codes.row(b),
             None => self.full().row(a) == self.full().row(b),
         }
     }
 
     /// Memory of what walks go by, and of the full vectors beside it.
     pub(super) fn bytes(&self) -> (usize, usize) {
-        let codes = self.codes.as_ref().map_or(0, Codes::bytes);
         let full = self.full.as_ref().map_or(0, Rows::bytes);
-        if self.are_coded() {
-            (codes, full)
-        } else {
-            (full, 0)
-        }
+        self.code_rows()
+            .map_or((full, 0), |codes| (codes.bytes(), full))
     }
 }

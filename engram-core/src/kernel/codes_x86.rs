@@ -68,6 +68,12 @@ pub(super) fn dot_avx2(a: &[i8], b: &[u8]) -> i32 {
         let products = _mm256_madd_epi16(_mm256_cvtepi8_epi16(a), _mm256_cvtepu8_epi16(b));
         sum = _mm256_add_epi32(sum, products);
     }
+    sum_avx2(sum)
+}
+
+#[inline]
+#[target_feature(enable = "avx2")]
+pub(super) fn sum_avx2(sum: __m256i) -> i32 {
     let four = _mm_add_epi32(
         _mm256_castsi256_si128(sum),
         _mm256_extracti128_si256::<1>(sum),

@@ -14,6 +14,7 @@
 mod codes_x86;
 #[cfg(target_arch = "aarch64")]
 mod neon;
+pub(crate) mod nibbles;
 mod portable;
 mod row;
 mod rows;

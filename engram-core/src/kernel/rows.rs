@@ -1,6 +1,6 @@
 //! Rows of one length side by side in memory: an array that only grows and is read while it grows.
 //!
-//! The index keeps its vectors in one, and its int8 codes in another. A row is published by its
+//! The index keeps its vectors in one, and its codes in another. A row is published by its
 //! number and never moves or changes again, so readers need no lock. Chunks double in size: an
 //! address is two shifts away, and of a chunk that is not full only the pages that were written are
 //! resident. Large chunks ask for huge pages: a search jumps between rows, and with pages of 4 KiB
@@ -20,8 +20,12 @@ use std::slice;
 use crate::checkpoint::{Pages, Reader, Writer, ensure};
 use crate::sync::{AtomicPtr, AtomicU32, Mutex, Ordering};
 
-/// Bytes of a cache line. Rows are whole lines and begin at one.
+/// Bytes of a cache line. The first row begins at one.
 const LINE_BYTES: usize = 64;
+/// Rows are a multiple of so many bytes.
+const GRAIN_BYTES: usize = 16;
+/// Rows that [`Rows::visit`] asks memory for at once.
+const ROWS_AT_ONCE: usize = 32;
 /// Rows of the first chunk; each further one has twice as many.
 const FIRST: usize = 64;
 /// Chunks of an array: enough for 2^32 rows.
@@ -58,7 +62,7 @@ impl<T: Lane> Rows<T> {
     /// An empty array of rows of `lanes` elements, whose first `split` rows are its base.
     ///
     /// # Panics
-    /// When a row is not at least one whole cache line.
+    /// When a row is not a positive multiple of 16 bytes.
     #[must_use]
     pub fn new(lanes: usize, split: u32) -> Self {
         Self {
@@ -129,6 +133,23 @@ impl<T: Lane> Rows<T> {
         let (part, place) = self.locate(number);
         part.prefetch(place);
     }
+
+    /// Shows short rows in the order of `numbers`, after it has started to load them.
+    #[inline(always)]
+    pub(crate) fn visit(&self, numbers: &[u32], mut each: impl FnMut(&[T])) {
+        let mut rows: [&[T]; ROWS_AT_ONCE] = [&[]; ROWS_AT_ONCE];
+        for numbers in numbers.chunks(ROWS_AT_ONCE) {
+            for (row, number) in rows.iter_mut().zip(numbers) {
+                *row = self.row(*number);
+                for line in row.chunks(LINE_BYTES / size_of::<T>()) {
+                    prefetch_at(line.as_ptr().cast());
+                }
+            }
+            for row in &rows[..numbers.len()] {
+                each(row);
+            }
+        }
+    }
 }
 
 /// Which rows a checkpoint holds.
@@ -181,7 +202,7 @@ impl<T: Lane> Rows<T> {
 
 /// Rows that are pushed one after the other.
 struct Part<T: Lane> {
-    /// Elements of a row: whole cache lines.
+    /// Elements of a row.
     lanes: usize,
     /// The first rows. The chunks hold those behind them.
     stored: Pages,
@@ -206,8 +227,8 @@ impl<T: Lane> Part<T> {
     fn new(lanes: usize) -> Self {
         let bytes = lanes * size_of::<T>();
         assert!(
-            bytes > 0 && bytes.is_multiple_of(LINE_BYTES),
-            "a row of {bytes} bytes is not made of cache lines"
+            bytes > 0 && bytes.is_multiple_of(GRAIN_BYTES),
+            "a row of {bytes} bytes is no multiple of {GRAIN_BYTES}"
         );
         Self {
             lanes,
@@ -308,7 +329,9 @@ impl<T: Lane> Part<T> {
         #[cfg(target_arch = "x86_64")]
         {
             use std::arch::x86_64::{_MM_HINT_T0, _mm_prefetch};
-            let lines = (self.lanes * size_of::<T>() / LINE_BYTES).min(LINES_AHEAD);
+            let lines = (self.lanes * size_of::<T>())
+                .div_ceil(LINE_BYTES)
+                .min(LINES_AHEAD);
             let start = self.address(number).cast::<i8>();
             for line in 0..lines {
                 // SAFETY: a prefetch is a hint: it neither faults nor reads, whatever the address.

@@ -10,6 +10,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use parking_lot::Mutex;
+
 use super::apply_op::apply_op;
 use super::attributes::{Attributes, MemoryChange};
 use super::checkpoint::journal::Effects;
@@ -19,12 +21,13 @@ use super::overlay::Received;
 use super::record::{MarkRecord, PurgeRecord, RequestRecord, StateRecord, VectorRecord};
 use super::reembed::ReembedRecord;
 use super::requests::{Admission, TableChange};
-use super::step::Step;
+use super::step::{MEMORIES_PER_PIECE, Step};
 use super::text_index::TextChange;
 use super::{Applier, Newest, Partition, Published, digest};
 use crate::command::{Applied, Op, OpOutcome, OverlayDelta, PartitionCommand, Rejection, Write};
 use crate::index::{
-    GENERATION_DEAD_PERCENT, GENERATION_SLOTS_MIN, Generation, IndexPosition, NewVector, VectorId,
+    Alone, Crew, GENERATION_DEAD_PERCENT, GENERATION_SLOTS_MIN, Generation, IndexPosition,
+    NewVector, VectorId, gather,
 };
 use crate::keys;
 use crate::limits;
@@ -123,7 +126,7 @@ impl Partition {
         batch: Batch,
         durability: Durability,
     ) -> Result<Applied, ApplyError> {
-        let applied = self.apply_as(&[logged], batch, durability)?;
+        let applied = self.apply_as(&[logged], (batch, durability), &Alone)?;
         let [applied] = <[Applied; 1]>::try_from(applied)
             .unwrap_or_else(|answers| unreachable!("{} answers to one command", answers.len()));
         Ok(applied)
@@ -139,16 +142,30 @@ impl Partition {
     /// # Durability
     /// Buffered, as for [`Self::apply`].
     pub fn apply_run(&self, run: &[Logged<'_>], batch: Batch) -> Result<Vec<Applied>, ApplyError> {
+        self.apply_run_with(run, batch, &Alone)
+    }
+
+    /// As [`Self::apply_run`]. Where commands change many memories, a crew shares what does not depend on their order:
+    /// encoding and hashing the records, and updating the indexes.
+    ///
+    /// # Errors
+    /// As [`Self::apply_run`].
+    pub fn apply_run_with(
+        &self,
+        run: &[Logged<'_>],
+        batch: Batch,
+        crew: &dyn Crew,
+    ) -> Result<Vec<Applied>, ApplyError> {
         let is_write = |(command, _): &Logged<'_>| matches!(command, PartitionCommand::Write(_));
         assert!(run.iter().all(is_write), "only writes are applied in runs");
-        self.apply_as(run, batch, Durability::Buffered)
+        self.apply_as(run, (batch, Durability::Buffered), crew)
     }
 
     fn apply_as(
         &self,
         run: &[Logged<'_>],
-        mut batch: Batch,
-        durability: Durability,
+        (mut batch, durability): (Batch, Durability),
+        crew: &dyn Crew,
     ) -> Result<Vec<Applied>, ApplyError> {
         let mut applier = self.applier.lock();
         assert!(
@@ -195,10 +212,10 @@ impl Partition {
                 false => &draft,
             };
             let step = Step::new(self.id, reader, state, covered, &applier);
-            done.push(self.work_out(step, &applier, *logged)?);
+            done.push(self.work_out(step, &applier, *logged, crew)?);
         }
         let batches = (batch, draft.into_batch());
-        let applied = self.publish(done, batches, &mut applier, durability)?;
+        let applied = self.publish(done, batches, &mut applier, (durability, crew))?;
         applier.is_ahead = false;
         Ok(applied)
     }
@@ -209,6 +226,7 @@ impl Partition {
         mut step: Step<'_>,
         applier: &Applier,
         (command, command_bytes): Logged<'_>,
+        crew: &dyn Crew,
     ) -> Result<Done, ApplyError> {
         step.purges = applier.purges;
         let (mut outcomes, mut table, mut mark) = (Vec::new(), TableChange::default(), None);
@@ -248,7 +266,7 @@ impl Partition {
         step.record_changes(command)?;
         let sequence = step.sequence();
         step.state.log_hash = digest::log_link(&step.state.log_hash, sequence.0, command_bytes);
-        step.finish(applier.conflicts)?;
+        step.finish(applier.conflicts, crew)?;
         let generation = applier.generation_due(&step);
         if let Some(generation) = &generation {
             let key = keys::generation(self.id, generation.number);
@@ -299,7 +317,7 @@ impl Partition {
         mut run: Vec<Done>,
         (mut batch, before): (Batch, Batch),
         applier: &mut Applier,
-        mut durability: Durability,
+        (mut durability, crew): (Durability, &dyn Crew),
     ) -> Result<Vec<Applied>, ApplyError> {
         let Some(last) = run.last_mut() else {
             self.storage.write(batch, durability)?;
@@ -343,7 +361,9 @@ impl Partition {
         published.history = last.history.clone();
         published.log = Arc::clone(&last.log);
         published.state = Arc::clone(&last.state);
-        let shown = run.into_iter().map(|done| self.show(done, &mut published));
+        let shown = run
+            .into_iter()
+            .map(|done| self.show(done, &mut published, crew));
         Ok(shown.collect())
     }
 
@@ -368,16 +388,10 @@ impl Partition {
     }
 
     /// Shows what a written command did, but for what the last one of its run has the final word on.
-    fn show(&self, mut done: Done, published: &mut Published) -> Applied {
+    fn show(&self, done: Done, published: &mut Published, crew: &dyn Crew) -> Applied {
         let sequence = done.state.sequence;
         (self.heirs).hand_over((&*self.storage, self.id), &done.killed, &done.purged);
-        self.index_step(&mut done);
-        for change in &done.changes {
-            Arc::make_mut(&mut published.attributes).apply(change);
-        }
-        for change in &done.text_changes {
-            self.text.write().apply(change);
-        }
+        self.update_indexes(&done, &mut published.attributes, crew);
         if !done.killed.is_empty() || done.hides_inherited {
             published.last_kill = sequence;
         }
@@ -393,8 +407,32 @@ impl Partition {
         done.applied
     }
 
+    fn update_indexes(&self, done: &Done, attributes: &mut Arc<Attributes>, crew: &dyn Crew) {
+        let attributes = Mutex::new(attributes);
+        let updates: [&(dyn Fn() + Sync); 3] = [
+            &|| {
+                let mut attributes = attributes.lock();
+                for change in &done.changes {
+                    Arc::make_mut(&mut attributes).apply(change);
+                }
+            },
+            &|| self.index_step(done),
+            &|| {
+                done.text_changes
+                    .iter()
+                    .for_each(|change| self.text.write().apply(change))
+            },
+        ];
+        let size = if done.changes.len() > MEMORIES_PER_PIECE {
+            1
+        } else {
+            updates.len()
+        };
+        gather(crew, updates.len(), size, &|index| updates[index]());
+    }
+
     /// Feeds the index with what a command did to vectors.
-    fn index_step(&self, done: &mut Done) {
+    fn index_step(&self, done: &Done) {
         let sequence = done.state.sequence;
         if done.begins_stand_ins {
             self.index.use_stand_ins(sequence);
@@ -423,8 +461,12 @@ impl Partition {
             due == done.generation,
             "index and state machine disagree on the next generation"
         );
-        if let Some(generation) = done.generation.take() {
-            self.index.begin_generation(generation);
+        if let Some(generation) = due {
+            let parameters = done.state.config.index;
+            match planted!("switch-keeps-old-codes") {
+                true => self.index.begin_generation(generation),
+                false => self.index.begin_generation_with(generation, parameters),
+            }
         }
     }
 

@@ -14,7 +14,7 @@
 //! is stored), `step` (one command on its way), `overlay` (changes the log does not have yet),
 //! `requests` (applied request ids), `view` (one state as readers see it), `graph`
 //! (the edges as arrays), `attributes` (the index of labels and properties), `select` (the memories
-//! that pass a filter), `text_index` (postings), `reembed` and `switch` (a change of model), `history`
+//! that pass a filter), `text_index` (postings), `reembed` and `switch` (a change of model), `codes` (one of the index's codes), `history`
 //! (the change feed, past states and branches), `device_sync` (versions and queues for devices),
 //! `split` (copying into children), `checkpoint` (the indexes in files), `cache` (some of them as a stream),
 //! `usage` (what counts towards a quota).
@@ -26,6 +26,7 @@ mod attributes;
 mod backup;
 mod cache;
 mod checkpoint;
+mod codes;
 mod compare;
 mod device_sync;
 mod digest;
@@ -90,7 +91,7 @@ pub use local::{LocalChange, LocalError, ReceivedOverlay, ReplicaPosition};
 pub use open::{OpenError, Opened, Parents, PartitionOptions};
 pub use overlay::{OverlayStats, delta_bytes};
 pub use purges::DeadVectors;
-pub use recall::{RecallHit, RecallQuery, Recalled};
+pub use recall::{RecallHit, RecallQuery, Recalled, RecalledId};
 pub use record::ConflictRecord;
 pub use reembed::Unstaged;
 pub use requests::RequestBounds;
@@ -482,7 +483,7 @@ impl Partition {
     /// it offered again.
     #[must_use]
     pub fn next_job(&self) -> Option<Job> {
-        self.can_link().then(|| self.index.next_job())?
+        self.with_vectors(self.can_link().then(|| self.index.next_job())??)
     }
 
     /// A job may have read a damaged file, and a commit would wait for a checkpoint that is being written.

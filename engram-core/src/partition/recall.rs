@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use super::attributes::{Attributes, Steps};
-use super::record::MemoryRecord;
+use super::record::{MemoryRecord, VectorRecord};
 use super::view::{PartitionView, ReadError};
 use super::{Partition, Published, Selection, read};
 use crate::checkpoint::without_loading;
@@ -18,14 +18,21 @@ use crate::filter::Filter;
 use crate::index::{Ask, DEFAULT_EFFORT, Hit, VectorId};
 use crate::keys;
 use crate::limits;
-use crate::storage::Family;
-use crate::types::{Memory, MemoryHash, MemoryId, Quantization, Sequence};
+use crate::storage::{Family, StorageError};
+use crate::types::{IndexCodes, Memory, MemoryHash, MemoryId, Sequence, Unit};
 
 /// Steps to read a cached record, beside one for each byte.
 const RECORD_STEPS: usize = 3_000;
-/// Steps to find a vector in the index, and components that one step compares.
+/// Steps to find a vector in the index, and bytes of it that one step compares.
 const SLOT_STEPS: usize = 20;
-const COMPONENTS_PER_STEP: usize = 8;
+const BYTES_PER_STEP: usize = 32;
+
+/// Reads a vector that the index does not hold in full.
+type Stored<'a> = &'a dyn Fn(&PartitionView, VectorId) -> Result<Option<VectorRecord>, ReadError>;
+
+fn read_vector(view: &PartitionView, id: VectorId) -> Result<Option<VectorRecord>, ReadError> {
+    Ok(read::vector(&*view.reader, view.partition, id)?)
+}
 
 /// What is recalled.
 #[derive(Clone, Debug)]
@@ -60,6 +67,27 @@ pub struct RecallHit {
     pub memory: Memory,
 }
 
+/// What the indexes know of a hit without its record.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub struct RecalledId {
+    pub id: String,
+    pub distance: f32,
+    pub confidence: Unit,
+}
+
+impl RecalledId {
+    fn of(attributes: &Attributes, hit: Hit) -> Option<Self> {
+        attributes
+            .describe_owner(hit.id)
+            .map(|(id, confidence)| Self {
+                id: id.to_owned(),
+                distance: hit.distance,
+                confidence,
+            })
+    }
+}
+
 /// The nearest memories of one partition, nearest first.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Recalled {
@@ -73,12 +101,32 @@ impl Partition {
     /// # Errors
     /// When the query does not fit the space, a bound is exceeded, or storage cannot be read.
     pub fn recall(&self, query: &RecallQuery<'_>) -> Result<Recalled, ReadError> {
-        let (view, hits) = self.owned_hits(query)?;
-        let mut recalled = Recalled::empty(&view);
-        for (hit, owner) in hits {
-            recalled.add(hit, view.record(owner)?);
-        }
-        Ok(recalled)
+        let (view, hits) = self.with_hits(query, |view, held, hits| (view, owned(held, hits)))?;
+        Recalled::read(&view, hits)
+    }
+
+    /// As [`Self::recall`], without reading the memories.
+    ///
+    /// # Errors
+    /// As [`Self::recall`].
+    pub fn recall_ids(&self, query: &RecallQuery<'_>) -> Result<Vec<RecalledId>, ReadError> {
+        let described = self.with_hits(query, |view, held, hits| {
+            // A write since the view may have changed a confidence.
+            if held.state.sequence != view.sequence() {
+                return Err((view, owned(held, hits)));
+            }
+            let describe = |hit| RecalledId::of(&held.attributes, hit);
+            Ok(hits.into_iter().filter_map(describe).collect())
+        })?;
+        described.or_else(|(view, hits)| {
+            let hits = Recalled::read(&view, hits)?.hits.into_iter();
+            let describe = |RecallHit { distance, memory }| RecalledId {
+                id: memory.id.into(),
+                distance,
+                confidence: memory.confidence,
+            };
+            Ok(hits.map(describe).collect())
+        })
     }
 
     /// The hashes and distances of the memories of [`Self::recall`], without reading them.
@@ -86,14 +134,19 @@ impl Partition {
     /// # Errors
     /// As [`Self::recall`].
     pub fn nearest(&self, query: &RecallQuery<'_>) -> Result<Vec<(MemoryHash, f32)>, ReadError> {
-        let hits = self.owned_hits(query)?.1.into_iter();
+        let hits = self
+            .with_hits(query, |_, held, hits| owned(held, hits))?
+            .into_iter();
         Ok(hits.map(|(hit, owner)| (owner, hit.distance)).collect())
     }
 
-    fn owned_hits(
+    /// Shows `finish` the hits of a view, and a state in which no vector has died since. So each still has the owner that
+    /// it had then.
+    fn with_hits<R>(
         &self,
         query: &RecallQuery<'_>,
-    ) -> Result<(PartitionView, Vec<(Hit, MemoryHash)>), ReadError> {
+        finish: impl FnOnce(PartitionView, &Published, Vec<Hit>) -> R,
+    ) -> Result<R, ReadError> {
         let pin = |published: &Published| {
             let view = self.view_of(published);
             let inherits = !self.inherited.is_empty();
@@ -104,64 +157,102 @@ impl Partition {
                 view,
             )
         };
-        let (selection, attributes, view) = pin(&self.published.read());
-        query.check(view.state.config.dimension)?;
-        if query.limit == 0 {
-            return Ok((view, Vec::new()));
-        }
-        let hits = self.search(&view, (selection.as_ref(), attributes.as_deref()), query)?;
-        drop((selection, attributes));
-        let held = self.published.read();
-        let (hits, view) = if held.last_kill <= view.sequence() {
-            (hits, view)
-        } else {
-            let (selection, attributes, view) = pin(&held);
-            (
-                self.search(&view, (selection.as_ref(), attributes.as_deref()), query)?,
-                view,
-            )
+        let search = |(selection, attributes, view): (
+            Option<Selection>,
+            Option<Arc<Attributes>>,
+            PartitionView,
+        )| {
+            query.check(view.state.config.dimension)?;
+            let hits = match query.limit {
+                0 => Vec::new(),
+                _ => self.search(
+                    &view,
+                    (selection.as_ref(), attributes.as_deref()),
+                    query,
+                    &read_vector,
+                )?,
+            };
+            Ok::<_, ReadError>((view, hits))
         };
-        // No vector has died since the view, so each still has the owner that it had then.
-        let owned = |hit: Hit| held.attributes.owner(hit.id).map(|owner| (hit, owner));
-        let hits = hits.into_iter().filter_map(owned).collect();
+        let pinned = pin(&self.published.read());
+        let mut found = search(pinned)?;
+        let held = self.published.read();
+        if held.last_kill > found.0.sequence() {
+            found = search(pin(&held))?;
+        }
+        let finished = finish(found.0, &held, found.1);
         self.health.check()?;
-        Ok((view, hits))
+        Ok(finished)
     }
 
     /// The answer of [`Self::recall`] to a query with a filter, if it takes neither the disk, nor a
     /// wait for a write, nor more than `steps` of about a nanosecond each. An async task may call it.
     #[must_use]
     pub fn recall_within(&self, query: &RecallQuery<'_>, steps: usize) -> Option<Recalled> {
-        without_loading(|| self.short_recall(query, steps))
+        let steps = Steps::new(steps);
+        steps.spend(query.limit.saturating_mul(RECORD_STEPS))?;
+        self.with_few_hits(query, &steps, |view, held, hits| {
+            let mut recalled = Recalled::empty(view);
+            for hit in hits {
+                let key = keys::memory(self.id, held.attributes.owner(hit.id)?);
+                let bytes = view.reader.get_cached(Family::Memories, &key)?;
+                steps.spend(bytes.len())?;
+                recalled.add(hit, Some(MemoryRecord::decode(&bytes).ok()?));
+            }
+            Some(recalled)
+        })
     }
 
-    fn short_recall(&self, query: &RecallQuery<'_>, steps: usize) -> Option<Recalled> {
+    /// [`Self::recall_ids`] on the terms of [`Self::recall_within`].
+    #[must_use]
+    pub fn recall_ids_within(
+        &self,
+        query: &RecallQuery<'_>,
+        steps: usize,
+    ) -> Option<Vec<RecalledId>> {
+        self.with_few_hits(query, &Steps::new(steps), |_, held, hits| {
+            let describe = |hit| RecalledId::of(&held.attributes, hit);
+            hits.into_iter().map(describe).collect()
+        })
+    }
+
+    fn with_few_hits<R>(
+        &self,
+        query: &RecallQuery<'_>,
+        steps: &Steps,
+        finish: impl FnOnce(&PartitionView, &Published, Vec<Hit>) -> Option<R>,
+    ) -> Option<R> {
         let filter = query
             .filter
             .filter(|_| query.exclude.is_none() && query.limit > 0 && self.inherited.is_empty())?;
         let held = self.published.try_read()?;
-        let config = &held.state.config;
-        query.check(config.dimension).ok()?;
-        if config.index.quantization == Quantization::Int8OnDisk {
-            return None;
-        }
-        let steps = Steps::new(steps);
-        steps.spend(query.limit * RECORD_STEPS + self.index.tail() as usize * SLOT_STEPS)?;
-        let now_millis = self.now_millis.load(Ordering::Relaxed);
-        let matches = held.attributes.matches_within(filter, now_millis, &steps)?;
-        let vector_steps = SLOT_STEPS + query.vector.len() / COMPONENTS_PER_STEP;
-        steps.spend(matches.possible_count().saturating_mul(vector_steps))?;
+        query.check(held.state.config.dimension).ok()?;
+        let cached = |view: &PartitionView, id: VectorId| {
+            let bytes = steps.spend(RECORD_STEPS).and_then(|()| {
+                view.reader
+                    .get_cached(Family::Vectors, &keys::vector(self.id, id.0))
+            });
+            let record = bytes.and_then(|bytes| keys::decode(&bytes).ok());
+            record.map(Some).ok_or(ReadError::CalledOff)
+        };
+        let finished = without_loading(|| {
+            steps.spend(self.index.tail() as usize * SLOT_STEPS)?;
+            let now_millis = self.now_millis.load(Ordering::Relaxed);
+            let matches = held.attributes.matches_within(filter, now_millis, steps)?;
+            let vector_bytes = match self.index.codes().0 {
+                IndexCodes::F32 | IndexCodes::Int8 => size_of_val(query.vector),
+                IndexCodes::Int8OnDisk => query.vector.len(),
+                IndexCodes::Int4 => query.vector.len() / 2,
+            };
+            let vector_steps = SLOT_STEPS + vector_bytes / BYTES_PER_STEP;
+            steps.spend(matches.possible_count().saturating_mul(vector_steps))?;
 
-        let view = self.view_of(&held);
-        let selection = Selection::decided(view.clone(), &held, matches);
-        let mut recalled = Recalled::empty(&view);
-        for hit in self.search(&view, (Some(&selection), None), query).ok()? {
-            let key = keys::memory(self.id, held.attributes.owner(hit.id)?);
-            let bytes = view.reader.get_cached(Family::Memories, &key)?;
-            steps.spend(bytes.len())?;
-            recalled.add(hit, Some(MemoryRecord::decode(&bytes).ok()?));
-        }
-        self.health.check().ok().map(|()| recalled)
+            let view = self.view_of(&held);
+            let selection = Selection::decided(view.clone(), &held, matches);
+            let hits = self.search(&view, (Some(&selection), None), query, &cached);
+            finish(&view, &held, hits.ok()?)
+        });
+        finished.filter(|_| self.health.check().is_ok())
     }
 
     /// `attributes` tell a branch or a past state which of its ancestors' vectors it has.
@@ -170,6 +261,7 @@ impl Partition {
         view: &PartitionView,
         (selection, attributes): (Option<&Selection>, Option<&Attributes>),
         query: &RecallQuery<'_>,
+        stored: Stored<'_>,
     ) -> Result<Vec<Hit>, ReadError> {
         let effort = if query.effort == 0 {
             DEFAULT_EFFORT
@@ -183,22 +275,28 @@ impl Partition {
             .flatten();
         let excluded = excluded.and_then(|record| record.vector);
         let failed = RefCell::new(None);
-        let fail = |error| {
+        let fail = |error: ReadError| {
             failed.borrow_mut().get_or_insert(error);
         };
         let accept = |id: VectorId| {
             // What lives in the index now and was there at the view lived at the view.
             let there = id.0 < view.state.next_vector && Some(id) != excluded;
-            let passes = |selection: &Selection| selection.has_vector(id).map_err(fail) == Ok(true);
+            let passes = |selection: &Selection| {
+                selection
+                    .has_vector(id)
+                    .map_err(|error: StorageError| fail(error.into()))
+                    == Ok(true)
+            };
             let has = || attributes.is_none_or(|it| it.row_of_vector(id).is_some());
             there && selection.map_or_else(has, passes)
         };
-        let stored = |id| match read::vector(&*view.reader, view.partition, id) {
-            Ok(vector) => vector.map(|vector| vector.components),
-            Err(error) => {
-                fail(error);
-                None
-            }
+        let stored = |id| {
+            let has_failed = failed.borrow().is_some();
+            let record = (!has_failed)
+                .then(|| stored(view, id))?
+                .map_err(fail)
+                .ok()??;
+            Some(record.components)
         };
         let ask = Ask {
             query: query.vector,
@@ -218,13 +316,24 @@ impl Partition {
         for layer in &self.inherited {
             layer.search(ask, (selection, view.state.config.metric), &mut hits)?;
         }
-        failed
-            .into_inner()
-            .map_or(Ok(hits), |error| Err(error.into()))
+        failed.into_inner().map_or(Ok(hits), Err)
     }
 }
 
+fn owned(published: &Published, hits: Vec<Hit>) -> Vec<(Hit, MemoryHash)> {
+    let owned = |hit: Hit| Some((hit, published.attributes.owner(hit.id)?));
+    hits.into_iter().filter_map(owned).collect()
+}
+
 impl Recalled {
+    fn read(view: &PartitionView, hits: Vec<(Hit, MemoryHash)>) -> Result<Self, ReadError> {
+        let mut recalled = Self::empty(view);
+        for (hit, owner) in hits {
+            recalled.add(hit, view.record(owner)?);
+        }
+        Ok(recalled)
+    }
+
     fn empty(view: &PartitionView) -> Self {
         Self {
             sequence: view.sequence(),

@@ -62,6 +62,12 @@ impl Partition {
         self.published.read().has_expired(now_millis)
     }
 
+    /// When the first stored memory expires.
+    #[must_use]
+    pub fn next_expiry_millis(&self) -> Option<u64> {
+        self.published.read().attributes.first_expiry()
+    }
+
     /// Whether reads hide a stored memory at present.
     #[must_use]
     pub fn hides_expired(&self) -> bool {

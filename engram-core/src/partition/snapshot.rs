@@ -14,14 +14,13 @@ use super::snapshot_check::contradiction;
 use super::stream::{
     CHUNK_BYTES, ChunkKind, ChunkReader, ChunkWriter, StreamError, push_record, take_record,
 };
-use super::view::PartitionView;
 use super::{Partition, read};
 use crate::index::SnapshotError;
 use crate::keys::{self, KeyRange};
 use crate::planted;
 use crate::split::SplitStage;
 use crate::state::Home;
-use crate::storage::{Batch, Durability, Family, Order, Storage, StorageError};
+use crate::storage::{Batch, Durability, Family, Order, Reader, Storage, StorageError};
 use crate::types::{ClientId, PartitionId, Sequence};
 
 use serde::{Deserialize, Serialize};
@@ -32,7 +31,8 @@ const INSTALL_BATCH_BYTES: usize = CHUNK_BYTES / 2;
 
 /// One state of a partition, to be sent.
 pub struct PartitionSnapshot {
-    view: PartitionView,
+    reader: Arc<dyn Reader>,
+    header: Header,
     index: Vec<u8>,
 }
 
@@ -87,12 +87,13 @@ impl Partition {
         let mut index = Vec::new();
         self.index.save(&mut index)?;
         let published = self.published.read();
-        let mut view = self.view_of(&published);
-        if !self.inherited.is_empty() {
+        let reader = match self.inherited.is_empty() {
+            true => self.view_of(&published).reader,
             // A branch sends its own records; its parent travels in the same stream.
-            view.reader = self.store.view();
-        }
-        Ok(PartitionSnapshot { view, index })
+            false => self.store.view(),
+        };
+        let snapshot = PartitionSnapshot::without_links(reader, self.id, published.state.sequence);
+        Ok(PartitionSnapshot { index, ..snapshot })
     }
 
     /// Replaces the log-derived state of the partition by a snapshot, and writes `batch` with its
@@ -171,14 +172,31 @@ impl Partition {
 }
 
 impl PartitionSnapshot {
+    /// Of a partition that is not open, and is at `sequence` in this view of the store. The receiver links its vectors.
+    #[must_use]
+    pub fn without_links(
+        reader: Arc<dyn Reader>,
+        partition: PartitionId,
+        sequence: Sequence,
+    ) -> Self {
+        Self {
+            reader,
+            header: Header {
+                partition,
+                sequence,
+            },
+            index: Vec::new(),
+        }
+    }
+
     #[must_use]
     pub fn sequence(&self) -> Sequence {
-        self.view.sequence()
+        self.header.sequence
     }
 
     #[must_use]
     pub fn partition(&self) -> PartitionId {
-        self.view.partition
+        self.header.partition
     }
 
     /// Writes the stream; the same snapshot always gives the same bytes.
@@ -186,13 +204,9 @@ impl PartitionSnapshot {
     /// # Errors
     /// When storage cannot be read or the sink does not take it.
     pub fn write_to(&self, sink: &mut dyn Write) -> Result<(), SnapshotWriteError> {
-        let id = self.view.partition;
+        let id = self.header.partition;
         let mut writer = ChunkWriter::start(sink)?;
-        let header = Header {
-            partition: id,
-            sequence: self.sequence(),
-        };
-        writer.chunk(ChunkKind::Header, &keys::encode(&header))?;
+        writer.chunk(ChunkKind::Header, &keys::encode(&self.header))?;
         for part in self.index.chunks(CHUNK_BYTES) {
             writer.chunk(ChunkKind::Index, part)?;
         }
@@ -208,11 +222,10 @@ impl PartitionSnapshot {
         family: Family,
         range: &KeyRange,
     ) -> Result<(), SnapshotWriteError> {
-        let id = self.view.partition;
+        let id = self.header.partition;
         let head = vec![family_code(family)];
         let mut payload = head.clone();
         let records = self
-            .view
             .reader
             .scan(family, &range.start, &range.end, Order::Ascending);
         for entry in records {

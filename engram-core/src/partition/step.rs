@@ -16,13 +16,16 @@ use super::text_index::TextChange;
 use super::touched::Touched;
 use super::{Applier, digest};
 use crate::edges::{EdgeRecord, Properties};
-use crate::index::VectorId;
+use crate::index::{Crew, VectorId, gather};
 use crate::keys;
 use crate::limits;
 use crate::storage::{Batch, Family, Reader, StorageError};
 use crate::types::{
     Dot, EdgeContext, EdgeKey, MemoryHash, OverlayDot, PartitionId, Release, Sequence,
 };
+
+/// Memories that are worth a thread of a crew.
+pub const MEMORIES_PER_PIECE: usize = crate::checkpoint::scaled(256, 1);
 
 pub struct Step<'a> {
     pub partition: PartitionId,
@@ -54,7 +57,7 @@ pub struct Step<'a> {
     /// The index has stand-ins from this command on.
     pub begins_stand_ins: bool,
     pub reembed: Arc<ReembedRecord>,
-    /// A generation begins if purges wait.
+    /// A generation begins, worn out or not.
     pub renews: bool,
     /// Overlay dots that this command brings into the log.
     pub adopting: Vec<OverlayDot>,
@@ -243,9 +246,9 @@ impl<'a> Step<'a> {
 
     /// Moves all changes into the batch, with the state record but for what the caller adds.
     /// `conflicts_before` were reported by earlier commands.
-    pub fn finish(&mut self, conflicts_before: u64) -> Result<(), StorageError> {
+    pub fn finish(&mut self, conflicts_before: u64, crew: &dyn Crew) -> Result<(), StorageError> {
         self.write_conflicts(conflicts_before);
-        self.write_memories()?;
+        self.write_memories(crew)?;
         self.write_edges();
         self.write_edge_properties();
         self.write_removals();
@@ -283,22 +286,36 @@ impl<'a> Step<'a> {
         }
     }
 
-    fn write_memories(&mut self) -> Result<(), StorageError> {
-        for (hash, touched) in std::mem::take(&mut self.memories) {
-            if !touched.is_changed() {
-                continue;
-            }
+    /// A memory's record as it is stored, and its share in the digest.
+    fn encode_memory(
+        &self,
+        key: &[u8],
+        record: &MemoryRecord,
+    ) -> Result<(Vec<u8>, u128), StorageError> {
+        let value = record.encode();
+        let embedding = record.vector.map(|id| self.components(id)).transpose()?;
+        let share = digest::of_record(key, &value, &embedding.unwrap_or_default());
+        Ok((value, share))
+    }
+
+    fn write_memories(&mut self, crew: &dyn Crew) -> Result<(), StorageError> {
+        let touched = std::mem::take(&mut self.memories).into_iter();
+        let changed = Vec::from_iter(touched.filter(|(_, it)| it.is_changed()));
+        let encoded = gather(crew, changed.len(), MEMORIES_PER_PIECE, &|place| {
+            let (hash, touched) = &changed[place];
+            let key = keys::memory(self.partition, *hash);
+            let stored = touched.now().map(|record| self.encode_memory(&key, record));
+            (key, stored.transpose())
+        });
+        for ((hash, touched), (key, stored)) in changed.into_iter().zip(encoded) {
             if touched.existed() != touched.now().is_some() {
                 self.graph_touched.push(hash);
             }
             self.unstage_outdated(hash, touched.now())?;
-            let key = keys::memory(self.partition, hash);
             let mut after = 0;
-            match touched.now() {
-                Some(record) => {
-                    let value = record.encode();
-                    let embedding = record.vector.map(|id| self.components(id)).transpose()?;
-                    after = digest::of_record(&key, &value, &embedding.unwrap_or_default());
+            match stored? {
+                Some((value, share)) => {
+                    after = share;
                     self.batch.put(Family::Memories, key, value);
                 }
                 None => self.batch.delete(Family::Memories, key),

@@ -443,6 +443,7 @@ impl Storage for RocksStorage {
         let bytes = batch.bytes() + batch.ops().len() * OP_FRAME_BYTES;
         let (is_synced, shared) = (durability == Durability::Sync, &self.shared);
         (shared.reserve).before_write(bytes as u64, is_synced, || shared.unflushed_bytes());
+        shared.tidiness.note_write(bytes as u64);
         let mut writes = self.shared.stamped_batch(bytes);
         let (mut deletes, mut deletes_range) = (false, false);
         let handles = Family::ALL.map(|family| self.shared.family(family));

@@ -7,6 +7,7 @@
 mod architecture;
 mod backup;
 mod cli;
+mod closing;
 mod cluster;
 mod code;
 mod conformance;

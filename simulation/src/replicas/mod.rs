@@ -37,6 +37,7 @@ mod tests {
                 "checkpoint-not-verified",
                 "dead-vector-guides-linking",
                 "journal-replays-last-image",
+                "switch-keeps-old-codes",
             ],
             20,
             broken,

@@ -19,7 +19,7 @@ use clap::{Parser, ValueEnum};
 use engram_benches::worker::{LIMIT, Memory, Subject, Table, serve};
 use engram_core::index::{Alone, Crew, IndexShape, NewVector, PartitionIndex, VectorId};
 use engram_core::kernel::Kernel;
-use engram_core::types::{IndexParameters, MemoryHash, Metric, Quantization, Sequence};
+use engram_core::types::{IndexCodes, IndexParameters, MemoryHash, Metric, Sequence};
 use serde_json::Value;
 
 use crate::crew::Threads;
@@ -31,6 +31,7 @@ const LEVEL_SEED: u64 = 42;
 enum Form {
     None,
     Int8,
+    Int4,
 }
 
 /// Answers the driver of `make bench-index`.
@@ -53,7 +54,9 @@ struct Args {
 }
 
 /// An index and the next place in its log.
-struct Engram {
+struct Engram<'a> {
+    /// Stands for the vectors in storage.
+    base: &'a Table,
     shape: IndexShape,
     index: PartitionIndex,
 }
@@ -98,7 +101,7 @@ fn filled(shape: IndexShape, base: &Table, threads: usize) -> PartitionIndex {
     index
 }
 
-impl Subject for Engram {
+impl Subject for Engram<'_> {
     fn build(&mut self, base: &Table, threads: usize) -> Result<Memory> {
         // The one before goes first.
         self.index = PartitionIndex::with_shape(self.shape);
@@ -111,7 +114,9 @@ impl Subject for Engram {
     }
 
     fn search(&self, query: &[f32], effort: usize, found: &mut Vec<u32>) {
-        let hits = self.index.search(query, LIMIT, effort, &|_| true);
+        let rows = || self.base.values.chunks_exact(self.base.dimension);
+        let stored = |id: VectorId| rows().nth(id.0 as usize).map(<[f32]>::to_vec);
+        let hits = (self.index).search_stored(query, LIMIT, effort, &|_| true, &stored);
         found.extend(hits.iter().map(|hit| hit.id.0 as u32));
     }
 
@@ -128,13 +133,12 @@ fn main() -> Result<()> {
     let args = Args::parse();
     let base = Table::read(&args.base, args.dimension)?;
     let queries = Table::read(&args.queries, args.dimension)?;
-    let parameters = IndexParameters {
-        quantization: match args.quantization {
-            Form::None => Quantization::None,
-            Form::Int8 => Quantization::Int8,
-        },
-        ..IndexParameters::new(LEVEL_SEED)
+    let codes = match args.quantization {
+        Form::None => IndexCodes::F32,
+        Form::Int8 => IndexCodes::Int8,
+        Form::Int4 => IndexCodes::Int4,
     };
+    let parameters = IndexParameters::new(LEVEL_SEED).with_codes(codes, Metric::Cosine);
     let mut shape = IndexShape::new(parameters, args.dimension as u32, Metric::Cosine);
     if let Some(name) = &args.kernel {
         let mut kernels = Kernel::all_available().into_iter();
@@ -144,5 +148,6 @@ fn main() -> Result<()> {
         }
     }
     let index = PartitionIndex::with_shape(shape);
-    serve(Engram { shape, index }, &base, &queries)
+    let base = &base;
+    serve(Engram { base, shape, index }, base, &queries)
 }

@@ -38,9 +38,9 @@ pub const SHARED_GROUPS_MAX: usize = planted::bound(16, 2);
 /// Nodes of one cluster.
 pub const NODES_MAX: usize = 1_024;
 /// Spaces of one cluster.
-pub const SPACES_MAX: usize = 16_384;
+pub const SPACES_MAX: usize = 131_072;
 /// Partitions of all spaces.
-pub const CLUSTER_PARTITIONS_MAX: usize = 65_536;
+pub const CLUSTER_PARTITIONS_MAX: usize = 262_144;
 /// Longest address, zone or version of a node, in bytes.
 pub const NODE_TEXT_BYTES_MAX: usize = 256;
 
@@ -256,13 +256,26 @@ fn index_keywords(map: &mut ClusterMap, id: SpaceId) -> Result<ControlOutcome, C
         history::check_unpinned(space, "get a keyword index")?;
     }
     space.text.get_or_insert_default();
-    let root = space.root_name().to_owned();
     // Branches move with their space, so that their answers stay comparable.
-    let family = map.spaces.values_mut().filter(|it| it.root_name() == root);
-    for text in family.filter_map(|it| it.text.as_mut()) {
-        text.analyser = analyser;
-    }
+    change_family(map, id, |member| {
+        member
+            .text
+            .iter_mut()
+            .for_each(|text| text.analyser = analyser);
+    });
     Ok(ControlOutcome::Done)
+}
+
+/// Changes a space together with its root and all branches of that.
+fn change_family(map: &mut ClusterMap, member: SpaceId, change: impl Fn(&mut SpaceRecord)) {
+    let family = map
+        .spaces
+        .get(&member)
+        .into_iter()
+        .flat_map(|it| map.family(it));
+    for id in Vec::from_iter(family.map(|it| it.config.space)) {
+        map.spaces.entry(id).and_modify(&change);
+    }
 }
 
 fn create_space(
@@ -331,15 +344,23 @@ fn create_space(
     })
 }
 
+/// The limits on spaces and on partitions. Replicas of earlier releases must refuse the same commands.
+fn limits(map: &ClusterMap) -> (usize, usize) {
+    match map.release >= Release::THIRD {
+        true => (SPACES_MAX, CLUSTER_PARTITIONS_MAX),
+        false => (16_384, 65_536),
+    }
+}
+
 fn check_room(map: &ClusterMap, partitions: usize) -> Result<(), ControlRefusal> {
-    if map.spaces.len() + map.dropping.len() >= SPACES_MAX {
+    let (spaces_max, partitions_max) = limits(map);
+    if map.spaces.len() + map.dropping.len() >= spaces_max {
         return Err(ControlRefusal::Limit {
-            reason: format!("a cluster can have at most {SPACES_MAX} spaces"),
+            reason: format!("a cluster can have at most {spaces_max} spaces"),
         });
     }
-    if map.partitions().chain(map.pending_children()).count() + partitions > CLUSTER_PARTITIONS_MAX
-    {
-        let reason = format!("a cluster can have at most {CLUSTER_PARTITIONS_MAX} partitions");
+    if map.partition_count() + map.pending_children().count() + partitions > partitions_max {
+        let reason = format!("a cluster can have at most {partitions_max} partitions");
         return Err(ControlRefusal::Limit { reason });
     }
     Ok(())
@@ -483,7 +504,7 @@ pub fn shared_groups(map: &ClusterMap, replicas: usize) -> Vec<&GroupRecord> {
     if shared.len() < SHARED_GROUPS_MAX {
         return Vec::new();
     }
-    shared.sort_by_cached_key(|group| (map.partitions_of(group.id).count(), group.id));
+    shared.sort_by_cached_key(|group| (map.partition_count_of(group.id), group.id));
     shared
 }
 
@@ -549,11 +570,19 @@ fn finish_drop(map: &mut ClusterMap, partition: PartitionId, frees_groups: bool)
 
 /// An empty group would keep its nodes from leaving, and its replicas at the number that they had.
 fn free_unused_groups(map: &mut ClusterMap) {
-    let spaces = map.spaces.values().chain(map.dropping.values());
-    let partitions = spaces.flat_map(|space| &space.partitions).copied();
+    let partitions = map
+        .dropping
+        .values()
+        .flat_map(|space| &space.partitions)
+        .copied();
     let splitting = map.pending_children().map(|(_, child)| child);
     let all = partitions.chain(splitting).chain(map.draining());
-    let used: BTreeSet<GroupId> = all.map(|it| it.group).collect();
+    let mut used: BTreeSet<GroupId> = all.map(|it| it.group).collect();
+    used.extend(
+        map.groups
+            .keys()
+            .filter(|it| map.partitions_of(**it).next().is_some()),
+    );
     map.groups.retain(|group, _| used.contains(group));
 }
 

@@ -1,6 +1,7 @@
 //! The optional parts of a space in the cluster map. Field order is the format of the map.
 
 use engram_core::consolidate::Rules;
+use engram_core::types::IndexCodes;
 use serde::{Deserialize, Serialize};
 
 use super::splits::Splits;
@@ -37,7 +38,7 @@ pub struct LastRun {
     pub failure: String,
 }
 
-/// A change of [`SpaceExtensions`]. The order of the variants is part of the control log's format.
+/// A change of [`SpaceExtensions`], or of the codes. The order of the variants is part of the control log's format.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum ExtensionChange {
@@ -46,4 +47,6 @@ pub enum ExtensionChange {
     /// Ignored unless the space still has this schedule.
     FinishRun(Schedule, LastRun),
     NoteConsolidated,
+    /// For the space and its branches. Releases before 0.3 do not read it.
+    SetCodes(IndexCodes),
 }

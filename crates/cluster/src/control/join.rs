@@ -167,7 +167,8 @@ async fn ask(
         zone: node.zone.clone(),
         version: node.version.clone(),
     };
-    let mut client = ControlClient::new(peers.channel_to(target));
+    let mut client = ControlClient::new(peers.channel_to(target))
+        .max_decoding_message_size(super::machine::MAP_BYTES_MAX as usize);
     let answer = seams.timeout(ATTEMPT_WAIT, client.join(request)).await;
     match answer.map_err(|error| Attempt::Failed(error.to_string()))? {
         Ok(response) => Ok(response.into_inner()),

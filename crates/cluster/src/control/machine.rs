@@ -16,9 +16,9 @@ use engram_core::types::Release;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use super::apply::apply;
 use super::map::ClusterMap;
-use super::wire;
+use super::versions::Versions;
+use super::{stored, wire};
 use crate::consensus::{Machine, MachineError, SnapshotSource};
 
 /// Key of the cluster map in the metadata family.
@@ -28,17 +28,23 @@ pub const MAP_KEY: &[u8] = &[3];
 #[doc(hidden)]
 pub const BEHIND_KEY: &[u8] = &[3, 1];
 /// Largest map that a snapshot may carry, in bytes.
-const MAP_BYTES_MAX: u64 = 256 << 20;
+pub(super) const MAP_BYTES_MAX: u64 = 256 << 20;
 
 /// The state machine of [`engram_core::types::GroupId::CONTROL`].
 pub struct ControlMachine {
     storage: Arc<dyn Storage>,
     /// The newest release whose maps this program reads.
     reads: Release,
-    /// What the log has made of the map so far. Held while it changes: one change at a time, storage
-    /// before publication.
-    state: Mutex<Arc<ClusterMap>>,
+    /// Held while it changes: one change at a time, storage before publication.
+    state: Mutex<State>,
     published: watch::Sender<Arc<ClusterMap>>,
+}
+
+struct State {
+    /// What the log has made of the map so far.
+    maps: Versions,
+    /// Commands that are stored behind the record of the published map.
+    followed: usize,
 }
 
 impl ControlMachine {
@@ -47,15 +53,17 @@ impl ControlMachine {
     /// # Errors
     /// When storage cannot be read, or the cluster is of a later release than this program.
     pub fn open(storage: Arc<dyn Storage>, reads: Release) -> Result<Arc<Self>, MachineError> {
-        let stored = |key| match storage.get(Family::Metadata, key)? {
-            Some(bytes) => decode(&bytes).map(|map| Some(Arc::new(map))),
-            None => Ok(None),
+        let stored = stored::read(&*storage)?;
+        let (known, followed) = stored.unwrap_or_else(|| (ClusterMap::default().indexed(), 0));
+        let known = Arc::new(known);
+        let own = match storage.get(Family::Metadata, BEHIND_KEY)? {
+            Some(bytes) => Arc::new(decode(&bytes)?.indexed()),
+            None => Arc::clone(&known),
         };
-        let known = stored(MAP_KEY)?.unwrap_or_default();
-        let state = stored(BEHIND_KEY)?.unwrap_or_else(|| Arc::clone(&known));
         check_release(&known, reads)?;
+        let maps = Versions::new(own);
         Ok(Arc::new(Self {
-            state: Mutex::new(state),
+            state: Mutex::new(State { maps, followed }),
             published: watch::Sender::new(known),
             storage,
             reads,
@@ -73,7 +81,7 @@ impl ControlMachine {
         let none = ClusterMap::default();
         batch.put(Family::Metadata, BEHIND_KEY, none.encode());
         self.storage.write(batch, Durability::Sync)?;
-        *state = Arc::new(none);
+        state.maps = Versions::new(Arc::new(none.indexed()));
         Ok(())
     }
 
@@ -87,28 +95,63 @@ impl ControlMachine {
         self.published.subscribe()
     }
 
+    /// Stores the next map, which `entries` have made of the last one unless there are none. Returns whether it is to
+    /// be published.
     fn store(
         &self,
-        state: &mut Arc<ClusterMap>,
-        map: ClusterMap,
+        state: &mut State,
+        (map, entries): (&ClusterMap, &[Bytes]),
         mut batch: Batch,
-    ) -> Result<(), MachineError> {
-        map.validate();
-        check_release(&map, self.reads)?;
-        let known = self.published.borrow().index;
-        let is_news = map.index >= known || planted!("map-goes-back");
-        if is_news {
-            batch.put(Family::Metadata, MAP_KEY, map.encode());
+    ) -> Result<bool, MachineError> {
+        check_release(map, self.reads)?;
+        let (known, mut followed) = (self.map(), state.followed);
+        let is_news = map.index >= known.index || planted!("map-goes-back");
+        let continues = !entries.is_empty() && Arc::ptr_eq(&known, state.maps.newest());
+        if continues && stored::may_follow(&known, followed + entries.len()) {
+            stored::append(map, entries, &mut batch);
+            followed += entries.len();
+        } else if is_news {
+            map.validate();
+            stored::replace(map, std::mem::take(&mut followed), &mut batch);
             batch.delete(Family::Metadata, BEHIND_KEY);
         } else {
+            map.validate();
             batch.put(Family::Metadata, BEHIND_KEY, map.encode());
         }
         self.storage.write(batch, Durability::Buffered)?;
-        *state = Arc::new(map);
+        state.followed = followed;
+        Ok(is_news)
+    }
+
+    fn publish(&self, state: &State, is_news: bool) {
         if is_news {
-            self.published.send_replace(Arc::clone(state));
+            self.published.send_replace(Arc::clone(state.maps.newest()));
         }
-        Ok(())
+    }
+
+    /// Applies the entries before the first one that is not understood; fails if that is the first.
+    fn apply_all(
+        &self,
+        entries: &[Bytes],
+        batch: impl FnOnce(usize) -> Batch,
+    ) -> Result<Vec<Bytes>, MachineError> {
+        let mut commands = Vec::new();
+        for entry in entries {
+            match wire::decode_command(entry) {
+                Ok(command) => commands.push(command),
+                Err(error) if commands.is_empty() => {
+                    return Err(MachineError::NotUnderstood(error.to_string()));
+                }
+                Err(_) => break,
+            }
+        }
+        let mut state = self.state.lock();
+        let (map, replies) = state.maps.after(&commands);
+        let count = commands.len();
+        let is_news = self.store(&mut state, (&map, &entries[..count]), batch(count))?;
+        state.maps.advance(map, commands);
+        self.publish(&state, is_news);
+        Ok(replies.iter().map(wire::encode_reply).collect())
     }
 }
 
@@ -123,27 +166,36 @@ fn check_release(map: &ClusterMap, reads: Release) -> Result<(), MachineError> {
     )))
 }
 
-fn decode(bytes: &[u8]) -> Result<ClusterMap, MachineError> {
+pub(super) fn decode(bytes: &[u8]) -> Result<ClusterMap, MachineError> {
     ClusterMap::decode(bytes).map_err(|error| MachineError::Snapshot(error.to_string()))
 }
 
 impl Machine for ControlMachine {
     fn bytes(&self) -> u64 {
-        self.state.lock().encode().len() as u64
+        let map = Arc::clone(self.state.lock().maps.newest());
+        map.encode().len() as u64
     }
 
     fn apply(&self, entry: &[u8], batch: Batch) -> Result<Bytes, MachineError> {
-        let command = wire::decode_command(entry)
-            .map_err(|error| MachineError::NotUnderstood(error.to_string()))?;
-        let mut state = self.state.lock();
-        let mut map = ClusterMap::clone(&state);
-        let reply = apply(&mut map, &command);
-        self.store(&mut state, map, batch)?;
-        Ok(wire::encode_reply(&reply))
+        let mut replies = self.apply_all(&[Bytes::copy_from_slice(entry)], |_| batch)?;
+        Ok(replies.swap_remove(0))
+    }
+
+    fn apply_run(
+        &self,
+        entries: &[Bytes],
+        position: &dyn Fn(usize) -> Batch,
+    ) -> Result<Vec<Bytes>, MachineError> {
+        match entries {
+            [] => Ok(Vec::new()),
+            entries => self.apply_all(entries, position),
+        }
     }
 
     fn snapshot(&self) -> Result<Box<dyn SnapshotSource>, MachineError> {
-        Ok(Box::new(MapCopy(Arc::clone(&self.state.lock()))))
+        Ok(Box::new(MapCopy(Arc::clone(
+            self.state.lock().maps.newest(),
+        ))))
     }
 
     fn install(&self, source: &mut dyn Read, batch: Batch) -> Result<(), MachineError> {
@@ -152,9 +204,12 @@ impl Machine for ControlMachine {
         limited
             .read_to_end(&mut bytes)
             .map_err(|error| MachineError::Snapshot(error.to_string()))?;
-        let map = decode(&bytes)?;
+        let map = decode(&bytes)?.indexed();
         let mut state = self.state.lock();
-        self.store(&mut state, map, batch)
+        let is_news = self.store(&mut state, (&map, &[]), batch)?;
+        state.maps = Versions::new(Arc::new(map));
+        self.publish(&state, is_news);
+        Ok(())
     }
 }
 
@@ -224,7 +279,7 @@ mod tests {
         apply_all(&first, some);
         let second = machine(&storage);
         apply_all(&second, rest);
-        assert_eq!(second.state.lock().index + 1, known.index);
+        assert_eq!(second.state.lock().maps.newest().index + 1, known.index);
         let mut watch = second.watch();
         apply_all(&second, last);
         assert!(
@@ -250,7 +305,36 @@ mod tests {
         target.begin_anew(Batch::new()).expect("begun");
         let installed = target.install(&mut older.as_slice(), Batch::new());
         installed.expect("installed");
-        assert_eq!((target.map(), target.state.lock().index), (known, 0));
+        assert_eq!(
+            (target.map(), target.state.lock().maps.newest().index),
+            (known, 0)
+        );
+    }
+
+    #[test]
+    fn a_large_map_is_seldom_written_whole_and_always_comes_back() {
+        let storage = Arc::new(MemoryStorage::default());
+        let open =
+            || ControlMachine::open(Arc::clone(&storage) as _, Release::THIRD).expect("opens");
+        let mut machine = open();
+        fill(&machine);
+        let mut upgraded = ClusterMap::clone(&machine.map());
+        upgraded.release = Release::THIRD;
+        (upgraded.nodes.values_mut()).for_each(|node| node.version = "0.3.0".into());
+        (machine.install(&mut &upgraded.encode()[..], Batch::new())).expect("installed");
+        let (record, mut rewrites) = (|| storage.get(Family::Metadata, MAP_KEY).expect("read"), 0);
+        for number in 0..600 {
+            let (before, space) = (record(), samples::space(&format!("s{number}"), &[&[1]]));
+            let entry = wire::encode_command(&crate::control::ControlCommand::CreateSpace(space));
+            machine.apply(&entry, Batch::new()).expect("applied");
+            rewrites += usize::from(number >= 300 && record() != before);
+            if number % 37 == 0 {
+                let map = machine.map();
+                machine = open();
+                assert!(machine.map() == map && map.space(&format!("s{number}")).is_some());
+            }
+        }
+        assert!((1..=15).contains(&rewrites), "{rewrites}");
     }
 
     #[test]

@@ -424,8 +424,31 @@ impl ClusterMap {
         &self,
         group: GroupId,
     ) -> impl Iterator<Item = (&SpaceRecord, PartitionRecord)> {
-        self.partitions()
-            .filter(move |(_, partition)| partition.group == group)
+        let spaces = self.candidates(move |it| {
+            let load = it.groups.get(&group);
+            load.into_iter()
+                .flat_map(|load| load.spaces.iter().copied())
+        });
+        spaces.flat_map(move |space| {
+            let partitions = space.partitions.iter().filter(move |it| it.group == group);
+            partitions.map(move |it| (space, *it))
+        })
+    }
+
+    /// The number of [`Self::partitions`].
+    #[must_use]
+    pub fn partition_count(&self) -> usize {
+        (self.directory()).map_or_else(|| self.partitions().count(), |it| it.partitions.len())
+    }
+
+    /// The number of [`Self::partitions_of`] a group.
+    pub(super) fn partition_count_of(&self, group: GroupId) -> usize {
+        match self.directory() {
+            Some(directory) => {
+                (directory.groups.get(&group)).map_or(0, |it| it.partitions.values().sum())
+            }
+            None => self.partitions_of(group).count(),
+        }
     }
 
     /// The partitions of dropped spaces that `group` may still serve.
@@ -445,18 +468,7 @@ impl ClusterMap {
 
     #[must_use]
     pub fn partition(&self, id: PartitionId) -> Option<(&SpaceRecord, PartitionRecord)> {
-        // Every space has a partition, and both ids are given in order: its own is no greater.
-        let mut spaces = self.spaces.range(..=SpaceId(id.0)).rev();
-        let begins_before = |space: &SpaceRecord| {
-            space.splits().replaced.is_empty() && space.partitions[0].id <= id
-        };
-        let created = spaces.find(|(_, space)| begins_before(space));
-        // A split gives a space later ids.
-        let split = self
-            .spaces
-            .values()
-            .filter(|it| !it.splits().replaced.is_empty());
-        let mut candidates = created.map(|(_, space)| space).into_iter().chain(split);
+        let mut candidates = self.candidates(|it| it.partitions.get(&id).copied());
         candidates.find_map(|space| Some((space, *space.partitions.iter().find(|it| it.id == id)?)))
     }
 
@@ -486,10 +498,16 @@ impl ClusterMap {
     /// Copies that the spaces of a group ask for; what it has, where no space does.
     #[must_use]
     pub fn wanted_replicas(&self, group: &GroupRecord) -> usize {
-        let asked = self
-            .partitions_of(group.id)
-            .map(|(space, _)| space.replicas as usize);
-        asked.max().unwrap_or(group.replicas.len())
+        let asked = match self.directory() {
+            Some(directory) => {
+                (directory.groups.get(&group.id)).and_then(|it| it.partitions.keys().max().copied())
+            }
+            None => self
+                .partitions_of(group.id)
+                .map(|(space, _)| space.replicas)
+                .max(),
+        };
+        asked.map_or(group.replicas.len(), |replicas| replicas as usize)
     }
 
     /// Nodes that hold, or may hold, a replica of `group`: those of a move under way included.
@@ -514,6 +532,7 @@ impl ClusterMap {
     /// # Panics
     /// When it does not: the map was changed by something else than its commands.
     pub fn validate(&self) {
+        self.validate_directory();
         let (mut partitions, mut last) = (BTreeSet::new(), None);
         for space in self.spaces.values() {
             let mut next = 0;
@@ -614,7 +633,8 @@ impl ClusterMap {
 
     #[must_use]
     pub fn space(&self, name: &str) -> Option<&SpaceRecord> {
-        self.spaces.values().find(|space| space.config.name == name)
+        let mut candidates = self.candidates(|it| it.named(name));
+        candidates.find(|space| space.config.name == name)
     }
 
     /// Nodes that hold a replica of `group`, the preferred primary first.

@@ -6,6 +6,7 @@
 
 pub mod apply;
 pub mod command;
+mod directory;
 pub mod extensions;
 pub mod history;
 pub mod identity;
@@ -19,7 +20,9 @@ mod role;
 pub mod samples;
 pub mod service;
 pub mod splits;
+pub(crate) mod stored;
 pub mod tenancy;
+mod versions;
 pub mod wire;
 
 pub use command::{

@@ -85,13 +85,24 @@ impl SpaceRecord {
 impl ClusterMap {
     /// A root space and its branches, parents first.
     pub fn family<'a>(&'a self, member: &'a SpaceRecord) -> impl Iterator<Item = &'a SpaceRecord> {
-        let spaces = self.spaces.values();
-        spaces.filter(|space| space.root_name() == member.root_name())
+        self.family_named(member.root_name())
+    }
+
+    /// As [`Self::family`], by the name of the root.
+    pub fn family_named<'a>(&'a self, root: &'a str) -> impl Iterator<Item = &'a SpaceRecord> {
+        let spaces = self.candidates(move |it| it.family(root));
+        spaces.filter(move |space| space.root_name() == root)
+    }
+
+    /// The spaces that are being split, or have been.
+    pub fn split_spaces(&self) -> impl Iterator<Item = &SpaceRecord> {
+        let spaces = self.candidates(|it| it.split.iter().copied());
+        spaces.filter(|space| *space.splits() != Splits::default())
     }
 
     /// Children that have not taken their parent's place yet.
     pub fn pending_children(&self) -> impl Iterator<Item = (&SpaceRecord, PartitionRecord)> {
-        self.spaces.values().flat_map(|space| {
+        self.split_spaces().flat_map(|space| {
             let children = space.splits().pending.values().flatten();
             children.map(move |child| (space, *child))
         })
@@ -111,7 +122,7 @@ impl ClusterMap {
     }
 
     pub fn all_replaced(&self) -> impl Iterator<Item = (&SpaceRecord, PartitionRecord)> {
-        self.spaces.values().flat_map(|space| {
+        self.split_spaces().flat_map(|space| {
             let replaced = space.splits().replaced.iter();
             replaced.map(move |place| (space, *place))
         })
@@ -130,7 +141,7 @@ impl ClusterMap {
 
     /// Replaced partitions that cannot be dropped yet.
     pub fn draining(&self) -> impl Iterator<Item = PartitionRecord> {
-        self.spaces.values().flat_map(|root| {
+        self.split_spaces().flat_map(|root| {
             let parents = root.splits().draining.keys();
             parents.flat_map(|parent| self.replaced_with(root, *parent))
         })

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::directory::Directory;
 use super::history::BRANCH_SEPARATOR;
 use crate::control::Role;
 
@@ -24,6 +25,9 @@ pub struct Tenancy {
     pub keys: BTreeMap<KeyHash, Arc<Key>>,
     /// By the name of the space, so that dropping it and creating it again does not shed its quota.
     pub quotas: BTreeMap<String, Quota>,
+    /// Here because the map, which was released with all its fields, has no other place for it.
+    #[serde(skip)]
+    pub(super) directory: Directory,
 }
 
 /// Times are in milliseconds since the Unix epoch.

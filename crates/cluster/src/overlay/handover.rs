@@ -37,8 +37,9 @@ impl Handover {
         }
     }
 
+    /// A closed partition holds no change beside its log.
     fn partitions(&self, group: GroupId) -> Vec<Arc<Partition>> {
-        let all = self.router.here().partitions().into_iter();
+        let all = self.router.here().open_partitions().into_iter();
         all.filter(|(of, _)| *of == group)
             .map(|(_, partition)| partition)
             .collect()
@@ -132,10 +133,12 @@ impl Overlays for Handover {
     }
 
     async fn retire(&self, group: GroupId) {
-        let partitions = self.partitions(group);
+        let here = self.router.here().clone();
         // It waits for changes that are being written.
-        let retire = move || partitions.iter().for_each(|partition| partition.retire());
-        self.router.seams().blocking(retire).await;
+        self.router
+            .seams()
+            .blocking(move || here.retire(group))
+            .await;
     }
 }
 

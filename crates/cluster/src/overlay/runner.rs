@@ -6,8 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engram_core::command::PartitionCommand;
+use engram_core::partition::ReplicaPosition;
 use engram_core::types::{GroupId, NodeId, PartitionId, Sequence};
 use engram_proto::peer::OverlayExchange;
+use engram_proto::peer::OverlayPart;
 use engram_proto::peer::overlay_client::OverlayClient;
 use engram_proto::peer::overlay_server::Overlay;
 use futures::future::BoxFuture;
@@ -113,17 +115,17 @@ struct Runner {
 }
 
 impl Shared {
-    /// The replicas of this node as they are now: all of them, or those that are `named`.
+    /// The replicas of this node as they are now: all that are open, or those that are `named`.
     fn places(&self, named: Option<BTreeSet<PartitionId>>) -> Places {
         let (router, map) = (&self.router, self.router.map());
         let local = router.local();
         let replica = |id: PartitionId| {
             let (_, record) = map.partition(id)?;
-            Some((record.group, router.here().partition(id)?))
+            Some((record.group, router.here().visit(id)?))
         };
         let all = match named {
             Some(named) => named.into_iter().filter_map(replica).collect(),
-            None => router.here().partitions(),
+            None => router.here().open_partitions(),
         };
         // Many partitions may share a group.
         let mut groups: BTreeMap<GroupId, (Arc<[NodeId]>, bool)> = BTreeMap::new();
@@ -143,6 +145,29 @@ impl Shared {
         places
             .filter(|(_, place)| !place.partition.is_retired() && place.partition.serves_reads())
             .collect()
+    }
+
+    /// Takes out the parts about closed partitions that have seen the same, and answers them. Otherwise two replicas
+    /// would keep opening each other.
+    fn answer_closed(&self, request: &mut OverlayExchange) -> Vec<OverlayPart> {
+        let mut answers = Vec::new();
+        request.parts.retain(|part| {
+            let id = PartitionId(part.partition);
+            let answer = self.router.here().summary(id).map(|closed| {
+                let position = ReplicaPosition {
+                    sequence: closed.context.sequence,
+                    seen: closed.context.overlay.clone(),
+                    held_digest: 0,
+                };
+                parts::summary(id, &position)
+            });
+            let is_summary = part.seen.is_none() && part.deltas.is_empty();
+            let answer = answer.filter(|it| is_summary && it.seen_hash == part.seen_hash);
+            let is_left = answer.is_none();
+            answers.extend(answer);
+            is_left
+        });
+        answers
     }
 
     /// One step, where it may block on storage.
@@ -330,10 +355,11 @@ impl Overlay for OverlayService {
         &self,
         request: Request<OverlayExchange>,
     ) -> Result<Response<OverlayExchange>, Status> {
-        let (shared, request) = (self.shared.clone(), request.into_inner());
+        let (shared, mut request) = (self.shared.clone(), request.into_inner());
         let seams = shared.router.seams().clone();
         let now = seams.clock.monotonic();
         let serve = move || {
+            let closed = shared.answer_closed(&mut request);
             let places = shared.places(Some(parts::named(&request)));
             let mut protocol = shared.protocol.lock();
             let before = protocol.totals().received;
@@ -341,7 +367,10 @@ impl Overlay for OverlayService {
             if protocol.totals().received > before {
                 shared.wake.notify_one();
             }
-            answer
+            answer.map(|mut answer| {
+                answer.parts.extend(closed);
+                answer
+            })
         };
         seams
             .blocking(serve)

@@ -26,6 +26,10 @@ pub trait LocalPartitions: Send + Sync {
     /// All of them, by their groups.
     fn by_group(&self) -> BTreeMap<GroupId, BTreeSet<PartitionId>>;
 
+    fn has(&self, group: GroupId, partition: PartitionId) -> bool {
+        (self.by_group().get(&group)).is_some_and(|it| it.contains(&partition))
+    }
+
     /// Blocks. Whether all that the group has on disk here can be read: a partition whose snapshot was not
     /// installed to its end cannot.
     fn are_all_open(&self, group: GroupId) -> bool;

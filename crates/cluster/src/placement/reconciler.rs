@@ -13,15 +13,16 @@ use engram_core::command::PartitionCommand;
 use engram_core::history::Fork;
 use engram_core::planted;
 use engram_core::split::SplitCommand;
-use engram_core::types::{GroupId, HashSlot, Hlc, NodeId, PartitionId};
+use engram_core::types::{GroupId, HashSlot, Hlc, NodeId, PartitionId, SpaceId};
 use engram_proto::convert::encode_group_command;
+use futures::{StreamExt as _, stream};
 use tokio_util::sync::CancellationToken;
 
 use super::LocalPartitions;
 use super::mover::Overlays;
 use crate::consensus::{Consensus, GroupSpec};
 use crate::control::{ClusterMap, ControlCommand, ControlPlane, GroupRecord};
-use crate::control::{PartitionRecord, SpaceRecord};
+use crate::control::{PartitionRecord, SpaceRecord, Splits};
 use crate::seams::Seams;
 
 /// How often the node looks when the map has not changed: while there was something to do lately, and when
@@ -35,6 +36,11 @@ const BOOTSTRAP_PATIENCE: Duration = Duration::from_secs(4);
 /// Pause before a group is tried again that could not be started or removed: what keeps it from
 /// that is on the disk, and does not pass soon.
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
+/// A review of all partitions is followed by so long a pause for each space. Meanwhile, rounds look only at the spaces
+/// that have changed.
+const REVIEW_PAUSE_PER_SPACE: Duration = Duration::from_micros(100);
+/// Partitions that are being created at once.
+const CREATIONS_MAX: usize = 64;
 /// Longest wait for a proposal that creates or drops a partition.
 const PROPOSE_WAIT: Duration = Duration::from_secs(5);
 
@@ -85,6 +91,18 @@ pub struct Running {
 /// The steps from what runs here to what the map says.
 #[must_use]
 pub fn steps(map: &ClusterMap, local: NodeId, running: &Running) -> Vec<Step> {
+    steps_with(map, local, running, |group, steps| {
+        partition_steps(map, group, running, steps)
+    })
+}
+
+/// `led` adds the steps for the partitions of a group that this node leads.
+fn steps_with(
+    map: &ClusterMap,
+    local: NodeId,
+    running: &Running,
+    mut led: impl FnMut(GroupId, &mut Vec<Step>),
+) -> Vec<Step> {
     let mut steps = Vec::new();
     if running.damaged.contains(&GroupId::CONTROL) && map.nodes.len() > 1 {
         steps.push(Step::Repair(control_spec(map)));
@@ -104,7 +122,7 @@ pub fn steps(map: &ClusterMap, local: NodeId, running: &Running) -> Vec<Step> {
             steps.push(Step::Start(spec(map, group, first || orphaned)));
         }
         if leader == Some(&Some(local)) {
-            partition_steps(map, group.id, running, &mut steps);
+            led(group.id, &mut steps);
         }
     }
     for group in running.groups.keys() {
@@ -229,6 +247,12 @@ struct Memory {
     words: BTreeMap<GroupId, u64>,
     /// When a group could last not be started or removed.
     failed: BTreeMap<GroupId, Duration>,
+    /// When all partitions are looked at next, and who led which group when they were last.
+    review_at: Duration,
+    reviewed: BTreeMap<GroupId, Option<NodeId>>,
+    /// Spaces that may lack a partition, as far as the map of this index says.
+    changed: BTreeSet<SpaceId>,
+    changed_upto: u64,
 }
 
 /// The reconciler of one node.
@@ -245,20 +269,23 @@ impl Reconciler {
     pub async fn run(self, stop: CancellationToken) {
         let mut watch = self.plane.watch();
         let mut memory = Memory::default();
-        // Index of the map and what ran here when there was nothing to do.
-        let mut content = None;
         let mut busy_at = self.seams.clock.monotonic();
         loop {
             watch.mark_unchanged();
-            let (running, map) = (self.running(&mut memory), self.plane.map());
-            let seen = (map.index, running);
-            let due = match content.as_ref() == Some(&seen) {
-                true => Vec::new(),
-                false => steps(&map, self.plane.local(), &seen.1),
-            };
-            content = due.is_empty().then_some(seen);
+            let due = self.due(&mut memory);
+            let is_busy = !due.is_empty();
+            let mut creations = Vec::new();
             for step in due {
-                self.take(step, &mut memory).await;
+                match step {
+                    Step::Create { group, partition } => creations.push((group, partition)),
+                    step => self.take(step, &mut memory).await,
+                }
+            }
+            let create = |(group, partition)| self.create(group, partition);
+            stream::iter(creations)
+                .for_each_concurrent(CREATIONS_MAX, create)
+                .await;
+            if is_busy {
                 busy_at = self.seams.clock.monotonic();
             }
             self.rebuild().await;
@@ -278,6 +305,71 @@ impl Reconciler {
         }
     }
 
+    fn due(&self, memory: &mut Memory) -> Vec<Step> {
+        let (mut running, now) = (self.running(memory), self.seams.clock.monotonic());
+        let (map, local) = (self.plane.map(), self.plane.local());
+        let changed = map.changed_since(std::mem::replace(&mut memory.changed_upto, map.index));
+        let is_split = |id: &SpaceId| {
+            map.spaces
+                .get(id)
+                .is_some_and(|it| *it.splits() != Splits::default())
+        };
+        let changed = changed.filter(|it| !it.iter().any(is_split));
+        if let Some(changed) =
+            changed.filter(|_| now < memory.review_at && running.groups == memory.reviewed)
+        {
+            memory.changed.extend(changed);
+            return self.due_for_changed(&map, &running, &mut memory.changed);
+        }
+        running.partitions = self.partitions.by_group();
+        let due = steps(&map, local, &running);
+        let mut pause = REVIEW_PAUSE_PER_SPACE * map.spaces.len() as u32;
+        memory.changed.clear();
+        for step in &due {
+            match step {
+                Step::Create { partition, .. }
+                    if let Some((space, _)) = map.partition(*partition) =>
+                {
+                    memory.changed.insert(space.config.space);
+                }
+                // Only a review finds them again if they fail.
+                Step::Create { .. } | Step::Drop { .. } => pause = Duration::ZERO,
+                _ => {}
+            }
+        }
+        (memory.review_at, memory.reviewed) = (now + pause, running.groups);
+        due
+    }
+
+    /// The steps for the groups, for dropped spaces and for these spaces, of which it keeps those that need one.
+    fn due_for_changed(
+        &self,
+        map: &ClusterMap,
+        running: &Running,
+        changed: &mut BTreeSet<SpaceId>,
+    ) -> Vec<Step> {
+        let local = self.plane.local();
+        let mut due = steps_with(map, local, running, |group, steps| {
+            steps.extend(
+                map.dropping_of(group)
+                    .map(|partition| Step::FinishDrop { group, partition }),
+            );
+        });
+        changed.retain(|id| {
+            let places = map.spaces.get(id).into_iter().flat_map(|it| &it.partitions);
+            let led = places.filter(|it| running.groups.get(&it.group) == Some(&Some(local)));
+            let missing = led.filter(|it| !self.partitions.has(it.group, it.id));
+            let before = due.len();
+            due.extend(missing.map(|it| Step::Create {
+                group: it.group,
+                partition: it.id,
+            }));
+            due.len() > before
+        });
+        due
+    }
+
+    /// Without the partitions.
     fn running(
         &self,
         Memory {
@@ -286,15 +378,12 @@ impl Reconciler {
     ) -> Running {
         let now = self.seams.clock.monotonic();
         let mut running = Running::default();
-        let mut partitions = self.partitions.by_group();
         for group in self.consensus.groups() {
             if group == GroupId::CONTROL {
                 continue;
             }
             let leader = self.consensus.leadership(group).leader;
             running.groups.insert(group, leader);
-            let here = partitions.remove(&group).unwrap_or_default();
-            running.partitions.insert(group, here);
             let is_heard = match self.consensus.words_without_entries(group) {
                 Some(said) => words.insert(group, said) != Some(said),
                 None => true,
@@ -439,21 +528,29 @@ impl Reconciler {
     }
 
     async fn create(&self, group: GroupId, partition: PartitionId) {
+        if let Some(command) = self.first_command(partition) {
+            self.propose(group, partition, &command, "created").await;
+        }
+    }
+
+    fn first_command(&self, partition: PartitionId) -> Option<PartitionCommand> {
         let map = self.plane.map();
         if let Some((space, child)) = map.pending_children().find(|(_, it)| it.id == partition) {
             // Its history comes with the records of its parent.
             let (mut config, slots) = (space.config.clone(), child.slots);
             space.root_name().clone_into(&mut config.name);
-            let command = PartitionCommand::Split(SplitCommand::Create { config, slots });
-            return self.propose(group, partition, &command, "created").await;
+            return Some(PartitionCommand::Split(SplitCommand::Create {
+                config,
+                slots,
+            }));
         }
-        let Some((space, record)) = map.partition(partition) else {
-            return;
-        };
-        let stamp = Hlc::from_millis(self.seams.clock.wall_millis());
-        if let Some(command) = creation(&map, space, record, stamp) {
-            self.propose(group, partition, &command, "created").await;
-        }
+        let (space, record) = map.partition(partition)?;
+        creation(
+            &map,
+            space,
+            record,
+            Hlc::from_millis(self.seams.clock.wall_millis()),
+        )
     }
 
     /// Drops a partition by the group's own log, also where it was not even created yet, and then
@@ -493,8 +590,7 @@ impl Reconciler {
             tracing::debug!(group = group.0, partition = partition.0, %error, "not the leader");
             return;
         }
-        let here = self.partitions.by_group();
-        let exists = here.get(&group).is_some_and(|it| it.contains(&partition));
+        let exists = self.partitions.has(group, partition);
         let wants_it = *command != PartitionCommand::Drop;
         if exists == wants_it {
             return;

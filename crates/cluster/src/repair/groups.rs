@@ -55,9 +55,8 @@ pub fn reconcile(
     let node = storage.get(Family::Metadata, identity::KEY)?;
     let member = node.and_then(|bytes| identity::decode(&bytes).ok()?.member);
     let member = member.ok_or(RepairFailure::Unsalvageable("node identity"))?;
-    let map = storage.get(Family::Metadata, MAP_KEY)?;
-    let map = map.and_then(|bytes| ClusterMap::decode(&bytes).ok());
-    let map = map.ok_or(RepairFailure::Unsalvageable("cluster map"))?;
+    let map = crate::control::stored::read(&*storage).ok().flatten();
+    let (map, _) = map.ok_or(RepairFailure::Unsalvageable("cluster map"))?;
 
     let mut groups = logs::groups(&*storage);
     groups.extend(marks.keys());
@@ -99,7 +98,7 @@ pub fn reconcile(
 }
 
 /// The part of a batch from after the gap that is valid without the batches before it: votes, log entries
-/// (which are verified later by their chain), the node's identity, and the cluster map, which is always
+/// (which are verified later by their chain), the node's identity, and the cluster map where it is
 /// written whole.
 fn self_contained(batch: Batch, marks: &mut BTreeMap<GroupId, Mark>) -> Batch {
     let is_map = |key: &[u8]| key == MAP_KEY || key == BEHIND_KEY;
@@ -196,7 +195,7 @@ impl Reconciler {
             true => Outcome::Fenced,
             false => Outcome::Continues,
         };
-        // The cluster map is one record, written together with its position.
+        // The cluster map is written together with its position.
         if group == GroupId::CONTROL {
             return Ok(usable);
         }
@@ -298,6 +297,9 @@ impl Reconciler {
             }
         }
         let mut batch = Batch::new();
+        // They may tell of records that are lost.
+        let summaries = crate::replica::Summary::all_keys();
+        batch.delete_range(Family::Metadata, summaries.start, summaries.end);
         for partition in found.difference(&listed) {
             Partition::drop_state(*partition, &mut batch);
         }

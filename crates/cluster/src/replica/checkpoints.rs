@@ -114,24 +114,28 @@ pub async fn run(registry: Weak<Shared>) {
 
 impl Shared {
     fn with_unsaved_changes(&self) -> Vec<Arc<Partition>> {
-        let open = self.open.read();
-        let partitions = open.values().map(|(_, partition)| partition);
-        let worth_it = partitions.filter(|it| it.unsaved_changes() >= UNSAVED_CHANGES_MIN);
-        worth_it.cloned().collect()
+        let partitions = self.all().into_iter().map(|(_, partition)| partition);
+        partitions
+            .filter(|it| it.unsaved_changes() >= UNSAVED_CHANGES_MIN)
+            .collect()
     }
 
     /// Blocks. Saves all partitions for which that pays.
     pub(super) fn save_all(&self) {
         for (_, partition) in self.all() {
-            let has_linked = self.has_linked.load(Ordering::Relaxed);
-            if pays_at_shutdown(
-                partition.unsaved_changes(),
-                partition.summary().memories,
-                has_linked,
-            ) {
-                self.files
-                    .with_open(&partition, |files| self.write(&partition, files));
-            }
+            self.save_if_it_pays(&partition);
+        }
+    }
+
+    /// Blocks. For a partition that is about to be closed.
+    pub(super) fn save_if_it_pays(&self, partition: &Partition) {
+        let (has_linked, memories) = (
+            self.has_linked.load(Ordering::Relaxed),
+            partition.summary().memories,
+        );
+        if pays_at_shutdown(partition.unsaved_changes(), memories, has_linked) {
+            self.files
+                .with_open(partition, |files| self.write(partition, files));
         }
     }
 

@@ -4,6 +4,8 @@
 //! steady state linking leaves one core to everything else; only while many windows wait (a bulk
 //! import, a restart without saved links) it takes all of them. Links do not depend on any of it.
 //!
+//! Large log entries borrow the idle cores for what does not depend on the order of their operations.
+//!
 //! Spreads have hands of their own: a hop takes the cores that no other one has, and the thread it
 //! came with. Activation does not depend on it either.
 
@@ -73,6 +75,15 @@ impl engram_core::spread::Crew for Hands {
 impl Drop for Lent<'_> {
     fn drop(&mut self) {
         *self.hands.taken.lock() -= self.count;
+    }
+}
+
+/// Borrows the idle cores for each piece of work.
+pub(super) struct Idle<'a>(pub &'a Hands);
+
+impl Crew for Idle<'_> {
+    fn run(&self, pieces: usize, work: &(dyn Fn(usize) + Sync)) {
+        self.0.take(self.0.cores).run(pieces, work);
     }
 }
 

@@ -1,7 +1,7 @@
 //! Index jobs of all partitions, and edges as arrays, on blocking threads, off the write path.
 //!
 //! One worker per core but one (at least one); each links one window at a time, with the help of the
-//! cores that link nothing ([`super::crew`]), and yields the thread between two. Workers also open
+//! cores that link nothing ([`super::crew`]), and yields the thread after a full one. Workers also open
 //! partitions again whose checkpoint is damaged. Metrics: `engram_index_jobs_total`,
 //! `engram_index_job_seconds`, `engram_graph_builds_total`, `engram_graph_build_seconds`,
 //! `engram_graph_bytes`.
@@ -10,8 +10,11 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use engram_core::index::{Job, LinkedWindow, WINDOW_SLOTS_MAX};
 use engram_core::partition::Partition;
+use engram_core::planted;
 
+use super::closing::SMALL_MEMORIES_MAX;
 use super::{Shared, checkpoints};
 
 /// A worker looks for jobs at least so often: the pause of one that lost a race, and how late it may see that
@@ -20,6 +23,8 @@ const IDLE_PAUSE: Duration = Duration::from_secs(2);
 /// After a start, linking waits so long unless an entry is applied. A short read in local mode ends before that, and
 /// would otherwise wait at its exit for a window that an earlier process has left.
 pub(super) const FIRST_LINK_DELAY: Duration = Duration::from_secs(1);
+/// Slots that a worker links before it looks at all partitions again.
+const SLOTS_PER_TURN: u32 = planted::bound(WINDOW_SLOTS_MAX as usize, 1) as u32;
 
 pub fn start(shared: &Arc<Shared>) {
     for _ in 0..shared.hands.steady() {
@@ -48,7 +53,7 @@ async fn work(registry: Weak<Shared>) {
     }
 }
 
-/// Blocks. Runs one job of the partition that has most to do; `false` when there is none.
+/// Blocks. Runs jobs of the partitions that have most to do; `false` when there is none.
 fn run_one(shared: &Shared) -> bool {
     let all = shared.all();
     if let Some((group, _)) = all.iter().find(|(_, it)| it.has_damaged_index())
@@ -78,24 +83,47 @@ fn run_one(shared: &Shared) -> bool {
         .filter(|(jobs, _)| *jobs > 0)
         .collect();
     waiting.sort_by_key(|(jobs, partition)| (std::cmp::Reverse(*jobs), partition.id()));
+    // The windows of small partitions are tiny. Looking at all partitions again for each would cost more than linking it.
+    let mut slots = 0;
     for (windows, partition) in waiting {
-        let Some(job) = partition.next_job() else {
-            continue;
-        };
-        let began = shared.seams.clock.monotonic();
-        let linked = partition.run_with(&job, &shared.hands.lend(windows));
-        if let Err(error) = partition.commit(linked) {
-            let id = partition.id();
-            tracing::error!(partition = %id, %error, "cannot let go of an old generation");
+        while slots < SLOTS_PER_TURN
+            && let Some(job) = partition.next_job()
+        {
+            slots += job.slots();
+            link(shared, &partition, &job, windows);
         }
-        shared.has_linked.store(true, Ordering::Relaxed);
-        shared.gate.open();
-        let took = shared.seams.clock.monotonic().saturating_sub(began);
-        metrics::counter!("engram_index_jobs_total").increment(1);
-        metrics::histogram!("engram_index_job_seconds").record(took.as_secs_f64());
-        return true;
     }
-    false
+    slots > 0
+}
+
+fn link(shared: &Shared, partition: &Partition, job: &Job, windows: u64) {
+    let began = shared.seams.clock.monotonic();
+    commit(
+        partition,
+        partition.run_with(job, &shared.hands.lend(windows)),
+    );
+    shared.has_linked.store(true, Ordering::Relaxed);
+    shared.gate.open();
+    let took = shared.seams.clock.monotonic().saturating_sub(began);
+    metrics::counter!("engram_index_jobs_total").increment(1);
+    metrics::histogram!("engram_index_job_seconds").record(took.as_secs_f64());
+}
+
+fn commit(partition: &Partition, linked: LinkedWindow) {
+    if let Err(error) = partition.commit(linked) {
+        tracing::error!(partition = %partition.id(), %error, "cannot let go of an old generation");
+    }
+}
+
+/// Blocks. Links a small partition that has just been opened, so that it has the digests with which it was closed.
+pub fn link_few(partition: &Partition) {
+    let mut slots = 0;
+    while slots < SMALL_MEMORIES_MAX
+        && let Some(job) = partition.next_job()
+    {
+        slots += u64::from(job.slots());
+        commit(partition, partition.run(&job));
+    }
 }
 
 /// Blocks. Makes the edges of a partition into arrays, if that is due. Without them spreading reads

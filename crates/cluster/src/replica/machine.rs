@@ -5,12 +5,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Read, Write};
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use engram_core::command::{Applied, Op, OpOutcome, PartitionCommand, Rejection};
 use engram_core::history::{Fork, HistoryError};
+use engram_core::index::Crew as _;
 use engram_core::partition::{
     ApplyError, InstallError, Logged, OpenError, Parents, Partition, PartitionOptions,
     PartitionSnapshot, SnapshotWriteError, Verify,
@@ -22,8 +23,9 @@ use engram_core::types::{GroupId, Hlc, PartitionId, Release, Sequence, SpaceConf
 use engram_proto::convert::{DecodeError, decode_group_command, encode_applied, release_of};
 use parking_lot::Mutex;
 
-use super::Shared;
+use super::crew::Idle;
 use super::group::GroupPartitions;
+use super::{Purpose, Shared, Summary};
 use crate::consensus::{Machine, MachineError, SnapshotSource};
 
 const SNAPSHOT_VERSION: u8 = 1;
@@ -31,6 +33,10 @@ const SNAPSHOT_VERSION: u8 = 1;
 const LIST_BYTES_MAX: usize = 16 << 20;
 /// Entries that are applied in one write, in bytes; one entry may be greater.
 const RUN_BYTES_MAX: usize = 1 << 20;
+/// An entry of so many bytes is decoded on another core while the one before it is applied.
+const AHEAD_BYTES_MIN: usize = 32 << 10;
+
+type Decoded = (PartitionId, PartitionCommand);
 
 /// One data group's machine.
 pub struct DataMachine {
@@ -39,19 +45,32 @@ pub struct DataMachine {
     partitions: Mutex<GroupPartitions>,
     /// See [`Shared::group_lock`].
     applying: Arc<Mutex<()>>,
+    /// The entry that comes next, if it has been decoded.
+    ahead: Mutex<Option<(Bytes, Decoded)>>,
 }
 
 impl DataMachine {
-    /// Blocks while it opens the group's partitions.
+    /// Blocks while it opens those of the group's partitions that were not closed.
     pub(super) fn open(group: GroupId, shared: Arc<Shared>) -> Result<Self, MachineError> {
         let applying = shared.group_lock(group);
         let opening = applying.lock();
         let partitions = GroupPartitions::load(group, shared.storage.as_ref())?;
-        for id in &partitions.alive {
-            // From an attempt that failed further on: what it accepts is not seen by the one that follows.
-            if let Some(before) = shared.get(*id) {
-                before.retire();
+        // Those of an attempt that failed further on.
+        let registered = partitions
+            .alive
+            .iter()
+            .filter(|id| shared.registry.group_of(**id).is_some());
+        shared.unregister_group(group, &registered.copied().collect());
+        for (id, summary) in Summary::read_all(&*shared.storage, group)? {
+            if partitions.alive.contains(&id) {
+                shared.registry.put_closed(group, id, summary);
             }
+        }
+        for id in partitions
+            .alive
+            .iter()
+            .filter(|id| shared.registry.group_of(**id).is_none())
+        {
             match shared.open_partition(*id, Verify::AtFirstUse) {
                 Ok(partition) => {
                     shared.cleared.load(&partition, &*shared.storage)?;
@@ -71,6 +90,7 @@ impl DataMachine {
             group,
             shared,
             applying,
+            ahead: Mutex::default(),
             partitions: Mutex::new(partitions),
         })
     }
@@ -86,13 +106,14 @@ impl DataMachine {
             return self.skip(&PartitionCommand::Renew, batch);
         };
         let mut partitions = self.partitions.lock();
-        let mut changed = partitions.clone();
-        changed.alive.insert(id);
+        partitions.alive.insert(id);
         // An earlier replica here may have been lost in a repair.
         self.shared.cleared.forget(id, &mut batch);
-        changed.put(self.group, &mut batch);
-        self.shared.storage.write(batch, Durability::Buffered)?;
-        *partitions = changed;
+        partitions.put(self.group, &mut batch);
+        if let Err(error) = self.shared.storage.write(batch, Durability::Buffered) {
+            partitions.alive.remove(&id);
+            return Err(error.into());
+        }
         let sequence = created.sequence();
         self.shared.register(self.group, created);
         Ok(Applied {
@@ -148,8 +169,7 @@ impl DataMachine {
     ) -> Result<Option<Arc<Partition>>, MachineError> {
         let mut has_reopened = false;
         loop {
-            let parent = self.shared.get(fork.parent);
-            let parent = parent.ok_or_else(|| corrupt(fork.parent, "it is incomplete"))?;
+            let parent = self.shared.require(fork.parent, Purpose::Use)?;
             match parent.create_branch(id, (config.clone(), fork), stamp, batch) {
                 Err(HistoryError::Storage(_)) if parent.has_damaged_index() && !has_reopened => {
                     let reopened = self.shared.reopen_damaged(self.group);
@@ -221,8 +241,12 @@ impl DataMachine {
                 .range(partition.id()..)
                 .copied(),
         );
-        for branch in later.into_iter().filter_map(|id| self.shared.get(id)) {
-            if branch.fork().is_some_and(|it| it.parent == partition.id()) {
+        for id in later {
+            let is_other = |it: Arc<Summary>| it.parent != Some(partition.id());
+            if !self.shared.registry.summary(id).is_some_and(is_other)
+                && let Some(branch) = self.fetch(id, Purpose::Visit)?
+                && branch.fork().is_some_and(|it| it.parent == partition.id())
+            {
                 self.drop_partition(&branch, entry, Batch::new())?;
             }
         }
@@ -243,6 +267,14 @@ impl DataMachine {
         self.shared.unregister(partition.id());
         self.shared.remove_files(partition.id());
         Ok(applied)
+    }
+
+    fn fetch(
+        &self,
+        id: PartitionId,
+        purpose: Purpose,
+    ) -> Result<Option<Arc<Partition>>, MachineError> {
+        (self.shared.fetch(id, purpose)).map_err(|error| open_error(id, error))
     }
 
     fn reopen(&self, id: PartitionId) -> Result<(), MachineError> {
@@ -286,7 +318,28 @@ impl DataMachine {
         })
     }
 
-    fn decode(&self, entry: &[u8]) -> Result<(PartitionId, PartitionCommand), MachineError> {
+    /// As [`Self::decode`], unless that was done ahead.
+    fn take_decoded(&self, entry: &Bytes) -> Result<Decoded, MachineError> {
+        // The kept entry keeps its memory, so no other one has its address.
+        let is_same = |(ahead, _): &(Bytes, _)| std::ptr::eq(&ahead[..], &entry[..]);
+        let ahead = self.ahead.lock().take().filter(is_same);
+        ahead.map_or_else(|| self.decode(entry), |(_, decoded)| Ok(decoded))
+    }
+
+    /// Does `work`, and decodes a large entry beside it.
+    fn decoding_ahead<R: Send>(&self, next: Option<&Bytes>, work: impl FnOnce() -> R + Send) -> R {
+        let Some(next) = next.filter(|it| it.len() >= AHEAD_BYTES_MIN) else {
+            return work();
+        };
+        let (work, done) = (Mutex::new(Some(work)), Mutex::new(None));
+        Idle(&self.shared.hands).run(2, &|piece| match piece {
+            0 => *done.lock() = work.lock().take().map(|work| work()),
+            _ => *self.ahead.lock() = self.decode(next).ok().map(|it| (next.clone(), it)),
+        });
+        (done.into_inner()).unwrap_or_else(|| unreachable!("a crew does each piece once"))
+    }
+
+    fn decode(&self, entry: &[u8]) -> Result<Decoded, MachineError> {
         if release_of(entry) >= Release::THIRD {
             self.shared.is_upgraded.store(true, Ordering::Relaxed);
         }
@@ -336,7 +389,7 @@ impl DataMachine {
                 partitions.dropped.contains(&id),
             )
         };
-        let open = self.shared.get(id);
+        let open = self.fetch(id, Purpose::Use)?;
         if let Some(open) = &open {
             open.set_release(release_of(entry));
         }
@@ -376,6 +429,20 @@ impl DataMachine {
                 Ok(applied)
             }
         }
+    }
+}
+
+impl Shared {
+    /// Blocks. A partition that its group has.
+    pub(super) fn require(
+        &self,
+        id: PartitionId,
+        purpose: Purpose,
+    ) -> Result<Arc<Partition>, MachineError> {
+        let found = self
+            .fetch(id, purpose)
+            .map_err(|error| open_error(id, error))?;
+        found.ok_or_else(|| corrupt(id, "it is incomplete").into())
     }
 }
 
@@ -426,8 +493,11 @@ fn snapshot_error(error: impl ToString) -> MachineError {
 impl Machine for DataMachine {
     fn bytes(&self) -> u64 {
         let partitions = self.partitions.lock().alive.clone();
-        let open = partitions.iter().filter_map(|id| self.shared.get(*id));
-        open.map(|partition| partition.status().bytes).sum()
+        let bytes = |id: &PartitionId| match self.shared.get(*id) {
+            Some(open) => open.status().bytes,
+            None => self.shared.registry.summary(*id).map_or(0, |it| it.bytes),
+        };
+        partitions.iter().map(bytes).sum()
     }
 
     fn apply(&self, entry: &[u8], batch: Batch) -> Result<Bytes, MachineError> {
@@ -446,8 +516,8 @@ impl Machine for DataMachine {
             return Ok(Vec::new());
         };
         let _applying = self.applying.lock();
-        let (id, command) = self.decode(first)?;
-        let open = self.shared.get(id);
+        let (id, command) = self.take_decoded(first)?;
+        let open = self.fetch(id, Purpose::Use)?;
         let Some(open) = open.filter(|_| matches!(command, PartitionCommand::Write(_))) else {
             return Ok(vec![self.apply_decoded(id, command, first, position(1))?]);
         };
@@ -456,11 +526,15 @@ impl Machine for DataMachine {
         open.set_release(release);
         for entry in others {
             bytes += entry.len();
+            if bytes > RUN_BYTES_MAX
+                || entry.len() >= AHEAD_BYTES_MIN
+                || release_of(entry) != release
+            {
+                break;
+            }
             match decode_group_command(self.shared.reads, entry) {
-                Ok((of, command @ PartitionCommand::Write(_)))
-                    if of == id && bytes <= RUN_BYTES_MAX && release_of(entry) == release =>
-                {
-                    commands.push(command);
+                Ok((of, command @ PartitionCommand::Write(_))) if of == id => {
+                    commands.push(command)
                 }
                 // It begins the next run, and what is wrong with it is said there.
                 Ok(_) | Err(_) => break,
@@ -470,9 +544,10 @@ impl Machine for DataMachine {
             .iter()
             .zip(entries.iter().map(|e| &e[..]))
             .collect();
-        let mut applied = open
-            .apply_run(&run, position(run.len()))
-            .map_err(apply_error)?;
+        let batch = position(run.len());
+        let apply = || open.apply_run_with(&run, batch, &Idle(&self.shared.hands));
+        let mut applied =
+            (self.decoding_ahead(entries.get(run.len()), apply)).map_err(apply_error)?;
         if planted!("run-answers-shifted") {
             applied.rotate_right(1);
         }
@@ -484,14 +559,7 @@ impl Machine for DataMachine {
 
     fn snapshot(&self) -> Result<Box<dyn SnapshotSource>, MachineError> {
         let partitions = self.partitions.lock().clone();
-        let copies = partitions.alive.iter().map(|id| {
-            let open = self
-                .shared
-                .get(*id)
-                .ok_or_else(|| corrupt(*id, "it is incomplete"))?;
-            open.snapshot().map_err(snapshot_error)
-        });
-        let copies = copies.collect::<Result<_, MachineError>>()?;
+        let copies = self.shared.snapshots(&partitions.alive)?;
         Ok(Box::new(GroupSnapshot { partitions, copies }))
     }
 
@@ -499,16 +567,11 @@ impl Machine for DataMachine {
         let _applying = self.applying.lock();
         let installed = read_list(self.group, source)?;
         let mut partitions = self.partitions.lock();
-        for id in &partitions.alive {
-            // Who still holds the old one must not accept a local edge that nobody would see.
-            if let Some(old) = self.shared.get(*id) {
-                old.retire();
-            }
-        }
         let departing = partitions.alive.difference(&installed.alive);
         let departures = Vec::from_iter(departing.map(|id| self.shared.departure(self.group, *id)));
-        self.shared.unregister_group(self.group);
+        self.shared.unregister_group(self.group, &partitions.alive);
         let mut first = Batch::new();
+        Summary::delete_all(self.group, &mut first);
         self.shared.abandoned.put(&departures, &mut first);
         for id in partitions.alive.union(&installed.alive) {
             // The snapshot may have what was purged here.
@@ -539,7 +602,8 @@ impl Machine for DataMachine {
                 None
             };
             let storage = Arc::clone(&self.shared.storage);
-            let parents = |parent| self.shared.get(parent);
+            let parent = OnceLock::new();
+            let parents = |id| parent.get_or_init(|| self.shared.parent(id)).clone();
             let among = (PartitionOptions::default(), &parents as Parents<'_>);
             let open =
                 Partition::install_among(storage, id, source, batch.unwrap_or_default(), among);

@@ -4,6 +4,7 @@
 //! machine of each data group and drives the index jobs of all partitions. [`machine`] applies
 //! log entries to the partitions of one group; [`jobs`] links windows on blocking threads, and [`gate`] holds writers
 //! back while that lags; [`checkpoints`] saves the indexes into [`files`], from which [`opening`] reads them;
+//! [`closing`] leaves of an unused partition only its [`summary`] in the [`registry`];
 //! [`Purging`] makes what was purged go away. What must hold: a
 //! partition is in the registry only while its state is whole; which partitions a group has is
 //! itself state of the group, changed by its log.
@@ -12,6 +13,7 @@ mod abandoned;
 mod advances;
 mod checkpoints;
 mod cleared;
+mod closing;
 mod crew;
 mod files;
 mod findings;
@@ -21,25 +23,28 @@ mod jobs;
 mod machine;
 mod opening;
 mod reclaiming;
+mod registry;
+mod summary;
 #[cfg(test)]
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use engram_core::command::OverlayDelta;
 use engram_core::keys;
-use engram_core::partition::Partition;
+use engram_core::partition::{Partition, PartitionSnapshot};
 use engram_core::storage::{Batch, Durability, Family, Storage, StorageError, WritePosition};
 use engram_core::types::{GroupId, Hlc, PartitionId, Release, Sequence};
-use parking_lot::{Mutex, RwLock};
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 pub(crate) use self::abandoned::{Abandoned, Departure};
 pub use self::cleared::Cleared;
+pub use self::closing::{Closing, OPEN_PARTITIONS_MAX};
 pub use self::crew::Hands;
 #[doc(hidden)]
 pub use self::files::DIRECTORY as CACHES;
@@ -52,6 +57,10 @@ pub use self::gate::{LinkGate, LinkingLags};
 pub use self::group::GroupPartitions;
 pub use self::machine::DataMachine;
 pub use self::reclaiming::Reclaimer;
+pub(crate) use self::registry::Purpose;
+use self::registry::Registry;
+#[doc(hidden)]
+pub use self::summary::{Summary, Wake};
 pub use crate::config::{INDEX_TAIL_MAX_DEFAULT, INDEX_TAIL_MAX_LEAST};
 use crate::consensus::{Machine, MachineError, MachineFactory};
 pub use crate::routing::Purging; // The path of 0.1.
@@ -83,7 +92,11 @@ struct Shared {
     /// An entry of release 0.3 or later was applied.
     is_upgraded: AtomicBool,
     group_locks: Mutex<BTreeMap<GroupId, Arc<Mutex<()>>>>,
-    open: RwLock<BTreeMap<PartitionId, (GroupId, Arc<Partition>)>>,
+    registry: Registry,
+    /// The registry's count of uses at the last round of closing.
+    uses_seen: AtomicU64,
+    /// Notified when too many partitions are open.
+    crowded: Notify,
     /// Woken when a partition may have a job.
     work: Arc<Notify>,
     /// Cores that jobs may use.
@@ -126,7 +139,9 @@ impl Replicas {
             seams,
             storage,
             index_dir: data_dir.join("index"),
-            open: RwLock::default(),
+            registry: Registry::default(),
+            uses_seen: AtomicU64::new(0),
+            crowded: Notify::new(),
             work: Arc::default(),
             gate: LinkGate::new(index_tail_max),
             has_linked: AtomicBool::new(false),
@@ -141,13 +156,80 @@ impl Replicas {
         Arc::new(Self { shared })
     }
 
+    /// Blocks while it opens a partition that is closed.
     #[must_use]
     pub fn partition(&self, partition: PartitionId) -> Option<Arc<Partition>> {
+        self.shared.fetch_or_warn(partition, Purpose::Use)
+    }
+
+    /// As [`Self::partition`], for a check that should keep no partition open.
+    #[must_use]
+    pub fn visit(&self, partition: PartitionId) -> Option<Arc<Partition>> {
+        self.shared.fetch_or_warn(partition, Purpose::Visit)
+    }
+
+    /// As [`Self::partition`], on a blocking thread if it has to be opened.
+    pub(crate) async fn fetch(&self, id: PartitionId, purpose: Purpose) -> Option<Arc<Partition>> {
+        if let found @ (Ok(_) | Err(None)) = self.shared.registry.find(id, purpose) {
+            return found.ok();
+        }
+        let shared = Arc::clone(&self.shared);
+        Box::pin((self.shared.seams).blocking(move || shared.fetch_or_warn(id, purpose))).await
+    }
+
+    /// The group of a partition that is here, open or closed.
+    #[must_use]
+    pub fn group_of(&self, partition: PartitionId) -> Option<GroupId> {
+        self.shared.registry.group_of(partition)
+    }
+
+    /// What is known of a partition while it is closed.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn summary(&self, partition: PartitionId) -> Option<Arc<Summary>> {
+        self.shared.registry.summary(partition)
+    }
+
+    /// The ids of all partitions, open or closed, in order.
+    #[must_use]
+    pub fn ids(&self) -> Vec<PartitionId> {
         self.shared
-            .open
-            .read()
-            .get(&partition)
-            .map(|(_, open)| Arc::clone(open))
+            .registry
+            .ids()
+            .into_iter()
+            .map(|(id, _)| id)
+            .collect()
+    }
+
+    /// How many partitions are open, and how many closed.
+    #[must_use]
+    pub fn counts(&self) -> (usize, usize) {
+        self.shared.registry.counts()
+    }
+
+    /// At most so many of the closed partitions whose work is due by this time.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn due(&self, now_millis: u64, most: usize) -> Vec<PartitionId> {
+        self.shared.registry.due(now_millis, most)
+    }
+
+    /// Grows whenever a group starts with partitions that are closed.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn loads(&self) -> u64 {
+        self.shared.registry.loads.load(Ordering::Acquire)
+    }
+
+    /// Returns when more than [`OPEN_PARTITIONS_MAX`] are open.
+    #[doc(hidden)]
+    pub async fn until_crowded(&self) {
+        self.shared.crowded.notified().await;
+    }
+
+    /// From now on, a partition of the group is retired as it opens. The caller retires those that are open.
+    pub(crate) fn retire_closed(&self, group: GroupId) {
+        self.shared.registry.set_retired(group, true);
     }
 
     pub(crate) fn abandoned(&self) -> &Abandoned {
@@ -160,9 +242,17 @@ impl Replicas {
         self.abandoned().all().iter().any(|it| it.is_purged)
     }
 
-    /// All of them, in the order of their ids.
+    /// All of them, in the order of their ids. Blocks while it opens those that are closed.
     #[must_use]
     pub fn partitions(&self) -> Vec<(GroupId, Arc<Partition>)> {
+        let ids = self.shared.registry.ids().into_iter();
+        ids.filter_map(|(id, group)| Some((group, self.visit(id)?)))
+            .collect()
+    }
+
+    /// Those that are open, in the order of their ids. No other one has work to do.
+    #[must_use]
+    pub fn open_partitions(&self) -> Vec<(GroupId, Arc<Partition>)> {
         self.shared.all()
     }
 
@@ -170,8 +260,8 @@ impl Replicas {
     #[must_use]
     pub fn by_group(&self) -> BTreeMap<GroupId, BTreeSet<PartitionId>> {
         let mut groups: BTreeMap<GroupId, Vec<PartitionId>> = BTreeMap::new();
-        for (id, (group, _)) in self.shared.open.read().iter() {
-            groups.entry(*group).or_default().push(*id);
+        for (id, group) in self.shared.registry.ids() {
+            groups.entry(group).or_default().push(id);
         }
         // Sets are built quickly from what is in order.
         let sets = groups
@@ -180,13 +270,13 @@ impl Replicas {
         sets.collect()
     }
 
-    /// Blocks. Whether all partitions that a group has on disk are open.
+    /// Blocks. Whether all partitions that a group has on disk can be read.
     ///
     /// # Errors
     /// When storage cannot be read.
     pub fn are_all_open(&self, group: GroupId) -> Result<bool, StorageError> {
         let listed = GroupPartitions::load(group, self.shared.storage.as_ref())?;
-        Ok(listed.alive.iter().all(|id| self.partition(*id).is_some()))
+        Ok(listed.alive.iter().all(|id| self.group_of(*id).is_some()))
     }
 
     /// Blocks. The edge changes that are stored beside the log of a partition, open or not.
@@ -303,28 +393,65 @@ impl Replicas {
 }
 
 impl Shared {
+    /// Those that are open.
     fn all(&self) -> Vec<(GroupId, Arc<Partition>)> {
-        self.open.read().values().cloned().collect()
+        self.registry.open()
     }
 
     fn register(&self, group: GroupId, partition: Arc<Partition>) {
-        self.open.write().insert(partition.id(), (group, partition));
-        self.work.notify_one();
+        self.register_for(group, partition, Purpose::Use);
+    }
+
+    fn register_for(&self, group: GroupId, partition: Arc<Partition>, purpose: Purpose) {
+        let has_work = purpose == Purpose::Use || partition.has_jobs();
+        if self.registry.put_open(group, partition, purpose) > OPEN_PARTITIONS_MAX {
+            self.crowded.notify_one();
+        }
+        if has_work {
+            self.work.notify_one();
+        }
     }
 
     fn unregister(&self, partition: PartitionId) {
-        self.open.write().remove(&partition);
+        self.registry.remove(partition);
     }
 
-    fn unregister_group(&self, group: GroupId) {
-        self.open.write().retain(|_, (of, _)| *of != group);
+    /// Blocks. Retires and forgets these partitions of a group: who still holds one must not accept a local edge that
+    /// nobody would see.
+    fn unregister_group(&self, group: GroupId, partitions: &BTreeSet<PartitionId>) {
+        for id in partitions {
+            // First, so that a checkpoint of it gives up its files.
+            self.get(*id).inspect(|it| it.retire());
+            let removed = self.files.with(*id, |_| self.registry.remove(*id));
+            removed.inspect(|it| it.retire());
+        }
+        self.registry.set_retired(group, false);
     }
 
+    /// If it is open.
     fn get(&self, partition: PartitionId) -> Option<Arc<Partition>> {
-        self.open
-            .read()
-            .get(&partition)
-            .map(|(_, open)| Arc::clone(open))
+        self.registry.find(partition, Purpose::Visit).ok()
+    }
+
+    /// Blocks. A snapshot of each of these partitions. Small ones stay closed.
+    fn snapshots(
+        &self,
+        ids: &BTreeSet<PartitionId>,
+    ) -> Result<Vec<PartitionSnapshot>, MachineError> {
+        let view = self.storage.view();
+        let snapshot = |id: &PartitionId| match self.registry.summary(*id).filter(|it| it.is_small)
+        {
+            Some(closed) => Ok(PartitionSnapshot::without_links(
+                Arc::clone(&view),
+                *id,
+                closed.context.sequence,
+            )),
+            None => {
+                let snapshot = self.require(*id, Purpose::Visit)?.snapshot();
+                snapshot.map_err(|error| MachineError::Snapshot(error.to_string()))
+            }
+        };
+        ids.iter().map(snapshot).collect()
     }
 
     /// For a partition that is about to be deleted here.
@@ -359,13 +486,8 @@ impl MachineFactory for Replicas {
         let departure = |id: &PartitionId| self.shared.departure(group, *id);
         let departures = Vec::from_iter(partitions.alive.iter().map(departure));
         self.shared.abandoned.put(&departures, &mut batch);
-        for partition in &partitions.alive {
-            // Who still holds it must not accept a local edge that nobody would see.
-            if let Some(open) = self.shared.get(*partition) {
-                open.retire();
-            }
-        }
-        self.shared.unregister_group(group);
+        self.shared.unregister_group(group, &partitions.alive);
+        Summary::delete_all(group, &mut batch);
         for partition in &partitions.alive {
             self.shared.cleared.forget(*partition, &mut batch);
             Partition::drop_state(*partition, &mut batch);

@@ -8,9 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engram_core::keys;
-use engram_core::partition::Partition;
 use engram_core::storage::{Family, Fullness, Reclaimed, Storage, StoredRange};
-use engram_core::types::GroupId;
+use engram_core::types::{GroupId, PartitionId};
 use engram_proto::v1::NodeCompaction;
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -207,13 +206,9 @@ impl Reclaimer {
             if let Ok(list) = GroupPartitions::load(group, self.storage())
                 && group != GroupId::CONTROL
             {
-                let open = list
-                    .alive
-                    .iter()
-                    .filter_map(|id| self.replicas.partition(*id));
                 let live = match kept < EXCESS_BYTES_MIN {
                     true => 0,
-                    false => open.map(|it| self.estimate(&it)).sum(),
+                    false => list.alive.iter().map(|id| self.estimate(*id)).sum(),
                 };
                 let dropped = list.dropped.len();
                 sizes.insert(
@@ -229,8 +224,12 @@ impl Reclaimer {
         sizes
     }
 
-    fn estimate(&self, partition: &Partition) -> u64 {
-        let ranges = keys::partition_ranges(partition.id()).into_iter();
+    fn estimate(&self, partition: PartitionId) -> u64 {
+        // Asking the store about each of very many would take seconds.
+        if let Some(closed) = self.replicas.summary(partition).filter(|it| it.is_small) {
+            return closed.bytes;
+        }
+        let ranges = keys::partition_ranges(partition).into_iter();
         let ranges = ranges.map(|(family, it)| StoredRange::new(family, it.start, it.end));
         ranges.map(|it| self.storage().bytes_in(&it)).sum()
     }
@@ -251,8 +250,9 @@ impl Reclaimer {
             kept.checked_sub(EXCESS_BYTES_MIN)?
         };
         let mut counter = ByteCounter::up_to(limit);
-        for (_, partition) in self.replicas.partitions().iter().filter(|it| it.0 == group) {
-            partition.snapshot().ok()?.write_to(&mut counter).ok()?;
+        let partitions = self.replicas.by_group().remove(&group).unwrap_or_default();
+        for snapshot in self.replicas.shared.snapshots(&partitions).ok()? {
+            snapshot.write_to(&mut counter).ok()?;
         }
         (frees_tables || is_excessive(kept, counter.bytes)).then_some(counter.bytes)
     }

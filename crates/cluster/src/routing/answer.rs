@@ -97,7 +97,7 @@ pub fn parse_filter(text: &str) -> Result<Option<Filter>, Refusal> {
     filter.map_err(|error| Refusal::Invalid(error.to_string()))
 }
 
-fn status(partition: &Partition) -> peer::StatusAnswer {
+pub(super) fn status(partition: &Partition) -> peer::StatusAnswer {
     let status = partition.status();
     peer::StatusAnswer {
         memories: status.memories,

@@ -19,6 +19,7 @@ use super::reads::{Read, ReadAt};
 use super::refusal::Refusal;
 use super::{Deadline, Router};
 use crate::control::{ClusterMap, PartitionRecord};
+use crate::replica::Purpose;
 
 /// Groups of one question: a space has no more.
 pub const CONFIRM_GROUPS_MAX: usize = PARTITIONS_MAX as usize;
@@ -48,7 +49,10 @@ impl Router {
         deadline: Deadline,
     ) -> BTreeMap<PartitionId, EdgeContext> {
         let replica = |place: &PartitionRecord| self.here().partition(place.id);
-        let before: Vec<_> = places.iter().map(replica).collect();
+        let mut before = Vec::with_capacity(places.len());
+        for place in places {
+            before.push(self.here().fetch(place.id, Purpose::Use).await);
+        }
         let to_confirm = places.iter().zip(&before);
         let to_confirm = to_confirm
             .filter(|(place, replica)| at(place.id) == ReadAt::Linearizable && replica.is_some());
@@ -207,7 +211,7 @@ impl Router {
     ) -> Result<Read, Refusal> {
         let can_answer = leader != self.local()
             && self.is_of_state(query)
-            && self.here().partition(place.id).is_some();
+            && self.here().fetch(place.id, Purpose::Use).await.is_some();
         if can_answer {
             let question = Question {
                 followed: vec![place.group],

@@ -17,14 +17,13 @@ use engram_core::types::{
 use engram_proto::convert::{decode_applied, decode_record, encode_group_command, encode_record};
 use engram_proto::peer::read_query::Query;
 use engram_proto::peer::served::Answer;
-use engram_proto::peer::{AsOf, FollowedGroup, RaftVote, ReadQuery, Served};
+use engram_proto::peer::{AsOf, FollowedGroup, RaftVote, ReadQuery, Served, StatusAnswer};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::accepted::Accepted;
 use super::answer;
 use super::backups::Backups;
-use super::digests;
 use super::ports::{Groups, Locals};
 use super::reader::{self, Reader};
 use super::reads::ReadAt;
@@ -32,10 +31,12 @@ use super::refusal::Refusal;
 use super::splits::SPLITTING;
 use super::stamps::{Reading, Stamps};
 use super::{DISK_FULL, HISTORY_EXPIRED, MODEL_CHANGING};
+use super::{closed, digests};
 use crate::config::BackupCuts;
 use crate::consensus::{forgets_plainly, refused_from};
 use crate::control::ClusterMap;
 use crate::liveness::TOO_LATE;
+use crate::replica::Purpose;
 use crate::seams::Seams;
 use crate::telemetry::{self, Step};
 
@@ -116,11 +117,17 @@ impl Here {
         self.inner.node
     }
 
+    pub(super) fn locals(&self) -> &dyn Locals {
+        &*self.inner.locals
+    }
+
+    /// Blocks while it opens a partition that is closed.
     #[must_use]
     pub fn partition(&self, partition: PartitionId) -> Option<Arc<Partition>> {
         self.inner.locals.partition(partition)
     }
 
+    /// Blocks while it opens those that are closed; see [`Self::open_partitions`].
     #[must_use]
     pub fn partitions(&self) -> Vec<(GroupId, Arc<Partition>)> {
         self.inner.locals.partitions()
@@ -155,11 +162,22 @@ impl Here {
         self.inner.groups.leadership(group).leader == Some(self.inner.node)
     }
 
+    fn group_of(&self, partition: PartitionId) -> Result<GroupId, Refusal> {
+        self.inner
+            .map
+            .borrow()
+            .group_of(partition)
+            .ok_or(Refusal::NoReplica)
+    }
+
     /// The partition's replica and group here.
-    fn replica(&self, partition: PartitionId) -> Result<(GroupId, Arc<Partition>), Refusal> {
-        let group = self.inner.map.borrow().group_of(partition);
-        let group = group.ok_or(Refusal::NoReplica)?;
-        let replica = self.inner.locals.partition(partition);
+    async fn replica(
+        &self,
+        partition: PartitionId,
+        purpose: Purpose,
+    ) -> Result<(GroupId, Arc<Partition>), Refusal> {
+        let group = self.group_of(partition)?;
+        let replica = self.fetch(partition, purpose).await;
         let replica = replica.ok_or_else(|| match self.inner.groups.why_stopped(group) {
             Some(reason) => Refusal::Stopped(reason),
             None => Refusal::NoReplica,
@@ -255,7 +273,7 @@ impl Here {
         wait: Duration,
     ) -> Result<Applied, Refusal> {
         let _step = telemetry::step(Step::Write(partition));
-        let (group, replica) = self.replica(partition)?;
+        let (group, replica) = self.replica(partition, Purpose::Use).await?;
         self.check_leads(group)?;
         self.check_split(&replica, &command)?;
         self.check_room(group, &replica, &command)?;
@@ -394,7 +412,18 @@ impl Here {
         wait: Duration,
     ) -> Result<Served, Refusal> {
         let _step = telemetry::step(Step::Read(partition));
-        let (group, replica) = self.replica(partition)?;
+        if *at == ReadAt::Stale
+            && let Some(mut served) = self.read_closed(partition, &query)
+        {
+            let group = self.group_of(partition)?;
+            if let Some(Answer::Status(status)) = &mut served.answer {
+                self.complete_status(status, group, partition);
+            }
+            return Ok(served);
+        }
+        let (group, replica) = self
+            .replica(partition, closed::purpose_of(&query, at))
+            .await?;
         match at {
             ReadAt::Linearizable => {
                 self.check_leads(group)?;
@@ -478,15 +507,24 @@ impl Here {
             digests::add_scrub(&mut served, query, (findings, &replica), now);
         }
         if let Some(Answer::Status(status)) = &mut served.answer {
-            status.verification = findings.and_then(|it| it.event(partition));
-            let leadership = self.inner.groups.leadership(group);
-            status.leader = leadership.leader.map_or(0, |node| node.0);
-            status.epoch = leadership.epoch;
-            status.stopped = self.inner.groups.why_stopped(group).unwrap_or_default();
-            status.catching_up = self.inner.groups.catching_up(group);
+            self.complete_status(status, group, partition);
             status.purge_done = self.inner.locals.purged(partition).0;
         }
         Ok(served)
+    }
+
+    /// Adds what the partition itself does not know.
+    fn complete_status(&self, status: &mut StatusAnswer, group: GroupId, partition: PartitionId) {
+        status.verification = self
+            .inner
+            .locals
+            .findings()
+            .and_then(|it| it.event(partition));
+        let leadership = self.inner.groups.leadership(group);
+        status.leader = leadership.leader.map_or(0, |node| node.0);
+        status.epoch = leadership.epoch;
+        status.stopped = self.inner.groups.why_stopped(group).unwrap_or_default();
+        status.catching_up = self.inner.groups.catching_up(group);
     }
 
     /// Lets the memories of a spread fire, and answers with those that may not.
@@ -516,8 +554,8 @@ impl Here {
         if let Some(pin) = as_of.pin.filter(|pin| !replica.has_pin(*pin)) {
             // The tag is dropped, or this replica has not pinned it yet.
             let leads = self
-                .replica(replica.id())
-                .is_ok_and(|(group, _)| self.leads(group));
+                .group_of(replica.id())
+                .is_ok_and(|group| self.leads(group));
             tracing::debug!(
                 pin,
                 leads,
@@ -560,7 +598,7 @@ impl Here {
         let _step = telemetry::step(Step::LocalWrite(partition));
         let clock = Arc::clone(&self.inner.seams.clock);
         let until = clock.monotonic() + wait;
-        let (_, replica) = self.replica(partition)?;
+        let (_, replica) = self.replica(partition, Purpose::Use).await?;
         let adds = write.ops.iter().any(|(_, op)| !op.needs_context());
         if adds && self.inner.groups.fullness() != Fullness::Roomy {
             return Err(Refusal::Stopped(DISK_FULL.into()));

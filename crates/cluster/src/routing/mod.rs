@@ -11,6 +11,7 @@
 mod accepted;
 mod answer;
 mod backups;
+mod closed;
 mod deadline;
 mod dialer;
 mod digests;
@@ -45,6 +46,7 @@ use tokio::sync::watch;
 use crate::control::ClusterMap;
 use crate::seams::Seams;
 
+pub(crate) use self::closed::closed_answers;
 pub use accepted::Accepted;
 #[doc(hidden)]
 pub use answer::{api_edge, parse_filter, usage};

@@ -134,6 +134,10 @@ impl Groups for Consensus {
 pub trait Locals: Send + Sync {
     fn partition(&self, partition: PartitionId) -> Option<Arc<Partition>>;
     fn partitions(&self) -> Vec<(GroupId, Arc<Partition>)>;
+    /// Set where partitions may be closed.
+    fn replicas(&self) -> Option<&Replicas> {
+        None
+    }
     /// The bound of stamps that was kept last.
     ///
     /// # Errors
@@ -185,6 +189,10 @@ impl Locals for Replicas {
 
     fn partitions(&self) -> Vec<(GroupId, Arc<Partition>)> {
         Self::partitions(self)
+    }
+
+    fn replicas(&self) -> Option<&Replicas> {
+        Some(self)
     }
 
     fn kept_stamp(&self) -> Result<Option<Hlc>, StorageError> {

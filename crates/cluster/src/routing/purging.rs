@@ -96,7 +96,7 @@ impl Purging {
         self.erasures.retain(|_, erasure| !erasure.is_outdated());
         let mut waiting: BTreeMap<PartitionId, (GroupId, Vec<Arc<Partition>>)> = BTreeMap::new();
         let mut commands = 0;
-        for (group, partition) in self.replicas.partitions() {
+        for (group, partition) in self.replicas.open_partitions() {
             commands += partition.sequence().0;
             if partition.purges().last > self.replicas.cleared().of(partition.id()) {
                 let family = waiting.entry(self.root_of(&partition));
@@ -119,7 +119,7 @@ impl Purging {
 
     fn root_of(&self, partition: &Partition) -> PartitionId {
         let mut root = partition.id();
-        while let Some(fork) = self.replicas.partition(root).and_then(|it| it.fork()) {
+        while let Some(fork) = self.replicas.visit(root).and_then(|it| it.fork()) {
             root = fork.parent;
         }
         root

@@ -39,7 +39,7 @@ impl Services {
     pub(crate) async fn sweep_partitions(&self) -> bool {
         let (here, mut has_more) = (self.router().here(), false);
         let now_millis = self.router().seams().clock.wall_millis();
-        for (group, partition) in here.partitions() {
+        for (group, partition) in here.open_partitions() {
             if !partition.has_expired(now_millis) || !here.leads(group) {
                 continue;
             }

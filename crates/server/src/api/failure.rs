@@ -221,7 +221,7 @@ pub enum InputError {
     ModelUnnamed(String),
     #[error("the space has no dimension, so it holds no embeddings")]
     NoDimension,
-    #[error("{0} needs release 0.2, and the cluster has not finished its upgrade")]
+    #[error("{0} needs a newer release, and the cluster has not finished its upgrade")]
     UpgradePending(&'static str),
 }
 

@@ -72,10 +72,7 @@ impl Services {
 
     async fn backfill_partitions(&self) {
         let (here, map) = (self.router().here(), self.router().map());
-        if map.spaces.values().all(|space| space.text.is_none()) {
-            return;
-        }
-        for (group, partition) in here.partitions() {
+        for (group, partition) in here.open_partitions() {
             let Some((space, _)) = map.partition(partition.id()) else {
                 continue;
             };

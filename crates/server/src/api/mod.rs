@@ -13,6 +13,7 @@ mod admission;
 pub mod auth;
 mod backup;
 mod cluster;
+mod codes;
 mod conflicts;
 mod consolidate;
 mod context;
@@ -52,6 +53,7 @@ mod releases;
 mod remember;
 mod replace_edges;
 pub(crate) mod replies;
+mod residency;
 mod search;
 mod services;
 mod spaces;
@@ -111,6 +113,7 @@ const READERS: &[Reader] = &[
     reader::<peer::ReachQuery>(),
     reader::<peer::RecallQuery>(),
     reader::<peer::TextQuery>(),
+    reader::<codes::CodesQuery>(),
     reader::<derived::HistoryPurges>(),
     reader::<derived::SyncVersions>(),
     reader::<usage::UsageQuery>(),
@@ -223,6 +226,12 @@ macro_rules! operations {
             Pull: Read, repeatable pull(it: SyncRequest) -> SyncResponse = reads(&it.space).by(start_of(it));
             ReadDevice: Admin, once read_device(it: SyncRequest) -> SyncResponse = reads(&it.space);
             WriteDevice: Admin, once write_device(it: SyncRequest) -> SyncResponse = adds(&it.space, 1, it).storing_texts();
+        }
+
+        indexes_server::{Indexes, IndexesServer} {
+            SetCodes: Admin, once set_codes(it: SetCodesRequest) -> IndexDescription
+                = administers(&it.space).building(true).about(it.codes().as_str_name().to_owned());
+            DescribeIndex: Read, repeatable describe_index(it: DescribeIndexRequest) -> IndexDescription = reads(&it.space);
         }
 
         splits_server::{Splits, SplitsServer} {

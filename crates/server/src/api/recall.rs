@@ -3,7 +3,7 @@
 use engram_cluster::control::SpaceRecord;
 use engram_cluster::routing::{Deadline, Refusal, parse_filter};
 use engram_core::limits;
-use engram_core::partition::{self, Partition, ReadError, Recalled};
+use engram_core::partition::{self, Partition, ReadError, Recalled, RecalledId};
 use engram_core::planted;
 use engram_core::types::{Metric, SpaceConfig};
 use engram_proto::convert::memory_to_api;
@@ -103,14 +103,21 @@ impl Services {
 
 impl PartitionRead for RecallQuery {
     fn answer(&self, partition: &Partition) -> Result<RecallAnswer, Refusal> {
-        search(self, |query| partition.recall(query))
+        search(self, |query| match self.with_content {
+            true => partition.recall(query).map(with_memories),
+            false => partition.recall_ids(query).map(without_memories),
+        })
     }
 
     fn answer_within(&self, partition: &Partition, steps: usize) -> Option<RecallAnswer> {
         search(self, |query| {
-            partition
-                .recall_within(query, steps)
-                .ok_or(ReadError::CalledOff)
+            let hits = match self.with_content {
+                true => partition.recall_within(query, steps).map(with_memories),
+                false => partition
+                    .recall_ids_within(query, steps)
+                    .map(without_memories),
+            };
+            hits.ok_or(ReadError::CalledOff)
         })
         .ok()
     }
@@ -131,13 +138,13 @@ impl FanOut for RecallQuery {
 
 fn search(
     query: &RecallQuery,
-    recall: impl FnOnce(&partition::RecallQuery<'_>) -> Result<Recalled, ReadError>,
+    recall: impl FnOnce(&partition::RecallQuery<'_>) -> Result<Vec<RecallHit>, ReadError>,
 ) -> Result<RecallAnswer, Refusal> {
     let filter = parse_filter(&query.filter)?;
     let without = (!query.without.is_empty())
         .then(|| input::memory_id("the id", &query.without))
         .transpose()?;
-    let recalled = recall(&partition::RecallQuery {
+    let hits = recall(&partition::RecallQuery {
         vector: &query.vector,
         limit: query.limit as usize,
         effort: query.effort as usize,
@@ -146,15 +153,27 @@ fn search(
             .filter(|_| !planted!("recall-without-filter")),
         exclude: without.as_ref(),
     })?;
+    Ok(RecallAnswer { hits })
+}
+
+fn with_memories(recalled: Recalled) -> Vec<RecallHit> {
     let hits = recalled.hits.into_iter().map(|hit| RecallHit {
         id: hit.memory.id.as_str().to_owned(),
         distance: hit.distance,
         confidence: hit.memory.confidence.to_f64(),
-        memory: query.with_content.then(|| memory_to_api(&hit.memory, None)),
+        memory: Some(memory_to_api(&hit.memory, None)),
     });
-    Ok(RecallAnswer {
-        hits: hits.collect(),
-    })
+    hits.collect()
+}
+
+fn without_memories(recalled: Vec<RecalledId>) -> Vec<RecallHit> {
+    let hits = recalled.into_iter().map(|hit| RecallHit {
+        id: hit.id,
+        distance: hit.distance,
+        confidence: hit.confidence.to_f64(),
+        memory: None,
+    });
+    hits.collect()
 }
 
 pub(super) fn nothing_to_be_near_to() -> InputError {

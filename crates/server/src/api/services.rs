@@ -48,6 +48,7 @@ pub(super) struct Inner {
     pub consolidations: consolidate::Consolidations,
     pub reach_indexes: reach::Indexes,
     pub room: Arc<load::Room>,
+    pub replicas: Arc<Replicas>,
     pub staging: Staging,
     pub reclaimer: Reclaimer,
     /// What bulk transfers to other nodes keep to.
@@ -122,7 +123,7 @@ impl Services {
             node,
             plane.watch(),
             Arc::clone(&groups),
-            replicas,
+            Arc::clone(&replicas) as _,
             backup_cuts,
         );
         let router = Router::new(seams, plane.watch(), groups, remote, here);
@@ -146,6 +147,7 @@ impl Services {
                 consolidations: consolidate::Consolidations::default(),
                 reach_indexes: reach::Indexes::default(),
                 room,
+                replicas,
                 staging,
                 reclaimer,
                 pace,
@@ -196,7 +198,7 @@ impl Services {
     }
 
     /// Starts what runs beside the calls: the exchange, adoption and folding of edge changes, the
-    /// expiry sweep, the keyword backfill, changes of model, splits, and the upkeep of history.
+    /// expiry sweep, the keyword backfill, changes of model, splits, the upkeep of history, and closing partitions.
     pub fn start(&self) {
         let Inner {
             overlay,
@@ -218,5 +220,7 @@ impl Services {
         self.router().seams().spawn("splits", splits);
         let schedules = self.clone().run_schedules();
         self.router().seams().spawn("schedules", schedules);
+        let residency = self.clone().keep_residency();
+        self.router().seams().spawn("residency", residency);
     }
 }

@@ -12,7 +12,7 @@ use engram_cluster::routing::{Deadline, ReadAt, ReadError};
 use engram_core::limits::{DIMENSION_MAX, PARTITIONS_MAX, REPLICAS_MAX};
 use engram_core::planted;
 use engram_core::types::{
-    EmbeddingError, IndexParameters, PartitionId, Release, SpaceConfig, SpaceId,
+    EmbeddingError, IndexCodes, IndexParameters, PartitionId, Release, SpaceConfig, SpaceId,
 };
 use engram_proto::convert::{
     DecodeError, decay_from_api, decay_to_api, metric_from_api, quantization_from_api,
@@ -62,6 +62,10 @@ impl Services {
         if map.release >= Release::SECOND {
             config.index = config.index.with_algorithm_for(config.metric);
         }
+        if map.release >= Release::THIRD && config.index.codes() == IndexCodes::F32 {
+            let codes = IndexCodes::default_for(config.dimension, config.metric);
+            config.index = config.index.with_codes(codes, config.metric);
+        }
         let retention = self.retention_of(request.history_millis)?;
         let refractory_millis = request.refractory_millis;
         if refractory_millis > 0 {
@@ -82,6 +86,8 @@ impl Services {
             Err(_) if map.space(&request.name).is_some() => vec![Vec::new(); partitions as usize],
             planned => planned?,
         };
+        // A map that is still held when the next one is published has to be copied.
+        drop(map);
         let wanted = NewSpace {
             config,
             replicas,
@@ -103,9 +109,9 @@ impl Services {
         if self
             .wait_for_map(ready, |map| map.spaces.contains_key(&id))
             .await
-            && let Some(space) = self.router().map().spaces.get(&id)
+            && let Ok(space) = self.space_with_id(id)
         {
-            self.wait_ready(space, deadline).await;
+            self.wait_ready(&space, deadline).await;
         }
         let partitions = wanted.placement.len();
         let config = SpaceConfig {

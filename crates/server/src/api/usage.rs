@@ -42,7 +42,7 @@ impl Services {
         self.space(name, deadline).await?;
         self.require_nodes_of(Release::THIRD, "the parts of the usage")?;
         let (map, mut parts) = (self.router().map(), Vec::<v1::UsagePart>::new());
-        let spaces = Vec::from_iter(map.spaces.values().filter(|it| it.root_name() == name));
+        let spaces = Vec::from_iter(map.family_named(name));
         for space in spaces {
             let reading = linearizable(space, deadline);
             for (_, read) in self.read_all(&reading, UsageQuery {}).await {

@@ -202,12 +202,21 @@ impl Services {
         let has_tenants = !map.tenancy.keys.is_empty();
         let shares = |other: &&SpaceRecord| {
             other.config.space != own.space
-                && (!has_tenants || other.root_name() == embedder.space.root_name())
                 && other.embedder().is_some()
                 && other.config.embedding_model == embedder.identity
                 && other.config.metric == own.metric
         };
-        let mut spaces: Vec<&SpaceRecord> = map.spaces.values().filter(shares).collect();
+        let mut spaces: Vec<&SpaceRecord> = match has_tenants {
+            true => map.family(embedder.space).filter(shares).collect(),
+            false => {
+                let earlier = map.spaces.range(..own.space).rev().map(|(_, it)| it);
+                let later = map.spaces.range(own.space..).map(|(_, it)| it);
+                let earlier = earlier.filter(shares).take(CACHE_SPACES_MAX);
+                earlier
+                    .chain(later.filter(shares).take(CACHE_SPACES_MAX))
+                    .collect()
+            }
+        };
         spaces.sort_by_key(|it| {
             (
                 it.config.space.0.abs_diff(own.space.0),

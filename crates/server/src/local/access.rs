@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use engram_client::{Connecting, Connection, InProcess, Machine};
+use engram_client::{Connecting, Connection, Direct, Machine};
 use engram_cluster::os;
 use engram_cluster::seams::{Seams, Stream};
 use engram_core::storage::RocksOptions;
@@ -33,7 +33,7 @@ pub struct Access {
     runtime: Handle,
     role: Mutex<Role>,
     /// The holder's node, for callers that cannot wait for `role`.
-    in_process: parking_lot::Mutex<Option<InProcess>>,
+    direct: parking_lot::Mutex<Option<Arc<dyn Direct>>>,
 }
 
 impl Access {
@@ -44,7 +44,7 @@ impl Access {
             seams: os::seams(RocksOptions::default()),
             runtime: Handle::current(),
             role: Mutex::new(Role::Guest),
-            in_process: parking_lot::Mutex::default(),
+            direct: parking_lot::Mutex::default(),
         }
     }
 
@@ -91,14 +91,14 @@ impl Access {
             return Ok(None);
         };
         let stream = node.connect().await;
-        *self.in_process.lock() = Some(node.in_process());
+        *self.direct.lock() = Some(node.direct());
         *role = Role::Holder(Box::new(node));
         Ok(Some(stream))
     }
 
     pub async fn close(&self) {
         let mut role = self.role.lock().await;
-        *self.in_process.lock() = None;
+        *self.direct.lock() = None;
         if let Role::Holder(node) = std::mem::replace(&mut *role, Role::Closed) {
             Box::pin(node.stop()).await;
         }
@@ -126,8 +126,8 @@ impl Machine for Connector {
         self.0.seams.entropy.fill(bytes);
     }
 
-    fn in_process(&self) -> Option<InProcess> {
-        self.0.in_process.lock().clone()
+    fn direct(&self) -> Option<Arc<dyn Direct>> {
+        self.0.direct.lock().clone()
     }
 
     fn connect(&self, _address: &str) -> Connecting {

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use engram_client::InProcess;
+use engram_client::Direct;
 use engram_cluster::config::{Config, EmbeddingConfig, StartArgs};
 use engram_cluster::control::{ClusterMap, ControlMachine};
 use engram_cluster::os;
@@ -71,7 +71,7 @@ impl Node {
         // A one-shot command ends before the periodic sweep begins.
         Box::pin(server.sweep_expired()).await;
         Ok(Some(Self {
-            partitions: last_purges(&server).into_keys().collect(),
+            partitions: server.replicas().ids(),
             earlier_purges: last_purges(&server),
             socket: Socket::serve(path, connections.clone(), &seams),
             server,
@@ -86,8 +86,8 @@ impl Node {
         Box::new(client)
     }
 
-    pub fn in_process(&self) -> InProcess {
-        self.server.in_process()
+    pub fn direct(&self) -> Arc<dyn Direct> {
+        self.server.direct()
     }
 
     pub async fn stop(mut self: Box<Self>) {
@@ -119,7 +119,7 @@ impl Node {
             return;
         }
         let end = clock.monotonic() + READY_WAIT;
-        while (self.partitions.iter()).any(|id| server.replicas().partition(*id).is_some())
+        while (self.partitions.iter()).any(|id| server.replicas().group_of(*id).is_some())
             && clock.monotonic() < end
         {
             clock.sleep(PURGE_PAUSE).await;
@@ -153,8 +153,9 @@ impl Node {
     }
 }
 
+/// Those of a closed partition are done.
 fn last_purges(server: &Server) -> BTreeMap<PartitionId, Sequence> {
-    let partitions = server.replicas().partitions().into_iter();
+    let partitions = server.replicas().open_partitions().into_iter();
     partitions
         .map(|(_, it)| (it.id(), it.purges().last))
         .collect()

@@ -235,6 +235,10 @@ impl LocalPartitions for Local {
         self.0.by_group()
     }
 
+    fn has(&self, group: GroupId, partition: PartitionId) -> bool {
+        self.0.group_of(partition) == Some(group)
+    }
+
     fn are_all_open(&self, group: GroupId) -> bool {
         self.0.are_all_open(group).unwrap_or_else(|error| {
             tracing::warn!(%group, %error, "the group's partitions cannot be read");
@@ -312,7 +316,7 @@ impl Parts {
                 .run_until_cancelled_owned(Box::pin(catch_up.run()));
             self.seams.spawn("catch-up", until_stopped.map(drop));
         }
-        let (in_process, client_done) =
+        let (direct, client_done) =
             self.serve_clients(ports.client, &services, &health, &stops, &background)?;
         if !self.is_local {
             self.write_addresses(&ports.advertised).await?;
@@ -337,7 +341,7 @@ impl Parts {
             client: stops,
             peer,
             background,
-            in_process,
+            direct,
             client_done,
             peer_done,
             end: self.end,
@@ -357,7 +361,8 @@ impl Parts {
             .seams
             .blocking(move || ControlMachine::open(storage, reads))
             .await?;
-        let known = self.entry.map.as_ref().unwrap_or(&control.map()).clone();
+        let stored = control.map();
+        let known = self.entry.map.as_ref().unwrap_or(&stored);
         for other in known.nodes.values().filter(|other| other.id != node) {
             peers.set_address(other.id, other.peer_address.clone());
         }

@@ -5,7 +5,6 @@
 //! suits both (`engram_proto::errors`). That client sends tonic's default user agent, which is how it is told
 //! apart; later releases send their own.
 
-use std::borrow::Cow;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
@@ -17,11 +16,10 @@ use tonic::Status;
 use tonic::body::Body;
 use tower::Service;
 
+use crate::doors::message::abbreviated;
+
 /// The start of the user agent of every build of the 0.1 client.
 const RELEASE_0_1_AGENT: &[u8] = b"tonic/0.14.";
-/// Longest error message, in bytes. It is sent twice, escaped and in base64, and clients drop a status whose
-/// headers exceed 8 KiB. Messages quote input of any length.
-const MESSAGE_BYTES_MAX: usize = 1_536;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Format {
@@ -55,17 +53,6 @@ impl Format {
             tracing::warn!(%error, "cannot encode an error for the client");
         }
     }
-}
-
-/// Drops the middle of a long message: the cause may stand before or after the quoted input.
-fn abbreviated(message: &str) -> Cow<'_, str> {
-    if message.len() <= MESSAGE_BYTES_MAX {
-        return message.into();
-    }
-    let half = MESSAGE_BYTES_MAX / 2;
-    let head = &message[..message.floor_char_boundary(half)];
-    let tail = &message[message.ceil_char_boundary(message.len() - half)..];
-    format!("{head}[...]{tail}").into()
 }
 
 #[derive(Clone)]

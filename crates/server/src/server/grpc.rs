@@ -5,23 +5,22 @@
 
 use std::convert::Infallible;
 use std::future::Future;
-use std::sync::Arc;
 
 use bytes::Bytes;
-use engram_client::InProcess;
 use engram_cluster::config::Config;
 use engram_cluster::seams::{BoxFuture, Listener as _, Seams};
 use engram_cluster::telemetry::Observed;
 use engram_cluster::transport::Incoming;
 use engram_cluster::transport::connections::{ACCEPT_PAUSE, Connection, Gate};
 use futures::{StreamExt as _, stream};
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 use tonic::body::Body;
 use tonic::service::Routes;
 use tonic::transport::Server;
-use tower::{Layer as _, Service, ServiceExt as _};
+use tower::util::BoxCloneSyncService;
+use tower::{Layer as _, Service};
 
 use super::errors::ClientErrors;
 use super::timeout::Timeout;
@@ -103,47 +102,14 @@ fn guarded(
     routes: Observed<Routes>,
     services: &Services,
     config: &Config,
-) -> InProcess {
-    InProcess::new(ClientErrors(Timeout {
+) -> BoxCloneSyncService<http::Request<Body>, http::Response<Body>, Infallible> {
+    BoxCloneSyncService::new(ClientErrors(Timeout {
         inner: Guard {
             routes,
             services: services.clone(),
         },
         seams: seams.clone(),
         limit: config.limits.request_timeout,
-    }))
-}
-
-/// The client port for unary calls from this process, which run on the caller's task. They count as one connection,
-/// and each holds `running` so that a stopping node waits for it.
-pub fn in_process(
-    seams: &Seams,
-    routes: Observed<Routes>,
-    services: &Services,
-    config: &Config,
-    stops: &Stops,
-    running: mpsc::WeakSender<()>,
-) -> InProcess {
-    let places = Semaphore::new(config.limits.requests_per_connection_max as usize);
-    let service = guarded(seams, routes, services, config);
-    let shared = Arc::new((service, places, stops.clone(), running));
-    InProcess::new(tower::service_fn(move |request: http::Request<Body>| {
-        let shared = Arc::clone(&shared);
-        async move {
-            let (service, places, stops, running) = &*shared;
-            let stopping = || Ok(Status::unavailable("the node is shutting down").into_http());
-            // This also makes a task yield now and then whose calls never wait.
-            let _place = places.acquire().await;
-            let Some(_running) = running
-                .upgrade()
-                .filter(|_| !stops.accepting.is_cancelled())
-            else {
-                return stopping();
-            };
-            let response = service.clone().oneshot(request);
-            let response = stops.serving.run_until_cancelled(response).await;
-            response.unwrap_or_else(stopping)
-        }
     }))
 }
 

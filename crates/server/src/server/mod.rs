@@ -101,7 +101,7 @@ pub struct Server {
     seams: Seams,
     grace: Duration,
     services: Services,
-    in_process: engram_client::InProcess,
+    direct: Arc<dyn engram_client::Direct>,
     call_places: Arc<Semaphore>,
     advertised: Advertised,
     plane: ControlPlane,
@@ -196,10 +196,10 @@ impl Server {
         &self.replicas
     }
 
-    /// The client port for unary calls from this process. It keeps the store open until it is dropped.
+    /// The door for reads from this process. It keeps the store open until it is dropped.
     #[cfg(feature = "rocksdb")]
-    pub(crate) fn in_process(&self) -> engram_client::InProcess {
-        self.in_process.clone()
+    pub(crate) fn direct(&self) -> Arc<dyn engram_client::Direct> {
+        Arc::clone(&self.direct)
     }
 
     #[cfg(feature = "rocksdb")]
@@ -215,6 +215,7 @@ impl Server {
 
     /// Removes one batch of expired memories from each partition that this node leads.
     pub async fn sweep_expired(&self) {
+        self.services.open_expired().await;
         self.services.sweep_partitions().await;
     }
 
@@ -264,6 +265,7 @@ impl Server {
         self.peer.accepting.cancel();
         self.peer.serving.cancel();
         self.peer_done.recv().await;
+        self.services.close_partitions().await;
         let last_spans = self.services.telemetry().clone().stop(self.seams.clone());
         futures::future::join(last_spans, Box::pin(self.close_store())).await;
     }
@@ -274,7 +276,7 @@ impl Server {
         let Self {
             seams,
             services,
-            in_process,
+            direct,
             plane,
             consensus,
             replicas,
@@ -283,7 +285,7 @@ impl Server {
             ..
         } = self;
         let node = plane.local().0;
-        drop((services, in_process, plane, consensus, replicas, end));
+        drop((services, direct, plane, consensus, replicas, end));
         let store = storage.clone();
         let synced = seams
             .blocking(move || store.write(Batch::new(), Durability::Sync))

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, OnceLock};
 
-use engram_client::InProcess;
+use engram_client::Direct;
 use engram_cluster::bootstrap::service::BootstrapService;
 use engram_cluster::control::service::ControlService;
 use engram_cluster::liveness::Heartbeats;
@@ -18,6 +18,7 @@ use super::assembly::{Core, Parts};
 use super::grpc::{self, Stops};
 use super::watchers::{self, NodeHealth};
 use crate::api::{Services, peer_services};
+use crate::doors::direct::DirectDoor;
 use crate::doors::grpc::{API_SERVICES, client_services};
 
 /// The standard services that reflection lists as well.
@@ -60,7 +61,7 @@ impl Parts {
         health: &Arc<NodeHealth>,
         stops: &Stops,
         background: &CancellationToken,
-    ) -> Result<(InProcess, mpsc::Receiver<()>), ServerError> {
+    ) -> Result<(Arc<dyn Direct>, mpsc::Receiver<()>), ServerError> {
         let (reporter, health_service) = tonic_health::server::health_reporter();
         let report = watchers::report_health(
             self.seams.clone(),
@@ -75,17 +76,10 @@ impl Parts {
         let gate = self.gate(listener, Port::Client);
         let seams = &self.seams;
         let (running, done) = mpsc::channel(1);
-        let in_process = grpc::in_process(
-            seams,
-            routes.clone(),
-            services,
-            config,
-            stops,
-            running.downgrade(),
-        );
+        let direct = DirectDoor::new(services, config, stops.serving.clone(), running.downgrade());
         let port = grpc::client_port(seams, gate, routes, services, config, stops);
         self.spawn_port("client-port", port, running);
-        Ok((in_process, done))
+        Ok((Arc::new(direct), done))
     }
 
     /// Drops `running` when the port has stopped.

@@ -15,7 +15,7 @@ use engram_cluster::replica::Replicas;
 use engram_cluster::seams::Seams;
 use engram_cluster::transport::Peers;
 use engram_core::storage::Storage;
-use engram_core::types::{GroupId, NodeId};
+use engram_core::types::{GroupId, NodeId, PartitionId};
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 use tonic_health::ServingStatus;
@@ -30,6 +30,11 @@ const REGISTER_WAIT: Duration = Duration::from_secs(5);
 const REGISTER_PAUSE: Duration = Duration::from_millis(500);
 /// How often the health service is told how the node is.
 const HEALTH_PERIOD: Duration = Duration::from_millis(400);
+
+/// Partitions of a group that a change of its leader is logged for.
+const LOGGED_PARTITIONS: usize = 256;
+/// In a cluster with more partitions, only those that are open have metrics of their own, and their spaces.
+const LABELLED_PARTITIONS_MAX: usize = 16_384;
 
 pub const LEFT: &str =
     "this node has left the cluster: stop it, or start it with an empty data directory";
@@ -174,7 +179,7 @@ fn log_leadership(plane: &ControlPlane, group: GroupId, epoch: u64, what: &'stat
     if group == GroupId::CONTROL {
         tracing::info!(epoch, "control plane: {what}");
     }
-    for (space, partition) in plane.map().partitions_of(group) {
+    for (space, partition) in plane.map().partitions_of(group).take(LOGGED_PARTITIONS) {
         let (space, partition) = (space.config.name.as_str(), partition.id.0);
         tracing::info!(space, partition, epoch, "{what}");
     }
@@ -192,31 +197,55 @@ pub struct NodeHealth {
 }
 
 impl NodeHealth {
+    /// The partitions that have metrics of their own, with the bytes and the counts of their vector indexes.
+    fn labelled(&self, map: &ClusterMap) -> BTreeMap<PartitionId, (u64, [u64; 3])> {
+        let open = self.replicas.open_partitions().into_iter().map(|(_, it)| {
+            let index = it.status().index;
+            let counts = [
+                index.tail.into(),
+                index.jobs_waiting,
+                index.generations.into(),
+            ];
+            (it.id(), (index.bytes, counts))
+        });
+        let all = labels_all(map).then(|| self.replicas.ids());
+        let closed = all.into_iter().flatten().filter_map(|id| {
+            let summary = self.replicas.summary(id)?;
+            Some((id, (summary.index_bytes, summary.index_counts)))
+        });
+        open.chain(closed).collect()
+    }
+
     /// Memory of the vector indexes here, by space, and how each partition's is doing.
     fn observe_indexes(&self) {
         let map = self.plane.map();
         let mut of_space: BTreeMap<&str, u64> = BTreeMap::new();
-        // A space without a replica here any more goes back to nothing.
-        for space in map.spaces.values() {
-            of_space.insert(space.config.name.as_str(), 0);
+        if labels_all(&map) {
+            // A space without a replica here any more goes back to nothing.
+            of_space.extend(map.spaces.values().map(|it| (it.config.name.as_str(), 0)));
         }
-        for (_, partition) in self.replicas.partitions() {
-            let index = partition.status().index;
-            let id = partition.id();
+        for (id, (bytes, [tail, jobs_waiting, generations])) in self.labelled(&map) {
             if let Some((space, _)) = map.partition(id) {
-                *of_space.entry(space.config.name.as_str()).or_default() += index.bytes;
+                *of_space.entry(space.config.name.as_str()).or_default() += bytes;
             }
-            let set = |name: &'static str, value: f64| {
-                metrics::gauge!(name, "partition" => id.to_string()).set(value);
+            let set = |name: &'static str, value: u64| {
+                metrics::gauge!(name, "partition" => id.to_string()).set(value as f64);
             };
-            set("engram_index_tail", f64::from(index.tail));
-            set("engram_index_jobs_waiting", index.jobs_waiting as f64);
-            set("engram_index_generations", f64::from(index.generations));
+            set("engram_index_tail", tail);
+            set("engram_index_jobs_waiting", jobs_waiting);
+            set("engram_index_generations", generations);
         }
         for (space, bytes) in of_space {
             metrics::gauge!("engram_index_bytes", "space" => space.to_owned()).set(bytes as f64);
         }
+        let (open, closed) = self.replicas.counts();
+        metrics::gauge!("engram_partitions_open").set(open as f64);
+        metrics::gauge!("engram_partitions_closed").set(closed as f64);
     }
+}
+
+fn labels_all(map: &ClusterMap) -> bool {
+    map.partition_count() <= LABELLED_PARTITIONS_MAX
 }
 
 impl Health for NodeHealth {
@@ -264,7 +293,7 @@ impl Health for NodeHealth {
         metrics::gauge!("engram_groups_stopped").set(self.consensus.stopped().len() as f64);
         metrics::gauge!("engram_cluster_nodes").set(map.nodes.len() as f64);
         metrics::gauge!("engram_cluster_spaces").set(map.spaces.len() as f64);
-        metrics::gauge!("engram_cluster_partitions").set(map.partitions().count() as f64);
+        metrics::gauge!("engram_cluster_partitions").set(map.partition_count() as f64);
         metrics::gauge!("engram_control_index").set(map.index as f64);
         metrics::gauge!("engram_store_bytes").set(self.storage.bytes_on_disk() as f64);
         self.observe_indexes();
@@ -272,16 +301,22 @@ impl Health for NodeHealth {
     }
 
     fn subjects(&self) -> Subjects {
-        let (map, replicas) = (self.plane.map(), self.replicas.partitions());
-        let spaces = map.spaces.values();
+        let map = self.plane.map();
+        let (partitions, spaces) = if labels_all(&map) {
+            (self.replicas.ids(), Vec::from_iter(map.spaces.values()))
+        } else {
+            let ids = Vec::from_iter(
+                self.replicas
+                    .open_partitions()
+                    .iter()
+                    .map(|(_, it)| it.id()),
+            );
+            let spaces = Vec::from_iter(ids.iter().filter_map(|id| Some(map.partition(*id)?.0)));
+            (ids, spaces)
+        };
         Subjects {
-            partitions: replicas
-                .into_iter()
-                .map(|(_, it)| it.id().to_string())
-                .collect(),
-            spaces: spaces
-                .map(|it| it.config.name.as_str().to_owned())
-                .collect(),
+            partitions: partitions.iter().map(PartitionId::to_string).collect(),
+            spaces: spaces.iter().map(|it| it.config.name.clone()).collect(),
         }
     }
 }

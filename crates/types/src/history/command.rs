@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use super::{Policy, Position};
-use crate::model::{ClientId, EdgeKey, MemoryHash, PartitionId, Sequence};
+use crate::model::{ClientId, EdgeKey, IndexCodes, MemoryHash, PartitionId, Sequence};
 
 /// Names what keeps history from being trimmed: a tag, or the start of a branch. Never reused.
 pub type PinId = u64;
@@ -57,6 +57,12 @@ pub enum HistoryCommand {
     DropEdges(MergeSpec),
     /// Puts the conflicts of a merge that did not start on the change feed.
     Announce(MergeSpec, Vec<MemoryHash>),
+    /// Begins a generation of the vector index with these codes, as the cluster map of this index says, unless a later
+    /// map has spoken. Releases before 0.3 do not read it.
+    SetCodes {
+        codes: IndexCodes,
+        map_index: u64,
+    },
 }
 
 /// One partition's part of a merge or revert.

@@ -27,6 +27,8 @@ pub use memory::{
 };
 pub use release::Release;
 pub use request::{ClientId, RequestId};
-pub use space::{Decay, IndexParameters, Metric, Quantization, SpaceConfig, SpaceConfigError};
+pub use space::{
+    Decay, IndexCodes, IndexParameters, Metric, Quantization, SpaceConfig, SpaceConfigError,
+};
 pub(crate) use value::is_64_bits;
 pub use value::{Value, ValueError, Values, set_property, values_bytes};

@@ -32,7 +32,7 @@ pub struct IndexParameters {
 /// In which form the index compares vectors.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Quantization {
-    /// As they are.
+    /// As they are, unless the algorithm is [`IndexParameters::ALGORITHM_INT4`].
     #[default]
     None,
     /// As codes of one byte for each component, which the graph is built from and walked with; what
@@ -40,6 +40,34 @@ pub enum Quantization {
     Int8,
     /// As `Int8`, with the full vectors in storage alone.
     Int8OnDisk,
+}
+
+/// What the vector index holds of each vector. The order of the variants is part of the logs' format.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(doc, non_exhaustive)]
+pub enum IndexCodes {
+    /// The vector itself.
+    F32,
+    /// See [`Quantization::Int8`].
+    Int8,
+    /// See [`Quantization::Int8OnDisk`].
+    Int8OnDisk,
+    /// Four bits for each component. Candidates are scored again with the full vectors in storage.
+    Int4,
+}
+
+impl IndexCodes {
+    /// From this dimension on, the error of four bits is small against the distances between neighbours.
+    pub const INT4_DIMENSION_MIN: u32 = 256;
+
+    /// The codes of a new space. Under `dot` and `l2`, vectors may share an offset that hides their differences.
+    #[must_use]
+    pub fn default_for(dimension: u32, metric: Metric) -> Self {
+        match metric == Metric::Cosine && dimension >= Self::INT4_DIMENSION_MIN {
+            true => Self::Int4,
+            false => Self::F32,
+        }
+    }
 }
 
 /// How much an association's weight fades with the age of its newest contribution, at read.
@@ -88,6 +116,8 @@ impl IndexParameters {
     pub const ALGORITHM_BY_DISTANCE: u32 = 1;
     /// Under [`Metric::Dot`], prunes them by their angle. Release 0.1 does not read it.
     pub const ALGORITHM_BY_ANGLE: u32 = 2;
+    /// Algorithm 2 on [`IndexCodes::Int4`]. Releases before 0.3 do not read it.
+    pub const ALGORITHM_INT4: u32 = 3;
 
     /// Algorithm 1, M 16, ef_construction 200.
     #[must_use]
@@ -109,6 +139,33 @@ impl IndexParameters {
             Metric::Dot => Self::ALGORITHM_BY_ANGLE,
         };
         Self { algorithm, ..self }
+    }
+
+    #[must_use]
+    pub fn codes(self) -> IndexCodes {
+        match self.quantization {
+            _ if self.algorithm == Self::ALGORITHM_INT4 => IndexCodes::Int4,
+            Quantization::None => IndexCodes::F32,
+            Quantization::Int8 => IndexCodes::Int8,
+            Quantization::Int8OnDisk => IndexCodes::Int8OnDisk,
+        }
+    }
+
+    /// The same parameters with these codes, and the best algorithm for them.
+    #[must_use]
+    pub fn with_codes(self, codes: IndexCodes, metric: Metric) -> Self {
+        let usual = self.with_algorithm_for(metric).algorithm;
+        let (algorithm, quantization) = match codes {
+            IndexCodes::F32 => (usual, Quantization::None),
+            IndexCodes::Int8 => (usual, Quantization::Int8),
+            IndexCodes::Int8OnDisk => (usual, Quantization::Int8OnDisk),
+            IndexCodes::Int4 => (Self::ALGORITHM_INT4, Quantization::None),
+        };
+        Self {
+            algorithm,
+            quantization,
+            ..self
+        }
     }
 }
 
@@ -147,7 +204,7 @@ impl SpaceConfig {
             "index algorithm",
             self.index.algorithm,
             IndexParameters::ALGORITHM_BY_DISTANCE,
-            IndexParameters::ALGORITHM_BY_ANGLE,
+            IndexParameters::ALGORITHM_INT4,
         )
     }
 }

@@ -58,6 +58,41 @@ fn what_is_found_by_codes_has_the_distances_of_full_vectors() {
 }
 
 #[test]
+fn four_bits_find_the_nearest_with_their_exact_distances() {
+    let log = log(65, 3_000, 10);
+    for metric in [Metric::Cosine, Metric::Dot, Metric::L2] {
+        let exact = coded(&log, metric, Quantization::None);
+        let mut small = Partition::new(with_int4(shape(Kernel::detect(), metric)));
+        log.iter().for_each(|command| small.apply(command));
+        small.work();
+        let (stored, mut random) = (stored(&small), StdRng::seed_from_u64(66));
+        let mut found = 0;
+        for _ in 0..100 {
+            let query = clustered(&mut random);
+            let truth = exact.index.scan(&query, 10, &everything);
+            let hits = small
+                .index
+                .search_stored(&query, 10, 64, &everything, &stored);
+            found += hits.iter().filter(|hit| truth.contains(hit)).count();
+
+            // So few are scanned, which has to be exact.
+            let is_few = |id: VectorId| id.0.is_multiple_of(30);
+            let ask = Ask {
+                query: &query,
+                limit: 10,
+                effort: 64,
+                accept: &is_few,
+                stored: &stored,
+            };
+            let scanned =
+                (small.index).search_among(ask, 100, &mut (0..100).map(|it| VectorId(it * 30)));
+            assert_eq!(scanned, exact.index.scan(&query, 10, &is_few));
+        }
+        assert!(found >= 950, "{found} of 1,000, {metric:?}");
+    }
+}
+
+#[test]
 fn codes_take_less_memory() {
     let log = log(63, 3_000, 0);
     let [none, int8, on_disk] = [

@@ -68,6 +68,17 @@ fn both_topologies_under_dot_are_frozen() {
     }
 }
 
+#[test]
+fn the_topology_on_four_bits_is_frozen() {
+    for kernel in Kernel::all_available() {
+        let metrics = [Metric::Cosine, Metric::Dot, Metric::L2];
+        let made = metrics.map(|metric| topology_of(with_int4(shape(kernel, metric))));
+        assert_eq!(made, GOLDEN_INT4, "{}", kernel.name());
+    }
+}
+
+const GOLDEN_INT4: [&str; 3] = ["G1", "G2", "G3"];
+
 const GOLDEN_DOT: [&str; 2] = [
     "52b1f0e21de9ded527e35a7a6a55eeaa",
     "16e0049df22749dca3f29f9b094c14a9",

@@ -1,4 +1,4 @@
-//! The attribute index: which memories have which labels, property values, confidence and expiry.
+//! The attribute index: which memories have which labels, property values, confidence and expiry, and what their ids are.
 //!
 //! It is read from a checkpoint, or else from the memory records, when the partition opens, and follows
 //! every applied command, so it adds nothing to digests, snapshots or backups. Readers keep the
@@ -39,6 +39,9 @@ use crate::types::{MemoryHash, PartitionId, PropertyValue, Unit, Values};
 /// The parts of a memory that the index holds.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Indexed {
+    /// The journal leaves it out: a removal does not need it.
+    #[serde(skip)]
+    id: String,
     labels: BTreeSet<String>,
     properties: BTreeMap<String, PropertyValue>,
     values: Values,
@@ -51,6 +54,7 @@ impl Indexed {
     pub fn of(record: &MemoryRecord) -> Self {
         let memory = &record.memory;
         Self {
+            id: memory.id.as_str().to_owned(),
             labels: memory.labels.clone(),
             properties: memory.properties.clone(),
             values: memory.values.clone(),
@@ -80,6 +84,7 @@ impl Indexed {
             rest.map(|(key, it)| (key.clone(), it.clone())).collect()
         }
         Self {
+            id: String::new(),
             labels: BTreeSet::new(),
             properties: rest(&self.properties, &other.properties),
             values: rest(&self.values, &other.values),
@@ -172,8 +177,13 @@ impl Attributes {
         if let (Some(before), Some(row)) = (&change.before, self.row_of(change.hash)) {
             self.edit(Edit::Remove, change.hash, before, row);
             self.live.remove(row);
+            let id_bytes = self
+                .table
+                .id_and_confidence(row)
+                .map_or(0, |(id, _)| id.len());
+            self.bytes = self.bytes.saturating_sub(id_bytes);
             // The memory may have been purged.
-            self.table.set(row, Entry::default());
+            self.table.set(row, Entry::default(), ("", Unit::ONE));
             Edit::Insert.apply(&mut self.free, (), row, &mut self.bytes);
         }
         if let Some(after) = &change.after {
@@ -187,7 +197,8 @@ impl Attributes {
             hash: hash.0,
             vector: memory.vector.map_or(0, |id| id.0 + 1),
         };
-        self.table.set(row, entry);
+        self.table.set(row, entry, (&memory.id, memory.confidence));
+        self.bytes += memory.id.len();
         self.live.insert(row);
         self.edit(Edit::Insert, hash, memory, row);
     }
@@ -198,7 +209,7 @@ impl Attributes {
             return row;
         }
         let row = self.table.len();
-        self.bytes += size_of::<Entry>();
+        self.bytes += Table::ROW_BYTES;
         let row = Row::try_from(row).unwrap_or_else(|_| panic!("{row} memories in one partition"));
         self.live.reserve(row);
         row
@@ -250,6 +261,15 @@ impl Attributes {
     /// The memory of a vector.
     pub fn owner(&self, vector: VectorId) -> Option<MemoryHash> {
         self.row_of_vector(vector).map(|row| self.hash(row))
+    }
+
+    /// The id and the confidence of a vector's memory.
+    pub fn describe_owner(&self, vector: VectorId) -> Option<(&str, Unit)> {
+        self.table.id_and_confidence(self.row_of_vector(vector)?)
+    }
+
+    pub fn first_expiry(&self) -> Option<u64> {
+        self.expiries.first_key()
     }
 
     /// All rows in the order of their hashes, behind `after`.

@@ -148,6 +148,17 @@ impl<K: Key> Sorted<K> {
         self.len
     }
 
+    /// Of a damaged chunk it knows only the last key.
+    pub fn first_key(&self) -> Option<K> {
+        self.chunks
+            .first()?
+            .clone()
+            .pairs_mut()
+            .keys
+            .first()
+            .cloned()
+    }
+
     pub fn end(&self) -> Place {
         Place(self.chunks.len(), 0)
     }

@@ -15,6 +15,12 @@ use crate::types::{Hlc, Sequence};
 const TRIM_SLACK_SHARE: u64 = 16;
 const TRIM_SLACK_MILLIS_MAX: u64 = 60_000;
 
+/// The age of a change at which it is trimmed.
+fn kept_millis(retention_millis: u64) -> u64 {
+    let slack = (retention_millis / TRIM_SLACK_SHARE).min(TRIM_SLACK_MILLIS_MAX);
+    retention_millis.saturating_add(slack)
+}
+
 /// What a partition's history holds.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 #[non_exhaustive]
@@ -94,8 +100,7 @@ impl Partition {
             return Some(HistoryCommand::Configure { is_on, map_index });
         }
         let retention_millis = retention_millis.unwrap_or(u64::MAX);
-        let slack = (retention_millis / TRIM_SLACK_SHARE).min(TRIM_SLACK_MILLIS_MAX);
-        let before = now_millis.saturating_sub(retention_millis.saturating_add(slack));
+        let before = now_millis.saturating_sub(kept_millis(retention_millis));
         let pinned = settings.pinned().unwrap_or(LATEST);
         let is_due = |(sequence, millis)| {
             sequence <= settings.floor || sequence <= pinned && millis < before
@@ -103,6 +108,25 @@ impl Partition {
         let is_undated = settings.is_on && settings.floor_millis.is_none();
         (is_undated || totals.oldest.is_some_and(is_due))
             .then_some(HistoryCommand::Trim { retention_millis })
+    }
+
+    /// Whether it has settings or pins that the cluster map of this index does not know yet.
+    #[must_use]
+    pub fn is_ahead_of_map(&self, map_index: u64) -> bool {
+        let settings = &self.published.read().history.settings;
+        let mut pins = settings.pins.keys().map(|pin| RestorePin::owner(*pin));
+        settings.map_index > map_index || pins.any(|pin| pin > map_index)
+    }
+
+    /// When time alone makes a trim due.
+    #[must_use]
+    pub fn next_trim_millis(&self, retention_millis: u64) -> Option<u64> {
+        let history = &self.published.read().history;
+        let (sequence, millis) = history.totals.oldest?;
+        let due = millis
+            .checked_add(kept_millis(retention_millis))?
+            .checked_add(1);
+        due.filter(|_| sequence <= history.settings.pinned().unwrap_or(LATEST))
     }
 
     pub(in crate::partition) fn apply_history(
@@ -129,6 +153,10 @@ impl Partition {
             HistoryCommand::Pin { pin, at } => Ok(step.pin(*pin, at.unwrap_or(sequence))),
             HistoryCommand::Unpin { pin } => {
                 step.unpin(*pin)?;
+                Ok(HistoryOutcome::Done)
+            }
+            HistoryCommand::SetCodes { codes, map_index } => {
+                step.set_codes(*codes, *map_index);
                 Ok(HistoryOutcome::Done)
             }
             HistoryCommand::Merge(spec) => step.merge_page(&self.store.view(), spec),

@@ -88,7 +88,7 @@ impl Step<'_> {
         Ok(value.inspect(|value| self.delete_history(key, value)))
     }
 
-    pub(super) fn change_settings(&mut self, change: impl FnOnce(&mut Settings)) {
+    pub(in crate::partition) fn change_settings(&mut self, change: impl FnOnce(&mut Settings)) {
         let before = self.history.settings.digest();
         change(Arc::make_mut(&mut self.history.settings));
         replace(

@@ -133,6 +133,7 @@ impl Files for Busy<'_> {
 enum Event {
     Write(Vec<Op>),
     Renew,
+    SetCodes(usize),
     /// So many jobs are committed, and one more is left under way.
     Link(usize),
     Arrays,
@@ -159,6 +160,7 @@ fn event() -> impl Strategy<Value = Event> {
     prop_oneof![
         8 => ops().prop_map(Event::Write),
         1 => Just(Event::Renew),
+        1 => (0..CODES.len()).prop_map(Event::SetCodes),
         3 => (0..30_usize).prop_map(Event::Link),
         2 => Just(Event::Arrays),
         4 => (prop::collection::vec(ops(), 0..5), room).prop_map(|(ops, room)| Event::Checkpoint(ops, room)),
@@ -202,6 +204,10 @@ impl Pair {
             Event::Renew => {
                 self.plain.apply(PartitionCommand::Renew);
                 self.saving.apply(PartitionCommand::Renew);
+            }
+            Event::SetCodes(codes) => {
+                self.plain.apply(set_codes(CODES[codes], 1));
+                self.saving.apply(set_codes(CODES[codes], 1));
             }
             Event::Link(jobs) => (0..=jobs).for_each(|_| {
                 self.under_way

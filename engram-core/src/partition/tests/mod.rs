@@ -5,6 +5,7 @@ mod backup;
 mod basics;
 mod cache;
 mod checkpoints;
+mod codes;
 mod converge;
 mod device_sync;
 mod filters;

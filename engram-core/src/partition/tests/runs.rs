@@ -46,6 +46,52 @@ fn command() -> impl Strategy<Value = PartitionCommand> {
     })
 }
 
+/// Does the pieces from the last to the first.
+struct Backwards;
+
+impl crate::index::Crew for Backwards {
+    fn run(&self, pieces: usize, work: &(dyn Fn(usize) + Sync)) {
+        (0..pieces).rev().for_each(work);
+    }
+}
+
+#[test]
+fn a_crew_changes_nothing_in_a_large_run() {
+    let memory = |number: u16| {
+        let mut memory = remember(
+            &format!("m{}", number % 900),
+            Some([f32::from(number), 1.0, 0.0, 0.0]),
+        );
+        memory.labels.insert(format!("l{}", number % 3));
+        Op::Remember(memory)
+    };
+    let commands = [0, 1].map(|it| {
+        write(
+            u64::from(it) + 1,
+            (it * 600..(it + 1) * 600).map(memory).collect(),
+        )
+    });
+    let (mut alone, shared) = (Driven::new(), Driven::new());
+    let expected = commands.clone().map(|it| alone.apply(it));
+    let bytes = commands.each_ref().map(bytes_of);
+    let logged = Vec::from_iter(commands.iter().zip(bytes.iter().map(Vec::as_slice)));
+    let applied = shared
+        .partition
+        .apply_run_with(&logged, Batch::new(), &Backwards);
+    assert_eq!(applied.unwrap(), expected);
+    shared.assert_scrubs();
+    let state = |it: &Driven| {
+        let filter = crate::filter::Filter::parse("label = 'l1'").ok();
+        let count = it.partition.select(filter).count().unwrap().matches;
+        (
+            it.partition.recompute_digests().unwrap().0,
+            count,
+            it.recall([700.0; 4], 9),
+        )
+    };
+    assert_eq!(state(&shared), state(&alone));
+}
+
 proptest! {
     #[test]
     fn a_run_is_what_its_writes_are_one_by_one(

@@ -15,8 +15,8 @@ use crate::partition::{
 };
 use crate::storage::{Batch, Durability, MemoryStorage, Storage};
 use crate::types::{
-    ClientId, EdgeContext, Embedding, Hlc, IndexParameters, MemoryId, Metric, PartitionId,
-    Relation, SlotRange, SpaceConfig, SpaceId, Unit,
+    ClientId, EdgeContext, Embedding, Hlc, IndexCodes, IndexParameters, MemoryId, Metric,
+    PartitionId, Relation, SlotRange, SpaceConfig, SpaceId, Unit,
 };
 
 pub const P: PartitionId = PartitionId(7);
@@ -120,6 +120,20 @@ pub fn write(counter: u64, ops: Vec<Op>) -> PartitionCommand {
         stamp: Hlc::from_millis(1_000 + counter),
         ops: (0..).zip(ops).collect(),
     })
+}
+
+pub const CODES: [IndexCodes; 4] = [
+    IndexCodes::F32,
+    IndexCodes::Int8,
+    IndexCodes::Int8OnDisk,
+    IndexCodes::Int4,
+];
+
+pub fn set_codes(codes: IndexCodes, map_index: u64) -> PartitionCommand {
+    PartitionCommand::History {
+        stamp: Hlc::from_millis(1_000),
+        command: crate::history::HistoryCommand::SetCodes { codes, map_index },
+    }
 }
 
 /// Stands for the command's bytes in a log.

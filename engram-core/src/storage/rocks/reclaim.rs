@@ -57,6 +57,8 @@ pub struct Tidiness {
     has_range: AtomicBool,
     /// The sequence number at the last round.
     sequence: AtomicU64,
+    /// Bytes that were written since the store last gave back its memory.
+    written: AtomicU64,
     /// Replaced tables that a scan kept on the disk at the end of the last [`Shared::reclaim`].
     kept: Mutex<Vec<PathBuf>>,
     /// By the name of the family.
@@ -66,6 +68,10 @@ pub struct Tidiness {
 }
 
 impl Tidiness {
+    pub fn note_write(&self, bytes: u64) {
+        self.written.fetch_add(bytes, Ordering::Relaxed);
+    }
+
     pub fn note_deletion(&self, is_range: bool) {
         self.is_searched.store(false, Ordering::Relaxed);
         self.is_flushed.store(false, Ordering::Relaxed);
@@ -287,7 +293,23 @@ impl Shared {
             let searched = Family::ALL.into_iter().try_for_each(collect);
             searched.inspect_err(|_| state.is_searched.store(false, Ordering::Relaxed))?;
         }
+        if now == earlier {
+            self.release_memory()?;
+        }
         self.measure();
+        Ok(())
+    }
+
+    /// After a large load, the memtables and the cache hold what it wrote and looked up, not what reads will want.
+    fn release_memory(&self) -> Result<(), StorageError> {
+        let (written, capacity) = (&self.tidiness.written, self.sizes.block_cache_bytes);
+        if written.load(Ordering::Relaxed) > capacity as u64 {
+            written.store(0, Ordering::Relaxed);
+            self.flush()?;
+            let mut cache = self.cache.clone();
+            cache.set_capacity(0);
+            cache.set_capacity(capacity);
+        }
         Ok(())
     }
 

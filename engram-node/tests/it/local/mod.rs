@@ -2,6 +2,7 @@
 
 mod bench;
 mod checkpoints;
+mod codes;
 mod commands;
 mod deleted;
 mod directories;

@@ -20,6 +20,7 @@ pub mod memory;
 mod quota;
 mod reaches;
 pub mod recall;
+mod reindex;
 mod replace_edges;
 pub mod search;
 pub mod space;
@@ -204,8 +205,13 @@ commands! {
     }
     Data {
         /// Create, list, describe, alter and drop spaces
-        Space(space::SpaceArgs) => space::run(args, client, seams),
+        Space(space::SpaceArgs) => space::run_parsed(args, matches, client, seams),
             database: args.database_use();
+        /// Switch the vector index of a space and its branches to other codes
+        ///
+        /// The new index is built while the old one answers. Scores do not change. Ctrl-C only ends the wait, and
+        /// `engram space describe` shows the progress.
+        Reindex(reindex::ReindexArgs) => reindex::run(args, client, seams);
         /// Load memories and associations into a space
         ///
         /// Files are JSON, CSV or TSV (with plain, Neo4j or Gremlin headers), edge lists, GraphML or

@@ -1,4 +1,4 @@
-//! Applying changes of a space's consolidation schedule and refractory period.
+//! Applying changes of a space's consolidation schedule, refractory period and codes.
 
 use std::sync::Arc;
 
@@ -18,6 +18,12 @@ pub(super) fn change(
     let extensions = Arc::make_mut(&mut space.extensions);
     match change {
         ExtensionChange::SetRefractory(millis) => extensions.refractory_millis = *millis,
+        ExtensionChange::SetCodes(codes) => super::change_family(map, id, |member| {
+            let config = &mut member.config;
+            if config.index.codes() != *codes {
+                config.index = config.index.with_codes(*codes, config.metric);
+            }
+        }),
         ExtensionChange::NoteConsolidated => extensions.was_consolidated = true,
         ExtensionChange::SetSchedule(schedule) if extensions.schedule == *schedule => {}
         ExtensionChange::SetSchedule(schedule) => {

@@ -195,8 +195,7 @@ fn create_branch(
         return Err(ControlRefusal::Limit { reason });
     }
     // Otherwise one writer could use up the spaces of the whole cluster.
-    let family = (map.spaces.values()).filter(|it| it.root_name() == parent.root_name());
-    if family.count() > PINS_PER_SPACE_MAX {
+    if map.family(&parent).count() > PINS_PER_SPACE_MAX {
         let reason =
             format!("a space can have at most {PINS_PER_SPACE_MAX} branches, nested ones included");
         return Err(ControlRefusal::Limit { reason });

@@ -175,8 +175,7 @@ pub fn prefer(map: &mut ClusterMap, group: GroupId, node: NodeId) -> Outcome {
 /// The moves that bring the new number about are planned by the control plane's leader.
 pub fn alter_space(map: &mut ClusterMap, name: &str, replicas: u32) -> Outcome {
     let nodes = map.nodes.len();
-    let mut spaces = map.spaces.values_mut();
-    let Some(space) = spaces.find(|space| space.config.name == name) else {
+    let Some(space) = map.space(name) else {
         let name = name.to_owned();
         return Err(ControlRefusal::UnknownSpace { name });
     };
@@ -195,10 +194,6 @@ pub fn alter_space(map: &mut ClusterMap, name: &str, replicas: u32) -> Outcome {
             "a branch has the replicas of its space; alter {root:?}"
         ));
     }
-    let family = map
-        .spaces
-        .values_mut()
-        .filter(|space| space.root_name() == name);
-    family.for_each(|space| space.replicas = replicas);
+    super::change_family(map, space.config.space, |space| space.replicas = replicas);
     Ok(ControlOutcome::Done)
 }

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use super::SPACES_MAX;
 use crate::control::tenancy::{Key, Quota, Tenancy, TenancyChange};
 use crate::control::{ClusterMap, ControlOutcome, ControlRefusal};
 
@@ -15,6 +14,7 @@ pub(super) fn change(
     map: &mut ClusterMap,
     change: &TenancyChange,
 ) -> Result<ControlOutcome, ControlRefusal> {
+    let (quotas_max, _) = super::limits(map);
     let tenancy = Arc::make_mut(&mut map.tenancy);
     match change {
         TenancyChange::CreateKey(key) => create_key(tenancy, key)?,
@@ -35,10 +35,10 @@ pub(super) fn change(
             };
             if quota == Quota::default() {
                 tenancy.quotas.remove(space);
-            } else if before.is_some() || tenancy.quotas.len() < SPACES_MAX {
+            } else if before.is_some() || tenancy.quotas.len() < quotas_max {
                 tenancy.quotas.insert(space.clone(), quota);
             } else {
-                let reason = format!("a cluster can have at most {SPACES_MAX} quotas");
+                let reason = format!("a cluster can have at most {quotas_max} quotas");
                 return Err(ControlRefusal::Limit { reason });
             }
         }

@@ -209,8 +209,7 @@ impl Purging {
         let mut ranges = Vec::from_iter(ids.iter().flat_map(content).map(stored));
         ranges.push(Consensus::log_range(group));
         if self.erased_removals < Some(removals) {
-            let open = self.replicas.partitions();
-            let absent = gaps(open.iter().map(|(_, it)| it.id().0));
+            let absent = gaps(self.replicas.ids().into_iter().map(|id| id.0));
             ranges.extend(absent.into_iter().flat_map(of_partitions));
             ranges.push(StoredRange::whole(Family::Log));
         }

@@ -74,7 +74,7 @@ impl Purging {
         let map = self.router.map();
         for (_, place) in map.all_replaced() {
             let (id, group) = (place.id, place.group);
-            if self.replicas.partition(id).is_some() || self.consensus.log_moment(group).is_none() {
+            if self.replicas.group_of(id).is_some() || self.consensus.log_moment(group).is_none() {
                 self.former.remove(&id);
                 continue;
             }

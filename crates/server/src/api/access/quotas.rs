@@ -342,7 +342,7 @@ impl Services {
         deadline: Deadline,
     ) -> Result<Amount, Failure> {
         let (map, mut usage) = (self.router().map(), Amount::default());
-        let spaces = Vec::from_iter(map.spaces.values().filter(|it| it.root_name() == name));
+        let spaces = Vec::from_iter(map.family_named(name));
         for space in spaces {
             let reading = linearizable(space, deadline);
             for place in &space.partitions {

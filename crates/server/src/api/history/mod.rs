@@ -27,6 +27,7 @@ use engram_proto::peer::{HistoryAnswer, HistoryQuery};
 use futures::future::try_join_all;
 use serde::de::DeserializeOwned;
 
+pub(super) use self::upkeep::due_command;
 pub(super) use feeds::Feeds;
 pub(super) use merge_repair::MergeSides;
 pub(super) use retention::{retention_in, retention_to_api};
@@ -118,7 +119,7 @@ impl Services {
     }
 
     /// Applies a command to a partition, and returns its outcome and sequence.
-    async fn command_history(
+    pub(super) async fn command_history(
         &self,
         place: PartitionRecord,
         command: HistoryCommand,

@@ -137,7 +137,7 @@ fn descendants<'a>(
     space: &SpaceRecord,
 ) -> impl Iterator<Item = &'a SpaceRecord> + use<'a> {
     let mut family = std::collections::BTreeSet::from([space.config.space]);
-    let later = map.spaces.range(space.config.space..).map(|(_, it)| it);
+    let later = (map.spaces.get(&space.config.space).into_iter()).flat_map(|it| map.family(it));
     later.filter(move |it| {
         it.parent()
             .is_some_and(|(parent, _)| family.contains(parent))

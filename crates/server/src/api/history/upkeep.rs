@@ -1,5 +1,5 @@
-//! What history needs done in the background. The leader of each partition trims it and releases its
-//! pins; the leader of the control group finishes merges and ends forgotten reservations.
+//! What history needs done in the background. The leader of each partition trims it, releases its
+//! pins and switches its codes; the leader of the control group finishes merges and ends forgotten reservations.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -48,14 +48,13 @@ impl Services {
 
     async fn keep_partitions(&self, evicts: bool) {
         let (router, here) = (self.router(), self.router().here());
-        for (group, partition) in here.partitions() {
+        for (group, partition) in here.open_partitions() {
             if evicts {
                 partition.evict_history_caches();
             }
             for _ in 0..COMMANDS_PER_ROUND {
                 let map = router.map();
-                let due = self
-                    .due_command(&map, &partition)
+                let due = due_command(&map, &partition, router.seams().clock.wall_millis())
                     .filter(|_| here.leads(group));
                 let Some((command, (_, place))) = due.zip(map.partition(partition.id())) else {
                     break;
@@ -67,26 +66,6 @@ impl Services {
                 }
             }
         }
-    }
-
-    fn due_command(&self, map: &ClusterMap, partition: &Partition) -> Option<HistoryCommand> {
-        let (space, _) = map.partition(partition.id())?;
-        // A map that is older than a pin does not know it.
-        let is_released = |pin: PinId| {
-            let is_held = |it: &engram_cluster::control::SpaceHistory| {
-                it.reserved.contains_key(&pin) || it.is_named(pin)
-            };
-            pin <= map.index && !space.history.as_deref().is_some_and(is_held)
-        };
-        let now_millis = self.router().seams().clock.wall_millis();
-        let command = partition.due_history_command(
-            (retention_in(space), map.index),
-            is_released,
-            now_millis,
-        )?;
-        // A revert reads the history that it goes back through.
-        let waits = space.merge_job().is_some() && matches!(command, HistoryCommand::Trim { .. });
-        (!waits).then_some(command)
     }
 
     /// Drives the jobs that were running a round ago too, and returns those that run now.
@@ -132,4 +111,28 @@ impl Services {
         }
         jobs
     }
+}
+
+/// What the leader of a partition has to propose next, by this map.
+pub(in crate::api) fn due_command(
+    map: &ClusterMap,
+    partition: &Partition,
+    now_millis: u64,
+) -> Option<HistoryCommand> {
+    let (space, _) = map.partition(partition.id())?;
+    if let Some(command) = partition.due_codes_command(space.config.index.codes(), map.index) {
+        return Some(command);
+    }
+    // A map that is older than a pin does not know it.
+    let is_released = |pin: PinId| {
+        let is_held = |it: &engram_cluster::control::SpaceHistory| {
+            it.reserved.contains_key(&pin) || it.is_named(pin)
+        };
+        pin <= map.index && !space.history.as_deref().is_some_and(is_held)
+    };
+    let command =
+        partition.due_history_command((retention_in(space), map.index), is_released, now_millis)?;
+    // A revert reads the history that it goes back through.
+    let waits = space.merge_job().is_some() && matches!(command, HistoryCommand::Trim { .. });
+    (!waits).then_some(command)
 }

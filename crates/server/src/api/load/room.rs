@@ -33,6 +33,11 @@ impl Room {
             .unwrap_or(usize::MAX)
     }
 
+    /// What open partitions may hold before unused ones are closed, in bytes.
+    pub fn open_bytes_max(&self) -> u64 {
+        self.budget.data_bytes().map_or(u64::MAX, |max| max / 2)
+    }
+
     pub(super) fn set_load_bytes(&self, bytes: usize) {
         self.load_bytes.store(bytes as u64, Ordering::Relaxed);
         metrics::gauge!("engram_bulk_load_bytes").set(bytes as f64);

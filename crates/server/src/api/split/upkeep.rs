@@ -40,7 +40,7 @@ impl Services {
         loop {
             watch.mark_unchanged();
             let map = self.router().map();
-            let splitting = Vec::from_iter(map.spaces.values().filter(|it| is_splitting(it)));
+            let splitting = Vec::from_iter(map.split_spaces().filter(|it| is_splitting(it)));
             for job in splitting.iter().flat_map(|root| self.due_jobs(&map, root)) {
                 if running.insert(job) {
                     jobs.push(self.run_job(job).boxed());

@@ -2,7 +2,7 @@
 //! wakes no group. Its view keeps deleted records in the files, so it does not pause while a purge or
 //! a drop waits for it.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -42,6 +42,8 @@ impl Scrubber {
     pub async fn run(self) {
         let findings = self.replicas.findings();
         let (mut queue, mut pass) = (VecDeque::new(), None);
+        // When each was last listed as due. The findings do not outlast the closing of a partition.
+        let mut listed = BTreeMap::new();
         // When the next periodic work is due. A short-lived process does none.
         let mut due = self.next_listing();
         loop {
@@ -64,11 +66,15 @@ impl Scrubber {
                 continue;
             }
             if pass.is_none() && queue.is_empty() {
-                queue = self.due_partitions();
+                queue = self.due_partitions(&mut listed);
             }
-            let next = || std::iter::from_fn(|| queue.pop_front()).find_map(|id| self.begin(id));
+            while pass.is_none()
+                && let Some(id) = queue.pop_front()
+            {
+                pass = self.begin(id).await;
+            }
             let mut pause = Duration::ZERO;
-            if let Some(begun) = pass.take().or_else(next) {
+            if let Some(begun) = pass.take() {
                 (pass, pause) = self.step(begun, self.config.scrub_bytes_per_second).await;
             }
             due = match pass.is_none() && queue.is_empty() {
@@ -91,23 +97,32 @@ impl Scrubber {
         Some(self.now() + verify.min(scrub))
     }
 
-    fn due_partitions(&self) -> VecDeque<PartitionId> {
+    fn due_partitions(
+        &self,
+        listed: &mut BTreeMap<PartitionId, Duration>,
+    ) -> VecDeque<PartitionId> {
         let (findings, now) = (self.replicas.findings(), self.now());
         let interval = self.config.scrub_interval.unwrap_or_default();
-        let all = self.replicas.partitions().into_iter();
-        let due = all.filter(|(_, partition)| {
-            let last = findings.last_scrub(partition);
-            last.is_none_or(|last| now.saturating_sub(last.began) >= interval)
+        let open = self.replicas.open_partitions().into_iter();
+        let open = BTreeMap::from_iter(open.map(|(_, it)| (it.id(), findings.last_scrub(&it))));
+        listed.retain(|_, at| now.saturating_sub(*at) < interval);
+        let mut due = VecDeque::from(self.replicas.ids());
+        due.retain(|id| match open.get(id) {
+            Some(last) => {
+                (last.as_ref()).is_none_or(|last| now.saturating_sub(last.began) >= interval)
+            }
+            None => !listed.contains_key(id),
         });
-        let mut due: VecDeque<_> = due.map(|(_, partition)| partition.id()).collect();
+        listed.extend(due.iter().map(|id| (*id, now)));
         // A node that restarts often must not scrub only its first partitions.
         let random = u128::from_le_bytes(self.seams.random_id());
         due.rotate_left((random % (due.len() as u128).max(1)) as usize);
         due
     }
 
-    fn begin(&self, id: PartitionId) -> Option<Pass> {
-        let partition = self.replicas.partition(id)?;
+    async fn begin(&self, id: PartitionId) -> Option<Pass> {
+        let replicas = Arc::clone(&self.replicas);
+        let partition = self.seams.blocking(move || replicas.visit(id)).await?;
         Some(Pass {
             began: self.now(),
             position: self.replicas.write_position(),
@@ -117,7 +132,7 @@ impl Scrubber {
     }
 
     async fn scrub_requested(&self, id: PartitionId) {
-        let mut pass = self.begin(id);
+        let mut pass = self.begin(id).await;
         while let Some(begun) = pass {
             let pause;
             (pass, pause) = self.step(begun, self.requested_bytes_per_second).await;

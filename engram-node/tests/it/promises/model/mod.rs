@@ -91,6 +91,7 @@ async fn run_batch(binary: &Path, seeds: &[u64]) -> Vec<Sequence> {
     } else {
         batch.phase(&[Task::Steps]).await;
     }
+    batch.nodes.close_partitions().await;
     batch.phase(&[Task::Steps, Task::Converge]).await;
     batch.sequences.retain(|it| it.failure.is_some());
     batch.sequences

@@ -71,6 +71,15 @@ impl Nodes {
         Ok(())
     }
 
+    /// A node that stops closes its partitions, and opens each at its next use.
+    pub async fn close_partitions(&mut self) {
+        for (node, client) in &mut self.nodes {
+            node.stop(0).await.expect("it stops");
+            node.restart(0).await.expect("it starts");
+            *client = connect(node);
+        }
+    }
+
     pub async fn copy_hub(&mut self) {
         self.with_hub_stopped(copy_directory).await;
     }

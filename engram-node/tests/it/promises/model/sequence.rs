@@ -132,6 +132,7 @@ impl Sequence {
         match task {
             Task::Begin => Box::pin(self.begin(nodes)).await?,
             Task::Steps => {
+                Box::pin(self.switch_codes(nodes)).await?;
                 for _ in 0..STEPS_PER_PHASE {
                     let mut drawing = Drawing {
                         random: &mut self.random,
@@ -211,6 +212,35 @@ impl Sequence {
         }
         for step in steps {
             self.step(nodes, step).await?;
+        }
+        Ok(())
+    }
+
+    /// Not drawn, so that the seeds of past failures keep their steps. The switches go on during the next steps.
+    async fn switch_codes(&mut self, nodes: &Nodes) -> Checked {
+        use v1::Codes::{F32, Int4, Int8, Int8OnDisk};
+        for place in Place::ROOTS {
+            let codes =
+                [Int4, F32, Int4, Int8, Int8OnDisk][(self.seed as usize + self.log.len()) % 5];
+            self.log.push(format!("SetCodes({place:?}, {codes:?})"));
+            self.space(nodes, place).set_codes(codes).await?;
+        }
+        Ok(())
+    }
+
+    /// The vector index has the notes that the records have.
+    async fn check_recall(&self, nodes: &Nodes, place: Place) -> Checked {
+        let components = embedding("n0");
+        let request = v1::RecallRequest {
+            query: Some(v1::recall_request::Query::Vector(v1::Vector { components })),
+            limit: 100,
+            ..Default::default()
+        };
+        let hits = self.space(nodes, place).recall(request).await?.hits;
+        for id in (0..10).map(|number| format!("n{number}")) {
+            if hits.iter().any(|it| it.id == id) != self.states[&place].has(&id) {
+                fail!("recall: {place:?} disagrees with its records about {id}: {hits:?}");
+            }
         }
         Ok(())
     }
@@ -511,6 +541,7 @@ impl Sequence {
         for place in self.oracle.places() {
             self.observe(nodes, place).await?;
             Box::pin(self.look_for_purged(nodes, place)).await?;
+            Box::pin(self.check_recall(nodes, place)).await?;
         }
         let hub = self.space(nodes, Place::Hub);
         for cursor in &self.foreign_cursors {

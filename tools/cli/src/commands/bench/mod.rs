@@ -74,7 +74,7 @@ pub struct BenchArgs {
     /// Number of replicas of each partition [default: 3, or 1 on fewer than 3 nodes]
     #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..=i64::from(REPLICAS_MAX)))]
     replicas: Option<u32>,
-    /// Vector quantization used by the index
+    /// Vector quantization used by the index; `none` stands for the codes of a new space
     #[arg(long, value_enum, default_value_t)]
     quantization: QuantizationArg,
     /// Seed of the data and of the sequence of operations

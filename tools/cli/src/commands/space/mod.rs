@@ -7,14 +7,16 @@ mod split;
 
 use std::time::Duration;
 
-use clap::{Args, Subcommand, ValueEnum};
-use engram_client::{Client, types as v1};
+use clap::parser::ValueSource;
+use clap::{ArgMatches, Args, Subcommand, ValueEnum};
+use engram_client::{Client, SpaceClient, types as v1};
 use serde_json::json;
 
 use self::reembed::ReembedArgs;
 use super::cluster::operate::Operator;
 use super::cluster::watch::WaitArgs;
 use super::history::retention;
+use super::reindex;
 use crate::context::{ClientArgs, DatabaseUse, parse_half_life};
 use crate::options::period::{parse_period, shown};
 use crate::terminal::failure::{Exit, Failure};
@@ -167,8 +169,8 @@ pub struct CreateArgs {
     /// Search effort used to build the HNSW index [default: 200]
     #[arg(long, default_value_t = 0, hide_default_value = true)]
     pub ef_construction: u32,
-    /// Vector quantization used by the index
-    #[arg(long, value_enum, default_value_t)]
+    /// Vector quantization used by the index [default: 4-bit codes for cosine from 256 dimensions on, otherwise none]
+    #[arg(long, value_enum, default_value_t, hide_default_value = true)]
     pub quantization: QuantizationArg,
     /// Half-life of association weights, for example 24h
     #[arg(long, value_name = "TIME", value_parser = parse_half_life)]
@@ -199,6 +201,16 @@ impl SpaceArgs {
 
 pub async fn run(
     args: &SpaceArgs,
+    client_args: &ClientArgs,
+    seams: &Seams,
+) -> Result<Exit, Failure> {
+    run_parsed(args, None, client_args, seams).await
+}
+
+/// `matches` tell `--quantization none` from the default.
+pub(super) async fn run_parsed(
+    args: &SpaceArgs,
+    matches: Option<&ArgMatches>,
     client_args: &ClientArgs,
     seams: &Seams,
 ) -> Result<Exit, Failure> {
@@ -254,6 +266,15 @@ pub async fn run(
         }
         SpaceCommand::Create(create) => {
             let space = client.create_space(create.request()).await?;
+            let source = matches.and_then(|it| {
+                it.subcommand_matches("create")?
+                    .value_source("quantization")
+            });
+            if source == Some(ValueSource::CommandLine)
+                && create.quantization == QuantizationArg::None
+            {
+                use_full_precision(&client.space(&space.name)).await?;
+            }
             client_args.output.print(&space_json(&space), || {
                 format!("created space {} ({})", space.name, summary(&space))
             })?;
@@ -283,6 +304,14 @@ pub async fn run(
         }
     }
     Ok(Exit::Ok)
+}
+
+/// A request to create a space cannot tell full precision from the default.
+async fn use_full_precision(space: &SpaceClient) -> Result<(), Failure> {
+    if (reindex::describe(space).await?).is_some_and(|it| it.codes() == v1::Codes::Int4) {
+        space.set_codes(v1::Codes::F32).await?;
+    }
+    Ok(())
 }
 
 impl CreateArgs {
@@ -416,12 +445,25 @@ async fn await_purges(
     Ok(())
 }
 
+fn has_majority(partition: &v1::Partition) -> bool {
+    let reachable = partition.replicas.iter().filter(|it| it.reachable);
+    reachable.count() * 2 > partition.replicas.len()
+}
+
 async fn describe(client: &Client, args: &ClientArgs, name: &str) -> Result<(), Failure> {
     let answer = client.describe_space(name).await?;
     let space = answer.space.unwrap_or_default();
     let (history, history_text) = retention::describe(client, &space, answer.confirmed, args).await;
+    // Its partitions may be out of reach, which the rest of the description is there to show.
+    let codes =
+        match answer.confirmed && space.dimension > 0 && answer.partitions.iter().all(has_majority)
+        {
+            true => reindex::describe(&client.space(name)).await.ok().flatten(),
+            false => None,
+        };
     let value = json!({
         "space": space_json(&space),
+        "index": codes.as_ref().map(reindex::index_json),
         "history": history,
         "confirmed": answer.confirmed,
         "memories": answer.memories,
@@ -434,8 +476,9 @@ async fn describe(client: &Client, args: &ClientArgs, name: &str) -> Result<(), 
         let memories = thousands(answer.memories);
         let edges = thousands(answer.edges);
         let index = format!(
-            "index: {:.1} MiB of memory on all replicas{}",
+            "index: {:.1} MiB of memory on all replicas{}{}",
             answer.index_bytes as f64 / f64::from(1 << 20),
+            codes.map_or_else(String::new, |it| format!(", {}", reindex::index_text(&it))),
             purging(&answer.purging)
         );
         format!(

@@ -1,0 +1,64 @@
+//! The cluster map in the store: one record, and for a large map the commands that followed it (ADR 0043).
+
+use bytes::Bytes;
+use engram_core::storage::{Batch, Family, Order, Reader};
+use engram_core::types::Release;
+use engram_core::{keys, planted};
+
+use super::machine::{MAP_KEY, decode};
+use super::map::ClusterMap;
+use super::wire;
+use crate::consensus::MachineError;
+
+const JOURNAL: &str = "map/";
+/// The map is written whole after one command for so many spaces, so that a command costs the same in any map.
+const SPACES_PER_COMMAND: usize = planted::bound(16, 1);
+
+fn key(index: u64) -> Vec<u8> {
+    keys::program(&format!("{JOURNAL}{index:016x}"))
+}
+
+/// The stored map with a directory, and the number of commands that followed its record.
+pub(crate) fn read(reader: &dyn Reader) -> Result<Option<(ClusterMap, usize)>, MachineError> {
+    let Some(bytes) = reader.get(Family::Metadata, MAP_KEY)? else {
+        return Ok(None);
+    };
+    let mut map = decode(&bytes)?.indexed();
+    let (written_at, end) = (map.index, keys::programs(JOURNAL).end);
+    for record in reader.scan(
+        Family::Metadata,
+        &key(written_at + 1),
+        &end,
+        Order::Ascending,
+    ) {
+        let (found, entry) = record?;
+        let command = wire::decode_command(&entry).ok();
+        let command = command.filter(|_| *found == key(map.index + 1));
+        let gap =
+            || MachineError::Snapshot("a change of the cluster map is missing or damaged".into());
+        map.apply_indexed(&command.ok_or_else(gap)?);
+    }
+    let followed = (map.index - written_at) as usize;
+    Ok(Some((map, followed)))
+}
+
+/// Whether so many commands may follow the record of this map. Earlier releases would not read them.
+pub(super) fn may_follow(map: &ClusterMap, commands: usize) -> bool {
+    map.release >= Release::THIRD && commands <= map.spaces.len() / SPACES_PER_COMMAND
+}
+
+/// Stores the entries that led to `map`.
+pub(super) fn append(map: &ClusterMap, entries: &[Bytes], batch: &mut Batch) {
+    for (index, entry) in (map.index + 1 - entries.len() as u64..).zip(entries) {
+        batch.put(Family::Metadata, key(index), &entry[..]);
+    }
+}
+
+/// Stores the whole map in place of a record that so many commands followed.
+pub(super) fn replace(map: &ClusterMap, followed: usize, batch: &mut Batch) {
+    batch.put(Family::Metadata, MAP_KEY, map.encode());
+    if followed > 0 {
+        let journal = keys::programs(JOURNAL);
+        batch.delete_range(Family::Metadata, journal.start, journal.end);
+    }
+}

@@ -1,0 +1,83 @@
+//! `engram reindex`: switches the vector index of a space to other codes.
+
+use std::time::Duration;
+
+use clap::{Args, ValueEnum};
+use engram_client::{Error, SpaceClient, types as v1};
+use engram_seams::Seams;
+use serde_json::{Value, json};
+
+use crate::context::ClientArgs;
+use crate::terminal::failure::{Exit, Failure};
+use crate::terminal::text::escape;
+
+const POLL_PERIOD: Duration = Duration::from_millis(200);
+
+#[derive(Debug, Args)]
+#[non_exhaustive]
+pub struct ReindexArgs {
+    /// Name of the space
+    space: String,
+    /// What the index holds of each embedding [default: that of a new space]
+    #[arg(long, value_enum)]
+    codes: Option<CodesArg>,
+    /// Return once the switch has begun
+    #[arg(long)]
+    no_wait: bool,
+}
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum CodesArg {
+    /// Four bits per component; the embedding stays on disk
+    Int4,
+    /// One byte per component; the embedding stays on disk
+    Int8OnDisk,
+    /// One byte per component, beside the embedding
+    Int8,
+    /// The embedding itself
+    F32,
+}
+
+pub async fn run(args: &ReindexArgs, client: &ClientArgs, seams: &Seams) -> Result<Exit, Failure> {
+    let space = client.connect()?.space(&args.space);
+    let codes = match args.codes {
+        None => v1::Codes::Unspecified,
+        Some(CodesArg::Int4) => v1::Codes::Int4,
+        Some(CodesArg::Int8OnDisk) => v1::Codes::Int8OnDisk,
+        Some(CodesArg::Int8) => v1::Codes::Int8,
+        Some(CodesArg::F32) => v1::Codes::F32,
+    };
+    let mut index = space.set_codes(codes).await?;
+    while index.partitions_switching > 0 && !args.no_wait {
+        seams.clock.sleep(POLL_PERIOD).await;
+        index = space.describe_index().await?;
+    }
+    let text = || format!("{}: {}", escape(&args.space), index_text(&index));
+    client.output.print(&index_json(&index), text)?;
+    Ok(Exit::Ok)
+}
+
+/// `None` from a node of a release that has no switch of codes.
+pub(super) async fn describe(space: &SpaceClient) -> Result<Option<v1::IndexDescription>, Error> {
+    match space.describe_index().await {
+        Err(error) if error.code == "UNIMPLEMENTED" => Ok(None),
+        described => described.map(Some),
+    }
+}
+
+fn codes_name(index: &v1::IndexDescription) -> String {
+    let name = index.codes().as_str_name().trim_start_matches("CODES_");
+    name.to_lowercase().replace('_', "-")
+}
+
+pub(super) fn index_json(index: &v1::IndexDescription) -> Value {
+    json!({ "codes": codes_name(index), "partitions_switching": index.partitions_switching })
+}
+
+pub(super) fn index_text(index: &v1::IndexDescription) -> String {
+    match (codes_name(index), index.partitions_switching) {
+        (codes, 0) => format!("{codes} codes"),
+        (codes, 1) => format!("switching to {codes} codes, 1 partition left"),
+        (codes, left) => format!("switching to {codes} codes, {left} partitions left"),
+    }
+}
