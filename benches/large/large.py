@@ -10,7 +10,7 @@ import tempfile
 import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager, nullcontext, suppress
 from functools import partial
 from http.client import HTTPConnection
 from pathlib import Path
@@ -160,12 +160,14 @@ def measure_starts(server: Server, workload: Workload) -> None:
     report("`get --local`, s", f"{statistics.median(seconds(run) for _ in range(5)):.2f}")
 
 
-def measure_load(server: Server, workload: Workload, shard: Path, options: Any) -> None:
+def measure_load(
+    server: Server, workload: Workload, shard: Path, options: Any, before: Sequence[str]
+) -> None:
     files, theirs = write_files(workload, server.scratch), []
     if not options.no_peer:
-        used = subprocess.check_output([*WORKER, "load", str(shard), *map(str, files[:2])])
-        theirs = [round(float(used))]
-    with server.running():
+        command = [*before, *WORKER, "load", str(shard), *map(str, files[:2])]
+        theirs = [round(float(subprocess.check_output(command)))]
+    with server.running(before=before):
         create = [f"--quantization={options.quantization}"] if options.quantization else []
         memories, edges = load(server, files, create)
         report("Processor time to load and index, s", round(memories), *theirs)
@@ -212,6 +214,7 @@ def main() -> None:
     parser.add_argument("--queries", type=int, default=100)
     parser.add_argument("--quantization", help="of the space, instead of the default")
     parser.add_argument("--limit", action="store_true", help="also serve under a cgroup limit")
+    parser.add_argument("--limit-load", action="store_true", help="load under that limit")
     parser.add_argument("--no-peer", action="store_true")
     parser.add_argument("--keep", type=Path, help="a new directory for the data, which stays")
     options = parser.parse_args()
@@ -228,7 +231,9 @@ def main() -> None:
         scratch = options.keep or Path(directory)
         scratch.mkdir(exist_ok=not options.keep)
         server, shard = Server(options.binary, scratch), scratch / "qdrant"
-        measure_load(server, workload, shard, options)
+        limit = machine.memory_limit("load", workload.vectors.nbytes // 2)
+        with limit if options.limit_load else nullcontext([]) as before:
+            measure_load(server, workload, shard, options, before)
         measure_queries(server, workload, shard, cases)
         measure_starts(server, workload)
         if options.limit:

@@ -85,7 +85,7 @@ impl Nibbles {
             kernel: shape.kernel,
             metric: shape.metric,
             dimension,
-            rotation: Rotation::new(dimension),
+            rotation: Rotation::thorough(dimension),
             rows: Rows::new(code_bytes + size_of::<Terms>(), base),
         }
     }
@@ -262,6 +262,34 @@ mod tests {
                     (0.8..1.05).contains(&spread),
                     "{metric:?} {dimension}: {spread}"
                 );
+            }
+        }
+    }
+
+    #[test]
+    fn the_deviation_holds_for_vectors_that_use_few_components() {
+        for (dimension, used) in [(1_000, 32), (500, 3), (384, 3), (2_000, 384)] {
+            let shape = IndexShape::new(IndexParameters::new(1), dimension, Metric::Cosine);
+            let (nibbles, mut rows) = (Nibbles::new(shape, 0), Vec::new());
+            for components in numbers(500 * used).chunks(used) {
+                let mut padded = components.to_vec();
+                padded.resize(dimension as usize, 0.0);
+                let mut row = Row::new(&padded);
+                assert!(row.normalise());
+                nibbles.rows.push(&nibbles.store(&row));
+                rows.push(row);
+            }
+            for query in &rows[..10] {
+                let mut buffer = CodeBuffer::default();
+                let probe = nibbles.query(query, &mut buffer);
+                for (slot, row) in (0..).zip(&rows) {
+                    let exact = Kernel::PORTABLE.distance(Metric::Cosine, query, row);
+                    let error = nibbles.score(&probe, slot).0 - exact.0;
+                    assert!(
+                        error < 5.0 * nibbles.deviation(&probe, slot, exact),
+                        "{dimension}"
+                    );
+                }
             }
         }
     }

@@ -1,13 +1,18 @@
 //! The rotation that precedes all codes. After it, the components of a vector are of like size, whatever model made it.
 //! It is additions, subtractions and products of f32 in one order, so all CPUs agree on every bit.
 
+use std::f32::consts::FRAC_1_SQRT_2;
+
 /// Where the signs of the rotation come from: the fractional digits of the golden ratio.
 const SIGN_SEED: u64 = 0x9E37_79B9_7F4A_7C15;
 
 /// The rotation: signs, then a Hadamard transform of the first components; signs, then one of the
 /// last. Each takes the greatest power of two of them, so together they reach all.
 pub(super) struct Rotation {
-    signs: [Vec<f32>; 2],
+    /// Of each round.
+    signs: Vec<Vec<f32>>,
+    /// Whether each round ends by mixing the two halves of the vector.
+    mixes_halves: bool,
     width: usize,
     /// Makes a transform keep lengths.
     scale: f32,
@@ -15,6 +20,16 @@ pub(super) struct Rotation {
 
 impl Rotation {
     pub(super) fn new(dimension: usize) -> Self {
+        Self::of_rounds(dimension, 2, false)
+    }
+
+    /// For codes whose error has a bound. Just below a power of two the two transforms hardly overlap, so they alone
+    /// would leave a sparse or padded vector in one half.
+    pub(super) fn thorough(dimension: usize) -> Self {
+        Self::of_rounds(dimension, 4, true)
+    }
+
+    fn of_rounds(dimension: usize, rounds: usize, mixes_halves: bool) -> Self {
         let mut state = SIGN_SEED;
         let mut sign = || {
             // Splitmix64.
@@ -29,9 +44,10 @@ impl Rotation {
             }
         };
         let width = 1 << dimension.ilog2();
-        let mut signs = || (0..dimension).map(|_| sign()).collect();
+        let signs = |_| (0..dimension).map(|_| sign()).collect();
         Self {
-            signs: [signs(), signs()],
+            signs: (0..rounds).map(signs).collect(),
+            mixes_halves,
             width,
             scale: 1.0 / (width as f32).sqrt(),
         }
@@ -39,7 +55,7 @@ impl Rotation {
 
     pub(super) fn turn(&self, components: &mut [f32]) {
         let last = components.len() - self.width;
-        for (signs, start) in self.signs.iter().zip([0, last]) {
+        for (signs, start) in self.signs.iter().zip([0, last].into_iter().cycle()) {
             for (component, sign) in components.iter_mut().zip(signs) {
                 *component *= sign;
             }
@@ -47,6 +63,15 @@ impl Rotation {
             transform(part);
             part.iter_mut()
                 .for_each(|component| *component *= self.scale);
+            if self.mixes_halves {
+                let (low, high) = components.split_at_mut(components.len() / 2);
+                for (low, high) in low.iter_mut().zip(high) {
+                    (*low, *high) = (
+                        (*low + *high) * FRAC_1_SQRT_2,
+                        (*low - *high) * FRAC_1_SQRT_2,
+                    );
+                }
+            }
         }
     }
 }
@@ -90,8 +115,8 @@ pub(super) mod tests {
     /// A rotation keeps lengths and angles, of any dimension.
     #[test]
     fn turning_keeps_products() {
-        for dimension in [1, 2, 3, 16, 63, 100, 384, 768] {
-            let rotation = Rotation::new(dimension);
+        let both = |it| [(it, Rotation::new(it)), (it, Rotation::thorough(it))];
+        for (dimension, rotation) in [1, 2, 3, 16, 63, 100, 384, 768].into_iter().flat_map(both) {
             let (mut a, mut b) = (numbers(dimension), numbers(dimension));
             b.reverse();
             let dot = |a: &[f32], b: &[f32]| -> f64 {

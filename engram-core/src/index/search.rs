@@ -42,7 +42,7 @@ pub(crate) struct Ask<'a> {
 
 pub(super) fn search(graph: &Graph, ask: Ask<'_>) -> Vec<Hit> {
     with_query(graph, ask, |row, probe, scratch| {
-        let (effort, live) = (ask.effort.max(ask.limit).max(1), live_slots(graph));
+        let (effort, live) = (effort_for(ask, probe), live_slots(graph));
         let bounds = Bounds {
             level: 0,
             effort,
@@ -63,7 +63,7 @@ pub(super) fn search_among(
 ) -> Vec<Hit> {
     with_query(graph, ask, |row, probe, scratch| {
         let live = live_slots(graph).max(count).max(1);
-        let effort = ask.effort.max(ask.limit).max(1);
+        let effort = effort_for(ask, probe);
         // A walk sees all slots that are nearer than its worst result, accepted or not. So it covers
         // as much of the graph as an unfiltered one with fewer results.
         let fewest = ask.limit * (KEPT_PER_RESULT * effort).div_ceil(DEFAULT_EFFORT);
@@ -88,6 +88,15 @@ pub(super) fn search_among(
         );
         nearest.finish(ask, row, scratch)
     })
+}
+
+/// Rescoring can replace a result only if the walk keeps more than are asked for.
+fn effort_for(ask: Ask<'_>, probe: Probe<'_>) -> usize {
+    let least = match probe {
+        Probe::Int4(..) => ask.limit * RESCORED_PER_RESULT,
+        _ => ask.limit,
+    };
+    ask.effort.max(least).max(1)
 }
 
 fn live_slots(graph: &Graph) -> usize {

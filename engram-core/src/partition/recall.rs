@@ -26,6 +26,9 @@ const RECORD_STEPS: usize = 3_000;
 /// Steps to find a vector in the index, and bytes of it that one step compares.
 const SLOT_STEPS: usize = 20;
 const BYTES_PER_STEP: usize = 32;
+/// Full vectors that rescoring reads for each result: usually, and before it gives up.
+const READS_PER_RESULT: usize = 2;
+const READS_PER_RESULT_MAX: usize = 4;
 
 /// Reads a vector that the index does not hold in full.
 type Stored<'a> = &'a dyn Fn(&PartitionView, VectorId) -> Result<Option<VectorRecord>, ReadError>;
@@ -227,8 +230,16 @@ impl Partition {
             .filter(|_| query.exclude.is_none() && query.limit > 0 && self.inherited.is_empty())?;
         let held = self.published.try_read()?;
         query.check(held.state.config.dimension).ok()?;
+        let (codes, reads) = (
+            self.index.codes().0,
+            Steps::new(query.limit.saturating_mul(READS_PER_RESULT_MAX)),
+        );
+        if matches!(codes, IndexCodes::Int8OnDisk | IndexCodes::Int4) {
+            // Now, because running out of steps after the scan would waste it.
+            steps.spend(query.limit.saturating_mul(READS_PER_RESULT * RECORD_STEPS))?;
+        }
         let cached = |view: &PartitionView, id: VectorId| {
-            let bytes = steps.spend(RECORD_STEPS).and_then(|()| {
+            let bytes = reads.spend(1).and_then(|()| {
                 view.reader
                     .get_cached(Family::Vectors, &keys::vector(self.id, id.0))
             });
@@ -239,7 +250,7 @@ impl Partition {
             steps.spend(self.index.tail() as usize * SLOT_STEPS)?;
             let now_millis = self.now_millis.load(Ordering::Relaxed);
             let matches = held.attributes.matches_within(filter, now_millis, steps)?;
-            let vector_bytes = match self.index.codes().0 {
+            let vector_bytes = match codes {
                 IndexCodes::F32 | IndexCodes::Int8 => size_of_val(query.vector),
                 IndexCodes::Int8OnDisk => query.vector.len(),
                 IndexCodes::Int4 => query.vector.len() / 2,

@@ -122,21 +122,37 @@ impl Shared {
 
     /// Blocks. Saves all partitions for which that pays.
     pub(super) fn save_all(&self) {
-        for (_, partition) in self.all() {
-            self.save_if_it_pays(&partition);
-        }
-    }
-
-    /// Blocks. For a partition that is about to be closed.
-    pub(super) fn save_if_it_pays(&self, partition: &Partition) {
-        let (has_linked, memories) = (
-            self.has_linked.load(Ordering::Relaxed),
-            partition.summary().memories,
-        );
-        if pays_at_shutdown(partition.unsaved_changes(), memories, has_linked) {
+        for (_, partition) in self.all().iter().filter(|(_, it)| self.pays_to_save(it)) {
             self.files
                 .with_open(partition, |files| self.write(partition, files));
         }
+    }
+
+    fn pays_to_save(&self, partition: &Partition) -> bool {
+        let has_linked = self.has_linked.load(Ordering::Relaxed);
+        pays_at_shutdown(
+            partition.unsaved_changes(),
+            partition.summary().memories,
+            has_linked,
+        )
+    }
+
+    /// Blocks. Returns whether the partition would open again quickly.
+    pub(super) fn save_before_closing(&self, partition: &Partition) -> bool {
+        if !self.pays_to_save(partition) {
+            return true;
+        }
+        let mut next_release = self.residency.next_release.lock();
+        if self.seams.clock.monotonic() < *next_release {
+            return false;
+        }
+        let is_saved = self
+            .files
+            .with_open(partition, |files| self.write(partition, files));
+        if !is_saved {
+            *next_release = self.seams.clock.monotonic() + RELEASE_PAUSE;
+        }
+        is_saved
     }
 
     pub(super) fn resident_bytes(&self) -> u64 {

@@ -20,8 +20,14 @@ use super::{Replicas, Shared};
 pub const OPEN_PARTITIONS_MAX: usize = planted::bound(1_024, 2);
 /// Roughly the memory of an open partition beside its indexes.
 const OPEN_BYTES: u64 = 64 << 10;
-/// A partition with at most so many memories links them while it opens, and is sent without its links.
+/// A partition with at most so many memories links them while it opens.
 pub(super) const SMALL_MEMORIES_MAX: u64 = planted::bound(256, 8) as u64;
+
+/// A closed one with at most so many is sent without its links: the snapshot of a group would open them all.
+const UNLINKED_MEMORIES_MAX: u64 = planted::bound(16_384, 16) as u64;
+
+/// [`Summary::status`] and [`Summary::digests`].
+type Answers = (Box<[u8]>, Option<Box<[u8]>>);
 
 /// What may be closed.
 #[derive(Clone, Copy)]
@@ -29,6 +35,8 @@ pub(super) const SMALL_MEMORIES_MAX: u64 = planted::bound(256, 8) as u64;
 pub struct Closing<'a> {
     /// When a partition has work to do, by the settings of its space; `None` if it has to stay open.
     pub plan: &'a dyn Fn(&Partition) -> Option<Wake>,
+    /// What it answers to a survey and to a comparison.
+    pub answers: fn(&Partition) -> Answers,
     /// Whether summaries are stored. Earlier releases would change a partition and leave its summary.
     pub is_stored: bool,
 }
@@ -84,7 +92,10 @@ impl Shared {
             return None;
         }
         let bytes = partition.resident_bytes();
-        self.save_if_it_pays(&partition);
+        // Its next call would have to rebuild the indexes. A node that stops has tried to save them.
+        if busy_upto.is_some() && !self.save_before_closing(&partition) {
+            return None;
+        }
         // Under the lock of its files, it cannot be opened before the summary is written.
         let is_closed = self.files.with(id, |_| {
             let record = keys::encode(&summary);
@@ -118,12 +129,12 @@ impl Shared {
         }
         let (mut wake, is_small) = (
             (closing.plan)(partition)?,
-            status.memories <= SMALL_MEMORIES_MAX,
+            status.memories <= UNLINKED_MEMORIES_MAX,
         );
         if partition.has_jobs() {
             wake.at_millis = Some(0);
         }
-        let (answer, digests) = crate::routing::closed_answers(partition);
+        let (answer, digests) = (closing.answers)(partition);
         Some(Summary {
             wake,
             context,

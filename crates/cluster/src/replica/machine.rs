@@ -212,7 +212,15 @@ impl DataMachine {
         // Whether each partition of the family was opened again. Branches come after their parents.
         let mut family = BTreeMap::from([(id, false)]);
         let later = Vec::from_iter(self.partitions.lock().alive.range(id..).copied());
-        for branch in later.into_iter().filter_map(|id| self.shared.get(id)) {
+        for id in later {
+            let is_other = |it: Arc<Summary>| it.parent.is_none_or(|it| !family.contains_key(&it));
+            if self.shared.registry.summary(id).is_some_and(is_other) {
+                continue;
+            }
+            // A closed branch has a summary to renew, and one that is being opened may have read what was purged.
+            let Some(branch) = self.fetch(id, Purpose::Visit)? else {
+                continue;
+            };
             if let Some(parent_is_new) =
                 branch.fork().and_then(|it| family.get(&it.parent).copied())
             {
@@ -361,12 +369,13 @@ impl DataMachine {
         batch: Batch,
     ) -> Result<Bytes, MachineError> {
         let applied = self.apply_command(id, command, entry, batch)?;
-        self.wake_waiters(id);
+        self.wake_waiters(id, 1);
         Ok(encode_applied(&applied))
     }
 
-    /// Wakes the watchers and the index jobs of a partition that has applied a command.
-    fn wake_waiters(&self, partition: PartitionId) {
+    /// Wakes the watchers and the index jobs of a partition that has applied so many commands.
+    fn wake_waiters(&self, partition: PartitionId, commands: usize) {
+        (self.shared.commands).fetch_add(commands as u64, Ordering::Relaxed);
         self.shared.has_applied.store(true, Ordering::Relaxed);
         self.shared.advances.announce(partition);
         let open = self.shared.get(partition);
@@ -553,7 +562,7 @@ impl Machine for DataMachine {
         }
         self.follow_purges(id, &commands)?;
         metrics::histogram!("engram_applied_run_entries").record(run.len() as f64);
-        self.wake_waiters(id);
+        self.wake_waiters(id, run.len());
         Ok(applied.iter().map(encode_applied).collect())
     }
 

@@ -93,6 +93,8 @@ struct Shared {
     is_upgraded: AtomicBool,
     group_locks: Mutex<BTreeMap<GroupId, Arc<Mutex<()>>>>,
     registry: Registry,
+    /// Commands applied since the start.
+    commands: AtomicU64,
     /// The registry's count of uses at the last round of closing.
     uses_seen: AtomicU64,
     /// Notified when too many partitions are open.
@@ -140,6 +142,7 @@ impl Replicas {
             storage,
             index_dir: data_dir.join("index"),
             registry: Registry::default(),
+            commands: AtomicU64::new(0),
             uses_seen: AtomicU64::new(0),
             crowded: Notify::new(),
             work: Arc::default(),
@@ -212,6 +215,11 @@ impl Replicas {
     #[must_use]
     pub fn due(&self, now_millis: u64, most: usize) -> Vec<PartitionId> {
         self.shared.registry.due(now_millis, most)
+    }
+
+    /// Commands applied since the start.
+    pub(crate) fn commands(&self) -> u64 {
+        self.shared.commands.load(Ordering::Relaxed)
     }
 
     /// Grows whenever a group starts with partitions that are closed.

@@ -48,7 +48,10 @@ impl Shared {
         let opened = self.open_with(id, files, Verify::AtFirstUse);
         let partition = opened.inspect_err(|error| {
             // As one that cannot be opened at a start: the next entry for it stops the replica, which is then repaired.
-            if !matches!(error, OpenError::Storage(StorageError::Read { .. })) {
+            let parent = self.registry.summary(id).and_then(|it| it.parent);
+            let may_pass = matches!(error, OpenError::Storage(StorageError::Read { .. }))
+                || parent.is_some_and(|it| self.registry.summary(it).is_some());
+            if !may_pass {
                 self.registry.remove(id);
             }
         })?;

@@ -26,7 +26,7 @@ pub struct Summary {
     pub wake: Wake,
     pub(crate) context: EdgeContext,
     pub(crate) parent: Option<PartitionId>,
-    /// Its vectors are so few that linking them anew costs nothing.
+    /// Its vectors are so few that another replica can link them anew.
     pub(crate) is_small: bool,
     pub(crate) bytes: u64,
     pub index_bytes: u64,

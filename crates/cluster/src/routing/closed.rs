@@ -14,7 +14,9 @@ use super::{Here, ReadAt, answer, digests};
 use crate::replica::{Purpose, Summary};
 
 /// [`Summary::status`] and [`Summary::digests`] of a partition whose purges are done.
-pub(crate) fn closed_answers(partition: &Partition) -> (Box<[u8]>, Option<Box<[u8]>>) {
+#[doc(hidden)]
+#[must_use]
+pub fn closed_answers(partition: &Partition) -> (Box<[u8]>, Option<Box<[u8]>>) {
     let mut status = answer::status(partition);
     status.purge_done = status.purge_last;
     let query = MarkQuery {

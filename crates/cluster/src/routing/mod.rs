@@ -46,7 +46,8 @@ use tokio::sync::watch;
 use crate::control::ClusterMap;
 use crate::seams::Seams;
 
-pub(crate) use self::closed::closed_answers;
+#[doc(hidden)]
+pub use self::closed::closed_answers;
 pub use accepted::Accepted;
 #[doc(hidden)]
 pub use answer::{api_edge, parse_filter, usage};

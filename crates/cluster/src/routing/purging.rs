@@ -95,9 +95,7 @@ impl Purging {
     fn begin_erasures(&mut self) {
         self.erasures.retain(|_, erasure| !erasure.is_outdated());
         let mut waiting: BTreeMap<PartitionId, (GroupId, Vec<Arc<Partition>>)> = BTreeMap::new();
-        let mut commands = 0;
         for (group, partition) in self.replicas.open_partitions() {
-            commands += partition.sequence().0;
             if partition.purges().last > self.replicas.cleared().of(partition.id()) {
                 let family = waiting.entry(self.root_of(&partition));
                 family.or_insert((group, Vec::new())).1.push(partition);
@@ -108,7 +106,7 @@ impl Purging {
 
         let is_working = (self.erasures.values()).any(|it| it.is_working(&self.consensus));
         let now = self.seams.clock.monotonic();
-        self.pace.observe(now, commands, is_working);
+        self.pace.observe(now, self.replicas.commands(), is_working);
         if self.pace.allows_erasure() {
             for (root, (group, family)) in waiting {
                 let begin = || Erasure::new(group, family);

@@ -90,6 +90,7 @@ fn plan(map: &ClusterMap, partition: &Partition, now_millis: u64) -> Option<Wake
 fn with_closing(map: &ClusterMap, now_millis: u64, close: impl FnOnce(Closing<'_>)) {
     close(Closing {
         plan: &|partition| plan(map, partition, now_millis),
+        answers: engram_cluster::routing::closed_answers,
         is_stored: map.release >= Release::THIRD,
     });
 }

@@ -69,6 +69,12 @@ fn four_bits_find_the_nearest_with_their_exact_distances() {
         let mut found = 0;
         for _ in 0..100 {
             let query = clustered(&mut random);
+            let many = |effort| {
+                small
+                    .index
+                    .search_stored(&query, 100, effort, &everything, &stored)
+            };
+            assert_eq!(many(96), many(200), "a walk keeps twice its limit");
             let truth = exact.index.scan(&query, 10, &everything);
             let hits = small
                 .index

@@ -82,6 +82,20 @@ fn a_switch_by_an_older_map_is_ignored() {
 }
 
 #[test]
+fn a_short_recall_declines_before_its_scan_if_it_could_not_rescore() {
+    let (mut driven, filter) = (filled(), Filter::parse("label = 'l7'").unwrap());
+    let is_short = |it: &Driven| {
+        it.partition
+            .recall_ids_within(&query(Some(&filter)), 25_000)
+            .is_some()
+    };
+    assert!(is_short(&driven));
+    driven.apply(set_codes(IndexCodes::Int4, 1));
+    driven.run_jobs();
+    assert!(!is_short(&driven));
+}
+
+#[test]
 fn a_recall_of_ids_tells_what_the_records_do() {
     let (mut driven, filter) = (filled(), Filter::parse("label = 'l7'").unwrap());
     for (map_index, codes) in (1..).zip(CODES) {

@@ -52,7 +52,8 @@ async fn bulk_loads_past_the_budget_are_refused_and_a_small_one_follows() {
 #[tokio::test]
 async fn an_import_outgrows_the_budget_and_is_refused_only_while_no_checkpoint_can_be_written() {
     let (node, client) =
-        small_node("--dimension 4096 --partitions 4 --m 4 --ef-construction 8").await;
+        small_node("--dimension 4096 --partitions 4 --m 4 --ef-construction 8 --quantization none")
+            .await;
     let space = client.space("s");
     let import = async |batch: u32, dimension: u32| {
         let memory = |row: u32| v1::Memory {
@@ -84,6 +85,9 @@ async fn an_import_outgrows_the_budget_and_is_refused_only_while_no_checkpoint_c
     }
     let (batch, code) = refusal.expect("an import is refused");
     assert!(code == "MEMORY_FULL", "batch {batch}: {code}");
+    // Two rounds of closing, which would give up what no checkpoint holds.
+    tokio::time::sleep(std::time::Duration::from_secs(3)).await;
+    assert!(node.metric("engram_partitions_open").await.unwrap() > 0.0);
     assert!(space.get("0-0").await.unwrap().is_some());
     import(99, 0)
         .await

@@ -40,6 +40,9 @@ fn a_new_space_has_the_codes_of_its_dimension_unless_it_names_others() {
     ]);
     assert_eq!(codes(&dir, "full"), "f32");
     assert_eq!(dir.json(&["reindex", "full"])["codes"], "int4");
+    let again = "space create full --dimension=256 --quantization=none --if-not-exists";
+    dir.json(&Vec::from_iter(again.split(' ')));
+    assert_eq!(codes(&dir, "full"), "int4");
     let refusal = dir.run(&["reindex", "graph"]);
     assert!(
         String::from_utf8_lossy(&refusal.stderr).contains("no dimension"),

@@ -66,8 +66,8 @@ pub(super) async fn describe(space: &SpaceClient) -> Result<Option<v1::IndexDesc
 }
 
 fn codes_name(index: &v1::IndexDescription) -> String {
-    let name = index.codes().as_str_name().trim_start_matches("CODES_");
-    name.to_lowercase().replace('_', "-")
+    let name = index.codes().as_str_name().to_lowercase();
+    name.trim_start_matches("codes_").replace('_', "-")
 }
 
 pub(super) fn index_json(index: &v1::IndexDescription) -> Value {

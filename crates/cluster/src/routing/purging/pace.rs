@@ -25,7 +25,7 @@ pub(super) struct Pace {
 }
 
 impl Pace {
-    /// Accounts for the time since the last call. `commands` is the sum of all partitions' sequences.
+    /// Accounts for the time since the last call. `commands` counts all that the node has applied.
     pub fn observe(&mut self, now: Duration, commands: u64, is_working: bool) {
         let Some((then, before)) = self.seen.replace((now, commands)) else {
             return;

@@ -265,14 +265,15 @@ pub(super) async fn run_parsed(
             return operator.alter(name, *replicas, *dry_run, wait).await;
         }
         SpaceCommand::Create(create) => {
-            let space = client.create_space(create.request()).await?;
             let source = matches.and_then(|it| {
                 it.subcommand_matches("create")?
                     .value_source("quantization")
             });
-            if source == Some(ValueSource::CommandLine)
+            let wants_full_precision = source == Some(ValueSource::CommandLine)
                 && create.quantization == QuantizationArg::None
-            {
+                && ensure::existing(&client, &create.name).await?.is_none();
+            let space = client.create_space(create.request()).await?;
+            if wants_full_precision {
                 use_full_precision(&client.space(&space.name)).await?;
             }
             client_args.output.print(&space_json(&space), || {
