@@ -77,7 +77,11 @@ fn the_topology_on_four_bits_is_frozen() {
     }
 }
 
-const GOLDEN_INT4: [&str; 3] = ["G1", "G2", "G3"];
+const GOLDEN_INT4: [&str; 3] = [
+    "091c7c7ef95d4579e45f5c0e526e5905",
+    "c314a7929ba9c3d352bfa397ac30ac17",
+    "8b088cf1dc047e600231e8a54dff449d",
+];
 
 const GOLDEN_DOT: [&str; 2] = [
     "52b1f0e21de9ded527e35a7a6a55eeaa",

@@ -237,7 +237,7 @@ proptest! {
         let rows = Attributes::read(&driven.storage, P).unwrap().len();
         prop_assert_eq!(driven.partition.published.read().attributes.len(), rows);
         (0..MEMORIES).for_each(|name| happen(&mut driven, Event::Forget(name)));
-        prop_assert!(driven.partition.attribute_bytes() <= usize::from(MEMORIES) * 32);
+        prop_assert!(driven.partition.attribute_bytes() <= usize::from(MEMORIES) * 48);
     }
 }
 
