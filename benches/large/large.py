@@ -10,7 +10,7 @@ import tempfile
 import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager, nullcontext, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from functools import partial
 from http.client import HTTPConnection
 from pathlib import Path
@@ -231,8 +231,9 @@ def main() -> None:
         scratch = options.keep or Path(directory)
         scratch.mkdir(exist_ok=not options.keep)
         server, shard = Server(options.binary, scratch), scratch / "qdrant"
-        limit = machine.memory_limit("load", workload.vectors.nbytes // 2)
-        with limit if options.limit_load else nullcontext([]) as before:
+        with ExitStack() as stack:
+            limit = machine.memory_limit("load", workload.vectors.nbytes // 2)
+            before = stack.enter_context(limit) if options.limit_load else []
             measure_load(server, workload, shard, options, before)
         measure_queries(server, workload, shard, cases)
         measure_starts(server, workload)

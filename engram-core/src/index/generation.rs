@@ -82,8 +82,14 @@ impl Generation {
 
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
-        let mut base = Vec::with_capacity(self.base.serialized_size());
-        let written = self.base.serialize_into(&mut base);
+        // Saved links name their generation by these bytes, so equal sets must give equal ones.
+        let plain = RoaringTreemap::from_bitmaps(self.base.bitmaps().map(|(high, bitmap)| {
+            let mut bitmap = bitmap.clone();
+            bitmap.remove_run_compression();
+            (high, bitmap)
+        }));
+        let mut base = Vec::with_capacity(plain.serialized_size());
+        let written = plain.serialize_into(&mut base);
         assert!(written.is_ok(), "writing to memory failed: {written:?}");
         let (number, start, first) = (self.number, self.start, self.first);
         match postcard::to_extend(
@@ -204,4 +210,18 @@ mod tests {
 
     const GOLDEN: &str =
         "0102ac0204200100000000000000000000003a30000001000000000001001000000001000300";
+
+    #[test]
+    fn a_base_has_one_encoding_however_it_was_built() {
+        for end in [10, 5_000, 70_000] {
+            let of = |base| Generation {
+                first: VectorId(end),
+                base,
+                ..Generation::initial()
+            };
+            let mut ranged = RoaringTreemap::new();
+            ranged.insert_range(0..end);
+            assert_eq!(of(ranged).encode(), of((0..end).collect()).encode());
+        }
+    }
 }

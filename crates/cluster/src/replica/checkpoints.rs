@@ -17,6 +17,7 @@ use engram_core::types::{PartitionId, Sequence};
 use parking_lot::Mutex;
 
 use super::Shared;
+use super::closing::SMALL_MEMORIES_MAX;
 
 /// How often the node looks at its partitions, and at the directory.
 const PERIOD: Duration = Duration::from_secs(1);
@@ -139,7 +140,10 @@ impl Shared {
 
     /// Blocks. Returns whether the partition would open again quickly.
     pub(super) fn save_before_closing(&self, partition: &Partition) -> bool {
-        if !self.pays_to_save(partition) {
+        // Only a small partition makes up for unsaved links while it opens.
+        let has_unsaved_links =
+            partition.unsaved_changes() > 0 && partition.summary().memories > SMALL_MEMORIES_MAX;
+        if !has_unsaved_links && !self.pays_to_save(partition) {
             return true;
         }
         let mut next_release = self.residency.next_release.lock();

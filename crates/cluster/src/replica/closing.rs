@@ -100,6 +100,9 @@ impl Shared {
         let is_closed = self.files.with(id, |_| {
             let record = keys::encode(&summary);
             let is_closed = self.registry.close(&partition, summary);
+            if is_closed {
+                self.findings.note_closing(&partition);
+            }
             if is_closed && closing.is_stored {
                 self.store_summary(group, id, record);
             }

@@ -27,6 +27,8 @@ pub struct Findings {
 #[derive(Default)]
 struct State {
     scrubs: BTreeMap<PartitionId, (Weak<Partition>, ScrubResult)>,
+    /// When the last scrubs of closed partitions began. They found no damage.
+    closed: BTreeMap<PartitionId, Duration>,
     requested: BTreeSet<PartitionId>,
     newly_damaged: BTreeSet<PartitionId>,
     events: BTreeMap<PartitionId, VerificationEvent>,
@@ -62,6 +64,35 @@ impl Findings {
             self.damage_found.notify_one();
         }
         state.scrubs.insert(id, (Arc::downgrade(partition), result));
+    }
+
+    /// When the last scrub of a closed partition began.
+    #[doc(hidden)]
+    pub fn last_scrub_of_closed(&self, partition: PartitionId) -> Option<Duration> {
+        self.state.lock().closed.get(&partition).copied()
+    }
+
+    /// A repair waits for recent scrubs of the other replicas, which may close the partition meanwhile.
+    pub(super) fn note_closing(&self, partition: &Arc<Partition>) {
+        let (last, id) = (self.last_scrub(partition), partition.id());
+        let closed = &mut self.state.lock().closed;
+        match last.filter(|it| it.damage.is_none()) {
+            Some(last) => closed.insert(id, last.began),
+            None => closed.remove(&id),
+        };
+    }
+
+    pub(super) fn note_opening(&self, partition: &Arc<Partition>) {
+        let began = self.state.lock().closed.remove(&partition.id());
+        if let Some(began) = began {
+            self.note_scrub(
+                partition,
+                ScrubResult {
+                    began,
+                    damage: None,
+                },
+            );
+        }
     }
 
     /// Asks for a scrub ahead of the periodic ones.
@@ -124,6 +155,56 @@ impl Findings {
     pub fn retain(&self, belongs: impl Fn(PartitionId) -> bool) {
         let mut state = self.state.lock();
         state.scrubs.retain(|_, (of, _)| of.strong_count() > 0);
+        state.closed.retain(|id, _| belongs(*id));
         state.events.retain(|id, _| belongs(*id));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use engram_core::storage::{Batch, MemoryStorage};
+    use engram_core::types::{Decay, IndexParameters, Metric, SlotRange, SpaceConfig, SpaceId};
+
+    use super::*;
+
+    #[test]
+    fn a_scrub_outlasts_closing_but_not_a_replacement() {
+        let object = || {
+            let config = SpaceConfig {
+                space: SpaceId(1),
+                name: "s".into(),
+                dimension: 2,
+                metric: Metric::L2,
+                index: IndexParameters::new(1),
+                embedding_model: String::new(),
+                decay: Decay::None,
+            };
+            let storage = Arc::new(MemoryStorage::new());
+            Partition::create(
+                storage,
+                PartitionId(1),
+                config,
+                SlotRange::ALL,
+                &mut Batch::new(),
+            )
+        };
+        let (findings, began) = (Findings::default(), Duration::from_secs(7));
+        let [first, reopened, replaced, last] = [(); 4].map(|()| object());
+        findings.note_scrub(
+            &first,
+            ScrubResult {
+                began,
+                damage: None,
+            },
+        );
+        findings.note_closing(&first);
+        findings.note_opening(&reopened);
+        assert_eq!(
+            findings.last_scrub(&reopened).map(|it| it.began),
+            Some(began)
+        );
+        findings.note_closing(&replaced);
+        findings.note_opening(&last);
+        assert!(findings.last_scrub(&last).is_none());
     }
 }

@@ -59,6 +59,7 @@ impl Shared {
         if partition.summary().memories <= SMALL_MEMORIES_MAX {
             jobs::link_few(&partition);
         }
+        self.findings.note_opening(&partition);
         self.register_for(group, Arc::clone(&partition), purpose);
         let took = self.seams.clock.monotonic().saturating_sub(began);
         metrics::histogram!("engram_partition_open_seconds").record(took.as_secs_f64());

@@ -51,6 +51,7 @@ impl Summary {
         batch.delete_range(Family::Metadata, range.start, range.end);
     }
 
+    #[cfg(feature = "rocksdb")]
     pub(crate) fn all_keys() -> KeyRange {
         keys::programs(PREFIX)
     }

@@ -42,8 +42,6 @@ impl Scrubber {
     pub async fn run(self) {
         let findings = self.replicas.findings();
         let (mut queue, mut pass) = (VecDeque::new(), None);
-        // When each was last listed as due. The findings do not outlast the closing of a partition.
-        let mut listed = BTreeMap::new();
         // When the next periodic work is due. A short-lived process does none.
         let mut due = self.next_listing();
         loop {
@@ -66,7 +64,7 @@ impl Scrubber {
                 continue;
             }
             if pass.is_none() && queue.is_empty() {
-                queue = self.due_partitions(&mut listed);
+                queue = self.due_partitions();
             }
             while pass.is_none()
                 && let Some(id) = queue.pop_front()
@@ -97,23 +95,19 @@ impl Scrubber {
         Some(self.now() + verify.min(scrub))
     }
 
-    fn due_partitions(
-        &self,
-        listed: &mut BTreeMap<PartitionId, Duration>,
-    ) -> VecDeque<PartitionId> {
+    fn due_partitions(&self) -> VecDeque<PartitionId> {
         let (findings, now) = (self.replicas.findings(), self.now());
         let interval = self.config.scrub_interval.unwrap_or_default();
         let open = self.replicas.open_partitions().into_iter();
         let open = BTreeMap::from_iter(open.map(|(_, it)| (it.id(), findings.last_scrub(&it))));
-        listed.retain(|_, at| now.saturating_sub(*at) < interval);
         let mut due = VecDeque::from(self.replicas.ids());
-        due.retain(|id| match open.get(id) {
-            Some(last) => {
-                (last.as_ref()).is_none_or(|last| now.saturating_sub(last.began) >= interval)
-            }
-            None => !listed.contains_key(id),
+        due.retain(|id| {
+            let began = match open.get(id) {
+                Some(last) => last.as_ref().map(|it| it.began),
+                None => findings.last_scrub_of_closed(*id),
+            };
+            began.is_none_or(|began| now.saturating_sub(began) >= interval)
         });
-        listed.extend(due.iter().map(|id| (*id, now)));
         // A node that restarts often must not scrub only its first partitions.
         let random = u128::from_le_bytes(self.seams.random_id());
         due.rotate_left((random % (due.len() as u128).max(1)) as usize);
