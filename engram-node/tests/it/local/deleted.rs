@@ -61,10 +61,15 @@ async fn the_old_node_leaves_a_new_database_at_its_path_alone() {
     remember(&new, "new").await.expect("stored");
 
     assert_refuses(&old).await;
-    let store = files_below(&dir.path.join("store"));
+    // The new store compacts its own tables at any time, so one that neither store lists stands in for them.
+    let table = dir.path.join("store/000002.sst");
+    fs::write(&table, "").expect("written");
+    let mut store = files_below(&dir.path.join("store"));
+    store.retain(|file| *file == table || file.extension().is_none_or(|it| it != "sst"));
     old.close().await;
     let lost: Vec<_> = store.iter().filter(|file| !file.exists()).collect();
     assert!(lost.is_empty(), "{lost:?}");
+    fs::remove_file(&table).expect("removed");
     assert!(dir.path.join(SOCKET_FILE).exists());
     assert_eq!(answer(dir.spawn(&["count", "s"]))["count"], 1);
     new.close().await;
