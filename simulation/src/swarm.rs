@@ -177,6 +177,9 @@ pub fn plan(seed: u64) -> Plan {
     } else if generator(b"dear snapshots", seed).random_bool(DEAR_SNAPSHOTS) {
         plan.options.small_snapshot = 0;
     }
+    let rng = &mut generator(b"kept snapshots", seed);
+    // With the second, groups become large while they run.
+    plan.options.kept_snapshot = *[0, 4 << 10, u64::MAX].choose(rng).unwrap_or(&0);
     add_cut_repair(&mut generator(b"cut repair", seed), &mut plan);
     add_growth(&mut generator(b"growth", seed), &mut plan);
     add_loss(&mut generator(b"lost node", seed), &mut plan);
@@ -379,6 +382,7 @@ fn draw_options(rng: &mut StdRng) -> NodePlan {
         snapshot_every: *[20, 50, 100, 400].choose(rng).unwrap_or(&50),
         keep: *[2, 10, 50].choose(rng).unwrap_or(&10),
         small_snapshot: 1 << 20,
+        kept_snapshot: u64::MAX,
         payload: 512,
         heartbeat: Duration::from_millis(*[250, 500, 500, 500, 750].choose(rng).unwrap_or(&500)),
         marks_before_ack: rng.random_bool(0.3),

@@ -50,6 +50,7 @@ fn plan(seed: u64, faults: Vec<(u64, Fault)>) -> Plan {
             replace_after: Duration::from_secs(600),
             rest_after: Duration::from_secs(20),
             small_snapshot: 1 << 20,
+            kept_snapshot: u64::MAX,
             transfer_rate: 128 << 20,
             zones: 1,
         },

@@ -549,6 +549,11 @@ pub const REGISTRY: &[Bug] = &[
         "equal digests from records: what was forgotten meanwhile is still there",
     ),
     bug(
+        "snapshot-never-written",
+        "a large group writes no snapshot file although another replica needs one",
+        "liveness: a replica behind the log never catches up",
+    ),
+    bug(
         "snapshot-taken-late",
         "a snapshot holds a newer state than it says: entries are applied again over it",
         "equal digests: the receiver has counted commands twice",

@@ -25,6 +25,7 @@ pub(super) fn verification(plan: &Plan) -> VerificationConfig {
     config.interval = (plan.faults.iter().any(corrupts)).then_some(Duration::from_secs(2));
     config.scrub_interval = Some(Duration::from_secs(4));
     config.scrub_bytes_per_second = 4 << 20;
+    config.kept_snapshot_bytes = plan.options.kept_snapshot;
     config
 }
 

@@ -1,4 +1,4 @@
-//! Settings of background verification.
+//! Settings of background verification and repair.
 
 use std::time::Duration;
 
@@ -25,6 +25,10 @@ pub struct VerificationArgs {
     /// Total rate limit for this node's periodic scrubs, in bytes per second. [default: 1048576]
     #[arg(long, env = "ENGRAM_SCRUB_BYTES_PER_SECOND", value_name = "BYTES")]
     pub scrub_bytes_per_second: Option<u64>,
+    /// Raft groups up to this size keep a second copy of their data, from which `engram repair` can rebuild
+    /// damaged records. Larger ones rely on their other replicas and on backups. [default: 268435456]
+    #[arg(long, env = "ENGRAM_KEPT_SNAPSHOT_BYTES", value_name = "BYTES")]
+    pub kept_snapshot_bytes: Option<u64>,
 }
 
 /// The settings that a node runs with.
@@ -35,6 +39,8 @@ pub struct VerificationConfig {
     pub interval: Option<Duration>,
     pub scrub_interval: Option<Duration>,
     pub scrub_bytes_per_second: u64,
+    /// The largest group that keeps a snapshot file.
+    pub kept_snapshot_bytes: u64,
 }
 
 impl Default for VerificationConfig {
@@ -43,6 +49,7 @@ impl Default for VerificationConfig {
             interval: Some(Duration::from_secs(600)),
             scrub_interval: Some(Duration::from_hours(24)),
             scrub_bytes_per_second: 1 << 20,
+            kept_snapshot_bytes: 256 << 20,
         }
     }
 }
@@ -78,6 +85,8 @@ impl VerificationArgs {
                 default.scrub_interval,
             )?,
             scrub_bytes_per_second: rate.unwrap_or(default.scrub_bytes_per_second),
+            kept_snapshot_bytes: (self.kept_snapshot_bytes.or(file.kept_snapshot_bytes))
+                .unwrap_or(default.kept_snapshot_bytes),
         })
     }
 }
@@ -92,6 +101,7 @@ mod tests {
             verify_interval_seconds: interval,
             scrub_interval_seconds: None,
             scrub_bytes_per_second: rate,
+            kept_snapshot_bytes: None,
         };
         let file = given(Some(7), None);
         let interval = |flag| given(flag, None).over(&file).map(|it| it.interval);

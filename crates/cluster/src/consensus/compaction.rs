@@ -91,10 +91,14 @@ impl Consensus {
         let Some(group) = self.inner().group(group) else {
             return false;
         };
-        let is_new = |now: LogMoment, _purged| now.snapshot > 0 && now.snapshot >= moment.applied;
+        let snapshots = &self.inner().snapshots;
+        snapshots.note_need(group.id);
+        let is_new = |now: LogMoment, _purged| {
+            now.snapshot > 0 && now.snapshot >= moment.applied && !snapshots.lacks_file(group.id)
+        };
         let (now, purged) = group.positions();
         // While one is being sent no other is made.
-        if !is_new(now, purged) && !self.inner().snapshots.is_sending(group.id) {
+        if !is_new(now, purged) && !snapshots.is_sending(group.id) {
             if !self.has_room_for_snapshot().await {
                 tracing::warn!(group = %group.id, "no room for a snapshot: the new member gets the log");
                 return true;
@@ -123,6 +127,18 @@ impl Consensus {
             free.is_ok_and(|free| free / 2 > storage.bytes_on_disk())
         };
         inner.seams.blocking(has_room).await
+    }
+
+    /// From now on, groups with a larger state keep no snapshot file (ADR 0044).
+    #[doc(hidden)]
+    pub fn keep_snapshots_upto(&self, bytes_max: u64) {
+        self.inner().snapshots.keep_upto(bytes_max);
+    }
+
+    /// Whether the next snapshot of a group would have no file.
+    pub(crate) fn spares_snapshot(&self, group: GroupId, state_bytes: u64) -> bool {
+        let snapshots = &self.inner().snapshots;
+        snapshots.is_large(group, || state_bytes) && !snapshots.is_needed(group)
     }
 
     /// Whether a snapshot of the group is being written here.
@@ -178,7 +194,8 @@ pub(super) async fn trim_logs(seams: Seams, inner: Weak<Inner>) {
             {
                 tracing::debug!(group = %group.id, %error, "the log is not trimmed: its replica has stopped");
             }
-            if inner.snapshots.is_damaged(group.id)
+            if inner.snapshots.wants_another(group.id)
+                && !inner.snapshots.is_building(group.id)
                 && let Err(error) = inner.ask_for_snapshot(&group).await
             {
                 tracing::debug!(group = %group.id, %error, "no new snapshot: its replica has stopped");

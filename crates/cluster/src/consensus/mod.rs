@@ -16,6 +16,7 @@ mod deletion;
 mod founding;
 mod group;
 mod inspect;
+mod keeping;
 mod keys;
 mod leaving;
 mod leftovers;

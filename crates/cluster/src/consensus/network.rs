@@ -161,8 +161,11 @@ impl Network {
     }
 
     /// Returns when the transfer of a file that begins now has taken too long, and how long that is.
-    async fn until_late(&self, file: &SnapshotFile) -> TimedOut {
-        let paced = self.networks.snapshots.time_to_send(file).await;
+    async fn until_late(&self, file: Option<&SnapshotFile>) -> TimedOut {
+        let paced = match file {
+            Some(file) => self.networks.snapshots.time_to_send(file).await,
+            None => Duration::ZERO,
+        };
         let limit = self.networks.snapshot_timeout + paced;
         self.networks.seams.clock.sleep(limit).await;
         TimedOut(limit)
@@ -180,13 +183,17 @@ impl Network {
             group: group.0,
             vote: Some(wire::vote(vote)),
             meta: Bytes::from(codec::encode_meta(&snapshot.meta)),
-            id: snapshot_id(&snapshot.snapshot),
+            id: snapshot_id(snapshot.snapshot.as_ref()),
             offset: 0,
         };
         let (mut reached, mut barren) = (0, 0);
         head.offset = self.offset(&head).await?;
-        // Whoever cannot be reached keeps no log from being cut.
-        let transfer = store.begin_transfer(group, self.target, &snapshot.snapshot);
+        // Whoever cannot be reached keeps no log from being cut, and has no file written.
+        store.note_need(group);
+        let Some(file) = &snapshot.snapshot else {
+            return Err(Unreachable::from_string("the snapshot is being written"));
+        };
+        let transfer = store.begin_transfer(group, self.target, file);
         loop {
             transfer.go_on_at(head.offset);
             let status = match self.stream_snapshot(head.clone(), &transfer).await {
@@ -237,8 +244,8 @@ impl Network {
 }
 
 /// Tells this node's snapshots apart: each has a random name.
-fn snapshot_id(file: &SnapshotFile) -> Bytes {
-    let name = file.path.file_name().unwrap_or_default();
+fn snapshot_id(file: Option<&SnapshotFile>) -> Bytes {
+    let name = file.and_then(|it| it.path.file_name()).unwrap_or_default();
     let hash = blake3::hash(name.as_encoded_bytes());
     Bytes::copy_from_slice(&hash.as_bytes()[..16])
 }
@@ -260,7 +267,7 @@ fn unexpected() -> RPCError<Types> {
 }
 
 impl RaftNetworkV2<Types> for Network {
-    type SnapshotData = SnapshotFile;
+    type SnapshotData = Option<SnapshotFile>;
 
     async fn append_entries(
         &mut self,
@@ -339,7 +346,7 @@ impl RaftNetworkV2<Types> for Network {
             biased;
             closed = cancel => Err(StreamingError::Closed(closed)),
             sent = self.send_snapshot(vote, &snapshot) => sent,
-            late = self.until_late(&snapshot.snapshot) => Err(NetworkError::new(&late).into()),
+            late = self.until_late(snapshot.snapshot.as_ref()) => Err(NetworkError::new(&late).into()),
         }
     }
 

@@ -492,7 +492,7 @@ impl SnapshotReceiver for Receiving {
         };
         let snapshot = Snapshot {
             meta: self.meta,
-            snapshot: file,
+            snapshot: Some(file),
         };
         let installed = self
             .group

@@ -1,4 +1,4 @@
-//! Snapshot files: one per group, in `DATA_DIR/snapshots`, named `<group>-<random>.snap`.
+//! Snapshot files: at most one per group, in `DATA_DIR/snapshots`, named `<group>-<random>.snap`.
 //!
 //! ```text
 //! "ENGS" | version u8 | meta length u32 | meta | frames | 0u32 | BLAKE3 of all before (32 bytes)
@@ -23,6 +23,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::codec;
+use super::keeping::Keeping;
 use super::runtime::SnapshotMeta;
 use super::{ConsensusConfig, MachineError};
 use crate::seams::{Disk, FileWriter, Seams};
@@ -88,6 +89,7 @@ struct Sending {
     /// Groups of which somebody waits for a new one.
     wanted: BTreeSet<GroupId>,
     counts: TransferCounts,
+    keeping: Keeping,
 }
 
 /// Transfers since the process started.
@@ -127,6 +129,7 @@ impl Transfer {
 
 impl Drop for Transfer {
     fn drop(&mut self) {
+        self.store.note_need(self.group);
         let doomed = {
             let mut sending = self.store.sending.lock();
             // The next one to that node may have begun already.
@@ -226,6 +229,52 @@ impl SnapshotStore {
 
     pub fn is_wanted(&self, group: GroupId) -> bool {
         self.sending.lock().wanted.contains(&group)
+    }
+
+    pub fn keep_upto(&self, bytes_max: u64) {
+        self.sending.lock().keeping.bytes_max = bytes_max;
+    }
+
+    /// Whether a group is too large to keep a file. The cluster map is not measured: that costs as much as writing it.
+    pub fn is_large(&self, group: GroupId, state_bytes: impl FnOnce() -> u64) -> bool {
+        let bytes_max = self.sending.lock().keeping.bytes_max;
+        group != GroupId::CONTROL && state_bytes() > bytes_max
+    }
+
+    /// Another replica is about to be sent a snapshot.
+    pub fn note_need(&self, group: GroupId) {
+        let now = self.seams.clock.monotonic();
+        self.sending.lock().keeping.note_need(group, now);
+    }
+
+    pub fn is_needed(&self, group: GroupId) -> bool {
+        let now = self.seams.clock.monotonic();
+        self.is_sending(group) || self.sending.lock().keeping.is_needed(group, now)
+    }
+
+    /// The group has another snapshot from now on.
+    pub fn note_snapshot(&self, group: GroupId, has_file: bool, is_large: bool) {
+        let mut sending = self.sending.lock();
+        sending.keeping.note_snapshot(group, has_file, is_large);
+        if !has_file {
+            sending.damaged.remove(&group);
+            sending.wanted.remove(&group);
+        }
+    }
+
+    pub fn forget(&self, group: GroupId) {
+        self.sending.lock().keeping.forget(group);
+    }
+
+    pub fn lacks_file(&self, group: GroupId) -> bool {
+        self.sending.lock().keeping.lacks_file(group)
+    }
+
+    /// Whether the group's snapshot is to be replaced: it is damaged, lacks a file that is needed, or has one that is not.
+    pub fn wants_another(&self, group: GroupId) -> bool {
+        let now = self.seams.clock.monotonic();
+        self.is_damaged(group)
+            || !self.is_sending(group) && self.sending.lock().keeping.wants_another(group, now)
     }
 
     /// Blocks. The bytes of each group's snapshots.

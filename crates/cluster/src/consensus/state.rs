@@ -96,7 +96,7 @@ struct Shared {
     machine: Arc<dyn Machine>,
     snapshots: SnapshotStore,
     damages: Damages,
-    current: Mutex<Option<(SnapshotMeta, SnapshotFile)>>,
+    current: Mutex<Option<(SnapshotMeta, Option<SnapshotFile>)>>,
     /// No snapshot is counted before this time.
     next_count: Mutex<Duration>,
     /// Dropped with the last user of the state, which may outlive the Raft core for a moment.
@@ -138,6 +138,17 @@ impl StateMachine {
             }
             // Nothing is applied as far as openraft is concerned: it installs the snapshot again.
             position = GroupPosition::default();
+        }
+        let is_large = snapshots.is_large(group, || machine.bytes());
+        let mut current = current.map(|(meta, file)| (meta, Some(file)));
+        // Otherwise openraft would have a file written before the group starts.
+        if current.is_none() && is_large && !log.ends().is_reached_by(None, position.applied) {
+            snapshots.remove_others(group, None).map_err(file_error)?;
+            current = Some((meta_of(&position), None));
+        }
+        match &current {
+            Some((_, file)) => snapshots.note_snapshot(group, file.is_some(), is_large),
+            None => snapshots.forget(group),
         }
         let seams = seams.clone();
         let current = Mutex::new(current);
@@ -190,7 +201,18 @@ impl StateMachine {
 
 impl Shared {
     fn current_file(&self) -> Option<SnapshotFile> {
-        self.current.lock().as_ref().map(|(_, file)| file.clone())
+        self.current.lock().as_ref()?.1.clone()
+    }
+
+    /// Blocks.
+    fn is_large(&self) -> bool {
+        self.snapshots.is_large(self.group, || self.machine.bytes())
+    }
+
+    /// Blocks. Whether a snapshot that is made now gets no file.
+    fn spares_file(&self) -> bool {
+        (!self.snapshots.is_needed(self.group) || planted!("snapshot-never-written"))
+            && self.is_large()
     }
 
     /// Blocks. Whether the disk can take a snapshot. One that is waited for frees space or ends a purge, so it may
@@ -325,7 +347,7 @@ impl Shared {
             // Under the lock, so that a build that ends meanwhile cannot remove the adopted file.
             let mut current = self.current.lock();
             let file = self.snapshots.adopt(file).map_err(file_error)?;
-            *current = Some((meta.clone(), file.clone()));
+            *current = Some((meta.clone(), Some(file.clone())));
             file
         };
         let position = GroupPosition {
@@ -345,40 +367,57 @@ impl Shared {
         let mut reader = self.snapshots.open(&file).map_err(file_error)?;
         self.machine
             .install(&mut reader, self.batch_at(&position))?;
+        (self.snapshots).note_snapshot(self.group, true, self.is_large());
         self.snapshots
             .remove_others(self.group, Some(&file))
             .map_err(file_error)
     }
 
-    /// Blocks. Writes a snapshot file, unless a newer one came meanwhile.
+    /// Blocks. Makes a snapshot the current one, unless a newer one came meanwhile. It has a file if it has a source.
     fn build(
         &self,
         meta: SnapshotMeta,
-        mut source: Box<dyn SnapshotSource>,
+        source: Option<Box<dyn SnapshotSource>>,
     ) -> Result<Snapshot, MachineError> {
-        let file = self.snapshots.build(self.group, &meta, source.as_mut());
+        let write = |mut source: Box<dyn SnapshotSource>| {
+            self.snapshots.build(self.group, &meta, source.as_mut())
+        };
+        let file = source.map(write).transpose();
         let file = file.inspect_err(|error| self.note_damage(error))?;
+        if file.is_none() {
+            // Nothing else will hold what was applied.
+            self.storage.write(Batch::new(), Durability::Sync)?;
+        }
+        let is_large = self.is_large();
         let mut current = self.current.lock();
         if let Some((newer, newer_file)) = current.as_ref()
             && newer.last_log_id > meta.last_log_id
         {
-            self.snapshots
-                .disk()
-                .remove_file(&file.path)
-                .map_err(file_error)?;
+            if let Some(file) = file {
+                let removed = self.snapshots.disk().remove_file(&file.path);
+                removed.map_err(file_error)?;
+            }
             return Ok(Snapshot {
                 meta: newer.clone(),
                 snapshot: newer_file.clone(),
             });
         }
         *current = Some((meta.clone(), file.clone()));
+        (self.snapshots).note_snapshot(self.group, file.is_some(), is_large);
         self.snapshots
-            .remove_others(self.group, Some(&file))
+            .remove_others(self.group, file.as_ref())
             .map_err(file_error)?;
         Ok(Snapshot {
             meta,
             snapshot: file,
         })
+    }
+}
+
+fn meta_of(position: &GroupPosition) -> SnapshotMeta {
+    SnapshotMeta {
+        last_log_id: position.applied,
+        last_membership: position.membership.clone(),
     }
 }
 
@@ -406,7 +445,7 @@ fn machine_error(error: MachineError) -> io::Error {
 }
 
 impl RaftStateMachine<Types> for StateMachine {
-    type SnapshotData = SnapshotFile;
+    type SnapshotData = Option<SnapshotFile>;
     type SnapshotBuilder = Builder;
 
     async fn applied_state(&mut self) -> io::Result<(Option<LogId>, StoredMembership)> {
@@ -452,6 +491,9 @@ impl RaftStateMachine<Types> for StateMachine {
     async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<Builder> {
         let (shared, unsaved) = (Arc::clone(&self.shared), self.unsaved);
         let is_due = move || {
+            if shared.spares_file() {
+                return true;
+            }
             let last = shared.current_file();
             let snapshots = &shared.snapshots;
             if !snapshots.is_due(shared.group, last.as_ref(), unsaved) {
@@ -475,25 +517,22 @@ impl RaftStateMachine<Types> for StateMachine {
         let source = self
             .shared
             .seams
-            .blocking(move || shared.machine.snapshot())
+            .blocking(move || (!shared.spares_file()).then(|| shared.machine.snapshot()))
             .await;
         self.unsaved = 0;
-        let meta = SnapshotMeta {
-            last_log_id: self.position.applied,
-            last_membership: self.position.membership.clone(),
-        };
         Builder {
             shared: Arc::clone(&self.shared),
-            meta,
-            source: Mutex::new(Some(source)),
+            meta: meta_of(&self.position),
+            source: Mutex::new(source),
         }
     }
 
     async fn install_snapshot(
         &mut self,
         meta: &SnapshotMeta,
-        snapshot: SnapshotFile,
+        snapshot: Option<SnapshotFile>,
     ) -> io::Result<()> {
+        let snapshot = snapshot.ok_or_else(|| io::Error::other("the snapshot has no file"))?;
         let (shared, installed) = (Arc::clone(&self.shared), meta.clone());
         let work = move || {
             let done = shared.install(&installed, snapshot);
@@ -520,20 +559,16 @@ impl RaftStateMachine<Types> for StateMachine {
 pub struct Builder {
     shared: Arc<Shared>,
     meta: SnapshotMeta,
-    /// `None` once built. The lock only makes it shareable, which openraft asks for.
+    /// `None` for a snapshot without a file. The lock only makes it shareable, which openraft asks for.
     source: Mutex<Option<Result<Box<dyn SnapshotSource>, MachineError>>>,
 }
 
 impl RaftSnapshotBuilder<Types> for Builder {
-    type SnapshotData = SnapshotFile;
+    type SnapshotData = Option<SnapshotFile>;
 
     async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
-        let source = self
-            .source
-            .get_mut()
-            .take()
-            .ok_or_else(|| io::Error::other("already built"))?;
-        let source = source.map_err(machine_error)?;
+        let source = self.source.get_mut().take();
+        let source = source.transpose().map_err(machine_error)?;
         // openraft cuts the log when this one is there, not before.
         let last = self.shared.current_file();
         self.shared
@@ -543,7 +578,7 @@ impl RaftSnapshotBuilder<Types> for Builder {
         let (shared, meta) = (Arc::clone(&self.shared), self.meta.clone());
         let build = move || {
             let source = match planted!("snapshot-taken-late") {
-                true => shared.machine.snapshot()?,
+                true => Some(shared.machine.snapshot()?),
                 false => source,
             };
             shared.build(meta, source)
@@ -565,6 +600,7 @@ pub fn forget(
     let (start, end) = keys::log_range(group);
     batch.delete_range(Family::Log, start, end);
     batch.delete(Family::Metadata, keys::position(group));
+    snapshots.forget(group);
     snapshots
         .remove_others(group, None)
         .map_err(|error| StorageError::Write {

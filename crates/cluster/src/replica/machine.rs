@@ -442,6 +442,15 @@ impl DataMachine {
 }
 
 impl Shared {
+    /// About how much a snapshot of these partitions takes.
+    pub(super) fn bytes_of(&self, partitions: &BTreeSet<PartitionId>) -> u64 {
+        let bytes = |id: &PartitionId| match self.get(*id) {
+            Some(open) => open.status().bytes,
+            None => self.registry.summary(*id).map_or(0, |it| it.bytes),
+        };
+        partitions.iter().map(bytes).sum()
+    }
+
     /// Blocks. A partition that its group has.
     pub(super) fn require(
         &self,
@@ -502,11 +511,7 @@ fn snapshot_error(error: impl ToString) -> MachineError {
 impl Machine for DataMachine {
     fn bytes(&self) -> u64 {
         let partitions = self.partitions.lock().alive.clone();
-        let bytes = |id: &PartitionId| match self.shared.get(*id) {
-            Some(open) => open.status().bytes,
-            None => self.shared.registry.summary(*id).map_or(0, |it| it.bytes),
-        };
-        partitions.iter().map(bytes).sum()
+        self.shared.bytes_of(&partitions)
     }
 
     fn apply(&self, entry: &[u8], batch: Batch) -> Result<Bytes, MachineError> {

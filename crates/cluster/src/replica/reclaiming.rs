@@ -27,6 +27,9 @@ const RETRY_ROUNDS: u32 = 3;
 /// A log and a snapshot are replaced when they exceed the state by this share of it, and by this many bytes.
 const EXCESS_DIVISOR: u64 = 4;
 const EXCESS_BYTES_MIN: u64 = 1 << 20;
+/// The log of a group without a snapshot file is cut at this share of the state. A shorter one spares a lagging replica
+/// the snapshot.
+const SPARED_LOG_DIVISOR: u64 = 16;
 /// Forced compactions whose results are kept.
 const RUNS_KEPT: usize = 16;
 /// How long a question about a forced compaction waits for its end.
@@ -75,6 +78,8 @@ struct Sizes {
     live: u64,
     /// Partitions that the group has ever dropped.
     dropped: usize,
+    /// Its next snapshot would have no file.
+    spares_snapshot: bool,
 }
 
 fn is_excessive(kept: u64, live: u64) -> bool {
@@ -87,7 +92,12 @@ impl Sizes {
     fn are_suspect(self, settled: Self, is_quiet: bool) -> bool {
         let has_shrunk = is_excessive(settled.live, self.live);
         let has_grown = is_excessive(self.kept + settled.live, settled.kept + self.live);
-        self.dropped != settled.dropped || has_shrunk || has_grown && is_quiet
+        let is_long = self.spares_snapshot && self.has_long_log();
+        self.dropped != settled.dropped || has_shrunk || (has_grown || is_long) && is_quiet
+    }
+
+    fn has_long_log(self) -> bool {
+        self.kept >= (self.live / SPARED_LOG_DIVISOR).max(EXCESS_BYTES_MIN)
     }
 }
 
@@ -186,7 +196,7 @@ impl Reclaimer {
                 continue;
             }
             let has_dropped = sizes.dropped != note.settled.dropped;
-            let judge = move |this: &Self| this.worth_cutting(group, sizes.kept, has_dropped);
+            let judge = move |this: &Self| this.worth_cutting(group, sizes, has_dropped);
             if let Some(state_bytes) = self.blocking(judge).await {
                 if !self.consensus.shorten(group).await {
                     note.retry_in = RETRY_ROUNDS + 1;
@@ -211,12 +221,14 @@ impl Reclaimer {
                     false => list.alive.iter().map(|id| self.estimate(*id)).sum(),
                 };
                 let dropped = list.dropped.len();
+                let state_bytes = self.replicas.shared.bytes_of(&list.alive);
                 sizes.insert(
                     group,
                     Sizes {
                         kept,
                         live,
                         dropped,
+                        spares_snapshot: self.consensus.spares_snapshot(group, state_bytes),
                     },
                 );
             }
@@ -234,8 +246,8 @@ impl Reclaimer {
         ranges.map(|it| self.storage().bytes_in(&it)).sum()
     }
 
-    /// Blocks, and may read the whole group. The bytes of its state, if a new snapshot would free enough.
-    fn worth_cutting(&self, group: GroupId, kept: u64, has_dropped: bool) -> Option<u64> {
+    /// Blocks, and may read the whole group. The bytes of a new snapshot, if that would free enough.
+    fn worth_cutting(&self, group: GroupId, sizes: Sizes, has_dropped: bool) -> Option<u64> {
         // The tables of a bulk load stay as long as its entry is in the log.
         let has_tables = || {
             self.storage()
@@ -244,6 +256,10 @@ impl Reclaimer {
                 .is_ok_and(|it| !it.is_empty())
         };
         let frees_tables = has_dropped && has_tables();
+        if sizes.spares_snapshot {
+            return (frees_tables || sizes.has_long_log()).then_some(0);
+        }
+        let kept = sizes.kept;
         let limit = if frees_tables {
             u64::MAX
         } else {

@@ -91,6 +91,32 @@ async fn an_idle_node_frees_a_space_that_was_dropped_before_a_crash() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_large_group_holds_its_data_once_and_still_brings_up_a_replica() {
+    let mut rig = rig::rig(3, 3, &["--kept-snapshot-bytes", "1000000"]).await;
+    rig.kill(2);
+    fill(&rig, SPACE, MANY).await;
+    let once = (MANY * MEMORY_BYTES) as u64 * 3 / 2;
+    let holds_it_once = async |rig: &Rig, node| {
+        let is_small = async || (bytes_in(rig.cluster.data_dir(node)) < once).then_some(());
+        rig.wait("a second copy stayed", is_small).await;
+    };
+    for node in 0..2 {
+        holds_it_once(&rig, node).await;
+    }
+    // They start with neither a log nor a snapshot.
+    rig.kill(0);
+    rig.kill(1);
+    for node in 0..3 {
+        rig.cluster.restart(node).await.expect("restarted");
+    }
+    rig.client = rig.cluster.client().expect("a client");
+    rig.whole(3).await;
+    assert_readable(&rig, SPACE, MANY - 1).await;
+    rig.equal(3).await;
+    holds_it_once(&rig, 2).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn trimmed_history_gives_its_space_back() {
     let rig = rig::rig(1, 1, &[]).await;
     let space = rig.client.with_deadline(LIMIT).space(SPACE);
