@@ -66,7 +66,7 @@ pub struct NodePlan {
     pub snapshot_every: u64,
     /// Bytes up to which a snapshot is never put off.
     pub small_snapshot: u64,
-    /// Bytes up to which a group keeps its snapshot in a file.
+    /// Bytes below which a group keeps its snapshot in a file.
     pub kept_snapshot: u64,
     /// Entries that stay in the log although a snapshot has them.
     pub keep: u64,

@@ -917,7 +917,9 @@ mod tests {
                 || plan.faults.len() > earlier.faults.len()
                 || plan.options != earlier.options
         };
-        let plans: Vec<Plan> = (0..80_000).map(plan).collect();
+        let mut plans: Vec<Plan> = (0..80_000).map(plan).collect();
+        // Drawn for every seed, so it would leave too few others.
+        (plans.iter_mut()).for_each(|plan| plan.options.kept_snapshot = u64::MAX);
         let (later, others): (Vec<_>, Vec<_>) = plans.iter().partition(|plan| is_later(plan));
         assert!(later.len() > 150 && others.len() > 20);
         assert!(others.iter().all(|one| **one == earlier_plan(one.seed)));

@@ -25,7 +25,7 @@ pub struct VerificationArgs {
     /// Total rate limit for this node's periodic scrubs, in bytes per second. [default: 1048576]
     #[arg(long, env = "ENGRAM_SCRUB_BYTES_PER_SECOND", value_name = "BYTES")]
     pub scrub_bytes_per_second: Option<u64>,
-    /// Raft groups up to this size keep a second copy of their data, from which `engram repair` can rebuild
+    /// Raft groups below this size keep a second copy of their data, from which `engram repair` can rebuild
     /// damaged records. Larger ones rely on their other replicas and on backups. [default: 268435456]
     #[arg(long, env = "ENGRAM_KEPT_SNAPSHOT_BYTES", value_name = "BYTES")]
     pub kept_snapshot_bytes: Option<u64>,
@@ -39,7 +39,7 @@ pub struct VerificationConfig {
     pub interval: Option<Duration>,
     pub scrub_interval: Option<Duration>,
     pub scrub_bytes_per_second: u64,
-    /// The largest group that keeps a snapshot file.
+    /// Groups below this size keep a snapshot file.
     pub kept_snapshot_bytes: u64,
 }
 
@@ -55,6 +55,23 @@ impl Default for VerificationConfig {
 }
 
 impl VerificationArgs {
+    /// For local mode, which takes only the size of kept snapshots from the environment.
+    ///
+    /// # Errors
+    /// When that is not a number.
+    #[doc(hidden)]
+    pub fn of_local_mode() -> Result<Self, ConfigError> {
+        const VARIABLE: &str = "ENGRAM_KEPT_SNAPSHOT_BYTES";
+        let text = std::env::var(VARIABLE).ok().filter(|it| !it.is_empty());
+        let parse = |text: String| {
+            (text.parse()).map_err(|_| invalid(VARIABLE, text, "expected a number of bytes"))
+        };
+        Ok(Self {
+            kept_snapshot_bytes: text.map(parse).transpose()?,
+            ..Self::default()
+        })
+    }
+
     pub(super) fn over(&self, file: &Self) -> Result<VerificationConfig, ConfigError> {
         let default = VerificationConfig::default();
         let interval = |option, given: Option<u64>, default| match given {

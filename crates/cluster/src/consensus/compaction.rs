@@ -99,7 +99,8 @@ impl Consensus {
         let (now, purged) = group.positions();
         // While one is being sent no other is made.
         if !is_new(now, purged) && !snapshots.is_sending(group.id) {
-            if !self.has_room_for_snapshot().await {
+            // A log that was cut is of no use to a new member.
+            if purged == 0 && !self.has_room_for_snapshot().await {
                 tracing::warn!(group = %group.id, "no room for a snapshot: the new member gets the log");
                 return true;
             }
@@ -129,16 +130,18 @@ impl Consensus {
         inner.seams.blocking(has_room).await
     }
 
-    /// From now on, groups with a larger state keep no snapshot file (ADR 0044).
+    /// From now on, groups of at least this size keep no snapshot file (ADR 0044).
     #[doc(hidden)]
-    pub fn keep_snapshots_upto(&self, bytes_max: u64) {
-        self.inner().snapshots.keep_upto(bytes_max);
+    pub fn keep_snapshots_below(&self, bytes: u64) {
+        self.inner().snapshots.keep_below(bytes);
     }
 
-    /// Whether the next snapshot of a group would have no file.
-    pub(crate) fn spares_snapshot(&self, group: GroupId, state_bytes: u64) -> bool {
+    /// Notes the size of a group. Returns whether its next snapshot would have no file.
+    pub(crate) fn note_size(&self, group: GroupId, stored_bytes: u64) -> bool {
         let snapshots = &self.inner().snapshots;
-        snapshots.is_large(group, || state_bytes) && !snapshots.is_needed(group)
+        let is_large = snapshots.is_large(group, || stored_bytes);
+        snapshots.note_size(group, is_large);
+        is_large && !snapshots.is_needed(group)
     }
 
     /// Whether a snapshot of the group is being written here.

@@ -3,7 +3,7 @@
 //! The file of a large group would double its disk space. So its snapshot is only a position in the log, up to which the
 //! store is synced. A file is written when another replica needs one, and removed soon after.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use engram_core::types::GroupId;
@@ -13,22 +13,24 @@ const NEED_LASTS: Duration = Duration::from_secs(30);
 
 /// What one node knows of its groups' files. Times are monotonic.
 pub struct Keeping {
-    /// The largest state whose file stays.
-    pub bytes_max: u64,
+    /// The size from which a group is large.
+    pub large_bytes: u64,
     needed_at: BTreeMap<GroupId, Duration>,
-    /// Groups whose snapshot has no file.
-    lacking: BTreeSet<GroupId>,
-    /// Large groups that have one for the moment.
-    temporary: BTreeSet<GroupId>,
+    /// Of the groups that have a snapshot.
+    current: BTreeMap<GroupId, Current>,
+}
+
+struct Current {
+    has_file: bool,
+    is_large: bool,
 }
 
 impl Default for Keeping {
     fn default() -> Self {
         Self {
-            bytes_max: u64::MAX,
+            large_bytes: u64::MAX,
             needed_at: BTreeMap::new(),
-            lacking: BTreeSet::new(),
-            temporary: BTreeSet::new(),
+            current: BTreeMap::new(),
         }
     }
 }
@@ -45,29 +47,25 @@ impl Keeping {
 
     /// The group has another snapshot from now on.
     pub fn note_snapshot(&mut self, group: GroupId, has_file: bool, is_large: bool) {
-        self.forget(group);
-        if !has_file {
-            self.lacking.insert(group);
-        } else if is_large {
-            self.temporary.insert(group);
-        }
+        self.current.insert(group, Current { has_file, is_large });
+    }
+
+    pub fn note_size(&mut self, group: GroupId, is_large: bool) {
+        (self.current.entry(group)).and_modify(|it| it.is_large = is_large);
     }
 
     pub fn forget(&mut self, group: GroupId) {
-        self.lacking.remove(&group);
-        self.temporary.remove(&group);
+        self.current.remove(&group);
     }
 
     pub fn lacks_file(&self, group: GroupId) -> bool {
-        self.lacking.contains(&group)
+        self.current.get(&group).is_some_and(|it| !it.has_file)
     }
 
-    /// Whether the group lacks a file that is needed, or has one that is not.
+    /// Whether the group lacks a file that it should have, or has one that it should not.
     pub fn wants_another(&self, group: GroupId, now: Duration) -> bool {
-        match self.is_needed(group, now) {
-            true => self.lacking.contains(&group),
-            false => self.temporary.contains(&group),
-        }
+        let current = self.current.get(&group);
+        current.is_some_and(|it| it.has_file != (!it.is_large || self.is_needed(group, now)))
     }
 }
 
@@ -85,8 +83,15 @@ mod tests {
         keeping.note_snapshot(group, true, true);
         assert!(!keeping.wants_another(group, start + NEED_LASTS / 2));
         assert!(keeping.wants_another(group, start + NEED_LASTS));
-        // It has shrunk meanwhile.
+    }
+
+    #[test]
+    fn a_group_that_shrinks_gets_its_file_back() {
+        let (mut keeping, group) = (Keeping::default(), GroupId(1));
+        keeping.note_snapshot(group, false, true);
+        keeping.note_size(group, false);
+        assert!(keeping.wants_another(group, Duration::ZERO));
         keeping.note_snapshot(group, true, false);
-        assert!(!keeping.wants_another(group, start + NEED_LASTS));
+        assert!(!keeping.wants_another(group, Duration::ZERO));
     }
 }

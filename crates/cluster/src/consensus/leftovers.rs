@@ -42,7 +42,8 @@ impl Consensus {
             let kept = purged + u64::from(purged > 0);
             let (start, end) = (keys::record(group, 0), keys::record(group, kept));
             let mut entries = storage.scan(Family::Log, &start, &end, Order::Ascending);
-            entries.next().is_none() && snapshots.files_of(group).is_ok_and(|files| files <= 1)
+            let own = usize::from(!snapshots.lacks_file(group));
+            entries.next().is_none() && snapshots.files_of(group).is_ok_and(|files| files <= own)
         };
         inner.seams.blocking(is_clear).await
     }

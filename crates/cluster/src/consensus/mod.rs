@@ -202,6 +202,12 @@ pub trait Machine: Send + Sync + 'static {
     /// About how much a snapshot takes.
     fn bytes(&self) -> u64;
 
+    /// About how much the state takes in the store.
+    #[doc(hidden)]
+    fn stored_bytes(&self) -> u64 {
+        self.bytes()
+    }
+
     /// Writes a consistent copy of the state to `sink`; later entries do not change it.
     /// Called with the applied position fixed.
     ///

@@ -28,7 +28,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Status};
 
 use super::chunks::Chunks;
-use super::runtime::{PeerNode, Snapshot, Types, Vote};
+use super::runtime::{GroupSnapshot, PeerNode, Types, Vote};
 use super::snapshot::{SnapshotFile, SnapshotStore, Transfer};
 use super::{codec, notices, wire};
 use crate::seams::{Seams, TimedOut};
@@ -153,7 +153,7 @@ impl Network {
     async fn send_snapshot(
         &self,
         vote: Vote,
-        snapshot: &Snapshot,
+        snapshot: &GroupSnapshot,
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
         let answer = self.stream_until_there(vote, snapshot).await?;
         let vote = wire::read_vote(answer.vote).map_err(|error| NetworkError::new(&error))?;
@@ -175,7 +175,7 @@ impl Network {
     async fn stream_until_there(
         &self,
         vote: Vote,
-        snapshot: &Snapshot,
+        snapshot: &GroupSnapshot,
     ) -> Result<RaftSnapshotAnswer, Unreachable<Types>> {
         let (group, store) = (self.networks.group, &self.networks.snapshots);
         let mut head = RaftSnapshotHead {
@@ -338,7 +338,7 @@ impl RaftNetworkV2<Types> for Network {
     async fn full_snapshot(
         &mut self,
         vote: Vote,
-        snapshot: Snapshot,
+        snapshot: GroupSnapshot,
         cancel: impl Future<Output = ReplicationClosed> + Send + 'static,
         _option: RPCOption,
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {

@@ -21,7 +21,7 @@ use parking_lot::Mutex;
 use tonic::Status;
 
 use super::group::Group;
-use super::runtime::{LogId, Payload, Snapshot, SnapshotMeta, Types, Vote};
+use super::runtime::{GroupSnapshot, LogId, Payload, SnapshotMeta, Types, Vote};
 use super::snapshot::{FileHash, SnapshotFile};
 use super::{Inner, codec, wire};
 use crate::seams::{FileWriter, Seams};
@@ -490,7 +490,7 @@ impl SnapshotReceiver for Receiving {
         let file = SnapshotFile {
             path: self.path.clone(),
         };
-        let snapshot = Snapshot {
+        let snapshot = GroupSnapshot {
             meta: self.meta,
             snapshot: Some(file),
         };

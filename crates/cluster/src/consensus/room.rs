@@ -17,6 +17,8 @@ use super::node::{Consensus, Inner};
 
 /// How often [`Consensus::shorten`] waits for a snapshot that has not begun.
 const SNAPSHOT_WAITS_MAX: u32 = 6;
+/// A log below this share of its state stays: it spares a lagging replica the snapshot.
+const LONG_LOG_DIVISOR: u64 = 16;
 
 /// The fullness at which a disk refuses a command; `None` if it adds no data.
 ///
@@ -122,6 +124,11 @@ impl Consensus {
     #[must_use]
     pub fn fullness(&self) -> Fullness {
         self.disk_room().unwrap_or_default().fullness
+    }
+
+    /// Whether the log of a group without a snapshot file is worth cutting.
+    pub(crate) fn is_long_log(log_bytes: u64, stored_bytes: u64) -> bool {
+        log_bytes >= stored_bytes / LONG_LOG_DIVISOR
     }
 
     pub(crate) fn data_dir(&self) -> &Path {

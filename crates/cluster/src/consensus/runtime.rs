@@ -32,8 +32,10 @@ pub type Payload = openraft::alias::PayloadOf<Types>;
 pub type Membership = openraft::Membership<u64, PeerNode>;
 pub type StoredMembership = openraft::alias::StoredMembershipOf<Types>;
 pub type SnapshotMeta = openraft::alias::SnapshotMetaOf<Types>;
+pub type Snapshot = openraft::alias::SnapshotOf<Types, super::snapshot::SnapshotFile>;
 /// Without a file, the state in the store stands for it (ADR 0044).
-pub type Snapshot = openraft::alias::SnapshotOf<Types, Option<super::snapshot::SnapshotFile>>;
+pub(super) type GroupSnapshot =
+    openraft::alias::SnapshotOf<Types, Option<super::snapshot::SnapshotFile>>;
 
 /// A member of a group, as its membership entries carry it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -231,14 +231,18 @@ impl SnapshotStore {
         self.sending.lock().wanted.contains(&group)
     }
 
-    pub fn keep_upto(&self, bytes_max: u64) {
-        self.sending.lock().keeping.bytes_max = bytes_max;
+    pub fn keep_below(&self, large_bytes: u64) {
+        self.sending.lock().keeping.large_bytes = large_bytes;
     }
 
     /// Whether a group is too large to keep a file. The cluster map is not measured: that costs as much as writing it.
-    pub fn is_large(&self, group: GroupId, state_bytes: impl FnOnce() -> u64) -> bool {
-        let bytes_max = self.sending.lock().keeping.bytes_max;
-        group != GroupId::CONTROL && state_bytes() > bytes_max
+    pub fn is_large(&self, group: GroupId, stored_bytes: impl FnOnce() -> u64) -> bool {
+        let large_bytes = self.sending.lock().keeping.large_bytes;
+        group != GroupId::CONTROL && stored_bytes() >= large_bytes
+    }
+
+    pub fn note_size(&self, group: GroupId, is_large: bool) {
+        self.sending.lock().keeping.note_size(group, is_large);
     }
 
     /// Another replica is about to be sent a snapshot.
@@ -270,7 +274,7 @@ impl SnapshotStore {
         self.sending.lock().keeping.lacks_file(group)
     }
 
-    /// Whether the group's snapshot is to be replaced: it is damaged, lacks a file that is needed, or has one that is not.
+    /// Whether the group's snapshot is to be replaced: it is damaged, or wrongly has or lacks a file.
     pub fn wants_another(&self, group: GroupId) -> bool {
         let now = self.seams.clock.monotonic();
         self.is_damaged(group)

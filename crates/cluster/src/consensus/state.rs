@@ -6,6 +6,7 @@
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -22,7 +23,7 @@ use super::codec::{GroupPosition, corrupt, decode_position, encode_position};
 use super::damage::Damages;
 use super::log::LogStore;
 use super::runtime::{
-    Entry, LogId, Payload, Reply, Snapshot, SnapshotMeta, StoredMembership, Types,
+    Entry, GroupSnapshot, LogId, Payload, Reply, SnapshotMeta, StoredMembership, Types,
 };
 use super::snapshot::{SnapshotFile, SnapshotStore};
 use super::{ByteCounter, Consensus, Machine, MachineError, SnapshotSource, keys};
@@ -78,6 +79,13 @@ struct Run {
 /// answer would wake theirs anew and travel alone.
 type Answers = Vec<(ApplyResponder<Types>, Reply)>;
 
+/// What a snapshot consists of (ADR 0044).
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Content {
+    File,
+    Position,
+}
+
 /// One group's state machine.
 pub struct StateMachine {
     /// Dropped before `shared`, which says when nothing uses the store any more.
@@ -99,6 +107,8 @@ struct Shared {
     current: Mutex<Option<(SnapshotMeta, Option<SnapshotFile>)>>,
     /// No snapshot is counted before this time.
     next_count: Mutex<Duration>,
+    /// The last file that was needed did not fit.
+    lacks_room: AtomicBool,
     /// Dropped with the last user of the state, which may outlive the Raft core for a moment.
     _gone: oneshot::Sender<()>,
 }
@@ -139,10 +149,13 @@ impl StateMachine {
             // Nothing is applied as far as openraft is concerned: it installs the snapshot again.
             position = GroupPosition::default();
         }
-        let is_large = snapshots.is_large(group, || machine.bytes());
+        let is_large = snapshots.is_large(group, || machine.stored_bytes());
         let mut current = current.map(|(meta, file)| (meta, Some(file)));
-        // Otherwise openraft would have a file written before the group starts.
-        if current.is_none() && is_large && !log.ends().is_reached_by(None, position.applied) {
+        // Otherwise openraft would have a file written before the group starts, whether or not it fits.
+        if current.is_none()
+            && group != GroupId::CONTROL
+            && !log.ends().is_reached_by(None, position.applied)
+        {
             snapshots.remove_others(group, None).map_err(file_error)?;
             current = Some((meta_of(&position), None));
         }
@@ -162,6 +175,7 @@ impl StateMachine {
             damages,
             current,
             next_count: Mutex::default(),
+            lacks_room: AtomicBool::default(),
             _gone,
         };
         Ok((
@@ -185,6 +199,18 @@ impl StateMachine {
         changed.map_err(machine_error)
     }
 
+    async fn builder(&mut self, content: Content) -> Builder {
+        let shared = Arc::clone(&self.shared);
+        let source = move || (content == Content::File).then(|| shared.machine.snapshot());
+        let source = self.shared.seams.blocking(source).await;
+        self.unsaved = 0;
+        Builder {
+            shared: Arc::clone(&self.shared),
+            meta: meta_of(&self.position),
+            source: Mutex::new(source),
+        }
+    }
+
     /// Entries in the log that are not applied.
     fn lag(&self) -> u64 {
         self.log
@@ -206,13 +232,33 @@ impl Shared {
 
     /// Blocks.
     fn is_large(&self) -> bool {
-        self.snapshots.is_large(self.group, || self.machine.bytes())
+        self.snapshots
+            .is_large(self.group, || self.machine.stored_bytes())
     }
 
-    /// Blocks. Whether a snapshot that is made now gets no file.
-    fn spares_file(&self) -> bool {
-        (!self.snapshots.is_needed(self.group) || planted!("snapshot-never-written"))
-            && self.is_large()
+    /// Blocks. Whether a snapshot is worth making after so many bytes of log, and then whether it gets a file.
+    fn plan(&self, logged: u64) -> Option<Content> {
+        let (snapshots, group, last) = (&self.snapshots, self.group, self.current_file());
+        let is_large = self.is_large();
+        if is_large && (!snapshots.is_needed(group) || planted!("snapshot-never-written")) {
+            let is_due = snapshots.is_wanted(group)
+                || Consensus::is_long_log(logged, self.machine.stored_bytes());
+            return is_due.then_some(Content::Position);
+        }
+        if !snapshots.is_due(group, last.as_ref(), logged) {
+            return None;
+        }
+        if self.has_room(last.as_ref()) {
+            self.lacks_room.store(false, Ordering::Relaxed);
+            return Some(Content::File);
+        }
+        metrics::counter!("engram_snapshots_put_off_total").increment(1);
+        // Cutting the log and finishing purges must not wait for room too.
+        let goes_on = is_large && last.is_none();
+        if goes_on && !self.lacks_room.swap(true, Ordering::Relaxed) {
+            tracing::warn!(%group, "another replica needs a snapshot, for which this disk has no room");
+        }
+        goes_on.then_some(Content::Position)
     }
 
     /// Blocks. Whether the disk can take a snapshot. One that is waited for frees space or ends a purge, so it may
@@ -378,7 +424,7 @@ impl Shared {
         &self,
         meta: SnapshotMeta,
         source: Option<Box<dyn SnapshotSource>>,
-    ) -> Result<Snapshot, MachineError> {
+    ) -> Result<GroupSnapshot, MachineError> {
         let write = |mut source: Box<dyn SnapshotSource>| {
             self.snapshots.build(self.group, &meta, source.as_mut())
         };
@@ -397,7 +443,7 @@ impl Shared {
                 let removed = self.snapshots.disk().remove_file(&file.path);
                 removed.map_err(file_error)?;
             }
-            return Ok(Snapshot {
+            return Ok(GroupSnapshot {
                 meta: newer.clone(),
                 snapshot: newer_file.clone(),
             });
@@ -407,7 +453,7 @@ impl Shared {
         self.snapshots
             .remove_others(self.group, file.as_ref())
             .map_err(file_error)?;
-        Ok(Snapshot {
+        Ok(GroupSnapshot {
             meta,
             snapshot: file,
         })
@@ -490,41 +536,24 @@ impl RaftStateMachine<Types> for StateMachine {
     /// disks are about as full.
     async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<Builder> {
         let (shared, unsaved) = (Arc::clone(&self.shared), self.unsaved);
-        let is_due = move || {
-            if shared.spares_file() {
-                return true;
+        let content = match force {
+            true => Some(Content::File),
+            false => {
+                self.shared
+                    .seams
+                    .blocking(move || shared.plan(unsaved))
+                    .await
             }
-            let last = shared.current_file();
-            let snapshots = &shared.snapshots;
-            if !snapshots.is_due(shared.group, last.as_ref(), unsaved) {
-                return false;
-            }
-            let has_room = shared.has_room(last.as_ref());
-            if !has_room {
-                metrics::counter!("engram_snapshots_put_off_total").increment(1);
-            }
-            has_room
         };
-        if !force && !self.shared.seams.blocking(is_due).await {
+        let Some(content) = content else {
             tracing::debug!(group = %self.shared.group, "no snapshot yet: its log is kept");
             return None;
-        }
-        Some(self.get_snapshot_builder().await)
+        };
+        Some(self.builder(content).await)
     }
 
     async fn get_snapshot_builder(&mut self) -> Builder {
-        let shared = Arc::clone(&self.shared);
-        let source = self
-            .shared
-            .seams
-            .blocking(move || (!shared.spares_file()).then(|| shared.machine.snapshot()))
-            .await;
-        self.unsaved = 0;
-        Builder {
-            shared: Arc::clone(&self.shared),
-            meta: meta_of(&self.position),
-            source: Mutex::new(source),
-        }
+        self.builder(Content::File).await
     }
 
     async fn install_snapshot(
@@ -549,9 +578,9 @@ impl RaftStateMachine<Types> for StateMachine {
         Ok(())
     }
 
-    async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot>> {
+    async fn get_current_snapshot(&mut self) -> io::Result<Option<GroupSnapshot>> {
         let current = self.shared.current.lock().clone();
-        Ok(current.map(|(meta, snapshot)| Snapshot { meta, snapshot }))
+        Ok(current.map(|(meta, snapshot)| GroupSnapshot { meta, snapshot }))
     }
 }
 
@@ -566,7 +595,7 @@ pub struct Builder {
 impl RaftSnapshotBuilder<Types> for Builder {
     type SnapshotData = Option<SnapshotFile>;
 
-    async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
+    async fn build_snapshot(&mut self) -> io::Result<GroupSnapshot> {
         let source = self.source.get_mut().take();
         let source = source.transpose().map_err(machine_error)?;
         // openraft cuts the log when this one is there, not before.

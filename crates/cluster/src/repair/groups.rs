@@ -30,7 +30,9 @@ pub struct Changes {
     pub obsolete_files: Vec<PathBuf>,
 }
 
-struct Reconciler {
+struct Reconciler<'a> {
+    disk: &'a dyn Disk,
+    data_dir: &'a Path,
     storage: Arc<dyn Storage>,
     is_consistent: bool,
     local: NodeId,
@@ -67,6 +69,8 @@ pub fn reconcile(
     // A group that the map has removed is deleted when the node starts.
     groups.retain(|group| map.groups.contains_key(group) || group.0 >= map.next_group);
     let mut reconciler = Reconciler {
+        disk,
+        data_dir,
         storage,
         is_consistent: salvage.is_consistent,
         local: member.node,
@@ -138,7 +142,7 @@ fn self_contained(batch: Batch, marks: &mut BTreeMap<GroupId, Mark>) -> Batch {
     kept
 }
 
-impl Reconciler {
+impl Reconciler<'_> {
     fn group(&mut self, group: GroupId) -> Result<GroupReport, StorageError> {
         let mut batch = Batch::new();
         let log = logs::trim(group, &*self.storage, &mut batch)?;
@@ -199,7 +203,8 @@ impl Reconciler {
         if group == GroupId::CONTROL {
             return Ok(usable);
         }
-        let has_snapshot = !self.snapshots_of(group).is_empty();
+        let reaches = |path: &PathBuf| logs::reaches(self.disk, &self.data_dir.join(path), log);
+        let has_snapshot = self.snapshots_of(group).iter().any(reaches);
         let is_empty = log.last.is_none() && log.applied.is_none() && !has_snapshot;
         let is_unknown = self.reuses_ids && !self.map.groups.contains_key(&group);
         if !has_peers && (is_empty || is_unknown) {
@@ -216,9 +221,11 @@ impl Reconciler {
         if has_peers {
             return Ok(Outcome::Reset);
         }
+        logs::skip_purged((group, self.local), log, batch);
         let partitions = GroupPartitions::load(group, &*self.storage)?.alive;
         let mut expected = self.map.partitions_of(group);
-        let is_whole = expected.all(|(_, partition)| partitions.contains(&partition.id))
+        let is_whole = log.applied >= log.purged
+            && expected.all(|(_, partition)| partitions.contains(&partition.id))
             && self.match_digests(&partitions);
         Ok(if is_whole {
             usable

@@ -16,10 +16,10 @@ use engram_core::partition::{
     ApplyError, InstallError, Logged, OpenError, Parents, Partition, PartitionOptions,
     PartitionSnapshot, SnapshotWriteError, Verify,
 };
-use engram_core::planted;
 use engram_core::split::SplitCommand;
-use engram_core::storage::{Batch, Durability, StorageError};
+use engram_core::storage::{Batch, Durability, StorageError, StoredRange};
 use engram_core::types::{GroupId, Hlc, PartitionId, Release, Sequence, SpaceConfig};
+use engram_core::{keys, planted};
 use engram_proto::convert::{DecodeError, decode_group_command, encode_applied, release_of};
 use parking_lot::Mutex;
 
@@ -442,11 +442,16 @@ impl DataMachine {
 }
 
 impl Shared {
-    /// About how much a snapshot of these partitions takes.
-    pub(super) fn bytes_of(&self, partitions: &BTreeSet<PartitionId>) -> u64 {
-        let bytes = |id: &PartitionId| match self.get(*id) {
-            Some(open) => open.status().bytes,
-            None => self.registry.summary(*id).map_or(0, |it| it.bytes),
+    /// Blocks. About how much of the store's tables these partitions take.
+    pub(super) fn stored_bytes(&self, partitions: &BTreeSet<PartitionId>) -> u64 {
+        let bytes = |id: &PartitionId| {
+            // Asking the store about each of very many would take seconds.
+            if let Some(closed) = self.registry.summary(*id).filter(|it| it.is_small) {
+                return closed.bytes;
+            }
+            let ranges = keys::partition_ranges(*id).into_iter();
+            let ranges = ranges.map(|(family, it)| StoredRange::new(family, it.start, it.end));
+            ranges.map(|it| self.storage.bytes_in(&it)).sum()
         };
         partitions.iter().map(bytes).sum()
     }
@@ -511,7 +516,21 @@ fn snapshot_error(error: impl ToString) -> MachineError {
 impl Machine for DataMachine {
     fn bytes(&self) -> u64 {
         let partitions = self.partitions.lock().alive.clone();
-        self.shared.bytes_of(&partitions)
+        let bytes = |id: &PartitionId| match self.shared.get(*id) {
+            Some(open) => open.status().bytes,
+            None => self.shared.registry.summary(*id).map_or(0, |it| it.bytes),
+        };
+        // The first leaves out texts, the second what is not yet in tables.
+        let counted: u64 = partitions.iter().map(bytes).sum();
+        counted.max(self.shared.stored_bytes(&partitions))
+    }
+
+    fn stored_bytes(&self) -> u64 {
+        if self.shared.storage.room().is_none() {
+            return self.bytes();
+        }
+        let partitions = self.partitions.lock().alive.clone();
+        self.shared.stored_bytes(&partitions)
     }
 
     fn apply(&self, entry: &[u8], batch: Batch) -> Result<Bytes, MachineError> {

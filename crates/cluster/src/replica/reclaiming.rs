@@ -7,9 +7,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use engram_core::keys;
 use engram_core::storage::{Family, Fullness, Reclaimed, Storage, StoredRange};
-use engram_core::types::{GroupId, PartitionId};
+use engram_core::types::GroupId;
 use engram_proto::v1::NodeCompaction;
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -27,9 +26,6 @@ const RETRY_ROUNDS: u32 = 3;
 /// A log and a snapshot are replaced when they exceed the state by this share of it, and by this many bytes.
 const EXCESS_DIVISOR: u64 = 4;
 const EXCESS_BYTES_MIN: u64 = 1 << 20;
-/// The log of a group without a snapshot file is cut at this share of the state. A shorter one spares a lagging replica
-/// the snapshot.
-const SPARED_LOG_DIVISOR: u64 = 16;
 /// Forced compactions whose results are kept.
 const RUNS_KEPT: usize = 16;
 /// How long a question about a forced compaction waits for its end.
@@ -97,7 +93,7 @@ impl Sizes {
     }
 
     fn has_long_log(self) -> bool {
-        self.kept >= (self.live / SPARED_LOG_DIVISOR).max(EXCESS_BYTES_MIN)
+        self.kept >= EXCESS_BYTES_MIN && Consensus::is_long_log(self.kept, self.live)
     }
 }
 
@@ -216,34 +212,20 @@ impl Reclaimer {
             if let Ok(list) = GroupPartitions::load(group, self.storage())
                 && group != GroupId::CONTROL
             {
-                let live = match kept < EXCESS_BYTES_MIN {
-                    true => 0,
-                    false => list.alive.iter().map(|id| self.estimate(*id)).sum(),
-                };
+                let live = self.replicas.shared.stored_bytes(&list.alive);
                 let dropped = list.dropped.len();
-                let state_bytes = self.replicas.shared.bytes_of(&list.alive);
                 sizes.insert(
                     group,
                     Sizes {
                         kept,
                         live,
                         dropped,
-                        spares_snapshot: self.consensus.spares_snapshot(group, state_bytes),
+                        spares_snapshot: self.consensus.note_size(group, live),
                     },
                 );
             }
         }
         sizes
-    }
-
-    fn estimate(&self, partition: PartitionId) -> u64 {
-        // Asking the store about each of very many would take seconds.
-        if let Some(closed) = self.replicas.summary(partition).filter(|it| it.is_small) {
-            return closed.bytes;
-        }
-        let ranges = keys::partition_ranges(partition).into_iter();
-        let ranges = ranges.map(|(family, it)| StoredRange::new(family, it.start, it.end));
-        ranges.map(|it| self.storage().bytes_in(&it)).sum()
     }
 
     /// Blocks, and may read the whole group. The bytes of a new snapshot, if that would free enough.

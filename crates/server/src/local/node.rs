@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engram_client::Direct;
-use engram_cluster::config::{Config, EmbeddingConfig, StartArgs};
+use engram_cluster::config::{Config, EmbeddingConfig, StartArgs, VerificationArgs};
 use engram_cluster::control::{ClusterMap, ControlMachine};
 use engram_cluster::os;
 use engram_cluster::repair::STORE;
@@ -170,7 +170,12 @@ fn config(path: &Path) -> Result<Config, OpenError> {
         http_listen: nowhere(),
         ..StartArgs::default()
     };
-    let resolved = args.resolve().and_then(|config| {
+    let resolved = VerificationArgs::of_local_mode().and_then(|verification| {
+        let config = StartArgs {
+            verification,
+            ..args
+        }
+        .resolve()?;
         let embedding = EmbeddingConfig::of_directory(path)?;
         Ok(Config {
             embedding,

@@ -392,7 +392,7 @@ impl Parts {
             Arc::new(machines),
         )
         .await?;
-        consensus.keep_snapshots_upto(self.config.verification.kept_snapshot_bytes);
+        consensus.keep_snapshots_below(self.config.verification.kept_snapshot_bytes);
         let plane = ControlPlane::new(
             node,
             cluster,

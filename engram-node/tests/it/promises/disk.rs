@@ -102,6 +102,7 @@ async fn a_large_group_holds_its_data_once_and_still_brings_up_a_replica() {
     };
     for node in 0..2 {
         holds_it_once(&rig, node).await;
+        assert_eq!(bytes_in(&rig.cluster.data_dir(node).join("snapshots")), 0);
     }
     // They start with neither a log nor a snapshot.
     rig.kill(0);

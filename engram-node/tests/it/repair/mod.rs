@@ -10,6 +10,9 @@ use std::time::Duration;
 
 use engram_client::types as v1;
 use engram_core::storage::wal::append_record;
+use engram_core::storage::{
+    Batch, Durability, Family, Order, Reader as _, RocksOptions, RocksStorage, Storage as _,
+};
 use serde_json::Value;
 
 use crate::rig::{Rig, SPACE, rig};
@@ -195,6 +198,39 @@ async fn repair_loses_nothing_that_the_raft_log_still_has() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_group_without_a_snapshot_file_serves_what_is_left_after_losing_its_position() {
+    let mut rig = rig(1, 1, &["--kept-snapshot-bytes", "0"]).await;
+    let store = rig.cluster.data_dir(0).join("store");
+    let open = || RocksStorage::open(&store, RocksOptions::default()).expect("opens");
+    remember(&rig, 0..MEMORIES).await;
+    rig.cluster.stop(0).await.expect("stopped");
+    let mut earlier = Batch::new();
+    for record in open().scan(Family::Metadata, &[], &[0xff; 32], Order::Ascending) {
+        let (key, value) = record.expect("read");
+        earlier.put(Family::Metadata, key, value);
+    }
+    restart(&mut rig, 0).await;
+    remember(&rig, MEMORIES..MEMORIES + 9).await;
+    let compacted = crate::rig::command(&rig.cluster, &["compact"]).output();
+    assert!(compacted.expect("runs").status.success());
+    rig.cluster.stop(0).await.expect("stopped");
+
+    // As after the loss of a table: older records are back, and one file is missing.
+    let marker = b"only in the lost table";
+    earlier.put(Family::Vectors, &[0xff; 9][..], &marker[..]);
+    open().write(earlier, Durability::Sync).expect("written");
+    drop(open());
+    for (path, bytes) in contents(&store) {
+        if bytes.windows(marker.len()).any(|it| it == marker) {
+            fs::remove_file(store.join(path)).expect("removed");
+        }
+    }
+    assert!(apply(&rig, 0).to_string().contains("incomplete"));
+    restart(&mut rig, 0).await;
+    assert_eq!(missing(&rig).await, [0; 0]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_single_node_does_not_start_without_its_last_acknowledged_write() {
     let mut rig = killed_node().await;
     edit(&rig, 0, ".log", |wal| {

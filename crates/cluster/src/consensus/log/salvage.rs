@@ -10,9 +10,12 @@ use engram_core::types::{GroupId, NodeId};
 use super::record::{self, CHAIN_START, Header};
 use super::store::PurgeMark;
 use super::{Mark, fences, marks};
-use crate::consensus::codec::{VoteRecord, decode_position, unversioned, versioned};
-use crate::consensus::runtime::Payload;
-use crate::consensus::{deletion, keys};
+use crate::consensus::codec::{
+    GroupPosition, LogIdRecord, VoteRecord, decode_position, encode_position, unversioned,
+    versioned,
+};
+use crate::consensus::runtime::{Membership, Payload, PeerNode, StoredMembership};
+use crate::consensus::{FrameReader, deletion, keys};
 use crate::seams::Disk;
 use crate::staging;
 
@@ -79,6 +82,30 @@ pub struct TrimmedLog {
     pub applied: Option<Mark>,
     /// The voters of the newest configuration.
     pub voters: BTreeSet<NodeId>,
+}
+
+/// Whether a snapshot file can be read, and ends where this log begins or later.
+pub fn reaches(disk: &dyn Disk, snapshot: &Path, log: &TrimmedLog) -> bool {
+    let reader = disk.open_file(snapshot).and_then(FrameReader::begin);
+    reader.is_ok_and(|it| it.meta.last_log_id.map(Mark::from) >= log.purged)
+}
+
+/// For a group's only voter whose position is older than its log. The entries in between are gone, so it goes on after them.
+pub fn skip_purged((group, local): (GroupId, NodeId), log: &TrimmedLog, batch: &mut Batch) {
+    if let Some(Mark { term, index }) = log.purged.filter(|_| log.applied < log.purged) {
+        let applied = Some(LogIdRecord { term, index }.into());
+        let members = Membership::from(BTreeMap::from([(local.0, PeerNode::default())]));
+        let position = GroupPosition {
+            applied,
+            membership: StoredMembership::new(applied, members),
+            installing: false,
+        };
+        batch.put(
+            Family::Metadata,
+            keys::position(group),
+            encode_position(&position),
+        );
+    }
 }
 
 /// Verifies a group's log, and adds to `batch` the removal of the entries that do not chain.
