@@ -60,6 +60,9 @@ const FILES_PER_RESERVE: u64 = 4;
 /// RocksDB's default size of a table.
 const TABLE_BYTES_MAX: u64 = 64 << 20;
 
+/// A longer scan, such as that of a backup or of building arrays, leaves the block cache to the reads that repeat.
+const CACHED_RECORDS_MAX: usize = 4_096;
+
 /// A RocksDB database. Clones share it.
 #[derive(Clone)]
 pub struct RocksStorage {
@@ -559,10 +562,30 @@ impl Reader for View {
     fn scan<'a>(&'a self, family: Family, start: &[u8], end: &[u8], order: Order) -> Records<'a> {
         self.0.with_dependent(|shared, snapshot| {
             let handle = shared.family(family);
-            let mut options = bounded(start, end);
-            options.set_snapshot(snapshot);
-            let records = shared.db.iterator_cf_opt(handle, options, mode(order));
-            Box::new(records.map(move |record| record.map_err(read_error(family)))) as Records<'_>
+            let open = move |start: &[u8], end: &[u8], fills_cache| {
+                let mut options = bounded(start, end);
+                options.set_snapshot(snapshot);
+                options.fill_cache(fills_cache);
+                shared.db.iterator_cf_opt(handle, options, mode(order))
+            };
+            let far_end = if order == Order::Ascending {
+                end
+            } else {
+                start
+            }
+            .to_vec();
+            let (mut records, mut count) = (open(start, end, true), 0);
+            Box::new(std::iter::from_fn(move || {
+                let record = records.next()?;
+                count += 1;
+                if let (Ok((key, _)), CACHED_RECORDS_MAX) = (&record, count) {
+                    records = match order {
+                        Order::Ascending => open(&[key, &[0][..]].concat(), &far_end, false),
+                        Order::Descending => open(&far_end, key, false),
+                    };
+                }
+                Some(record.map_err(read_error(family)))
+            })) as Records<'_>
         })
     }
 

@@ -480,3 +480,27 @@ fn a_block_that_has_rotted_is_damage() {
         "{failure:?}"
     );
 }
+
+#[cfg(feature = "rocksdb")]
+#[test]
+fn a_long_scan_is_whole_and_leaves_the_cache_alone() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let open = || RocksStorage::open(directory.path(), RocksOptions::default()).expect("opens");
+    let (keys, mut batch) = (
+        Vec::from_iter((0..20_000_u32).map(u32::to_be_bytes)),
+        Batch::new(),
+    );
+    (keys.iter()).for_each(|key| batch.put(Family::Edges, &key[..], [7; 32]));
+    open().write(batch, Durability::Sync).expect("written");
+    // Opening turns the log into a table.
+    let storage = open();
+    let view = storage.view();
+    let scanned = |order| {
+        let records = view.scan(Family::Edges, &keys[1], &keys[19_999], order);
+        Vec::from_iter(records.map(|record| record.expect("read").0.into_vec()))
+    };
+    assert!(scanned(Order::Ascending).iter().eq(&keys[1..19_999]));
+    assert!(scanned(Order::Descending).iter().rev().eq(&keys[1..19_999]));
+    let is_cached = |at: usize| view.get_cached(Family::Edges, &keys[at]).is_some();
+    assert_eq!([100, 10_000, 19_900].map(is_cached), [true, false, true]);
+}
