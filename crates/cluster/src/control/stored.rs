@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use engram_core::storage::{Batch, Family, Order, Reader};
-use engram_core::types::Release;
+use engram_core::types::{PartitionId, Release};
 use engram_core::{keys, planted};
 
 use super::machine::{MAP_KEY, decode};
@@ -13,6 +13,12 @@ use crate::consensus::MachineError;
 const JOURNAL: &str = "map/";
 /// The map is written whole after one command for so many spaces, so that a command costs the same in any map.
 const SPACES_PER_COMMAND: usize = planted::bound(16, 1);
+/// From this size, reading the map's block would slow the opening of a partition.
+const LARGE_MAP_BYTES: usize = 256 << 10;
+/// RocksDB's default.
+const BLOCK_BYTES: usize = 4 << 10;
+/// After every real one. A repair removes its record as a stray, which does no harm.
+const NO_PARTITION: PartitionId = PartitionId(u64::MAX - 1);
 
 fn key(index: u64) -> Vec<u8> {
     keys::program(&format!("{JOURNAL}{index:016x}"))
@@ -54,11 +60,49 @@ pub(super) fn append(map: &ClusterMap, entries: &[Bytes], batch: &mut Batch) {
     }
 }
 
+/// RocksDB puts a record into the block of the keys before it, and a search beyond the last partition of a table reads the
+/// next block. So a large map follows a record that fills a block and that no such search gets past.
+fn put_record(map: Vec<u8>, batch: &mut Batch) {
+    if map.len() >= LARGE_MAP_BYTES {
+        let key = keys::partition_metadata(NO_PARTITION).start;
+        batch.put(Family::Metadata, key, vec![0; BLOCK_BYTES]);
+    }
+    batch.put(Family::Metadata, MAP_KEY, map);
+}
+
 /// Stores the whole map in place of a record that so many commands followed.
 pub(super) fn replace(map: &ClusterMap, followed: usize, batch: &mut Batch) {
-    batch.put(Family::Metadata, MAP_KEY, map.encode());
+    put_record(map.encode(), batch);
     if followed > 0 {
         let journal = keys::programs(JOURNAL);
         batch.delete_range(Family::Metadata, journal.start, journal.end);
+    }
+}
+
+#[cfg(all(test, feature = "rocksdb"))]
+mod tests {
+    use engram_core::storage::{Durability, RocksOptions, RocksStorage, Storage as _};
+
+    use super::*;
+
+    #[test]
+    fn a_search_for_a_newer_partition_does_not_read_a_large_map() {
+        for (bytes, is_read) in [(LARGE_MAP_BYTES - 1, true), (LARGE_MAP_BYTES, false)] {
+            let directory = tempfile::tempdir().expect("a directory");
+            let open =
+                || RocksStorage::open(directory.path(), RocksOptions::default()).expect("opens");
+            let mut batch = Batch::new();
+            batch.put(Family::Metadata, keys::state(PartitionId(1)), [1]);
+            put_record(vec![1; bytes], &mut batch);
+            open().write(batch, Durability::Sync).expect("written");
+            // Opening turns the log into a table.
+            let (view, newer) = (open().view(), keys::partition_metadata(PartitionId(2)));
+            let found = view.scan(Family::Metadata, &newer.start, &newer.end, Order::Ascending);
+            assert_eq!(found.count(), 0);
+            assert_eq!(
+                view.get_cached(Family::Metadata, MAP_KEY).is_some(),
+                is_read
+            );
+        }
     }
 }
