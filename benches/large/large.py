@@ -30,7 +30,8 @@ RECALL = 0.95
 ASSOCIATIONS = 5
 # Four of a memory's associations lead to one of so many rows around it, and one anywhere.
 NEIGHBOURHOOD = 1_000
-IDLE_SECONDS = 30
+# The node is idle once it has used less than this share of a core for so long.
+IDLE_SHARE, IDLE_SECONDS = 0.05, 15
 WRITE_SECONDS = 8
 
 Cases = tuple[list[Query], list[set[int]]]
@@ -144,6 +145,15 @@ def seconds(call: Callable[[], object]) -> float:
     return time.perf_counter() - began
 
 
+def wait_until_idle(server: Server) -> None:
+    """Building arrays and cutting the log go on after a load, for a time that grows with it."""
+    while True:
+        before = machine.processor_seconds(server.process.pid)
+        time.sleep(IDLE_SECONDS)
+        if machine.processor_seconds(server.process.pid) - before < IDLE_SHARE * IDLE_SECONDS:
+            return
+
+
 def measure_starts(server: Server, workload: Workload) -> None:
     with server.running():
         # The client goes on retrying for minutes, at an address that the next start does not have.
@@ -173,7 +183,7 @@ def measure_load(
         report("Processor time to load and index, s", round(memories), *theirs)
         report("Processor time for the associations, s", round(edges))
         Client(server, workload).calls()["spread"](0)
-        time.sleep(IDLE_SECONDS)
+        wait_until_idle(server)
         written = metric(server, "engram_checkpoint_bytes_total") / machine.MEBIBYTE
         report("Written to checkpoints, MiB", round(written))
         anonymous = machine.anonymous_mebibytes(server.process.pid)
