@@ -238,6 +238,6 @@ fn a_recall_costs_messages_for_each_partition_and_a_write_does_not() {
     assert!(one.calls[0].messages >= 6.0, "{one:?}");
     // A node lacks two of the five partitions, and asking one takes two messages.
     assert!(growth(0) < 2.0 && growth(1) > 2.0, "{one:?}, {five:?}");
-    // A spread asks them too, and then exchanges frames with them.
-    assert!(growth(2) > growth(1) + 2.0, "{one:?}, {five:?}");
+    // A spread asks those two nodes in each of its four rounds at most, and each node confirms its partitions.
+    assert!((2.0..40.0).contains(&growth(2)), "{one:?}, {five:?}");
 }

@@ -594,6 +594,11 @@ pub const REGISTRY: &[Bug] = &[
         "spread against the oracle: a partial answer lacks more than it says",
     ),
     bug(
+        "spread-ends-while-a-node-keeps",
+        "the rounds of a spread end when nothing crosses a partition, although activation waits inside one",
+        "spreads: an answer lacks its later hops",
+    ),
+    bug(
         "spread-frame-doubled",
         "a frame of a spread that comes twice is counted twice",
         "spread against the oracle: activation from nowhere",

@@ -35,8 +35,8 @@ pub struct SpreadPlan {
 
 /// Collects the reports of one attempt.
 pub struct Coordinator {
-    plan: SpreadPlan,
-    slots: SlotTable,
+    pub(super) plan: SpreadPlan,
+    pub(super) slots: SlotTable,
     reports: BTreeMap<NodeId, Report>,
     exclusion: u32,
     excluded: BTreeSet<NodeId>,
@@ -210,6 +210,14 @@ impl Coordinator {
     fn assemble(&mut self) -> Result<Finished, CoordinatorError> {
         let reports: Vec<Report> = std::mem::take(&mut self.reports).into_values().collect();
         let end = self.end(&reports)?;
+        self.merge(reports, end)
+    }
+
+    pub(super) fn merge(
+        &self,
+        reports: Vec<Report>,
+        end: ReportEnd,
+    ) -> Result<Finished, CoordinatorError> {
         let mut silent = self.excluded.clone();
         for report in &reports {
             silent.remove(&report.source);
@@ -233,6 +241,7 @@ impl Coordinator {
         let mut names = Names::new(names);
         pinned.sort_unstable_by_key(|(partition, _)| *partition);
         outcome.missing_seeds.sort_unstable();
+        outcome.hops.sort_unstable_by_key(|stats| stats.hop);
         outcome.edges_followed = edges_followed(&outcome.hops);
         let accounting = self.account(&ledger, end);
         let limit = self.plan.parameters.limit;

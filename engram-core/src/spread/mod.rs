@@ -4,7 +4,8 @@
 //! the graph as arrays. [`Participant`] and [`Coordinator`] are
 //! the `exact` protocol as pure steps (ADR 0005): the node feeds them frames and reports, in any
 //! order and any number of times, and carries what they emit. Integers only, every rounding is
-//! floor, sums commute: both give the same bits on every layout. All of them, and the `async` and
+//! floor, sums commute: both give the same bits on every layout, and so do the rounds of `sparse`,
+//! which involve only the nodes that activation reaches. All of them, and the `async` and
 //! directed spreads, take the rules from `rules.rs`; docs/internals/protocols/spread.md describes them.
 //!
 //! Nothing here does I/O except through [`Adjacency`], which the caller pins to one state of its
@@ -16,6 +17,7 @@ mod crew;
 mod directed;
 mod engine;
 mod ledger;
+mod local;
 mod outcome;
 mod parameters;
 mod participant;
@@ -29,6 +31,7 @@ mod rules;
 mod scanner;
 mod scratch;
 mod seen;
+mod sparse;
 mod split;
 mod wire;
 mod workbench;
@@ -54,6 +57,10 @@ pub use ranking::Rank;
 pub use reference::{Activation, SpreadError, activate, run, spread};
 pub use refractory::{Claim, Firings};
 pub use scanner::{Scan, ScannedEdge, ScannedPiece};
+#[doc(hidden)]
+pub use sparse::{
+    Next, Round, RoundCoordinator, RoundError, RoundParticipant, RoundReply, RoundRules,
+};
 pub use wire::{
     Arrival, Best, Control, Frame, ParticipantPlan, PartitionPlan, QueryId, Report, ReportEnd,
     Section, Seed, SpreadMode, SpreadStart, TraceEntry, WireError,

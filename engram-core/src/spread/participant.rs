@@ -21,19 +21,14 @@ use super::board::{BoardError, Outgoing};
 use super::crew::{Alone, Crew};
 use super::engine::Sent;
 use super::ledger::{ByRemaining, Cell, Cells, book, book_remaining};
-use super::outcome::{HopStats, Top, add_hops};
+use super::local::{Local, QUICK_MAX, is_quick, report};
+use super::outcome::{HopStats, add_hops};
 use super::plan::{Place, PlanError, SlotTable};
-use super::reference::missing;
 use super::seen::Seen;
 use super::wire::{Arrival, Control, Frame, Report, ReportEnd, Section, SpreadMode, SpreadStart};
-use super::workbench::Workbench;
 use crate::limits;
 use crate::planted;
-use crate::types::{MemoryHash, MemoryId, NodeId, PartitionId};
-
-/// Arrivals that a quick step takes in, and memories and edges that it looks at in a hop: some ten
-/// microseconds.
-const QUICK_MAX: u64 = if cfg!(test) { 8 } else { 4_096 };
+use crate::types::{NodeId, PartitionId};
 
 /// One node's partitions in one attempt of one query.
 pub struct Participant<A> {
@@ -59,19 +54,6 @@ pub struct Participant<A> {
     sent: Cells,
     consumed: Cells,
     rounding: ByRemaining,
-}
-
-struct Local<A> {
-    partition: PartitionId,
-    adjacency: A,
-    bench: Workbench,
-}
-
-/// What a report answers.
-#[derive(Default)]
-struct Named {
-    activated: Vec<(MemoryHash, u64)>,
-    names: Vec<(MemoryHash, MemoryId)>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -170,11 +152,7 @@ impl<A: Adjacency> Participant<A> {
         if start.mode != SpreadMode::Exact {
             return Err(PlanError::WrongMode);
         }
-        let local = |(partition, adjacency)| Local {
-            partition,
-            bench: Workbench::new(&adjacency, &start.parameters),
-            adjacency,
-        };
+        let local = |(partition, adjacency)| Local::new(partition, adjacency, &start.parameters);
         let partitions = ordered.into_iter().map(local).collect();
         Ok(Self {
             start,
@@ -248,21 +226,12 @@ impl<A: Adjacency> Participant<A> {
         }
         let mut arrivals: Vec<Vec<Arrival>> = self.partitions.iter().map(|_| Vec::new()).collect();
         for seed in &self.start.seeds {
-            let Place::At { partition, .. } = self.slots.place(seed.slot) else {
-                continue;
-            };
-            let cell = Cell {
-                from: None,
-                to: self.partitions[partition].partition,
-                remaining: self.start.parameters.hops,
-            };
-            book(&mut self.consumed, cell, u128::from(seed.amount));
-            let arrival = Arrival {
-                target: seed.memory,
-                amount: seed.amount,
-                best: None,
-            };
-            arrivals[partition].push(arrival);
+            if let Place::At { partition, .. } = self.slots.place(seed.slot) {
+                arrivals[partition].push(seed.arrival());
+            }
+        }
+        for (local, seeds) in self.partitions.iter_mut().zip(&arrivals) {
+            local.note_seeds(seeds, &self.start.parameters, &mut self.consumed);
         }
         self.guarded(|this| {
             this.take_in(arrivals);
@@ -505,16 +474,9 @@ impl<A: Adjacency> Participant<A> {
         }
     }
 
-    /// Whether a hop takes no more than a moment.
-    fn is_quick(&self, hop: u32) -> bool {
-        let ahead = |local: &Local<A>| local.bench.ahead(&self.start.parameters, hop);
-        let ahead: Option<u64> = self.partitions.iter().map(ahead).sum();
-        ahead.is_some_and(|ahead| ahead <= QUICK_MAX)
-    }
-
     /// One hop at all partitions of this node; then frames for the next one, or the end.
     fn process(&mut self, hop: u32, step: &mut Step) -> Result<(), ParticipantError<A::Error>> {
-        if self.pace == Pace::Quick && !self.is_quick(hop) {
+        if self.pace == Pace::Quick && !is_quick(&self.partitions, &self.start.parameters, hop) {
             self.phase = Phase::Held(Rest::Hop(hop));
             return Ok(());
         }
@@ -623,13 +585,22 @@ impl<A: Adjacency> Participant<A> {
         end: ReportEnd,
         step: &mut Step,
     ) -> Result<(), ParticipantError<A::Error>> {
-        let named = self.named().map_err(ParticipantError::Adjacency)?;
-        let Some(named) = named else {
+        let who = (self.start.query, self.start.attempt, self.node());
+        let report = report(&mut self.partitions, &self.start.parameters, who, self.pace);
+        let Some(report) = report.map_err(ParticipantError::Adjacency)? else {
             self.phase = Phase::Held(Rest::Report(end));
             return Ok(());
         };
-        let report = self.report(end, named);
-        step.report = Some(report.map_err(ParticipantError::Adjacency)?);
+        self.lamport = self.lamport.saturating_add(1);
+        step.report = Some(Report {
+            lamport: self.lamport,
+            end,
+            hops: std::mem::take(&mut self.hops),
+            sent: std::mem::take(&mut self.sent),
+            consumed: std::mem::take(&mut self.consumed),
+            rounding: std::mem::take(&mut self.rounding),
+            ..report
+        });
         self.phase = Phase::Done;
         self.inbox.clear();
         if !self.excluded.is_empty() {
@@ -637,93 +608,5 @@ impl<A: Adjacency> Participant<A> {
             self.emit_nothing_more(step);
         }
         Ok(())
-    }
-
-    /// The most activated, with their ids; `None` when a quick step cannot tell them.
-    fn named(&self) -> Result<Option<Named>, A::Error> {
-        // Paths, and seeds that no hop has looked at, have to be read.
-        let is_plain =
-            !self.start.parameters.explain && self.start.seeds.iter().all(|seed| seed.amount > 0);
-        if self.pace == Pace::Quick && !is_plain {
-            return Ok(None);
-        }
-        // One more than is answered: it tells how certain the last place is.
-        let limit = self.start.parameters.limit.saturating_add(1);
-        let mut top = Top::new(limit);
-        for (index, local) in self.partitions.iter().enumerate() {
-            for (memory, total) in local.bench.top(limit) {
-                top.offer(total, (memory, index));
-            }
-        }
-        let activated: Vec<((MemoryHash, usize), u64)> = top.finish().collect();
-        let mut named = Named::default();
-        for (index, local) in self.partitions.iter().enumerate() {
-            let here = activated.iter().filter(|((_, at), _)| *at == index);
-            let memories: Vec<MemoryHash> = here.map(|((memory, _), _)| *memory).collect();
-            let Some(ids) = self.ids(&local.adjacency, &memories)? else {
-                return Ok(None);
-            };
-            named.names.extend(memories.into_iter().zip(ids));
-        }
-        let activated = activated.into_iter();
-        named.activated = activated
-            .map(|((memory, _), total)| (memory, total))
-            .collect();
-        Ok(Some(named))
-    }
-
-    /// `None` when a quick step cannot tell them.
-    fn ids(
-        &self,
-        adjacency: &A,
-        memories: &[MemoryHash],
-    ) -> Result<Option<Vec<MemoryId>>, A::Error> {
-        let at_hand = adjacency.ids_at_hand(memories);
-        if at_hand.is_some() || self.pace == Pace::Quick {
-            return Ok(at_hand);
-        }
-        let ids = memories.iter().map(|memory| adjacency.id(*memory));
-        ids.collect::<Result<_, _>>().map(Some)
-    }
-
-    fn report(&mut self, end: ReportEnd, named: Named) -> Result<Report, A::Error> {
-        self.lamport = self.lamport.saturating_add(1);
-        let mut report = Report {
-            query: self.start.query,
-            attempt: self.start.attempt,
-            source: self.node(),
-            lamport: self.lamport,
-            end,
-            hops: std::mem::take(&mut self.hops),
-            pinned: Vec::new(),
-            activated: named.activated,
-            activated_total: 0,
-            missing_seeds: Vec::new(),
-            sent: std::mem::take(&mut self.sent),
-            consumed: std::mem::take(&mut self.consumed),
-            rounding: std::mem::take(&mut self.rounding),
-            trace: Vec::new(),
-            names: named.names,
-        };
-        for (index, local) in self.partitions.iter_mut().enumerate() {
-            report
-                .pinned
-                .push((local.partition, local.adjacency.pinned()));
-            report.activated_total += local.bench.activated();
-            let trace = local.bench.take_trace();
-            let traced: BTreeSet<_> = trace.iter().map(|entry| entry.memory).collect();
-            for memory in traced {
-                report.names.push((memory, local.adjacency.id(memory)?));
-            }
-            let seeds = self.start.seeds.iter().filter(|seed| {
-                let place = self.slots.place(seed.slot);
-                matches!(place, Place::At { partition, .. } if partition == index)
-            });
-            report
-                .missing_seeds
-                .extend(missing(&local.adjacency, seeds.map(|seed| seed.memory))?);
-            report.trace.extend(trace);
-        }
-        Ok(report)
     }
 }

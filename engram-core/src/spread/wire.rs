@@ -43,6 +43,16 @@ pub struct Seed {
     pub amount: u64,
 }
 
+impl Seed {
+    pub(super) fn arrival(&self) -> Arrival {
+        Arrival {
+            target: self.memory,
+            amount: self.amount,
+            best: None,
+        }
+    }
+}
+
 /// How a spread runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SpreadMode {
@@ -277,7 +287,7 @@ pub(super) fn decode<T: DeserializeOwned>(
     }
 }
 
-fn check_relation(relation: &Relation) -> Result<(), String> {
+pub(super) fn check_relation(relation: &Relation) -> Result<(), String> {
     Relation::new(relation.as_str())
         .map(|_| ())
         .ok_or_else(|| "a relation is too long or empty".into())
@@ -341,7 +351,7 @@ impl Frame {
 }
 
 impl Report {
-    fn check_form(&self) -> Result<(), String> {
+    pub(super) fn check_form(&self) -> Result<(), String> {
         let bests = self.trace.iter().filter_map(|entry| entry.best.as_ref());
         bests
             .map(|best| &best.relation)

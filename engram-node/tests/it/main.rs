@@ -33,6 +33,7 @@ mod purge;
 mod reembed;
 mod repair;
 mod rig;
+mod rounds;
 mod shell;
 mod sync;
 mod text;

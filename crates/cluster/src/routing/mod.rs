@@ -188,6 +188,16 @@ impl Router {
         since.is_some_and(|since| now.saturating_sub(since) < SILENCE_KEPT)
     }
 
+    /// The node has just not answered: for a while, others are asked first, also where it was known to lead.
+    #[doc(hidden)]
+    pub fn avoid(&self, node: NodeId) {
+        self.note_silent(node);
+        self.inner
+            .leaders
+            .lock()
+            .retain(|_, leader| *leader != node);
+    }
+
     fn note_silent(&self, node: NodeId) {
         let now = self.seams().clock.monotonic();
         self.inner.silent.lock().insert(node, now);

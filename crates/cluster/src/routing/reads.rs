@@ -188,6 +188,14 @@ impl Router {
         nodes
     }
 
+    /// The node that a read of the partition would ask first, unless all have just not answered.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn nearest(&self, place: PartitionRecord) -> Option<NodeId> {
+        let first = self.nearest_first(place).first().copied();
+        first.filter(|node| !self.is_silent(*node))
+    }
+
     /// One attempt at one node.
     ///
     /// # Errors

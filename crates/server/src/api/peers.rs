@@ -5,6 +5,7 @@ use engram_cluster::staging::TablesService;
 use engram_proto::peer::forward_server::ForwardServer;
 use engram_proto::peer::node_disk_server::NodeDiskServer;
 use engram_proto::peer::overlay_server::OverlayServer;
+use engram_proto::peer::spread_rounds_server::SpreadRoundsServer;
 use engram_proto::peer::spread_server::SpreadServer;
 use tonic::service::Routes;
 
@@ -26,6 +27,9 @@ pub fn peer_services(routes: Routes, services: &Services) -> Routes {
     let spread = SpreadServer::new(SpreadService::new(services.inner.spreads.clone()))
         .max_decoding_message_size(SPREAD_MESSAGE_BYTES_MAX)
         .max_encoding_message_size(SPREAD_MESSAGE_BYTES_MAX);
+    let rounds = SpreadRoundsServer::new(services.inner.spreads.rounds().clone())
+        .max_decoding_message_size(SPREAD_MESSAGE_BYTES_MAX)
+        .max_encoding_message_size(SPREAD_MESSAGE_BYTES_MAX);
     let tables = TablesService::server(services.inner.staging.clone(), services.inner.pace.clone());
     let disk = NodeDiskServer::new(NodeDiskService(services.reclaimer().clone()));
     routes
@@ -34,4 +38,5 @@ pub fn peer_services(routes: Routes, services: &Services) -> Routes {
         .add_service(tables)
         .add_service(overlay)
         .add_service(spread)
+        .add_service(rounds)
 }

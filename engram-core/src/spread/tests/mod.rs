@@ -10,4 +10,5 @@ mod naive;
 mod partial;
 mod protocol;
 mod push;
+mod sparse;
 mod truth;

@@ -44,7 +44,7 @@ pub fn graphs(ended: &Ended<'_>, read: &Record) -> Option<Vec<Graph>> {
     let mut judged: BTreeMap<&EdgeName, Vec<(Contribution<'_>, Seen)>> = BTreeMap::new();
     for ((_, edge), story) in &stories {
         let evidence = audited.get(*edge).copied().unwrap_or(0);
-        let changes = judge_edge(story, (read, at), evidence)?;
+        let changes = judge_edge((edge, story), (read, at), evidence)?;
         unsure += changes
             .iter()
             .filter(|(_, seen)| *seen == Seen::Perhaps)
@@ -88,7 +88,7 @@ fn audited<'a>(ended: &Ended<'a>, space: &str) -> BTreeMap<&'a EdgeName, u64> {
 }
 
 fn judge_edge<'a>(
-    story: &EdgeStory<'a>,
+    (edge, story): (&EdgeName, &EdgeStory<'a>),
     (read, at): (&Record, &Positions),
     evidence: u64,
 ) -> Option<Vec<(Contribution<'a>, Seen)>> {
@@ -104,6 +104,8 @@ fn judge_edge<'a>(
                     // The answer to a repetition: what it repeats was applied at an earlier sequence.
                     Some(_) if may_be_repeated(record) => Seen::Perhaps,
                     Some(_) => Seen::No,
+                    // Its partition was not reached. If it should have been, the oracle says so.
+                    None if lacks_nothing(read) && !activates(read, &edge.from) => Seen::No,
                     None if lacks_nothing(read) => return None,
                     None if record.is_before(read) => Seen::Yes,
                     None => Seen::Perhaps,
@@ -120,6 +122,10 @@ fn judge_edge<'a>(
 
 fn lacks_nothing(read: &Record) -> bool {
     matches!(read.answer(), Some(Answer::Spread { complete: true, .. }))
+}
+
+fn activates(read: &Record, memory: &str) -> bool {
+    matches!(read.answer(), Some(Answer::Spread { activated, .. }) if activated.iter().any(|(id, _)| id == memory))
 }
 
 fn may_be_repeated(record: &Record) -> bool {

@@ -18,8 +18,8 @@ use engram_cluster::seams::BoxFuture;
 use engram_cluster::telemetry;
 use engram_core::limits::ACTIVATED_MAX;
 use engram_core::spread::{
-    Claim, Finished, HopStats, ParticipantPlan, PartitionPlan, QueryId, ReportEnd, SpreadPlan,
-    SpreadStart,
+    Claim, Finished, HopStats, ParticipantPlan, PartitionPlan, QueryId, ReportEnd, SpreadMode,
+    SpreadPlan, SpreadStart,
 };
 use engram_core::types::NodeId;
 use engram_core::walk::WalkDirection;
@@ -46,6 +46,7 @@ use super::part::Told;
 use super::part::Views;
 use super::refractory::claim_of;
 use super::registry::{Heard, Listening};
+use super::sparse;
 use crate::api::history::HistoryFailure;
 
 /// Share of the time left that one attempt may take while it is not the last; and the share that
@@ -100,6 +101,25 @@ struct Asked {
 impl Asked {
     fn reading(&self) -> Reading<'_> {
         Reading::new(&self.space, &self.freshness, self.deadline)
+    }
+
+    fn plan(
+        &self,
+        (coordinator, attempt): (NodeId, u32),
+        (participants, unreachable): (Vec<ParticipantPlan>, Vec<PartitionPlan>),
+    ) -> SpreadPlan {
+        SpreadPlan {
+            query: self.id,
+            attempt,
+            coordinator,
+            participants,
+            unreachable,
+            mode: self.query.mode,
+            parameters: self.query.parameters.clone(),
+            filter: self.query.filter.clone(),
+            now_millis: self.now_millis,
+            seeds: self.query.seeds.clone(),
+        }
     }
 }
 
@@ -346,7 +366,20 @@ impl Services {
         listening: &mut Listening,
         events: &mut Events,
     ) -> Result<(Finished, u32), Failure> {
-        let seams = self.router().seams();
+        let (router, seams) = (self.router(), self.router().seams());
+        if asked.query.mode == SpreadMode::Exact
+            && let Some(layout) = sparse::layout(router, &asked.space)
+        {
+            let (plan, reading) = (
+                asked.plan((router.local(), ONLY_ATTEMPT), layout),
+                asked.reading(),
+            );
+            match Box::pin(self.spread_in_rounds(plan, &reading)).await {
+                Ok(Some(finished)) => return Ok((finished, ONLY_ATTEMPT)),
+                Ok(None) => {}
+                Err(cause) => tracing::debug!(cause, "a spread cannot go on in rounds"),
+            }
+        }
         let mut pauses = Pauses::default();
         let mut number = 0;
         loop {
@@ -404,18 +437,8 @@ impl Services {
             .route(&reading, allows_loss)
             .await
             .map_err(Lost::Final)?;
-        let plan = SpreadPlan {
-            query: asked.id,
-            attempt: attempt.number,
-            coordinator: self.router().local(),
-            participants: route.participants.clone(),
-            unreachable: route.unreachable.clone(),
-            mode: asked.query.mode,
-            parameters: asked.query.parameters.clone(),
-            filter: asked.query.filter.clone(),
-            now_millis: asked.now_millis,
-            seeds: asked.query.seeds.clone(),
-        };
+        let layout = (route.participants.clone(), route.unreachable.clone());
+        let plan = asked.plan((self.router().local(), attempt.number), layout);
         let mut lead = Lead::new(plan, self.inner.spreads.clone())
             .map_err(|error| Lost::Final(Failure::Internal(error.to_string())))?;
         // Who works alone is not lost, only slow: another attempt would take as long.

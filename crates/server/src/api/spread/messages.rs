@@ -12,7 +12,7 @@ use engram_core::types::{EdgeContext, NodeId, PartitionId};
 use engram_proto::peer::spread_client::SpreadClient;
 use engram_proto::peer::spread_server::Spread;
 use engram_proto::peer::{
-    SpreadAnswer, SpreadFrameMessage, SpreadReportMessage, SpreadStartMessage,
+    SpreadAnswer, SpreadFrameMessage, SpreadPosition, SpreadReportMessage, SpreadStartMessage,
 };
 use prost::Message as _;
 use tonic::{Request, Response, Status};
@@ -52,9 +52,12 @@ impl Messenger {
         self.attempt_wait + Duration::from_millis(bytes as u64 / ATTEMPT_BYTES_PER_MILLI)
     }
 
+    pub(super) fn channel(&self, node: NodeId) -> Result<PeerChannel, String> {
+        Ok(self.links.channel(node).ok_or("its address is not known")?)
+    }
+
     fn client(&self, node: NodeId) -> Result<SpreadClient<PeerChannel>, String> {
-        let channel = self.links.channel(node).ok_or("its address is not known")?;
-        Ok(SpreadClient::new(channel)
+        Ok(SpreadClient::new(self.channel(node)?)
             .max_decoding_message_size(SPREAD_MESSAGE_BYTES_MAX)
             .max_encoding_message_size(SPREAD_MESSAGE_BYTES_MAX))
     }
@@ -70,17 +73,10 @@ impl Messenger {
         positions: &Views,
         wait: Duration,
     ) -> Result<(), String> {
-        let position = |(partition, position): (&PartitionId, &EdgeContext)| {
-            let position = Some(position.into());
-            engram_proto::peer::SpreadPosition {
-                partition: partition.0,
-                position,
-            }
-        };
         let message = SpreadStartMessage {
             start: start.encode().into(),
             wait_millis: wait.as_millis() as u64,
-            positions: positions.positions.iter().map(position).collect(),
+            positions: positions_to_wire(&positions.positions),
             as_of_millis: positions.as_of_millis,
         };
         let mut client = self.client(node)?;
@@ -163,6 +159,27 @@ impl Messenger {
     }
 }
 
+pub(super) fn positions_to_wire(
+    positions: &HashMap<PartitionId, EdgeContext>,
+) -> Vec<SpreadPosition> {
+    let position = |(partition, position): (&PartitionId, &EdgeContext)| SpreadPosition {
+        partition: partition.0,
+        position: Some(position.into()),
+    };
+    positions.iter().map(position).collect()
+}
+
+pub(super) fn positions_of(
+    positions: Vec<SpreadPosition>,
+) -> Result<HashMap<PartitionId, EdgeContext>, Status> {
+    let position = |it: SpreadPosition| {
+        let context = EdgeContext::try_from(it.position.unwrap_or_default());
+        let context = context.map_err(|error| Status::invalid_argument(error.to_string()))?;
+        Ok((PartitionId(it.partition), context))
+    };
+    positions.into_iter().map(position).collect()
+}
+
 fn taken<E: std::fmt::Display>(
     answer: Result<Result<Response<SpreadAnswer>, Status>, E>,
 ) -> Result<(), String> {
@@ -204,12 +221,7 @@ impl Spread for SpreadService {
         let message = request.into_inner();
         let invalid = |error: String| Status::invalid_argument(error);
         let start = SpreadStart::decode(&message.start).map_err(|e| invalid(e.to_string()))?;
-        let mut positions = HashMap::new();
-        for position in message.positions {
-            let context = position.position.unwrap_or_default();
-            let context = EdgeContext::try_from(context).map_err(|e| invalid(e.to_string()))?;
-            positions.insert(PartitionId(position.partition), context);
-        }
+        let positions = positions_of(message.positions)?;
         let wait = Duration::from_millis(message.wait_millis).min(WAIT_MAX);
         let as_of_millis = message.as_of_millis;
         answer(self.registry.start(

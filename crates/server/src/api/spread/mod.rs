@@ -2,7 +2,8 @@
 //! query with a [`lead`] of its mode, [`hybrid`] begins it at the nearest of a vector, [`registry`]
 //! holds this node's [`part`] in the queries that run, [`messages`] is what nodes send, [`answer`] what
 //! the client gets, [`reinforce`] what the query leaves behind if it is asked to. [`directed`] runs
-//! the spreads that follow associations backwards, without participants.
+//! the spreads that follow associations backwards, without participants. A small spread runs in [`rounds`],
+//! which [`sparse`] coordinates, and involves only the nodes that it reaches.
 //!
 //! The rules are engram-core's step machines; here are only transport, deadlines and attempts.
 //! What must hold: everything kept for a query ends when its coordinator says so, which it does
@@ -21,6 +22,8 @@ mod part;
 mod refractory;
 mod registry;
 mod reinforce;
+mod rounds;
+mod sparse;
 #[cfg(test)]
 mod tests;
 

@@ -9,7 +9,8 @@ use engram_core::filter::Filter;
 use engram_core::partition::{EdgeAges, PartitionAdjacency, ReadError};
 use engram_core::spread::{
     Control, Crew, Frame, HopStats, Pace, Participant, ParticipantError, PlanError, Push,
-    PushReport, PushStep, Pusher, PusherError, QueryId, Report, SpreadMode, SpreadStart, Step,
+    PushReport, PushStep, Pusher, PusherError, QueryId, Report, SpreadMode, SpreadParameters,
+    SpreadStart, Step,
 };
 use engram_core::types::{EdgeContext, NodeId, PartitionId};
 use engram_proto::peer::spread_frame_message::Content as WordContent;
@@ -142,6 +143,52 @@ pub struct Views {
     pub as_of_millis: Option<u64>,
 }
 
+impl Views {
+    /// These partitions as a query with these parameters, filter and time reads them, until it is `called_off`.
+    ///
+    /// # Errors
+    /// Why one cannot be read here.
+    pub fn pin(
+        &self,
+        here: &Here,
+        ids: impl Iterator<Item = PartitionId>,
+        (parameters, filter, now_millis): (&SpreadParameters, &str, u64),
+        called_off: &Arc<AtomicBool>,
+    ) -> Result<Vec<(PartitionId, PartitionAdjacency)>, String> {
+        let filter = (!filter.is_empty()).then(|| Filter::parse(filter));
+        let filter = filter.transpose().map_err(|error| error.to_string())?;
+        let mut partitions = Vec::new();
+        for id in ids {
+            let (replica, position) = (here.partition(id), self.positions.get(&id));
+            let replica = replica.ok_or_else(|| format!("no replica of partition {id}"))?;
+            if position.is_some_and(|position| !here.covers(&replica, position)) {
+                return Err(format!(
+                    "the replica of partition {id} fell back behind the requested position"
+                ));
+            }
+            let replica = match self.as_of_millis.zip(position) {
+                // Finding the replica has derived the state.
+                Some((millis, at)) => (replica.kept_as_of(at.sequence, millis))
+                    .ok_or_else(|| format!("the past state of partition {id} was evicted"))?,
+                None => replica,
+            };
+            let ages = EdgeAges {
+                now_millis,
+                decay: parameters.edge_decay,
+            };
+            here.hide_expired(&replica);
+            let adjacency = replica.adjacency(filter.clone(), parameters.relations.clone(), ages);
+            here.want_arrays(&replica);
+            partitions.push((id, adjacency.until(Arc::clone(called_off))));
+            if replica.is_retired() {
+                // Its records may have been replaced before they were pinned.
+                return Err(format!("the replica of partition {id} was removed"));
+            }
+        }
+        Ok(partitions)
+    }
+}
+
 /// This node's part in one attempt of one query.
 pub enum Part {
     Exact(Box<Participant<PartitionAdjacency>>),
@@ -156,54 +203,19 @@ impl Part {
     pub fn new(
         here: &Here,
         start: SpreadStart,
-        Views {
-            positions,
-            as_of_millis,
-        }: &Views,
+        views: &Views,
         crew: Arc<dyn Crew + Send>,
         called_off: &Arc<AtomicBool>,
     ) -> Result<Self, String> {
         let node = here.node();
-        let filter = (!start.filter.is_empty()).then(|| Filter::parse(&start.filter));
-        let filter = filter.transpose().map_err(|error| error.to_string())?;
+        let rules = (&start.parameters, start.filter.as_str(), start.now_millis);
         let own = start
             .participants
             .iter()
             .find(|participant| participant.node == node);
         let own = own.ok_or_else(|| format!("node {node} is not among the participants"))?;
-        let mut partitions = Vec::new();
-        for plan in &own.partitions {
-            let id = plan.partition;
-            let replica = here.partition(id);
-            let replica = replica.ok_or_else(|| format!("no replica of partition {id}"))?;
-            if positions
-                .get(&id)
-                .is_some_and(|position| !here.covers(&replica, position))
-            {
-                return Err(format!(
-                    "the replica of partition {id} fell back behind the requested position"
-                ));
-            }
-            let replica = match as_of_millis.zip(positions.get(&id)) {
-                // Finding the replica has derived the state.
-                Some((millis, at)) => (replica.kept_as_of(at.sequence, millis))
-                    .ok_or_else(|| format!("the past state of partition {id} was evicted"))?,
-                None => replica,
-            };
-            let relations = start.parameters.relations.clone();
-            let ages = EdgeAges {
-                now_millis: start.now_millis,
-                decay: start.parameters.edge_decay,
-            };
-            here.hide_expired(&replica);
-            let adjacency = replica.adjacency(filter.clone(), relations, ages);
-            here.want_arrays(&replica);
-            partitions.push((id, adjacency.until(Arc::clone(called_off))));
-            if replica.is_retired() {
-                // Its records may have been replaced before they were pinned.
-                return Err(format!("the replica of partition {id} was removed"));
-            }
-        }
+        let ids = own.partitions.iter().map(|plan| plan.partition);
+        let partitions = views.pin(here, ids, rules, called_off)?;
         let unfit = |error: PlanError| error.to_string();
         Ok(match start.mode {
             SpreadMode::Exact => {

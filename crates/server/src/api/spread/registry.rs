@@ -23,9 +23,10 @@ use super::inbox::{AMOUNTS_MAX, Inbox, Slot, inbox};
 use super::messages::Messenger;
 use super::part::Views;
 use super::part::{Doing, Part, Told, Trouble, Word};
+use super::rounds::Rounds;
 
-/// Queries in which a node takes part at once.
-const PARTICIPANTS_MAX: usize = 128;
+/// Queries in which a node takes part at once with frames, and as many in rounds.
+pub(super) const PARTICIPANTS_MAX: usize = 128;
 /// Queries that a node coordinates at once.
 const COORDINATORS_MAX: usize = 256;
 /// Queries whose words came before their start, words of one of them, and how long they wait.
@@ -54,6 +55,7 @@ struct Inner {
     messenger: Messenger,
     /// Cores for the hops.
     hands: Arc<Hands>,
+    rounds: Rounds,
     state: Mutex<State>,
 }
 
@@ -122,14 +124,14 @@ pub enum Heard {
 
 /// What one participant has sent.
 #[derive(Default)]
-struct Traffic {
-    bytes: u64,
-    messages: u64,
-    steps: u64,
+pub(super) struct Traffic {
+    pub bytes: u64,
+    pub messages: u64,
+    pub steps: u64,
 }
 
 impl Traffic {
-    fn record(&self) {
+    pub fn record(&self) {
         metrics::histogram!("engram_spread_sent_bytes").record(self.bytes as f64);
         metrics::histogram!("engram_spread_sent_messages").record(self.messages as f64);
         metrics::histogram!("engram_spread_steps").record(self.steps as f64);
@@ -180,11 +182,13 @@ impl Registry {
     pub fn new(router: Router, links: Arc<dyn Links>, attempt_wait: Duration) -> Self {
         let cores = router.seams().tasks.cores();
         let messenger = Messenger::new(router.seams().clone(), links, attempt_wait);
+        let hands = Arc::new(Hands::new(cores));
         Self {
             inner: Arc::new(Inner {
+                rounds: Rounds::new(router.clone(), Arc::clone(&hands)),
                 router,
                 messenger,
-                hands: Arc::new(Hands::new(cores)),
+                hands,
                 state: Mutex::default(),
             }),
         }
@@ -197,6 +201,10 @@ impl Registry {
     /// Spawns a task that stays in the current trace.
     fn spawn_for_call(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
         self.seams().spawn(name, telemetry::carry(task));
+    }
+
+    pub(crate) fn rounds(&self) -> &Rounds {
+        &self.inner.rounds
     }
 
     pub(super) fn messenger(&self) -> &Messenger {

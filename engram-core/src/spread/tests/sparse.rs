@@ -1,0 +1,113 @@
+//! The rounds give the oracle's bits, and involve only the nodes that activation reaches.
+
+use std::collections::BTreeMap;
+
+use proptest::prelude::*;
+use proptest::strategy::ValueTree;
+use proptest::test_runner::TestRunner;
+
+use super::super::{
+    Alone, Finished, Next, Pace, Round, RoundCoordinator, RoundParticipant, RoundReply, SpreadPlan,
+};
+use super::cluster::{Arrays, Bug, layout, plan};
+use super::graph::{Graph, graphs, parameters, seeds};
+use super::layouts::oracle;
+
+/// The answer, unless the spread was left to the dense protocol, and the requests that it took.
+fn run(graph: &Graph, plan: &SpreadPlan, arrays: Arrays) -> Option<(Finished, usize)> {
+    let mut coordinator = RoundCoordinator::new(plan.clone()).expect("a plan");
+    let places = plan.participants.iter().flat_map(|it| &it.partitions);
+    let slots = BTreeMap::from_iter(places.map(|it| (it.partition, it.slots)));
+    let (mut next, mut nodes, mut requests) = (coordinator.begin(), BTreeMap::new(), 0);
+    loop {
+        let rounds = match next {
+            Next::Ask(rounds) => rounds,
+            Next::Finished(finished) => {
+                assert!(nodes.is_empty(), "a node holds the query after its end");
+                return Some((*finished, requests));
+            }
+            Next::Dense => return None,
+        };
+        requests += rounds.len();
+        let replies = rounds.into_iter().map(|(node, round)| {
+            let round = Round::decode(&round.encode()).expect("a round");
+            let mut part = nodes.remove(&node).unwrap_or_else(|| {
+                assert!(!round.arrivals.is_empty(), "a node joins for nothing");
+                let rules = round.rules.clone().expect("a first round");
+                RoundParticipant::new(round.query, node, rules.parameters)
+            });
+            for partition in part.lacking(&round) {
+                part.add(partition, arrays.of(graph, slots[&partition]));
+            }
+            part.begin(round).expect("it fits");
+            let mut reply = |pace| part.reply(pace, &Alone).expect("processed");
+            let reply = reply(Pace::Quick).or_else(|| reply(Pace::Whole));
+            let reply = RoundReply::decode(&reply.expect("a reply").encode()).expect("a reply");
+            nodes.extend((!reply.is_last()).then_some((node, part)));
+            reply
+        });
+        next = coordinator.on_replies(replies.collect()).expect("they fit");
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(1_000))]
+
+    #[test]
+    fn rounds_give_the_same_bits_with_one_request_per_hop_and_node_reached(
+        graph in graphs(), rules in parameters(), seeds in seeds(), aged in any::<Option<u64>>(),
+    ) {
+        let (end, outcome) = oracle(&graph, &rules, &seeds);
+        for (partitions, nodes) in [(1, 1), (2, 2), (3, 1), (8, 3), (16, 16), (64, 64)] {
+            let plan = plan(layout(partitions, nodes), rules.clone(), &seeds);
+            let arrays = aged.map_or(Arrays::None, Arrays::Aged);
+            if let Some((finished, requests)) = run(&graph, &plan, arrays) {
+                prop_assert_eq!((finished.end, &finished.outcome), (end, &outcome));
+                let reached = finished.pinned.len().min(nodes as usize);
+                prop_assert!(requests <= (outcome.hops.len() + 1) * reached);
+            }
+        }
+    }
+}
+
+#[test]
+fn most_small_spreads_take_rounds_and_account_as_the_dense_protocol_does() {
+    let (mut runner, mut in_rounds) = (TestRunner::deterministic(), 0);
+    for schedule in 0..200 {
+        let query = (graphs(), parameters(), seeds()).new_tree(&mut runner);
+        let (graph, rules, seeds) = query.expect("a query").current();
+        let plan = plan(layout(8, 3), rules, &seeds);
+        let Some((sparse, _)) = run(&graph, &plan, Arrays::None) else {
+            continue;
+        };
+        in_rounds += 1;
+        let dense = super::cluster::run(&graph, plan, schedule, Bug::None);
+        if dense.end == super::super::ReportEnd::Complete {
+            assert_eq!(
+                (sparse.accounting, sparse.ranking),
+                (dense.accounting, dense.ranking)
+            );
+        }
+    }
+    assert!((100..200).contains(&in_rounds), "{in_rounds}");
+}
+
+#[test]
+fn a_partition_that_nobody_serves_matters_only_if_it_is_reached() {
+    let (mut runner, mut unaffected) = (TestRunner::deterministic(), 0);
+    for _ in 0..200 {
+        let query = (graphs(), parameters(), seeds()).new_tree(&mut runner);
+        let (graph, rules, seeds) = query.expect("a query").current();
+        let mut plan = plan(layout(8, 8), rules.clone(), &seeds);
+        plan.unreachable = plan.participants.remove(3).partitions;
+        if let Some((finished, _)) = run(&graph, &plan, Arrays::None) {
+            unaffected += 1;
+            assert!(finished.excluded.is_empty());
+            assert_eq!(
+                (finished.end, finished.outcome),
+                oracle(&graph, &rules, &seeds)
+            );
+        }
+    }
+    assert!((1..200).contains(&unaffected), "{unaffected}");
+}
