@@ -29,7 +29,8 @@ def load(directory: Path, memories: Path, embeddings: Path) -> None:
             ]
             preparing += time.process_time() - began
             for name in rows[0]["properties"] if start == 0 else ():
-                kind = qdrant.PayloadSchemaType.Integer
+                # No query here has a filter, and links for filters would double the time.
+                kind = qdrant.IntegerIndexParams(enable_hnsw=False)
                 shard.update(qdrant.UpdateOperation.create_field_index(name, kind))
             shard.update(qdrant.UpdateOperation.upsert_points(points))
     shard.optimize()

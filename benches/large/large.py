@@ -3,6 +3,7 @@
 import argparse
 import json
 import os
+import shutil
 import statistics
 import subprocess
 import sys
@@ -170,13 +171,21 @@ def measure_starts(server: Server, workload: Workload) -> None:
     report("`get --local`, s", f"{statistics.median(seconds(run) for _ in range(5)):.2f}")
 
 
+def load_peer(shard: Path, files: list[Path]) -> int:
+    """Its processor time, without a limit. A shard that an earlier run has kept is used again."""
+    noted = shard.with_suffix(".seconds")
+    if not noted.exists():
+        command = [*WORKER, "load", str(shard), *map(str, files[:2])]
+        noted.write_bytes(subprocess.check_output(command))
+    return round(float(noted.read_text()))
+
+
 def measure_load(
     server: Server, workload: Workload, shard: Path, options: Any, before: Sequence[str]
 ) -> None:
-    files, theirs = write_files(workload, server.scratch), []
-    if not options.no_peer:
-        command = [*before, *WORKER, "load", str(shard), *map(str, files[:2])]
-        theirs = [round(float(subprocess.check_output(command)))]
+    files = write_files(workload, server.scratch)
+    theirs = [] if options.no_peer else [load_peer(shard, files)]
+    shutil.rmtree(server.data, ignore_errors=True)
     with server.running(before=before):
         create = [f"--quantization={options.quantization}"] if options.quantization else []
         memories, edges = load(server, files, create)
@@ -224,9 +233,9 @@ def main() -> None:
     parser.add_argument("--queries", type=int, default=100)
     parser.add_argument("--quantization", help="of the space, instead of the default")
     parser.add_argument("--limit", action="store_true", help="also serve under a cgroup limit")
-    parser.add_argument("--limit-load", action="store_true", help="load under that limit")
+    parser.add_argument("--limit-load", action="store_true", help="load Engram under that limit")
     parser.add_argument("--no-peer", action="store_true")
-    parser.add_argument("--keep", type=Path, help="a new directory for the data, which stays")
+    parser.add_argument("--keep", type=Path, help="a directory for the data, which stays")
     options = parser.parse_args()
     workload = Workload(Path(os.environ["ENGRAM_DATA"]) / "wordnet", options.scale)
     workload.columns = {it: workload.columns[it] for it in ("created", "owner1000", "archived10")}
@@ -239,7 +248,7 @@ def main() -> None:
 
     with tempfile.TemporaryDirectory() as directory:
         scratch = options.keep or Path(directory)
-        scratch.mkdir(exist_ok=not options.keep)
+        scratch.mkdir(exist_ok=True)
         server, shard = Server(options.binary, scratch), scratch / "qdrant"
         with ExitStack() as stack:
             limit = machine.memory_limit("load", workload.vectors.nbytes // 2)
