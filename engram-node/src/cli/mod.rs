@@ -3,6 +3,7 @@
 
 mod hold;
 mod local;
+mod pages;
 pub mod repair;
 pub mod start;
 
@@ -86,6 +87,9 @@ pub fn main() -> ExitCode {
 #[doc(hidden)]
 #[must_use]
 pub fn exit_status() -> u8 {
+    pages::fit_to(engram_cluster::memory::detect_limit(|path| {
+        std::fs::read_to_string(path).ok()
+    }));
     let parsed = Cli::command().try_get_matches();
     let parsed = parsed.and_then(|matches| Ok((Cli::from_arg_matches(&matches)?, matches)));
     let (cli, matches) = match parsed {

@@ -26,6 +26,7 @@ pub async fn run(args: StartArgs, seams: &Seams) -> Result<Exit, Failure> {
         tracing::error!(%error, "traces are off");
     }
     let store = resources::plan(&mut config);
+    super::pages::fit_to(config.memory.memory_limit_bytes);
     let seams = Seams {
         disk: os::seams_with(store).disk,
         ..seams.clone()

@@ -127,3 +127,12 @@ async fn the_limit_is_detected_without_an_option() {
         .unwrap();
     assert!(budget > 0.0 && budget < limit.unwrap() as f64);
 }
+
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn a_small_node_uses_no_huge_pages() {
+    let (node, _) = small_node("--dimension 2").await;
+    let status = format!("/proc/{}/status", node.process.id().unwrap());
+    let status = std::fs::read_to_string(status).unwrap();
+    assert!(status.contains("THP_enabled:\t0"), "{status}");
+}

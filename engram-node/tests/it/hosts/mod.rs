@@ -106,7 +106,7 @@ pub async fn http_get(address: &str, path: &str) -> String {
 
 /// A running node; it is killed when dropped.
 struct Node {
-    _process: Child,
+    process: Child,
     addresses: Value,
     directory: tempfile::TempDir,
 }
@@ -130,7 +130,7 @@ impl Node {
         });
         Self {
             addresses: addresses.await,
-            _process: process,
+            process,
             directory,
         }
     }
