@@ -11,6 +11,7 @@ const FILES: &[&str] = &[
     "engram/v1/indexes.proto",
     "engram/v1/lookup.proto",
     "engram/v1/recovery.proto",
+    "engram/v1/scaling.proto",
     "engram/v1/splits.proto",
     "engram/v1/sync.proto",
     "engram/v1/tenancy.proto",
@@ -27,6 +28,7 @@ const FILES: &[&str] = &[
     "engram/peer/v1/spread.proto",
     "engram/peer/v1/tables.proto",
     "engram/peer/v1/text.proto",
+    "engram/peer/v1/volatile.proto",
 ];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -42,6 +44,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .bytes(".")
         .btree_map(".engram.log.v1")
         .btree_map(".engram.v1.ValueObject")
+        .btree_map(".engram.v1.Layout")
+        .btree_map(".engram.peer.v1.CountCallsResponse")
         // Answers have a hundred of them, mostly without content.
         .boxed(".engram.v1.Activated.memory")
         .compile_fds(descriptors)?;

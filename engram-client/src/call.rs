@@ -9,7 +9,10 @@ use engram_proto::v1::call_answer::Answer as Answered;
 use engram_proto::v1::cluster_client::ClusterClient;
 use engram_proto::v1::edits_client::EditsClient;
 use engram_proto::v1::memories_client::MemoriesClient;
+use engram_proto::v1::scaling_client::ScalingClient;
 use engram_proto::v1::spaces_client::SpacesClient;
+use engram_types::model::HashSlot;
+use engram_types::scope::split_space;
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 use tracing::debug;
@@ -22,7 +25,8 @@ use crate::machine::{self, Deadline};
 use crate::pipeline::{alone, is_short};
 use crate::pool::Target;
 use crate::retry::{self, EmbedderPauses, Next, Safety};
-use crate::routing::Found;
+use crate::routing::{Found, layout_of};
+use crate::scopes::in_scope;
 
 /// Longest wait for the cluster map; without it the request goes unrouted.
 const LEARN_LIMIT: Duration = Duration::from_secs(1);
@@ -72,6 +76,8 @@ pub(crate) enum Route<'a> {
     Any,
     /// The primary of this memory's partition.
     Memory { space: &'a str, id: &'a str },
+    /// The partition of the scope that the name has. For a read without one, a node with read replicas.
+    Space(&'a str),
 }
 
 impl<'a> Call<'a> {
@@ -244,9 +250,7 @@ impl Client {
         self.inner.contact.begin();
         loop {
             let followed = history.hint.is_some();
-            let target = self
-                .target(call.route, history.hint.take(), deadline)
-                .await?;
+            let target = self.target(call, history.hint.take(), deadline).await?;
             let usual = self.settings.attempt;
             let limit = call.patience.limit(usual, deadline.remaining());
             // Boxed, or every call would be as large as all that an attempt holds, several times over.
@@ -332,66 +336,78 @@ impl Client {
     /// The node for the next attempt: the hinted one, else the primary, else any.
     pub(crate) async fn target(
         &self,
-        route: Route<'_>,
+        call: Call<'_>,
         hint: Option<String>,
         deadline: Deadline,
     ) -> Result<Target, Error> {
-        let preferred = match (hint, route) {
-            (Some(hint), _) => Some(hint),
-            (None, Route::Memory { space, id }) if self.settings.routing => {
-                self.primary(without_point(space), id, deadline).await
-            }
-            (None, _) => None,
+        let preferred = match hint {
+            None if self.settings.routing => self.routed(call, deadline).await,
+            hint => hint,
         };
         self.inner.pool.pick(preferred.as_deref())
     }
 
-    async fn primary(&self, space: &str, id: &str, deadline: Deadline) -> Option<String> {
-        if self.inner.routes.find(space, id) == Found::Learn {
-            // Boxed: it is rare, and most of what a call would take.
-            Box::pin(self.learn(space, deadline.remaining().min(LEARN_LIMIT))).await;
+    async fn routed(&self, call: Call<'_>, deadline: Deadline) -> Option<String> {
+        let (name, id) = match call.route {
+            Route::Any => return None,
+            Route::Memory { space, id } => (space, Some(id)),
+            Route::Space(space) => (space, None),
+        };
+        let is_read = matches!(call.safety, Safety::Read);
+        let slot = split_space(name).1.or(id).map(HashSlot::of);
+        if slot.is_none() && !is_read {
+            return None;
         }
-        match self.inner.routes.find(space, id) {
-            Found::Route(primary) => primary,
+        let find = || self.inner.routes.find(without_point(name), slot, is_read);
+        if let Found::Route(address) = find() {
+            return address;
+        }
+        // Boxed: it is rare, and most of what a call would take.
+        Box::pin(self.learn(name, deadline.remaining().min(LEARN_LIMIT))).await;
+        match find() {
+            Found::Route(address) => address,
             Found::Learn => None,
         }
     }
 
     /// Learns the map of a space; when another caller is at it, or it fails, leaves it as it is.
-    async fn learn(&self, space: &str, limit: Duration) {
+    async fn learn(&self, name: &str, limit: Duration) {
         let Ok(_learning) = self.inner.routes.learning.try_lock() else {
             return;
         };
         let Ok(target) = self.inner.pool.pick(None) else {
             return;
         };
-        let mut client = cluster(target.channel);
-        // Each has half of the time: the node waits for others no longer than it is told that it may.
-        let nodes = self.inner.envelope(v1::ListNodesRequest {}, limit / 2);
-        let request = v1::ListPartitionsRequest {
-            space: space.to_owned(),
+        let (inner, space) = (&*self.inner, without_point(name));
+        // Half of the time: the node waits for others no longer than it is told that it may.
+        let asked = async {
+            // A key may be confined to the scope.
+            let name = in_scope(space, split_space(name).1);
+            let request = inner.envelope(v1::GetLayoutRequest { space: name }, limit / 2);
+            match ScalingClient::new(target.channel.clone())
+                .get_layout(request)
+                .await
+            {
+                Err(status) if status.code() == tonic::Code::Unimplemented => {}
+                answer => return answer.map(Response::into_inner),
+            }
+            let mut client = cluster(target.channel.clone());
+            let nodes = client.list_nodes(inner.envelope(v1::ListNodesRequest {}, limit / 2));
+            let nodes = nodes.await?.into_inner().nodes;
+            let space = space.to_owned();
+            let request = inner.envelope(v1::ListPartitionsRequest { space }, limit / 2);
+            let partitions = client.list_partitions(request).await?.into_inner();
+            Ok(layout_of(&nodes, &partitions.partitions))
         };
-        let partitions = self.inner.envelope(request, limit / 2);
-        let both = async {
-            let nodes = client.list_nodes(nodes).await?.into_inner().nodes;
-            let partitions = client
-                .list_partitions(partitions)
-                .await?
-                .into_inner()
-                .partitions;
-            Ok::<_, Status>((nodes, partitions))
-        };
-        match machine::within(limit, both).await {
-            Some(Ok((nodes, partitions))) => {
-                self.inner
-                    .pool
-                    .learn(nodes.iter().map(|node| node.client_address.clone()));
-                self.inner.routes.learned(space, &nodes, &partitions);
+        match machine::within(limit, asked).await {
+            Some(Ok(layout)) => {
+                inner.pool.learn(layout.addresses.values().cloned());
+                inner.routes.learned(space, layout);
                 return;
             }
             // Asking again every second would use up a low rate limit.
             Some(Err(status)) if !engram_proto::errors::retry_after(&status).is_zero() => {
-                self.inner.routes.learned(space, &[], &[]);
+                self.inner.routes.learned(space, v1::Layout::default());
                 return;
             }
             Some(Err(status)) => {
@@ -412,7 +428,7 @@ impl Client {
         if unreachable {
             self.inner.pool.failed(&target.address);
         }
-        if let Route::Memory { space, .. } = route
+        if let Route::Memory { space, .. } | Route::Space(space) = route
             && (unreachable || error.leader_hint.is_some())
         {
             self.inner.routes.stale(without_point(space));

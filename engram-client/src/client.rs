@@ -28,6 +28,7 @@ const MODEL_DEADLINE: Duration = Duration::from_secs(30 * 60);
 pub struct Client {
     pub(crate) inner: Arc<Inner>,
     pub(crate) settings: Settings,
+    pub(crate) scope: Option<Arc<str>>,
 }
 
 /// What all clones share.
@@ -65,7 +66,11 @@ impl Client {
     }
 
     pub(crate) fn new(inner: Arc<Inner>, settings: Settings) -> Self {
-        Self { inner, settings }
+        Self {
+            inner,
+            settings,
+            scope: None,
+        }
     }
 
     /// The same client with another deadline per call.
@@ -76,15 +81,15 @@ impl Client {
             ..self.settings
         };
         Self {
-            inner: self.inner.clone(),
             settings,
+            ..self.clone()
         }
     }
 
     /// The memories of one space. Says nothing on the network.
     #[must_use]
     pub fn space(&self, name: impl Into<String>) -> SpaceClient {
-        SpaceClient::new(self.clone(), name.into())
+        SpaceClient::new(self.clone(), self.scoped(name.into()))
     }
 
     /// Positions in the logs of all that this client has read and written; none when it was built
@@ -174,7 +179,7 @@ impl Client {
     /// See [`Error`].
     pub async fn describe_space(&self, name: &str) -> Result<v1::DescribeSpaceResponse, Error> {
         let request = v1::DescribeSpaceRequest {
-            name: name.to_owned(),
+            name: self.scoped(name.to_owned()),
         };
         let call = Call::read("describe space", Route::Any);
         self.call(call, |_| request.clone(), |channel, request| async move {
@@ -190,7 +195,7 @@ impl Client {
     /// See [`Error`].
     pub async fn drop_space(&self, name: &str) -> Result<(), Error> {
         let request = v1::DropSpaceRequest {
-            name: name.to_owned(),
+            name: self.scoped(name.to_owned()),
         };
         let call = Call {
             what: "drop space",

@@ -31,7 +31,7 @@ impl SpaceClient {
         &self,
         mut request: v1::ImportEdgesRequest,
     ) -> Result<v1::ImportAck, Error> {
-        let route = Route::Any;
+        let route = Route::Space(&self.name);
         let call = Call::write("import edges", route).large();
         send_write!(self, request, call, edits.import_edges)
     }

@@ -34,7 +34,7 @@ impl SpaceClient {
     ) -> Result<v1::ImportAck, Error> {
         let call = Call {
             patience: Patience::Batch,
-            ..Call::write("update many", Route::Any)
+            ..Call::write("update many", Route::Space(&self.name))
         };
         send_write!(self, request, call, edits.update_many)
     }
@@ -51,7 +51,7 @@ impl SpaceClient {
         request.space.clone_from(&self.name);
         let answer = (self.client)
             .call(
-                Call::write("forget by filter", Route::Any).large(),
+                Call::write("forget by filter", Route::Space(&self.name)).large(),
                 |_| request.clone(),
                 |channel, request| async move { edits(channel).forget_where(request).await },
             )

@@ -152,7 +152,7 @@ impl SpaceClient {
             consistency: consistency.into(),
             token: self.session_for(None, consistency.into()),
         };
-        let call = Call::read("look up ids", Route::Any);
+        let call = Call::read("look up ids", Route::Space(&self.name));
         let answer = self
             .client
             .call(

@@ -13,7 +13,7 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
 
-use crate::call::{Route, memories};
+use crate::call::{Call, Route, memories};
 use crate::client::Client;
 use crate::error::{Error, ErrorKind, Outcome};
 use crate::machine::{self, Deadline};
@@ -304,7 +304,9 @@ impl Importer {
     /// Opens a stream and sends all unanswered batches on it.
     async fn open(&mut self, deadline: Deadline) -> Result<(), Error> {
         let client: &Client = &self.space.client;
-        let target = client.target(Route::Any, None, deadline).await?;
+        let target = client
+            .target(Call::write("import", Route::Any), None, deadline)
+            .await?;
         let (batches, outgoing) = mpsc::channel(IN_FLIGHT_MAX);
         for pending in &mut self.unanswered {
             if pending.sent && planted!("import-retried-anew") {

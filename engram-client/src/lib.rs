@@ -49,6 +49,8 @@ mod reembed;
 mod requests;
 mod retry;
 mod routing;
+mod scaling;
+mod scopes;
 mod session;
 mod splits;
 mod streams;

@@ -11,7 +11,7 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
 
-use crate::call::{Route, memories};
+use crate::call::{Call, Route, memories};
 use crate::client::Client;
 use crate::error::{Error, Outcome};
 use crate::machine::{self, Deadline};
@@ -44,7 +44,10 @@ impl SpaceClient {
         let deadline = Deadline::after(self.client.settings.deadline);
         let mut attempt = 0;
         loop {
-            let target = self.client.target(Route::Any, None, deadline).await?;
+            let target = self
+                .client
+                .target(Call::write("bulk load", Route::Any), None, deadline)
+                .await?;
             let error = match self.open_load(id, &target, deadline).await {
                 Ok(load) => return Ok(load),
                 Err(error) => error,

@@ -20,7 +20,7 @@ impl SpaceClient {
     /// # Errors
     /// See [`Error`].
     pub async fn list(&self, mut request: v1::ListRequest) -> Result<v1::ListResponse, Error> {
-        let call = Call::read("list", Route::Any).large();
+        let call = Call::read("list", Route::Space(&self.name)).large();
         send_read!(self, request, call, lookup.list)
     }
 
@@ -32,7 +32,7 @@ impl SpaceClient {
         &self,
         mut request: v1::ReachesRequest,
     ) -> Result<v1::ReachesResponse, Error> {
-        let call = Call::read("reaches", Route::Any).large();
+        let call = Call::read("reaches", Route::Space(&self.name)).large();
         send_read!(self, request, call, lookup.reaches)
     }
 
@@ -41,7 +41,7 @@ impl SpaceClient {
     /// # Errors
     /// See [`Error`].
     pub async fn count(&self, mut request: v1::CountRequest) -> Result<v1::CountResponse, Error> {
-        let call = Call::read("count", Route::Any).large();
+        let call = Call::read("count", Route::Space(&self.name)).large();
         send_read!(self, request, call, lookup.count)
     }
 }

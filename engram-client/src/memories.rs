@@ -182,7 +182,12 @@ impl SpaceClient {
     /// See [`Error`].
     pub async fn get_with(&self, mut request: v1::GetRequest) -> Result<v1::GetResponse, Error> {
         if self.client.inner.source.direct().is_some() {
-            return send_read!(self, request, Call::read("get", Route::Any), memories.get);
+            return send_read!(
+                self,
+                request,
+                Call::read("get", Route::Space(&self.name)),
+                memories.get
+            );
         }
         request.space.clone_from(&self.name);
         request.token = self.session_for(request.token, request.consistency);
@@ -191,7 +196,7 @@ impl SpaceClient {
                 space: &self.name,
                 id,
             },
-            _ => Route::Any,
+            _ => Route::Space(&self.name),
         };
         let answer = self
             .client
@@ -219,7 +224,7 @@ impl SpaceClient {
                 space: &self.name,
                 id: &request.id,
             },
-            Direction::In | Direction::Both => Route::Any,
+            Direction::In | Direction::Both => Route::Space(&self.name),
         };
         let call = Call::read("neighbors", route);
         send_read!(self, request, call, memories.neighbors)
@@ -233,7 +238,7 @@ impl SpaceClient {
         &self,
         mut request: v1::NeighborhoodRequest,
     ) -> Result<v1::NeighborhoodResponse, Error> {
-        let call = Call::read("neighborhood", Route::Any).large();
+        let call = Call::read("neighborhood", Route::Space(&self.name)).large();
         send_read!(self, request, call, memories.neighborhood)
     }
 
@@ -245,7 +250,7 @@ impl SpaceClient {
         &self,
         mut request: v1::FindPathRequest,
     ) -> Result<v1::FindPathResponse, Error> {
-        let call = Call::read("find_path", Route::Any).large();
+        let call = Call::read("find_path", Route::Space(&self.name)).large();
         send_read!(self, request, call, memories.find_path)
     }
 
@@ -259,7 +264,7 @@ impl SpaceClient {
     ) -> Result<v1::RecallResponse, Error> {
         request.space.clone_from(&self.name);
         request.token = self.session_for(request.token, request.consistency);
-        let call = Call::read("recall", Route::Any).large();
+        let call = Call::read("recall", Route::Space(&self.name)).large();
         let answer = self
             .client
             .call(

@@ -4,10 +4,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use engram_proto::v1;
+use engram_types::scope::split_space;
 
 use crate::error::{Error, ErrorKind};
 use crate::machine::{self, Deadline};
 use crate::memories::SpaceClient;
+use crate::scopes::in_scope;
 
 /// The pause between two looks grows from the first to the second.
 const PAUSE_MIN: Duration = Duration::from_millis(50);
@@ -38,7 +40,9 @@ struct Goals(BTreeMap<u64, u64>);
 
 impl Goals {
     fn are_reached(&mut self, space: &v1::DescribeSpaceResponse) -> bool {
-        let mut are_reached = true;
+        // The description of a scope lists no partitions.
+        let is_listed = |id: &u64| space.partitions.iter().any(|it| it.id == *id);
+        let mut are_reached = space.purging.iter().all(is_listed);
         for partition in &space.partitions {
             let replicas = || partition.replicas.iter();
             let last = replicas().map(|it| it.purge_last).max().unwrap_or(0);
@@ -93,6 +97,7 @@ impl SpaceClient {
                 history => history?.branches,
             };
             let names = branches.into_iter().map(|branch| branch.name);
+            let names = names.map(|name| in_scope(&name, split_space(&self.name).1));
             let names = names.chain([self.name.clone()]);
             *awaited = Some(names.map(|name| (name, Goals::default())).collect());
         }

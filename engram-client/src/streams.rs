@@ -123,13 +123,16 @@ impl SpaceClient {
         }
         // What it strengthens counts once, however often it is asked.
         let (call, ticket) = match &request.reinforcement {
-            None => (Call::read("spread", Route::Any).large(), None),
+            None => (Call::read("spread", Route::Space(&self.name)).large(), None),
             Some(asked) => {
                 let ticket = match asked.request {
                     None => Some(self.client.ticket("spread").await?),
                     Some(_) => None,
                 };
-                (Call::write("spread", Route::Any).large(), ticket)
+                (
+                    Call::write("spread", Route::Space(&self.name)).large(),
+                    ticket,
+                )
             }
         };
         let events = self

@@ -73,7 +73,7 @@ impl SpaceClient {
     async fn add_once(&self, request: &v1::AddRequest) -> Result<v1::AddResponse, Error> {
         let call = Call {
             patience: Patience::All,
-            ..Call::write("add", Route::Any)
+            ..Call::write("add", Route::Space(&self.name))
         };
         let deadline = self.client.settings.deadline.max(ADD_REQUEST_DEADLINE);
         let answer = (self.client.with_deadline(deadline))
@@ -95,7 +95,7 @@ impl SpaceClient {
         &self,
         mut request: v1::SearchRequest,
     ) -> Result<v1::SearchResponse, Error> {
-        let call = Call::read("search", Route::Any).large();
+        let call = Call::read("search", Route::Space(&self.name)).large();
         send_read!(self, request, call, text.search)
     }
 
@@ -107,7 +107,7 @@ impl SpaceClient {
         &self,
         mut request: v1::ContextRequest,
     ) -> Result<v1::ContextResponse, Error> {
-        let call = Call::read("context", Route::Any).large();
+        let call = Call::read("context", Route::Space(&self.name)).large();
         send_read!(self, request, call, text.context)
     }
 

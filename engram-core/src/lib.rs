@@ -27,6 +27,7 @@ pub mod storage;
 mod sync;
 pub mod walk;
 
+pub use engram_types::scope;
 pub use engram_types::{
     command, derivation, device_sync, filter, history, limits, model as types, planted, split,
     state, text,

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use engram_cluster::control::scaling::ReaderState;
 use engram_core::types::{EdgeContext, GroupId, NodeId, PartitionId, Sequence, SpaceId};
 
 use crate::plan::Host;
@@ -56,6 +57,20 @@ pub struct MapObservation {
     pub control: Vec<NodeId>,
     /// Digest of all of it.
     pub whole: u64,
+    pub readers: BTreeMap<(GroupId, NodeId), ReaderState>,
+}
+
+impl MapObservation {
+    /// The voters of a group, and its read replicas.
+    #[must_use]
+    pub fn hosts(&self, group: GroupId) -> Vec<NodeId> {
+        let readers = self.readers.keys().filter(|(of, _)| *of == group);
+        let voters = self.groups.get(&group).into_iter().flatten();
+        voters
+            .chain(readers.map(|(_, node)| node))
+            .copied()
+            .collect()
+    }
 }
 
 /// One Raft group's replica.

@@ -202,6 +202,8 @@ pub enum Fault {
     Rebalance,
     /// An operator has a space split into more partitions.
     Split(Split),
+    /// An operator gives a space so many read replicas.
+    ReadReplicas { space: String, count: u32 },
     /// An operator has a node leave the cluster for good, as soon as enough others are there, and
     /// stops its process when it has left.
     Decommission { host: Host },
@@ -276,6 +278,7 @@ impl Fault {
             Self::Move { .. } => "move",
             Self::CancelMoves => "cancel-moves",
             Self::Split(_) => "split",
+            Self::ReadReplicas { .. } => "read-replicas",
             Self::Drain { .. } => "drain",
             Self::Rebalance => "rebalance",
             Self::Decommission { .. } => "decommission",
@@ -320,6 +323,7 @@ impl Fault {
             | Self::Transfer { .. }
             | Self::Move { .. }
             | Self::Split(_)
+            | Self::ReadReplicas { .. }
             | Self::CancelMoves
             | Self::RepeatSteps
             | Self::Rebalance => Vec::new(),
@@ -359,6 +363,7 @@ impl Fault {
             | Self::CancelMoves
             | Self::Rebalance
             | Self::Split(_)
+            | Self::ReadReplicas { .. }
             | Self::Decommission { .. }
             | Self::FinishUpgrade { .. }
             | Self::RepeatSteps

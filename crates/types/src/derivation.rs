@@ -5,6 +5,7 @@
 use crate::filter::Filter;
 use crate::limits::FILTER_BYTES_MAX;
 use crate::model::{MemoryHash, MemoryId, Value};
+use crate::scope::split_id;
 use crate::text::NAME_PREFIX;
 use crate::text::document::{DOCUMENT, PROPERTY};
 
@@ -14,6 +15,8 @@ pub const SEMANTIC_PREFIX: &str = "semantic:";
 pub const EPISODES: &str = "episodes";
 /// Its field with the documents of those episodes that are chunks. A chunk's id changes when its document does.
 pub const DOCUMENTS: &str = "documents";
+/// The fields of the property `engram` that hold ids of memories.
+pub const ID_FIELDS: [&str; 3] = [DOCUMENT, EPISODES, DOCUMENTS];
 /// The label of semantic memories.
 pub const SEMANTIC_LABEL: &str = "engram:semantic";
 /// The relation from an episode to its semantic memory.
@@ -24,6 +27,18 @@ pub const CONSOLIDATION_SOURCE: &str = "engram:consolidation";
 /// hashes of their ids, the latest first.
 pub const REPLACES: &str = "engram_replaces";
 const PREDECESSORS_KEPT: usize = 8;
+
+/// Whether a stored id is that of a name, in a scope or outside.
+#[must_use]
+pub fn is_name_id(id: &str) -> bool {
+    split_id(id).1.starts_with(NAME_PREFIX)
+}
+
+/// Whether a stored id is that of a semantic memory, in a scope or outside.
+#[must_use]
+pub fn is_semantic_id(id: &str) -> bool {
+    split_id(id).1.starts_with(SEMANTIC_PREFIX)
+}
 
 /// How Engram made a memory out of others.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,7 +56,7 @@ impl Derivation {
     /// `marks` is the memory's property `engram`. `None` for a memory that a user wrote.
     #[must_use]
     pub fn of(id: &str, marks: Option<&Value>) -> Option<Self> {
-        if id.starts_with(NAME_PREFIX) {
+        if is_name_id(id) {
             return Some(Self::Name);
         }
         let Value::Object(fields) = marks? else {
@@ -55,7 +70,7 @@ impl Derivation {
             _ => &[],
         });
         let sources = lists.into_iter().flatten().filter_map(id_in);
-        (id.starts_with(SEMANTIC_PREFIX)).then(|| Self::Semantic(sources.collect()))
+        is_semantic_id(id).then(|| Self::Semantic(sources.collect()))
     }
 
     /// The sources that the memory itself records. Those of a name are its incoming associations.

@@ -20,6 +20,7 @@ pub mod model;
 pub mod neighbors;
 pub mod planted;
 pub mod record;
+pub mod scope;
 pub mod split;
 pub mod state;
 pub mod storage;

@@ -6,6 +6,8 @@ pub const MEMORY_ID_BYTES_MAX: usize = 512;
 pub const RELATION_BYTES_MAX: usize = 128;
 /// Longest space name, in bytes of UTF-8.
 pub const SPACE_NAME_BYTES_MAX: usize = 128;
+/// Longest name of a scope, in bytes of UTF-8.
+pub const SCOPE_BYTES_MAX: usize = 128;
 /// Longest content of one memory, in bytes.
 pub const CONTENT_BYTES_MAX: usize = 1 << 20;
 /// Labels on one memory.

@@ -124,6 +124,11 @@ pub const REGISTRY: &[Bug] = &[
         "recall against brute force, backups",
     ),
     bug(
+        "confirmation-shared-with-later-reads",
+        "a read replica answers a read with a confirmation that was asked for before the read began",
+        "linearizability",
+    ),
+    bug(
         "empty-replica-votes",
         "a new replica counts as caught up when the log is short, although it waits for its snapshot",
         "moves: a vote for a replica that has nothing",

@@ -46,7 +46,8 @@ impl Client {
     ///
     /// # Errors
     /// See [`Error`].
-    pub async fn diff(&self, request: v1::DiffRequest) -> Result<DiffStream, Error> {
+    pub async fn diff(&self, mut request: v1::DiffRequest) -> Result<DiffStream, Error> {
+        (request.base, request.target) = (self.scoped(request.base), self.scoped(request.target));
         let mut batches = self
             .call(
                 Call::read("diff", Route::Any),

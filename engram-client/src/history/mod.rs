@@ -6,6 +6,7 @@ mod watch;
 
 use engram_proto::v1;
 use engram_proto::v1::history_client::HistoryClient;
+use engram_types::scope::split_space;
 use tonic::transport::Channel;
 
 pub use self::diff::DiffStream;
@@ -15,14 +16,15 @@ use crate::call::{Call, Patience, Route};
 use crate::error::Error;
 use crate::memories::SpaceClient;
 use crate::retry::Safety;
+use crate::scopes::in_scope;
 
 fn history(channel: Channel) -> HistoryClient<Channel> {
     HistoryClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX)
 }
 
-/// The space or branch of a revision.
+/// The space or branch of a revision, without its scope.
 pub(crate) fn without_point(revision: &str) -> &str {
-    revision.split_once(':').map_or(revision, |(name, _)| name)
+    (revision.split_once([':', '{'])).map_or(revision, |(name, _)| name)
 }
 
 /// A call whose repetition would be refused, or would act on a newer object of the same name.
@@ -40,8 +42,8 @@ impl SpaceClient {
     /// Every read works on the handle, and writes are refused. Sends nothing.
     #[must_use]
     pub fn as_of(&self, point: &str) -> Self {
-        let name = without_point(&self.name);
-        self.client.space(format!("{name}:{point}"))
+        let revision = format!("{}:{point}", without_point(&self.name));
+        (self.client).space(in_scope(&revision, split_space(&self.name).1))
     }
 
     /// The cursor of this handle's point, or else of all that was acknowledged before the call.

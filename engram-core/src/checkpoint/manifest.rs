@@ -13,7 +13,7 @@ use super::{Block, Files, Health, Part, Segment, ensure, scaled};
 pub(crate) const MANIFEST: &str = "manifest";
 const MAGIC: &[u8; 4] = b"EGC2";
 /// Raise it when the layout of anything in the files changes. Builds with small pieces have a format of their own.
-const FORMAT: u32 = scaled(1, 1_001) as u32;
+const FORMAT: u32 = scaled(2, 1_002) as u32;
 
 /// `H` says of which state the checkpoint is. The caller knows what each part is by its position.
 #[derive(Serialize, Deserialize)]

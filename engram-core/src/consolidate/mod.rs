@@ -20,6 +20,8 @@ pub use linkage::group;
 pub use plan::{Episode, Plan, Semantic, committed_runs, is_committed, plan};
 pub use record::{Member, Record, derived_from};
 
+use crate::filter::Filter;
+use crate::scope::Scope;
 use crate::types::{Unit, Value};
 
 /// The label of semantic memories.
@@ -82,6 +84,11 @@ impl Rules {
     #[must_use]
     pub fn series(&self) -> u128 {
         digest(&(&self.filter, &self.within))
+    }
+
+    /// The scope of memories to which the filter confines a run. Its semantic memories are made there.
+    fn memory_scope(&self) -> Option<Scope> {
+        Filter::parse_extended(&self.filter).ok()?.scope().cloned()
     }
 
     /// Names the episodes of a series that have this value of the property `within`.

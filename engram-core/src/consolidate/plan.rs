@@ -130,7 +130,10 @@ fn plan_scope(
             rest,
         };
         (
-            existing.map_or_else(|| record.id(), |it| it.id.clone()),
+            existing.map_or_else(
+                || record.id_in(rules.memory_scope().as_ref()),
+                |it| it.id.clone(),
+            ),
             record,
         )
     };

@@ -10,6 +10,7 @@ use serde::Serialize;
 
 use super::{SEMANTIC_PREFIX, canonical, digest};
 use crate::derivation::{DOCUMENTS, EPISODES, semantic_filters};
+use crate::scope::{Scope, id_in};
 use crate::types::{HashSlot, MemoryId, Value, Values};
 
 /// Hexadecimal digits of a member's digest.
@@ -76,6 +77,10 @@ impl Record {
         self.id_after("")
     }
 
+    pub(super) fn id_in(&self, scope: Option<&Scope>) -> MemoryId {
+        id_in(scope, self.id()).expect("a scope and 41 bytes")
+    }
+
     /// An id that follows from this record and another id.
     #[must_use]
     pub fn id_after(&self, predecessor: &str) -> MemoryId {
@@ -88,7 +93,9 @@ impl Record {
     #[must_use]
     #[doc(hidden)]
     pub fn successor_id(&self, predecessor: &str) -> MemoryId {
-        let mut id = String::from(self.unstaged().id_after(predecessor));
+        let id = self.unstaged().id_after(predecessor);
+        let id = id_in(Scope::of_id(predecessor).as_ref(), id);
+        let mut id = String::from(id.expect("a scope and 41 bytes"));
         let (slot, kept) = (HashSlot::of(predecessor), id.len() - 8);
         for ending in 0..=u32::MAX {
             id.truncate(kept);
@@ -97,7 +104,7 @@ impl Record {
                 break;
             }
         }
-        MemoryId::new(id).expect("41 bytes")
+        MemoryId::new(id).expect("as long as before")
     }
 
     /// The record of a successor that is not settled yet. No run takes it for its own plan.

@@ -333,14 +333,14 @@ impl PartitionIndex {
     }
 
     /// As [`search_stored`](Self::search_stored), when all that is accepted is among `count`
-    /// candidates.
+    /// candidates. Without a count it scans them.
     pub(crate) fn search_among(
         &self,
         ask: Ask<'_>,
-        count: usize,
+        count: Option<usize>,
         candidates: &mut dyn Iterator<Item = VectorId>,
     ) -> Vec<Hit> {
-        search::search_among(&self.serving(), ask, count, candidates)
+        search::search_among(&self.serving(), ask, count.unwrap_or(0), candidates)
     }
 
     /// As [`search`](Self::search), exactly, by comparing with all accepted live vectors. Where the

@@ -187,6 +187,10 @@ impl PartitionAdjacency {
         mut push: impl FnMut(InEdge),
     ) -> Result<(), ReadError> {
         let view = &self.view;
+        let mut select = |source| match self.is_foreign(source) {
+            true => Ok(ControlFlow::Continue(false)),
+            false => select(source),
+        };
         let mut push = |edge: InEdge| {
             if self.follows(&edge.relation) {
                 push(edge);
@@ -253,6 +257,11 @@ impl PartitionAdjacency {
     pub(super) fn hides(&self, memory: MemoryHash) -> Result<bool, StorageError> {
         let hides = |selection: &Arc<Selection>| Ok(!selection.has_memory(memory)?);
         self.selection.as_ref().map_or(Ok(false), hides)
+    }
+
+    /// Whether the query has a scope, and the memory is not in it.
+    pub(super) fn is_foreign(&self, memory: MemoryHash) -> bool {
+        (self.selection.as_ref()).is_some_and(|it| it.is_foreign(memory))
     }
 
     /// The id of a memory that exists and passes the query's filter.

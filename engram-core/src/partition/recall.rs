@@ -259,7 +259,7 @@ impl Partition {
             steps.spend(matches.possible_count().saturating_mul(vector_steps))?;
 
             let view = self.view_of(&held);
-            let selection = Selection::decided(view.clone(), &held, matches);
+            let selection = Selection::decided(view.clone(), &held, (filter, matches));
             let hits = self.search(&view, (Some(&selection), None), query, &cached);
             finish(&view, &held, hits.ok()?)
         });
@@ -317,13 +317,14 @@ impl Partition {
             stored: &stored,
         };
         // Few of a branch's candidates are in its own index.
-        let mut hits = match selection.filter(|_| self.inherited.is_empty()) {
-            Some(selection) => {
-                let (count, mut candidates) = selection.candidates()?;
-                self.index.search_among(ask, count, &mut candidates)
-            }
-            None => (self.index).search_stored(ask.query, ask.limit, effort, &accept, &stored),
-        };
+        let mut hits =
+            match selection.filter(|it| self.inherited.is_empty() || it.scope().is_some()) {
+                Some(selection) => {
+                    let (count, mut candidates) = selection.candidates()?;
+                    self.index.search_among(ask, count, &mut candidates)
+                }
+                None => (self.index).search_stored(ask.query, ask.limit, effort, &accept, &stored),
+            };
         for layer in &self.inherited {
             layer.search(ask, (selection, view.state.config.metric), &mut hits)?;
         }

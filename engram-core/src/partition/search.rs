@@ -5,10 +5,11 @@ use std::sync::atomic::Ordering;
 
 use super::text_index::IndexedText;
 use super::view::ReadError;
-use super::{Partition, read};
+use super::{Partition, Selection, read};
 use crate::checkpoint::without_loading;
 use crate::filter::Filter;
 use crate::kernel::{Kernel, Row};
+use crate::scope::Scope;
 use crate::text::{KeywordQuery, Statistics, Term, VectorKey};
 use crate::types::{Memory, MemoryHash, MemoryId, Metric};
 
@@ -31,6 +32,24 @@ impl Partition {
         self.text
             .read()
             .statistics(terms, published.attributes.len() as u64)
+    }
+
+    /// The statistics of one scope alone.
+    ///
+    /// # Errors
+    /// When an index cannot be read.
+    pub fn keyword_statistics_of(
+        &self,
+        scope: &Scope,
+        terms: &[Term],
+    ) -> Result<Statistics, ReadError> {
+        let (attributes, index) = {
+            let published = self.published.read();
+            (Arc::clone(&published.attributes), self.text.read())
+        };
+        let statistics = index.subset(attributes.members(scope)).statistics(terms);
+        self.health.check()?;
+        Ok(statistics)
     }
 
     /// As [`Self::keyword_statistics`], unless it would wait for a write or read a file. An async task may call it.
@@ -91,7 +110,10 @@ impl Partition {
                 .as_ref()
                 .map_or(Ok(true), |it| it.has_memory(hash))
         };
-        let best = index.best(query, limit, accept)?;
+        let best = match selection.as_ref().and_then(Selection::members) {
+            Some(members) => index.subset(members).best(query, limit, accept)?,
+            None => index.best(query, limit, accept)?,
+        };
         self.health.check()?;
         Ok(best)
     }
@@ -168,12 +190,26 @@ impl Partition {
         &self,
         keys: &[VectorKey],
     ) -> Result<Vec<(VectorKey, Vec<f32>)>, ReadError> {
+        self.cached_vectors_in(None, keys)
+    }
+
+    /// As [`Self::cached_vectors`]. In a scope, a hit must not tell which texts other scopes have.
+    ///
+    /// # Errors
+    /// When storage cannot be read.
+    pub fn cached_vectors_in(
+        &self,
+        scope: Option<&Scope>,
+        keys: &[VectorKey],
+    ) -> Result<Vec<(VectorKey, Vec<f32>)>, ReadError> {
         let (view, holders) = {
             let published = self.published.read();
             let index = self.text.read();
+            let is_seen =
+                |hash: &_| scope.is_none_or(|it| published.attributes.is_member(it, *hash));
             let holders = keys
                 .iter()
-                .filter_map(|key| Some((*key, index.holder(*key)?)));
+                .filter_map(|key| Some((*key, index.holders(*key).find(is_seen)?)));
             (self.view_of(&published), Vec::from_iter(holders))
         };
         let mut found = Vec::with_capacity(holders.len());

@@ -63,6 +63,7 @@ impl Partition {
         self.health.check()?;
         Ok(match is_name {
             None => VertexKind::Absent,
+            Some(true) if graph.is_foreign(vertex) => VertexKind::Hidden,
             Some(true) => VertexKind::Name,
             Some(false) if graph.hides(vertex)? => VertexKind::Hidden,
             Some(false) => VertexKind::Memory,

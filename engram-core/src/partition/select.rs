@@ -5,12 +5,13 @@ use std::cell::RefCell;
 use std::sync::{Arc, OnceLock};
 
 use super::attributes::{Attributes, Matches, Row};
-use super::view::{Direction, FoundMemory, PartitionView, ReadError};
+use super::view::{Direction, EdgePage, FoundMemory, PartitionView, ReadError};
 use super::{Partition, Published};
 use crate::checkpoint::Health;
 use crate::filter::{EdgeTest, Filter};
 use crate::index::VectorId;
 use crate::limits::LIST_LIMIT_MAX;
+use crate::scope::Scope;
 use crate::storage::StorageError;
 use crate::types::{EdgeKey, Memory, MemoryHash, MemoryId, Relation, Sequence};
 
@@ -24,6 +25,8 @@ pub struct Selection {
     attributes: Arc<Attributes>,
     health: Health,
     filter: Option<Filter>,
+    /// No memory of another scope may change an answer.
+    scope: Option<Scope>,
     /// Compiled at first use, which is on a thread that may block.
     matches: OnceLock<Result<Matches, StorageError>>,
 }
@@ -115,14 +118,20 @@ impl Selection {
             view,
             attributes: Arc::clone(&published.attributes),
             health: published.health.clone(),
+            scope: filter.as_ref().and_then(Filter::scope).cloned(),
             filter,
             matches: OnceLock::new(),
         }
     }
 
     /// The selection of a filter that the index has decided for every row.
-    pub(super) fn decided(view: PartitionView, published: &Published, matches: Matches) -> Self {
+    pub(super) fn decided(
+        view: PartitionView,
+        published: &Published,
+        (filter, matches): (&Filter, Matches),
+    ) -> Self {
         Self {
+            scope: filter.scope().cloned(),
             matches: OnceLock::from(Ok(matches)),
             ..Self::new(view, published, None)
         }
@@ -158,15 +167,39 @@ impl Selection {
         row.map_or(Ok(false), |row| self.passes(row))
     }
 
-    /// An upper bound of the vectors that pass, and all that may.
+    /// The state that it applies to.
+    #[must_use]
+    pub fn view(&self) -> &PartitionView {
+        &self.view
+    }
+
+    pub(super) fn scope(&self) -> Option<&Scope> {
+        self.scope.as_ref()
+    }
+
+    /// The memories of its scope, whether they pass or not.
+    pub(super) fn members(&self) -> Option<impl Iterator<Item = MemoryHash> + '_> {
+        Some(self.attributes.members(self.scope()?))
+    }
+
+    /// Whether it has a scope, and the memory is not in it.
+    pub(super) fn is_foreign(&self, hash: MemoryHash) -> bool {
+        (self.scope()).is_some_and(|scope| !self.attributes.is_member(scope, hash))
+    }
+
+    /// An upper bound of the vectors that pass, and all that may. In a scope there is no bound, which
+    /// asks for a scan: what a walk finds depends on the vectors of other scopes.
     pub(super) fn candidates(
         &self,
-    ) -> Result<(usize, impl Iterator<Item = VectorId> + '_), StorageError> {
+    ) -> Result<(Option<usize>, impl Iterator<Item = VectorId> + '_), StorageError> {
         let matches = self.matches()?;
         let vectors = matches
             .possible()
             .filter_map(|row| self.attributes.vector(row));
-        Ok((matches.possible_count(), vectors))
+        Ok((
+            self.scope.is_none().then(|| matches.possible_count()),
+            vectors,
+        ))
     }
 
     /// # Errors
@@ -238,6 +271,42 @@ impl Selection {
         let mut rows: Vec<Row> = matches.possible().filter(is_behind).collect();
         rows.sort_unstable_by_key(|row| attributes.hash(*row));
         Ok(Box::new(rows.into_iter()))
+    }
+}
+
+impl Selection {
+    /// As [`PartitionView::export_edges_with`], for the associations between memories of its scope.
+    ///
+    /// # Errors
+    /// When storage cannot be read.
+    pub fn export_edges(
+        &self,
+        after: Option<&EdgeKey>,
+        limit: usize,
+        with_dangling: bool,
+    ) -> Result<EdgePage, ReadError> {
+        let mut sources = Vec::from_iter(self.members().into_iter().flatten());
+        sources.retain(|source| after.is_none_or(|after| *source >= after.from));
+        sources.sort_unstable();
+        let mut page = EdgePage {
+            sequence: self.view.sequence(),
+            edges: Vec::new(),
+            next: None,
+        };
+        'sources: for source in sources {
+            let keys = self.view.edge_keys(source, Direction::Out)?;
+            for key in keys.into_iter().filter(|key| Some(key) > after) {
+                let edge = self.view.edge(&key, None, 0, with_dangling)?;
+                let is_inside = |to: &str| self.scope().is_some_and(|it| it.contains(to));
+                (page.edges).extend(edge.filter(|edge| is_inside(edge.to.as_str())));
+                if page.edges.len() == limit {
+                    page.next = Some(key);
+                    break 'sources;
+                }
+            }
+        }
+        self.health.check()?;
+        Ok(page)
     }
 }
 

@@ -267,7 +267,7 @@ impl PartitionView {
 
     /// The edge under a key, if it is visible. `record` is its log state where that is read
     /// already.
-    fn edge(
+    pub(super) fn edge(
         &self,
         key: &EdgeKey,
         record: Option<EdgeRecord>,

@@ -5,8 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::activation::{Activation, SEEDS};
 use super::fusion::{self, Fused};
 use super::{EdgeAnswer, EdgeAsk, Found, Hit, Mode, Scored, leg_size};
+use crate::scope::{Scope, id_in};
 use crate::text::query_names;
-use crate::types::{MemoryHash, MemoryId};
+use crate::types::MemoryHash;
 
 /// Candidates beyond the limit in [`Mode::Graph`]: some turn out hidden, and their terms reorder them.
 const SPARE_CANDIDATES: usize = 16;
@@ -31,6 +32,17 @@ impl Search {
         vector: Vec<Scored>,
         keyword: Vec<Scored>,
     ) -> Self {
+        Self::in_scope(None, (mode, limit, query), vector, keyword)
+    }
+
+    /// As [`Self::new`]. In a scope, the names in the query are that scope's.
+    #[must_use]
+    pub fn in_scope(
+        scope: Option<&Scope>,
+        (mode, limit, query): (Mode, usize, &str),
+        vector: Vec<Scored>,
+        keyword: Vec<Scored>,
+    ) -> Self {
         let size = |is_used: bool| if is_used { leg_size(mode, limit) } else { 0 };
         let vector = fusion::best(vector, size(mode.has_vector_leg()));
         let keyword = fusion::best(keyword, size(mode.has_keyword_leg()));
@@ -44,7 +56,10 @@ impl Search {
         if mode == Mode::Graph {
             let seeds = search.provisional_order().into_iter().take(SEEDS);
             let seeds = seeds.map(|seed| (seed, search.fused(seed).relevance));
-            let names = query_names(query).iter().map(MemoryId::hash).collect();
+            let names = query_names(query).into_iter();
+            let names = names
+                .filter_map(|name| Some(id_in(scope, name).ok()?.hash()))
+                .collect();
             search.activation = Activation::new(seeds.collect(), names);
         }
         search

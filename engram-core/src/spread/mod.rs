@@ -55,7 +55,7 @@ pub use push::{
 };
 pub use ranking::Rank;
 pub use reference::{Activation, SpreadError, activate, run, spread};
-pub use refractory::{Claim, Firings};
+pub use refractory::{Claim, Firing, Firings};
 pub use scanner::{Scan, ScannedEdge, ScannedPiece};
 #[doc(hidden)]
 pub use sparse::{

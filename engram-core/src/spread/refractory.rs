@@ -31,10 +31,17 @@ impl Claim {
             memories: Vec::new(),
         }
     }
+
+    fn firing(&self, at: Hlc) -> Firing {
+        let until = Hlc(at.0.saturating_add(Hlc::from_millis(self.period_millis).0));
+        let query = self.query;
+        Firing { at, until, query }
+    }
 }
 
-#[derive(Debug)]
-struct Firing {
+/// The last firing of a memory.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct Firing {
     at: Hlc,
     until: Hlc,
     query: QueryId,
@@ -63,32 +70,72 @@ impl Firings {
     /// by its own firings, so a claim can be repeated. Also returns how many firings were evicted to
     /// make room: those whose period ends first.
     pub fn claim(&mut self, claim: &Claim, now: Hlc) -> (Vec<MemoryHash>, u64) {
-        while self.by_end.first().is_some_and(|(until, _)| *until <= now) {
-            self.remove_first();
-        }
-        let end = |at: Hlc| Hlc(at.0.saturating_add(Hlc::from_millis(claim.period_millis).0));
+        self.expire(now);
         let (mut refractory, mut evicted) = (Vec::new(), 0);
         for memory in &claim.memories {
             let key = (claim.space, *memory);
             match self.last.get(&key) {
-                Some(last) if last.query == claim.query => continue,
+                Some(last) if last.query == claim.query => {}
                 // The period may have been shortened since.
-                Some(last) if now < end(last.at) => {
-                    refractory.push(*memory);
-                    continue;
-                }
-                Some(last) => drop(self.by_end.remove(&(last.until, key))),
-                None if self.last.len() == self.capacity => {
-                    self.remove_first();
-                    evicted += 1;
-                }
-                None => {}
+                Some(last) if now < claim.firing(last.at).until => refractory.push(*memory),
+                _ => evicted += self.record(key, claim.firing(now)),
             }
-            let (at, until, query) = (now, end(now), claim.query);
-            self.last.insert(key, Firing { at, until, query });
-            self.by_end.insert((until, key));
         }
         (refractory, evicted)
+    }
+
+    /// Records firings that another table has granted.
+    pub fn note(&mut self, claim: &Claim, now: Hlc) {
+        let firings = claim.memories.iter().map(|it| (*it, claim.firing(now)));
+        self.adopt(claim.space, firings, now);
+    }
+
+    /// Takes over those firings that are later than its own.
+    pub fn adopt(
+        &mut self,
+        space: SpaceId,
+        firings: impl IntoIterator<Item = (MemoryHash, Firing)>,
+        now: Hlc,
+    ) {
+        self.expire(now);
+        for (memory, firing) in firings {
+            let own = self.last.get(&(space, memory));
+            if now < firing.until && own.is_none_or(|own| own.at < firing.at) {
+                self.record((space, memory), firing);
+            }
+        }
+    }
+
+    /// The firings of a space behind a memory, in the order of the hashes.
+    pub fn after(
+        &self,
+        space: SpaceId,
+        after: Option<MemoryHash>,
+    ) -> impl Iterator<Item = (MemoryHash, Firing)> {
+        let first = (space, after.unwrap_or(MemoryHash([0; 16])));
+        let own = (self.last.range(first..)).take_while(move |((of, _), _)| *of == space);
+        own.map(|((_, memory), firing)| (*memory, *firing))
+            .filter(move |(memory, _)| Some(*memory) != after)
+    }
+
+    /// Returns how many firings it evicted.
+    fn record(&mut self, key: (SpaceId, MemoryHash), firing: Firing) -> u64 {
+        if let Some(last) = self.last.remove(&key) {
+            self.by_end.remove(&(last.until, key));
+        }
+        let is_full = self.last.len() == self.capacity;
+        if is_full {
+            self.remove_first();
+        }
+        self.last.insert(key, firing);
+        self.by_end.insert((firing.until, key));
+        u64::from(is_full)
+    }
+
+    fn expire(&mut self, now: Hlc) {
+        while self.by_end.first().is_some_and(|(until, _)| *until <= now) {
+            self.remove_first();
+        }
     }
 
     fn remove_first(&mut self) {

@@ -34,6 +34,8 @@ mod reembed;
 mod repair;
 mod rig;
 mod rounds;
+mod scaling;
+mod scopes;
 mod shell;
 mod sync;
 mod text;

@@ -255,6 +255,7 @@ fn the_sessions_in_local_mode_run() {
     for (page, part) in [
         ("docs/tutorials/data-model.md", "Write the report"),
         ("docs/guides/local-mode.md", "tea at four"),
+        ("docs/guides/scopes.md", "Ann drinks tea"),
         ("docs/guides/code-queries.md", "api.py:order"),
     ] {
         let output = run_session(page, 32_000..32_500);

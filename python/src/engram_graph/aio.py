@@ -5,7 +5,8 @@ from typing import Self, Unpack
 
 from google.protobuf.message import DecodeError
 
-from engram_graph._client.client import Client, Rpc, Safety
+from engram_graph._client.client import LAYOUT, Client, Rpc, Safety
+from engram_graph._client.names import split_scope
 from engram_graph._client.nonblocking import AsyncTransport
 from engram_graph._client.opening import (
     TIMEOUT_SECONDS,
@@ -29,7 +30,8 @@ from engram_graph._operations.queries import Queries
 from engram_graph._operations.tenancy import Tenancy
 from engram_graph._operations.text import Text
 from engram_graph._proto import engram_pb2 as pb
-from engram_graph.errors import AlreadyExistsError, NotFoundError, invalid
+from engram_graph._proto.scaling_pb2 import GetLayoutRequest
+from engram_graph.errors import AlreadyExistsError, NotFoundError, UnsupportedError, invalid
 from engram_graph.types import SpaceInfo, SpaceSettings
 
 MODEL_SECONDS = 1800
@@ -70,13 +72,23 @@ class AsyncDatabase(Files, Tenancy):
         except NotFoundError:
             if not create:
                 raise
-            await self._create(name, settings)
+            await self._create(split_scope(name)[0], settings)
             return space
         for setting, wanted in settings.items():
             if (actual := getattr(existing, setting)) != wanted:
+                has_more = setting == "partitions" and actual > settings["partitions"]
+                if has_more and await self._splits_automatically(name):
+                    continue
                 message = f"the space {name!r} exists with {setting}={actual!r}, not {wanted!r}"
                 raise AlreadyExistsError("SPACE_EXISTS", message, hint="another name")
         return space
+
+    async def _splits_automatically(self, name: str) -> bool:
+        try:
+            layout = await self._client.call(LAYOUT, GetLayoutRequest(space=name), self._timeout)
+        except UnsupportedError:
+            return False
+        return layout.split_bytes > 0
 
     async def _create(self, name: str, settings: SpaceSettings) -> None:
         is_for_text = "dimension" not in settings

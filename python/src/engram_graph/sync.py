@@ -103,6 +103,10 @@ class Space:
         """Returns the same space with another timeout in seconds, or another consistency of reads."""
         return Space(self._inner.with_options(timeout=timeout, consistency=consistency))
 
+    def scope(self, name: str) -> "Space":
+        """Returns the memories of one user, project or conversation, without a call."""
+        return Space(self._inner.scope(name))
+
     describe = _blocking(AsyncSpace.describe)
 
     add = _blocking(AsyncSpace.add)
@@ -121,6 +125,7 @@ class Space:
     update = _blocking(AsyncSpace.update)
     forget = _blocking(AsyncSpace.forget)
     forget_where = _blocking(AsyncSpace.forget_where)
+    forget_scope = _blocking(AsyncSpace.forget_scope)
     wait_for_purges = _blocking(AsyncSpace.wait_for_purges)
 
     get = _blocking(AsyncSpace.get)

@@ -31,7 +31,7 @@ pub fn leftovers(
             .filter_map(|stored| stored.partition)
             .filter(|partition| {
                 let placed = map.partitions.get(partition);
-                let nodes = placed.and_then(|(group, _, _)| map.groups.get(group));
+                let nodes = placed.map(|(group, _, _)| map.hosts(*group));
                 !nodes.is_some_and(|nodes| nodes.contains(&node))
             })
             .collect();

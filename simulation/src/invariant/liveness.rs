@@ -7,6 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use engram_cluster::control::scaling::ReaderState;
 use engram_core::types::{GroupId, NodeId};
 
 use crate::observe::{GroupObservation, NodeObservation, PartitionObservation};
@@ -30,8 +31,20 @@ pub fn complaints(nodes: &[NodeObservation], hosts: usize) -> Vec<String> {
     let dropping = map.dropping.iter();
     complaints.extend(dropping.map(|it| format!("partition {it} is still being dropped")));
     for (group, replicas) in &map.groups {
-        check_group(*group, (replicas, replicas), nodes, &mut complaints);
+        check_group(
+            *group,
+            (&map.hosts(*group), replicas),
+            nodes,
+            &mut complaints,
+        );
     }
+    let joining = map
+        .readers
+        .iter()
+        .filter(|(_, state)| **state != ReaderState::Serving);
+    complaints.extend(joining.map(|((group, node), _)| {
+        format!("the read replica of group {group} on node {node} does not serve")
+    }));
     let control = (&map.nodes[..], &map.control[..]);
     let voters = match map.nodes.len() {
         0..=2 => 1,
@@ -48,9 +61,7 @@ pub fn complaints(nodes: &[NodeObservation], hosts: usize) -> Vec<String> {
     check_drained(&map.inactive, nodes, &mut complaints);
     for node in nodes {
         let strangers = node.groups.iter().filter(|group| {
-            let placed = map.groups.get(&group.group);
-            group.group != GroupId::CONTROL
-                && !placed.is_some_and(|replicas| replicas.contains(&node.node))
+            group.group != GroupId::CONTROL && !map.hosts(group.group).contains(&node.node)
         });
         complaints.extend(strangers.map(|group| {
             format!(
@@ -69,7 +80,7 @@ pub fn complaints(nodes: &[NodeObservation], hosts: usize) -> Vec<String> {
         }));
     }
     for (partition, (group, _, _)) in &map.partitions {
-        let placed = map.groups.get(group).map_or(&[][..], Vec::as_slice);
+        let placed = map.hosts(*group);
         let replicas: Vec<(NodeId, &PartitionObservation)> = nodes
             .iter()
             .filter(|node| placed.contains(&node.node))
@@ -209,6 +220,7 @@ mod tests {
     fn map() -> MapObservation {
         let nodes = vec![NodeId(1), NodeId(2)];
         MapObservation {
+            readers: BTreeMap::new(),
             index: 3,
             groups: BTreeMap::from([(GROUP, nodes.clone())]),
             left: Vec::new(),

@@ -331,6 +331,17 @@ impl World {
                 self.transfer(group)
             }
             Fault::Move { choice, cut } => self.move_replica(choice, cut),
+            Fault::ReadReplicas { space, count } => {
+                let space = self.client(OPERATOR).client.space(space);
+                let request = engram_client::types::SetScalingRequest {
+                    read_replicas: Some(count),
+                    ..Default::default()
+                };
+                self.spawn_client(OPERATOR, async move {
+                    drop(space.set_scaling(request).await);
+                });
+                true
+            }
             Fault::Split(split) => {
                 self.ask_to_split(split, now);
                 // Counted when the map has it.

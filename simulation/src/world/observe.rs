@@ -217,6 +217,12 @@ fn observe_map(map: &ClusterMap, whole: u64) -> MapObservation {
             .values()
             .map(|group| (group.id, group.replicas.clone()))
             .collect(),
+        readers: (map.groups.keys())
+            .flat_map(|group| {
+                map.readers(*group)
+                    .map(|(node, state)| ((*group, node), state))
+            })
+            .collect(),
         dropping: map
             .groups
             .keys()

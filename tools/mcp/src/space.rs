@@ -57,7 +57,7 @@ impl Setup {
 
     /// Starts the jobs that the database then runs by itself.
     pub async fn finish(&self, client: &Client, warn: fn(&str)) {
-        let name = &self.space;
+        let (client, name) = (&client.without_scope(), &self.space);
         if self.keywords
             && let Err(error) = client.space(name).index_keywords().await
         {
@@ -118,13 +118,17 @@ async fn create(client: &Client, name: &str, embedder: &str) -> Result<types::Sp
             ..Default::default()
         };
         marker.set_property(MARKER_PROPERTY, embedder);
-        client.space(name).remember(marker).await?;
+        client.without_scope().space(name).remember(marker).await?;
     }
     Ok(space)
 }
 
 async fn marked_embedder(client: &Client, name: &str) -> Result<String, Error> {
-    let marker = client.space(name).get(MARKER_ID).await?;
+    let marker = match client.without_scope().space(name).get(MARKER_ID).await {
+        // A key for one scope could not add the embedder either.
+        Err(error) if error.kind == ErrorKind::PermissionDenied && client.scope().is_some() => None,
+        marker => marker?,
+    };
     let properties = marker.unwrap_or_default().json_properties();
     let embedder = properties.get(MARKER_PROPERTY).and_then(|it| it.as_str());
     Ok(embedder.unwrap_or_default().to_owned())

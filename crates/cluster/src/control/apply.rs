@@ -26,6 +26,7 @@ mod extensions;
 mod history;
 mod moves;
 mod reembed;
+mod scaling;
 mod splits;
 mod tenancy;
 
@@ -92,6 +93,15 @@ pub fn apply(map: &mut ClusterMap, command: &ControlCommand) -> ControlReply {
         ControlCommand::SetVoters { expected, voters } => set_voters(map, expected, voters),
         ControlCommand::FinishUpgrade { to } => finish_upgrade(map, *to),
     };
+    if matches!(
+        command,
+        ControlCommand::DropSpace { .. }
+            | ControlCommand::FinishDrop { .. }
+            | ControlCommand::FinishMove { .. }
+            | ControlCommand::Split(..)
+    ) {
+        scaling::prune(map);
+    }
     ControlReply {
         index: map.index,
         outcome,
@@ -285,7 +295,10 @@ fn create_space(
     retention_millis: Option<u64>,
 ) -> Result<ControlOutcome, ControlRefusal> {
     if let Some(existing) = map.space(&space.config.name) {
-        return match text_difference(existing, text).or_else(|| difference(existing, space)) {
+        let has_grown = map.scaling_of(existing).split_bytes > 0
+            && existing.partitions.len() > space.placement.len();
+        let difference = || difference(existing, space, has_grown);
+        return match text_difference(existing, text).or_else(difference) {
             None => {
                 // A repeated proposal of the creator itself carries the seed that it drew.
                 let seed = space.config.index.level_seed;
@@ -427,7 +440,7 @@ fn text_difference(existing: &SpaceRecord, wanted: Option<&TextSettings>) -> Opt
 
 /// What distinguishes the existing space from the wanted one. The level seed and the placement
 /// were drawn by a proposer: a repeated request has others.
-fn difference(existing: &SpaceRecord, wanted: &NewSpace) -> Option<String> {
+fn difference(existing: &SpaceRecord, wanted: &NewSpace, has_grown: bool) -> Option<String> {
     let differs = |what: &str, existing: String, wanted: String| {
         (existing != wanted).then(|| format!("its {what} is {existing}, not {wanted}"))
     };
@@ -448,6 +461,7 @@ fn difference(existing: &SpaceRecord, wanted: &NewSpace) -> Option<String> {
             count(existing.partitions.len()),
             count(wanted.placement.len()),
         )
+        .filter(|_| !has_grown)
     })
     .or_else(|| {
         differs(

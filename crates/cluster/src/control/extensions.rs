@@ -1,6 +1,7 @@
 //! The optional parts of a space in the cluster map. Field order is the format of the map.
 
 use engram_core::consolidate::Rules;
+use engram_core::scope::Scope;
 use engram_core::types::IndexCodes;
 use serde::{Deserialize, Serialize};
 
@@ -19,6 +20,9 @@ pub struct SpaceExtensions {
     pub last_run: Option<LastRun>,
     /// History may hold semantic memories that a purge has to reach.
     pub was_consolidated: bool,
+    /// Never in the map: set in the copy of a call in one scope.
+    #[serde(skip)]
+    pub(super) scope: Option<Scope>,
 }
 
 /// When and how a space is consolidated (ADR 0031).

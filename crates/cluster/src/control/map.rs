@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use super::extensions::SpaceExtensions;
 use super::history::{BRANCH_SEPARATOR, MergeJob, Pinned, SpaceHistory};
+use super::scaling::Scaling;
 use super::tenancy::Tenancy;
 
 /// Most voters of the control group; all other nodes follow it as learners.
@@ -39,6 +40,8 @@ const FORMAT_WITH_EXTENSIONS: u8 = 7;
 const FORMAT_WITH_TENANCY: u8 = 8;
 /// [`FORMAT_WITH_TENANCY`], then the spaces whose analyser is not the first. Written only if there are some.
 const FORMAT_WITH_ANALYSERS: u8 = 9;
+/// [`FORMAT_WITH_ANALYSERS`], then the read replicas and automatic splits. Written only if there are some.
+const FORMAT_WITH_SCALING: u8 = 10;
 /// The format before, without the last fields, and what these are then.
 const FORMAT_BEFORE: u8 = 3;
 const NEW_FIELDS: [u8; 2] = [0, 1];
@@ -48,7 +51,7 @@ const NEW_FIELDS: [u8; 2] = [0, 1];
 pub enum MapError {
     #[error("the cluster map is empty")]
     Empty,
-    #[error("the cluster map has format {0}, but this version reads up to {FORMAT_WITH_ANALYSERS}")]
+    #[error("the cluster map has format {0}, but this version reads up to {FORMAT_WITH_SCALING}")]
     Format(u8),
     #[error("the cluster map is damaged: {0}")]
     Damaged(String),
@@ -301,6 +304,11 @@ impl ClusterMap {
             .filter(|(_, analyser)| *analyser != AnalyserVersion::First)
             .collect();
         let encoded = match texts.is_empty() {
+            _ if self.tenancy.scaling != Scaling::default() => {
+                let rest = ((((self, texts), histories), extensions), &*self.tenancy);
+                let all = ((rest, analysers), &self.tenancy.scaling);
+                postcard::to_extend(&all, vec![FORMAT_WITH_SCALING])
+            }
             _ if !analysers.is_empty() => postcard::to_extend(
                 &(
                     ((((self, texts), histories), extensions), &*self.tenancy),
@@ -371,7 +379,15 @@ impl ClusterMap {
             }
             map
         };
+        let with_scaling = |(rest, scaling): (_, Scaling)| {
+            let mut map = with_analysers(rest);
+            Arc::make_mut(&mut map.tenancy).scaling = scaling;
+            map
+        };
         match *format {
+            FORMAT_WITH_SCALING => postcard::from_bytes(rest)
+                .map(with_scaling)
+                .map_err(damaged),
             FORMAT_WITH_ANALYSERS => postcard::from_bytes(rest)
                 .map(with_analysers)
                 .map_err(damaged),
@@ -510,20 +526,22 @@ impl ClusterMap {
         asked.map_or(group.replicas.len(), |replicas| replicas as usize)
     }
 
-    /// Nodes that hold, or may hold, a replica of `group`: those of a move under way included.
+    /// Nodes that hold, or may hold, a replica of `group`: read replicas and those of a move under way included.
     #[must_use]
     pub fn hosts(&self, group: GroupId) -> BTreeSet<NodeId> {
-        self.groups
+        let voters = self
+            .groups
             .get(&group)
-            .map(GroupRecord::hosts)
-            .unwrap_or_default()
+            .into_iter()
+            .flat_map(GroupRecord::hosts);
+        voters.chain(self.readers(group).map(|it| it.0)).collect()
     }
 
     /// Some group that has, or may have, a replica on `node`; none when the node is empty.
     #[must_use]
     pub fn group_on(&self, node: NodeId) -> Option<GroupId> {
         let mut groups = self.groups.values();
-        let found = groups.find(|group| group.hosts().contains(&node));
+        let found = groups.find(|group| self.hosts(group.id).contains(&node));
         found.map(|group| group.id)
     }
 
@@ -595,7 +613,7 @@ impl ClusterMap {
             assert!(!group.replicas.is_empty(), "a group without replicas");
             let known = |node: &NodeId| self.nodes.contains_key(node);
             assert!(
-                group.hosts().iter().all(known),
+                self.hosts(group.id).iter().all(known),
                 "a replica on an unknown node"
             );
             let distinct =
@@ -728,7 +746,7 @@ impl SpaceRecord {
         self.text.as_ref().is_some_and(|text| text.is_reembedded)
     }
 
-    /// The partition that owns `slot`.
+    /// The partition that owns `slot`; in a scope, the scope's.
     ///
     /// # Panics
     /// When the partitions do not cover all slots, which [`ClusterMap`] rules out.
@@ -737,7 +755,7 @@ impl SpaceRecord {
         let owner = self
             .partitions
             .iter()
-            .find(|partition| partition.slots.contains(slot));
+            .find(|partition| self.slots_sought_in(**partition).contains(slot));
         *owner.unwrap_or_else(|| panic!("no partition of {} owns {slot:?}", self.config.name))
     }
 }

@@ -18,6 +18,8 @@ mod role;
 #[cfg(any(test, feature = "fakes"))]
 #[doc(hidden)]
 pub mod samples;
+pub mod scaling;
+mod scopes;
 pub mod service;
 pub mod splits;
 pub(crate) mod stored;

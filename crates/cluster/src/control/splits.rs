@@ -32,6 +32,8 @@ pub enum SplitChange {
     Switch(PartitionId),
     /// The node holds nothing any more that the children lack.
     Drained(PartitionId, NodeId),
+    /// Splits one partition before this slot, onto these nodes. Releases before 0.3 do not read it.
+    Cut(PartitionId, u16, [Vec<NodeId>; 2]),
 }
 
 fn lies_within(inner: SlotRange, outer: SlotRange) -> bool {

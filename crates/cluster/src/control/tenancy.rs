@@ -3,10 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use engram_core::scope::split_space;
 use serde::{Deserialize, Serialize};
 
 use super::directory::Directory;
 use super::history::BRANCH_SEPARATOR;
+use super::scaling::{Scaling, ScalingChange};
 use crate::control::Role;
 
 /// BLAKE3 of a key's secret.
@@ -28,6 +30,9 @@ pub struct Tenancy {
     /// Here because the map, which was released with all its fields, has no other place for it.
     #[serde(skip)]
     pub(super) directory: Directory,
+    /// Here for the same reason. The map encodes it apart.
+    #[serde(skip)]
+    pub(super) scaling: Scaling,
 }
 
 /// Times are in milliseconds since the Unix epoch.
@@ -37,7 +42,7 @@ pub struct Key {
     pub hash: KeyHash,
     pub name: String,
     pub role: Role,
-    /// Names, or prefixes with a final [`WILDCARD`].
+    /// Names, or prefixes with a final [`WILDCARD`]. Each may be followed by a pattern of scopes in braces.
     pub spaces: Vec<String>,
     /// Calls per second on each node; 0 is no limit.
     pub rate: u32,
@@ -71,25 +76,49 @@ pub enum TenancyChange {
         memories: Option<u64>,
         bytes: Option<u64>,
     },
+    /// Releases before 0.3 do not read it.
+    Scaling(ScalingChange),
 }
 
 impl Key {
-    /// Whether the key reaches this space, branch or revision.
+    /// Whether the key reaches all of this space, branch or revision.
     #[must_use]
     pub fn covers(&self, revision: &str) -> bool {
-        let space = root_space(revision);
-        self.spaces
-            .iter()
-            .any(|pattern| match pattern.strip_suffix(WILDCARD) {
-                Some(prefix) => space.starts_with(prefix),
-                None => space == pattern,
+        self.covers_scope(revision, None)
+    }
+
+    /// Whether it reaches this scope of it, or without one, all of it.
+    #[must_use]
+    pub fn covers_scope(&self, revision: &str, scope: Option<&str>) -> bool {
+        self.scopes_in(revision)
+            .any(|pattern| match (pattern, scope) {
+                (None, _) => true,
+                (Some(pattern), Some(scope)) => matches(pattern, scope),
+                (Some(_), None) => false,
             })
+    }
+
+    /// Whether it reaches any scope of it.
+    #[must_use]
+    pub fn covers_part_of(&self, revision: &str) -> bool {
+        self.scopes_in(revision).next().is_some()
+    }
+
+    /// What follows each of its patterns that match the space.
+    fn scopes_in<'a>(&'a self, revision: &'a str) -> impl Iterator<Item = Option<&'a str>> {
+        let patterns = self.spaces.iter().map(|pattern| split_space(pattern));
+        patterns
+            .filter_map(|(spaces, scopes)| matches(spaces, root_space(revision)).then_some(scopes))
     }
 
     #[must_use]
     pub fn covers_all_spaces(&self) -> bool {
         (self.spaces.iter()).any(|pattern| pattern.strip_suffix(WILDCARD) == Some(""))
     }
+}
+
+fn matches(pattern: &str, name: &str) -> bool {
+    (pattern.strip_suffix(WILDCARD)).map_or(name == pattern, |prefix| name.starts_with(prefix))
 }
 
 /// The space of `space@branch:point`.

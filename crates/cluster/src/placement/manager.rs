@@ -15,6 +15,7 @@ use super::health::Downtimes;
 use super::planner::{Health, Healths, PlannedMove, Sizes, health_of, required};
 use crate::consensus::{Consensus, Members};
 use crate::control::members::voters_due;
+use crate::control::tenancy::TenancyChange;
 use crate::control::{
     ClusterMap, ControlCommand, ControlPlane, GroupRecord, MoveRecord, NewMove, NodeState,
 };
@@ -62,6 +63,11 @@ pub fn due(
     let plan = required(map, healths, &Sizes::new());
     let starts = plan.moves.into_iter().take(STARTS_MAX);
     commands.extend(starts.map(|planned| start(planned, now_millis)));
+    let readers = super::readers::due(map, healths)
+        .into_iter()
+        .take(STARTS_MAX);
+    commands.extend(readers.map(|it| ControlCommand::ChangeTenancy(TenancyChange::Scaling(it))));
+
     let gone = map.nodes.values().filter(|node| {
         let is_empty = map.group_on(node.id).is_none();
         // Whoever sees it removed stops it: before that the others have what it alone had. One that does

@@ -15,6 +15,7 @@ pub mod manager;
 pub mod members;
 pub mod mover;
 pub mod planner;
+mod readers;
 pub mod reconciler;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -18,7 +18,10 @@ use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
 use super::change::{ChangeStep, View, next_step};
+use super::readers::{self, ReaderStep};
 use crate::consensus::{ChangeError, Consensus, LogMoment, Members, empty_replicas_vote};
+use crate::control::scaling::{ReaderState, ScalingChange};
+use crate::control::tenancy::TenancyChange;
 use crate::control::{ClusterMap, ControlCommand, ControlPlane, GroupRecord, MoveId};
 use crate::liveness::Heartbeats;
 use crate::membership::{Liveness, LivenessView, Membership};
@@ -97,7 +100,13 @@ pub fn active_moves(map: &ClusterMap, liveness: &LivenessView) -> BTreeSet<Group
 }
 
 fn has_moves(map: &ClusterMap) -> bool {
-    map.groups.values().any(|group| group.change.is_some())
+    map.groups.values().any(|group| group.change.is_some()) || joined_groups(map).next().is_some()
+}
+
+/// Groups with a read replica that is being filled.
+fn joined_groups(map: &ClusterMap) -> impl Iterator<Item = GroupId> {
+    let is_joined = |it: &GroupId| map.readers_in(*it, ReaderState::Joining).next().is_some();
+    map.groups_with_readers().filter(is_joined)
 }
 
 /// Whether the step takes votes or replicas away: by an old map, it would take those that count.
@@ -147,6 +156,7 @@ impl Mover {
             let (map, now) = (self.plane.map(), self.seams.clock.monotonic());
             let hosts = self.heartbeats.without_failed(self.membership.view());
             let mut ours = active_moves(&map, &hosts);
+            ours.extend(joined_groups(&map).filter(|it| map.groups[it].change.is_none()));
             if review_at <= now {
                 review_at = next_look(now, REVIEW_PERIOD);
                 let settled = map.groups.values().filter(|group| group.change.is_none());
@@ -183,10 +193,10 @@ impl Mover {
         let step = self.choose(map, record, &members);
         let is_settled = record.change.is_none();
         if is_settled && step == ChangeStep::Done {
-            return;
+            return self.advance_readers(map, record, &members).await;
         }
         let is_risky = is_settled || removes_members(&step);
-        if is_risky && !self.is_newest(record).await {
+        if is_risky && !self.is_newest(map, record).await {
             return;
         }
         let change = record.change.as_ref().map(|change| change.id.0);
@@ -205,6 +215,24 @@ impl Mover {
         }
     }
 
+    async fn advance_readers(&self, map: &ClusterMap, record: &GroupRecord, members: &Members) {
+        let group = record.id;
+        let is_alive = |node| self.membership.liveness(node) == Liveness::Alive;
+        let step = readers::next_step(map.readers(group).filter(|it| is_alive(it.0)), members);
+        let taken = match step {
+            Some(ReaderStep::Add(node)) if self.is_newest(map, record).await => {
+                self.take(map, record, &ChangeStep::AddLearner(node)).await
+            }
+            Some(ReaderStep::Serve(node)) => {
+                let change = TenancyChange::Scaling(ScalingChange::CaughtUp(group, node));
+                let told = (self.plane).execute(ControlCommand::ChangeTenancy(change), STEP_WAIT);
+                told.await.map(drop).map_err(|error| error.to_string())
+            }
+            Some(ReaderStep::Add(_)) | None => return,
+        };
+        tracing::debug!(group = group.0, ?step, ?taken, "read replica step");
+    }
+
     fn choose(&self, map: &ClusterMap, record: &GroupRecord, members: &Members) -> ChangeStep {
         let alive = map.nodes.keys().copied();
         let alive = alive.filter(|node| self.membership.liveness(*node) == Liveness::Alive);
@@ -217,7 +245,8 @@ impl Mover {
             alive: &alive,
             may_lead: &may_lead,
         };
-        next_step(&view, record.settled(), &BTreeSet::new())
+        let readers = map.readers(record.id).map(|(node, _)| node).collect();
+        next_step(&view, record.settled(), &readers)
     }
 
     async fn take(
@@ -266,7 +295,7 @@ impl Mover {
 
     /// Whether the control plane still has this record: an old map must not undo what a later move has
     /// done. Its leader is given a command that changes nothing, and the map here comes to be as new.
-    async fn is_newest(&self, record: &GroupRecord) -> bool {
+    async fn is_newest(&self, known: &ClusterMap, record: &GroupRecord) -> bool {
         let nothing = ControlCommand::FinishMove {
             group: record.id,
             id: MoveId(u64::MAX),
@@ -276,7 +305,9 @@ impl Mover {
         };
         // An answer may come before the map here is as new.
         let map = self.plane.map();
-        map.index >= reply.index && map.groups.get(&record.id) == Some(record)
+        map.index >= reply.index
+            && map.groups.get(&record.id) == Some(record)
+            && map.hosts(record.id) == known.hosts(record.id)
     }
 
     /// Whether the members are as wanted for certain. Who was deposed and does not know it yet sees those

@@ -107,10 +107,14 @@ fn steps_with(
     if running.damaged.contains(&GroupId::CONTROL) && map.nodes.len() > 1 {
         steps.push(Step::Repair(control_spec(map)));
     }
-    for group in map.groups.values().filter(|it| it.hosts().contains(&local)) {
+    for group in map
+        .groups
+        .values()
+        .filter(|it| map.hosts(it.id).contains(&local))
+    {
         if running.damaged.contains(&group.id) {
             // Alone there is nobody who could bring it back.
-            if group.hosts().len() > 1 {
+            if group.hosts().iter().any(|node| *node != local) {
                 steps.push(Step::Repair(spec(map, group, false)));
             }
             continue;
@@ -127,7 +131,7 @@ fn steps_with(
     }
     for group in running.groups.keys() {
         match map.groups.get(group) {
-            Some(record) if stays(record, local) => {}
+            Some(record) if stays(map, record, local) => {}
             Some(_) if planted!("left-replica-stays") => {}
             Some(record) => steps.push(Step::Leave(spec(map, record, false))),
             // A group that the map does not know yet is newer than the map.
@@ -138,7 +142,9 @@ fn steps_with(
     for group in &running.remains {
         match map.groups.get(group) {
             // This node went down before it had left: it runs again to leave as it must.
-            Some(record) if !stays(record, local) && !planted!("leaving-replica-forgotten") => {
+            Some(record)
+                if !stays(map, record, local) && !planted!("leaving-replica-forgotten") =>
+            {
                 let spec = spec(map, record, false);
                 steps.push(match running.damaged.contains(group) {
                     // Nobody can read what it alone had.
@@ -158,11 +164,11 @@ fn steps_with(
 }
 
 /// Whether this node keeps its replica: until a move away from it has ended, whatever it has come to.
-fn stays(record: &GroupRecord, local: NodeId) -> bool {
+fn stays(map: &ClusterMap, record: &GroupRecord, local: NodeId) -> bool {
     if leaves_early() {
         return record.settled().contains(&local);
     }
-    record.hosts().contains(&local)
+    map.hosts(record.id).contains(&local)
 }
 
 /// A bug: a replica leaves before its move has ended, and asks nobody.
@@ -187,7 +193,7 @@ fn spec(map: &ClusterMap, group: &GroupRecord, bootstrap: bool) -> GroupSpec {
         group: group.id,
         voters: group.founders.iter().filter_map(address).collect(),
         bootstrap,
-        hosts: group.hosts().iter().filter_map(address).collect(),
+        hosts: map.hosts(group.id).iter().filter_map(address).collect(),
         electors: group.hosts(),
     }
 }
@@ -463,7 +469,7 @@ impl Reconciler {
         };
         let (map, group) = (self.plane.map(), request.group);
         let record = map.groups.get(&group);
-        if let Some(record) = record.filter(|it| stays(it, self.plane.local())) {
+        if let Some(record) = record.filter(|it| stays(&map, it, self.plane.local())) {
             let (spec, hand_over) = (spec(&map, record, false), self.hand_over(group));
             Box::pin(self.consensus.rebuild_group(&spec, request, hand_over)).await;
         }

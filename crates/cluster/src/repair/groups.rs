@@ -63,7 +63,7 @@ pub fn reconcile(
     let mut groups = logs::groups(&*storage);
     groups.extend(marks.keys());
     let hosted = map.groups.values();
-    let hosted = hosted.filter(|group| group.hosts().contains(&member.node));
+    let hosted = hosted.filter(|group| map.hosts(group.id).contains(&member.node));
     groups.extend(hosted.map(|group| group.id));
     groups.remove(&GroupId::CONTROL);
     // A group that the map has removed is deleted when the node starts.

@@ -3,10 +3,12 @@
 
 use engram_core::edges::Conflict;
 use engram_core::filter::Filter;
+use engram_core::limits::LIST_LIMIT_MAX;
 use engram_core::partition::{
     FoundEdge, FoundMemory, LoadState, NumberedConflict, Partition, PartitionView,
 };
 use engram_core::planted;
+use engram_core::scope::Scope;
 use engram_core::storage::StorageError;
 use engram_core::types::{EdgeKey, MemoryHash, MemoryId, PartitionId};
 use engram_proto::convert::{memory_to_api, values_to_api};
@@ -34,7 +36,7 @@ pub fn execute(partition: &Partition, query: &peer::ReadQuery) -> Result<peer::S
             Answer::Status(answer)
         }
         Query::Mark(query) => Answer::Mark(super::digests::answer(partition, *query)?),
-        Query::Export(query) => Answer::Export(export(&partition.view(), query)?),
+        Query::Export(query) => Answer::Export(export(partition, None, query)?),
         Query::Conflicts(query) => Answer::Conflicts(conflicts(&partition.view(), *query)?),
         Query::History(query) => Answer::History(super::history::answer(partition, query)?),
         Query::Sync(question) => Answer::Sync(super::sync::answer(partition, question)?),
@@ -237,32 +239,55 @@ impl Cursor {
     }
 }
 
-fn export(view: &PartitionView, query: &peer::ExportQuery) -> Result<peer::ExportAnswer, Refusal> {
+/// A page of the export of a partition, or of one of its scopes.
+///
+/// # Errors
+/// When the cursor is damaged, or storage cannot be read.
+pub fn export(
+    partition: &Partition,
+    scope: Option<&Scope>,
+    query: &peer::ExportQuery,
+) -> Result<peer::ExportAnswer, Refusal> {
+    let selection = scope.map(|scope| partition.select(Some(Filter::of_scope(scope))));
+    let view = &(selection.as_ref()).map_or_else(|| partition.view(), |it| it.view().clone());
     let bytes_max = usize::try_from(query.bytes_max).unwrap_or(usize::MAX);
     let bytes_max = bytes_max.clamp(1, EXPORT_PAGE_BYTES_MAX);
     let mut answer = peer::ExportAnswer::default();
     let next = match Cursor::decode(query)? {
         Cursor::Memories(after) => {
-            let page = view.export_memories(after, EXPORT_PAGE_ITEMS_MAX, bytes_max)?;
-            answer.memories = page.memories.into_iter().map(api_memory).collect();
+            let (memories, next) = match &selection {
+                Some(selection) => {
+                    let limit = EXPORT_PAGE_ITEMS_MAX.min(LIST_LIMIT_MAX);
+                    let page = selection.list(after, limit, bytes_max, query.embeddings)?;
+                    let last = page.memories.last().filter(|_| page.has_more);
+                    let next = last.map(|it| it.memory.id.hash());
+                    (page.memories, next)
+                }
+                None => {
+                    let page = view.export_memories(after, EXPORT_PAGE_ITEMS_MAX, bytes_max)?;
+                    (page.memories, page.next)
+                }
+            };
+            answer.memories = memories.into_iter().map(api_memory).collect();
             if !query.embeddings {
                 answer
                     .memories
                     .iter_mut()
                     .for_each(|memory| memory.embedding.clear());
             }
-            match page.next {
+            match next {
                 Some(last) => Cursor::Memories(Some(last)),
                 None if query.edges => Cursor::Edges(None),
                 None => Cursor::End,
             }
         }
         Cursor::Edges(after) => {
-            let page = view.export_edges_with(
-                after.as_ref(),
-                EXPORT_PAGE_ITEMS_MAX,
-                query.dangling_edges,
-            )?;
+            let (after, limit, dangling) =
+                (after.as_ref(), EXPORT_PAGE_ITEMS_MAX, query.dangling_edges);
+            let page = match &selection {
+                Some(selection) => selection.export_edges(after, limit, dangling)?,
+                None => view.export_edges_with(after, limit, dangling)?,
+            };
             let (mut next, mut bytes) = (page.next, 0);
             for found in &page.edges {
                 let edge = api_edge(view, found)?;

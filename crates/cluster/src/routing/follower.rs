@@ -18,6 +18,7 @@ use futures::future::{join, join_all};
 use super::reads::{Read, ReadAt};
 use super::refusal::Refusal;
 use super::{Deadline, Router};
+use crate::control::scaling::ReaderState;
 use crate::control::{ClusterMap, PartitionRecord};
 use crate::replica::Purpose;
 
@@ -34,8 +35,8 @@ const CONFIRM_MAX: Duration = Duration::from_millis(250);
 const WITNESSED_MAX: usize = 3;
 
 /// What another node is asked about: groups that it leads, and groups that it follows this node in.
-#[derive(Default)]
-struct Question {
+#[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Question {
     followed: Vec<GroupId>,
     led: Vec<GroupId>,
 }
@@ -66,7 +67,10 @@ impl Router {
             let is_ready = match at(place.id) {
                 ReadAt::Linearizable => confirmed.contains(&place.group),
                 ReadAt::Session(wanted) => super::here::covers(&position, &wanted),
-                ReadAt::Stale => true,
+                ReadAt::Stale => {
+                    let joining = (self.local(), ReaderState::Joining);
+                    !self.map().readers(place.group).any(|it| it == joining)
+                }
             };
             (is_ready && !replica.is_retired() && replica.serves_reads())
                 .then_some((place.id, position))
@@ -134,6 +138,24 @@ impl Router {
     async fn catch_up_with(
         &self,
         leader: NodeId,
+        question: &Question,
+        wait: Duration,
+    ) -> Vec<Result<(), Refusal>> {
+        let has_readers = |group: &GroupId| self.map().readers(*group).next().is_some();
+        let ask = || self.ask_leader(leader, question, wait);
+        if !question.followed.iter().any(has_readers) {
+            return ask().await;
+        }
+        // Without sharing, the leader would get a call for each read of all its read replicas.
+        let shared = (self.inner.confirmations).answer((leader, question.clone()), ask);
+        let shared = self.seams().timeout(2 * wait, shared).await;
+        let groups = question.followed.len() + question.led.len();
+        shared.unwrap_or_else(|late| vec![Err(Refusal::Silent(late.to_string())); groups])
+    }
+
+    async fn ask_leader(
+        &self,
+        leader: NodeId,
         Question { followed, led }: &Question,
         wait: Duration,
     ) -> Vec<Result<(), Refusal>> {
@@ -198,7 +220,10 @@ impl Router {
     /// the leader alone, or goes on where it began.
     fn is_of_state(&self, query: &ReadQuery) -> bool {
         self.here().reader_of(query).is_some()
-            || matches!(query.query, Some(Query::History(_) | Query::Sync(_)))
+            || matches!(
+                query.query,
+                Some(Query::Export(_) | Query::History(_) | Query::Sync(_))
+            )
     }
 
     /// A linearizable read under a leader: by the replica here if it can answer, else by the leader.

@@ -9,7 +9,7 @@ use engram_core::limits::COMMAND_BYTES_MAX;
 use engram_core::partition::{LocalChange, LocalError, Partition};
 use engram_core::planted;
 use engram_core::split::{SplitOutcome, SplitStage};
-use engram_core::spread::Firings;
+use engram_core::spread::Claim;
 use engram_core::storage::{Fullness, StorageError};
 use engram_core::types::{
     ActorId, EdgeContext, EdgeKey, GroupId, Hlc, NodeId, PartitionId, Release, Sequence, Unit,
@@ -30,6 +30,7 @@ use super::reads::ReadAt;
 use super::refusal::Refusal;
 use super::splits::SPLITTING;
 use super::stamps::{Reading, Stamps};
+use super::volatile::Volatile;
 use super::{DISK_FULL, HISTORY_EXPIRED, MODEL_CHANGING};
 use super::{closed, digests};
 use crate::config::BackupCuts;
@@ -67,8 +68,7 @@ struct Inner {
     removals: Mutex<RemovalsOnTheWay>,
     accepted: Arc<Accepted>,
     backups: Backups,
-    /// For the refractory periods of the spaces whose first partition this node leads.
-    firings: Mutex<Firings>,
+    volatile: Arc<Volatile>,
 }
 
 impl Here {
@@ -82,6 +82,7 @@ impl Here {
         cuts: BackupCuts,
     ) -> Self {
         let (stamps, removals) = Default::default();
+        let volatile = Arc::new(Volatile::new(seams.clone()));
         let backups = Backups::new(seams.clone(), cuts, map.clone());
         Self {
             inner: Arc::new(Inner {
@@ -94,7 +95,7 @@ impl Here {
                 stamps,
                 removals,
                 accepted: Arc::default(),
-                firings: Mutex::default(),
+                volatile,
             }),
             readers: reader::submitted(),
         }
@@ -115,6 +116,11 @@ impl Here {
     #[must_use]
     pub fn node(&self) -> NodeId {
         self.inner.node
+    }
+
+    #[must_use]
+    pub fn volatile(&self) -> &Arc<Volatile> {
+        &self.inner.volatile
     }
 
     pub(super) fn locals(&self) -> &dyn Locals {
@@ -275,6 +281,7 @@ impl Here {
         let _step = telemetry::step(Step::Write(partition));
         let (group, replica) = self.replica(partition, Purpose::Use).await?;
         self.check_leads(group)?;
+        self.inner.volatile.count_call(group);
         self.check_split(&replica, &command)?;
         self.check_room(group, &replica, &command)?;
         let clock = &self.inner.seams.clock;
@@ -447,7 +454,7 @@ impl Here {
             return Err(Refusal::Stopped(SPLITTING.into()));
         }
         if let Some(Query::Claim(claim)) = &query.query {
-            let refractory = Box::pin(self.claim(claim)).await?;
+            let refractory = Box::pin(self.claim(group, claim)).await?;
             return Ok(answer::served(&replica, refractory));
         }
         if (query.model.as_ref()).is_some_and(|model| !replica.has_model(model)) {
@@ -472,6 +479,7 @@ impl Here {
         }
         let for_digests = digests::query_of(query.query.as_ref());
         let reader = self.reader_of(&query);
+        reader.inspect(|_| self.inner.volatile.count_call(group));
         let inline = reader
             .zip(query.query.as_ref())
             .and_then(|(reader, query)| {
@@ -528,12 +536,13 @@ impl Here {
     }
 
     /// Lets the memories of a spread fire, and answers with those that may not.
-    async fn claim(&self, claim: &[u8]) -> Result<Answer, Refusal> {
-        let claim = decode_record(claim)?;
-        let (now, inner) = (self.next_stamp().await?, Arc::clone(&self.inner));
-        let claiming = move || inner.firings.lock().claim(&claim, now);
-        let (refractory, evicted) = self.inner.seams.blocking(claiming).await;
-        metrics::counter!("engram_spread_firings_evicted_total").increment(evicted);
+    async fn claim(&self, group: GroupId, claim: &[u8]) -> Result<Answer, Refusal> {
+        let (claim, inner): (Claim, _) = (decode_record(claim)?, &*self.inner);
+        let mut others = Vec::from_iter(inner.map.borrow().nodes.keys().copied());
+        others.retain(|node| *node != inner.node);
+        let tenure = (group, inner.groups.leadership(group).epoch);
+        inner.volatile.inherit(claim.space, tenure, &others).await;
+        let refractory = inner.volatile.claim(claim, self.next_stamp().await?).await;
         Ok(Answer::Refractory(encode_record(&refractory)))
     }
 

@@ -1,9 +1,9 @@
 //! One partition's answers about its history. Blocking.
 
+use engram_core::derivation::is_name_id;
 use engram_core::filter::Filter;
 use engram_core::history::{HistoryError, MergeSpec, Position, Revision};
 use engram_core::partition::{ChangePage, ChangeQuery, DiffPlace, Partition, PlanPage};
-use engram_core::text::NAME_PREFIX;
 use engram_core::types::{Memory, MemoryHash, MemoryId, Sequence};
 use engram_proto::convert::{
     change_to_api, conflict_to_api, decode_record, difference_to_api, encode_record,
@@ -174,7 +174,7 @@ pub(super) fn answer(
             record(&found.map_err(HistoryError::from)?)
         }
         HistoryQuestion::FormerNames(memories) => {
-            let is_name = |id: &MemoryId| id.as_str().starts_with(NAME_PREFIX);
+            let is_name = |id: &MemoryId| is_name_id(id.as_str());
             record(
                 &partition
                     .former_targets(&memories, is_name)

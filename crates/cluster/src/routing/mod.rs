@@ -28,11 +28,13 @@ mod reader;
 mod reads;
 mod refusal;
 mod server;
+mod shared;
 mod splits;
 mod stamps;
 mod sync;
 #[cfg(test)]
 mod tests;
+mod volatile;
 mod writes;
 
 use std::collections::HashMap;
@@ -50,7 +52,7 @@ use crate::seams::Seams;
 pub use self::closed::closed_answers;
 pub use accepted::Accepted;
 #[doc(hidden)]
-pub use answer::{api_edge, parse_filter, usage};
+pub use answer::{api_edge, export, parse_filter, usage};
 pub use backups::{CHUNK_RECORDS_MAX, KNOWN_CHUNKS_MAX};
 pub use deadline::{Deadline, Pauses};
 pub use dialer::{Dialer, link_error};
@@ -63,6 +65,7 @@ pub use reader::{Reader, Readers};
 pub use reads::{Read, ReadAt, ReadError};
 pub use refusal::Refusal;
 pub use server::ForwardService;
+pub use volatile::Volatile;
 pub use writes::{LocalWriteError, WriteError};
 
 /// Largest message that is sent or read, in bytes, between nodes and from clients.
@@ -105,6 +108,7 @@ struct Inner {
     leaders: Mutex<HashMap<GroupId, NodeId>>,
     /// When a node last did not answer.
     silent: Mutex<HashMap<NodeId, Duration>>,
+    confirmations: shared::Shared<(NodeId, follower::Question), Vec<Result<(), Refusal>>>,
 }
 
 impl Router {
@@ -127,6 +131,7 @@ impl Router {
                 here,
                 leaders,
                 silent: Mutex::default(),
+                confirmations: shared::Shared::default(),
             }),
         }
     }

@@ -11,6 +11,7 @@ use super::refusal::Refusal;
 use super::splits::SPLIT;
 use super::{Deadline, Pauses, Router};
 use crate::control::PartitionRecord;
+use crate::control::scaling::ReaderState;
 
 /// How fresh an answer has to be.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -181,6 +182,9 @@ impl Router {
     pub(super) fn nearest_first(&self, place: PartitionRecord) -> Vec<NodeId> {
         let leader = self.believed_leader(place.group);
         let mut nodes = self.replicas(place.id, place.group);
+        if !nodes.is_empty() {
+            nodes.extend(self.map().readers_in(place.group, ReaderState::Serving));
+        }
         nodes.sort_by_key(|node| {
             let is_local = *node == self.local();
             (!is_local, self.is_silent(*node), Some(*node) != leader)

@@ -265,7 +265,9 @@ impl Router {
     ) -> Result<EdgeContext, LocalWriteError> {
         let mut cause = "no node with a replica is known".to_owned();
         let mut open = false;
-        let targets = self.nearest_first(place);
+        let mut targets = self.nearest_first(place);
+        // A read replica may be removed at any time.
+        (self.map().readers(place.group)).for_each(|(node, _)| targets.retain(|it| *it != node));
         let count = targets.len() as u32;
         for (target, others) in targets.into_iter().zip((0..count).rev()) {
             let wait = self.shared_wait(deadline, others);

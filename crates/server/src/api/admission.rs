@@ -7,6 +7,7 @@ use engram_cluster::control::{ClusterMap, PartitionRecord, SpaceRecord};
 use engram_cluster::routing::{Deadline, ReadError};
 use engram_cluster::seams::Seams;
 use engram_cluster::telemetry;
+use engram_core::scope::{Scope, split_space};
 use engram_core::types::ClientId;
 use engram_proto::v1;
 use futures::future::BoxFuture;
@@ -19,6 +20,7 @@ use super::access::{Principal, Receipt};
 use super::failure::Failure;
 use super::history::{HistoryFailure, POINT_SEPARATOR};
 use super::input::Requester;
+use super::scopes::{self, Ids, ScopedRequest};
 use super::token::Freshness;
 use super::{REQUESTS_IN_FLIGHT_MAX, Services, WAIT_DEFAULT, WAIT_MAX, status};
 
@@ -48,6 +50,8 @@ pub(crate) struct Call<'a> {
     operation: &'static str,
     receipt: Receipt,
     admitted: Admitted,
+    /// As the request names it, and once it is checked.
+    scope: (Option<String>, Option<Scope>),
 }
 
 impl Call<'_> {
@@ -55,10 +59,20 @@ impl Call<'_> {
         self.admitted.deadline
     }
 
+    /// Translates the request, if it names a scope.
+    pub fn enter(mut self, request: &mut dyn ScopedRequest) -> Result<Self, Status> {
+        match self.services.enter_scope(self.scope.0.as_deref(), request) {
+            Ok(scope) => self.scope.1 = scope,
+            Err(failure) => return Err(self.fail(&failure)),
+        }
+        Ok(self)
+    }
+
     /// Ends the call, which is counted, timed and audited.
-    pub fn finish<T>(self, result: Result<T, Failure>) -> Result<T, Status> {
+    pub fn finish<T: Ids>(self, result: Result<T, Failure>) -> Result<T, Status> {
         match result {
             Ok(reply) => {
+                let reply = scopes::leave(self.scope.1.as_ref(), reply);
                 self.succeed();
                 Ok(reply)
             }
@@ -148,7 +162,7 @@ impl Services {
         need: Need<'a>,
     ) -> BoxFuture<'a, Result<Call<'s>, Status>> {
         Box::pin(async move {
-            let operation = need.operation;
+            let operation = (need.operation, need.scope);
             let receipt = self.authorize(&Principal::of(head), need).await?;
             self.begin_authorized(operation, receipt, given_wait(head))
         })
@@ -156,7 +170,7 @@ impl Services {
 
     pub(crate) fn begin_authorized(
         &self,
-        operation: &'static str,
+        (operation, scope): (&'static str, Option<&str>),
         receipt: Receipt,
         wait: Option<Duration>,
     ) -> Result<Call<'_>, Status> {
@@ -165,6 +179,7 @@ impl Services {
             services: self,
             operation,
             receipt,
+            scope: (scope.map(str::to_owned), None),
             admitted: admitted.map_err(|failure| self.status(&failure))?,
         })
     }
@@ -174,14 +189,15 @@ impl Services {
         status::status(failure, &self.router().map())
     }
 
-    /// The space of that name. One that was created a moment ago is waited for.
+    /// The space of that name, narrowed to the scope that it may name. One that was created a moment ago is waited for.
     ///
     /// # Errors
     /// When there is none.
     pub async fn space(&self, name: &str, deadline: Deadline) -> Result<SpaceRecord, Failure> {
+        let (name, scope) = scopes::parse(name)?;
         if let Some(space) = self.router().map().space(name) {
             telemetry::note_space(name);
-            return Ok(space.clone());
+            return Ok(space.clone().narrowed_to(scope.as_ref()));
         }
         if name.contains(POINT_SEPARATOR) {
             return Err(HistoryFailure::PastIsReadOnly(name.to_owned()).into());
@@ -194,7 +210,7 @@ impl Services {
             && let Some(space) = map.space(name)
         {
             telemetry::note_space(name);
-            return Ok(space.clone());
+            return Ok(space.clone().narrowed_to(scope.as_ref()));
         }
         Err(Failure::UnknownSpace {
             name: name.to_owned(),
@@ -223,7 +239,7 @@ impl Services {
             let cause = "the partition is not in this node's cluster map yet".into();
             return Err(Failure::Read(ReadError::Behind { partition, cause }));
         }
-        match name.contains(POINT_SEPARATOR) {
+        match split_space(name).0.contains(POINT_SEPARATOR) {
             true => Box::pin(self.revision(name, deadline)).await,
             false => self.space(name, deadline).await,
         }

@@ -7,8 +7,8 @@ use engram_proto::v1;
 
 use super::Services;
 use super::failure::Failure;
-use super::input;
 use super::search::SEARCH_LIMIT_MAX;
+use super::{input, scopes};
 
 /// Tokens of a context that names no budget.
 const CONTEXT_TOKENS_DEFAULT: usize = 2_000;
@@ -61,6 +61,7 @@ impl Services {
             tokens => tokens as usize,
         };
         input::at_most("tokens", "tokens", budget, CONTEXT_TOKENS_MAX)?;
+        let (_, scope) = scopes::parse(&request.space)?;
         let search = v1::SearchRequest {
             space: request.space,
             query: request.query.clone(),
@@ -74,6 +75,7 @@ impl Services {
             token: request.token,
         };
         let found = Box::pin(self.search(search, deadline)).await?;
+        let found = scopes::leave(scope.as_ref(), found);
         let blocks = self
             .router()
             .seams()

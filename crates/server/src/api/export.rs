@@ -4,7 +4,8 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use engram_cluster::control::{PartitionRecord, SpaceRecord};
-use engram_cluster::routing::Deadline;
+use engram_cluster::routing::{self, Deadline, Refusal};
+use engram_core::partition::Partition;
 use engram_core::planted;
 use engram_proto::peer::read_query::Query;
 use engram_proto::peer::served::Answer;
@@ -14,9 +15,10 @@ use futures::{TryStreamExt as _, stream};
 
 use super::failure::Failure;
 use super::import::BATCH_WAIT;
+use super::partition_read::{Named, PartitionRead};
 use super::reads::{Reading, unfit};
 use super::token::{Freshness, Positions};
-use super::{Answers, Services};
+use super::{Answers, Services, scopes};
 
 /// Size of one page of an export.
 const EXPORT_PAGE_BYTES: u64 = planted::bound(1 << 20, 512) as u64;
@@ -104,14 +106,25 @@ impl Services {
         let deadline = self.router().deadline(BATCH_WAIT);
         let reading = Reading::new(space, &Freshness::Linearizable, deadline);
         let has_dangling_edges = query.dangling_edges;
-        let (_, read) = self.ask(&reading, place, Query::Export(query)).await?;
-        let Answer::Export(ExportAnswer {
+        let ExportAnswer {
             memories,
             mut edges,
             next,
-        }) = read.answer
-        else {
-            return Err(unfit("an export"));
+        } = match space.scope() {
+            Some(scope) => {
+                let (scope, query) = (scope.to_string(), Some(query));
+                let read = self.read_one(&reading, place, ScopeExport { scope, query });
+                read.await?.answer
+            }
+            None => match self
+                .ask(&reading, place, Query::Export(query))
+                .await?
+                .1
+                .answer
+            {
+                Answer::Export(page) => page,
+                _ => return Err(unfit("an export")),
+            },
         };
         if !has_dangling_edges {
             let targets = edges.iter().map(|edge| edge.to.clone());
@@ -122,6 +135,26 @@ impl Services {
         }
         edges.iter_mut().for_each(v1::Edge::show_decimals);
         Ok((v1::ExportBatch { memories, edges }, next))
+    }
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+pub(super) struct ScopeExport {
+    #[prost(string, tag = "1")]
+    scope: String,
+    #[prost(message, optional, tag = "2")]
+    query: Option<ExportQuery>,
+}
+
+impl Named for ScopeExport {
+    const NAME: &'static str = "scope-export";
+    type Reply = ExportAnswer;
+}
+
+impl PartitionRead for ScopeExport {
+    fn answer(&self, partition: &Partition) -> Result<ExportAnswer, Refusal> {
+        let (scope, query) = (scopes::checked(&self.scope)?, self.query.clone());
+        routing::export(partition, Some(&scope), &query.unwrap_or_default())
     }
 }
 

@@ -160,7 +160,7 @@ impl Services {
         positions: &mut Positions,
     ) -> Result<(), Failure> {
         let chunks = v1::ForgetWhereRequest {
-            space: reading.space.config.name.clone(),
+            space: reading.space.scoped_name(),
             filter: chunks_of(forget.id.as_str()),
             purge: false,
             detach,

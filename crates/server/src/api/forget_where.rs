@@ -10,7 +10,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use engram_cluster::routing::{Deadline, WriteError};
 use engram_core::command::{Expected, Op, OpOutcome};
 use engram_core::derivation::chunk_filters;
+use engram_core::filter::Filter;
 use engram_core::limits::LIST_LIMIT_MAX;
+use engram_core::text::NAME_LABEL;
 use engram_core::types::MemoryHash;
 use engram_proto::v1;
 use futures::future::join_all;
@@ -47,13 +49,17 @@ impl Services {
         if request.filter.is_empty() {
             return Err(InputError::Missing("the filter").into());
         }
-        input::filter(&request.filter)?;
+        let filter = Filter::parse(&request.filter).map_err(InputError::from)?;
         let space = self.space(&request.space, deadline).await?;
         let detach = self.detaches(request.detach, request.purge)?;
         let request = v1::ForgetWhereRequest { detach, ..request };
         let reading = Reading::new(&space, &Freshness::Linearizable, deadline);
         let mut progress = Progress::default();
-        let complete = match self.forget_pages(&reading, &request, &mut progress).await {
+        let mut ended = self.forget_pages(&reading, &request, &mut progress).await;
+        if ended == Ok(true) && filter.is_whole_scope() && space.text.is_some() {
+            ended = Box::pin(self.forget_names(&reading, &request, &mut progress)).await;
+        }
+        let complete = match ended {
             Ok(complete) => complete,
             // An error would say that nothing was applied.
             Err(_) if progress.forgotten + progress.detached > 0 => false,
@@ -65,6 +71,23 @@ impl Services {
             complete,
             token: Some(progress.positions.token()),
         })
+    }
+
+    /// Removes the names that a scope has left, such as imported ones that nothing links to. They are not counted.
+    async fn forget_names(
+        &self,
+        reading: &Reading<'_>,
+        request: &v1::ForgetWhereRequest,
+        progress: &mut Progress,
+    ) -> Result<bool, Failure> {
+        let request = v1::ForgetWhereRequest {
+            filter: format!("{} and label = {NAME_LABEL:?}", request.filter),
+            ..request.clone()
+        };
+        let forgotten = progress.forgotten;
+        let ended = self.forget_pages(reading, &request, progress).await;
+        progress.forgotten = forgotten;
+        ended
     }
 
     /// Works for half of the call's time, and says whether it has finished.

@@ -354,8 +354,9 @@ fn sort(
         ..Sorted::default()
     };
     let mut index = 0;
-    for memory in memories {
+    for mut memory in memories {
         let request = requester.request_id(index);
+        input::name_in_scope(space.scope(), request, &mut memory);
         let op = input::remember(&space.config, request, memory, &[], Expected::Anything);
         let op = op.and_then(|memory| op_for(release, Op::Remember(memory)));
         sorted.take(space, index, op);

@@ -8,6 +8,7 @@ use engram_core::command::{Associate, Dissociate, Expected, Forget, Op, OutEdge,
 use engram_core::edges::check_properties;
 use engram_core::filter::Filter;
 use engram_core::limits;
+use engram_core::scope::Scope;
 use engram_core::types::{
     ClientId, EdgeContext, Embedding, MemoryId, Metric, Relation, RequestId, Sequence, SpaceConfig,
     Unit, Values, check_parts_with_values,
@@ -121,6 +122,13 @@ pub fn filter(text: &str) -> Result<(), InputError> {
     }
     Filter::parse(text)?;
     Ok(())
+}
+
+/// Gives a memory without an id the one that [`remember`] would, in the call's scope.
+pub fn name_in_scope(scope: Option<&Scope>, request: RequestId, memory: &mut v1::Memory) {
+    if let Some(scope) = scope.filter(|_| memory.id.is_empty()) {
+        memory.id = scope.stored_id(&request.derived_memory_id());
+    }
 }
 
 /// The operation that stores a memory. Without an id it gets one derived from its request.

@@ -93,7 +93,7 @@ impl Services {
         // Twice its share, since hashes do not fall evenly.
         let bytes_max = 2 * LIST_PAGE_BYTES_MAX / reading.space.partitions.len().max(2);
         let asked = ListQuery {
-            filter: query.filter.to_owned(),
+            filter: reading.space.confine(query.filter),
             after: after.unwrap_or_default().into(),
             limit: query.limit as u32,
             bytes_max: bytes_max as u32,
@@ -122,6 +122,16 @@ impl PartitionRead for ListQuery {
 
 impl FanOut for ListQuery {
     type Merged = Page;
+
+    fn limit(&mut self) -> Option<&mut u32> {
+        Some(&mut self.limit)
+    }
+
+    /// Rounding keeps the order, and at worst makes a tie.
+    fn ranks(answer: &ListAnswer) -> Vec<Vec<f64>> {
+        let rank = |it: &v1::Memory| u128::from_be_bytes(MemoryHash::of(&it.id).0) as f64;
+        vec![answer.memories.iter().map(rank).collect()]
+    }
 
     fn merge(&self, parts: Vec<Part<Self>>) -> Result<Page, Failure> {
         let sequence = |part: &Part<Self>| (part.partition, Sequence(part.answer.sequence));

@@ -54,6 +54,8 @@ mod remember;
 mod replace_edges;
 pub(crate) mod replies;
 mod residency;
+mod scaling;
+pub(crate) mod scopes;
 mod search;
 mod services;
 mod spaces;
@@ -116,6 +118,8 @@ const READERS: &[Reader] = &[
     reader::<codes::CodesQuery>(),
     reader::<derived::HistoryPurges>(),
     reader::<derived::SyncVersions>(),
+    reader::<export::ScopeExport>(),
+    reader::<scopes::ScopeSize>(),
     reader::<usage::UsageQuery>(),
 ];
 
@@ -232,6 +236,12 @@ macro_rules! operations {
             SetCodes: Admin, once set_codes(it: SetCodesRequest) -> IndexDescription
                 = administers(&it.space).building(true).about(it.codes().as_str_name().to_owned());
             DescribeIndex: Read, repeatable describe_index(it: DescribeIndexRequest) -> IndexDescription = reads(&it.space);
+        }
+
+        scaling_server::{Scaling, ScalingServer} {
+            SetScaling: Admin, repeatable set_scaling(it: SetScalingRequest) -> Layout
+                = administers_cluster(format!("space {}, read replicas {:?}, split at {:?}", quoted(&it.space), it.read_replicas, it.split_bytes));
+            GetLayout: Read, repeatable get_layout(it: GetLayoutRequest) -> Layout = reads(&it.space);
         }
 
         splits_server::{Splits, SplitsServer} {

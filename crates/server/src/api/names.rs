@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 
 use engram_cluster::control::SpaceRecord;
 use engram_core::command::{Expected, Op, Remember};
+use engram_core::derivation::is_name_id;
 use engram_core::partition::VertexKind;
+use engram_core::scope::split_id;
 use engram_core::text::{NAME_LABEL, NAME_PREFIX};
 use engram_core::types::{MemoryHash, MemoryId, Unit};
 use engram_core::walk::Heading;
@@ -135,7 +137,10 @@ impl Services {
         for part in targets.chunks(VERTICES_PER_QUERY_MAX) {
             unused.extend(self.unused_names(reading, part, &leaving).await?);
         }
-        self.ids_of(reading, &unused, positions).await
+        let mut ids = self.ids_of(reading, &unused, positions).await?;
+        // A call in a scope does not see who else uses a name outside it.
+        ids.retain(|id| reading.space.has_in_scope(id));
+        Ok(ids)
     }
 
     async fn unused_names(
@@ -162,7 +167,7 @@ impl Services {
 }
 
 pub(super) fn is_name(id: &MemoryId) -> bool {
-    id.as_str().starts_with(NAME_PREFIX)
+    is_name_id(id.as_str())
 }
 
 /// Names stay out of listings, counts and removals by filter, unless the filter has their label.
@@ -177,7 +182,8 @@ pub(super) fn without_names(space: &SpaceRecord, filter: String) -> String {
 }
 
 fn create_name(id: MemoryId) -> Op {
-    let name = id.as_str().strip_prefix(NAME_PREFIX).unwrap_or(id.as_str());
+    let plain = split_id(id.as_str()).1;
+    let name = plain.strip_prefix(NAME_PREFIX).unwrap_or(plain);
     let memory = Remember {
         content: name.to_owned(),
         id,

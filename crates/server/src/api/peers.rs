@@ -7,6 +7,7 @@ use engram_proto::peer::node_disk_server::NodeDiskServer;
 use engram_proto::peer::overlay_server::OverlayServer;
 use engram_proto::peer::spread_rounds_server::SpreadRoundsServer;
 use engram_proto::peer::spread_server::SpreadServer;
+use engram_proto::peer::volatile_server::VolatileServer;
 use tonic::service::Routes;
 
 use super::Services;
@@ -32,7 +33,10 @@ pub fn peer_services(routes: Routes, services: &Services) -> Routes {
         .max_encoding_message_size(SPREAD_MESSAGE_BYTES_MAX);
     let tables = TablesService::server(services.inner.staging.clone(), services.inner.pace.clone());
     let disk = NodeDiskServer::new(NodeDiskService(services.reclaimer().clone()));
+    let volatile = services.router().here().volatile();
+    volatile.connect(std::sync::Arc::clone(&services.inner.links));
     routes
+        .add_service(VolatileServer::from_arc(std::sync::Arc::clone(volatile)))
         .add_service(disk)
         .add_service(forward)
         .add_service(tables)

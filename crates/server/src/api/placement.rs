@@ -13,6 +13,7 @@ use engram_cluster::control::{
 use engram_cluster::placement::health::snapshot;
 use engram_cluster::placement::manager::start;
 use engram_cluster::placement::mover::active_moves;
+use engram_cluster::placement::planner::with_load;
 use engram_cluster::placement::planner::{
     BlockReason, Blocked, Health, Healths, Plan, PlannedMove, Sizes, Stopped, health_of, rebalance,
     required, stopping_blocks,
@@ -78,7 +79,10 @@ impl Services {
     ) -> Result<v1::RebalanceResponse, Failure> {
         let map = self.router().map();
         let (sizes, healths, _) = self.look_around(&map, deadline).await;
-        let plan = rebalance(&map, &healths, &sizes);
+        let mut others = Vec::from_iter(map.nodes.keys().copied());
+        others.retain(|node| *node != self.router().local());
+        let calls = self.router().here().volatile().calls_with(&others).await;
+        let plan = rebalance(&map, &healths, &with_load(&sizes, &calls));
         let mut answer = v1::RebalanceResponse {
             moves: api_moves(&map, &sizes, &plan.moves),
             transfers: api_transfers(&map, &plan.transfers),

@@ -111,7 +111,11 @@ impl Services {
         let freshness = Freshness::of(request.consistency, request.token)?;
         let space = self.space_for(&request.space, &freshness, deadline).await?;
         let reading = Reading::new(&space, &freshness, deadline);
-        let key = self.current_key(&reading, &request.relations).await?;
+        // An index is of whole partitions.
+        let key = match space.scope() {
+            Some(_) => None,
+            None => self.current_key(&reading, &request.relations).await?,
+        };
         if let Some(key) = &key {
             if let Some(index) = self.inner.reach_indexes.get(key) {
                 return Ok(self.answer_from(index, &ids, key).await);

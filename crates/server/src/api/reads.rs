@@ -12,6 +12,7 @@ use futures::future::{join_all, try_join_all};
 use super::Services;
 use super::failure::{Failure, InputError};
 use super::input;
+use super::partition_read::shares::{share_of, unfinished};
 use super::partition_read::{FanOut, Part, PartitionRead};
 use super::token::{Freshness, Positions};
 
@@ -56,11 +57,25 @@ impl Services {
         read: R,
         positions: &mut Positions,
     ) -> Result<R::Merged, Failure> {
-        let mut parts = Vec::new();
-        for (partition, part) in self.read_all(reading, read.clone()).await {
-            let part = part?;
-            positions.note(partition, &part.position);
-            parts.push(part);
+        let (mut first, places) = (read.clone(), &reading.space.partitions);
+        let limits = first.limit().map(|limit| {
+            let share = share_of(*limit, places.len());
+            (share, std::mem::replace(limit, share))
+        });
+        let parts = self.read_all(reading, first).await.into_iter();
+        let mut parts = parts.map(|(_, part)| part).collect::<Result<Vec<_>, _>>()?;
+        if let Some((share, limit)) = limits.filter(|(share, limit)| share < limit) {
+            let ranks = Vec::from_iter(parts.iter().map(|part| R::ranks(&part.answer)));
+            let (again, mut asked) = (unfinished(&ranks, share, limit), Vec::new());
+            for at in &again {
+                asked.push(self.read_one(reading, places[*at], read.clone()));
+            }
+            for (at, part) in again.into_iter().zip(try_join_all(asked).await?) {
+                parts[at] = part;
+            }
+        }
+        for part in &parts {
+            positions.note(part.partition, &part.position);
         }
         read.merge(parts)
     }
@@ -201,13 +216,16 @@ pub(super) fn unfit(what: &str) -> Failure {
     Failure::Internal(format!("the reply to {what} is of the wrong type"))
 }
 
-/// Ids by the partition that owns them.
+/// Ids by the partition that owns them, without those outside the call's scope.
 pub(super) fn by_partition(
     space: &SpaceRecord,
     ids: &[String],
 ) -> Result<BTreeMap<PartitionId, (PartitionRecord, Vec<String>)>, InputError> {
     let mut places: BTreeMap<PartitionId, (PartitionRecord, Vec<String>)> = BTreeMap::new();
-    for id in ids {
+    for id in ids
+        .iter()
+        .filter(|id| id.is_empty() || space.has_in_scope(id))
+    {
         let place = space.partition_of(input::memory_id("a memory's id", id)?.hash_slot());
         places
             .entry(place.id)

@@ -130,6 +130,14 @@ impl PartitionRead for RecallQuery {
 impl FanOut for RecallQuery {
     type Merged = Vec<RecallHit>;
 
+    fn limit(&mut self) -> Option<&mut u32> {
+        Some(&mut self.limit)
+    }
+
+    fn ranks(answer: &RecallAnswer) -> Vec<Vec<f64>> {
+        vec![answer.hits.iter().map(|hit| hit.distance.into()).collect()]
+    }
+
     fn merge(&self, parts: Vec<Part<Self>>) -> Result<Vec<RecallHit>, Failure> {
         let hits = parts.into_iter().flat_map(|part| part.answer.hits);
         Ok(merged(hits.collect(), self.limit as usize))

@@ -17,9 +17,10 @@ impl Services {
     ) -> Result<v1::RememberResponse, Failure> {
         let space = self.space(&request.space, deadline).await?;
         let requester = self.requester(request.request.as_ref())?;
-        let memory = request.memory.ok_or(InputError::Missing("the memory"))?;
+        let mut memory = request.memory.ok_or(InputError::Missing("the memory"))?;
         let expected = input::expected(request.expected_version);
         let (id, config) = (requester.request_id(0), &space.config);
+        input::name_in_scope(space.scope(), id, &mut memory);
         let op = input::remember(config, id, memory, &request.edges, expected)?;
         let id = op.id.as_str().to_owned();
         let (op, revisions, truncated) =

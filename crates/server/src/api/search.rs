@@ -174,7 +174,8 @@ impl Services {
             })?);
             matching.extend(leg(answer.matching, |score| score)?);
         }
-        let mut search = Search::new(rounds.mode, chunks, &request.query, nearest, matching);
+        let asked = (rounds.mode, chunks, request.query.as_str());
+        let mut search = Search::in_scope(reading.space.scope(), asked, nearest, matching);
         while let asks = search.edges_wanted()
             && !asks.is_empty()
         {

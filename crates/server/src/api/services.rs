@@ -218,6 +218,8 @@ impl Services {
         self.router().seams().spawn("history", upkeep);
         let splits = self.clone().keep_splits();
         self.router().seams().spawn("splits", splits);
+        let large = self.clone().split_large_partitions();
+        self.router().seams().spawn("automatic-splits", large);
         let schedules = self.clone().run_schedules();
         self.router().seams().spawn("schedules", schedules);
         let residency = self.clone().keep_residency();

@@ -238,7 +238,7 @@ impl Services {
         let spaces = map
             .spaces
             .values()
-            .filter(|it| it.parent().is_none() && viewer.sees(&it.config.name));
+            .filter(|it| it.parent().is_none() && viewer.sees_part_of(&it.config.name));
         v1::ListSpacesResponse {
             spaces: spaces.map(api_space_of).collect(),
         }
@@ -277,6 +277,7 @@ impl Services {
                 .cloned()
                 .unwrap_or_default()
         };
+        let behind = Box::pin(self.purging_readers(&space, &partitions, deadline)).await;
         // The parents of a split, and children that are still being filled, hold what was purged too.
         let map = self.router().map();
         let has_old_copy = |partition: &v1::Partition| {
@@ -287,12 +288,24 @@ impl Services {
                 .any(|replica| replica.purge_last > 0)
                 && (space.splits().pending.contains_key(&id) || map.awaits_edges(id))
         };
+        let purging = (partitions.iter())
+            .filter(|it| is_purging(it) || has_old_copy(it) || behind.contains(&it.id));
+        let purging = purging.map(|partition| partition.id).collect();
+        if let Some(scope) = space.scope() {
+            let mut replicas = partitions.iter().flat_map(|it| &it.replicas);
+            // A purge in a scope also removes what points to it from other partitions.
+            let purging = match replicas.any(|it| it.purge_last > 0) {
+                true => {
+                    let name = space.config.name.clone();
+                    let whole = self.describe_space(v1::DescribeSpaceRequest { name }, deadline);
+                    Box::pin(whole).await?.purging
+                }
+                false => purging,
+            };
+            return Box::pin(self.describe_scope((&space, scope), purging, deadline)).await;
+        }
         Ok(v1::DescribeSpaceResponse {
-            purging: partitions
-                .iter()
-                .filter(|partition| is_purging(partition) || has_old_copy(partition))
-                .map(|partition| partition.id)
-                .collect(),
+            purging,
             space: Some(api_space_of(&space)),
             memories: partitions
                 .iter()

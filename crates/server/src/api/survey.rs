@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use engram_cluster::control::{PartitionRecord, SpaceRecord};
 use engram_cluster::routing::{Deadline, ReadAt, Refusal};
-use engram_core::types::NodeId;
+use engram_core::types::{GroupId, NodeId};
 use engram_proto::peer::read_query::Query;
 use engram_proto::peer::served::Answer;
 use engram_proto::peer::{ReadQuery, StatusAnswer, StatusQuery};
@@ -30,13 +30,43 @@ impl Services {
         deadline: Deadline,
     ) -> Vec<v1::Partition> {
         let map = self.router().map();
+        let voters = |group| map.replicas(group).to_vec();
+        self.survey_of(places, voters, deadline).await
+    }
+
+    /// The partitions in which a read replica has not finished the last purge of the `surveyed` voters.
+    pub(super) async fn purging_readers(
+        &self,
+        space: &SpaceRecord,
+        surveyed: &[v1::Partition],
+        deadline: Deadline,
+    ) -> Vec<u64> {
+        let map = self.router().map();
+        let last = |it: &v1::Partition| it.replicas.iter().map(|it| it.purge_last).max();
+        let purged = (space.partitions.iter().zip(surveyed)).filter(|(_, it)| last(it) > Some(0));
+        let (places, goals): (Vec<_>, Vec<_>) = purged
+            .map(|(place, it)| ((space, *place), last(it)))
+            .unzip();
+        let readers = |group| map.readers(group).map(|(node, _)| node).collect();
+        let readers = self.survey_of(&places, readers, deadline).await;
+        let behind = (readers.iter().zip(goals))
+            .filter(|(it, goal)| it.replicas.iter().any(|it| Some(it.purge_done) < *goal));
+        behind.map(|(partition, _)| partition.id).collect()
+    }
+
+    async fn survey_of(
+        &self,
+        places: &[(&SpaceRecord, PartitionRecord)],
+        nodes_of: impl Fn(GroupId) -> Vec<NodeId>,
+        deadline: Deadline,
+    ) -> Vec<v1::Partition> {
         // Who does not answer for one replica is not waited for again.
         let silent = Mutex::new(BTreeSet::new());
         let silent = &silent;
         let mut asked = Vec::new();
         for (number, (_, place)) in places.iter().enumerate() {
-            let nodes = map.replicas(place.group).iter();
-            asked.extend(nodes.map(|node| (number, *node, *place)));
+            let nodes = nodes_of(place.group).into_iter();
+            asked.extend(nodes.map(|node| (number, node, *place)));
         }
         let answers = stream::iter(asked).map(|(number, node, place)| async move {
             let left = deadline.left(self.router().seams());
@@ -55,7 +85,7 @@ impl Services {
         let mut answers: Vec<_> = answers.collect().await;
         answers.sort_by_key(|(number, node, _)| {
             let (_, place) = places[*number];
-            let replicas = map.replicas(place.group);
+            let replicas = nodes_of(place.group);
             (*number, replicas.iter().position(|it| it == node))
         });
         let mut partitions: Vec<v1::Partition> = places

@@ -29,7 +29,11 @@ impl PartitionRead for TextQuery {
         match (self.query.as_ref()).ok_or_else(|| Refusal::Invalid("unknown text query".into()))? {
             Query::Statistics(query) => {
                 let terms = Vec::from_iter(query.terms.iter().copied().map(Term));
-                answer.statistics = Some((&partition.keyword_statistics(&terms)).into());
+                let statistics = match filter.as_ref().and_then(Filter::scope) {
+                    Some(scope) => partition.keyword_statistics_of(scope, &terms)?,
+                    None => partition.keyword_statistics(&terms),
+                };
+                answer.statistics = Some((&statistics).into());
             }
             Query::Candidates(query) => return candidates(partition, query, filter),
             Query::Surroundings(query) => {
@@ -39,7 +43,9 @@ impl PartitionRead for TextQuery {
             Query::Unstaged(query) => answer.unstaged = Some(unstaged(partition, query)?),
             Query::Cached(query) => {
                 let keys = sixteens("keys", &query.keys)?;
-                let found = partition.cached_vectors(&Vec::from_iter(keys.map(VectorKey)));
+                let scope = filter.as_ref().and_then(Filter::scope);
+                let found =
+                    partition.cached_vectors_in(scope, &Vec::from_iter(keys.map(VectorKey)));
                 let cached = |(key, vector): (VectorKey, _)| peer::CachedVector {
                     key: Bytes::copy_from_slice(&key.0),
                     vector,
@@ -54,7 +60,7 @@ impl PartitionRead for TextQuery {
         let Some(Query::Statistics(query)) = &self.query else {
             return None;
         };
-        if (query.terms.len() + 1) * TERM_STEPS > steps {
+        if (query.terms.len() + 1) * TERM_STEPS > steps || !self.filter.is_empty() {
             return None;
         }
         let terms = Vec::from_iter(query.terms.iter().copied().map(Term));
@@ -77,6 +83,20 @@ impl PartitionRead for TextQuery {
 /// Each kind of text query has its own merge, in its caller.
 impl FanOut for TextQuery {
     type Merged = Vec<TextAnswer>;
+
+    fn limit(&mut self) -> Option<&mut u32> {
+        match &mut self.query {
+            Some(Query::Candidates(query)) => Some(&mut query.limit),
+            _ => None,
+        }
+    }
+
+    /// The score of a vector is its distance.
+    fn ranks(answer: &TextAnswer) -> Vec<Vec<f64>> {
+        let nearest = answer.nearest.iter().map(|it| it.score);
+        let matching = answer.matching.iter().map(|it| -it.score);
+        vec![nearest.collect(), matching.collect()]
+    }
 
     fn merge(&self, parts: Vec<Part<Self>>) -> Result<Vec<TextAnswer>, Failure> {
         Ok(parts.into_iter().map(|part| part.answer).collect())

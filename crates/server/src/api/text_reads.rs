@@ -5,6 +5,7 @@ use std::time::Duration;
 use engram_cluster::control::{ClusterMap, SpaceRecord};
 use engram_cluster::routing::Deadline;
 use engram_core::partition::Surroundings;
+use engram_core::scope::split_space;
 use engram_core::search::EdgeAsk;
 use engram_core::text::{Statistics, Terms};
 use engram_core::types::MemoryHash;
@@ -34,11 +35,16 @@ impl Services {
             return Ok(space);
         }
         let wait = deadline.left(self.router().seams()).min(KEYWORDS_WAIT);
-        let indexed = |map: &ClusterMap| map.space(name).filter(|it| it.text.is_some()).cloned();
+        let indexed = |map: &ClusterMap| {
+            let now = map
+                .space(split_space(name).0)
+                .filter(|it| it.text.is_some());
+            Some(now?.clone().narrowed_to(space.scope()))
+        };
         self.wait_for_map(self.router().deadline(wait), |map| indexed(map).is_some())
             .await;
         indexed(&self.router().map()).ok_or(Failure::NoKeywordIndex {
-            name: space.config.name,
+            name: space.config.name.clone(),
         })
     }
 
@@ -49,12 +55,12 @@ impl Services {
         query: Query,
         positions: &mut Positions,
     ) -> Result<Vec<TextAnswer>, Failure> {
-        let (filter, query) = (filter.to_owned(), Some(query));
+        let (filter, query) = (reading.space.confine(filter), Some(query));
         self.gather(reading, TextQuery { filter, query }, positions)
             .await
     }
 
-    /// The statistics of the whole space.
+    /// The statistics of the whole space, or of the call's scope.
     pub(super) async fn term_statistics(
         &self,
         reading: &Reading<'_>,

@@ -201,7 +201,8 @@ impl Services {
         // Between tenants, a hit would tell what another space holds, and a device could plant vectors.
         let has_tenants = !map.tenancy.keys.is_empty();
         let shares = |other: &&SpaceRecord| {
-            other.config.space != own.space
+            embedder.space.scope().is_none()
+                && other.config.space != own.space
                 && other.embedder().is_some()
                 && other.config.embedding_model == embedder.identity
                 && other.config.metric == own.metric

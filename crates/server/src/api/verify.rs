@@ -65,8 +65,8 @@ impl Services {
             .router()
             .deadline(deadline.left(self.router().seams()) * 9 / 10);
         let map = self.router().map();
-        let nodes = map.replicas(place.group).iter();
-        let notes = nodes.map(|node| async {
+        let nodes = map.serving(place.group);
+        let notes = nodes.iter().map(|node| async {
             let sequence = applied.sequence.0;
             let query = MarkQuery {
                 mark: mark.0,
@@ -81,7 +81,7 @@ impl Services {
         let mut notes = join_all(notes).await;
         // A replica that has left meanwhile owes nothing.
         let map = self.router().map();
-        let replicas = map.replicas(place.group);
+        let replicas = map.serving(place.group);
         notes.retain(|(node, note)| note.is_ok() || replicas.contains(node));
         Ok(compare(place, applied.sequence.0, notes))
     }
@@ -120,7 +120,7 @@ impl Services {
                 },
                 Err(refusal) => refusal.to_string(),
             };
-            let has_left = !self.router().map().replicas(place.group).contains(&node);
+            let has_left = !self.router().map().serving(place.group).contains(&node);
             if has_left || deadline.left(seams) <= Duration::ZERO {
                 return Err(why);
             }

@@ -256,7 +256,7 @@ impl Services {
         let query = ExpandQuery {
             edges_max: ask.edges_max.min(ANSWER_EDGES_MAX) as u32,
             relations: rules.relations.clone(),
-            filter: rules.filter.clone(),
+            filter: reading.space.confine(&rules.filter),
             now_millis: rules.now_millis,
             decay: rules.decay.map(|law| decay_to_api(law).unwrap_or_default()),
             ..ExpandQuery::from(ask)
@@ -279,7 +279,11 @@ impl Services {
 
 pub(super) fn homes(space: &SpaceRecord) -> Homes {
     let places = space.partitions.iter();
-    Homes(places.map(|place| (place.slots, place.id)).collect())
+    Homes(
+        places
+            .map(|place| (space.slots_sought_in(*place), place.id))
+            .collect(),
+    )
 }
 
 fn require_complete(outcome: &WalkOutcome) -> Result<(), Failure> {

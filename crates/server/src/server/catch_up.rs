@@ -39,6 +39,8 @@ impl CatchUp {
                 asked = clock.monotonic();
             }
         }
+        let router = self.services.router();
+        Box::pin((router.here().volatile()).recover(&router.map(), router.local())).await;
         for group in self.health.plane.map().groups.keys() {
             while !self.attempt(*group).await {}
         }
@@ -48,7 +50,7 @@ impl CatchUp {
     /// Whether the group needs no more waiting for. Pauses if it does.
     async fn attempt(&self, group: GroupId) -> bool {
         let (router, map) = (self.services.router(), self.health.plane.map());
-        let is_here = group == GroupId::CONTROL || map.replicas(group).contains(&router.local());
+        let is_here = group == GroupId::CONTROL || map.serving(group).contains(&router.local());
         // A leader of the first release does not say how far its log is committed.
         let leader = self.health.consensus.leadership(group).leader;
         let leader = leader.and_then(|node| map.nodes.get(&node));

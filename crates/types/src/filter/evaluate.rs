@@ -10,6 +10,7 @@ use crate::model::{Memory, PropertyValue, Unit, Value, Values};
 /// What a filter looks at.
 #[derive(Clone, Copy)]
 struct Parts<'a> {
+    id: &'a str,
     labels: &'a BTreeSet<String>,
     properties: &'a BTreeMap<String, PropertyValue>,
     values: &'a Values,
@@ -44,6 +45,7 @@ impl Filter {
         has_edge: &dyn Fn(&EdgeTest) -> bool,
     ) -> bool {
         self.expression.holds(Parts {
+            id: memory.id.as_str(),
             labels: &memory.labels,
             properties: &memory.properties,
             values: &memory.values,
@@ -61,6 +63,7 @@ impl Filter {
         confidence: Unit,
     ) -> bool {
         self.expression.holds(Parts {
+            id: "",
             labels,
             properties,
             values: &Values::new(),
@@ -114,6 +117,7 @@ impl Test {
             Self::Confidence { comparison, value } => {
                 comparison.holds(Some(parts.confidence.cmp(value)))
             }
+            Self::Scope(scope) => scope.contains(parts.id),
             Self::Edge(test) => (parts.has_edge)(test),
         }
     }

@@ -10,11 +10,13 @@ mod lexer;
 mod parser;
 mod render;
 mod scalar;
+mod scoped;
 
 #[doc(hidden)]
 pub use scalar::{Number, Scalar};
 
 use crate::model::{MemoryId, Relation, Unit};
+use crate::scope::Scope;
 
 /// A parsed filter.
 #[derive(Clone, Debug, PartialEq)]
@@ -91,6 +93,7 @@ pub enum Test {
         value: Unit,
     },
     Edge(EdgeTest),
+    Scope(Scope),
 }
 
 /// The memory has an out-edge of this relation: any, or the one to `to`.

@@ -6,10 +6,11 @@ use super::{
 };
 use crate::limits::{FILTER_BYTES_MAX, FILTER_DEPTH_MAX};
 use crate::model::{MemoryId, Relation, Unit};
+use crate::scope::Scope;
 
 /// The bytes and the levels that a node may put around a caller's filter.
-const ADDED_BYTES_MAX: usize = 256;
-const ADDED_DEPTH_MAX: usize = 2;
+const ADDED_BYTES_MAX: usize = 1_024;
+const ADDED_DEPTH_MAX: usize = 4;
 
 impl Filter {
     /// Parses a filter. An empty text is no filter: callers take it as "all" before this.
@@ -153,6 +154,10 @@ impl Parser {
             self.confidence()
         } else if self.eat_word("edge") {
             self.edge()
+        } else if self.eat_word("scope") {
+            self.expect(&Token::Comparison(Comparison::Equal), "'='")?;
+            let scope = self.text_as("a scope in quotes", |name| Scope::new(name).ok())?;
+            Ok(Test::Scope(scope))
         } else if self.eat_word("exists") {
             self.expect(&Token::Open, "'('")?;
             let key = self.property()?;
@@ -162,8 +167,9 @@ impl Parser {
         {
             self.property_test()
         } else {
-            Err(self
-                .unexpected("'label', 'property', 'confidence', 'edge', 'exists', 'not' or '('"))
+            Err(self.unexpected(
+                "'label', 'property', 'confidence', 'edge', 'scope', 'exists', 'not' or '('",
+            ))
         }
     }
 

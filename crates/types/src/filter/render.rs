@@ -63,6 +63,10 @@ impl Display for Test {
                 separated(f, labels, ", ", |f, label| quoted(f, label))?;
                 f.write_char(')')
             }
+            Self::Scope(scope) => {
+                f.write_str("scope = ")?;
+                quoted(f, scope.name())
+            }
             Self::Exists(key) => write!(f, "exists({})", Key(key)),
             Self::Has { key, item } => write!(f, "{} has {item}", Key(key)),
             Self::Edge(test) => {

@@ -9,6 +9,9 @@ pub const DOCUMENT: &str = "document";
 /// Its field that is true if a search returns the document instead of the chunk.
 pub const SINGLE_HIT: &str = "single_hit";
 
+/// Its field that is true if the chunk links to the names of its own scope.
+pub const SCOPED: &str = "scoped";
+
 /// The id under which a search returns a chunk, unless that is its own.
 #[must_use]
 pub fn hit_id(memory: &Memory) -> Option<String> {

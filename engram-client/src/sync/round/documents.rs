@@ -4,12 +4,11 @@
 use std::collections::BTreeSet;
 use std::sync::{MutexGuard, PoisonError};
 
-use engram_types::derivation::Derivation;
+use engram_types::derivation::{Derivation, is_name_id};
 use engram_types::device_sync::{Fetch, HubRead, MemoryState, Page, Pending, SyncCommand};
 use engram_types::history::Policy;
 use engram_types::limits::SYNC_PAGE_ITEMS_MAX;
 use engram_types::model::MemoryHash;
-use engram_types::text::NAME_PREFIX;
 
 use super::{Link, Linked, Method, Round};
 use crate::error::{Error, ErrorKind};
@@ -102,7 +101,7 @@ impl Round<'_> {
             self.changed.contains_key(&it.key.from) && has(it.key.from) && !has(it.key.to)
         });
         let mut names = BTreeSet::from_iter(links.filter_map(|it| Some(it.image()?.to)));
-        names.retain(|id| id.as_str().starts_with(NAME_PREFIX));
+        names.retain(|id| is_name_id(id.as_str()));
         let mut fetch = Fetch::default();
         fetch.filter.clone_from(&self.linked.link.filter);
         (fetch.memories).extend(names.iter().map(|id| (id.hash(), id.hash_slot())));

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use engram_proto::convert::is_as_consolidated;
 use engram_proto::v1;
 use engram_types::derivation::{
-    CONSOLIDATION_SOURCE, Derivation, REPLACES, SEMANTIC_PREFIX, predecessors_in, semantic_filter,
+    CONSOLIDATION_SOURCE, Derivation, REPLACES, is_semantic_id, predecessors_in, semantic_filter,
     successor_filter,
 };
 use engram_types::device_sync::{
@@ -54,7 +54,7 @@ impl Unsent {
         }
         for op in &page.edges {
             if let Some(addition) = &op.addition {
-                self.has_semantic |= addition.to.as_str().starts_with(SEMANTIC_PREFIX);
+                self.has_semantic |= is_semantic_id(addition.to.as_str());
                 self.removed.remove(&op.key);
             } else {
                 self.removed.insert(op.key.clone());
@@ -83,7 +83,7 @@ impl Relative {
         let derivation = Derivation::of(&memory.id, value(PROPERTY).as_ref())?;
         let mut line = vec![MemoryHash::of(&memory.id)];
         line.extend(predecessors_in(value(REPLACES).as_ref()));
-        memory.id.starts_with(SEMANTIC_PREFIX).then(|| Self {
+        is_semantic_id(&memory.id).then(|| Self {
             episodes: derivation
                 .sources()
                 .iter()

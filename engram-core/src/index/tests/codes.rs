@@ -90,8 +90,11 @@ fn four_bits_find_the_nearest_with_their_exact_distances() {
                 accept: &is_few,
                 stored: &stored,
             };
-            let scanned =
-                (small.index).search_among(ask, 100, &mut (0..100).map(|it| VectorId(it * 30)));
+            let scanned = (small.index).search_among(
+                ask,
+                Some(100),
+                &mut (0..100).map(|it| VectorId(it * 30)),
+            );
             assert_eq!(scanned, exact.index.scan(&query, 10, &is_few));
         }
         assert!(found >= 950, "{found} of 1,000, {metric:?}");

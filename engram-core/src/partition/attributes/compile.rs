@@ -280,6 +280,10 @@ impl Compiler<'_> {
                     value,
                 );
             }
+            Test::Scope(scope) => {
+                let (scopes, how) = (&self.index.scopes, Comparison::Equal);
+                self.add(&mut rows, scopes, PerRow::One, how, scope.name());
+            }
             Test::Exists(path) => return Ok(self.exists(path)),
             Test::Has { key, item } => {
                 let items = std::slice::from_ref(item);
@@ -460,7 +464,7 @@ impl Side {
     }
 }
 
-fn rows_of<'a, K: Key>(
+pub(super) fn rows_of<'a, K: Key>(
     sorted: &'a Sorted<K>,
     key: &K::Query,
 ) -> impl Iterator<Item = Row> + use<'a, K> {

@@ -33,6 +33,7 @@ use super::record::MemoryRecord;
 use crate::index::VectorId;
 use crate::keys;
 use crate::planted;
+use crate::scope::{Scope, split_id};
 use crate::storage::{Family, Reader, StorageError};
 use crate::types::{MemoryHash, PartitionId, PropertyValue, Unit, Values};
 
@@ -112,6 +113,7 @@ pub struct Attributes {
     confidences: Sorted<Unit>,
     expiries: Sorted<u64>,
     labels: Texts,
+    scopes: Texts,
     properties: Properties,
     /// Memory of all the above but `properties`.
     bytes: usize,
@@ -177,11 +179,11 @@ impl Attributes {
         if let (Some(before), Some(row)) = (&change.before, self.row_of(change.hash)) {
             self.edit(Edit::Remove, change.hash, before, row);
             self.live.remove(row);
-            let id_bytes = self
-                .table
-                .id_and_confidence(row)
-                .map_or(0, |(id, _)| id.len());
-            self.bytes = self.bytes.saturating_sub(id_bytes);
+            let id = self.table.id_and_confidence(row).map_or("", |(id, _)| id);
+            if let (Some(scope), _) = split_id(id) {
+                Edit::Remove.apply_text(&mut self.scopes, scope, row, &mut self.bytes);
+            }
+            self.bytes = self.bytes.saturating_sub(id.len());
             // The memory may have been purged.
             self.table.set(row, Entry::default(), ("", Unit::ONE));
             Edit::Insert.apply(&mut self.free, (), row, &mut self.bytes);
@@ -199,6 +201,9 @@ impl Attributes {
         };
         self.table.set(row, entry, (&memory.id, memory.confidence));
         self.bytes += memory.id.len();
+        if let (Some(scope), _) = split_id(&memory.id) {
+            Edit::Insert.apply_text(&mut self.scopes, scope, row, &mut self.bytes);
+        }
         self.live.insert(row);
         self.edit(Edit::Insert, hash, memory, row);
     }
@@ -266,6 +271,16 @@ impl Attributes {
     /// The id and the confidence of a vector's memory.
     pub fn describe_owner(&self, vector: VectorId) -> Option<(&str, Unit)> {
         self.table.id_and_confidence(self.row_of_vector(vector)?)
+    }
+
+    /// The memories of a scope, expired ones included.
+    pub fn members(&self, scope: &Scope) -> impl Iterator<Item = MemoryHash> + use<'_> {
+        compile::rows_of(&self.scopes, scope.name()).map(|row| self.hash(row))
+    }
+
+    pub fn is_member(&self, scope: &Scope, hash: MemoryHash) -> bool {
+        let row = self.row_of(hash);
+        row.is_some_and(|row| self.scopes.contains(scope.name(), row))
     }
 
     pub fn first_expiry(&self) -> Option<u64> {

@@ -23,6 +23,7 @@ impl Attributes {
         self.confidences.save(writer)?;
         self.expiries.save(writer)?;
         self.labels.save(writer)?;
+        self.scopes.save(writer)?;
         self.properties.save(writer)?;
         writer.value(&self.bytes);
         Ok(())
@@ -38,6 +39,7 @@ impl Attributes {
             confidences: Sorted::load(reader)?,
             expiries: Sorted::load(reader)?,
             labels: Sorted::load(reader)?,
+            scopes: Sorted::load(reader)?,
             properties: Properties::load(reader)?,
             bytes: reader.value()?,
         })
@@ -54,6 +56,7 @@ impl Attributes {
             + self.confidences.resident_bytes()
             + self.expiries.resident_bytes()
             + self.labels.resident_bytes()
+            + self.scopes.resident_bytes()
     }
 }
 

@@ -8,15 +8,16 @@ use parking_lot::Mutex;
 use super::past::{LATEST, decode};
 use super::records::{EdgeUndo, Entry, MemoryUndo};
 use super::timeline::{Logged, Timeline};
-use crate::consolidate::SEMANTIC_PREFIX;
+use crate::derivation::is_semantic_id;
 use crate::filter::Filter;
 use crate::history::{Change, Event, HistoryError, Origin, Position, Subject};
 use crate::keys::{self, history::Table};
 use crate::partition::record::MemoryRecord;
 use crate::partition::{Partition, read};
 use crate::planted;
+use crate::scope::Scope;
 use crate::storage::{Family, StorageError};
-use crate::types::{Memory, MemoryHash, MemoryId, Sequence};
+use crate::types::{EdgeKey, Memory, MemoryHash, MemoryId, Sequence};
 
 /// Entries of the change log that one page looks at.
 const CHANGES_PER_PAGE_MAX: usize = planted::bound(1_024, 5);
@@ -214,7 +215,7 @@ impl Partition {
         after: Option<MemoryHash>,
     ) -> Result<(Vec<MemoryId>, Option<MemoryHash>), StorageError> {
         self.matches_in_history(filter, after, |now| {
-            now.id.as_str().starts_with(SEMANTIC_PREFIX) && !filter.matches(now)
+            is_semantic_id(now.id.as_str()) && !filter.matches(now)
         })
     }
 
@@ -400,7 +401,21 @@ impl Timeline {
             }))
     }
 
-    /// A purge concerns every watcher: nobody can tell any more what the memory was.
+    /// Of a purged memory only the hash slot is known.
+    fn may_be_in(&self, scope: &Scope, hash: MemoryHash) -> Result<bool, StorageError> {
+        if let Some(id) = self.any_id(hash)? {
+            return Ok(scope.contains(id.as_str()));
+        }
+        let range = Table::Memories.undos_at(self.partition, hash);
+        let first = read::range(&*self.reader, Family::Edges, &range).next();
+        let Some((_, marker)) = first.transpose()? else {
+            return Ok(true);
+        };
+        let slot = decode::<MemoryUndo>(&marker)?.purged_slot;
+        Ok(slot.is_none_or(|slot| slot == scope.slot()))
+    }
+
+    /// A purge concerns every watcher of its scope: nobody can tell any more what the memory was.
     fn concerns(&self, change: &Change, filter: &Filter) -> Result<bool, StorageError> {
         let around = |hash| {
             let before = self.stored(hash, Sequence(change.sequence.0 - 1))?;
@@ -412,15 +427,18 @@ impl Timeline {
         };
         match &change.event {
             Event::Memory {
+                hash,
                 before: None,
                 after: None,
-                ..
             }
             | Event::Edge {
+                key: EdgeKey { from: hash, .. },
                 before: None,
                 after: None,
                 ..
-            } => Ok(true),
+            } => filter
+                .scope()
+                .map_or(Ok(true), |it| self.may_be_in(it, *hash)),
             Event::Memory { before, after, .. } => Ok(before
                 .iter()
                 .chain(after)

@@ -9,6 +9,7 @@
 mod merge;
 mod recent;
 mod run;
+mod subset;
 #[cfg(test)]
 mod tests;
 mod top;
@@ -122,6 +123,8 @@ impl Document {
 trait Layer {
     /// `None` once it is removed.
     fn document(&self, number: u32) -> Option<Document>;
+    /// `None` for a memory that is not here, or removed.
+    fn number(&self, hash: MemoryHash) -> Option<u32>;
     /// Of all documents, in tokens.
     fn lengths(&self) -> &[u32];
     fn list(&self, term: Term) -> List<'_>;
@@ -203,10 +206,10 @@ impl TextIndex {
         Some(document.flags & Document::IS_NAME != 0)
     }
 
-    /// A memory whose vector has this key.
-    pub fn holder(&self, key: VectorKey) -> Option<MemoryHash> {
-        let stored = || self.runs.iter().find_map(|run| run.holder(key));
-        self.recent.holder(key).or_else(stored)
+    /// The memories whose vector has this key.
+    pub fn holders(&self, key: VectorKey) -> impl Iterator<Item = MemoryHash> + '_ {
+        let stored = self.runs.iter().flat_map(move |run| run.holders(key));
+        self.recent.holders(key).chain(stored)
     }
 
     pub fn statistics(&self, terms: &[Term], memories: u64) -> Statistics {

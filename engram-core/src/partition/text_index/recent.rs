@@ -116,9 +116,9 @@ impl Recent {
         self.document(*self.numbers.get(&hash)?)
     }
 
-    pub fn holder(&self, key: VectorKey) -> Option<MemoryHash> {
-        let first = self.vector_keys.range((key, MemoryHash([0; 16]))..).next();
-        first.filter(|(found, _)| *found == key).map(|(_, it)| *it)
+    pub fn holders(&self, key: VectorKey) -> impl Iterator<Item = MemoryHash> + '_ {
+        let all = (key, MemoryHash([0; 16]))..=(key, MemoryHash([u8::MAX; 16]));
+        self.vector_keys.range(all).map(|(_, it)| *it)
     }
 
     pub fn frequency(&self, term: Term) -> u64 {
@@ -129,6 +129,10 @@ impl Recent {
 impl Layer for Recent {
     fn document(&self, number: u32) -> Option<Document> {
         self.documents[number as usize]
+    }
+
+    fn number(&self, hash: MemoryHash) -> Option<u32> {
+        self.numbers.get(&hash).copied()
     }
 
     fn lengths(&self) -> &[u32] {

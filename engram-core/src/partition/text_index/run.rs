@@ -177,10 +177,9 @@ impl Run {
         candidates.find(|(_, document)| document.hash == hash.0)
     }
 
-    pub fn holder(&self, key: VectorKey) -> Option<MemoryHash> {
-        let mut candidates = self.candidates(&self.blocks.by_key, key.0);
-        let (_, document) = candidates.find(|(_, document)| document.key() == Some(key))?;
-        Some(MemoryHash(document.hash))
+    pub fn holders(&self, key: VectorKey) -> impl Iterator<Item = MemoryHash> + '_ {
+        let candidates = self.candidates(&self.blocks.by_key, key.0);
+        candidates.filter_map(move |(_, it)| (it.key() == Some(key)).then_some(MemoryHash(it.hash)))
     }
 
     /// Returns the document's length, if it was here.
@@ -219,6 +218,10 @@ impl Layer for Run {
     fn document(&self, number: u32) -> Option<Document> {
         let is_removed = self.removed.documents.contains(number);
         (!is_removed).then(|| self.blocks.documents.item(number as usize))?
+    }
+
+    fn number(&self, hash: MemoryHash) -> Option<u32> {
+        Some(self.find(hash)?.0)
     }
 
     fn lengths(&self) -> &[u32] {

@@ -62,7 +62,7 @@ proptest! {
             let held = model.get(&hash(number));
             prop_assert_eq!(index.is_name(hash(number)), held.map(|_| false));
             if let Some(key) = held.and_then(|it| it.text.vector_key) {
-                prop_assert_eq!(model[&index.holder(key).unwrap()].text.vector_key, Some(key));
+                prop_assert_eq!(model[&index.holders(key).next().unwrap()].text.vector_key, Some(key));
             }
         }
         let asked: Terms = indexed(&query).text.terms;
@@ -99,13 +99,13 @@ fn a_removed_memory_leaves_no_term_and_no_key() {
         let (stored, files) = saved(&index, Garbage::None);
         assert_eq!(holds_it(&files), [true; 3]);
         let mut index = if is_stored { stored } else { index };
-        assert_eq!(index.holder(key), Some(hash(1)));
+        assert_eq!(index.holders(key).next(), Some(hash(1)));
         index.apply(&TextChange {
             hash: hash(1),
             before: Some(secret.clone()),
             after: None,
         });
-        assert_eq!(index.holder(key), None);
+        assert_eq!(index.holders(key).next(), None);
         assert_eq!(holds_it(&saved(&index, Garbage::None).1), [false; 3]);
     }
 }
@@ -125,6 +125,9 @@ fn a_common_term_beside_a_rare_one_is_not_read() {
     impl Layer for CutShort<'_> {
         fn document(&self, number: u32) -> Option<Document> {
             self.0.document(number)
+        }
+        fn number(&self, hash: MemoryHash) -> Option<u32> {
+            self.0.number(hash)
         }
         fn lengths(&self) -> &[u32] {
             &self.1

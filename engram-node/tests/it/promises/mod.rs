@@ -4,7 +4,7 @@ mod conflicts;
 mod derivation;
 mod disk;
 mod erasure;
-mod files;
+pub mod files;
 mod following;
 mod model;
 mod quotas;

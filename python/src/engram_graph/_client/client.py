@@ -6,6 +6,7 @@ An attempt is repeated only if that cannot apply a change twice.
 import os
 import random
 import time
+from contextlib import suppress
 from dataclasses import dataclass
 from enum import Enum
 from typing import Any, Generic, TypeVar
@@ -15,16 +16,21 @@ from google.protobuf.message import Message
 from engram_graph._client.endpoints import Endpoints
 from engram_graph._client.ids import RequestIds
 from engram_graph._client.local import LocalNode
+from engram_graph._client.names import line_of, split_scope
+from engram_graph._client.routes import Routes
 from engram_graph._client.session import Session
 from engram_graph._client.status import AttemptFailed
 from engram_graph._client.transport import Transport
 from engram_graph._proto import engram_pb2 as pb
+from engram_graph._proto import scaling_pb2 as scaling
 from engram_graph.errors import EngramError, InvalidError, Outcome, UnavailableError
 
 R = TypeVar("R", bound=Message)
 
 ATTEMPT_SECONDS = 5.0
 """Time after which an attempt is given up in favour of another node."""
+LEARN_SECONDS = 1.0
+"""Longest wait for a layout; without it the call goes to any node."""
 BACKOFF_FIRST_SECONDS = 0.015
 BACKOFF_MAX_SECONDS = 0.4
 EMBEDDER_PAUSE_MAX_SECONDS = 120
@@ -56,6 +62,19 @@ class Rpc(Generic[R]):
     """The node sends several answers, and the last one is the result."""
 
 
+LAYOUT = Rpc("Scaling/GetLayout", scaling.Layout, Safety.READ)
+
+
+def _id_in(request: Any) -> str | None:
+    """The memory whose partition serves the request, if there is just one."""
+    if isinstance(request, pb.GetRequest):
+        return request.ids[0] if len(request.ids) == 1 else None
+    if isinstance(request, pb.RememberRequest):
+        return request.memory.id
+    id: str | None = getattr(getattr(request, "edge", None), "from", None)
+    return id or getattr(request, "id", None)
+
+
 class Client:
     def __init__(self, transport: Transport, endpoints: Endpoints, local: LocalNode | None) -> None:
         self.transport = transport
@@ -63,6 +82,7 @@ class Client:
         self.local = local
         self.ids = RequestIds()
         self.session = Session()
+        self.routes = Routes()
         self.is_closed = False
         self._process = os.getpid()
 
@@ -86,6 +106,10 @@ class Client:
         address, left = self.address(), timeout
         deadline = time.monotonic() + timeout
         retries = None
+        space = getattr(request, "space", "") if len(self.endpoints.addresses) > 1 else ""
+        if space:
+            address = await self._route(space, rpc, request, timeout) or address
+            left = max(deadline - time.monotonic(), 0.001)
         if request_id is not None:
             self.ids.issue(request_id)
         try:
@@ -98,6 +122,8 @@ class Client:
                     break
                 except AttemptFailed as failure:
                     retries = retries or Retries(self, rpc.safety, deadline)
+                    if space and isinstance(failure.error, UnavailableError):
+                        self.routes.failed(line_of(space), address)
                     if rpc.patience == 1:
                         deadline = retries.outlast_embedder_pause(failure.error, timeout)
                     address = await retries.after(failure, address)
@@ -114,6 +140,18 @@ class Client:
             self.session.merge(token)
         result: R = answer
         return result
+
+    async def _route(self, name: str, rpc: Rpc[R], request: Any, timeout: float) -> str | None:
+        line, scope = line_of(name), split_scope(name)[1]
+        if self.routes.is_due(line):
+            # A key may be confined to the scope.
+            asked = scaling.GetLayoutRequest(space=line + scope).SerializeToString()
+            limit = min(timeout / 4, LEARN_SECONDS)
+            with suppress(AttemptFailed, EngramError):
+                raw = await self.transport.call(self.address(), LAYOUT.name, asked, limit, False)
+                self.routes.learned(line, scaling.Layout.FromString(raw))
+        is_read = rpc.safety is Safety.READ
+        return self.routes.find(line, scope or _id_in(request), is_read, self.endpoints.addresses)
 
     async def close(self) -> None:
         if self.is_inherited:

@@ -11,7 +11,7 @@ from google.protobuf.message import Message
 
 from engram_graph._client.client import Client, R, Retries, Rpc, Safety
 from engram_graph._client.status import AttemptFailed
-from engram_graph._convert import decay_of, enum_name, enum_number, retention_of
+from engram_graph._convert import decay_of, enum_name, enum_number, retention_of, text_of
 from engram_graph._proto import engram_pb2 as pb
 from engram_graph.errors import invalid
 from engram_graph.types import Consistency, SpaceDescription, SpaceInfo
@@ -67,6 +67,18 @@ class SpaceBase:
             other._timeout = checked_timeout(timeout)
         if consistency is not None:
             other._consistency = enum_number(pb.Consistency, "CONSISTENCY", consistency)
+        return other
+
+    def scope(self, name: str) -> Self:
+        """Returns the memories of one user, project or conversation, without a call.
+
+        Their ids are their own, and no answer depends on other scopes.
+        """
+        return self._named(f"{self.name}{{{text_of('the scope', name)}}}")
+
+    def _named(self, name: str) -> Self:
+        other = copy.copy(self)
+        other.name = name
         return other
 
     async def describe(self) -> SpaceDescription:

@@ -3,11 +3,11 @@
 A past state is the space named SPACE:POINT, and a branch the space named SPACE@BRANCH.
 """
 
-import copy
 from collections.abc import AsyncGenerator
 from typing import Self
 
 from engram_graph._client.client import Rpc, Safety
+from engram_graph._client.names import line_of, split_scope
 from engram_graph._convert import point_text, retention_millis, retention_of, text_of, time_of
 from engram_graph._operations.base import DROP_SPACE, SpaceBase
 from engram_graph._operations.watch import AsyncWatch, change_of
@@ -47,7 +47,7 @@ class History(SpaceBase):
 
     def as_of(self, point: Point) -> Self:
         """Returns the space as it was at a tag, a cursor or a time. It refuses writes."""
-        return self._named(f"{self.name.partition(':')[0]}:{point_text(point)}")
+        return self._beside(f"{line_of(self.name)}:{point_text(point)}")
 
     async def history(self, id: str) -> AsyncGenerator[Change, None]:
         """Yields the kept changes of one memory, the newest first."""
@@ -102,8 +102,8 @@ class History(SpaceBase):
 
     def branch(self, name: str) -> Self:
         """Returns an existing branch, without a call."""
-        prefix = self.name.partition(":")[0].partition("@")[0] + "@"
-        return self._named(prefix + text_of("the branch", name).removeprefix(prefix))
+        prefix = line_of(self.name).partition("@")[0] + "@"
+        return self._beside(prefix + text_of("the branch", name).removeprefix(prefix))
 
     async def drop_branch(self, name: str) -> None:
         """Deletes a branch and its changes."""
@@ -114,10 +114,8 @@ class History(SpaceBase):
         """Returns the branches, and their branches, each after its parent."""
         return (await self.describe_history()).branches
 
-    def _named(self, name: str) -> Self:
-        other = copy.copy(self)
-        other.name = name
-        return other
+    def _beside(self, revision: str) -> Self:
+        return self._named(revision + split_scope(self.name)[1])
 
 
 def _tag_of(source: api.Tag) -> Tag:

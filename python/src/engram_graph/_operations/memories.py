@@ -1,10 +1,12 @@
 """Writes of memories."""
 
+import json
 from collections.abc import Iterable
 from datetime import datetime
 
 from engram_graph._client.client import Rpc, Safety
 from engram_graph._client.ids import new_memory_id
+from engram_graph._client.names import split_scope
 from engram_graph._convert import millis, put_memory, put_values, put_vector, text_of, texts
 from engram_graph._operations.base import SpaceBase
 from engram_graph._proto import edits_pb2 as edits
@@ -124,6 +126,14 @@ class Memories(SpaceBase):
         if detach or purge:
             return (await self._write(_DETACH, request)).existed
         return (await self._write(_FORGET, request)).existed
+
+    async def forget_scope(self, *, detach: bool = False, purge: bool = False) -> int:
+        """Removes all memories of this scope, as `forget_where` does."""
+        if not (scope := split_scope(self.name)[1]):
+            message = "this is a whole space, not one of its scopes"
+            raise InvalidError("INVALID_ARGUMENT", message, hint="space.scope(NAME).forget_scope()")
+        whole = f"scope = {json.dumps(scope[1:-1], ensure_ascii=False)}"
+        return await self.forget_where(whole, detach=detach, purge=purge)
 
     async def forget_where(
         self, filter: Filter, *, detach: bool = False, purge: bool = False

@@ -6,6 +6,7 @@ from dataclasses import replace
 from typing import Any, Protocol
 
 from engram_graph._client.client import Rpc, Safety
+from engram_graph._client.names import split_scope
 from engram_graph._convert import edge_of, enum_name, enum_number, memory_of, point_text, text_of
 from engram_graph._operations.base import SpaceBase
 from engram_graph._proto import history_pb2 as api
@@ -41,9 +42,9 @@ class Merges(SpaceBase):
         self, target: Revision, *, with_embedding: bool = False
     ) -> AsyncGenerator[Difference, None]:
         """Yields each memory and association that differs in another revision of this space."""
-        request = api.DiffRequest(
-            base=self.name, target=_name_of(target), with_embedding=with_embedding
-        )
+        other = _name_of(target)
+        other += "" if split_scope(other)[1] else split_scope(self.name)[1]
+        request = api.DiffRequest(base=self.name, target=other, with_embedding=with_embedding)
         batches = self._read_stream("History/Diff", request, max(self._timeout, CALL_SECONDS_MIN))
         async with aclosing(batches):
             async for raw in batches:
@@ -80,7 +81,8 @@ class Merges(SpaceBase):
 
     async def revert(self, to: Point, *, dry_run: bool = False) -> MergeReport:
         """Undoes all changes since a tag, a cursor or a time, as new changes."""
-        request = api.RevertRequest(revision=f"{self.name}:{point_text(to)}", dry_run=dry_run)
+        line, scope = split_scope(self.name)
+        request = api.RevertRequest(revision=f"{line}:{point_text(to)}{scope}", dry_run=dry_run)
         return await self._run_job(_REVERT, request)
 
     async def _run_job(

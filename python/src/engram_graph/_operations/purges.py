@@ -15,7 +15,8 @@ _Goals = dict[int, int]
 
 
 def _are_reached(goals: _Goals, space: pb.DescribeSpaceResponse) -> bool:
-    are_reached = True
+    # The description of a scope lists no partitions.
+    are_reached = {it.id for it in space.partitions}.issuperset(space.purging)
     for partition in space.partitions:
         replicas = partition.replicas
         last = max((it.purge_last for it in replicas), default=0)
@@ -61,7 +62,7 @@ class Purges(History):
             branches = (await self.describe_history()).branches
         except UnsupportedError:
             branches = []
-        return [self.name, *(branch.name for branch in branches)]
+        return [self.name, *(self._beside(branch.name).name for branch in branches)]
 
     async def _has_purged(self, name: str, goals: _Goals) -> bool:
         request = pb.DescribeSpaceRequest(name=name)

@@ -48,7 +48,7 @@ pub async fn run(
 ) -> Result<Exit, Failure> {
     let client = client_args.connect()?;
     let space = args.past.fixed(&client, &args.space).await?;
-    let described = client.describe_space(without_point(&args.space)).await?;
+    let described = client.describe_space(&without_point(&args.space)).await?;
     let mut writer = Writer::new(
         &args.output_dir,
         &described.space.unwrap_or_default(),
@@ -62,7 +62,7 @@ pub async fn run(
         ..Default::default()
     };
     let started = seams.clock.monotonic();
-    let is_present = space.name() == without_point(&args.space);
+    let is_present = space.name() == without_point(space.name());
     let total = is_present.then_some(described.memories + described.edges);
     let bar = Progress::Shown.bar("export", total);
     let mut stream = space.export_with_dangling_edges(request).await?;

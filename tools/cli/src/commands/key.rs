@@ -39,7 +39,7 @@ struct CreateKeyArgs {
     /// What the key may do in its spaces
     #[arg(long, value_enum)]
     role: Role,
-    /// A space, or a prefix such as 'team-a/*'; '*' is all spaces; repeat for several
+    /// A space, or a prefix such as 'team-a/*'; '*' is all spaces; 'notes{ann}' is one scope; repeat for several
     #[arg(long = "space", value_name = "PATTERN", required = true)]
     spaces: Vec<String>,
     /// How long the key is valid, such as 90d [default: until it is revoked]

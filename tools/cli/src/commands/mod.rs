@@ -35,6 +35,7 @@ use engram_seams::Seams;
 use futures::future::LocalBoxFuture;
 
 use crate::context::{ClientArgs, DatabaseUse, Open, WithClient};
+use crate::options::scope;
 use crate::terminal::failure::{Exit, Failure};
 use crate::terminal::help::Group;
 use crate::terminal::output::Output;
@@ -114,65 +115,86 @@ commands! {
         /// A line of JSON Lines is {"id", "title", "text", "labels": [..], "properties": {..},
         /// "entities": [..], "triples": [[subject, predicate, object], ..]}. Only "text" is required; other
         /// keys become properties.
+        #[command(arg = scope::arg())]
         Add(add::AddArgs) => add::run(args, client, seams),
             database: DatabaseUse::Create;
         /// Find the memories that answer a question in words
+        #[command(arg = scope::arg())]
         Search(search::SearchArgs) => search::search(args, client);
         /// Print the passages that answer a question, within a token budget
+        #[command(arg = scope::arg())]
         Context(search::ContextArgs) => search::context(args, client);
         /// Serve memory to an agent over the Model Context Protocol
         ///
         /// Offers the nine tools of the reference memory server, and remember, search, context, related and
         /// forget. It speaks on standard input and output unless --http is given, and creates its space if
         /// that is missing.
+        #[command(arg = scope::arg())]
         Mcp(mcp::McpArgs) => mcp::run(args, client, open),
             // It opens the directory itself, after it has checked its arguments.
             database: DatabaseUse::None, accepts_dot: true;
     }
     Memories {
         /// Store a memory
+        #[command(arg = scope::arg())]
         Remember(memory::RememberArgs) => memory::remember(args, client);
         /// Show memories by id
+        #[command(arg = scope::arg())]
         Get(memory::GetArgs) => memory::get(args, client);
         /// Change the named fields of a memory and keep the rest
+        #[command(arg = scope::arg())]
         Update(update::UpdateArgs) => update::run(args, client);
         /// List the memories that match a filter
+        #[command(arg = scope::arg())]
         List(list::ListArgs) => list::list(args, client);
         /// Count the memories that match a filter
+        #[command(arg = scope::arg())]
         Count(list::CountArgs) => list::count(args, client);
         /// Remove a memory, or all that match a filter, with their outgoing associations
+        #[command(arg = scope::arg())]
         Forget(memory::ForgetArgs) => memory::forget(args, client);
         /// Find the memories nearest to a vector or to another memory
+        #[command(arg = scope::arg())]
         Recall(recall::RecallArgs) => recall::run(args, client);
         /// Group similar episodes into semantic memories, once or on a schedule
         ///
         /// A semantic memory has the centroid of its episodes, the most central text, and an association
         /// instance_of from each. A second run changes nothing, and one that was interrupted can be repeated.
         /// Episodes are kept unless --forget-older-than is given.
+        #[command(arg = scope::arg())]
         Consolidate(consolidate::ConsolidateArgs) => consolidate::run(args, client);
     }
     Graph {
         /// Associate one memory with another
+        #[command(arg = scope::arg())]
         Associate(edge::AssociateArgs) => edge::associate(args, client);
         /// Add evidence of weight 1 to an association
+        #[command(arg = scope::arg())]
         Strengthen(edge::StrengthenArgs) => edge::strengthen(args, client);
         /// Remove an association
+        #[command(arg = scope::arg())]
         Dissociate(edge::EdgeArgs) => edge::dissociate(args, client);
         /// Atomically replace those outgoing associations of a memory that have a given source
         ///
         /// Associations with another source, or none, are never changed. Without new associations, the
         /// command only removes.
+        #[command(arg = scope::arg())]
         ReplaceEdges(replace_edges::ReplaceEdgesArgs) => replace_edges::run(args, client);
         /// Show a memory's associations, or the memories within a number of hops
+        #[command(arg = scope::arg())]
         Neighbors(edge::NeighborsArgs) => edge::neighbors(args, client);
         /// Find the shortest or the strongest path between two memories
+        #[command(arg = scope::arg())]
         Path(walk::PathArgs) => walk::path(args, client),
             accepts_dot: true;
         /// Say whether any path of associations leads from one memory to another
+        #[command(arg = scope::arg())]
         Reaches(reaches::ReachesArgs) => reaches::run(args, client);
         /// Show the connected component of a memory
+        #[command(arg = scope::arg())]
         Component(walk::ComponentArgs) => walk::component(args, client);
         /// Spread activation along associations
+        #[command(arg = scope::arg())]
         Spread(spread::SpreadArgs) => spread::run(args, client),
             accepts_dot: true;
     }
@@ -181,14 +203,17 @@ commands! {
         ///
         /// The watch resumes by itself after a node fails. With --output json, each change is one line, and
         /// a line of kind "cursor" follows the changes that it covers.
+        #[command(arg = scope::arg())]
         Watch(history::watch::WatchArgs) => history::watch::run(args, client);
         /// Show the changes of a memory, the newest first
+        #[command(arg = scope::arg())]
         History(history::versions::HistoryArgs) => history::versions::run(args, client);
         /// Create, list and drop tags, which name a state of a space
         Tag(history::pins::TagArgs) => history::pins::tag(args, client);
         /// Create, list and drop branches; every command takes SPACE@BRANCH as its space
         Branch(history::pins::BranchArgs) => history::pins::branch(args, client);
         /// Show what differs between two states of a space and its branches
+        #[command(arg = scope::arg())]
         Diff(history::diff::DiffArgs) => history::diff::run(args, client);
         /// Merge a branch into its parent, or a parent into its branch
         ///
@@ -224,9 +249,11 @@ commands! {
         /// .npy file (float16, float32 or float64) belongs to memory i; blank lines do not count. Any
         /// input may be a pipe, - for standard input, or compressed with gzip.
         /// A file of `engram diff` is applied as a whole, and can be applied again.
+        #[command(arg = scope::arg())]
         Import(import::ImportArgs) => import::run(args, client, seams),
             database: args.database_use();
         /// Export a space to a directory that `engram import` can read
+        #[command(arg = scope::arg())]
         Export(export::ExportArgs) => export::run(args, client, seams);
         /// Find the file that a memory refers to, in this machine's git clones
         File(file::FileArgs) => file::run(args, client),
@@ -297,6 +324,9 @@ impl ClientCommand {
                 sync.client.has_endpoint_flag = source == Some(ValueSource::CommandLine);
             } else {
                 self.client_mut().choose_target(matches)?;
+            }
+            if let Some(scope) = scope::of(matches) {
+                self.client_mut().set_scope(scope);
             }
             self.check_output()?;
             let usage = self.database_use();

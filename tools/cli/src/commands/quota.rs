@@ -29,7 +29,7 @@ fn parse_count(text: &str) -> Result<u64, String> {
     }
 }
 
-fn parse_size(text: &str) -> Result<u64, String> {
+pub(super) fn parse_size(text: &str) -> Result<u64, String> {
     const UNITS: [(&str, u64); 8] = [
         ("kB", 1_000),
         ("MB", 1_000_000),

@@ -9,7 +9,7 @@ use clap::ArgMatches;
 use engram_client::ClientBuilder;
 use engram_seams::{BoxFuture, Stream};
 
-use super::{ClientArgs, Connector};
+use super::ClientArgs;
 use crate::terminal::failure::Failure;
 
 /// What a command needs of the directory that `--local` names.
@@ -68,10 +68,9 @@ impl ClientArgs {
     ) -> Result<(), Failure> {
         if let Some(path) = self.local.clone().filter(|_| usage != DatabaseUse::None) {
             let database = open(path, usage, self.deadline).await?;
-            self.connector = Some(Connector {
-                builder: Box::new(database.client_builder()),
-                database: Some(database),
-            });
+            let connector = self.connector.get_or_insert_default();
+            connector.builder = Some(Box::new(database.client_builder()));
+            connector.database = Some(database);
         }
         Ok(())
     }

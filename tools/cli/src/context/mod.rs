@@ -95,10 +95,11 @@ pub struct ClientArgs {
     pub output: Output,
 }
 
-/// Makes the clients of an open directory.
-#[derive(Clone)]
+/// Makes the clients of an open directory, or of one scope.
+#[derive(Clone, Default)]
 pub struct Connector {
-    builder: Box<ClientBuilder>,
+    builder: Option<Box<ClientBuilder>>,
+    scope: Option<String>,
     /// The directory, if this crate has opened it.
     database: Option<Arc<dyn Database>>,
 }
@@ -107,8 +108,8 @@ impl Connector {
     #[must_use]
     pub fn new(builder: ClientBuilder) -> Self {
         Self {
-            builder: Box::new(builder),
-            database: None,
+            builder: Some(Box::new(builder)),
+            ..Self::default()
         }
     }
 }
@@ -132,8 +133,25 @@ pub struct WithClient<T: Args> {
 impl ClientArgs {
     /// The client, without a word on the network yet.
     pub fn connect(&self) -> Result<Client, Failure> {
-        let builder = match (&self.connector, &self.local) {
-            (Some(connector), _) => (*connector.builder).clone(),
+        let client = self.connect_to_spaces()?;
+        Ok(self
+            .scope()
+            .map_or(client.clone(), |it| client.with_scope(it)))
+    }
+
+    /// The value of `--scope`.
+    pub(crate) fn scope(&self) -> Option<&str> {
+        self.connector.as_ref()?.scope.as_deref()
+    }
+
+    pub(crate) fn set_scope(&mut self, scope: &str) {
+        self.connector.get_or_insert_default().scope = Some(scope.to_owned());
+    }
+
+    fn connect_to_spaces(&self) -> Result<Client, Failure> {
+        let local = self.connector.as_ref().and_then(|it| it.builder.as_deref());
+        let builder = match (local, &self.local) {
+            (Some(builder), _) => builder.clone(),
             (None, None) => Client::builder().endpoints(self.endpoint.iter().cloned()),
             (None, Some(_)) => return Err(local::unsupported()),
         };
@@ -143,7 +161,7 @@ impl ClientArgs {
                 .token(token)
                 .allow_plaintext_token(self.allow_plaintext_token);
         }
-        if self.connector.is_some() {
+        if local.is_some() {
             return Ok(builder.build()?);
         }
         if let Some(tls) = self.tls()? {

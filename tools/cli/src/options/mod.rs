@@ -6,4 +6,5 @@ pub(crate) mod fields;
 pub(crate) mod period;
 pub(crate) mod point;
 pub(crate) mod reads;
+pub(crate) mod scope;
 pub mod vector;

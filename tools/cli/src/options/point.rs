@@ -4,6 +4,7 @@ use std::time::{Duration, SystemTime};
 
 use clap::Args;
 use engram_client::{Client, SpaceClient};
+use engram_types::scope::split_space;
 
 use crate::terminal::failure::Failure;
 
@@ -30,25 +31,27 @@ impl AsOfArgs {
     /// For a command that makes several calls, which must all see the same state.
     pub(crate) async fn fixed(&self, client: &Client, name: &str) -> Result<SpaceClient, Failure> {
         let space = self.space(client, name)?;
-        Ok(match space.name().contains(':') {
+        Ok(match split_space(space.name()).0.contains(':') {
             true => space.as_of(&space.cursor().await?),
             false => space,
         })
     }
 }
 
-/// The space or branch of a revision.
-pub(crate) fn without_point(revision: &str) -> &str {
-    revision.split_once(':').map_or(revision, |(name, _)| name)
+/// The space or branch of a revision, with its scope.
+pub(crate) fn without_point(name: &str) -> String {
+    let (revision, scope) = name.split_at(split_space(name).0.len());
+    [revision.split(':').next().unwrap_or(revision), scope].concat()
 }
 
 /// The revision of a name, which may end in `:POINT`, and of the point that an option gave.
 pub(crate) fn revision(name: &str, point: Option<&str>) -> Result<String, Failure> {
+    let (name, scope) = name.split_at(split_space(name).0.len());
     match (name.split_once(':'), point) {
-        (None, None) => Ok(name.to_owned()),
-        (None, Some(point)) => Ok(format!("{name}:{point}")),
+        (None, None) => Ok(format!("{name}{scope}")),
+        (None, Some(point)) => Ok(format!("{name}:{point}{scope}")),
         (Some((space, text)), None) => match parse_point(text) {
-            Ok(point) => Ok(format!("{space}:{point}")),
+            Ok(point) => Ok(format!("{space}:{point}{scope}")),
             Err(why) => Err(Failure::usage(format!("{name:?}: {why}"), "")),
         },
         (Some(_), Some(_)) => Err(Failure::usage(

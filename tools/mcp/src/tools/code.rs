@@ -50,15 +50,15 @@ impl From<query::Error> for Error {
 
 /// The served graph, or a branch or past state of it.
 async fn graph(context: &Context, branch: &str, as_of: &str) -> Result<CodeGraph, Error> {
-    let space = context
-        .client
-        .space(context.options.code_space.clone().unwrap_or_default());
+    // A code graph is shared by all scopes.
+    let client = context.client.without_scope();
+    let space = client.space(context.options.code_space.clone().unwrap_or_default());
     let space = if as_of.is_empty() {
         space
     } else {
         space.as_of(as_of)
     };
-    let graph = CodeGraph::new(&context.client, space.name());
+    let graph = CodeGraph::new(&client, space.name());
     Ok(if branch.is_empty() {
         graph
     } else {

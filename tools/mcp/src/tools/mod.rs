@@ -79,7 +79,7 @@ impl Context {
     /// The space that a call's `space` argument names. Empty: the server's own.
     async fn space(&self, name: &str) -> Result<SpaceClient, Error> {
         let own = self.graph.space();
-        if name.is_empty() || name == own.name() {
+        if name.is_empty() || self.client.space(name).name() == own.name() {
             return Ok(own.clone());
         }
         if self.options.space.is_some() {

@@ -41,7 +41,33 @@ pub(super) fn change(
         SplitChange::Start(placement) => {
             check_split(map, &root, placement.len())?;
             check_placement(map, placement, root.replicas)?;
-            start(map, &root, &family, placement);
+            let ranges = Vec::from_iter(root.partitions.iter().map(|place| place.slots));
+            // The placement has an entry for each partition that stays whole, too.
+            let mut nodes = placement.iter();
+            for (index, parts) in divide(&ranges, placement.len()).into_iter().enumerate() {
+                let parts = Vec::from_iter(parts.into_iter().zip(&mut nodes));
+                start(map, &family, index, &parts);
+            }
+        }
+        SplitChange::Cut(parent, at, nodes) => {
+            let index = root.partitions.iter().position(|it| it.id == *parent);
+            if let Some(index) = index.filter(|_| !root.splits().pending.contains_key(parent)) {
+                let SlotRange { start: first, end } = root.partitions[index].slots;
+                if !(first + 1..end).contains(at) {
+                    let reason = format!("partition {parent} cannot be cut at slot {at}");
+                    return Err(ControlRefusal::NotPossible { reason });
+                }
+                check_split(map, &root, root.partitions.len() + 1)?;
+                check_placement(map, nodes, root.replicas)?;
+                let halves =
+                    [(first, *at), (*at, end)].map(|(start, end)| SlotRange { start, end });
+                start(
+                    map,
+                    &family,
+                    index,
+                    &Vec::from_iter(halves.into_iter().zip(nodes)),
+                );
+            }
         }
         SplitChange::Switch(parent) => {
             let place = root.partitions.iter().find(|place| place.id == *parent);
@@ -101,27 +127,27 @@ pub fn check_split(
     check_room(map, (wanted - have) * map.family(root).count())
 }
 
-/// `placement` has an entry for each partition that stays whole, too.
-fn start(map: &mut ClusterMap, root: &SpaceRecord, family: &[SpaceId], placement: &[Vec<NodeId>]) {
-    let ranges = Vec::from_iter(root.partitions.iter().map(|place| place.slots));
-    let mut nodes = placement.iter();
-    for (index, parts) in divide(&ranges, placement.len()).into_iter().enumerate() {
-        let parts: Vec<(SlotRange, _)> = parts.into_iter().zip(&mut nodes).collect();
-        if parts.len() == 1 {
-            continue;
-        }
-        let groups = Vec::from_iter(parts.iter().map(|(_, nodes)| new_group(map, nodes, false)));
-        for member in family {
-            let child = |((slots, _), group): (&(SlotRange, _), &_)| PartitionRecord {
-                id: PartitionId(take(&mut map.next_partition)),
-                group: *group,
-                slots: *slots,
-            };
-            let children = parts.iter().zip(&groups).map(child).collect();
-            if let Some(space) = map.spaces.get_mut(member) {
-                let parent = space.partitions[index].id;
-                splits_of(space).pending.insert(parent, children);
-            }
+/// Begins to divide the partition at this index into these parts, each with its nodes.
+fn start(
+    map: &mut ClusterMap,
+    family: &[SpaceId],
+    index: usize,
+    parts: &[(SlotRange, &Vec<NodeId>)],
+) {
+    if parts.len() == 1 {
+        return;
+    }
+    let groups = Vec::from_iter(parts.iter().map(|(_, nodes)| new_group(map, nodes, false)));
+    for member in family {
+        let child = |((slots, _), group): (&(SlotRange, _), &_)| PartitionRecord {
+            id: PartitionId(take(&mut map.next_partition)),
+            group: *group,
+            slots: *slots,
+        };
+        let children = parts.iter().zip(&groups).map(child).collect();
+        if let Some(space) = map.spaces.get_mut(member) {
+            let parent = space.partitions[index].id;
+            splits_of(space).pending.insert(parent, children);
         }
     }
 }

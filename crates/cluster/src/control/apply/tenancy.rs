@@ -17,6 +17,7 @@ pub(super) fn change(
     let (quotas_max, _) = super::limits(map);
     let tenancy = Arc::make_mut(&mut map.tenancy);
     match change {
+        TenancyChange::Scaling(change) => return super::scaling::change(map, change),
         TenancyChange::CreateKey(key) => create_key(tenancy, key)?,
         TenancyChange::RevokeKey { hash, now_millis } => {
             if let Some(key) = tenancy.keys.get_mut(hash) {

@@ -18,6 +18,23 @@ const BYTES_TOLERANCE_PERCENT: u64 = 20;
 /// And by less than this, whatever the share: no replica moves for a few bytes.
 const BYTES_TOLERANCE_MIN: u64 = 1 << 20;
 
+/// A cluster that has served fewer calls lately is balanced by bytes alone.
+const BUSY_CALLS_MIN: u64 = 10_000;
+
+/// Sizes in which all calls together weigh as much as all bytes.
+#[must_use]
+pub fn with_load(sizes: &Sizes, calls: &BTreeMap<GroupId, u64>) -> Sizes {
+    let all_calls: u64 = calls.values().sum();
+    // Small groups that are busy must still exceed the tolerance.
+    let all_bytes = sizes.values().sum::<u64>().max(64 * BYTES_TOLERANCE_MIN);
+    let weighed = |(group, bytes): (&GroupId, &u64)| {
+        let calls = calls.get(group).filter(|_| all_calls >= BUSY_CALLS_MIN);
+        let share = calls.map_or(0.0, |calls| *calls as f64 / all_calls as f64);
+        (*group, bytes + (share * all_bytes as f64) as u64)
+    };
+    sizes.iter().map(weighed).collect()
+}
+
 /// Moves and transfers for the groups that are not being moved and have a living majority.
 #[must_use]
 pub fn rebalance(map: &ClusterMap, healths: &Healths, sizes: &Sizes) -> Plan {

@@ -20,7 +20,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use engram_core::types::{GroupId, NodeId};
 
-pub use balance::rebalance;
+pub use balance::{rebalance, with_load};
 pub use repair::required;
 pub use space::{PlanError, plan_space};
 

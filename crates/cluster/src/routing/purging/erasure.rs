@@ -153,7 +153,8 @@ impl Purging {
     /// Whether there are copies of the partitions that purges do not reach, or whose replicas report none.
     async fn has_copies(&self, group: GroupId, ids: &[PartitionId]) -> bool {
         let map = self.router.map();
-        let is_moving = map.hosts(group).len() > map.replicas(group).len();
+        let is_moving =
+            (map.groups.get(&group)).is_some_and(|it| it.hosts().len() > it.replicas.len());
         let is_dropped =
             |id: &PartitionId| map.group_of(*id).is_none() && map.replaced(*id).is_none();
         let neighbours = self.replicas.by_group().remove(&group);

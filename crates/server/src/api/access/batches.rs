@@ -1,12 +1,13 @@
 //! Streams of requests: each message is authorized by itself, and the first refusal ends the stream.
 
+use engram_core::scope::split_space;
 use engram_proto::v1;
 use futures::stream;
 use prost::Message as _;
 use tonic::{Status, Streaming};
 
 use super::{AccessFailure, Principal, Reservation, rules};
-use crate::api::{Answers, Services};
+use crate::api::{Answers, Services, scopes};
 
 impl Services {
     /// Each batch comes with the room that it holds in its quota.
@@ -19,7 +20,7 @@ impl Services {
         Box::pin(stream::try_unfold(
             start,
             |(services, principal, mut batches, is_first)| async move {
-                let Some(batch) = batches.message().await? else {
+                let Some(mut batch) = batches.message().await? else {
                     return Ok::<_, Status>(None);
                 };
                 if !is_first {
@@ -29,6 +30,9 @@ impl Services {
                     .authorize(&principal, rules::import(&batch))
                     .await?
                     .admitted();
+                let scope = split_space(&batch.space).1.map(str::to_owned);
+                let entered = services.enter_scope(scope.as_deref(), &mut batch);
+                entered.map_err(|failure| services.status(&failure))?;
                 Ok(Some(((batch, room), (services, principal, batches, false))))
             },
         ))
@@ -51,6 +55,9 @@ impl Services {
                     services.pace(&principal).await;
                 }
                 let (space, memories, bytes) = so_far.unwrap_or_else(|| (part.space.clone(), 0, 0));
+                if split_space(&space).1.is_some() {
+                    return Err(services.status(&scopes::takes_no_scope().into()));
+                }
                 let memories = memories + part.memories.len() as u64;
                 let records = part.memories.len() + part.edges.len();
                 let bytes = bytes + rules::stored_bytes(records, part.encoded_len());

@@ -6,6 +6,7 @@ use engram_cluster::control::tenancy::{Key, KeyHash, TenancyChange, WILDCARD};
 use engram_cluster::control::{ControlCommand, ControlRefusal};
 use engram_cluster::routing::Deadline;
 use engram_core::limits::SPACE_NAME_BYTES_MAX;
+use engram_core::scope::{Scope, split_space};
 use engram_proto::v1;
 
 use super::{AccessFailure, quoted};
@@ -41,12 +42,16 @@ fn check_patterns(patterns: &[String]) -> Result<(), Failure> {
             "a key needs at least one space; '*' stands for all",
         ));
     }
-    let is_valid =
-        |it: &str| !it.is_empty() && can_begin_space_name(it.strip_suffix(WILDCARD).unwrap_or(it));
+    let is_valid = |pattern: &str| {
+        let (it, scopes) = split_space(pattern);
+        !it.is_empty()
+            && can_begin_space_name(it.strip_suffix(WILDCARD).unwrap_or(it))
+            && scopes.is_none_or(|it| Scope::new(it).is_ok())
+    };
     match patterns.iter().find(|it| !is_valid(it)) {
         None => Ok(()),
         Some(pattern) => Err(invalid(format!(
-            "{:?} is neither the name of a space nor a prefix that ends in '*', such as 'team-a/*'",
+            "{:?} is neither the name of a space nor a prefix that ends in '*', such as 'team-a/*'; scopes follow in braces, as in 'notes{{u1}}'",
             quoted(pattern)
         ))),
     }

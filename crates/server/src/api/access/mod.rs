@@ -314,11 +314,15 @@ impl Services {
         let Some(key) = principal.key() else {
             return Ok(());
         };
-        let covered = |space: &str| match key.covers(space) {
+        let covered = |space: &str| match key.covers_scope(space, need.scope) {
             true => Ok(()),
             false => Err(AccessFailure::Space {
                 key: key.name.clone(),
-                space: quoted(space),
+                space: quoted(
+                    &need
+                        .scope
+                        .map_or(space.to_owned(), |it| format!("{space}{{{it}}}")),
+                ),
             }),
         };
         match need.reach {

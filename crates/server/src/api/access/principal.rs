@@ -51,6 +51,11 @@ impl Principal {
         self.key().is_none_or(|key| key.covers(space))
     }
 
+    /// Whether the caller reaches the space or any of its scopes.
+    pub fn sees_part_of(&self, space: &str) -> bool {
+        self.key().is_none_or(|key| key.covers_part_of(space))
+    }
+
     pub fn sees_all_spaces(&self) -> bool {
         self.key().is_none_or(Key::covers_all_spaces)
     }

@@ -5,6 +5,7 @@
 
 use engram_cluster::control::history::BRANCH_SEPARATOR;
 use engram_core::device_sync::{DeviceId, Model};
+use engram_core::scope::split_space as split_scope;
 use engram_proto::v1::*;
 use prost::Message;
 
@@ -17,6 +18,8 @@ use crate::security::Role;
 pub(crate) struct Need<'a> {
     pub operation: &'static str,
     pub(super) reach: Reach<'a>,
+    /// As the request names it, unchecked.
+    pub scope: Option<&'a str>,
     pub(super) effect: Effect<'a>,
     pub(super) device: Option<DeviceId>,
     pub(super) texts: Texts<'a>,
@@ -70,6 +73,7 @@ impl<'a> Need<'a> {
         Self {
             operation: "",
             reach,
+            scope: None,
             effect,
             device: None,
             texts: Texts::default(),
@@ -139,8 +143,22 @@ impl<'a> Need<'a> {
         }
     }
 
+    /// The last step of every rule. An operation on two spaces refuses them unless they name the same scope.
     fn named(self, operation: &'static str) -> Self {
-        Self { operation, ..self }
+        let (reach, scope) = match self.reach {
+            Reach::Space(name) => (Reach::Space(split_scope(name).0), split_scope(name).1),
+            Reach::Spaces(first, second) => {
+                let ((first, scope), (second, other)) = (split_scope(first), split_scope(second));
+                (Reach::Spaces(first, second), scope.or(other))
+            }
+            other => (other, None),
+        };
+        Self {
+            operation,
+            reach,
+            scope,
+            ..self
+        }
     }
 
     fn by(self, device: Option<DeviceId>) -> Self {
@@ -198,7 +216,7 @@ fn changes(space: &str) -> Need<'_> {
 
 /// `most`: the memories that it may forget.
 fn forgets(space: &str, purge: bool, most: u64) -> Need<'_> {
-    match !purge && space.contains(BRANCH_SEPARATOR) {
+    match !purge && split_scope(space).0.contains(BRANCH_SEPARATOR) {
         true => Need {
             updates: most,
             ..Need::new(Reach::Space(space), Effect::Write(Growth::Inherited))

@@ -6,7 +6,8 @@ use engram_core::command::{Expected, Op, OutEdge, PutEdge, Remember, ReplaceEdge
 use engram_core::edges::SOURCE;
 use engram_core::filter::Filter;
 use engram_core::limits::{LABELS_MAX, MEMORY_ID_BYTES_MAX};
-use engram_core::text::document::{DOCUMENT, PROPERTY, SINGLE_HIT, is_blank};
+use engram_core::scope::{Scope, id_in};
+use engram_core::text::document::{DOCUMENT, PROPERTY, SCOPED, SINGLE_HIT, is_blank};
 use engram_core::text::{self, NAME_LABEL, NameLink};
 use engram_core::types::{
     MemoryId, Relation, Unit, Value, Values, check_parts_with_values, set_property, values_bytes,
@@ -103,6 +104,8 @@ pub(super) struct Document {
     entities: Vec<String>,
     triples: Vec<[String; 3]>,
     links: Links,
+    /// That of its names.
+    scope: Option<Scope>,
 }
 
 /// A chunk as it is to be stored.
@@ -185,7 +188,7 @@ pub(super) fn found_links(
     let links = |(place, chunk): (usize, &v1::Memory)| {
         let title = text_mark(chunk, TITLE);
         let names = found_names(place, &title, without_title(&chunk.content, &title));
-        let edges = name_edges(names).chain(neighbour_edges(&ids, place));
+        let edges = name_edges(scope_of(chunk).as_ref(), names).chain(neighbour_edges(&ids, place));
         (ids[place].clone(), Vec::from_iter(edges))
     };
     Ok(chunks.iter().enumerate().map(links).collect())
@@ -219,7 +222,11 @@ fn no_text(id: &str) -> InputError {
 }
 
 impl Document {
-    pub fn new(given: v1::Document, has_links: bool) -> Result<Self, InputError> {
+    pub fn new(
+        given: v1::Document,
+        has_links: bool,
+        scope: Option<&Scope>,
+    ) -> Result<Self, InputError> {
         check_sizes(&given)?;
         if is_blank(&given.text) && is_blank(&given.title) {
             return Err(no_text(&given.id));
@@ -240,7 +247,7 @@ impl Document {
         input::check_values(&properties)?;
         let id = match given.id.is_empty() {
             true => digest(&(&given.title, &given.text, &labels, &properties)),
-            false => given.id,
+            false => plain(scope, &given.id).to_owned(),
         };
         if id.starts_with(text::NAME_PREFIX) {
             let prefix = text::NAME_PREFIX;
@@ -248,6 +255,7 @@ impl Document {
                 "an id that begins with {prefix:?}"
             )));
         }
+        let id = scope.map_or(id.clone(), |it| it.stored_id(&id));
         let triple = |it: v1::Triple| [it.subject, it.predicate, it.object];
         let (entities, triples) = (
             given.entities,
@@ -274,6 +282,7 @@ impl Document {
             entities,
             triples,
             links,
+            scope: scope.cloned(),
         })
     }
 
@@ -283,8 +292,9 @@ impl Document {
         first: &v1::Memory,
         content: &str,
         labels: Vec<String>,
-        properties: &Values,
+        (properties, is_scoped): (&Values, bool),
     ) -> Result<Self, InputError> {
+        let scope = scope_of(first).or_else(|| Scope::of_id(&first.id).filter(|_| is_scoped));
         let title = Some(text_mark(first, TITLE)).filter(|title| shows_title(content, title));
         let (title, links) = (title.unwrap_or_default(), Links::of(first));
         let given = v1::Document {
@@ -301,7 +311,7 @@ impl Document {
             origin: text_mark(first, ORIGIN),
             ..Default::default()
         };
-        let mut document = Self::new(given, links != Links::Off)?;
+        let mut document = Self::new(given, links != Links::Off, scope.as_ref())?;
         // Given names hold for the text that they came with.
         if first.content == content {
             document.links = links;
@@ -364,7 +374,7 @@ impl Document {
             true => part.text.clone(),
             false => text::titled(&self.title, &part.text),
         };
-        let mut edges = Vec::from_iter(name_edges(self.names(place, part)));
+        let mut edges = Vec::from_iter(name_edges(self.scope.as_ref(), self.names(place, part)));
         let names = edges.iter().map(|edge| edge.to.clone()).collect();
         if self.links != Links::Off {
             edges.extend(neighbour_edges(ids, place));
@@ -373,9 +383,20 @@ impl Document {
         if place == 0 {
             marks.insert(CONTENT_DIGEST.into(), Value::Text(digest(&content)));
         }
-        let links = Vec::from_iter(edges.iter().map(|it| (&it.to, &it.relation, it.weight)));
+        let scope = self.scope.as_ref();
+        let link = |it: &'_ OutEdge| {
+            (
+                plain(scope, it.to.as_str()).to_owned(),
+                it.relation.clone(),
+                it.weight,
+            )
+        };
+        let links = Vec::from_iter(edges.iter().map(link));
         let digest = digest(&(&content, &self.labels, &self.properties, &marks, links));
         marks.insert(CHUNK_DIGEST.into(), Value::Text(digest.clone()));
+        // After the digest, which stays valid when a scope is exported and imported elsewhere.
+        marks.insert(DOCUMENT.into(), Value::Text(self.id.to_string()));
+        marks.extend(scope.map(|_| (SCOPED.to_owned(), Value::Boolean(true))));
         if place == 0 {
             marks.extend((self.links.mark()).map(|it| (LINKS.to_owned(), Value::Text(it.into()))));
             if (2..=LISTED_CHUNKS_MAX).contains(&ids.len()) {
@@ -410,7 +431,7 @@ impl Document {
 
     fn marks(&self, place: usize, part: &Chunk) -> Values {
         let texts = [
-            (DOCUMENT, self.id.as_str()),
+            (DOCUMENT, plain(self.scope.as_ref(), self.id.as_str())),
             (TITLE, &self.title),
             ("heading", &part.heading),
             (ORIGIN, &self.origin),
@@ -436,8 +457,9 @@ impl Document {
     /// The number of chunks, if the stored first chunk says that this very document was completed.
     pub fn completed_chunks(&self, first: &v1::Memory) -> Option<u64> {
         let has = |field, digest| mark(first, field) == Some(Value::Text(digest));
-        let is_same =
-            has(COMPLETE, self.digest.clone()) && has(CONTENT_DIGEST, digest(&first.content));
+        let is_same = scope_of(first) == self.scope
+            && has(COMPLETE, self.digest.clone())
+            && has(CONTENT_DIGEST, digest(&first.content));
         match mark(first, CHUNKS) {
             Some(Value::Integer(chunks)) if is_same => chunks.try_into().ok(),
             _ => None,
@@ -540,8 +562,28 @@ fn found_names(place: usize, title: &str, part: &str) -> Vec<NameLink> {
     text::links(if place < TITLED_CHUNKS_MAX { title } else { "" }, part)
 }
 
-fn name_edges(names: Vec<NameLink>) -> impl Iterator<Item = OutEdge> {
-    (names.into_iter()).map(|it| edge(it.id, it.relation, it.weight))
+/// The scope whose names a stored chunk links to. Release 0.2 linked documents with a tag to the space's names.
+fn scope_of(chunk: &v1::Memory) -> Option<Scope> {
+    mark(chunk, SCOPED).and_then(|_| Scope::of_id(&chunk.id))
+}
+
+fn plain<'a>(scope: Option<&Scope>, id: &'a str) -> &'a str {
+    scope.and_then(|it| it.plain_id(id)).unwrap_or(id)
+}
+
+fn name_edges(
+    scope: Option<&Scope>,
+    names: Vec<NameLink>,
+) -> impl Iterator<Item = OutEdge> + use<> {
+    let scope = scope.cloned();
+    // The longest name fits into an id beside the longest scope.
+    (names.into_iter()).filter_map(move |it| {
+        Some(edge(
+            id_in(scope.as_ref(), it.id).ok()?,
+            it.relation,
+            it.weight,
+        ))
+    })
 }
 
 /// From a chunk to the next and to the first one.

@@ -16,6 +16,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use engram_core::command::{Expected, Op};
 use engram_core::limits::LIST_LIMIT_MAX;
+use engram_core::scope::Scope;
 use engram_core::types::{MemoryId, Value, Values};
 use engram_proto::peer::CountQuery;
 use engram_proto::v1;
@@ -83,7 +84,8 @@ impl Services {
             return Err(HistoryFailure::PastIsReadOnly(request.space).into());
         }
         let reading = &Reading::new(&space, &Freshness::Linearizable, deadline);
-        let check = move || checked(request);
+        let scope = space.scope().cloned();
+        let check = move || checked(request, scope.as_ref());
         let (documents, removals) = self.router().seams().blocking(check).await?;
         if space.embedder().is_some() && !documents.is_empty() {
             self.inner.room.admit_embeddings().await?;
@@ -251,7 +253,10 @@ impl Services {
 }
 
 /// The documents, and the ids to remove.
-fn checked(request: v1::AddRequest) -> Result<(Vec<Document>, Vec<MemoryId>), InputError> {
+fn checked(
+    request: v1::AddRequest,
+    scope: Option<&Scope>,
+) -> Result<(Vec<Document>, Vec<MemoryId>), InputError> {
     input::at_most(
         "documents",
         "documents",
@@ -268,7 +273,7 @@ fn checked(request: v1::AddRequest) -> Result<(Vec<Document>, Vec<MemoryId>), In
     let documents = request
         .documents
         .into_iter()
-        .map(|it| Document::new(it, has_links));
+        .map(|it| Document::new(it, has_links, scope));
     let documents: Vec<Document> = documents.collect::<Result<_, _>>()?;
     let removals = request
         .remove

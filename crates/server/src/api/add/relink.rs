@@ -5,8 +5,9 @@ mod synced;
 use std::collections::{BTreeSet, HashMap};
 
 use engram_core::command::{Op, OpOutcome, OutEdge};
+use engram_core::derivation::is_name_id;
 use engram_core::limits::LIST_LIMIT_MAX;
-use engram_core::text::{NAME_PREFIX, is_name_link};
+use engram_core::text::is_name_link;
 use engram_core::types::MemoryId;
 use engram_core::walk::Heading;
 use engram_proto::v1;
@@ -123,7 +124,7 @@ impl Services {
             names.extend(edges.iter().map(|edge| edge.to.clone()));
             ops.push(replace_links(from, edges));
         }
-        names.retain(|id| id.as_str().starts_with(NAME_PREFIX));
+        names.retain(|id| is_name_id(id.as_str()));
         let targets = self.targets_of(reading, &hashes).await?;
         let names = self.missing_names(reading, names, positions).await?;
         // A name that is refused was created by another call meanwhile.

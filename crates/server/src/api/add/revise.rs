@@ -292,7 +292,12 @@ impl Services {
     ) -> Result<Revision, Failure> {
         let (space, deadline, id) = (reading.space, reading.deadline, before.id.clone());
         let (content, properties) = (&written.content, &written.properties);
-        let mut document = Document::revised(before, content, written.labels, properties)?;
+        let mut document = Document::revised(
+            before,
+            content,
+            written.labels,
+            (properties, space.scope().is_some()),
+        )?;
         // Of a document that has several chunks, only the write that made them may be repeated.
         let (is_chunked, repeated) = (
             is_part_of_document(before),

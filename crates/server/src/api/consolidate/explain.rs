@@ -1,6 +1,6 @@
 //! Explains the semantic memories among the hits of a search by their episodes.
 
-use engram_core::consolidate::SEMANTIC_PREFIX;
+use engram_core::derivation::is_semantic_id;
 use engram_proto::v1;
 
 use super::stored::record_of;
@@ -17,7 +17,7 @@ impl Services {
         positions: &mut Positions,
     ) -> Result<(), Failure> {
         let explained = hits.iter().filter(|hit| hit.explanation.is_some());
-        let semantic = explained.filter(|hit| hit.id.starts_with(SEMANTIC_PREFIX));
+        let semantic = explained.filter(|hit| is_semantic_id(&hit.id));
         let ids = Vec::from_iter(semantic.map(|hit| hit.id.clone()));
         if ids.is_empty() {
             return Ok(());

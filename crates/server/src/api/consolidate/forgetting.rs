@@ -6,8 +6,8 @@
 use std::collections::BTreeSet;
 
 use engram_core::command::{Op, OpOutcome};
-use engram_core::consolidate::{INSTANCE_OF, Member, SEMANTIC_PREFIX};
-use engram_core::text::NAME_PREFIX;
+use engram_core::consolidate::{INSTANCE_OF, Member};
+use engram_core::derivation::{is_name_id, is_semantic_id};
 use engram_core::types::{MemoryHash, MemoryId, Unit};
 use engram_core::walk::{Ask, Expanded, Heading, WalkEdge};
 use engram_proto::v1;
@@ -94,9 +94,9 @@ impl Run {
         let targets = Vec::from_iter(BTreeSet::from_iter(targets));
         let mut existing = BTreeSet::new();
         for id in self.ids_among(step, &targets).await? {
-            if id.as_str().starts_with(NAME_PREFIX) && step.space.text.is_some() {
+            if is_name_id(id.as_str()) && step.space.text.is_some() {
                 names.insert(id.hash());
-            } else if id.as_str().starts_with(SEMANTIC_PREFIX) {
+            } else if is_semantic_id(id.as_str()) {
                 semantics.insert(id.hash());
             }
             existing.insert(id.hash());

@@ -26,6 +26,7 @@ use std::time::Duration;
 use engram_cluster::control::SpaceRecord;
 use engram_cluster::routing::Deadline;
 use engram_core::consolidate::{Rules, plan};
+use engram_core::scope::Scope;
 use engram_core::types::{MemoryHash, MemoryId, SpaceConfig};
 use engram_proto::v1;
 use tokio::sync::{Semaphore, mpsc};
@@ -65,6 +66,7 @@ struct Run {
     services: Services,
     /// The space as it was at the start.
     config: SpaceConfig,
+    scope: Option<Scope>,
     rules: Rules,
     dry_run: bool,
     summaries: BTreeMap<String, String>,
@@ -164,6 +166,7 @@ impl Run {
         Self {
             services: services.clone(),
             config: space.config.clone(),
+            scope: space.scope().cloned(),
             rules,
             dry_run: false,
             summaries: BTreeMap::new(),
@@ -214,6 +217,7 @@ impl Run {
 
     fn step(&self) -> Result<Step, Failure> {
         let space = self.services.space_with_id(self.config.space)?;
+        let space = space.narrowed_to(self.scope.as_ref());
         let model = |config: &SpaceConfig| (config.dimension, config.embedding_model.clone());
         if model(&space.config) != model(&self.config) {
             return Err(interrupted("the space has changed its model"));

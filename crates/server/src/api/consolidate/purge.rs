@@ -10,8 +10,7 @@
 use std::collections::BTreeSet;
 
 use engram_core::command::{Expected, Forget, Op, OpOutcome};
-use engram_core::consolidate::SEMANTIC_PREFIX;
-use engram_core::derivation::{Derivation, semantic_filter, semantic_filters};
+use engram_core::derivation::{Derivation, is_semantic_id, semantic_filter, semantic_filters};
 use engram_core::types::Sequence;
 use engram_proto::peer::CountQuery;
 use engram_proto::v1;
@@ -54,7 +53,7 @@ impl Services {
         spared: &Spared,
     ) -> Result<bool, Failure> {
         let purged = ids.iter().map(String::as_str);
-        let purged = BTreeSet::from_iter(purged.filter(|id| !id.starts_with(SEMANTIC_PREFIX)));
+        let purged = BTreeSet::from_iter(purged.filter(|id| !is_semantic_id(id)));
         if purged.is_empty() || self.require_finished_upgrade("consolidation").is_err() {
             return Ok(false);
         }

@@ -3,10 +3,8 @@
 use std::collections::HashMap;
 
 use engram_core::command::{Expected, Op, OutEdge, PutEdge, Remember, Update};
-use engram_core::consolidate::{
-    Centroid, INSTANCE_OF, Member, Record, SEMANTIC_LABEL, SEMANTIC_PREFIX, confidence,
-};
-use engram_core::derivation::CONSOLIDATION_SOURCE;
+use engram_core::consolidate::{Centroid, INSTANCE_OF, Member, Record, SEMANTIC_LABEL, confidence};
+use engram_core::derivation::{CONSOLIDATION_SOURCE, is_semantic_id};
 use engram_core::edges::SOURCE;
 use engram_core::text::document::PROPERTY;
 use engram_core::types::{MemoryId, PropertyValue, Unit, Value, Values, set_property};
@@ -26,7 +24,7 @@ pub(super) type ById = HashMap<String, v1::Memory>;
 /// `None` unless the memory is a semantic one.
 pub(super) fn record_of(memory: &v1::Memory) -> Option<Record> {
     let marks = memory.values.get(PROPERTY);
-    let marks = marks.filter(|_| memory.id.starts_with(SEMANTIC_PREFIX))?;
+    let marks = marks.filter(|_| is_semantic_id(&memory.id))?;
     Record::from_value(&marks.clone().try_into().ok()?)
 }
 

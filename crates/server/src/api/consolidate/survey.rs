@@ -3,10 +3,9 @@
 use std::collections::BTreeMap;
 
 use engram_core::consolidate::{
-    Episode, Member, Record, SEMANTIC_LABEL, SEMANTIC_PREFIX, Semantic, committed_runs,
-    is_committed,
+    Episode, Member, Record, SEMANTIC_LABEL, Semantic, committed_runs, is_committed,
 };
-use engram_core::derivation::semantic_filter;
+use engram_core::derivation::{is_semantic_id, semantic_filter};
 use engram_core::kernel::padded_len;
 use engram_core::limits::{CONSOLIDATION_BYTES_MAX, EPISODE_BYTES_MAX, LIST_LIMIT_MAX};
 use engram_core::text::NAME_LABEL;
@@ -197,5 +196,5 @@ impl Run {
 
 fn is_derived(memory: &v1::Memory) -> bool {
     let is_derived = |label: &String| label == SEMANTIC_LABEL || label == NAME_LABEL;
-    memory.id.starts_with(SEMANTIC_PREFIX) || memory.labels.iter().any(is_derived)
+    is_semantic_id(&memory.id) || memory.labels.iter().any(is_derived)
 }

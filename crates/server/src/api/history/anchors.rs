@@ -144,6 +144,12 @@ impl Services {
         deadline: Deadline,
     ) -> Result<(), Failure> {
         translated.anchors.clear();
+        let mut given = given.clone();
+        if space.scope().is_some() {
+            // One child of a split cannot answer for the anchor of its parent.
+            given.anchors.retain(|id, _| *id == space.partitions[0].id);
+        }
+        let given = &given;
         if given.anchors.is_empty() || !self.has_anchors() {
             return Ok(());
         }

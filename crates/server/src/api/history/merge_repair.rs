@@ -7,8 +7,9 @@ use std::sync::Arc;
 
 use engram_cluster::control::{MergeJob, Point, SpaceRecord};
 use engram_cluster::routing::Deadline;
+use engram_core::derivation::is_name_id;
 use engram_core::history::{Cursor, MergeKind};
-use engram_core::text::{NAME_PREFIX, is_name_link};
+use engram_core::text::is_name_link;
 use engram_core::types::{Release, Sequence};
 
 use super::linearizable;
@@ -80,11 +81,7 @@ impl Services {
             fork: linearizable(&fork, deadline),
         };
         // The links to a name follow from the documents.
-        for id in plan
-            .contested
-            .iter()
-            .filter(|id| !id.starts_with(NAME_PREFIX))
-        {
+        for id in plan.contested.iter().filter(|id| !is_name_id(id)) {
             Box::pin(self.reattach(&target, &sides, id, positions)).await?;
         }
         let dropped = job.parts.iter().flat_map(|part| &part.dropped);

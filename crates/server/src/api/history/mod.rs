@@ -209,6 +209,7 @@ impl Services {
     /// The same space in this node's newest map.
     fn current_space(&self, space: &SpaceRecord) -> Result<SpaceRecord, Failure> {
         let found = self.router().map().spaces.get(&space.config.space).cloned();
+        let found = found.map(|now| now.narrowed_to(space.scope()));
         found.ok_or_else(|| Failure::UnknownSpace {
             name: space.config.name.clone(),
         })

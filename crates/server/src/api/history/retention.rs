@@ -4,6 +4,7 @@ use engram_cluster::control::history::FOREVER;
 use engram_cluster::control::{ClusterMap, HistoryChange, SpaceRecord};
 use engram_cluster::routing::Deadline;
 use engram_core::history::HistoryCommand;
+use engram_core::scope::split_space;
 use engram_core::types::Release;
 use engram_proto::v1;
 use futures::future::try_join_all;
@@ -85,7 +86,21 @@ impl Services {
         request: v1::DescribeHistoryRequest,
         deadline: Deadline,
     ) -> Result<v1::DescribeHistoryResponse, Failure> {
-        let space = self.space(&request.space, deadline).await?;
+        let (name, scope) = split_space(&request.space);
+        let mut history = self.history_of(name, deadline).await?;
+        if scope.is_some() {
+            // They would tell of other scopes.
+            (history.changes, history.bytes) = (0, 0);
+        }
+        Ok(history)
+    }
+
+    async fn history_of(
+        &self,
+        name: &str,
+        deadline: Deadline,
+    ) -> Result<v1::DescribeHistoryResponse, Failure> {
+        let space = self.space(name, deadline).await?;
         if self.router().map().release < Release::SECOND {
             return Ok(v1::DescribeHistoryResponse::default());
         }

@@ -7,6 +7,7 @@ use engram_cluster::control::{Point, SpaceRecord};
 use engram_cluster::routing::{Deadline, HistoryQuestion};
 use engram_core::history::{CURSOR_PREFIX, Cursor};
 use engram_core::partition::HistoryStatus;
+use engram_core::scope::split_space;
 use engram_core::types::Sequence;
 use engram_proto::v1;
 
@@ -24,6 +25,15 @@ const QUOTED_CHARS: usize = 80;
 fn invalid(text: &str, why: &str) -> Failure {
     let quoted: String = text.chars().take(QUOTED_CHARS).collect();
     HistoryFailure::Invalid(format!("{quoted:?} {why}")).into()
+}
+
+/// A name without its point, but with its scope; and the point.
+fn split_point(name: &str) -> (String, Option<&str>) {
+    let (revision, scope) = name.split_at(split_space(name).0.len());
+    match revision.split_once(POINT_SEPARATOR) {
+        Some((space, point)) => ([space, scope].concat(), Some(point)),
+        None => (name.to_owned(), None),
+    }
 }
 
 impl Services {
@@ -46,7 +56,7 @@ impl Services {
         name: &str,
         deadline: Deadline,
     ) -> Result<SpaceRecord, Failure> {
-        let Some((name, point)) = name.split_once(POINT_SEPARATOR) else {
+        let (name, Some(point)) = &split_point(name) else {
             return self.space(name, deadline).await;
         };
         let mut space = self.space_with_history(name, deadline).await?;
@@ -60,11 +70,8 @@ impl Services {
         name: &str,
         deadline: Deadline,
     ) -> Result<(SpaceRecord, Cursor), Failure> {
-        let (name, point) = match name.split_once(POINT_SEPARATOR) {
-            Some((name, point)) => (name, Some(point)),
-            None => (name, None),
-        };
-        let space = self.space_with_history(name, deadline).await?;
+        let (name, point) = split_point(name);
+        let space = self.space_with_history(&name, deadline).await?;
         let cursor = self.cursor_at(&space, point, deadline).await?;
         Ok((space, cursor))
     }
@@ -165,6 +172,15 @@ impl Services {
                 }
                 let map = self.router().map();
                 let mut others = map.spaces.values();
+                let lineage = |place: &_| space.lineage(*place);
+                if (space.partitions.iter().flat_map(lineage))
+                    .any(|it| given.positions.contains_key(&it))
+                {
+                    return Err(invalid(
+                        text,
+                        "is a cursor of one scope, and not of the whole space",
+                    ));
+                }
                 return Err(match others.any(|it| it.translate(&given).is_some()) {
                     true => invalid(text, "is a cursor of another space or branch"),
                     false => HistoryFailure::Diverged.into(),

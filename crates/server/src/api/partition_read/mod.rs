@@ -6,6 +6,7 @@
 //! What must hold: a read of 0.1 or 0.2 keeps its variant on the wire, because nodes of those releases ask and
 //! answer it during a rolling upgrade.
 
+pub(super) mod shares;
 #[cfg(test)]
 mod tests;
 
@@ -44,6 +45,16 @@ pub(super) trait PartitionRead: Wire {
 /// A read that asks every partition the same.
 pub(super) trait FanOut: PartitionRead {
     type Merged;
+
+    /// How many of the best results it asks for, if it is that kind of read.
+    fn limit(&mut self) -> Option<&mut u32> {
+        None
+    }
+
+    /// For each list in the answer of a read with a [`Self::limit`], the ranks of its results. Less is better.
+    fn ranks(_answer: &Self::Partial) -> Vec<Vec<f64>> {
+        Vec::new()
+    }
 
     /// The parts are in slot order.
     fn merge(&self, parts: Vec<Part<Self>>) -> Result<Self::Merged, Failure>;

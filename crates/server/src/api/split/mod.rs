@@ -1,6 +1,7 @@
 //! Splitting the partitions of a space online (ADR 0029): the calls, and how other calls get across
 //! a split. `copy` runs on the leader of each parent, and `upkeep` on every node.
 
+mod automatic;
 mod copy;
 mod upkeep;
 
@@ -15,7 +16,7 @@ use engram_cluster::placement::planner::plan_space;
 use engram_cluster::routing::Deadline;
 use engram_core::device_sync::{DeviceStatus, SyncQuestion};
 use engram_core::limits::PARTITIONS_MAX;
-use engram_core::types::PartitionId;
+use engram_core::types::{NodeId, PartitionId};
 use engram_proto::v1;
 
 use super::Services;
@@ -49,12 +50,10 @@ impl Services {
         if request.partitions as usize == space.target_partitions() {
             return Ok(progress(&space));
         }
-        let map = self.router().map();
-        check_split(&map, &space, request.partitions as usize)?;
-        for member in map.family(&space) {
-            self.check_no_device(member, deadline).await?;
-        }
-        let placement = plan_space(&map, &self.hosts(), request.partitions, space.replicas)?;
+        let wanted = request.partitions;
+        let placement = self
+            .plan_split(&space, wanted as usize, wanted, deadline)
+            .await?;
         if !request.dry_run {
             let start = ControlCommand::Split(space.config.space, SplitChange::Start(placement));
             self.control(start, deadline).await?;
@@ -63,6 +62,22 @@ impl Services {
             target_partitions: request.partitions,
             ..progress(&space)
         })
+    }
+
+    /// The nodes of so many new partitions, if the space can have `total`.
+    async fn plan_split(
+        &self,
+        space: &SpaceRecord,
+        total: usize,
+        placed: u32,
+        deadline: Deadline,
+    ) -> Result<Vec<Vec<NodeId>>, Failure> {
+        let map = self.router().map();
+        check_split(&map, space, total)?;
+        for member in map.family(space) {
+            self.check_no_device(member, deadline).await?;
+        }
+        Ok(plan_space(&map, &self.hosts(), placed, space.replicas)?)
     }
 
     pub(crate) async fn get_split(
@@ -95,17 +110,18 @@ impl Services {
     pub(super) fn was_split(&self, space: &SpaceRecord) -> bool {
         let map = self.router().map();
         let now = map.spaces.get(&space.config.space);
-        now.is_some_and(|now| now.partitions.len() > space.partitions.len())
+        now.is_some_and(|now| !(space.partitions.iter()).all(|it| now.partitions.contains(it)))
     }
 
     /// The space with its new partitions and at the same point in time, if [`Self::was_split`].
     pub(super) fn after_split(&self, space: &SpaceRecord) -> Option<SpaceRecord> {
-        let mut now = self.router().map().spaces.get(&space.config.space)?.clone();
+        let now = self.router().map().spaces.get(&space.config.space)?.clone();
+        let mut now = now.narrowed_to(space.scope());
         if let Some(mut point) = space.as_of.clone() {
             Arc::make_mut(&mut point).cursor = now.translate(&point.cursor)?;
             now.as_of = Some(point);
         }
-        (now.partitions.len() > space.partitions.len()).then_some(now)
+        (now.partitions != space.partitions).then_some(now)
     }
 
     /// The partitions that have replaced this one. Other nodes may learn of that a moment earlier.

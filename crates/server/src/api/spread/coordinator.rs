@@ -567,7 +567,7 @@ impl Services {
         for (place, read) in join_all(asked).await {
             let plan = PartitionPlan {
                 partition: place.id,
-                slots: place.slots,
+                slots: reading.space.slots_sought_in(*place),
             };
             match read {
                 Ok((node, position)) => {

@@ -1,7 +1,9 @@
 //! The refractory period across spreads (ADR 0031).
 //!
-//! The primary of a space's first partition keeps the firing times in memory. A spread in such a
+//! The primary of a space's first partition grants the firings. A spread in such a
 //! space runs on its coordinator, which claims each hop's memories there before they send.
+
+use std::collections::BTreeSet;
 
 use engram_cluster::control::SpaceRecord;
 use engram_cluster::control::extensions::ExtensionChange;
@@ -75,18 +77,22 @@ impl Services {
         }
         let mut claim = claim.clone();
         claim.memories = memories;
-        let at_primary = Reading {
-            freshness: &Freshness::Linearizable,
-            ..*reading
-        };
-        let (first, query) = (
-            reading.space.partitions[0],
-            Read::Claim(encode_record(&claim)),
-        );
-        let refractory = match self.ask(&at_primary, first, query).await?.1.answer {
+        // Also for a spread in a scope, since others reach the same memories.
+        let space = self.space_with_id(claim.space)?;
+        let at_primary = Reading::new(&space, &Freshness::Linearizable, reading.deadline);
+        let (first, query) = (space.partitions[0], Read::Claim(encode_record(&claim)));
+        let (_, read) = self.ask(&at_primary, first, query).await?;
+        let refractory: Option<Vec<MemoryHash>> = match read.answer {
             Answer::Refractory(record) => decode_record(&record).ok(),
             _ => None,
         };
-        refractory.ok_or_else(|| unfit("a claim to fire"))
+        let refractory = refractory.ok_or_else(|| unfit("a claim to fire"))?;
+        let (router, denied) = (self.router(), BTreeSet::from_iter(&refractory));
+        claim.memories.retain(|memory| !denied.contains(memory));
+        let mut followers = router.map().replicas(first.group).to_vec();
+        followers.retain(|node| *node != read.node);
+        let volatile = router.here().volatile();
+        volatile.replicate(&claim, &followers, router.local()).await;
+        Ok(refractory)
     }
 }

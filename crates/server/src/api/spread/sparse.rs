@@ -64,7 +64,8 @@ pub(super) fn layout(
     router: &Router,
     space: &SpaceRecord,
 ) -> Option<(Vec<ParticipantPlan>, Vec<PartitionPlan>)> {
-    if space.as_of.is_some() || router.map().release < Release::THIRD {
+    if space.partitions.len() == 1 || space.as_of.is_some() || router.map().release < Release::THIRD
+    {
         return None;
     }
     let (mut served, mut unreachable) = (BTreeMap::<_, Vec<_>>::new(), Vec::new());

@@ -4,11 +4,10 @@ use std::collections::BTreeSet;
 
 use engram_cluster::control::PartitionRecord;
 use engram_core::command::{Expected, OutEdge};
-use engram_core::derivation::Derivation;
+use engram_core::derivation::{Derivation, is_name_id};
 use engram_core::device_sync::{
     Fetch, MemoryState, NewPurge, PushedMemory, Sourced, SyncCommand, SyncQuestion, Verdict, judge,
 };
-use engram_core::text::NAME_PREFIX;
 use engram_core::types::{MemoryHash, MemoryId, Release};
 use futures::future::try_join_all;
 
@@ -131,7 +130,7 @@ impl Services {
     ) -> Result<Vec<(MemoryHash, OutEdge)>, Failure> {
         let detached = purges.iter().filter(|it| it.detaches);
         let mut names = Vec::from_iter(detached.filter_map(|it| it.id.clone()));
-        names.retain(|id| id.as_str().starts_with(NAME_PREFIX));
+        names.retain(|id| is_name_id(id.as_str()));
         let mut links = self.links_to(reading, &names).await?;
         if links.is_empty() {
             return Ok(links);

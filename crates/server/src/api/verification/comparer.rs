@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engram_cluster::consensus::Consensus;
-use engram_cluster::control::PartitionRecord;
+use engram_cluster::control::{ClusterMap, PartitionRecord};
 use engram_cluster::membership::Liveness;
 use engram_cluster::replica::Replicas;
 use engram_cluster::routing::{ATTEMPT_MAX, ReadAt};
@@ -96,7 +96,7 @@ impl Comparer {
         let map = router.map();
         findings.retain(|id| {
             let place = map.partition(id);
-            place.is_some_and(|(_, place)| map.replicas(place.group).contains(&router.local()))
+            place.is_some_and(|(_, place)| map.serving(place.group).contains(&router.local()))
         });
         metrics::gauge!("engram_verification_alarms").set(findings.alarms() as f64);
     }
@@ -153,12 +153,18 @@ impl Comparer {
     ) -> Option<Evidence> {
         let router = self.services.router();
         let (map, local) = (router.map(), router.local());
-        let nodes = map.replicas(group);
+        // A read replica compares itself with the voters, and they do not ask it.
+        let compared_in = |map: &ClusterMap| {
+            let mut nodes = map.serving(group);
+            nodes.retain(|node| *node == local || map.replicas(group).contains(node));
+            nodes
+        };
+        let nodes = compared_in(&map);
         let runs = self.consensus.why_stopped(group).is_none();
         if map.release < Release::SECOND || !nodes.contains(&local) || !runs {
             return None;
         }
-        let (mut compared, mut asked) = (BTreeMap::new(), nodes.to_vec());
+        let (mut compared, mut asked) = (BTreeMap::new(), nodes.clone());
         for id in partitions {
             if let Some((_, place)) = map.partition(*id) {
                 let answers = self.digests(place, &asked, outvoted_since).await;
@@ -174,7 +180,7 @@ impl Comparer {
         let newer = router.map();
         // One that was dropped or split meanwhile proves nothing, and need not be saved.
         compared.retain(|id, _| newer.partition(*id).is_some());
-        (newer.replicas(group) == nodes).then(|| Evidence {
+        (compared_in(&newer) == nodes).then(|| Evidence {
             local,
             leader: self.consensus.leadership(group).leader,
             replicas: nodes.len(),

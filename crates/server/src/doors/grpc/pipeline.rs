@@ -209,14 +209,16 @@ impl Services {
         wait_millis: u32,
         principal: &Principal,
     ) -> Result<Answered, Status> {
-        let request = request.ok_or_else(|| {
+        let mut request = request.ok_or_else(|| {
             Status::unimplemented("this node does not support this call on a pipeline")
         })?;
         let need = rules::pipelined(&request);
-        let operation = need.operation;
+        let operation = (need.operation, need.scope);
         let receipt = self.authorize_pipelined(principal, need).await?;
         let wait = (wait_millis > 0).then(|| Duration::from_millis(wait_millis.into()));
-        let call = self.begin_authorized(operation, receipt, wait)?;
+        let call = self
+            .begin_authorized(operation, receipt, wait)?
+            .enter(&mut request)?;
         let deadline = call.deadline();
         macro_rules! answer {
             ($work:expr => $answer:ident) => {{

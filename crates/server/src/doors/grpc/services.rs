@@ -15,14 +15,14 @@ type Reply<T> = Result<Response<T>, Status>;
 /// The body of a method, by the mode of its operation.
 macro_rules! serve {
     (once, $services:ident, $request:ident, $handler:ident) => {{
-        let (head, message) = split($request);
-        let call = $services.begin(&head, rules::$handler(&message)).await?;
+        let (head, mut message) = split($request);
+        let call = $services.begin(&head, rules::$handler(&message)).await?.enter(&mut message)?;
         let result = Box::pin($services.$handler(message, call.deadline())).await;
         call.finish(result).map(Response::new)
     }};
     (repeatable, $services:ident, $request:ident, $handler:ident $(, $check:path)?) => {{
-        let (head, message) = split($request);
-        let call = $services.begin(&head, rules::$handler(&message)).await?;
+        let (head, mut message) = split($request);
+        let call = $services.begin(&head, rules::$handler(&message)).await?.enter(&mut message)?;
         let deadline = call.deadline();
         let attempt = || Box::pin($services.$handler(message.clone(), deadline));
         let result = $services.across_splits(attempt).await;
@@ -33,8 +33,8 @@ macro_rules! serve {
             .map(replies::with_size_hint)
     };
     (listing, $services:ident, $request:ident, $handler:ident) => {{
-        let (head, message) = split($request);
-        let call = $services.begin(&head, rules::$handler(&message)).await?;
+        let (head, mut message) = split($request);
+        let call = $services.begin(&head, rules::$handler(&message)).await?.enter(&mut message)?;
         let viewer = Principal::of(&head);
         let result = Box::pin($services.$handler(message, call.deadline(), &viewer)).await;
         let reply = call.finish(result.and_then(replies::bounded))?;
@@ -131,8 +131,11 @@ mod custom {
         services: &Services,
         request: Request<ExportRequest>,
     ) -> Reply<Answers<ExportBatch>> {
-        let (head, message) = split(request);
-        let call = services.begin(&head, rules::export(&message)).await?;
+        let (head, mut message) = split(request);
+        let call = services
+            .begin(&head, rules::export(&message))
+            .await?
+            .enter(&mut message)?;
         let header = head.metadata().get(engram_client::DANGLING_EDGES_HEADER);
         let with_dangling_edges = header.is_some_and(|value| value == "true");
         let pages = Box::pin(services.export(message, with_dangling_edges, call.deadline())).await;

@@ -23,6 +23,10 @@ const MEMORY_VALUES: &str = "engram.v1.Memory.values";
 /// A UUID as text instead of bytes.
 pub const CLIENT_UUID: &str = "engram.v1.RequestId.client";
 
+/// The field that names a space, and the member of a body that adds a scope to it.
+pub const SPACE: &str = "space";
+pub const SCOPE: &str = "scope";
+
 /// The calls, by path.
 pub static CALLS: LazyLock<BTreeMap<String, MethodDescriptor>> = LazyLock::new(|| {
     let pool = DescriptorPool::decode(engram_proto::DESCRIPTORS);
@@ -47,6 +51,12 @@ pub fn answers_with_lines(method: &MethodDescriptor) -> bool {
 pub fn fields(message: &MessageDescriptor) -> impl Iterator<Item = FieldDescriptor> {
     let fields = message.fields();
     fields.filter(|field| field.full_name() != MEMORY_VALUES)
+}
+
+/// Whether a request may have the member [`SCOPE`].
+pub fn takes_scope(message: &MessageDescriptor) -> bool {
+    let field = message.get_field_by_name(SPACE);
+    field.is_some_and(|it| it.kind() == Kind::String)
 }
 
 /// Whether `null` is a value of the field, and not a way to leave it out.

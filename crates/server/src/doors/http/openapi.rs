@@ -144,6 +144,12 @@ impl Schemas {
                 required.push(field.name().to_owned());
             }
         }
+        if side == Side::Request && catalog::takes_scope(message) {
+            let mut schema = nullable(json!({ "type": "string" }));
+            schema["description"] =
+                "One scope of the space: short for `SPACE{SCOPE}` in `space`.".into();
+            properties.insert(catalog::SCOPE.to_owned(), schema);
+        }
         let mut schema = json!({ "type": "object", "properties": properties });
         match side {
             Side::Request => schema["additionalProperties"] = false.into(),

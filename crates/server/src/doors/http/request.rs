@@ -16,7 +16,7 @@ use serde_json::Value as Json;
 use serde_json::value::RawValue;
 
 use super::body::check_shape;
-use super::catalog::{self, CLIENT_UUID, MEMORY_PROPERTIES, VALUE};
+use super::catalog::{self, CLIENT_UUID, MEMORY_PROPERTIES, SCOPE, SPACE, VALUE};
 use super::errors::{HttpError, Refusal, quoted};
 use super::limits::JSON_VALUES_MAX;
 
@@ -45,7 +45,10 @@ fn message(descriptor: &MessageDescriptor, json: &str) -> Parsed<Vec<u8>> {
         return Ok(v1::Value::from(plain(json)?).encode_to_vec());
     }
     let (mut out, mut given) = (Vec::new(), Vec::new());
-    for (key, json) in members(json)? {
+    let mut members = members(json)?;
+    let scoped = scoped_space(descriptor, &mut members)?;
+    for (key, json) in members {
+        let json = scoped.as_deref().filter(|_| key == SPACE).unwrap_or(json);
         let written = find_field(descriptor, &key).and_then(|field| {
             if json == "null" && !catalog::holds_null(&field) {
                 return Ok(());
@@ -58,6 +61,27 @@ fn message(descriptor: &MessageDescriptor, json: &str) -> Parsed<Vec<u8>> {
         written.map_err(|error| error.in_member(&key))?;
     }
     Ok(out)
+}
+
+/// Takes out the member `scope`, and returns the member `space` with that scope in its name.
+fn scoped_space(
+    message: &MessageDescriptor,
+    members: &mut Vec<(String, &str)>,
+) -> Parsed<Option<String>> {
+    let place = members.iter().position(|(key, _)| key == SCOPE);
+    let Some(place) = place.filter(|_| catalog::takes_scope(message)) else {
+        return Ok(None);
+    };
+    let (_, scope) = members.remove(place);
+    let space = members.iter().find(|(key, _)| key == SPACE);
+    let Some((_, space)) = space.filter(|_| scope != "null") else {
+        return Ok(None);
+    };
+    let scope = string(scope).map_err(|error| error.in_member(SCOPE))?;
+    let space = string(space).map_err(|error| error.in_member(SPACE))?;
+    Ok(Some(
+        Json::String(format!("{space}{{{scope}}}")).to_string(),
+    ))
 }
 
 fn find_field(message: &MessageDescriptor, key: &str) -> Parsed<FieldDescriptor> {

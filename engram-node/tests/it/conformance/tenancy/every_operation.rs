@@ -17,7 +17,7 @@ const LISTINGS: [&str; 5] = [
     "DescribeDisks",
 ];
 /// Methods that name a space and are for an admin of all spaces nevertheless.
-const CLUSTER_WIDE: [&str; 2] = ["AlterSpace", "SetQuota"];
+const CLUSTER_WIDE: [&str; 3] = ["AlterSpace", "SetQuota", "SetScaling"];
 const MISSING: &str = "team-b/absent";
 
 /// The code and the message of a refusal, or the answer as text.
@@ -338,6 +338,70 @@ async fn no_operation_serves_a_caller_without_access() {
         }
     }))
     .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_key_for_one_scope_reaches_nothing_else() {
+    let tenants = Tenants::start(1, &[]).await;
+    let (address, own) = (tenants.address(0), format!("{OWN}{{ann}}"));
+    let bob = tenants.root.space(OWN).scope("bob");
+    bob.remember(super::memory("m", HIDDEN))
+        .await
+        .expect("stored");
+    let secret = tenants
+        .secret(key("ann", v1::KeyRole::Admin, &[&own]))
+        .await;
+    join_all(operations().iter().map(async |operation| {
+        let name = operation.method.name();
+        for (field, door) in (operation.space_fields().into_iter())
+            .flat_map(|field| operation.doors().iter().map(move |door| (field, *door)))
+        {
+            for suffix in ["", "{bob}", "{ann}{bob}", "{bob}{ann}", "{an}", "{*}"] {
+                let space = format!("{OWN}{suffix}");
+                let outcome = operation
+                    .call((address, door), Some(&secret), field, &space)
+                    .await;
+                assert!(outcome.is_err(), "{name} of {space}: {outcome:?}");
+            }
+            let outcome = format!(
+                "{:?}",
+                operation
+                    .call((address, Door::Grpc), Some(&secret), field, &own)
+                    .await
+            );
+            assert!(
+                !outcome.contains(HIDDEN) && !outcome.contains("our own note"),
+                "{name}: {outcome}"
+            );
+        }
+    }))
+    .await;
+    assert_eq!(
+        bob.get("m").await.expect("read").expect("there").content,
+        HIDDEN
+    );
+    assert!(
+        tenants
+            .root
+            .space(OWN)
+            .get("m")
+            .await
+            .expect("read")
+            .is_some()
+    );
+
+    let options = ["--space", OWN, "--scope", "ann"];
+    let mut session = mcp::Session::start(address, Some(&secret), &options).expect("it starts");
+    session.call("remember", &json!({ "text": "the launch is secret" }));
+    let found = session.call("search", &json!({ "query": "launch" }));
+    assert!(
+        found.contains("is secret") && !found.contains(HIDDEN),
+        "{found}"
+    );
+    let request = json!({ "space": OWN, "scope": "ann" });
+    let (_, listed) =
+        wire::http((address, "/engram.v1.Lookup/List"), Some(&secret), &request).await;
+    assert!(listed.to_string().contains("is secret"), "{listed}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -172,8 +172,16 @@ impl Sequence {
         format!("s{}{suffix}", self.seed)
     }
 
-    fn space(&self, nodes: &Nodes, place: Place) -> SpaceClient {
+    fn whole(&self, nodes: &Nodes, place: Place) -> SpaceClient {
         nodes.client(place).space(self.name(place))
+    }
+
+    /// One sequence in eight keeps its memories in a scope.
+    fn space(&self, nodes: &Nodes, place: Place) -> SpaceClient {
+        match self.seed % 8 {
+            3 => self.whole(nodes, place).scope("ann"),
+            _ => self.whole(nodes, place),
+        }
     }
 
     /// Gives the hub and both devices the same notes, document and association.
@@ -206,7 +214,7 @@ impl Sequence {
             self.log.push(format!("Register({device:?}, {choice:?})"));
             let mut registration = Registration::new(format!("{device:?}"));
             registration.rules = prefer(choice);
-            let sync = self.space(nodes, device).sync();
+            let sync = self.whole(nodes, device).sync();
             Box::pin(sync.register(hub, registration)).await?;
             steps.push(Step::Sync(device));
         }
@@ -223,7 +231,7 @@ impl Sequence {
             let codes =
                 [Int4, F32, Int4, Int8, Int8OnDisk][(self.seed as usize + self.log.len()) % 5];
             self.log.push(format!("SetCodes({place:?}, {codes:?})"));
-            self.space(nodes, place).set_codes(codes).await?;
+            self.whole(nodes, place).set_codes(codes).await?;
         }
         Ok(())
     }
@@ -401,7 +409,7 @@ impl Sequence {
     }
 
     async fn sync(&mut self, nodes: &Nodes, device: Place) -> Checked {
-        let sync = self.space(nodes, device).sync();
+        let sync = self.whole(nodes, device).sync();
         for left in (0..SYNCS_MAX).rev() {
             Box::pin(sync.all(nodes.client(Place::Hub))).await?;
             let status = sync.status().await?;
@@ -430,7 +438,7 @@ impl Sequence {
 
     async fn fork(&mut self, nodes: &Nodes, place: Place) -> Checked {
         self.finish_split(nodes, Place::Hub).await?;
-        let hub = self.space(nodes, Place::Hub);
+        let hub = self.whole(nodes, Place::Hub);
         match place {
             Place::Tag => drop(hub.create_tag("v1").await?),
             _ => drop(hub.create_branch("idea").await?),

@@ -209,7 +209,8 @@ async fn prepare_space(
         _ => {}
     }
     if !space.keywords {
-        super::space::keywords::build(&client.space(&args.space), None, seams).await?;
+        super::space::keywords::build(&client.without_scope().space(&space.name), None, seams)
+            .await?;
     }
     Ok(())
 }

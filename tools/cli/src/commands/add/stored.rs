@@ -10,7 +10,7 @@ use std::path::Path;
 use engram_client::{Error, SpaceClient, types as v1};
 use engram_types::filter::Filter;
 use engram_types::limits::LIST_LIMIT_MAX;
-use engram_types::text::document::{DOCUMENT, PROPERTY, SINGLE_HIT};
+use engram_types::text::document::{DOCUMENT, PROPERTY, SCOPED, SINGLE_HIT};
 
 use super::check::Checked;
 use super::find::{Found, Root};
@@ -198,6 +198,10 @@ fn without_title(chunk: &v1::Memory) -> &str {
 fn document_of(chunk: &v1::Memory) -> Option<(String, StoredDocument)> {
     let properties = chunk.json_properties();
     let (marks, directory) = (properties.get(PROPERTY)?, properties.get(DIRECTORY));
+    // Only a call without a scope sees this mark. The same file in a scope is not its document.
+    if marks[SCOPED] == true {
+        return None;
+    }
     let document = StoredDocument {
         origin: marks[ORIGIN].as_str().unwrap_or_default().to_owned(),
         directory: directory.and_then(|it| it.as_str()).map(str::to_owned),

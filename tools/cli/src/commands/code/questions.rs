@@ -269,7 +269,7 @@ impl From<Error> for Failure {
         let (exit, code, next) = match error {
             Error::Client(cause) => return Self::from(*cause),
             Error::NotIndexed { space } => {
-                let space = shell_word(without_point(&space));
+                let space = shell_word(&without_point(&space)).into_owned();
                 (
                     Exit::Refused,
                     "NOT_INDEXED",

@@ -83,7 +83,7 @@ impl PinArgs {
 fn failure(error: Error, command: &str, space: &str) -> Failure {
     let mut failure = Failure::from(error);
     if failure.outcome == Some(Outcome::Unknown) {
-        let space = shell_word(without_point(space));
+        let space = shell_word(&without_point(space)).into_owned();
         failure.next = format!("engram {command} list {space}");
     }
     failure

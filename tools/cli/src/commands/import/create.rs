@@ -37,7 +37,7 @@ pub(super) async fn space(
     let name = &args.space;
     match ensure::existing(client, name).await? {
         Some(space) => {
-            let differences = ensure::differences(&space, &request);
+            let differences = ensure::differences_in(client, &space, request.clone()).await?;
             if let Some(chosen) = differences.iter().find(|it| !it.is_default) {
                 return Err(chosen.refusal(name));
             }

@@ -2,6 +2,8 @@
 
 use clap::Args;
 use engram_client::{Outcome, SpaceClient, types as v1};
+use engram_types::filter::Filter;
+use engram_types::scope::Scope;
 use serde_json::json;
 
 use super::ForgetArgs;
@@ -17,18 +19,35 @@ const SAMPLE: u32 = 10;
 #[non_exhaustive]
 pub struct FilterArgs {
     /// Remove all memories that match this filter, instead of one by id; requires --yes or --dry-run
-    #[arg(long, value_name = "EXPR", conflicts_with_all = ["id", "expected_version"],
+    #[arg(long, value_name = "EXPR", group = "many", conflicts_with_all = ["id", "expected_version"],
           value_parser = clap::builder::NonEmptyStringValueParser::new())]
     pub filter: Option<String>,
+    /// Remove all memories of the scope; requires --yes or --dry-run
+    #[arg(long, group = "many", conflicts_with_all = ["id", "expected_version"])]
+    pub whole_scope: bool,
     /// Confirm the removal of all that match
-    #[arg(long, requires = "filter", conflicts_with = "id")]
+    #[arg(long, requires = "many", conflicts_with = "id")]
     pub yes: bool,
     /// Show what matches, and remove nothing
-    #[arg(long, requires = "filter", conflicts_with = "id")]
+    #[arg(long, requires = "many", conflicts_with = "id")]
     pub dry_run: bool,
     // Of both forms; `ForgetArgs` was released, and can gain no field.
     #[command(flatten)]
     pub(super) waiting: PurgeWaitArgs,
+}
+
+impl FilterArgs {
+    /// The filter of what is to be removed, unless that is one memory.
+    pub(super) fn chosen(&self, client_args: &ClientArgs) -> Result<Option<String>, Failure> {
+        match client_args.scope().map(Scope::new) {
+            _ if !self.whole_scope => Ok(self.filter.clone()),
+            Some(Ok(scope)) => Ok(Some(Filter::of_scope(&scope).to_string())),
+            _ => Err(Failure::usage(
+                "--whole-scope needs a scope",
+                "--scope NAME",
+            )),
+        }
+    }
 }
 
 pub(super) async fn run(

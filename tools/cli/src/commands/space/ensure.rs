@@ -47,13 +47,28 @@ pub(crate) async fn with_settings(
         client.create_space(request).await?;
         return Ok(());
     };
-    let differences = differences(&space, &request);
+    let differences = differences_in(client, &space, request.clone()).await?;
     let first = differences.first();
     first.map_or(Ok(()), |it| Err(it.refusal(&request.name)))
 }
 
+/// The partitions that automatic splits have added are no difference.
+pub(crate) async fn differences_in(
+    client: &Client,
+    have: &v1::Space,
+    mut want: v1::CreateSpaceRequest,
+) -> Result<Vec<Difference>, Failure> {
+    if (1..have.partitions).contains(&want.partitions)
+        && let Some(layout) = super::scaling::describe(&client.space(&have.name)).await?
+        && layout.split_bytes > 0
+    {
+        want.partitions = have.partitions;
+    }
+    Ok(differences(have, &want))
+}
+
 /// Settings that the request leaves to the cluster differ from nothing.
-pub(crate) fn differences(have: &v1::Space, want: &v1::CreateSpaceRequest) -> Vec<Difference> {
+fn differences(have: &v1::Space, want: &v1::CreateSpaceRequest) -> Vec<Difference> {
     let mut found = Vec::new();
     let mut compare = |what: &str, [have, want]: [String; 2], is_default: bool| {
         if have != want {

@@ -3,6 +3,7 @@
 pub(super) mod ensure;
 pub(super) mod keywords;
 mod reembed;
+mod scaling;
 mod split;
 
 use std::time::Duration;
@@ -45,11 +46,12 @@ pub enum SpaceCommand {
         name: String,
     },
     /// Change the replicas, partitions, history or refractory period of a space, or give it a keyword index
+    #[command(args = scaling::args())]
     Alter {
         /// Name of the space
         name: String,
         /// Number of replicas of each partition
-        #[arg(long, required_unless_present_any = ["keywords", "history", "partitions", "refractory"])]
+        #[arg(long, required_unless_present_any = ["keywords", "history", "partitions", "refractory", "read_replicas", "split_at"])]
         replicas: Option<u32>,
         /// Split the space into this many partitions while it serves; Ctrl-C only ends the wait
         #[arg(long, conflicts_with_all = ["replicas", "keywords", "history", "on_interrupt"])]
@@ -216,6 +218,11 @@ pub(super) async fn run_parsed(
 ) -> Result<Exit, Failure> {
     let client = client_args.connect()?;
     match &args.command {
+        SpaceCommand::Alter { name, wait, .. }
+            if let Some(request) = scaling::request_of(matches) =>
+        {
+            return scaling::alter((&client, name), request, wait, client_args, seams).await;
+        }
         SpaceCommand::Alter {
             name,
             partitions: Some(partitions),
@@ -462,8 +469,15 @@ async fn describe(client: &Client, args: &ClientArgs, name: &str) -> Result<(), 
             true => reindex::describe(&client.space(name)).await.ok().flatten(),
             false => None,
         };
+    let layout = match answer.confirmed {
+        true => scaling::describe(&client.space(name)).await.ok().flatten(),
+        false => None,
+    };
+    let history_text =
+        (layout.iter().map(scaling::text)).fold(history_text, |all, it| format!("{all}\n{it}"));
     let value = json!({
         "space": space_json(&space),
+        "scaling": layout.as_ref().map(scaling::to_json),
         "index": codes.as_ref().map(reindex::index_json),
         "history": history,
         "confirmed": answer.confirmed,

@@ -1,0 +1,65 @@
+//! What DescribeSpace says of one scope.
+
+use engram_cluster::control::SpaceRecord;
+use engram_cluster::routing::{Deadline, Refusal};
+use engram_core::filter::Filter;
+use engram_core::partition::Partition;
+use engram_core::scope::Scope;
+use engram_proto::v1;
+
+use crate::api::Services;
+use crate::api::failure::Failure;
+use crate::api::history::linearizable;
+use crate::api::partition_read::{Named, PartitionRead};
+use crate::api::spaces::api_space_of;
+
+/// Associations that are held at once while they are counted.
+const EDGES_PER_PAGE: usize = 65_536;
+
+#[derive(Clone, PartialEq, prost::Message)]
+pub(in crate::api) struct ScopeSize {
+    #[prost(string, tag = "1")]
+    scope: String,
+}
+
+impl Named for ScopeSize {
+    const NAME: &'static str = "scope-size";
+    type Reply = v1::DescribeSpaceResponse;
+}
+
+impl PartitionRead for ScopeSize {
+    fn answer(&self, partition: &Partition) -> Result<Self::Partial, Refusal> {
+        let selection = partition.select(Some(Filter::of_scope(&super::checked(&self.scope)?)));
+        let (mut edges, mut after) = (0, None);
+        loop {
+            let page = selection.export_edges(after.as_ref(), EDGES_PER_PAGE, true)?;
+            (edges, after) = (edges + page.edges.len() as u64, page.next);
+            if after.is_none() {
+                return Ok(v1::DescribeSpaceResponse {
+                    memories: selection.count()?.matches,
+                    edges,
+                    ..Default::default()
+                });
+            }
+        }
+    }
+}
+
+impl Services {
+    /// The settings of the space and the counts of the scope. The partition's figures would tell of other scopes.
+    pub(in crate::api) async fn describe_scope(
+        &self,
+        (space, scope): (&SpaceRecord, &Scope),
+        purging: Vec<u64>,
+        deadline: Deadline,
+    ) -> Result<v1::DescribeSpaceResponse, Failure> {
+        let (reading, scope) = (linearizable(space, deadline), scope.to_string());
+        let size = self.read_one(&reading, space.partitions[0], ScopeSize { scope });
+        Ok(v1::DescribeSpaceResponse {
+            space: Some(api_space_of(&self.space_with_id(space.config.space)?)),
+            purging,
+            confirmed: true,
+            ..size.await?.answer
+        })
+    }
+}
