@@ -40,9 +40,7 @@ struct Goals(BTreeMap<u64, u64>);
 
 impl Goals {
     fn are_reached(&mut self, space: &v1::DescribeSpaceResponse) -> bool {
-        // The description of a scope lists no partitions.
-        let is_listed = |id: &u64| space.partitions.iter().any(|it| it.id == *id);
-        let mut are_reached = space.purging.iter().all(is_listed);
+        let mut are_reached = true;
         for partition in &space.partitions {
             let replicas = || partition.replicas.iter();
             let last = replicas().map(|it| it.purge_last).max().unwrap_or(0);

@@ -12,18 +12,18 @@ from nodes import engram, start_cluster
 
 
 async def test_a_scope_has_its_own_ids_past_and_end(vector_space):
-    ann, bob = await vector_space.scope("ann"), await vector_space.scope('b "o" b')
+    ann, bob = vector_space.scope("ann"), vector_space.scope('b "o" b')
     for scope, content in ((ann, "hers"), (bob, "his")):
         await scope.remember(content, id="a", embedding=[1, 0, 0])
     before = await ann.cursor()
     await ann.remember("changed", id="a", embedding=[0, 1, 0])
-    assert (await (await ann.as_of(before)).get("a")).content == "hers"
+    assert (await ann.as_of(before).get("a")).content == "hers"
     assert [hit.id for hit in await bob.recall([1, 0, 0])] == ["a"]
     assert (await vector_space.count(), (await ann.describe()).memories) == (2, 1)
     with pytest.raises(eg.InvalidError):
         await vector_space.forget_scope()
     with pytest.raises(eg.InvalidError):
-        await (await ann.scope("other")).get("a")
+        await ann.scope("other").get("a")
     assert await bob.forget_scope(purge=True) == 1
     assert await bob.wait_for_purges(60)
     assert (await vector_space.get("{ann}a")).content == "changed"
@@ -61,4 +61,4 @@ def test_writes_go_to_their_primary_and_reads_take_turns(tmp_path, monkeypatch):
 
         nodes[2].kill()
         stale = space.with_options(consistency="stale")
-        assert len({stale.count() > 0 for _ in range(6)}) == 1
+        assert all(stale.count() > 0 for _ in range(6))

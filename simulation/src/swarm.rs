@@ -997,8 +997,8 @@ mod tests {
         };
         let all: BTreeSet<_> = (0..200).flat_map(kinds).collect();
         // A power cut is a crash of every node, and named so; departures, losses, cut repairs, slow receivers,
-        // minority leaders, splits, corrupt replicas and the three of an upgrade are drawn apart.
-        assert_eq!(all.len(), KINDS.len() + 9);
+        // minority leaders, splits, corrupt replicas, read replicas and the three of an upgrade are drawn apart.
+        assert_eq!(all.len(), KINDS.len() + 10);
         let few = (0..200).filter(|seed| kinds(*seed).len() <= 6).count();
         let many = (0..200).filter(|seed| kinds(*seed).len() >= 10).count();
         assert!(few > 10 && many > 10);

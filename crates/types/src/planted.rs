@@ -79,6 +79,11 @@ pub const REGISTRY: &[Bug] = &[
         "backups: a node's answer makes no sense, or a backup holds old records",
     ),
     bug(
+        "confirmation-shared-with-later-reads",
+        "a read replica answers a read with a confirmation that was asked for before the read began",
+        "linearizability",
+    ),
+    bug(
         "corrupt-tail-taken-for-torn",
         "a last log record that fails its checksum counts as one that was never written whole",
         "one log: damage is an error, and never a shorter log",
@@ -122,11 +127,6 @@ pub const REGISTRY: &[Bug] = &[
         "embeddings-all-normalised",
         "embeddings lose their lengths, whatever the metric",
         "recall against brute force, backups",
-    ),
-    bug(
-        "confirmation-shared-with-later-reads",
-        "a read replica answers a read with a confirmation that was asked for before the read began",
-        "linearizability",
     ),
     bug(
         "empty-replica-votes",

@@ -82,9 +82,10 @@ impl fmt::Display for Scope {
 /// # Errors
 /// When that makes it too long.
 pub fn id_in(scope: Option<&Scope>, id: MemoryId) -> Result<MemoryId, MemoryIdError> {
-    scope.map_or(Ok(id.clone()), |it| {
-        MemoryId::new(it.stored_id(id.as_str()))
-    })
+    match scope {
+        Some(scope) => MemoryId::new(scope.stored_id(id.as_str())),
+        None => Ok(id),
+    }
 }
 
 /// A stored id as the name of its scope, if it has one, and its plain id.

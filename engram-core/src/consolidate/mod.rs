@@ -24,6 +24,8 @@ use crate::filter::Filter;
 use crate::scope::Scope;
 use crate::types::{Unit, Value};
 
+/// The value of [`Rules::within`] that stands for the scope of an episode, and not for a property.
+pub const WITHIN_SCOPES: &str = "{scope}";
 /// The label of semantic memories.
 pub const SEMANTIC_LABEL: &str = crate::derivation::SEMANTIC_LABEL;
 /// Begins the id of every semantic memory.
@@ -86,8 +88,11 @@ impl Rules {
         digest(&(&self.filter, &self.within))
     }
 
-    /// The scope of memories to which the filter confines a run. Its semantic memories are made there.
-    fn memory_scope(&self) -> Option<Scope> {
+    /// The scope in which the semantic memory of this episode is made: the one that a run stays in.
+    fn memory_scope(&self, episode: &Member) -> Option<Scope> {
+        if self.within == WITHIN_SCOPES {
+            return Scope::of_id(episode.id.as_str());
+        }
         Filter::parse_extended(&self.filter).ok()?.scope().cloned()
     }
 

@@ -131,7 +131,7 @@ fn plan_scope(
         };
         (
             existing.map_or_else(
-                || record.id_in(rules.memory_scope().as_ref()),
+                || record.id_in(rules.memory_scope(&record.staged[0]).as_ref()),
                 |it| it.id.clone(),
             ),
             record,

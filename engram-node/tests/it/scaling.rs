@@ -104,6 +104,15 @@ async fn read_replicas_serve_reads_and_never_hold_up_a_write() {
     let [voter, first, second] = [hot.voters[0], hot.read_replicas[0], hot.read_replicas[1]]
         .map(|it| index_of(&rig, &layout, it));
     rig.kill(first);
+    let done = async || {
+        let described = rig.client.describe_space("hot").await.unwrap();
+        described.partitions[0].replicas[0].purge_done
+    };
+    assert_eq!(
+        done().await,
+        0,
+        "no purge is known to be done on all replicas"
+    );
     db.run("remember hot stove --id c");
     rig.cluster.restart(first).await.unwrap();
     let at_reader = format!("--endpoint {}", rig.cluster.endpoints()[second]);

@@ -96,6 +96,11 @@ fn other_scopes_change_no_answer(db: &Db) {
     }
     assert_eq!(db.state("shared --scope ann"), db.state("alone"));
 
+    db.run(
+        "export shared --scope ann --output-dir saved\n import shared --from saved --scope copy",
+    );
+    assert_eq!(db.export("shared{copy}"), db.export("shared{ann}"));
+
     // One of them shares the partition, and the others do not.
     for (salt, scope) in (4..).zip(["bob", "cy", "dee"]) {
         fill(db, &format!("shared --scope {scope}"), salt);
@@ -172,6 +177,35 @@ fn a_scope_has_a_past_and_is_purged_whole(db: &Db) {
     assert!(!db.state("users").concat().contains("{ann}"));
 }
 
+fn what_was_derived_goes_with_its_scope(db: &Db) {
+    let episodes = ["{ann}1", "{ann}2", "{bob}1", "{bob}2"]
+        .map(|id| format!(r#"{{"id":"{id}","content":"of {id}","embedding":[1,0]}}"#));
+    db.write("episodes.jsonl", episodes.join("\n"));
+    db.write("met.txt", "I met Alice Zorblat.");
+    for (space, within) in [("apart", "--within {scope}"), ("mixed", "")] {
+        db.run(&format!(
+            "space create {space} --dimension 2 --keywords --history off --partitions 3
+            import {space} episodes.jsonl
+            consolidate {space} {within} --forget-older-than 1ms"
+        ));
+    }
+    for scope in ["ann", "bob"] {
+        let ids = db.ids(&format!("apart --scope {scope}"));
+        assert!(ids.iter().any(|id| id.starts_with("semantic:")), "{ids:?}");
+    }
+    assert!(db.state("mixed").concat().contains("{ann}"));
+    db.run(
+        "add mixed met.txt --id {ann}met
+        forget mixed met --scope ann
+        forget mixed{ann} --whole-scope --yes --purge --wait",
+    );
+    let left = db.state("mixed").concat();
+    assert!(
+        !left.contains("{ann}") && !left.contains("zorblat"),
+        "{left}"
+    );
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn scopes_on_three_nodes() {
     let rig = rig::rig(3, 3, &[]).await;
@@ -179,5 +213,6 @@ async fn scopes_on_three_nodes() {
         Db::of(&rig),
         other_scopes_change_no_answer,
         a_scope_has_a_past_and_is_purged_whole,
+        what_was_derived_goes_with_its_scope,
     );
 }

@@ -104,7 +104,10 @@ class Space:
         return Space(self._inner.with_options(timeout=timeout, consistency=consistency))
 
     def scope(self, name: str) -> "Space":
-        """Returns the memories of one user, project or conversation, without a call."""
+        """Returns the memories of one user, project or conversation, without a call.
+
+        Their ids are their own, and no answer depends on other scopes.
+        """
         return Space(self._inner.scope(name))
 
     describe = _blocking(AsyncSpace.describe)

@@ -9,7 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use engram_cluster::routing::{Deadline, WriteError};
 use engram_core::command::{Expected, Op, OpOutcome};
-use engram_core::derivation::chunk_filters;
+use engram_core::consolidate::WITHIN_SCOPES;
+use engram_core::derivation::{chunk_filters, semantic_filter};
 use engram_core::filter::Filter;
 use engram_core::limits::LIST_LIMIT_MAX;
 use engram_core::text::NAME_LABEL;
@@ -19,7 +20,7 @@ use futures::future::join_all;
 
 use super::Services;
 use super::add::{is_first_chunk, is_part_of_document};
-use super::derived::Spared;
+use super::derived::{Spared, derivation_of};
 use super::detach::Detaching;
 use super::failure::{Failure, InputError};
 use super::input;
@@ -150,6 +151,7 @@ impl Services {
             query.after = page.next;
             if page.next.is_none() && !std::mem::take(&mut progress.missed) {
                 if request.purge {
+                    Box::pin(self.purge_episodes_of_scope(reading, request, &spared)).await?;
                     let former = self.former_memories(reading, &filter, &spared).await?;
                     let documents = self.with_parts(reading, former.clone(), progress).await?;
                     Box::pin(self.purge_parts_of_absent(reading, documents, progress)).await?;
@@ -164,6 +166,37 @@ impl Services {
             }
         }
         Ok(false)
+    }
+
+    /// Semantic memories outside a scope may stand for episodes of it that neither exist nor are in history.
+    async fn purge_episodes_of_scope(
+        &self,
+        reading: &Reading<'_>,
+        request: &v1::ForgetWhereRequest,
+        spared: &Spared,
+    ) -> Result<(), Failure> {
+        let filter = Filter::parse(&request.filter).map_err(InputError::from)?;
+        let Some(scope) = filter.scope().filter(|_| filter.is_whole_scope()) else {
+            return Ok(());
+        };
+        let mut episodes = Vec::new();
+        let mut note = |memory: v1::Memory| {
+            let derivation = derivation_of(&memory);
+            let sources = derivation.iter().flat_map(|it| it.sources());
+            episodes.extend(
+                sources
+                    .map(ToString::to_string)
+                    .filter(|it| scope.contains(it)),
+            );
+        };
+        let mixed = format!(
+            "{} and not property.engram.within = {WITHIN_SCOPES:?}",
+            semantic_filter()
+        );
+        self.visit_matches(reading, &mixed, &mut note).await?;
+        self.purge_semantics_of(reading, &episodes, spared)
+            .await
+            .map(drop)
     }
 
     /// A document goes whole, even if only its first chunk has passed the filter.

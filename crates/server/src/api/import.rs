@@ -20,6 +20,7 @@ use super::failure::{Failure, InputError};
 use super::input::{self, Requester};
 use super::put_edge::edge_write;
 use super::releases::op_for;
+use super::scopes::records;
 use super::status;
 use super::token::Positions;
 use super::writes::{home_of, write_of};
@@ -148,7 +149,9 @@ impl Services {
             sort(&space, release, requester, batch.memories, batch.edges)
         } else {
             let ops = input::restore(&space.config, &batch.chunk)?.into_iter();
-            let ops: Result<_, _> = ops.map(|op| op_for(release, op)).collect();
+            let ops: Result<_, _> = ops
+                .map(|op| op_for(release, records::enter(op, space.scope())?))
+                .collect();
             sort_chunk(&space, ops?)
         };
         let (truncated, revisions) = self.prepare_sorted(&space, &mut sorted, deadline).await?;

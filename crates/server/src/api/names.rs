@@ -71,6 +71,23 @@ impl Services {
         purge: bool,
         positions: &mut Positions,
     ) -> Result<(), Failure> {
+        if reading.space.scope().is_some() {
+            // A document that was added under a tagged id, without its scope, links to the names of the whole space.
+            let found = self.ids_of(reading, candidates.0, positions).await?;
+            let inside = found.iter().filter(|id| reading.space.has_in_scope(id));
+            let inside = BTreeSet::from_iter(inside.map(|id| MemoryHash::of(id)));
+            let outside = Vec::from_iter(
+                candidates
+                    .0
+                    .iter()
+                    .copied()
+                    .filter(|it| !inside.contains(it)),
+            );
+            let whole = self.space_with_id(reading.space.config.space)?;
+            let whole = linearizable(&whole, reading.deadline);
+            Box::pin(self.forget_unused_names(&whole, (&outside, candidates.1), purge, positions))
+                .await?;
+        }
         let ids = self.unused_name_ids(reading, candidates, positions).await?;
         if ids.is_empty() {
             return Ok(());

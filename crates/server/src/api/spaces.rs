@@ -118,7 +118,8 @@ impl Services {
             space: id,
             ..wanted.config
         };
-        let shape = (partitions, replicas, wanted.local_fallback);
+        let now = self.space_with_id(id).map(|it| it.partitions.len());
+        let shape = (now.unwrap_or(partitions), replicas, wanted.local_fallback);
         let known = self.router().map().spaces.get(&id).map(|it| {
             (
                 it.text.clone(),
@@ -249,7 +250,7 @@ impl Services {
         request: v1::DescribeSpaceRequest,
         deadline: Deadline,
     ) -> Result<v1::DescribeSpaceResponse, Failure> {
-        let (space, partitions, confirmed) = loop {
+        let (space, mut partitions, confirmed) = loop {
             let space = self.space(&request.name, deadline).await?;
             let places: Vec<_> = space
                 .partitions
@@ -277,7 +278,7 @@ impl Services {
                 .cloned()
                 .unwrap_or_default()
         };
-        let behind = Box::pin(self.purging_readers(&space, &partitions, deadline)).await;
+        Box::pin(self.await_readers_too(&space, &mut partitions, deadline)).await;
         // The parents of a split, and children that are still being filled, hold what was purged too.
         let map = self.router().map();
         let has_old_copy = |partition: &v1::Partition| {
@@ -288,21 +289,12 @@ impl Services {
                 .any(|replica| replica.purge_last > 0)
                 && (space.splits().pending.contains_key(&id) || map.awaits_edges(id))
         };
-        let purging = (partitions.iter())
-            .filter(|it| is_purging(it) || has_old_copy(it) || behind.contains(&it.id));
+        let purging = (partitions.iter()).filter(|it| is_purging(it) || has_old_copy(it));
         let purging = purging.map(|partition| partition.id).collect();
         if let Some(scope) = space.scope() {
             let mut replicas = partitions.iter().flat_map(|it| &it.replicas);
-            // A purge in a scope also removes what points to it from other partitions.
-            let purging = match replicas.any(|it| it.purge_last > 0) {
-                true => {
-                    let name = space.config.name.clone();
-                    let whole = self.describe_space(v1::DescribeSpaceRequest { name }, deadline);
-                    Box::pin(whole).await?.purging
-                }
-                false => purging,
-            };
-            return Box::pin(self.describe_scope((&space, scope), purging, deadline)).await;
+            let had_purge = replicas.any(|it| it.purge_last > 0);
+            return Box::pin(self.describe_scope((&space, scope), had_purge, deadline)).await;
         }
         Ok(v1::DescribeSpaceResponse {
             purging,

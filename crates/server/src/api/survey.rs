@@ -34,24 +34,27 @@ impl Services {
         self.survey_of(places, voters, deadline).await
     }
 
-    /// The partitions in which a read replica has not finished the last purge of the `surveyed` voters.
-    pub(super) async fn purging_readers(
+    /// Clients wait for the purges of the listed replicas, which are the voters. So none of those counts as further
+    /// than the read replicas are.
+    pub(super) async fn await_readers_too(
         &self,
         space: &SpaceRecord,
-        surveyed: &[v1::Partition],
+        surveyed: &mut [v1::Partition],
         deadline: Deadline,
-    ) -> Vec<u64> {
+    ) {
         let map = self.router().map();
-        let last = |it: &v1::Partition| it.replicas.iter().map(|it| it.purge_last).max();
-        let purged = (space.partitions.iter().zip(surveyed)).filter(|(_, it)| last(it) > Some(0));
-        let (places, goals): (Vec<_>, Vec<_>) = purged
-            .map(|(place, it)| ((space, *place), last(it)))
-            .unzip();
+        let had_purge = |it: &v1::Partition| it.replicas.iter().any(|it| it.purge_last > 0);
+        let purged = (space.partitions.iter().zip(surveyed)).filter(|(_, it)| had_purge(it));
+        let (places, purged): (Vec<_>, Vec<_>) =
+            purged.map(|(place, it)| ((space, *place), it)).unzip();
         let readers = |group| map.readers(group).map(|(node, _)| node).collect();
         let readers = self.survey_of(&places, readers, deadline).await;
-        let behind = (readers.iter().zip(goals))
-            .filter(|(it, goal)| it.replicas.iter().any(|it| Some(it.purge_done) < *goal));
-        behind.map(|(partition, _)| partition.id).collect()
+        for (partition, readers) in purged.into_iter().zip(readers) {
+            let done = readers.replicas.iter().map(|it| it.purge_done).min();
+            for voter in &mut partition.replicas {
+                voter.purge_done = voter.purge_done.min(done.unwrap_or(u64::MAX));
+            }
+        }
     }
 
     async fn survey_of(

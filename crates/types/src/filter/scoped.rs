@@ -1,10 +1,11 @@
 //! Filters that are confined to one scope.
 
 use super::{Expression, Filter, Literal, Test};
-use crate::derivation::ID_FIELDS;
 use crate::model::MemoryIdError;
 use crate::scope::{Scope, id_in};
-use crate::text::document::PROPERTY;
+
+/// The properties that hold ids of memories.
+const ID_PATHS: [&str; 3] = ["engram.document", "engram.episodes", "engram.documents"];
 
 impl Filter {
     /// The filter that all memories of a scope pass.
@@ -67,7 +68,7 @@ fn store_ids(expression: &mut Expression, scope: &Scope) -> Result<(), MemoryIdE
         }
         Expression::Test(_) => return Ok(()),
     };
-    if matches!(path.split_once('.'), Some((PROPERTY, field)) if ID_FIELDS.contains(&field)) {
+    if ID_PATHS.contains(&path.as_str()) {
         for literal in literals {
             if let Literal::Text(id) = literal {
                 *id = scope.stored_id(id);
@@ -80,6 +81,13 @@ fn store_ids(expression: &mut Expression, scope: &Scope) -> Result<(), MemoryIdE
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::derivation::ID_FIELDS;
+    use crate::text::document::PROPERTY;
+
+    #[test]
+    fn every_field_with_ids_is_translated() {
+        assert_eq!(ID_FIELDS.map(|it| format!("{PROPERTY}.{it}")), ID_PATHS);
+    }
 
     #[test]
     fn no_filter_leaves_its_scope() {

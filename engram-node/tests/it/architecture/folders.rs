@@ -14,7 +14,7 @@ const LAYERS: &[(&str, &str)] = &[
     ),
     (
         "crates/types",
-        "planted state storage vector limits record model edges filter neighbors split text derivation history device_sync command",
+        "planted state storage vector limits record model scope edges filter neighbors split text derivation history device_sync command",
     ),
     (
         "engram-core",

@@ -15,8 +15,7 @@ _Goals = dict[int, int]
 
 
 def _are_reached(goals: _Goals, space: pb.DescribeSpaceResponse) -> bool:
-    # The description of a scope lists no partitions.
-    are_reached = {it.id for it in space.partitions}.issuperset(space.purging)
+    are_reached = True
     for partition in space.partitions:
         replicas = partition.replicas
         last = max((it.purge_last for it in replicas), default=0)

@@ -37,7 +37,7 @@ pub struct ConsolidateArgs {
     /// Consolidate only the memories that match this filter
     #[arg(long, value_name = "EXPR")]
     filter: Option<String>,
-    /// Group only episodes with the same value of this property, such as a user's id
+    /// Group only episodes with the same value of this property, such as a user's id; '{scope}' groups within each scope
     #[arg(long, value_name = "PROPERTY", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     within: Option<String>,
     /// Least mean cosine between the episodes of two groups that merge [default: 0.7]

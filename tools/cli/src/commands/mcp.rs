@@ -9,6 +9,7 @@ use clap::Args;
 use engram_mcp::limits::{FILE_BYTES_MAX, PAGE_BYTES_DEFAULT, PAGE_BYTES_MAX, PAGE_BYTES_MIN};
 use engram_mcp::{Error, HttpListener, HttpOptions, MemoryFile, Options, Server};
 use engram_seams::signals;
+use engram_types::scope::split_space;
 use tokio::sync::oneshot;
 
 use super::space::embedder_name;
@@ -95,7 +96,8 @@ async fn serve(
     listener: Option<HttpListener>,
 ) -> Result<Exit, Failure> {
     let mut options = Options::default();
-    options.space.clone_from(&args.space);
+    let (space, scope) = args.space.as_deref().map(split_space).unzip();
+    options.space = space.map(str::to_owned);
     options.embedder = args
         .embedder
         .as_deref()
@@ -107,7 +109,12 @@ async fn serve(
         options.code_path = expand_home(path);
     }
     options.warn = warn;
-    let server = Server::open(client.connect()?, options).await;
+    let connected = match (scope.flatten(), client.scope()) {
+        (Some(_), Some(_)) => return Err(Failure::usage("--space already names a scope", "")),
+        (Some(scope), None) => client.connect()?.with_scope(scope),
+        (None, _) => client.connect()?,
+    };
+    let server = Server::open(connected, options).await;
     let server = server.map_err(failure)?;
     // A client gives the handshake a few seconds, so only the calls wait for the import.
     let (signal, interruption, hold) = (signals()?, signals()?, server.hold_calls());

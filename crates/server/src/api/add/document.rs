@@ -249,7 +249,7 @@ impl Document {
             true => digest(&(&given.title, &given.text, &labels, &properties)),
             false => plain(scope, &given.id).to_owned(),
         };
-        if id.starts_with(text::NAME_PREFIX) {
+        if engram_core::derivation::is_name_id(&id) {
             let prefix = text::NAME_PREFIX;
             return Err(InputError::Reserved(format!(
                 "an id that begins with {prefix:?}"

@@ -3,9 +3,11 @@
 use std::collections::HashMap;
 
 use engram_core::command::{Expected, Op, OutEdge, PutEdge, Remember, Update};
+use engram_core::consolidate::WITHIN_SCOPES;
 use engram_core::consolidate::{Centroid, INSTANCE_OF, Member, Record, SEMANTIC_LABEL, confidence};
 use engram_core::derivation::{CONSOLIDATION_SOURCE, is_semantic_id};
 use engram_core::edges::SOURCE;
+use engram_core::scope::split_id;
 use engram_core::text::document::PROPERTY;
 use engram_core::types::{MemoryId, PropertyValue, Unit, Value, Values, set_property};
 use engram_proto::v1;
@@ -32,6 +34,7 @@ pub(super) fn record_of(memory: &v1::Memory) -> Option<Record> {
 pub(super) fn owner_of(memory: &v1::Memory, within: &str) -> Option<Value> {
     let value = match memory.values.get(within) {
         _ if within.is_empty() => return None,
+        _ if within == WITHIN_SCOPES => Value::Text(split_id(&memory.id).0?.to_owned()),
         Some(exact) => Value::try_from(exact.clone()).ok()?,
         None => PropertyValue::try_from(memory.properties.get(within)?.clone())
             .ok()?

@@ -221,9 +221,7 @@ impl ScopedRequest for ForgetWhereRequest {
 
 impl ScopedRequest for ImportBatch {
     fn enter(&mut self, scope: &Scope) -> Result<(), InputError> {
-        if !self.chunk.is_empty() {
-            return Err(takes_no_scope());
-        }
+        // The operation translates the records of a chunk, once it has decoded them.
         self.memories.translate(Way::In(scope));
         self.edges.translate(Way::In(scope));
         Ok(())

@@ -7,6 +7,7 @@
 //! scope. A message without a line in [`messages`] does not compile.
 
 mod messages;
+pub(super) mod records;
 mod size;
 
 use engram_core::derivation::ID_FIELDS;

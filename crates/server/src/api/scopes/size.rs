@@ -45,19 +45,46 @@ impl PartitionRead for ScopeSize {
     }
 }
 
+/// What a wait for purges needs of a partition.
+fn only_purges(partition: v1::Partition) -> v1::Partition {
+    let replica = |it: v1::Replica| v1::Replica {
+        node: it.node,
+        reachable: it.reachable,
+        stopped: it.stopped,
+        purge_last: it.purge_last,
+        purge_done: it.purge_done,
+        ..Default::default()
+    };
+    v1::Partition {
+        id: partition.id,
+        primary: partition.primary,
+        replicas: partition.replicas.into_iter().map(replica).collect(),
+        ..Default::default()
+    }
+}
+
 impl Services {
     /// The settings of the space and the counts of the scope. The partition's figures would tell of other scopes.
     pub(in crate::api) async fn describe_scope(
         &self,
         (space, scope): (&SpaceRecord, &Scope),
-        purging: Vec<u64>,
+        had_purge: bool,
         deadline: Deadline,
     ) -> Result<v1::DescribeSpaceResponse, Failure> {
+        // A purge in a scope also removes what points to it from other partitions.
+        let name = space.config.name.clone();
+        let whole = match had_purge {
+            true => {
+                Box::pin(self.describe_space(v1::DescribeSpaceRequest { name }, deadline)).await?
+            }
+            false => v1::DescribeSpaceResponse::default(),
+        };
         let (reading, scope) = (linearizable(space, deadline), scope.to_string());
         let size = self.read_one(&reading, space.partitions[0], ScopeSize { scope });
         Ok(v1::DescribeSpaceResponse {
             space: Some(api_space_of(&self.space_with_id(space.config.space)?)),
-            purging,
+            purging: whole.purging,
+            partitions: whole.partitions.into_iter().map(only_purges).collect(),
             confirmed: true,
             ..size.await?.answer
         })

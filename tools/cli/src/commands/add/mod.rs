@@ -20,6 +20,7 @@ use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use engram_client::{Client, ErrorKind, SpaceClient, types as v1};
 use engram_seams::Seams;
+use engram_types::scope::split_space;
 use serde_json::Value;
 
 use self::check::{Checked, digest, is_blank};
@@ -172,7 +173,7 @@ async fn prepare_space(
     let space = match client.describe_space(&args.space).await {
         Err(error) if error.kind == ErrorKind::NotFound => {
             let request = v1::CreateSpaceRequest {
-                name: args.space.clone(),
+                name: split_space(&args.space).0.to_owned(),
                 embedder: wanted.unwrap_or(DEFAULT_EMBEDDER).to_owned(),
                 keywords: true,
                 partitions: 1,

@@ -3,7 +3,7 @@
 use clap::Args;
 use engram_client::{Outcome, SpaceClient, types as v1};
 use engram_types::filter::Filter;
-use engram_types::scope::Scope;
+use engram_types::scope::{Scope, split_space};
 use serde_json::json;
 
 use super::ForgetArgs;
@@ -38,8 +38,12 @@ pub struct FilterArgs {
 
 impl FilterArgs {
     /// The filter of what is to be removed, unless that is one memory.
-    pub(super) fn chosen(&self, client_args: &ClientArgs) -> Result<Option<String>, Failure> {
-        match client_args.scope().map(Scope::new) {
+    pub(super) fn chosen(
+        &self,
+        space: &str,
+        client_args: &ClientArgs,
+    ) -> Result<Option<String>, Failure> {
+        match client_args.scope().or(split_space(space).1).map(Scope::new) {
             _ if !self.whole_scope => Ok(self.filter.clone()),
             Some(Ok(scope)) => Ok(Some(Filter::of_scope(&scope).to_string())),
             _ => Err(Failure::usage(

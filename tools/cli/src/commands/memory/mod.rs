@@ -304,7 +304,7 @@ fn memory_text(memory: &v1::Memory) -> String {
 }
 
 pub async fn forget(args: &ForgetArgs, client_args: &ClientArgs) -> Result<Exit, Failure> {
-    if let Some(filter) = &args.by_filter.chosen(client_args)? {
+    if let Some(filter) = &args.by_filter.chosen(&args.space, client_args)? {
         return forget_where::run(args, filter, client_args).await;
     }
     let request = v1::ForgetRequest {

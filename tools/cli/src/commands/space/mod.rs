@@ -11,6 +11,7 @@ use std::time::Duration;
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, Subcommand, ValueEnum};
 use engram_client::{Client, SpaceClient, types as v1};
+use engram_types::scope::split_space;
 use serde_json::json;
 
 use self::reembed::ReembedArgs;
@@ -459,7 +460,11 @@ fn has_majority(partition: &v1::Partition) -> bool {
 }
 
 async fn describe(client: &Client, args: &ClientArgs, name: &str) -> Result<(), Failure> {
-    let answer = client.describe_space(name).await?;
+    let scope = split_space(name).1;
+    let client = &scope.map_or_else(|| client.clone(), |it| client.with_scope(it));
+    let mut answer = client.describe_space(name).await?;
+    // For a scope they show only purges.
+    answer.partitions.retain(|_| scope.is_none());
     let space = answer.space.unwrap_or_default();
     let (history, history_text) = retention::describe(client, &space, answer.confirmed, args).await;
     // Its partitions may be out of reach, which the rest of the description is there to show.
