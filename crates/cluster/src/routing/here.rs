@@ -300,9 +300,10 @@ impl Here {
             PartitionCommand::Write(it) if it.ops.iter().any(|(_, op)| op.needs_context()) => {
                 (Some(turn.read().await), None)
             }
-            PartitionCommand::Sync { command, .. } if matches!(command, SyncCommand::Push(..)) => {
-                (None, Some(turn.write().await))
-            }
+            PartitionCommand::Sync {
+                command: SyncCommand::Push(..),
+                ..
+            } => (None, Some(turn.write().await)),
             _ => (None, None),
         };
         if let PartitionCommand::Write(write) = &mut command {
