@@ -6,6 +6,8 @@
 //! presuppose. What was synced on a majority stays there: faults stop processes, forget what was not
 //! synced and cut links, but none destroys synced data of more than a minority.
 
+mod read_replicas;
+
 use std::time::Duration;
 
 use rand::rngs::StdRng;
@@ -106,8 +108,6 @@ const SLOW_RATE: u64 = 32 << 10;
 const MINORITY_LEADERS: f64 = 0.6;
 /// Long enough for the majority to elect a leader and for clients to find it.
 const MINORITY_MILLIS: std::ops::RangeInclusive<u64> = 8_000..=12_000;
-/// Share of the seeds with a spare node in which spaces have read replicas.
-const READ_REPLICAS: f64 = 0.3;
 /// Nodes that may join in one run.
 const JOINS_MAX: usize = 2;
 
@@ -210,25 +210,8 @@ pub fn plan(seed: u64) -> Plan {
     }
     add_splits(&mut generator(b"splits", seed), &mut plan);
     add_corruption(&mut generator(b"corruption", seed), &mut plan);
-    add_read_replicas(&mut generator(b"read replicas", seed), &mut plan);
+    read_replicas::add_read_replicas(&mut generator(b"read replicas", seed), &mut plan);
     plan
-}
-
-/// Each space gets some early, and another number later.
-fn add_read_replicas(rng: &mut StdRng, plan: &mut Plan) {
-    if plan.nodes <= REPLICAS || !rng.random_bool(READ_REPLICAS) {
-        return;
-    }
-    for space in Vec::from_iter(plan.spaces.iter().map(|it| it.name.clone())) {
-        for (begins, counts) in [(2_000..=8_000, 1..=2), (40_000..=55_000, 0..=2)] {
-            let (space, count) = (space.clone(), rng.random_range(counts));
-            insert(
-                plan,
-                millis(rng, begins),
-                Fault::ReadReplicas { space, count },
-            );
-        }
-    }
 }
 
 /// A replica is corrupted in each half of the run. No disk loses data then, since a rebuild leaves

@@ -143,7 +143,7 @@ fn has_left(node: &NodeObservation, thing: Thing) -> bool {
     let Some(map) = &node.map else {
         return false;
     };
-    // A read replica may be removed and begin anew between two looks.
+    // A read replica counts as not placed: it may be removed and begin anew between two looks.
     let placed = map.groups.get(&group);
     group != GroupId::CONTROL && !placed.is_some_and(|nodes| nodes.contains(&node.node))
 }
