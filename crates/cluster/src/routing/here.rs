@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engram_core::command::{Applied, EdgeChange, Op, OpOutcome, PartitionCommand, Write};
-use engram_core::device_sync::SyncCommand;
 use engram_core::limits::COMMAND_BYTES_MAX;
 use engram_core::partition::{LocalChange, LocalError, Partition};
 use engram_core::planted;
@@ -31,6 +30,7 @@ use super::reads::ReadAt;
 use super::refusal::Refusal;
 use super::splits::SPLITTING;
 use super::stamps::{Reading, Stamps};
+use super::turns::Turns;
 use super::volatile::Volatile;
 use super::{DISK_FULL, HISTORY_EXPIRED, MODEL_CHANGING};
 use super::{closed, digests};
@@ -45,8 +45,6 @@ use crate::telemetry::{self, Step};
 /// Work that one read may do on its async task, in all partitions together: about 0.15 ms. A switch to
 /// a blocking thread and back would take a large part of that.
 const INLINE_STEPS_MAX: usize = 150_000;
-
-const TURNS: usize = 64;
 
 const UPGRADE_UNKNOWN: &str = "it has not learned yet that the cluster's upgrade is finished";
 
@@ -69,9 +67,7 @@ struct Inner {
     stamps: tokio::sync::Mutex<Option<Stamps>>,
     /// How many writes with removals are on their way to the log, by what they have seen of it.
     removals: Mutex<RemovalsOnTheWay>,
-    /// Keeps a device's push from entering the log between the context of a removal and the removal. A push merges its
-    /// evidence with that of earlier ones, which the removal would then spare. Partitions share these by their ids.
-    turns: [tokio::sync::RwLock<()>; TURNS],
+    turns: Turns,
     accepted: Arc<Accepted>,
     backups: Backups,
     volatile: Arc<Volatile>,
@@ -100,7 +96,7 @@ impl Here {
                 locals,
                 stamps,
                 removals,
-                turns: std::array::from_fn(|_| Default::default()),
+                turns: Turns::default(),
                 accepted: Arc::default(),
                 volatile,
             }),
@@ -295,17 +291,9 @@ impl Here {
         let until = clock.monotonic() + wait;
         let mut removals = None;
         self.pass_gate(&replica, &command, wait).await?;
-        let turn = &self.inner.turns[partition.0 as usize % TURNS];
-        let _turn = match &command {
-            PartitionCommand::Write(it) if it.ops.iter().any(|(_, op)| op.needs_context()) => {
-                (Some(turn.read().await), None)
-            }
-            PartitionCommand::Sync {
-                command: SyncCommand::Push(..),
-                ..
-            } => (None, Some(turn.write().await)),
-            _ => (None, None),
-        };
+        let left = until.saturating_sub(clock.monotonic());
+        let turn = (self.inner.turns).take(&self.inner.seams, partition, &command, left);
+        let _turn = turn.await?;
         if let PartitionCommand::Write(write) = &mut command {
             write.stamp = self.next_stamp().await?;
             if write.ops.iter().any(|(_, op)| op.needs_context()) {

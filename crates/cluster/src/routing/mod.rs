@@ -34,6 +34,7 @@ mod stamps;
 mod sync;
 #[cfg(test)]
 mod tests;
+mod turns;
 mod volatile;
 mod writes;
 

@@ -25,11 +25,11 @@ use super::*;
 use crate::config::BackupCuts;
 use crate::control::{GroupRecord, PartitionRecord, SpaceRecord};
 
-const HERE: NodeId = NodeId(1);
+pub(super) const HERE: NodeId = NodeId(1);
 const B: NodeId = NodeId(2);
 const C: NodeId = NodeId(3);
-const GROUP: GroupId = GroupId(5);
-const PLACE: PartitionRecord = PartitionRecord {
+pub(super) const GROUP: GroupId = GroupId(5);
+pub(super) const PLACE: PartitionRecord = PartitionRecord {
     id: PartitionId(9),
     group: GROUP,
     slots: SlotRange::ALL,
@@ -163,7 +163,7 @@ fn applied() -> Applied {
     }
 }
 
-fn map() -> ClusterMap {
+pub(super) fn map() -> ClusterMap {
     let space = SpaceRecord {
         config: config(),
         replicas: 2,
