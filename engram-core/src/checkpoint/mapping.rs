@@ -45,10 +45,20 @@ impl Mapping {
         }
         // SAFETY: checkpoint files are written once under another name, in a directory that one process has locked.
         let map = unsafe { Mmap::map(file) }?;
-        // Reading ahead would evict what searches need when memory is short. It is only a hint.
+        let mapping = Self(Bytes::Mapped(map));
+        mapping.set_kept(false);
+        Ok(mapping)
+    }
+
+    /// Linux offers two treatments. Either it reads only the page that is missing, and evicts pages however often they
+    /// are used. Or it keeps those in use, and reads many around one that is missing, which suits only what fits.
+    pub(super) fn set_kept(&self, is_kept: bool) {
         #[cfg(unix)]
-        drop(map.advise(memmap2::Advice::Random));
-        Ok(Self(Bytes::Mapped(map)))
+        if let Bytes::Mapped(map) = &self.0 {
+            use memmap2::Advice::{Normal, Random};
+            // It is only a hint.
+            drop(map.advise(if is_kept { Normal } else { Random }));
+        }
     }
 
     /// Unless [`Self::load`] has succeeded for a range, touching it may raise SIGBUS.

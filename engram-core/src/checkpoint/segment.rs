@@ -60,6 +60,7 @@ pub(crate) struct Segment {
     verified: Box<[AtomicU64]>,
     unverified: AtomicUsize,
     health: Health,
+    is_kept: AtomicBool,
 }
 
 pub(super) fn checksums(bytes: &[u8]) -> Vec<u32> {
@@ -81,6 +82,7 @@ impl Segment {
             verified: words.take(pieces.div_ceil(WORD_PIECES)).collect(),
             unverified: AtomicUsize::new(pieces),
             health: health.clone(),
+            is_kept: AtomicBool::new(false),
         }
     }
 
@@ -90,6 +92,13 @@ impl Segment {
 
     pub fn len(&self) -> usize {
         self.mapping.bytes().len()
+    }
+
+    /// See [`Mapping::set_kept`].
+    pub fn set_kept(&self, is_kept: bool) {
+        if self.is_kept.swap(is_kept, Ordering::Relaxed) != is_kept {
+            self.mapping.set_kept(is_kept);
+        }
     }
 
     /// Whether a range has its checksums. Only pieces that were not verified before are read.

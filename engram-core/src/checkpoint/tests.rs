@@ -118,3 +118,24 @@ fn a_mapped_file_that_was_cut_short_is_damage_and_no_signal() {
     assert_eq!(block.item::<u32>((1 << 18) - 1), None);
     assert!(health.is_damaged());
 }
+
+#[cfg(target_os = "linux")]
+#[test]
+fn a_segment_that_is_kept_loses_the_advice_under_which_linux_ignores_its_use() {
+    let (directory, health) = (tempfile::tempdir().unwrap(), Health::default());
+    let files = Directory(directory.path().to_owned());
+    let mut writer = Writer::new(Target::new(&files, &health, &[]));
+    writer.block(&vec![9_u32; 1 << 18]).unwrap();
+    let part = writer.finish(Garbage::None).unwrap();
+    let is_random = || {
+        let maps = std::fs::read_to_string("/proc/self/smaps").unwrap();
+        let (_, entry) = maps.split_once(files.0.to_str().unwrap()).unwrap();
+        let flags = entry.lines().find(|it| it.starts_with("VmFlags:"));
+        flags.unwrap().split(' ').any(|flag| flag == "rr")
+    };
+    assert!(is_random());
+    for is_kept in [true, false] {
+        part.segments()[0].set_kept(is_kept);
+        assert_eq!(is_random(), !is_kept);
+    }
+}

@@ -40,6 +40,7 @@ pub struct MemoryBudget {
     store: u64,
     /// `None` if the limit is unknown.
     data: Option<u64>,
+    files: Option<u64>,
 }
 
 impl MemoryOptions {
@@ -79,7 +80,8 @@ impl MemoryOptions {
             let reserve = (RESERVE_BYTES_BASE + limit / 16).min(limit / 8 * 5);
             (limit - reserve).saturating_sub(store)
         });
-        MemoryBudget { store, data }
+        let files = limit.map(|limit| (limit - limit / 16).saturating_sub(store));
+        MemoryBudget { store, data, files }
     }
 }
 
@@ -94,6 +96,12 @@ impl MemoryBudget {
     #[must_use]
     pub fn data_bytes(&self) -> Option<u64> {
         self.data
+    }
+
+    /// The most that the page cache can hold of the indexes' files; `None` if there is no limit.
+    #[must_use]
+    pub fn file_bytes(&self) -> Option<u64> {
+        self.files
     }
 
     /// For the rows of a bulk load, beside indexes of `index_bytes`. Growing and sorting the rows takes up

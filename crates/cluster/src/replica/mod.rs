@@ -391,6 +391,16 @@ impl Replicas {
         self.shared.resident_bytes()
     }
 
+    /// Has the system keep the files of the open vector indexes in memory, if they have at most so many bytes.
+    #[doc(hidden)]
+    pub fn keep_vector_files(&self, bytes_max: u64) {
+        let open = self.shared.all();
+        let bytes: u64 = open.iter().map(|(_, it)| it.vector_file_bytes()).sum();
+        for (_, partition) in open {
+            partition.keep_vector_files(bytes <= bytes_max);
+        }
+    }
+
     /// Writes checkpoints until [`Self::resident_bytes`] is at most `bytes_max`, as far as they can do that.
     pub async fn release_memory(&self, bytes_max: u64) {
         let shared = Arc::clone(&self.shared);

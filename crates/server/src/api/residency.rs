@@ -118,9 +118,11 @@ impl Services {
                 let (map, now_millis) = (self.router().map(), seams.clock.wall_millis());
                 let (replicas, bytes_max) =
                     (Arc::clone(replicas), self.inner.room.open_bytes_max());
+                let kept_bytes_max = self.inner.room.kept_file_bytes_max();
                 let round = move || {
                     rounds.wake(&replicas, &map, now_millis);
                     with_closing(&map, now_millis, |it| replicas.close_idle(it, bytes_max));
+                    replicas.keep_vector_files(kept_bytes_max);
                     rounds
                 };
                 rounds = seams.blocking(round).await;

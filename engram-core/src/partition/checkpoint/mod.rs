@@ -85,6 +85,8 @@ struct Saved {
     names: BTreeSet<String>,
     /// Those that the indexes in memory use.
     segments: Vec<Arc<Segment>>,
+    /// Those that the vector index uses.
+    vector_segments: Vec<Arc<Segment>>,
     /// What the vector index and the other indexes went on with in a checkpoint that failed later.
     adopted: [Vec<Arc<Segment>>; 2],
     sequence: Sequence,
@@ -148,6 +150,21 @@ impl Partition {
         let published = self.published.read();
         let derived = published.attributes.resident_bytes() + published.graph.resident_bytes();
         (derived + self.text.read().resident_bytes() + self.index.resident_bytes()) as u64
+    }
+
+    /// The size of the vector index's files.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn vector_file_bytes(&self) -> u64 {
+        let saved = self.checkpoints.saved.lock();
+        (saved.vector_segments.iter().map(|it| it.len() as u64)).sum()
+    }
+
+    /// Says whether those files fit into memory. If so, the system keeps them there while other files pass through.
+    #[doc(hidden)]
+    pub fn keep_vector_files(&self, do_fit: bool) {
+        let saved = self.checkpoints.saved.lock();
+        (saved.vector_segments.iter()).for_each(|segment| segment.set_kept(do_fit));
     }
 
     /// Whether a read has met a damaged checkpoint file of this partition or of a relative. Reads fail from then on,

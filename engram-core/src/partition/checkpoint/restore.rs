@@ -161,6 +161,8 @@ impl<'a> Restoring<'a> {
         });
         let (index, read) = self.or_refuse("the vector index", index)?;
         parts.iter().for_each(|part| self.keep(part));
+        let segments = parts.iter().flat_map(Part::segments).cloned();
+        self.source.as_mut()?.saved.vector_segments = segments.collect();
         self.replayed += journal::vector_changes(read, shape.dimension);
         self.restored.has_vector_index = true;
         Some(index)

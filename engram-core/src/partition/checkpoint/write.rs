@@ -81,7 +81,11 @@ impl Partition {
         drop(paused);
         let kept_upto = vectors.first_death.map(|death| Sequence(death.0 - 1));
         let generations = vectors.into_parts();
-        self.checkpoints.saved.lock().adopted[0] = segments_of(&generations);
+        {
+            let mut saved = self.checkpoints.saved.lock();
+            saved.adopted[0] = segments_of(&generations);
+            saved.vector_segments = segments_of(&generations);
+        }
 
         let (mut records, mut arrays) = (None, None);
         if let Some(indexes) = pinned.records {
@@ -112,6 +116,7 @@ impl Partition {
         let saved = Saved {
             names: manifest.names(),
             segments: segments_of(parts.into_iter().flatten()),
+            vector_segments: segments_of(&generations),
             adopted: Default::default(),
             sequence: state.sequence,
             clean_upto: manifest.head.clean_upto,

@@ -38,6 +38,11 @@ impl Room {
         self.budget.data_bytes().map_or(u64::MAX, |max| max / 2)
     }
 
+    /// What the page cache can hold of the vector indexes, in bytes.
+    pub fn kept_file_bytes_max(&self) -> u64 {
+        self.budget.file_bytes().unwrap_or(u64::MAX)
+    }
+
     pub(super) fn set_load_bytes(&self, bytes: usize) {
         self.load_bytes.store(bytes as u64, Ordering::Relaxed);
         metrics::gauge!("engram_bulk_load_bytes").set(bytes as f64);
