@@ -233,6 +233,11 @@ pub fn staged(partition: PartitionId, hash: MemoryHash) -> Vec<u8> {
     metadata(partition, STAGED, &[&hash.0])
 }
 
+/// Present while memories lack the vectors that a switch has given them. It is among [`all_staged`].
+pub(crate) fn unfinished_switch(partition: PartitionId) -> Vec<u8> {
+    metadata(partition, STAGED, &[])
+}
+
 #[must_use]
 pub fn all_staged(partition: PartitionId) -> KeyRange {
     KeyRange::of_prefix(metadata(partition, STAGED, &[]))

@@ -332,6 +332,7 @@ impl Partition {
         sources: Sources<'_>,
         (options, parents): (PartitionOptions, Parents<'_>),
     ) -> Result<Opened, OpenError> {
+        super::switch::finish(&*storage, id)?;
         let view = storage.view();
         let (mut parts, (cache, checkpoint)) =
             Parts::load(&*view, id, sources, (options, parents))?;

@@ -195,7 +195,7 @@ fn judge(failure: &Failure) -> Verdict {
         Failure::SwitchTooLarge { .. } => refused(
             Code::ResourceExhausted,
             "SWITCH_TOO_LARGE",
-            "export the space without embeddings, and import it into a new one that has the embedder",
+            "finish the upgrade with `engram cluster upgrade`, which lifts this limit",
         ),
         failure if failure.is_model_changing() => passing(
             Code::Unavailable,

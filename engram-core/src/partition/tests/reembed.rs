@@ -8,7 +8,7 @@ use crate::command::{
 };
 use crate::keys;
 use crate::partition::{Partition, RecallQuery, read};
-use crate::storage::{Batch, Family, MemoryStorage};
+use crate::storage::{Batch, Durability, Family, MemoryStorage, Storage as _};
 use crate::text::{NAME_LABEL, VectorKey};
 use crate::types::{EdgeContext, Embedding, Metric};
 
@@ -213,4 +213,40 @@ fn a_snapshot_and_a_replay_reach_the_same_switch() {
     driven.storage = driven.storage.crash(0);
     driven.reopen(None);
     assert_eq!(driven.partition.summary(), summary);
+}
+
+#[test]
+fn a_large_switch_takes_many_batches_and_survives_a_crash_after_each() {
+    let switched = || {
+        let mut driven = filled();
+        for number in 0..12 {
+            driven.remember(&"m".repeat(number + 4), [number as f32; 4]);
+        }
+        stage(&mut driven, 2, ReembedPhase::Sealed);
+        (driven.storage.write(Batch::new(), Durability::Sync)).unwrap();
+        driven.apply(PartitionCommand::Reembed(command(
+            3,
+            ReembedPhase::Switching,
+        )));
+        let vectors = count(&driven, Family::Vectors, &keys::partition_records(P));
+        assert!(vectors < 5, "the first batch has {vectors} of 15");
+        driven.reopen(None);
+        driven
+    };
+    let records = |driven: &Driven| {
+        driven.assert_scrubs();
+        assert_eq!(count(driven, Family::Metadata, &keys::all_staged(P)), 0);
+        let range = keys::partition_records(P);
+        [Family::Memories, Family::Vectors].map(|family| {
+            Vec::from_iter(read::range(&driven.storage, family, &range).map(Result::unwrap))
+        })
+    };
+    let whole = records(&switched());
+    assert_eq!(whole[1].len(), 15);
+    for kept in 0..17 {
+        let mut driven = switched();
+        driven.crash(kept);
+        assert_eq!(records(&driven), whole, "after {kept} batches");
+        assert_eq!(nearest(&driven.partition, "about ccc")[0], "ccc");
+    }
 }

@@ -165,7 +165,8 @@ impl Round<'_> {
             }
             tallies.push(tally);
         }
-        check(&tallies, &self.job.target).map(|()| staged)
+        let release = self.services.router().map().release;
+        check(&tallies, &self.job.target, release).map(|()| staged)
     }
 
     fn embedder(&self) -> Embedder<'_> {

@@ -7,6 +7,7 @@ use engram_cluster::control::{ControlCommand, PartitionRecord, ReembedTarget, Sp
 use engram_cluster::routing::{Deadline, ReadError};
 use engram_core::command::{Op, ReembedPhase};
 use engram_core::limits::{DIMENSION_MAX, SWITCH_BYTES_MAX};
+use engram_core::types::Release;
 use engram_proto::peer::{TextQuery, UnstagedAnswer, UnstagedQuery, text_query};
 use engram_proto::v1;
 use futures::future::{join_all, try_join_all};
@@ -35,7 +36,7 @@ impl Tally {
 }
 
 /// Whether partitions with these contents may switch.
-fn check(tallies: &[Tally], target: &ReembedTarget) -> Result<(), Failure> {
+fn check(tallies: &[Tally], target: &ReembedTarget, release: Release) -> Result<(), Failure> {
     let count: u64 = tallies.iter().map(|tally| tally.without_content).sum();
     if count > 0 && !target.drops_vectors {
         return Err(Failure::VectorsWithoutContent { count });
@@ -43,7 +44,9 @@ fn check(tallies: &[Tally], target: &ReembedTarget) -> Result<(), Failure> {
     let vector_bytes = u64::from(target.dimension) * 4;
     let bytes = |tally: &Tally| tally.record_bytes + tally.embeddable * vector_bytes;
     match tallies.iter().map(bytes).max() {
-        Some(bytes) if bytes > SWITCH_BYTES_MAX => Err(Failure::SwitchTooLarge { bytes }),
+        Some(bytes) if bytes > SWITCH_BYTES_MAX && release < Release::THIRD => {
+            Err(Failure::SwitchTooLarge { bytes })
+        }
         _ => Ok(()),
     }
 }
@@ -143,7 +146,7 @@ impl Services {
         }
         let counts = space.partitions.iter();
         let tallies = try_join_all(counts.map(|place| self.tally(space, *place, deadline))).await?;
-        check(&tallies, &target)?;
+        check(&tallies, &target, self.router().map().release)?;
         target.total = tallies.iter().map(|tally| tally.embeddable).sum();
         Ok(target)
     }
@@ -259,20 +262,16 @@ mod tests {
             without_content: 2,
         };
         let lost = Failure::VectorsWithoutContent { count: 4 };
-        assert_eq!(check(&[full, full], &target), Err(lost));
+        assert_eq!(check(&[full, full], &target, Release::SECOND), Err(lost));
         target.drops_vectors = true;
-        assert_eq!(check(&[full, full], &target), Ok(()));
+        assert_eq!(check(&[full, full], &target, Release::SECOND), Ok(()));
         let (record_bytes, bytes) = (1, SWITCH_BYTES_MAX + 1);
-        let over = check(
-            &[
-                full,
-                Tally {
-                    record_bytes,
-                    ..full
-                },
-            ],
-            &target,
-        );
+        let over = Tally {
+            record_bytes,
+            ..full
+        };
+        assert_eq!(check(&[over], &target, Release::THIRD), Ok(()));
+        let over = check(&[full, over], &target, Release::SECOND);
         assert_eq!(over, Err(Failure::SwitchTooLarge { bytes }));
     }
 }
