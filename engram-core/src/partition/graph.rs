@@ -17,7 +17,7 @@ mod saved;
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use super::names::Names;
@@ -37,6 +37,10 @@ use crate::types::{
 /// Notes above which new arrays are due: this many, or one for so many vertices.
 const REBUILD_NOTES_MIN: usize = 64;
 const REBUILD_SHARE: usize = 16;
+/// New arrays are also due once readers have followed so many edges of notes for each edge of the arrays, which has then
+/// cost them as much as a build. A few hubs can have most of the edges.
+const REBUILD_READS_PER_EDGE: usize = 4;
+const REBUILD_READS_MIN: usize = if cfg!(test) { 1 << 12 } else { 1 << 16 };
 /// Notes above which the arrays are let go: writers have outrun the job.
 const NOTES_MAX: usize = 4 << 20;
 /// Notes are copied on write in this many parts.
@@ -56,6 +60,8 @@ pub struct GraphVersion {
     notes: Option<Notes>,
     /// Memories to which an edge was changed, wherever `notes` are.
     targets: Targets,
+    /// Edges of notes that readers of these arrays have followed.
+    noted_reads: Arc<AtomicUsize>,
     /// Counts how often notes began: a job of an earlier time cannot be committed.
     era: u64,
 }
@@ -247,6 +253,7 @@ impl GraphVersion {
             .memories()
             .for_each(|memory| own.insert(memory, Sequence(0)));
         self.notes = Some(own);
+        self.noted_reads = Arc::default();
     }
 
     /// Takes the place of another version of the same state. A job that is under way cannot be committed.
@@ -271,7 +278,7 @@ impl GraphVersion {
     }
 
     fn set_arrays(&mut self, arrays: Projection) {
-        self.changed = ChangedVertices::default();
+        (self.changed, self.noted_reads) = Default::default();
         for memory in self.notes.iter().flat_map(Notes::memories) {
             (arrays.find(memory).into_iter()).for_each(|vertex| self.changed.insert(vertex));
         }
@@ -282,7 +289,10 @@ impl GraphVersion {
     fn is_rebuild_due(&self, beside: usize) -> bool {
         let allowed = REBUILD_NOTES_MIN.max(self.vertices().unwrap_or(0) / REBUILD_SHARE);
         let notes = self.notes.as_ref().map_or(0, |notes| notes.len);
+        let edges = self.arrays.as_ref().map_or(0, |it| it.edges() as usize);
+        let reads_max = REBUILD_READS_MIN.max(edges * REBUILD_READS_PER_EDGE);
         notes > beside + allowed
+            || notes > beside && self.noted_reads.load(Ordering::Relaxed) > reads_max
     }
 
     /// Whether the log holds the memory; `None` where neither arrays nor notes can tell.
@@ -313,7 +323,9 @@ impl GraphVersion {
             return Ok(false);
         };
         if let Some(note) = self.notes.as_ref().and_then(|notes| notes.get(memory)) {
-            for edge in &note.state(view, memory)?.edges {
+            let edges = &note.state(view, memory)?.edges;
+            self.noted_reads.fetch_add(edges.len(), Ordering::Relaxed);
+            for edge in edges {
                 push(edge.at(decay, now_millis));
             }
             return Ok(true);

@@ -184,6 +184,30 @@ pub fn spreads(adjacency: &PartitionAdjacency, seeds: &[u8]) -> Vec<String> {
 }
 
 #[test]
+fn one_changed_hub_gets_new_arrays_once_spreads_have_paid_for_them() {
+    let mut driven = Driven::new();
+    let mut hub = remember(&name(0), None);
+    hub.edges
+        .extend((1..=100).map(|to| out_edge(&name(to), 1.0)));
+    driven.op(Op::Remember(hub));
+    let jobs_in_spreads = |driven: &Driven, count: usize| {
+        let (seeds, parameters) = ([(id(&name(0)).hash(), ONE)], SpreadParameters::default());
+        let jobs = (0..count).filter_map(|_| {
+            let adjacency = driven.partition.adjacency(None, None, 0);
+            run(&adjacency, &parameters, &seeds, &Backwards).expect("spreads");
+            let job = driven.partition.graph_job()?;
+            driven.partition.commit_graph(job.build().expect("builds"));
+            Some(())
+        });
+        jobs.count()
+    };
+    assert_eq!(jobs_in_spreads(&driven, 200), 1);
+    driven.op(associate(&name(0), &name(101), 1.0));
+    assert_eq!(jobs_in_spreads(&driven, 10), 0);
+    assert_eq!(jobs_in_spreads(&driven, 200), 1);
+}
+
+#[test]
 fn the_first_spread_after_a_restart_needs_no_arrays() {
     // Some targets are missing; in the second round, half of them belong to another partition.
     for slots in [SlotRange::ALL, SlotRange::split_evenly(2)[0]] {
