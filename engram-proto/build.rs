@@ -20,6 +20,7 @@ const FILES: &[&str] = &[
     "engram/log/v1/log.proto",
     "engram/control/v1/control.proto",
     "engram/peer/v1/bootstrap.proto",
+    "engram/peer/v1/calls.proto",
     "engram/peer/v1/cluster.proto",
     "engram/peer/v1/disk.proto",
     "engram/peer/v1/forward.proto",
@@ -48,6 +49,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .btree_map(".engram.peer.v1.CountCallsResponse")
         // Answers have a hundred of them, mostly without content.
         .boxed(".engram.v1.Activated.memory")
+        .boxed(".engram.peer.v1.Call.request.read")
+        .boxed(".engram.peer.v1.CallAnswer.response.read")
         .compile_fds(descriptors)?;
     Ok(())
 }

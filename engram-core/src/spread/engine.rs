@@ -538,6 +538,10 @@ impl Engine {
             };
         }
         let mut sent = Sent::default();
+        sent.outgoing.reserve_exact(match self.scratch.is_dense {
+            true => self.scratch.next.iter().filter(|it| **it > 0).count(),
+            false => self.scratch.touched.len(),
+        });
         let mut place = |engine: &mut Self, vertex: u32| -> bool {
             let amount = engine.scratch.next[vertex as usize];
             let slot = engine.slot(vertex).filter(|slot| !own.contains(*slot));

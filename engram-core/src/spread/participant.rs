@@ -440,8 +440,7 @@ impl<A: Adjacency> Participant<A> {
             } else if (self.start.parameters).is_exhausted(sum(|frame| frame.activated)) {
                 self.finish(ReportEnd::TooManyActivated { hop: hop - 1 }, step)?;
             } else {
-                let arrivals = self.sort_out(frames);
-                self.take_in(arrivals);
+                self.consume(frames);
                 self.process(hop, step)?;
             }
         }
@@ -454,18 +453,17 @@ impl<A: Adjacency> Participant<A> {
         sections.map(|section| section.arrivals.len() as u64).sum()
     }
 
-    /// What arrived, for each of this node's partitions.
-    fn sort_out(&mut self, frames: BTreeMap<NodeId, Frame>) -> Vec<Vec<Arrival>> {
-        let mut arrivals: Vec<Vec<Arrival>> = self.partitions.iter().map(|_| Vec::new()).collect();
+    /// Gives each of this node's partitions what arrived for it.
+    fn consume(&mut self, frames: BTreeMap<NodeId, Frame>) {
         for frame in frames.into_values() {
             let remaining = self.start.parameters.hops - frame.hop;
             for (index, section) in frame.sections.into_iter().enumerate() {
                 book(&mut self.consumed, section.cell(remaining), section.sum());
                 // Sections of a frame go through this node's partitions again and again.
-                arrivals[index % self.partitions.len()].extend(section.arrivals);
+                let place = index % self.partitions.len();
+                self.partitions[place].bench.take(section.arrivals);
             }
         }
-        arrivals
     }
 
     fn take_in(&mut self, arrivals: Vec<Vec<Arrival>>) {
@@ -558,6 +556,18 @@ impl<A: Adjacency> Participant<A> {
                     to: to.partition,
                     arrivals: Vec::new(),
                 }));
+            }
+            // Growing them by doubling would copy each arrival twice, into memory that is touched for the first time.
+            let mut counts = vec![Vec::new(); participants.len()];
+            for Outgoing { slot, .. } in &sent.outgoing {
+                if let Place::At { node, partition } = self.slots.place(*slot) {
+                    counts[node].resize(participants[node].partitions.len(), 0);
+                    counts[node][partition] += 1;
+                }
+            }
+            for ((frame, first), counts) in frames.iter_mut().zip(&first).zip(counts) {
+                let sections = frame.1[*first..].iter_mut().zip(counts);
+                sections.for_each(|(section, count)| section.arrivals.reserve_exact(count));
             }
             for Outgoing { slot, arrival } in sent.outgoing {
                 match self.slots.place(slot) {

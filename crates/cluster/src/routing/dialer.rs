@@ -7,9 +7,10 @@ use std::time::Duration;
 use async_trait::async_trait;
 use engram_core::types::NodeId;
 use engram_proto::peer::forward_client::ForwardClient;
+use engram_proto::peer::read_query::Query;
 use engram_proto::peer::{
     AcceptLocalRequest, AcceptLocalResponse, ConfirmRequest, ConfirmResponse, Expiry,
-    ProposeRequest, ProposeResponse, ReadRequest, ReadResponse,
+    ProposeRequest, ProposeResponse, ReadRequest, ReadResponse, call, call_answer,
 };
 use tonic::{Code, Response, Status};
 
@@ -52,6 +53,15 @@ impl Dialer {
             .max_encoding_message_size(MESSAGE_BYTES_MAX))
     }
 
+    /// `None` if the request needs a gRPC call of its own.
+    async fn on_stream(
+        &self,
+        node: NodeId,
+        request: call::Request,
+    ) -> Option<Result<call_answer::Response, Status>> {
+        self.links.calls(node)?.call(request).await
+    }
+
     fn expiry(&self, node: NodeId, wait: Duration) -> Result<Option<Expiry>, LinkError> {
         expiry(&*self.clocks, node, wait).map_err(|error| LinkError::NotSent {
             node,
@@ -80,6 +90,18 @@ impl Dialer {
             }
         }
     }
+}
+
+/// Whether its answer may be a page of many megabytes, behind which other answers should not wait.
+fn is_bulk(request: &ReadRequest) -> bool {
+    matches!(
+        request.query.as_ref().and_then(|it| it.query.as_ref()),
+        Some(Query::Export(_) | Query::BackUpPage(_) | Query::History(_) | Query::Compare(_))
+    )
+}
+
+fn unfit_answer() -> Status {
+    Status::internal("its response is of another method")
 }
 
 /// A connection that was never made has carried nothing, and the peer port's guard lets nothing
@@ -123,6 +145,14 @@ impl Remote for Dialer {
     ) -> Result<ReadResponse, LinkError> {
         let mut client = self.client(node)?;
         let asked = async {
+            if !is_bulk(&request) {
+                let streamed = call::Request::Read(Box::new(request.clone()));
+                match self.on_stream(node, streamed).await.transpose()? {
+                    Some(call_answer::Response::Read(it)) => return Ok(Response::new(*it)),
+                    Some(_) => return Err(unfit_answer()),
+                    None => {}
+                }
+            }
             match client.read(request).await {
                 // A node of release 0.1 leaves it to tonic to refuse a reply of that size.
                 Err(status) if status.code() == Code::OutOfRange => {
@@ -142,6 +172,12 @@ impl Remote for Dialer {
     ) -> Result<ConfirmResponse, LinkError> {
         let mut client = self.client(node)?;
         let asked = async {
+            let streamed = call::Request::Confirm(request.clone());
+            match self.on_stream(node, streamed).await.transpose()? {
+                Some(call_answer::Response::Confirm(it)) => return Ok(Response::new(it)),
+                Some(_) => return Err(unfit_answer()),
+                None => {}
+            }
             match client.confirm(request).await {
                 // A node of the version before: it confirms nothing, and answers reads itself.
                 Err(status) if status.code() == Code::Unimplemented => {

@@ -19,7 +19,7 @@ use tokio::sync::Notify;
 use crate::consensus::{BarrierError, Consensus, Leadership, ProposeError};
 use crate::replica::{Findings, LinkGate, Replicas};
 use crate::staging::Staging;
-use crate::transport::{PeerChannel, Peers};
+use crate::transport::{CallStream, PeerChannel, Peers};
 
 /// The Raft groups of this node.
 #[async_trait]
@@ -239,6 +239,12 @@ pub trait Links: Send + Sync {
 
     /// What was asked at `asked_at` was not answered in its time: the next channel is a new one.
     fn dial_again(&self, node: NodeId, asked_at: Duration);
+
+    /// `None`: each request is a gRPC call of its own.
+    #[doc(hidden)]
+    fn calls(&self, _node: NodeId) -> Option<CallStream> {
+        None
+    }
 }
 
 impl Links for Peers {
@@ -248,6 +254,10 @@ impl Links for Peers {
 
     fn dial_again(&self, node: NodeId, asked_at: Duration) {
         Self::dial_again(self, node, asked_at);
+    }
+
+    fn calls(&self, node: NodeId) -> Option<CallStream> {
+        Self::calls(self, node)
     }
 }
 

@@ -19,6 +19,7 @@ use std::sync::Arc;
 use engram_core::types::NodeId;
 
 pub use self::layer::Observed;
+pub(crate) use self::observation::is_sampled;
 #[doc(hidden)]
 pub use self::observation::{
     Observation, Step, carry, note_failure, note_peer_call, note_space, step,

@@ -231,6 +231,11 @@ pub fn note_failure(code: &'static str) {
     with_scope(|scope| scope.call.failure.lock().replace(code));
 }
 
+/// Whether the current call has a trace.
+pub(crate) fn is_sampled() -> bool {
+    with_scope(|scope| scope.parent).is_some()
+}
+
 /// Counts a request to another node. Returns its `traceparent` header if the current call is sampled.
 pub fn note_peer_call() -> Option<String> {
     with_scope(|scope| {

@@ -5,6 +5,7 @@
 //! ports accept; [`Links`] and [`RaftService`] carry Raft messages for `consensus` and the heartbeats of
 //! `liveness`, in the wire's own types: nothing here knows openraft.
 
+mod calls;
 pub mod clocks;
 pub mod connections;
 mod incoming;
@@ -14,6 +15,8 @@ mod peers;
 mod service;
 mod stamp;
 
+#[doc(hidden)]
+pub use calls::{CallHandler, CallService, CallStream};
 pub use incoming::{Incoming, incoming};
 pub use link::{CallError, Link, Links};
 pub use pace::Pace;

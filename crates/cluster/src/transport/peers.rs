@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use tonic::service::interceptor::InterceptedService;
 use tonic::transport::{ClientTlsConfig, Endpoint};
 
+use super::CallStream;
 use super::stamp::{PeerChannel, Stamp};
 use crate::seams::Seams;
 
@@ -57,6 +58,8 @@ struct Peer {
 struct Dialled {
     channel: PeerChannel,
     at: Duration,
+    /// On that channel, once it was asked for.
+    calls: Option<CallStream>,
 }
 
 impl Peers {
@@ -130,14 +133,34 @@ impl Peers {
     /// # Errors
     /// [`UnknownNode`] when no address was set.
     pub fn channel(&self, node: NodeId) -> Result<PeerChannel, UnknownNode> {
+        self.with_dialled(node, |dialled| dialled.channel.clone())
+    }
+
+    /// The stream for short calls on that channel. `None` when no address was set.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn calls(&self, node: NodeId) -> Option<CallStream> {
+        let stream = self.with_dialled(node, |Dialled { channel, calls, .. }| {
+            calls.take_if(|it| it.is_broken());
+            let open = || CallStream::open(&self.shared.seams, channel.clone());
+            calls.get_or_insert_with(open).clone()
+        });
+        stream.ok()
+    }
+
+    fn with_dialled<T>(
+        &self,
+        node: NodeId,
+        take: impl FnOnce(&mut Dialled) -> T,
+    ) -> Result<T, UnknownNode> {
         let mut nodes = self.shared.nodes.lock();
         let peer = nodes.get_mut(&node).ok_or(UnknownNode(node))?;
         let address = &peer.address;
-        let dialled = peer.channel.get_or_insert_with(|| Dialled {
+        Ok(take(peer.channel.get_or_insert_with(|| Dialled {
             channel: self.channel_to(address),
             at: self.shared.seams.clock.monotonic(),
-        });
-        Ok(dialled.channel.clone())
+            calls: None,
+        })))
     }
 
     /// What was asked at `asked_at` has no answer: whoever asks next gets a new connection. A network

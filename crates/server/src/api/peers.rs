@@ -1,25 +1,61 @@
 //! The services that other nodes call.
 
+use std::sync::Arc;
+
 use engram_cluster::routing::{ForwardService, MESSAGE_BYTES_MAX};
 use engram_cluster::staging::TablesService;
-use engram_proto::peer::forward_server::ForwardServer;
+use engram_cluster::transport::{CallHandler, CallService};
+use engram_proto::peer::forward_server::{Forward as _, ForwardServer};
 use engram_proto::peer::node_disk_server::NodeDiskServer;
 use engram_proto::peer::overlay_server::OverlayServer;
-use engram_proto::peer::spread_rounds_server::SpreadRoundsServer;
+use engram_proto::peer::spread_rounds_server::{SpreadRounds as _, SpreadRoundsServer};
 use engram_proto::peer::spread_server::SpreadServer;
 use engram_proto::peer::volatile_server::VolatileServer;
+use engram_proto::peer::{call, call_answer};
 use tonic::service::Routes;
+use tonic::{Request, Status};
 
 use super::Services;
 use super::disk::NodeDiskService;
-use super::spread::{SPREAD_MESSAGE_BYTES_MAX, SpreadService};
+use super::spread::{Rounds, SPREAD_MESSAGE_BYTES_MAX, SpreadService};
+
+/// The methods that are also called over a stream.
+struct Streamed {
+    forward: Arc<ForwardService>,
+    rounds: Rounds,
+}
+
+#[tonic::async_trait]
+impl CallHandler for Streamed {
+    async fn handle(&self, request: call::Request) -> Result<call_answer::Response, Status> {
+        use call_answer::Response;
+        Ok(match request {
+            call::Request::Read(it) => {
+                let response = self.forward.read(Request::new(*it)).await?;
+                Response::Read(Box::new(response.into_inner()))
+            }
+            call::Request::Confirm(it) => {
+                Response::Confirm(self.forward.confirm(Request::new(it)).await?.into_inner())
+            }
+            call::Request::Round(it) => {
+                Response::Round(self.rounds.ask(Request::new(it)).await?.into_inner())
+            }
+        })
+    }
+}
 
 /// Adds what other nodes call, besides Raft and the control plane.
 #[must_use]
 pub fn peer_services(routes: Routes, services: &Services) -> Routes {
     let here = services.router().here().clone();
-    let clocks = std::sync::Arc::clone(&services.inner.clocks);
-    let forward = ForwardServer::new(ForwardService::new(here, clocks))
+    let clocks = Arc::clone(&services.inner.clocks);
+    let forward = Arc::new(ForwardService::new(here, clocks));
+    let streamed = Streamed {
+        forward: Arc::clone(&forward),
+        rounds: services.inner.spreads.rounds().clone(),
+    };
+    let calls = CallService::server(services.router().seams().clone(), Arc::new(streamed));
+    let forward = ForwardServer::from_arc(forward)
         .max_decoding_message_size(MESSAGE_BYTES_MAX)
         .max_encoding_message_size(MESSAGE_BYTES_MAX);
     let overlay = OverlayServer::new(services.inner.overlay.clone())
@@ -34,13 +70,14 @@ pub fn peer_services(routes: Routes, services: &Services) -> Routes {
     let tables = TablesService::server(services.inner.staging.clone(), services.inner.pace.clone());
     let disk = NodeDiskServer::new(NodeDiskService(services.reclaimer().clone()));
     let volatile = services.router().here().volatile();
-    volatile.connect(std::sync::Arc::clone(&services.inner.links));
+    volatile.connect(Arc::clone(&services.inner.links));
     routes
-        .add_service(VolatileServer::from_arc(std::sync::Arc::clone(volatile)))
+        .add_service(VolatileServer::from_arc(Arc::clone(volatile)))
         .add_service(disk)
         .add_service(forward)
         .add_service(tables)
         .add_service(overlay)
         .add_service(spread)
         .add_service(rounds)
+        .add_service(calls)
 }

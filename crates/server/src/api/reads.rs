@@ -62,9 +62,13 @@ impl Services {
             let share = share_of(*limit, places.len());
             (share, std::mem::replace(limit, share))
         });
+        let limits = limits.filter(|(share, limit)| share < limit);
+        if limits.is_some() {
+            first.share_effort(places.len());
+        }
         let parts = self.read_all(reading, first).await.into_iter();
         let mut parts = parts.map(|(_, part)| part).collect::<Result<Vec<_>, _>>()?;
-        if let Some((share, limit)) = limits.filter(|(share, limit)| share < limit) {
+        if let Some((share, limit)) = limits {
             let ranks = Vec::from_iter(parts.iter().map(|part| R::ranks(&part.answer)));
             let (again, mut asked) = (unfinished(&ranks, share, limit), Vec::new());
             for at in &again {

@@ -2,6 +2,7 @@
 
 use engram_cluster::control::SpaceRecord;
 use engram_cluster::routing::{Deadline, Refusal, parse_filter};
+use engram_core::index::DEFAULT_EFFORT;
 use engram_core::limits;
 use engram_core::partition::{self, Partition, ReadError, Recalled, RecalledId};
 use engram_core::planted;
@@ -21,6 +22,8 @@ use super::token::{Freshness, Positions};
 
 /// Results of a recall that names no limit.
 const RECALL_LIMIT_DEFAULT: u32 = 10;
+/// Below this effort a walk too often ends far from the query, however few results it needs.
+const SHARED_EFFORT_MIN: u32 = 32;
 
 impl Services {
     pub(crate) async fn recall(
@@ -132,6 +135,14 @@ impl FanOut for RecallQuery {
 
     fn limit(&mut self) -> Option<&mut u32> {
         Some(&mut self.limit)
+    }
+
+    /// Each graph is smaller, and fewer of its vectors are wanted. An effort that the caller chose stays.
+    fn share_effort(&mut self, partitions: usize) {
+        if self.effort == 0 && self.filter.is_empty() {
+            let effort = DEFAULT_EFFORT as f64 / (partitions as f64).sqrt();
+            self.effort = (effort.ceil() as u32).max(SHARED_EFFORT_MIN);
+        }
     }
 
     fn ranks(answer: &RecallAnswer) -> Vec<Vec<f64>> {

@@ -14,14 +14,14 @@ use crate::types::{HashSlot, NodeId};
 pub(super) const RELAYED_MAX: usize = if cfg!(test) {
     24
 } else {
-    planted::bound(262_144, 48)
+    planted::bound(65_536, 48)
 };
 /// A frontier that will grow further is left to the nodes from this many arrivals for each pair of them: their frames
 /// then cost less than passing everything on.
 const FRONTIER_PER_PAIR: usize = if cfg!(test) {
     2
 } else {
-    planted::bound(1_024, 4)
+    planted::bound(128, 4)
 };
 
 /// What follows a round.

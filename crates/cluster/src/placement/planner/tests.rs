@@ -235,6 +235,27 @@ fn nothing_moves_for_a_few_bytes() {
 }
 
 #[test]
+fn busy_groups_of_equal_size_are_moved_apart() {
+    let case = Case {
+        nodes: vec![(0, NodeState::Active, Health::Alive); 2],
+        spaces: vec![(1, 0, 0), (1, 1, 0)],
+        altered: vec![],
+    };
+    let (map, healths) = (case.map(), case.healths());
+    let sizes = Sizes::from_iter(map.groups.keys().map(|group| (*group, MIB)));
+    let on_first = map.groups.values().filter(|it| it.replicas == [NodeId(1)]);
+    let busy = Vec::from_iter(on_first.map(|group| group.id));
+    let plan = |calls: u64| {
+        let calls = busy.iter().map(|group| (*group, calls)).collect();
+        rebalance(&map, &healths, &with_load(&sizes, &calls))
+    };
+    assert_eq!(plan(100), Plan::default());
+    let moves = plan(1_000_000).moves;
+    let moved = moves.iter().filter(|it| busy.contains(&it.group));
+    assert_eq!((moves.len(), moved.count()), (2, 1), "{moves:?}");
+}
+
+#[test]
 fn a_partition_that_would_lose_its_majority_is_named() {
     let case = Case {
         nodes: vec![

@@ -51,6 +51,9 @@ pub(super) trait FanOut: PartitionRead {
         None
     }
 
+    /// Lowers the effort of a read that asks each of so many partitions for less than its [`Self::limit`].
+    fn share_effort(&mut self, _partitions: usize) {}
+
     /// For each list in the answer of a read with a [`Self::limit`], the ranks of its results. Less is better.
     fn ranks(_answer: &Self::Partial) -> Vec<Vec<f64>> {
         Vec::new()

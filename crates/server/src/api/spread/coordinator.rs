@@ -367,15 +367,21 @@ impl Services {
         events: &mut Events,
     ) -> Result<(Finished, u32), Failure> {
         let (router, seams) = (self.router(), self.router().seams());
-        if asked.query.mode == SpreadMode::Exact
+        // Without a cut-off, the exact answer is also the best one that `async` can give.
+        if let mode @ (SpreadMode::Exact | SpreadMode::Async { cut_off: 0 }) = asked.query.mode
             && let Some(layout) = sparse::layout(router, &asked.space)
         {
-            let (plan, reading) = (
-                asked.plan((router.local(), ONLY_ATTEMPT), layout),
-                asked.reading(),
-            );
-            match Box::pin(self.spread_in_rounds(plan, &reading)).await {
-                Ok(Some(finished)) => return Ok((finished, ONLY_ATTEMPT)),
+            let plan = SpreadPlan {
+                mode: SpreadMode::Exact,
+                ..asked.plan((router.local(), ONLY_ATTEMPT), layout)
+            };
+            match Box::pin(self.spread_in_rounds(plan, &asked.reading())).await {
+                Ok(Some(mut finished)) => {
+                    if mode != SpreadMode::Exact {
+                        finished.outcome.hops.clear();
+                    }
+                    return Ok((finished, ONLY_ATTEMPT));
+                }
                 Ok(None) => {}
                 Err(cause) => tracing::debug!(cause, "a spread cannot go on in rounds"),
             }

@@ -29,6 +29,7 @@ mod tests;
 
 pub use messages::SpreadService;
 pub use registry::Registry;
+pub(super) use rounds::Rounds;
 
 /// Largest message of a spread, in bytes.
 pub const SPREAD_MESSAGE_BYTES_MAX: usize = 64 << 20;

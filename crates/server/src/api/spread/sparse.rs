@@ -15,8 +15,11 @@ use engram_core::spread::{
 };
 use engram_core::types::{NodeId, Release};
 use engram_proto::peer::spread_rounds_client::SpreadRoundsClient;
-use engram_proto::peer::{SpreadForgetRequest, SpreadRoundRequest};
+use engram_proto::peer::{
+    SpreadForgetRequest, SpreadRoundRequest, SpreadRoundResponse, call, call_answer,
+};
 use futures::future::try_join_all;
+use tonic::Status;
 
 use super::SPREAD_MESSAGE_BYTES_MAX;
 use super::messages::positions_to_wire;
@@ -159,13 +162,10 @@ impl Services {
             linearizable: wanted.linearizable.iter().map(|it| it.0).collect(),
             positions: positions_to_wire(&wanted.positions),
         };
-        let (bytes, mut client) = (request.round.len(), self.rounds_client(node)?);
-        let response = router
-            .seams()
-            .timeout(wait, Box::pin(client.ask(request)))
-            .await;
-        let response = match response {
-            Ok(Ok(response)) => response.into_inner(),
+        let bytes = request.round.len();
+        let response = Box::pin(self.send_round(node, request));
+        let response = match router.seams().timeout(wait, response).await {
+            Ok(Ok(response)) => response,
             Ok(Err(status)) => {
                 router.avoid(node);
                 return Err(status.message().to_owned());
@@ -182,6 +182,23 @@ impl Services {
         }
         let reply = RoundReply::decode(&response.reply).map_err(|it| it.to_string())?;
         Ok((reply, bytes))
+    }
+
+    async fn send_round(
+        &self,
+        node: NodeId,
+        request: SpreadRoundRequest,
+    ) -> Result<SpreadRoundResponse, Status> {
+        if let Some(calls) = self.inner.links.calls(node) {
+            let answer = calls.call(call::Request::Round(request.clone())).await;
+            match answer.transpose()? {
+                Some(call_answer::Response::Round(response)) => return Ok(response),
+                Some(_) => return Err(Status::internal("its response is of another method")),
+                None => {}
+            }
+        }
+        let mut client = self.rounds_client(node).map_err(Status::unavailable)?;
+        Ok(Box::pin(client.ask(request)).await?.into_inner())
     }
 
     fn rounds_client(&self, node: NodeId) -> Result<SpreadRoundsClient<PeerChannel>, String> {

@@ -1,0 +1,154 @@
+use std::pin::pin;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use engram_core::types::NodeId;
+use engram_proto::peer::{SpreadRoundRequest, SpreadRoundResponse, call, call_answer};
+use futures::future::join_all;
+use tokio::sync::Semaphore;
+use tokio::task::JoinHandle;
+use tonic::Status;
+use tonic::service::Routes;
+use tonic::transport::Server;
+
+use super::*;
+use crate::routing::fakes::system_seams;
+use crate::transport::{Peers, incoming};
+
+const NODE: NodeId = NodeId(2);
+
+/// Sends a round back, except "fail" and "hang". It counts the calls that begin to hang, and that are dropped then.
+struct Echo {
+    hung: Semaphore,
+    dropped: Semaphore,
+}
+
+struct Hanging<'a>(&'a Echo);
+
+impl Drop for Hanging<'_> {
+    fn drop(&mut self) {
+        self.0.dropped.add_permits(1);
+    }
+}
+
+#[async_trait]
+impl CallHandler for Echo {
+    async fn handle(&self, request: call::Request) -> Result<call_answer::Response, Status> {
+        let call::Request::Round(SpreadRoundRequest { round: reply, .. }) = request else {
+            panic!("only rounds are sent here");
+        };
+        if reply == "hang" {
+            let _hanging = Hanging(self);
+            self.hung.add_permits(1);
+            std::future::pending::<()>().await;
+        }
+        let refused = String::new();
+        match reply == "fail" {
+            true => Err(Status::invalid_argument("as asked")),
+            false => Ok(call_answer::Response::Round(SpreadRoundResponse {
+                reply,
+                refused,
+            })),
+        }
+    }
+}
+
+struct Rig {
+    peers: Peers,
+    echo: Arc<Echo>,
+    /// Carries one connection to the server, and cuts it when it is aborted.
+    wire: JoinHandle<()>,
+    server: String,
+}
+
+#[allow(clippy::disallowed_methods, reason = "the test aborts a task")]
+async fn rig(has_service: bool) -> Rig {
+    let seams = system_seams();
+    let echo = Arc::new(Echo {
+        hung: Semaphore::new(0),
+        dropped: Semaphore::new(0),
+    });
+    let routes = match has_service {
+        true => Routes::new(CallService::server(seams.clone(), echo.clone())),
+        false => Routes::default(),
+    };
+    let listener = seams.net.listen("127.0.0.1:0").await.unwrap();
+    let server = listener.local_addr().unwrap().to_string();
+    let serving = Server::builder().add_routes(routes);
+    tokio::spawn(serving.serve_with_incoming(incoming(listener)));
+    let mut near = seams.net.listen("127.0.0.1:0").await.unwrap();
+    let mut far = seams.net.connect(&server).await.unwrap();
+    let peers = Peers::new(seams, None, NodeId(1), None);
+    peers.set_address(NODE, near.local_addr().unwrap().to_string());
+    let wire = tokio::spawn(async move {
+        let (mut near, _) = near.accept().await.unwrap();
+        drop(tokio::io::copy_bidirectional(&mut near, &mut far).await);
+    });
+    Rig {
+        peers,
+        echo,
+        wire,
+        server,
+    }
+}
+
+impl Rig {
+    async fn ask(&self, text: &str) -> Option<Result<String, String>> {
+        let request = call::Request::Round(SpreadRoundRequest {
+            round: text.to_owned().into(),
+            ..Default::default()
+        });
+        Some(match self.peers.calls(NODE)?.call(request).await? {
+            Ok(call_answer::Response::Round(it)) => Ok(String::from_utf8(it.reply.into()).unwrap()),
+            Ok(other) => panic!("not a round: {other:?}"),
+            Err(status) => Err(status.message().to_owned()),
+        })
+    }
+
+    async fn until_it_hangs<T>(&self, call: impl Future<Output = T>) {
+        tokio::select! {
+            _ = call => panic!("it has ended"),
+            hung = self.echo.hung.acquire() => hung.unwrap().forget(),
+        }
+    }
+}
+
+#[tokio::test]
+async fn each_call_gets_its_own_answer_and_one_that_is_given_up_is_cancelled() {
+    let rig = rig(true).await;
+    {
+        let mut hanging = pin!(rig.ask("hang"));
+        rig.until_it_hangs(&mut hanging).await;
+        let texts = Vec::from_iter((0..3 * QUEUED_MAX).map(|it| it.to_string()));
+        let answers = join_all(texts.iter().map(|it| rig.ask(it))).await;
+        assert!(answers.into_iter().eq(texts.into_iter().map(Ok).map(Some)));
+        assert_eq!(rig.ask("fail").await, Some(Err("as asked".into())));
+        assert_eq!(rig.echo.dropped.available_permits(), 0);
+    }
+    rig.echo.dropped.acquire().await.unwrap().forget();
+}
+
+#[tokio::test]
+async fn a_broken_stream_ends_its_calls_on_both_sides_and_is_replaced() {
+    let rig = rig(true).await;
+    let mut hanging = pin!(rig.ask("hang"));
+    rig.until_it_hangs(&mut hanging).await;
+    let first = rig.peers.calls(NODE).unwrap();
+    rig.wire.abort();
+    assert!(hanging.await.unwrap().is_err());
+    rig.echo.dropped.acquire().await.unwrap().forget();
+    assert!(first.is_broken());
+    assert!(!rig.peers.calls(NODE).unwrap().is_broken());
+    rig.peers.set_address(NODE, rig.server.clone());
+    assert_eq!(rig.ask("again").await, Some(Ok("again".into())));
+}
+
+#[tokio::test]
+async fn large_requests_and_nodes_of_earlier_releases_get_calls_of_their_own() {
+    let large = "x".repeat(REQUEST_BYTES_MAX);
+    assert_eq!(rig(true).await.ask(&large).await, None);
+    let earlier = rig(false).await;
+    for _ in 0..2 {
+        assert_eq!(earlier.ask("small").await, None);
+    }
+}
