@@ -35,6 +35,7 @@ pub mod replicas;
 pub mod revision;
 pub mod run;
 pub mod scale;
+pub mod scopes;
 pub mod shrink;
 pub mod split;
 pub mod swarm;

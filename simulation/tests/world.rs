@@ -241,3 +241,10 @@ fn a_recall_costs_messages_for_each_partition_and_a_write_does_not() {
     // A spread asks those two nodes in each of its four rounds at most, and each node confirms its partitions.
     assert!((2.0..40.0).contains(&growth(2)), "{one:?}, {five:?}");
 }
+
+#[test]
+fn a_spread_sends_messages_only_where_it_goes() {
+    let messages = engram_simulation::scale::spreads::measure(7, 40).expect("runs");
+    assert!(messages.are_within_bounds(), "{messages:?}");
+    assert!(messages.crossing[0] > 2.0, "{messages:?}");
+}

@@ -514,6 +514,11 @@ pub const REGISTRY: &[Bug] = &[
         "equal digests: replicas cut their logs into other runs",
     ),
     bug(
+        "scope-without-filter",
+        "a call in a scope that has no filter of its own reads the whole partition",
+        "scopes: a count includes other scopes",
+    ),
+    bug(
         "scrub-result-ignored",
         "a background scrub takes a mismatch for a clean result",
         "liveness: a corrupted replica is never repaired",

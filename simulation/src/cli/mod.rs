@@ -52,6 +52,9 @@ struct Scale {
     /// Calls of each operation
     #[arg(long, default_value_t = 200, value_parser = value_parser!(u64).range(1..=5_000))]
     calls: u64,
+    /// Only check the bound on the messages of spreads
+    #[arg(long)]
+    spreads_only: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]

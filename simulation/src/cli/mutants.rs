@@ -271,6 +271,7 @@ enum Where {
     Pushes,
     Bootstrap,
     Keys,
+    Scopes,
     Cluster,
 }
 
@@ -286,7 +287,7 @@ struct Ran {
 #[cfg(feature = "planted")]
 fn ran(world: Where, seed: u64, planted: Option<&'static str>) -> Ran {
     use engram_simulation::thread::on_own_thread;
-    use engram_simulation::{bootstrap, keys, logs, overlays, pushes, replicas};
+    use engram_simulation::{bootstrap, keys, logs, overlays, pushes, replicas, scopes};
 
     match world {
         Where::Logs => small(planted, "one log", || {
@@ -308,6 +309,12 @@ fn ran(world: Where, seed: u64, planted: Option<&'static str>) -> Ran {
                 small(planted, "revoked keys are refused", || {
                     keys::run(seed).violations
                 })
+            })
+        }
+        Where::Scopes => {
+            engram_simulation::run::warm_up();
+            on_own_thread(seed, move || {
+                small(planted, "scopes", || scopes::run(seed).violations)
             })
         }
         Where::Cluster => cluster(seed, planted),
@@ -375,10 +382,14 @@ fn attempt(name: &'static str, seed: u64, clean: &Clean) -> Tried {
         Where::Pushes,
         Where::Bootstrap,
         Where::Keys,
+        Where::Scopes,
         Where::Cluster,
     ] {
-        // It is a whole cluster, too, and would double the time of every other hunt.
-        if world == Where::Keys && name != "revocation-by-old-map" {
+        // These are whole clusters, too, and would double the time of every other hunt.
+        let is_of_scopes = name.starts_with("scope-") || name.starts_with("confirmation-shared");
+        if world == Where::Keys && name != "revocation-by-old-map"
+            || world == Where::Scopes && !is_of_scopes
+        {
             continue;
         }
         let without = clean.run(world, seed);

@@ -1,10 +1,36 @@
 //! `simulate scale`: a table of what each operation sends, by the size of the cluster.
 
-use engram_simulation::scale::measure;
+use engram_simulation::scale::{measure, spreads};
 
 use super::Scale;
 
 pub fn run(arguments: &Scale) -> bool {
+    are_spreads_bounded(arguments) && (arguments.spreads_only || print_costs(arguments))
+}
+
+fn are_spreads_bounded(arguments: &Scale) -> bool {
+    println!("Messages per spread along a chain of four memories.\n");
+    println!("| Nodes | In one partition | Crossing, exact | Crossing, async |");
+    println!("| --- | --- | --- | --- |");
+    for &nodes in &arguments.nodes {
+        let measured = spreads::measure(nodes as usize, arguments.calls);
+        if let Ok(messages) = &measured {
+            let (inside, [exact, pushed]) = (messages.in_one_partition, messages.crossing);
+            println!("| {nodes} | {inside:.1} | {exact:.1} | {pushed:.1} |");
+        }
+        if !measured
+            .as_ref()
+            .is_ok_and(spreads::Messages::are_within_bounds)
+        {
+            eprintln!("{nodes} nodes are not within the bounds: {measured:?}");
+            return false;
+        }
+    }
+    println!();
+    true
+}
+
+fn print_costs(arguments: &Scale) -> bool {
     println!("Messages and bytes per call; idle: per node and second.\n");
     println!("| Nodes | Partitions | Write | Recall | Spread | Idle |");
     println!("| --- | --- | --- | --- | --- | --- |");

@@ -4,12 +4,13 @@
 //! is one write to a connection or one datagram, the client's included. What the idle cluster sends
 //! in the same time is subtracted.
 
+pub mod spreads;
 mod workload;
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use engram_client::SpaceClient;
+use engram_client::{Client, SpaceClient};
 use parking_lot::Mutex;
 
 pub use workload::Operation;
@@ -79,24 +80,18 @@ pub fn measure(nodes: usize, partitions: u32, calls: u64) -> Result<Costs, Strin
     thread::on_own_thread(SEED, move || {
         let mut world = World::new(&plan(nodes));
         world.start().map_err(|error| error.to_string())?;
-        let space = prepare(&mut world, nodes, partitions)?;
-        wait(&mut world, PAUSE);
-        let before = Traffic::so_far(&world);
-        wait(&mut world, PAUSE);
-        let idle = Traffic::so_far(&world).minus(before);
-        let idle = idle.times(1.0 / PAUSE.as_secs_f64());
+        let create = move |client| async move { workload::prepare(&client, partitions).await };
+        let space = prepare(&mut world, nodes, create)?;
+        let idle = idle_traffic(&mut world);
         let cost = |operation: Operation| {
-            let (before, began, space) = (Traffic::so_far(&world), world.now(), space.clone());
-            finish(&mut world, async move {
+            let space = space.clone();
+            let work = async move {
                 for number in 0..calls {
                     operation.perform(&space, number).await?;
                 }
                 Ok(())
-            })?;
-            wait(&mut world, DRAIN);
-            let background = idle.times((world.now() - began).as_secs_f64());
-            let all = Traffic::so_far(&world).minus(before).minus(background);
-            Ok(all.times(1.0 / calls as f64))
+            };
+            Ok(traffic_of(&mut world, idle, work)?.times(1.0 / calls as f64))
         };
         let calls = Operation::ALL.into_iter().map(cost);
         Ok(Costs {
@@ -106,9 +101,33 @@ pub fn measure(nodes: usize, partitions: u32, calls: u64) -> Result<Costs, Strin
     })
 }
 
+/// Of the whole cluster in a second.
+fn idle_traffic(world: &mut World) -> Traffic {
+    wait(world, PAUSE);
+    let before = Traffic::so_far(world);
+    wait(world, PAUSE);
+    (Traffic::so_far(world).minus(before)).times(1.0 / PAUSE.as_secs_f64())
+}
+
+fn traffic_of(
+    world: &mut World,
+    idle: Traffic,
+    work: impl Future<Output = Result<(), engram_client::Error>> + Send + 'static,
+) -> Result<Traffic, String> {
+    let (before, began) = (Traffic::so_far(world), world.now());
+    finish(world, work)?;
+    wait(world, DRAIN);
+    let background = idle.times((world.now() - began).as_secs_f64());
+    Ok(Traffic::so_far(world).minus(before).minus(background))
+}
+
 /// Creates the space, spread evenly over the nodes. Placement avoids nodes that gossip has not
 /// reported yet, so a space created at once would have every partition on the contacted node.
-fn prepare(world: &mut World, nodes: usize, partitions: u32) -> Result<SpaceClient, String> {
+fn prepare<F: Future<Output = Result<SpaceClient, engram_client::Error>> + Send>(
+    world: &mut World,
+    nodes: usize,
+    create: impl FnOnce(Client) -> F + Send + 'static,
+) -> Result<SpaceClient, String> {
     wait(world, PAUSE);
     let context = world.client(0);
     let (client, clock) = (context.client, context.clock);
@@ -116,7 +135,7 @@ fn prepare(world: &mut World, nodes: usize, partitions: u32) -> Result<SpaceClie
         while client.status().await?.nodes_alive != nodes as u32 {
             clock.sleep(STATUS_PAUSE).await;
         }
-        let space = workload::prepare(&client, partitions).await?;
+        let space = create(client.clone()).await?;
         Ok((space, client.partitions(None).await?))
     })?;
     let hosts = placed.iter().flat_map(|it| &it.replicas);

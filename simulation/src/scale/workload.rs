@@ -1,5 +1,4 @@
-//! The operations whose cost `make bench-scale` reports. The simulation counts their messages, and
-//! `engram-benches` includes this file to measure their processor time on real nodes.
+//! The operations whose messages `make simulate-scale` counts.
 
 use engram_client::{Client, Error, SpaceClient, types as v1};
 

@@ -650,6 +650,8 @@ impl Actor {
             limit: SPREAD_LIMIT as u32,
             consistency: consistency(level),
             mode: mode.into(),
+            // The least cut-off drops nothing, and keeps a small spread from running in rounds.
+            cut_off: f64::from(u8::from(pushes && hops % 2 == 1)) / engram_core::spread::ONE as f64,
             ..Default::default()
         };
         let op = Op::Spread {

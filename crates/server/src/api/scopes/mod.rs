@@ -12,6 +12,7 @@ mod size;
 
 use engram_core::derivation::ID_FIELDS;
 use engram_core::filter::Filter;
+use engram_core::planted;
 use engram_core::scope::{Scope, split_space};
 use engram_core::text::document::{DOCUMENT, SCOPED};
 use engram_core::types::Release;
@@ -156,6 +157,7 @@ fn translate_marks(marks: Option<&mut v1::Value>, way: Way<'_>) {
 
 fn confine(filter: &mut String, scope: &Scope) -> Result<(), InputError> {
     let confined = match filter.as_str() {
+        "" if planted!("scope-without-filter") => return Ok(()),
         "" => Ok(Filter::of_scope(scope)),
         text => Filter::parse(text)?.within(scope),
     };
