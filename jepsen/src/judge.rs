@@ -6,6 +6,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::events::{Actor, Event, History, Kind, Operation, Settings};
+use crate::resources;
 use crate::workload::{self, Workload};
 
 /// Findings that a verdict keeps.
@@ -148,7 +149,11 @@ fn verdicts(history: &History) -> Vec<Verdict> {
         Err(error) => Verdict::new(name, Status::Invalid, error.to_string()),
     });
     let general = [processes(history), nemeses(history), harness(history)];
-    of_workloads.chain(general).collect()
+    let held = resources::is_long(&history.settings).then(|| match resources::check(history) {
+        Ok(checked) => Verdict::of(resources::NOTE, checked),
+        Err(error) => Verdict::new(resources::NOTE, Status::Invalid, format!("{error:#}")),
+    });
+    of_workloads.chain(general).chain(held).collect()
 }
 
 fn check(workload: &dyn Workload, history: &History) -> Verdict {

@@ -21,6 +21,7 @@ mod nemesis;
 mod network;
 mod process;
 mod report;
+mod resources;
 mod run;
 mod shim;
 pub mod split;

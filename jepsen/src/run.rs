@@ -10,7 +10,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, bail};
 use engram_core::storage::RocksOptions;
 use engram_node::seams::{Seams, os};
-use futures::future::{join, join_all};
+use futures::future::{join_all, join3};
 use serde_json::{Value, json};
 
 use crate::cluster::{Cluster, Parts, SPARE_SLOTS};
@@ -20,7 +20,7 @@ use crate::links::Streams;
 use crate::nemesis::{self, Need, Nemesis};
 use crate::network::{Isolation, Network};
 use crate::workload::{self, Context, Workload};
-use crate::{edn, process, report, shim};
+use crate::{edn, process, report, resources, shim};
 
 pub const PROXIES: &str = "proxies";
 pub const NAMESPACES: &str = "namespaces";
@@ -174,7 +174,7 @@ async fn exercise(cluster: &Cluster, nemeses: &[&Nemesis]) -> Result<()> {
         is_stopped.set(true);
     };
     let load = join_all(workloads.iter().map(|(it, context)| it.run(context)));
-    join(load, faults).await;
+    join3(load, faults, resources::watch(cluster, end)).await;
 
     recorder.note("settle", Value::Null);
     recorder.note_error("recovery", cluster.settle().await);

@@ -175,6 +175,9 @@ impl Cluster {
             (None, Network::Namespaces(_)) => _ = command.arg("--insecure"),
             (None, Network::Proxies(_)) => {}
         }
+        if crate::resources::is_long(&self.settings) {
+            command.args(["--store-memory-bytes", crate::resources::STORE_MEMORY_BYTES]);
+        }
         let corrupt = crate::nemesis::CORRUPT.name;
         if self.settings.nemeses.iter().any(|name| name == corrupt) {
             command.args(["--verify-interval-seconds", "1"]);

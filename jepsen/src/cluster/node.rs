@@ -94,9 +94,13 @@ impl Node {
         child.map_or(Ok(()), |child| process::send(child.id(), signal))
     }
 
+    pub fn process_id(&self) -> Option<u32> {
+        self.child.borrow().as_ref().map(Child::id)
+    }
+
     /// Whether the kernel reports the process as stopped by a signal.
     pub fn is_paused(&self) -> bool {
-        let pid = self.child.borrow().as_ref().map(Child::id);
+        let pid = self.process_id();
         let status = pid.and_then(|pid| fs::read_to_string(format!("/proc/{pid}/status")).ok());
         status.is_some_and(|status| status.contains("State:\tT"))
     }

@@ -20,6 +20,14 @@ pub const KILL_ALL: Nemesis = Nemesis {
     inject: |context| Box::pin(kill(context, context.shuffled())),
 };
 
+pub const KILL_LAST: Nemesis = Nemesis {
+    name: "kill-last",
+    summary: "kill -9 of always the same node, so that the others show what they leak",
+    layer: Layer::Processes,
+    needs: &[],
+    inject: |context| Box::pin(kill(context, vec![context.cluster.settings.nodes - 1])),
+};
+
 async fn kill(context: &Context<'_>, victims: Vec<usize>) -> Result<Proof> {
     let cluster = context.cluster;
     context.begin(&format!("kill {}", cluster.names(&victims)));

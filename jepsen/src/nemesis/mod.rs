@@ -16,6 +16,7 @@ mod partition;
 mod pause;
 mod power_cut;
 mod restart;
+mod scaling;
 mod split;
 mod upgrade;
 
@@ -39,6 +40,7 @@ pub use self::corrupt::CORRUPT;
 pub const ALL: &[Nemesis] = &[
     kill::KILL,
     kill::KILL_ALL,
+    kill::KILL_LAST,
     pause::PAUSE,
     restart::RESTART,
     upgrade::UPGRADE,
@@ -59,6 +61,8 @@ pub const ALL: &[Nemesis] = &[
     join::JOIN,
     moves::MOVE,
     split::SPLIT,
+    scaling::AUTO_SPLIT,
+    scaling::READ_REPLICAS,
     drain::DRAIN,
     backup::BACKUP,
 ];
@@ -69,6 +73,8 @@ pub const COMBINATIONS: &[&str] = &[
     "lost-writes+partition-one",
     "move+kill+loss",
     "split+kill",
+    "auto-split+kill",
+    "read-replicas+kill+partition-one",
 ];
 
 /// Typical length of a fault. It is longer than an election, and shorter in short runs.

@@ -56,7 +56,7 @@ async fn start(context: &Context<'_>) -> Result<(String, u32, u32)> {
 }
 
 /// The spaces of the workloads. Branches are split with them.
-async fn spaces(context: &Context<'_>) -> Result<Vec<String>> {
+pub(super) async fn spaces(context: &Context<'_>) -> Result<Vec<String>> {
     let cluster = context.cluster;
     let names = cluster.admin.list_spaces().await?.into_iter();
     let names = names.map(|space| space.name);

@@ -22,7 +22,8 @@ use crate::judge::Checked;
 /// `replicas` is last, so that it sees the effects of all others.
 pub const ALL: &[&dyn Workload] = &[
     &register::Register,
-    &set::Set,
+    &set::SET,
+    &set::SCOPES,
     &session::Session,
     &edges::Edges,
     &recall::Recall,

@@ -1,13 +1,14 @@
 //! A set of memories: nothing is lost, doubled or resurrected.
 //!
-//! Each element is added once, and removed at most once by the client that added it.
+//! Each element is added once, and removed at most once by the client that added it. In the workload `scopes`, elements
+//! of different scopes have the same ids.
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context as _, Result};
 use async_trait::async_trait;
-use engram_client::types as v1;
+use engram_client::{SpaceClient, types as v1};
 use futures::future::join_all;
 use rand::RngExt as _;
 use serde_json::{Value, json};
@@ -18,16 +19,60 @@ use crate::judge::Checked;
 
 const PAGE: u32 = 1_000;
 
-pub struct Set;
+pub struct Set {
+    /// 1: the space is used without scopes.
+    scopes: u64,
+}
+
+pub const SET: Set = Set { scopes: 1 };
+pub const SCOPES: Set = Set { scopes: 16 };
+
+impl Set {
+    /// Where an element is, and its id there.
+    fn place(&self, space: &SpaceClient, element: u64) -> (SpaceClient, String) {
+        let space = match self.scopes {
+            1 => space.clone(),
+            scopes => space.scope(&format!("user-{}", element % scopes)),
+        };
+        (space, (element / self.scopes).to_string())
+    }
+
+    /// An element of another scope becomes a number that no client writes.
+    async fn list(&self, space: &SpaceClient, scope: u64, found: &mut Vec<u64>) -> Result<()> {
+        let (space, _) = self.place(space, scope);
+        let mut request = v1::ListRequest {
+            limit: PAGE,
+            ..Default::default()
+        };
+        loop {
+            let page = space.list(request.clone()).await?;
+            let elements = page.memories.iter().map(|memory| number(&memory.content));
+            found.extend(elements.map(|it| {
+                if it % self.scopes == scope {
+                    it
+                } else {
+                    u64::MAX
+                }
+            }));
+            if page.next_page_token.is_empty() {
+                return Ok(());
+            }
+            request.page_token = page.next_page_token;
+        }
+    }
+}
 
 #[async_trait(?Send)]
 impl Workload for Set {
     fn name(&self) -> &'static str {
-        "set"
+        if self.scopes == 1 { "set" } else { "scopes" }
     }
 
     fn summary(&self) -> &'static str {
-        "no memory is lost, doubled or resurrected, and no refused write applies"
+        match self.scopes {
+            1 => "no memory is lost, doubled or resurrected, and no refused write applies",
+            _ => "as `set`, in scopes that use the same ids",
+        }
     }
 
     fn required(&self) -> &'static [&'static str] {
@@ -37,24 +82,16 @@ impl Workload for Set {
     async fn run(&self, context: &Context<'_>) {
         let elements = Cell::new(0);
         let clients = context.clients(2).into_iter();
-        join_all(clients.map(|client| operate(client, &elements))).await;
+        join_all(clients.map(|client| operate(self, client, &elements))).await;
     }
 
     async fn finish(&self, context: &Context<'_>) -> Result<()> {
         let read = async || {
             let mut found = Vec::new();
-            let mut request = v1::ListRequest {
-                limit: PAGE,
-                ..Default::default()
-            };
-            loop {
-                let page = context.space().list(request.clone()).await?;
-                found.extend(page.memories.iter().map(|memory| number(&memory.content)));
-                if page.next_page_token.is_empty() {
-                    return Ok(json!(found));
-                }
-                request.page_token = page.next_page_token;
+            for scope in 0..self.scopes {
+                self.list(&context.space(), scope, &mut found).await?;
             }
+            Ok(json!(found))
         };
         context.insist("read", Value::Null, read).await
     }
@@ -86,19 +123,20 @@ impl Workload for Set {
     }
 }
 
-async fn operate(mut client: Client<'_>, elements: &Cell<u64>) {
+async fn operate(set: &Set, mut client: Client<'_>, elements: &Cell<u64>) {
     let (space, mut added) = (client.space(), Vec::<u64>::new());
     while client.next().await {
         if !added.is_empty() && client.rng.random_bool(0.25) {
             let element = added.swap_remove(client.rng.random_range(0..added.len()));
-            let id = element.to_string();
+            let (space, id) = set.place(&space, element);
             let output =
                 |it: &v1::ForgetResponse| json!({"element": element, "changed": it.existed});
             let remove = client.call("remove", json!(element), space.forget(&id), output);
             remove.await;
         } else {
             let element = elements.replace(elements.get() + 1);
-            let add = space.remember(memory(element.to_string(), element.to_string()));
+            let (space, id) = set.place(&space, element);
+            let add = space.remember(memory(id, element.to_string()));
             let output =
                 |it: &v1::RememberResponse| json!({"element": element, "changed": it.created});
             let answer = client.call("add", json!(element), add, output).await;
@@ -167,6 +205,6 @@ mod tests {
 
     #[test]
     fn there_is_no_verdict_without_a_final_read() {
-        assert!(Set.check(&add(true).history()).is_err());
+        assert!(SET.check(&add(true).history()).is_err());
     }
 }

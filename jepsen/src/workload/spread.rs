@@ -163,6 +163,8 @@ async fn operate(mut client: Client<'_>, token: &v1::SessionToken) {
         };
         if !query.exact {
             request.set_mode(v1::SpreadMode::Async);
+            // The least cut-off drops nothing, and keeps a small spread from running in rounds.
+            request.cut_off = f64::from(client.rng.random_range(0..2_u8)) / 2_f64.powi(32);
         }
         if client.rng.random_bool(0.5) {
             request.set_consistency(v1::Consistency::Session);
