@@ -151,7 +151,7 @@ test-split: RUNS ?= 20
 test-split: build-all $(if $(BINARY),,release) ## split a cluster of real processes again and again, changing associations on both sides (RUNS=20 BINARY=prebuilt)
 	@ENGRAM_BIN=$(or $(BINARY),$(RELEASE)/engram) $(TARGET_DIR)/debug/split --runs $(RUNS) $(ARGS)
 
-.PHONY: jepsen jepsen-long jepsen-planted
+.PHONY: jepsen jepsen-long jepsen-planted soak
 JEPSEN_OUTPUT ?= $(TARGET_DIR)/jepsen/$(shell date +%Y%m%d-%H%M%S)
 JEPSEN_SELECTION := kill-all,pause,partition-one,partition-bridge,torn-writes,fsync-failure,join,kill+partition-halves+clock
 
@@ -163,6 +163,10 @@ jepsen-long: release ## all workloads under each nemesis for 60 s, on 3 and 5 no
 	@$(BUILD_RELEASE) --bin engram-jepsen
 	@CARGO=$(CARGO) scripts/test-compat.sh $(RELEASE)/engram-jepsen run --nemesis all --nodes 3,5 --vary \
 	  --time 60 --jobs $(JEPSEN_JOBS) --output $(JEPSEN_OUTPUT) $(ARGS)
+
+soak: build-all $(if $(BINARY),,release) ## five nodes for an hour under load and faults: nothing is lost, and memory, descriptors and disk stay flat
+	@$(TARGET_DIR)/debug/engram-jepsen run --binary $(or $(BINARY),$(RELEASE)/engram) --nodes 5 --time 3600 --rate 100 \
+	  --workload register,set,scopes,session,edges,spread --nemesis kill-last+partition-one+read-replicas --output $(JEPSEN_OUTPUT) $(ARGS)
 
 # Its own target directory keeps the binary with planted bugs apart; compiled dependencies are shared.
 .PHONY: build-planted
@@ -215,12 +219,14 @@ simulate: SEEDS ?= 200
 simulate: bootstrap ## whole clusters in one process, seed by seed (SEEDS=200 ARGS="--first 1")
 	@$(SIMULATE) run --seeds $(SEEDS) --jobs $(JOBS) $(ARGS)
 
-.PHONY: bench-scale
-bench-scale: NODES ?= 3,5,9,16
-bench-scale: release ## messages and bytes per write, recall and spread in the simulation, and processor time on real nodes (NODES=3,5,9,16)
+.PHONY: bench-scale simulate-scale
+bench-scale: release ## throughput of five nodes beside one, and the cost of a call on nine (ENGRAM_DATA=directory that holds wordnet/, ARGS="costs scoped")
+	@$(BUILD_RELEASE) --bin scale
+	@$(RELEASE)/scale --binary $(RELEASE)/engram $(ARGS)
+
+simulate-scale: NODES ?= 3,16,64
+simulate-scale: bootstrap ## messages and bytes per write, recall and spread (NODES=3,16,64)
 	@$(SIMULATE) scale --nodes $(NODES) $(ARGS)
-	@$(BUILD_RELEASE) --bin peer
-	@$(RELEASE)/peer --binary $(RELEASE)/engram --costs $(NODES) --seconds 2
 
 simulate-determinism: SEEDS ?= 10
 simulate-determinism: bootstrap ## the same seed twice must be the same run, event by event (SEEDS=10)

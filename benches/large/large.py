@@ -31,8 +31,9 @@ RECALL = 0.95
 ASSOCIATIONS = 5
 # Four of a memory's associations lead to one of so many rows around it, and one anywhere.
 NEIGHBOURHOOD = 1_000
-# The node is idle once it has used less than this share of a core for so long.
-IDLE_SHARE, IDLE_SECONDS = 0.05, 15
+# The node is idle once it has used less than this share of a core for so long. It cuts its log
+# only after a pause.
+IDLE_SHARE, IDLE_SECONDS = 0.02, 45
 WRITE_SECONDS = 8
 
 Cases = tuple[list[Query], list[set[int]]]
@@ -206,6 +207,8 @@ def measure_queries(server: Server, workload: Workload, shard: Path, cases: Case
     with server.running(), qdrant_edge(shard) as peers:
         client = Client(server, workload)
         compare("Recall p50, ms (recall@10)", client, peers, cases)
+        client.calls()["spread"](0)
+        wait_until_idle(server)
         for name, call in client.calls().items():
             times = [seconds(partial(call, it)) for it in range(len(cases[0]))]
             report(f"Default {name} p50, ms", f"{1_000 * statistics.median(times):.2f}")
@@ -226,6 +229,26 @@ def measure_under_limit(server: Server, workload: Workload, shard: Path, cases: 
         compare(what, Client(server, workload), peers, cases)
 
 
+def measure_beside(server: Server, previous: Server, workload: Workload, cases: Cases) -> None:
+    """The three queries with default settings, in turns with another binary."""
+    if not previous.data.exists():
+        previous.scratch.mkdir(exist_ok=True)
+        with previous.running():
+            load(previous, write_files(workload, previous.scratch), [])
+    print("\n| p50, ms | Engram | The other binary |\n| --- | --- | --- |")
+    with server.running(), previous.running():
+        clients = [Client(it, workload) for it in (server, previous)]
+        for client in clients:
+            client.calls()["spread"](0)
+        wait_until_idle(previous)
+        recalls = [timed(partial(client.recall, 0)) for client in clients]
+        report("Recall (recall@10)", *in_turns(recalls, *cases))
+        for name in ("search", "spread"):
+            calls = [client.calls()[name] for client in clients]
+            times = [[seconds(partial(call, it)) for call in calls] for it in range(len(cases[0]))]
+            report(name.capitalize(), *(f"{it:.2f}" for it in 1_000 * np.median(times, axis=0)))
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("binary", type=Path)
@@ -236,6 +259,8 @@ def main() -> None:
     parser.add_argument("--limit-load", action="store_true", help="load Engram under that limit")
     parser.add_argument("--no-peer", action="store_true")
     parser.add_argument("--keep", type=Path, help="a directory for the data, which stays")
+    parser.add_argument("--loaded", action="store_true", help="use the node's data in it again")
+    parser.add_argument("--beside", type=Path, help="also compare the queries with this binary")
     options = parser.parse_args()
     workload = Workload(Path(os.environ["ENGRAM_DATA"]) / "wordnet", options.scale)
     workload.columns = {it: workload.columns[it] for it in ("created", "owner1000", "archived10")}
@@ -253,11 +278,14 @@ def main() -> None:
         with ExitStack() as stack:
             limit = machine.memory_limit("load", workload.vectors.nbytes // 2)
             before = stack.enter_context(limit) if options.limit_load else []
-            measure_load(server, workload, shard, options, before)
+            if not options.loaded:
+                measure_load(server, workload, shard, options, before)
         measure_queries(server, workload, shard, cases)
-        measure_starts(server, workload)
         if options.limit:
             measure_under_limit(server, workload, shard, cases)
+        measure_starts(server, workload)
+        if options.beside:
+            measure_beside(server, Server(options.beside, scratch / "beside"), workload, cases)
 
 
 if __name__ == "__main__":

@@ -4,6 +4,8 @@
 //! against, so that a figure can be made again.
 
 #[cfg(feature = "cluster")]
+pub mod clients;
+#[cfg(feature = "cluster")]
 pub mod etcd;
 pub mod latency;
 pub mod processor;

@@ -5,24 +5,22 @@
 //! Only one of the two is under load at any time. etcd is spoken to over its own gRPC API; its binary
 //! comes from the distribution (Debian: etcd-server).
 //!
-//! With `--costs` it measures Engram alone, for `make bench-scale`, and with `--tenants` for `make bench-tenants`.
+//! With `--tenants` it measures Engram alone, for `make bench-tenants`.
 
-mod costs;
 mod tenants;
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use anyhow::{Context as _, ensure};
+use anyhow::Context as _;
 use clap::Parser;
+use engram_benches::clients::{Load, load};
 use engram_benches::latency::{Latencies, Percentiles};
 use engram_benches::{etcd, program};
 use engram_client::{Client, types as v1};
 use engram_node::harness::processes::{Fate, LocalCluster};
 use engram_node::harness::wait::until;
-use engram_node::seams::{Clock, Seams};
+use engram_node::seams::Seams;
 use serde::Serialize;
 
 const SPACE: &str = "writes";
@@ -49,9 +47,6 @@ struct Args {
     /// Each has a Raft group of its own; etcd has one
     #[arg(long, default_value_t = 1)]
     partitions: u32,
-    /// Instead: processor time per operation, in clusters of these sizes
-    #[arg(long, value_delimiter = ',', value_name = "NODES")]
-    costs: Vec<u32>,
     /// Measure one tenant's latency while another, limited to this many calls per second, sends ten times as many
     #[arg(long, value_name = "RATE", value_parser = clap::value_parser!(u32).range(1..))]
     tenants: Option<u32>,
@@ -86,11 +81,6 @@ fn main() -> anyhow::Result<()> {
 async fn measure(args: &Args, seams: &Seams) -> anyhow::Result<()> {
     let directory = std::env::temp_dir().join(format!("engram-peer-{}", std::process::id()));
     std::fs::create_dir_all(&directory)?;
-    if !args.costs.is_empty() {
-        let printed = costs::print(args, seams, &directory).await;
-        std::fs::remove_dir_all(&directory)?;
-        return printed;
-    }
     if let Some(rate) = args.tenants {
         let printed = tenants::print(args, rate, seams, &directory).await;
         std::fs::remove_dir_all(&directory)?;
@@ -173,74 +163,6 @@ async fn create(client: &Client, seams: &Seams, partitions: u32) -> anyhow::Resu
     Ok(())
 }
 
-/// What one round of load has brought.
-struct Load {
-    latencies: Latencies,
-    time: Duration,
-}
-
-impl Load {
-    fn per_second(&self) -> f64 {
-        self.latencies.percentiles().count as f64 / self.time.as_secs_f64()
-    }
-}
-
-/// Clients that write until the time is over. `write` is given a client and a number that no other
-/// write has.
-async fn load<F>(
-    args: &Args,
-    seams: &Seams,
-    write: impl Fn(u64, u64) -> F + Clone + Send + 'static,
-) -> anyhow::Result<Load>
-where
-    F: Future<Output = anyhow::Result<()>> + Send + 'static,
-{
-    let (stop, numbers) = (
-        Arc::new(AtomicBool::new(false)),
-        Arc::new(AtomicU64::new(0)),
-    );
-    let (done, mut results) = tokio::sync::mpsc::channel(args.clients as usize);
-    let began = seams.clock.monotonic();
-    for client in 0..args.clients {
-        let (write, done) = (write.clone(), done.clone());
-        let (stop, numbers, clock) = (stop.clone(), numbers.clone(), seams.clock.clone());
-        seams.spawn("load", async move {
-            let result = one_client(client, write, &stop, &numbers, &*clock).await;
-            drop(done.send(result).await);
-        });
-    }
-    drop(done);
-    seams.clock.sleep(Duration::from_secs(args.seconds)).await;
-    stop.store(true, Ordering::Relaxed);
-    let mut latencies = Latencies::new()?;
-    while let Some(result) = results.recv().await {
-        latencies.add(&result?)?;
-    }
-    let time = seams.clock.monotonic() - began;
-    ensure!(latencies.percentiles().count > 0, "nothing was written");
-    Ok(Load { latencies, time })
-}
-
-async fn one_client<F>(
-    client: u64,
-    write: impl Fn(u64, u64) -> F + Send,
-    stop: &AtomicBool,
-    numbers: &AtomicU64,
-    clock: &dyn Clock,
-) -> anyhow::Result<Latencies>
-where
-    F: Future<Output = anyhow::Result<()>>,
-{
-    let mut latencies = Latencies::new()?;
-    while !stop.load(Ordering::Relaxed) {
-        let number = numbers.fetch_add(1, Ordering::Relaxed);
-        let began = clock.monotonic();
-        write(client, number).await?;
-        latencies.record(clock.monotonic() - began);
-    }
-    Ok(latencies)
-}
-
 /// Clients are spread over the three nodes.
 async fn load_etcd(
     cluster: &etcd::Cluster,
@@ -249,7 +171,7 @@ async fn load_etcd(
     round: u32,
 ) -> anyhow::Result<Load> {
     let (channels, value) = (cluster.channels().to_vec(), vec![b'v'; args.bytes]);
-    load(args, seams, move |client, number| {
+    load(args.clients, args.seconds, seams, move |client, number| {
         let channel = channels[client as usize % channels.len()].clone();
         let (key, value) = (format!("k{round}-{number}"), value.clone());
         async move { etcd::put(&channel, key.as_bytes(), &value).await }
@@ -264,7 +186,7 @@ async fn load_engram(
     round: u32,
 ) -> anyhow::Result<Load> {
     let (space, value) = (client.space(SPACE), "v".repeat(args.bytes));
-    let mut load = load(args, seams, move |_, number| {
+    let mut load = load(args.clients, args.seconds, seams, move |_, number| {
         let memory = v1::Memory {
             id: format!("k{round}-{number}"),
             content: value.clone(),

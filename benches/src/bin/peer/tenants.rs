@@ -142,7 +142,7 @@ pub async fn print(args: &Args, rate: u32, seams: &Seams, directory: &Path) -> a
         }
     };
     // Warms up, and is not counted.
-    load(args, seams, write.clone()).await?;
+    load(args.clients, args.seconds, seams, write.clone()).await?;
     let mut latencies = [Latencies::new()?, Latencies::new()?, Latencies::new()?];
     let tallies: [Arc<Tally>; 3] = Default::default();
     for round in 0..args.rounds as usize {
@@ -155,7 +155,10 @@ pub async fn print(args: &Args, rate: u32, seams: &Seams, directory: &Path) -> a
                 seams,
                 &tallies[phase],
             );
-            let (measured, ()) = tokio::join!(load(args, seams, write.clone()), neighbor);
+            let (measured, ()) = tokio::join!(
+                load(args.clients, args.seconds, seams, write.clone()),
+                neighbor
+            );
             latencies[phase].add(&measured?.latencies)?;
         }
     }
