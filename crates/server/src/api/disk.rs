@@ -5,9 +5,11 @@ use std::time::Duration;
 use async_trait::async_trait;
 use engram_cluster::replica::Reclaimer;
 use engram_cluster::routing::Deadline;
+use engram_cluster::staging::Staging;
 use engram_core::types::NodeId;
 use engram_proto::peer::node_disk_client::NodeDiskClient;
 use engram_proto::peer::node_disk_server::NodeDisk;
+use engram_proto::peer::{GetRoomRequest, GetRoomResponse};
 use engram_proto::v1;
 use futures::future::join_all;
 use tonic::{Request, Response, Status};
@@ -20,6 +22,8 @@ use super::failure::Failure;
 const COPIES_OF_A_WRITE: u64 = 3;
 /// How long a node may take to say how far its compaction is.
 const NODE_WAIT: Duration = Duration::from_secs(5);
+/// And to say how much room it has. Writers may be waiting meanwhile.
+const ROOM_WAIT: Duration = Duration::from_secs(1);
 
 impl Services {
     /// Refuses to add `bytes` to a space if one of its partitions has no majority of replicas with room, or to a
@@ -58,6 +62,17 @@ impl Services {
         let full = self.inner.beats.full_nodes();
         let full_nodes = full.into_iter().map(|node| node.0).collect();
         Ok(v1::DescribeDisksResponse { full_nodes })
+    }
+
+    /// `None` if the node does not tell.
+    pub(super) async fn spare_bytes_of(&self, node: NodeId) -> Option<u64> {
+        if node == self.router().local() {
+            return Some(self.inner.staging.storage().room()?.spare_bytes);
+        }
+        let mut client = NodeDiskClient::new(self.inner.links.channel(node)?);
+        let asked = Box::pin(client.get_room(GetRoomRequest {}));
+        let answer = self.router().seams().timeout(ROOM_WAIT, asked).await;
+        answer.ok()?.ok()?.into_inner().spare_bytes
     }
 
     pub(crate) fn reclaimer(&self) -> &Reclaimer {
@@ -110,7 +125,7 @@ impl Services {
 }
 
 /// What other nodes ask of this one's disk.
-pub(super) struct NodeDiskService(pub Reclaimer);
+pub(super) struct NodeDiskService(pub Reclaimer, pub Staging);
 
 #[async_trait]
 impl NodeDisk for NodeDiskService {
@@ -120,5 +135,13 @@ impl NodeDisk for NodeDiskService {
     ) -> Result<Response<v1::NodeCompaction>, Status> {
         let run = request.into_inner().run;
         Ok(Response::new(self.0.compact(run).await))
+    }
+
+    async fn get_room(
+        &self,
+        _request: Request<GetRoomRequest>,
+    ) -> Result<Response<GetRoomResponse>, Status> {
+        let spare_bytes = self.1.storage().room().map(|room| room.spare_bytes);
+        Ok(Response::new(GetRoomResponse { spare_bytes }))
     }
 }

@@ -125,6 +125,10 @@ pub enum Failure {
     NodeLeft { node: NodeId, other: Option<NodeId> },
     #[error("the disk of node {node} is full, so the write was not applied")]
     DiskFull { node: NodeId },
+    #[error(
+        "the switch to the new model waits for room: node {node} needs up to {bytes} more bytes of disk"
+    )]
+    SwitchNeedsRoom { node: NodeId, bytes: u64 },
     #[error("this node's disk failed: {0}")]
     Disk(String),
     /// Another node answered something that makes no sense.

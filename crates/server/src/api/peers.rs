@@ -68,7 +68,10 @@ pub fn peer_services(routes: Routes, services: &Services) -> Routes {
         .max_decoding_message_size(SPREAD_MESSAGE_BYTES_MAX)
         .max_encoding_message_size(SPREAD_MESSAGE_BYTES_MAX);
     let tables = TablesService::server(services.inner.staging.clone(), services.inner.pace.clone());
-    let disk = NodeDiskServer::new(NodeDiskService(services.reclaimer().clone()));
+    let disk = NodeDiskServer::new(NodeDiskService(
+        services.reclaimer().clone(),
+        services.inner.staging.clone(),
+    ));
     let volatile = services.router().here().volatile();
     volatile.connect(Arc::clone(&services.inner.links));
     routes

@@ -291,7 +291,7 @@ fn judge(failure: &Failure) -> Verdict {
             leader: *other,
             ..passing(Code::Unavailable, "NODE_LEFT", ANOTHER_NODE)
         },
-        Failure::DiskFull { .. } => disk_full(),
+        Failure::DiskFull { .. } | Failure::SwitchNeedsRoom { .. } => disk_full(),
         Failure::Disk(_) => passing(Code::Internal, "DISK_FAILED", SEE_NODES),
         Failure::Internal(_) => passing(Code::Internal, "INTERNAL", SEE_NODES),
     }

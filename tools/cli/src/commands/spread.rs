@@ -454,10 +454,15 @@ pub fn text(result: &v1::SpreadResult, explain: bool) -> String {
     let mut text = table(&headings, rows);
     let total = thousands(result.activated_total);
     let edges = thousands(result.edges_followed);
-    let hops = result.hops.len();
+    // The first entry is that of the seeds. An `async` spread has none.
+    let hops = match result.hops.len().saturating_sub(1) {
+        0 => String::new(),
+        1 => " in 1 hop".into(),
+        hops => format!(" in {hops} hops"),
+    };
     let _ = write!(
         text,
-        "\n\n{} of {total} activated memories; {edges} associations followed in {hops} hops",
+        "\n\n{} of {total} activated memories; {edges} associations followed{hops}",
         result.activated.len()
     );
     if let Some(hybrid) = &result.hybrid {

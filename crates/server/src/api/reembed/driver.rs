@@ -166,7 +166,9 @@ impl Round<'_> {
             tallies.push(tally);
         }
         let release = self.services.router().map().release;
-        check(&tallies, &self.job.target, release).map(|()| staged)
+        check(&tallies, &self.job.target, release)?;
+        Box::pin((self.services).require_room(self.space, &tallies, &self.job.target)).await?;
+        Ok(staged)
     }
 
     fn embedder(&self) -> Embedder<'_> {
@@ -240,6 +242,7 @@ impl Round<'_> {
             Failure::Embedder(error) => error.kind != EmbedErrorKind::Busy,
             Failure::Input(_)
             | Failure::VectorsWithoutContent { .. }
+            | Failure::SwitchNeedsRoom { .. }
             | Failure::SwitchTooLarge { .. } => true,
             _ => false,
         };

@@ -2,6 +2,7 @@
 //! changes the cluster map; [`driver`] does the work.
 
 mod driver;
+mod room;
 
 use engram_cluster::control::{ControlCommand, PartitionRecord, ReembedTarget, SpaceRecord};
 use engram_cluster::routing::{Deadline, ReadError};
@@ -28,6 +29,10 @@ struct Tally {
 }
 
 impl Tally {
+    fn switch_bytes(&self, target: &ReembedTarget) -> u64 {
+        self.record_bytes + self.embeddable * u64::from(target.dimension) * 4
+    }
+
     fn add(&mut self, page: &UnstagedAnswer) {
         self.embeddable += page.embeddable;
         self.record_bytes += page.record_bytes;
@@ -41,9 +46,7 @@ fn check(tallies: &[Tally], target: &ReembedTarget, release: Release) -> Result<
     if count > 0 && !target.drops_vectors {
         return Err(Failure::VectorsWithoutContent { count });
     }
-    let vector_bytes = u64::from(target.dimension) * 4;
-    let bytes = |tally: &Tally| tally.record_bytes + tally.embeddable * vector_bytes;
-    match tallies.iter().map(bytes).max() {
+    match tallies.iter().map(|it| it.switch_bytes(target)).max() {
         Some(bytes) if bytes > SWITCH_BYTES_MAX && release < Release::THIRD => {
             Err(Failure::SwitchTooLarge { bytes })
         }
