@@ -32,8 +32,8 @@ ASSOCIATIONS = 5
 # Four of a memory's associations lead to one of so many rows around it, and one anywhere.
 NEIGHBOURHOOD = 1_000
 # The node is idle once it has used less than this share of a core for so long. It cuts its log
-# only after a pause.
-IDLE_SHARE, IDLE_SECONDS = 0.02, 45
+# only after a pause, and verifies its data in the background.
+IDLE_SHARE, IDLE_SECONDS = 0.1, 45
 WRITE_SECONDS = 8
 
 Cases = tuple[list[Query], list[set[int]]]
@@ -147,12 +147,12 @@ def seconds(call: Callable[[], object]) -> float:
     return time.perf_counter() - began
 
 
-def wait_until_idle(server: Server) -> None:
+def wait_until_idle(server: Server, pause: float = IDLE_SECONDS) -> None:
     """Building arrays and cutting the log go on after a load, for a time that grows with it."""
     while True:
         before = machine.processor_seconds(server.process.pid)
-        time.sleep(IDLE_SECONDS)
-        if machine.processor_seconds(server.process.pid) - before < IDLE_SHARE * IDLE_SECONDS:
+        time.sleep(pause)
+        if machine.processor_seconds(server.process.pid) - before < IDLE_SHARE * pause:
             return
 
 
@@ -208,7 +208,7 @@ def measure_queries(server: Server, workload: Workload, shard: Path, cases: Case
         client = Client(server, workload)
         compare("Recall p50, ms (recall@10)", client, peers, cases)
         client.calls()["spread"](0)
-        wait_until_idle(server)
+        wait_until_idle(server, 5)
         for name, call in client.calls().items():
             times = [seconds(partial(call, it)) for it in range(len(cases[0]))]
             report(f"Default {name} p50, ms", f"{1_000 * statistics.median(times):.2f}")
@@ -240,7 +240,7 @@ def measure_beside(server: Server, previous: Server, workload: Workload, cases: 
         clients = [Client(it, workload) for it in (server, previous)]
         for client in clients:
             client.calls()["spread"](0)
-        wait_until_idle(previous)
+        wait_until_idle(previous, 5)
         recalls = [timed(partial(client.recall, 0)) for client in clients]
         report("Recall (recall@10)", *in_turns(recalls, *cases))
         for name in ("search", "spread"):
