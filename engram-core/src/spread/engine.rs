@@ -140,10 +140,16 @@ impl Sink for Bucketed {
     }
 }
 
-/// What one hop sent, besides what stays in this partition.
+/// Takes what a hop sends to other partitions.
+pub(super) trait Outlet: FnMut(Outgoing) {}
+
+impl<F: FnMut(Outgoing)> Outlet for F {}
+
+/// What one hop sent.
 #[derive(Debug, Default)]
 pub(super) struct Sent {
-    pub(super) outgoing: Vec<Outgoing>,
+    /// Arrivals that were given to the outlet.
+    pub(super) outgoing: usize,
     /// What waits here for the next hop; where nothing is sent on, only whether it is 0 matters.
     pub(super) kept: u64,
     /// What rounding down can have taken from all shares together, at most: less than 1 for each
@@ -188,7 +194,7 @@ impl Engine {
     }
 
     /// Takes in what others sent here for the next hop.
-    pub(super) fn take(&mut self, arrivals: Vec<Arrival>) {
+    pub(super) fn take(&mut self, arrivals: impl Iterator<Item = Arrival>) {
         for arrival in arrivals {
             let vertex = self.number(arrival.target);
             self.arrive(vertex, arrival.amount);
@@ -221,7 +227,7 @@ impl Engine {
         adjacency: &A,
         parameters: &SpreadParameters,
         hop: u32,
-        crew: &dyn Crew,
+        (crew, outlet): (&dyn Crew, impl Outlet),
     ) -> Result<(HopStats, Sent), BoardError<A::Error>> {
         let mut stats = HopStats {
             hop,
@@ -230,9 +236,9 @@ impl Engine {
         stats.active = self.count(adjacency, parameters, hop)?;
         let mut rounding = 0;
         stats.edges_followed = self.send(adjacency, parameters, hop, crew, &mut rounding)?;
-        let mut sent = self.sort_out(stats.edges_followed);
+        let mut sent = self.sort_out(stats.edges_followed, outlet);
         sent.rounding = rounding;
-        if sent.outgoing.len() > SPREAD_TARGETS_MAX {
+        if sent.outgoing > SPREAD_TARGETS_MAX {
             return Err(BoardError::TooManyTargets);
         }
         Ok((stats, sent))
@@ -259,6 +265,7 @@ impl Engine {
         number
     }
 
+    #[inline]
     fn name(&self, vertex: u32) -> MemoryHash {
         let known = self.graph().vertices();
         match vertex.checked_sub(known) {
@@ -268,6 +275,7 @@ impl Engine {
     }
 
     /// Slot of a vertex that an edge leads to.
+    #[inline]
     fn slot(&self, vertex: u32) -> Option<HashSlot> {
         let known = (vertex < self.graph().vertices()).then(|| self.graph().slot(vertex));
         known
@@ -275,6 +283,7 @@ impl Engine {
             .or_else(|| self.extra.slots.get(&vertex).copied())
     }
 
+    #[inline]
     fn arrive(&mut self, vertex: u32, amount: u64) {
         let Scratch {
             next,
@@ -529,7 +538,7 @@ impl Engine {
     }
 
     /// Takes out what goes to other partitions; `followed` edges carried a share.
-    fn sort_out(&mut self, followed: u64) -> Sent {
+    fn sort_out(&mut self, followed: u64, mut outlet: impl Outlet) -> Sent {
         let own = self.projected.slots;
         if own == SlotRange::ALL {
             return Sent {
@@ -538,15 +547,13 @@ impl Engine {
             };
         }
         let mut sent = Sent::default();
-        sent.outgoing.reserve_exact(match self.scratch.is_dense {
-            true => self.scratch.next.iter().filter(|it| **it > 0).count(),
-            false => self.scratch.touched.len(),
-        });
         let mut place = |engine: &mut Self, vertex: u32| -> bool {
             let amount = engine.scratch.next[vertex as usize];
-            let slot = engine.slot(vertex).filter(|slot| !own.contains(*slot));
-            let (Some(slot), true) = (slot, amount > 0) else {
-                sent.kept += u64::from(amount > 0);
+            if amount == 0 {
+                return true;
+            }
+            let Some(slot) = engine.slot(vertex).filter(|slot| !own.contains(*slot)) else {
+                sent.kept += 1;
                 return true;
             };
             engine.scratch.next[vertex as usize] = 0;
@@ -555,7 +562,8 @@ impl Engine {
                 amount,
                 best: None,
             };
-            sent.outgoing.push(Outgoing { slot, arrival });
+            sent.outgoing += 1;
+            outlet(Outgoing { slot, arrival });
             false
         };
         if self.scratch.is_dense {

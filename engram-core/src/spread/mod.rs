@@ -19,6 +19,7 @@ mod engine;
 mod ledger;
 mod local;
 mod outcome;
+mod packed;
 mod parameters;
 mod participant;
 mod plan;
@@ -41,6 +42,8 @@ pub use crew::{Alone, Crew};
 pub use directed::{DirectedError, DirectedOutcome, DirectedSpread};
 pub use ledger::{Accounting, Bound, ByRemaining, Cell, Cells, INJECTED_MAX};
 pub use outcome::{Activated, HopStats, PathStep, SpreadOutcome};
+#[doc(hidden)]
+pub use packed::PackedFrame;
 pub use parameters::{Normalization, SpreadParameters, SpreadParametersError};
 pub use participant::{Pace, Participant, ParticipantError, Received, Step};
 pub use plan::PlanError;

@@ -19,16 +19,21 @@ use std::sync::Arc;
 use super::Adjacency;
 use super::board::{BoardError, Outgoing};
 use super::crew::{Alone, Crew};
-use super::engine::Sent;
 use super::ledger::{ByRemaining, Cell, Cells, book, book_remaining};
 use super::local::{Local, QUICK_MAX, is_quick, report};
 use super::outcome::{HopStats, add_hops};
+use super::packed::{Arrivals, PackedFrame, PackedSection};
 use super::plan::{Place, PlanError, SlotTable};
 use super::seen::Seen;
-use super::wire::{Arrival, Control, Frame, Report, ReportEnd, Section, SpreadMode, SpreadStart};
+use super::wire::{
+    Arrival, Control, Frame, ParticipantPlan, Report, ReportEnd, SpreadMode, SpreadStart,
+};
 use crate::limits;
 use crate::planted;
 use crate::types::{NodeId, PartitionId};
+
+/// For each participant, one for each pair of a partition here and one there, in the order of the plan.
+type Sections = Vec<Vec<PackedSection>>;
 
 /// One node's partitions in one attempt of one query.
 pub struct Participant<A> {
@@ -41,7 +46,9 @@ pub struct Participant<A> {
     phase: Phase,
     pace: Pace,
     /// Frames of the awaited hop and of the one after it, by source.
-    inbox: BTreeMap<u32, BTreeMap<NodeId, Frame>>,
+    inbox: BTreeMap<u32, BTreeMap<NodeId, PackedFrame>>,
+    /// The frames to send, if the caller takes them from here instead of from each [`Step`].
+    outbox: Option<Vec<(NodeId, PackedFrame)>>,
     hops: Vec<HopStats>,
     lamport: u64,
     sequence: u64,
@@ -162,6 +169,7 @@ impl<A: Adjacency> Participant<A> {
             phase: Phase::Created,
             pace: Pace::default(),
             inbox: BTreeMap::new(),
+            outbox: None,
             hops: Vec::new(),
             lamport: 0,
             sequence: 0,
@@ -178,6 +186,17 @@ impl<A: Adjacency> Participant<A> {
     /// The threads that work on its hops; without this, the calling one alone.
     pub fn set_crew(&mut self, crew: Arc<dyn Crew + Send>) {
         self.crew = crew;
+    }
+
+    /// From now on the frames of a step stay packed, and wait for [`Self::take_packed_frames`].
+    #[doc(hidden)]
+    pub fn keep_frames_packed(&mut self) {
+        self.outbox.get_or_insert_default();
+    }
+
+    #[doc(hidden)]
+    pub fn take_packed_frames(&mut self) -> Vec<(NodeId, PackedFrame)> {
+        self.outbox.as_mut().map(std::mem::take).unwrap_or_default()
     }
 
     /// How far the next steps go.
@@ -246,6 +265,15 @@ impl<A: Adjacency> Participant<A> {
     /// # Errors
     /// [`ParticipantError::BadFrame`] changes nothing; after the others the participant is lost.
     pub fn on_frame(&mut self, frame: Frame) -> Result<Step, ParticipantError<A::Error>> {
+        self.on_packed_frame(frame.into())
+    }
+
+    /// As [`Self::on_frame`].
+    #[doc(hidden)]
+    pub fn on_packed_frame(
+        &mut self,
+        frame: PackedFrame,
+    ) -> Result<Step, ParticipantError<A::Error>> {
         let mut step = Step {
             received: self.judge(&frame)?,
             ..Step::default()
@@ -268,11 +296,11 @@ impl<A: Adjacency> Participant<A> {
     }
 
     /// What must never happen, and only a planted bug does.
-    fn double(&mut self, frame: Frame) {
+    fn double(&mut self, frame: PackedFrame) {
         let frames = self.inbox.get_mut(&frame.hop);
         if let Some(held) = frames.and_then(|frames| frames.get_mut(&frame.source)) {
             for (into, from) in held.sections.iter_mut().zip(frame.sections) {
-                into.arrivals.extend(from.arrivals);
+                from.arrivals.iter().for_each(|it| into.arrivals.push(&it));
             }
         }
     }
@@ -315,8 +343,7 @@ impl<A: Adjacency> Participant<A> {
     /// After an exclusion those that go on need frames of all hops, even if there is nothing in them.
     fn emit_nothing_more(&mut self, step: &mut Step) {
         for hop in self.emitted_hop + 1..=self.start.parameters.hops {
-            let nothing = self.partitions.iter().map(|_| Sent::default()).collect();
-            self.emit(hop, nothing, step);
+            self.emit(hop, (self.empty_sections(), 0), step);
         }
         self.inbox.clear();
     }
@@ -346,7 +373,7 @@ impl<A: Adjacency> Participant<A> {
         result
     }
 
-    fn judge(&self, frame: &Frame) -> Result<Received, ParticipantError<A::Error>> {
+    fn judge(&self, frame: &PackedFrame) -> Result<Received, ParticipantError<A::Error>> {
         if (frame.query, frame.attempt) != (self.start.query, self.start.attempt) {
             return Ok(Received::Foreign);
         }
@@ -369,7 +396,7 @@ impl<A: Adjacency> Participant<A> {
             return Ok(Received::Repeated);
         }
         // One that has ended says so for all hops that are left, when some were excluded.
-        let is_ahead = frame.hop > awaited + 1 && !frame.is_empty();
+        let is_ahead = frame.hop > awaited + 1 && (frame.emitted > 0 || frame.arrivals() > 0);
         if frame.hop > self.start.parameters.hops || is_ahead {
             return Err(bad("its hop number is too far ahead"));
         }
@@ -385,7 +412,7 @@ impl<A: Adjacency> Participant<A> {
     }
 
     /// Exactly one section for each pair of a partition there and one here, in the plan's order.
-    fn check_sections(&self, frame: &Frame) -> Result<(), &'static str> {
+    fn check_sections(&self, frame: &PackedFrame) -> Result<(), &'static str> {
         let mut participants = self.start.participants.iter();
         let source = participants
             .find(|participant| participant.node == frame.source)
@@ -403,8 +430,8 @@ impl<A: Adjacency> Participant<A> {
             return Err("its partition pairs do not match the plan");
         }
         let explain = self.start.parameters.explain;
-        let mut arrivals = frame.sections.iter().flat_map(|section| &section.arrivals);
-        if !arrivals.all(|arrival| arrival.best.is_some() == explain) {
+        let mut arrivals = frame.sections.iter().map(|section| &section.arrivals);
+        if !arrivals.all(|it| it.explained == if explain { it.len } else { 0 }) {
             return Err("its predecessors do not match the query");
         }
         Ok(())
@@ -426,8 +453,9 @@ impl<A: Adjacency> Participant<A> {
                 return Ok(());
             }
             let frames = self.inbox.remove(&hop).unwrap_or_default();
-            let sum =
-                |part: fn(&Frame) -> u64| frames.values().map(part).fold(0, u64::saturating_add);
+            let sum = |part: fn(&PackedFrame) -> u64| {
+                frames.values().map(part).fold(0, u64::saturating_add)
+            };
             if self.excluded.is_empty() {
                 step.hops.push(HopStats {
                     hop: hop - 1,
@@ -449,19 +477,22 @@ impl<A: Adjacency> Participant<A> {
 
     fn arrivals(&self, hop: u32) -> u64 {
         let frames = self.inbox.get(&hop).into_iter().flat_map(BTreeMap::values);
-        let sections = frames.flat_map(|frame| &frame.sections);
-        sections.map(|section| section.arrivals.len() as u64).sum()
+        frames.map(PackedFrame::arrivals).sum()
     }
 
     /// Gives each of this node's partitions what arrived for it.
-    fn consume(&mut self, frames: BTreeMap<NodeId, Frame>) {
+    fn consume(&mut self, frames: BTreeMap<NodeId, PackedFrame>) {
         for frame in frames.into_values() {
             let remaining = self.start.parameters.hops - frame.hop;
             for (index, section) in frame.sections.into_iter().enumerate() {
-                book(&mut self.consumed, section.cell(remaining), section.sum());
+                book(
+                    &mut self.consumed,
+                    section.cell(remaining),
+                    section.arrivals.sum,
+                );
                 // Sections of a frame go through this node's partitions again and again.
                 let place = index % self.partitions.len();
-                self.partitions[place].bench.take(section.arrivals);
+                self.partitions[place].bench.take(section.arrivals.iter());
             }
         }
     }
@@ -478,31 +509,41 @@ impl<A: Adjacency> Participant<A> {
             self.phase = Phase::Held(Rest::Hop(hop));
             return Ok(());
         }
-        let mut outgoing = Vec::new();
-        for local in &mut self.partitions {
+        let (mut sections, mut emitted) = (self.empty_sections(), 0);
+        let (parameters, participants) = (&self.start.parameters, &self.start.participants);
+        let remaining = parameters.hops.saturating_sub(hop + 1);
+        for (index, local) in self.partitions.iter_mut().enumerate() {
+            let from = Some(local.partition);
+            let outlet = |Outgoing { slot, arrival }| match self.slots.place(slot) {
+                Place::At { node, partition } => {
+                    let place = index * participants[node].partitions.len() + partition;
+                    sections[node][place].arrivals.push(&arrival);
+                }
+                Place::Unreachable(to) => {
+                    let cell = Cell {
+                        from,
+                        to,
+                        remaining,
+                    };
+                    book(&mut self.sent, cell, u128::from(arrival.amount));
+                }
+            };
             let (stats, sent) =
-                local
-                    .bench
-                    .process(&local.adjacency, &self.start.parameters, hop, &*self.crew)?;
+                (local.bench).process(&local.adjacency, parameters, hop, (&*self.crew, outlet))?;
             add_hops(&mut self.hops, &[stats]);
-            let remaining = self.start.parameters.hops.saturating_sub(hop + 1);
             book_remaining(&mut self.rounding, remaining, u128::from(sent.rounding));
-            outgoing.push(sent);
+            emitted += sent.outgoing as u64 + sent.kept;
         }
-        if hop == self.start.parameters.hops {
+        if hop == parameters.hops {
             return self.finish(ReportEnd::Complete, step);
         }
         self.phase = Phase::Awaiting { hop: hop + 1 };
-        self.emit(hop + 1, outgoing, step);
+        self.emit(hop + 1, (sections, emitted), step);
         Ok(())
     }
 
     /// One frame per participant; the own one goes straight into the inbox.
-    fn emit(&mut self, hop: u32, outgoing: Vec<Sent>, step: &mut Step) {
-        let emitted = outgoing
-            .iter()
-            .map(|sent| sent.outgoing.len() as u64 + sent.kept)
-            .sum();
+    fn emit(&mut self, hop: u32, (sections, emitted): (Sections, u64), step: &mut Step) {
         let activated = self
             .partitions
             .iter()
@@ -512,15 +553,20 @@ impl<A: Adjacency> Participant<A> {
         self.lamport = self.lamport.saturating_add(1);
         self.emitted_hop = hop;
         let remaining = self.start.parameters.hops - hop;
-        for (node, sections) in self.sections(outgoing, remaining) {
+        for (place, sections) in sections.into_iter().enumerate() {
+            let node = self.start.participants[place].node;
             for section in &sections {
-                book(&mut self.sent, section.cell(remaining), section.sum());
+                book(
+                    &mut self.sent,
+                    section.cell(remaining),
+                    section.arrivals.sum,
+                );
             }
             if self.excluded.contains(&node) {
                 continue;
             }
             self.sequence += 1;
-            let frame = Frame {
+            let frame = PackedFrame {
                 query: self.start.query,
                 attempt: self.start.attempt,
                 source: self.node(),
@@ -535,59 +581,26 @@ impl<A: Adjacency> Participant<A> {
             };
             if node == self.node() {
                 self.inbox.entry(hop).or_default().insert(node, frame);
+            } else if let Some(outbox) = &mut self.outbox {
+                outbox.push((node, frame));
             } else {
-                step.frames.push((node, frame));
+                step.frames.push((node, frame.into()));
             }
         }
     }
 
-    /// For each participant its sections, empty ones included. What goes to nobody is booked.
-    fn sections(&mut self, outgoing: Vec<Sent>, remaining: u32) -> Vec<(NodeId, Vec<Section>)> {
-        let participants = &self.start.participants;
-        let mut frames: Vec<(NodeId, Vec<Section>)> = participants
-            .iter()
-            .map(|participant| (participant.node, Vec::new()))
-            .collect();
-        for (local, sent) in self.partitions.iter().zip(outgoing) {
-            let first: Vec<usize> = frames.iter().map(|(_, sections)| sections.len()).collect();
-            for ((_, sections), participant) in frames.iter_mut().zip(participants) {
-                sections.extend(participant.partitions.iter().map(|to| Section {
-                    from: local.partition,
+    fn empty_sections(&self) -> Sections {
+        let to_node = |node: &ParticipantPlan| {
+            let pairs = self.partitions.iter().flat_map(|from| {
+                node.partitions.iter().map(|to| PackedSection {
+                    from: from.partition,
                     to: to.partition,
-                    arrivals: Vec::new(),
-                }));
-            }
-            // Growing them by doubling would copy each arrival twice, into memory that is touched for the first time.
-            let mut counts = vec![Vec::new(); participants.len()];
-            for Outgoing { slot, .. } in &sent.outgoing {
-                if let Place::At { node, partition } = self.slots.place(*slot) {
-                    counts[node].resize(participants[node].partitions.len(), 0);
-                    counts[node][partition] += 1;
-                }
-            }
-            for ((frame, first), counts) in frames.iter_mut().zip(&first).zip(counts) {
-                let sections = frame.1[*first..].iter_mut().zip(counts);
-                sections.for_each(|(section, count)| section.arrivals.reserve_exact(count));
-            }
-            for Outgoing { slot, arrival } in sent.outgoing {
-                match self.slots.place(slot) {
-                    Place::At { node, partition } => {
-                        let section = &mut frames[node].1[first[node] + partition];
-                        section.arrivals.push(arrival);
-                    }
-                    Place::Unreachable(to) => {
-                        let from = Some(local.partition);
-                        let cell = Cell {
-                            from,
-                            to,
-                            remaining,
-                        };
-                        book(&mut self.sent, cell, u128::from(arrival.amount));
-                    }
-                }
-            }
-        }
-        frames
+                    arrivals: Arrivals::default(),
+                })
+            });
+            pairs.collect()
+        };
+        self.start.participants.iter().map(to_node).collect()
     }
 
     fn finish(

@@ -219,6 +219,7 @@ impl SlotTable {
         })
     }
 
+    #[inline]
     pub(super) fn place(&self, slot: HashSlot) -> Place {
         let after = self.starts.partition_point(|(start, _)| {
             *start < slot.0 || *start == slot.0 && !planted!("border-slot-misplaced")

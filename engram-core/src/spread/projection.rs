@@ -324,7 +324,8 @@ pub struct Projected {
 fn find(names: &[[u8; 16]], (buckets, shift): (&[u32], u32), memory: MemoryHash) -> Option<u32> {
     let bucket = bucket_of(memory.0, shift);
     let range = buckets[bucket] as usize..buckets[bucket + 1] as usize;
-    let place = names[range.clone()].binary_search(&memory.0).ok()?;
+    let place = names[range.clone()].binary_search_by_key(&memory, |name| MemoryHash(*name));
+    let place = place.ok()?;
     Some((range.start + place) as u32)
 }
 

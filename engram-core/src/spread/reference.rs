@@ -1,7 +1,7 @@
 //! A spread on one partition, without messages: the oracle, and the same on arrays.
 
 use super::Adjacency;
-use super::board::BoardError;
+use super::board::{BoardError, Outgoing};
 use super::crew::{Alone, Crew};
 use super::outcome::{Activated, HopStats, SpreadOutcome, Trace, edges_followed};
 use super::parameters::{SpreadParameters, SpreadParametersError};
@@ -147,17 +147,16 @@ fn hop_by_hop<A: Adjacency>(
     let mut arrivals: Vec<Arrival> = seeds.iter().map(inject).collect();
     let mut hops = Vec::with_capacity(parameters.hops as usize + 1);
     for hop in 0..=parameters.hops {
-        bench.take(arrivals);
-        let (stats, sent) = bench.process(adjacency, parameters, hop, crew)?;
+        bench.take(arrivals.drain(..));
+        let outlet = |outgoing: Outgoing| arrivals.push(outgoing.arrival);
+        let (stats, sent) = bench.process(adjacency, parameters, hop, (crew, outlet))?;
         hops.push(stats);
-        if sent.outgoing.is_empty() && sent.kept == 0 {
+        if sent.outgoing == 0 && sent.kept == 0 {
             break;
         }
         if parameters.is_exhausted(bench.activated()) {
             return Ok((hops, Some(hop)));
         }
-        let outgoing = sent.outgoing.into_iter();
-        arrivals = outgoing.map(|outgoing| outgoing.arrival).collect();
     }
     Ok((hops, None))
 }

@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 
 use super::board::{BoardError, Outgoing};
 use super::crew::Crew;
-use super::engine::Sent;
+use super::engine::{Outlet, Sent};
 use super::outcome::HopStats;
 use super::parameters::SpreadParameters;
 use super::wire::Arrival;
@@ -116,8 +116,8 @@ impl Scanner {
         self.entries.iter().map(|entry| (entry.memory, entry.total))
     }
 
-    pub(super) fn take(&mut self, arrivals: &[Arrival]) {
-        let amounts = arrivals.iter().map(|it| (it.target, it.amount));
+    pub(super) fn take(&mut self, arrivals: impl Iterator<Item = Arrival>) {
+        let amounts = arrivals.map(|it| (it.target, it.amount));
         self.arrivals.extend(amounts);
     }
 
@@ -127,7 +127,7 @@ impl Scanner {
         store: &dyn Scan<Error = E>,
         parameters: &SpreadParameters,
         hop: u32,
-        crew: &dyn Crew,
+        (crew, outlet): (&dyn Crew, impl Outlet),
     ) -> Result<(HopStats, Sent), BoardError<E>> {
         let counted = self.count(store, parameters, hop);
         let (active, senders) = counted.map_err(BoardError::Adjacency)?;
@@ -146,7 +146,7 @@ impl Scanner {
                 entry.last_sent = Some(hop);
             }
         }
-        let outgoing = self.sort_out(sums.tables.map(Mutex::into_inner));
+        let outgoing = self.sort_out(sums.tables.map(Mutex::into_inner), outlet);
         let sent = Sent {
             outgoing: outgoing.ok_or(BoardError::TooManyTargets)?,
             kept: self.arrivals.len() as u64,
@@ -168,7 +168,7 @@ impl Scanner {
         hop: u32,
     ) -> Result<(u64, Senders), E> {
         let mut arrivals = std::mem::take(&mut self.arrivals);
-        arrivals.sort_unstable_by_key(|(target, _)| order(*target));
+        arrivals.sort_unstable_by_key(|(target, _)| *target);
         let (known, mut active) = (self.entries.len(), 0);
         let mut senders = Senders::default();
         for same in arrivals.chunk_by(|a, b| a.0 == b.0) {
@@ -195,16 +195,20 @@ impl Scanner {
             }
         }
         // The stable sort merges the two ascending runs in one pass.
-        self.entries.sort_by_key(|entry| order(entry.memory));
+        self.entries.sort_by_key(|entry| entry.memory);
         Ok((active, senders))
     }
 
-    /// Keeps what stays in the partition and gives the rest, both ascending; `None` when that is too much.
-    fn sort_out(&mut self, tables: [ByHash<Sum>; TABLES]) -> Option<Vec<Outgoing>> {
-        let mut outgoing = Vec::new();
+    /// Keeps what stays in the partition and sends the rest, both ascending. Returns how many it has sent; `None` when that is too many.
+    fn sort_out(
+        &mut self,
+        tables: [ByHash<Sum>; TABLES],
+        mut outlet: impl Outlet,
+    ) -> Option<usize> {
+        let mut outgoing = 0;
         for table in tables {
             let mut sums: Vec<(MemoryHash, Sum)> = table.into_iter().collect();
-            sums.sort_unstable_by_key(|(target, _)| order(*target));
+            sums.sort_unstable_by_key(|(target, _)| *target);
             for (target, Sum { amount, elsewhere }) in sums {
                 let Some(slot) = elsewhere else {
                     self.arrivals.push((target, amount));
@@ -215,9 +219,10 @@ impl Scanner {
                     amount,
                     best: None,
                 };
-                outgoing.push(Outgoing { slot, arrival });
+                outgoing += 1;
+                outlet(Outgoing { slot, arrival });
             }
-            if outgoing.len() > SPREAD_TARGETS_MAX {
+            if outgoing > SPREAD_TARGETS_MAX {
                 return None;
             }
         }
@@ -225,13 +230,8 @@ impl Scanner {
     }
 }
 
-/// The order of hashes, as one integer.
-fn order(memory: MemoryHash) -> u128 {
-    u128::from_be_bytes(memory.0)
-}
-
 fn find(entries: &mut [Entry], memory: MemoryHash) -> Option<&mut Entry> {
-    let place = entries.binary_search_by_key(&order(memory), |entry| order(entry.memory));
+    let place = entries.binary_search_by_key(&memory, |entry| entry.memory);
     entries.get_mut(place.ok()?)
 }
 

@@ -6,7 +6,7 @@
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::ledger::{ByRemaining, Cell, Cells};
+use super::ledger::{ByRemaining, Cells};
 use super::outcome::HopStats;
 use super::parameters::SpreadParameters;
 use crate::limits;
@@ -261,6 +261,23 @@ pub(super) fn decode<T: DeserializeOwned>(
     bytes: &[u8],
     max: usize,
 ) -> Result<T, WireError> {
+    decode_with(what, bytes, max, take)
+}
+
+/// Takes a value off the front of `bytes`.
+pub(super) fn take<T: DeserializeOwned>(bytes: &mut &[u8]) -> Result<T, String> {
+    let (value, rest) = postcard::take_from_bytes(bytes).map_err(|error| error.to_string())?;
+    *bytes = rest;
+    Ok(value)
+}
+
+/// Checks the length and the version, and that `take` leaves nothing.
+pub(super) fn decode_with<T>(
+    what: &'static str,
+    bytes: &[u8],
+    max: usize,
+    take: impl FnOnce(&mut &[u8]) -> Result<T, String>,
+) -> Result<T, WireError> {
     if bytes.len() > max {
         return Err(WireError::TooLong {
             what,
@@ -269,7 +286,7 @@ pub(super) fn decode<T: DeserializeOwned>(
         });
     }
     let malformed = |reason: String| WireError::Malformed { what, reason };
-    let Some((version, body)) = bytes.split_first() else {
+    let Some((version, mut rest)) = bytes.split_first() else {
         return Err(malformed("it is empty".into()));
     };
     if *version != VERSION {
@@ -278,8 +295,7 @@ pub(super) fn decode<T: DeserializeOwned>(
             found: *version,
         });
     }
-    let (value, rest) =
-        postcard::take_from_bytes(body).map_err(|error| malformed(error.to_string()))?;
+    let value = take(&mut rest).map_err(malformed)?;
     if rest.is_empty() {
         Ok(value)
     } else {
@@ -314,34 +330,7 @@ impl Control {
     }
 }
 
-impl Section {
-    pub(super) fn cell(&self, remaining: u32) -> Cell {
-        Cell {
-            from: Some(self.from),
-            to: self.to,
-            remaining,
-        }
-    }
-
-    /// What it carries.
-    pub(super) fn sum(&self) -> u128 {
-        self.arrivals
-            .iter()
-            .map(|arrival| u128::from(arrival.amount))
-            .sum()
-    }
-}
-
 impl Frame {
-    /// It says that there is nothing.
-    pub(super) fn is_empty(&self) -> bool {
-        self.emitted == 0
-            && self
-                .sections
-                .iter()
-                .all(|section| section.arrivals.is_empty())
-    }
-
     fn check_form(&self) -> Result<(), String> {
         let arrivals = self.sections.iter().flat_map(|section| &section.arrivals);
         arrivals

@@ -3,7 +3,7 @@
 use super::Adjacency;
 use super::board::{Board, BoardError};
 use super::crew::Crew;
-use super::engine::{Engine, Sent};
+use super::engine::{Engine, Outlet, Sent};
 use super::outcome::{HopStats, most_activated};
 use super::parameters::SpreadParameters;
 use super::scanner::Scanner;
@@ -37,11 +37,12 @@ impl Workbench {
     }
 
     /// Takes in what others sent here for the next hop, in any order.
-    pub(super) fn take(&mut self, arrivals: Vec<Arrival>) {
+    pub(super) fn take(&mut self, arrivals: impl IntoIterator<Item = Arrival>) {
+        let arrivals = arrivals.into_iter();
         match self {
             Self::Plain(_, held) => held.extend(arrivals),
             Self::Arrays(engine) => engine.take(arrivals),
-            Self::Store(scanner) => scanner.take(&arrivals),
+            Self::Store(scanner) => scanner.take(arrivals),
         }
     }
 
@@ -60,7 +61,7 @@ impl Workbench {
         adjacency: &A,
         parameters: &SpreadParameters,
         hop: u32,
-        crew: &dyn Crew,
+        (crew, outlet): (&dyn Crew, impl Outlet),
     ) -> Result<(HopStats, Sent), BoardError<A::Error>> {
         match self {
             Self::Plain(board, arrivals) => {
@@ -68,15 +69,16 @@ impl Workbench {
                 let (stats, outgoing) = board.process(adjacency, parameters, hop, arrivals)?;
                 let rounding = board.rounding();
                 let sent = Sent {
-                    outgoing,
+                    outgoing: outgoing.len(),
                     kept: 0,
                     rounding,
                 };
+                outgoing.into_iter().for_each(outlet);
                 Ok((stats, sent))
             }
-            Self::Arrays(engine) => engine.process(adjacency, parameters, hop, crew),
+            Self::Arrays(engine) => engine.process(adjacency, parameters, hop, (crew, outlet)),
             Self::Store(scanner) => match adjacency.scanned() {
-                Some(store) => scanner.process(store, parameters, hop, crew),
+                Some(store) => scanner.process(store, parameters, hop, (crew, outlet)),
                 None => unreachable!("an adjacency changed during a spread"),
             },
         }

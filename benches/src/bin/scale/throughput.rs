@@ -19,6 +19,8 @@ use crate::{Args, Part, spent, start};
 const NODES: usize = 5;
 const TURNS: usize = 3;
 const WARM_UP_SECONDS: u64 = 1;
+/// The hubs that the end of a load has changed get new arrays only once spreads have read them often enough.
+const WARM_UP_CALLS: u64 = 30;
 /// A large spread holds much memory, and two of them keep a node busy.
 const LARGE_CLIENTS: u64 = 2;
 
@@ -111,7 +113,10 @@ async fn work(
     };
     for _ in 0..2 {
         for (nodes, space) in clusters {
-            load(LARGE_CLIENTS, WARM_UP_SECONDS, seams, on(space)).await?;
+            let enough = numbers.load(Ordering::Relaxed) + WARM_UP_CALLS;
+            while numbers.load(Ordering::Relaxed) < enough {
+                load(LARGE_CLIENTS, WARM_UP_SECONDS, seams, on(space)).await?;
+            }
             wait_until_idle(nodes, seams).await?;
         }
     }

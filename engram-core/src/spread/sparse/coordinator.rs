@@ -11,7 +11,7 @@ use crate::spread::{Coordinator, Finished, PlanError, SpreadPlan};
 use crate::types::{HashSlot, NodeId};
 
 /// Arrivals that the coordinator passes on in one hop.
-pub(super) const RELAYED_MAX: usize = if cfg!(test) {
+const RELAYED_MAX: usize = if cfg!(test) {
     24
 } else {
     planted::bound(65_536, 48)
@@ -119,16 +119,22 @@ impl RoundCoordinator {
         if plan.parameters.is_exhausted(self.activated.values().sum()) {
             return Ok(self.ask_for_reports(ReportEnd::TooManyActivated { hop: self.hop }));
         }
-        let frontier_max = match hop < plan.parameters.hops {
-            true => (FRONTIER_PER_PAIR * plan.participants.len().pow(2)).min(RELAYED_MAX),
-            false => RELAYED_MAX,
-        };
         let frontier =
-            (frontier_size <= frontier_max as u64).then(|| self.sort_out(sent.into_iter()));
+            (frontier_size <= self.frontier_max()).then(|| self.sort_out(sent.into_iter()));
         Ok(match frontier.flatten() {
             Some(frontier) => self.ask(hop, frontier, keeping),
             None => Next::Dense,
         })
+    }
+
+    /// For the hop after the one that was asked for last.
+    fn frontier_max(&self) -> u64 {
+        let plan = &self.whole.plan;
+        let growing_max = FRONTIER_PER_PAIR * plan.participants.len().pow(2);
+        match self.hop + 1 < plan.parameters.hops {
+            true => growing_max.min(RELAYED_MAX) as u64,
+            false => RELAYED_MAX as u64,
+        }
     }
 
     /// `None` if something goes to a partition that nobody serves.
@@ -153,6 +159,7 @@ impl RoundCoordinator {
                 now_millis: plan.now_millis,
             }),
             hop,
+            frontier_max: self.frontier_max(),
             arrivals: Vec::new(),
         }
     }

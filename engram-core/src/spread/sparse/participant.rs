@@ -1,8 +1,8 @@
 //! A node's part in the rounds of one spread. A partition joins when activation first reaches it.
 
 use super::RoundError;
-use super::coordinator::RELAYED_MAX;
 use super::wire::{Round, RoundReply};
+use crate::spread::board::Outgoing;
 use crate::spread::ledger::Cells;
 use crate::spread::local::{Local, QUICK_MAX, is_quick, report};
 use crate::spread::outcome::{HopStats, add_hops};
@@ -12,6 +12,8 @@ use crate::types::{NodeId, PartitionId};
 
 /// Rounds are the first attempt of their query.
 const ATTEMPT: u32 = 1;
+/// The edges of one hop seldom lead to the same memory more often, on average.
+const EDGES_PER_TARGET: u64 = 4;
 
 pub struct RoundParticipant<A> {
     query: QueryId,
@@ -22,6 +24,7 @@ pub struct RoundParticipant<A> {
     arrivals: Vec<(usize, Vec<Arrival>)>,
     /// The hop of the current round, until it is processed.
     due: Option<u32>,
+    frontier_max: u64,
     /// The hops that it has processed.
     hops: Vec<HopStats>,
     seeds: Cells,
@@ -37,6 +40,7 @@ impl<A: Adjacency> RoundParticipant<A> {
             locals: Vec::new(),
             arrivals: Vec::new(),
             due: None,
+            frontier_max: 0,
             hops: Vec::new(),
             seeds: Cells::new(),
         }
@@ -78,7 +82,7 @@ impl<A: Adjacency> RoundParticipant<A> {
             }
             self.arrivals.push((place, arrivals));
         }
-        self.due = round.hop;
+        (self.due, self.frontier_max) = (round.hop, round.frontier_max);
         Ok(())
     }
 
@@ -98,6 +102,16 @@ impl<A: Adjacency> RoundParticipant<A> {
             }
             for (place, arrivals) in self.arrivals.drain(..) {
                 self.locals[place].bench.take(arrivals);
+            }
+            // A hop that follows so many edges reaches too many memories, and would only be computed twice.
+            let ahead = self
+                .locals
+                .iter()
+                .filter_map(|it| it.bench.ahead(&self.parameters, hop));
+            if hop < self.parameters.hops
+                && ahead.sum::<u64>() / EDGES_PER_TARGET > self.frontier_max
+            {
+                return Ok(Some(RoundReply::TooLarge));
             }
             if pace == Pace::Quick && !is_quick(&self.locals, &self.parameters, hop) {
                 return Ok(None);
@@ -129,12 +143,16 @@ impl<A: Adjacency> RoundParticipant<A> {
             adjacency, bench, ..
         } in &mut self.locals
         {
-            let (stats, sent) = bench.process(adjacency, &self.parameters, hop, crew)?;
+            let outlet = |it: Outgoing| {
+                if outgoing.len() as u64 <= self.frontier_max {
+                    outgoing.push((it.slot, it.arrival));
+                }
+            };
+            let (stats, sent) = bench.process(adjacency, &self.parameters, hop, (crew, outlet))?;
             add_hops(&mut self.hops, &[stats]);
-            if outgoing.len() + sent.outgoing.len() > RELAYED_MAX {
+            if outgoing.len() as u64 > self.frontier_max {
                 return Ok(RoundReply::TooLarge);
             }
-            outgoing.extend(sent.outgoing.into_iter().map(|it| (it.slot, it.arrival)));
             activated += bench.activated();
             kept += sent.kept;
         }

@@ -26,6 +26,8 @@ pub struct Round {
     pub rules: Option<RoundRules>,
     /// `None` asks only for the report, which also follows the last hop.
     pub hop: Option<u32>,
+    /// The most that the coordinator passes on after this hop.
+    pub frontier_max: u64,
     pub arrivals: Vec<(PartitionId, Vec<Arrival>)>,
 }
 

@@ -7,7 +7,8 @@ use proptest::strategy::ValueTree;
 use proptest::test_runner::TestRunner;
 
 use super::super::{
-    Alone, Finished, Next, Pace, Round, RoundCoordinator, RoundParticipant, RoundReply, SpreadPlan,
+    Alone, Finished, Next, ONE, Pace, Round, RoundCoordinator, RoundParticipant, RoundReply,
+    SpreadParameters, SpreadPlan,
 };
 use super::cluster::{Arrays, Bug, layout, plan};
 use super::graph::{Graph, graphs, parameters, seeds};
@@ -110,4 +111,26 @@ fn a_partition_that_nobody_serves_matters_only_if_it_is_reached() {
         }
     }
     assert!((1..200).contains(&unaffected), "{unaffected}");
+}
+
+#[test]
+fn a_hop_with_too_many_edges_is_left_to_frames_before_it_is_computed() {
+    let edges = Vec::from_iter((1..200).map(|to| (0, to, "r", 1.0)));
+    let (graph, seeds) = (Graph::new(200, &edges), [(0, ONE)]);
+    let plan = plan(layout(2, 2), SpreadParameters::default(), &seeds);
+    let Next::Ask(mut rounds) = RoundCoordinator::new(plan.clone()).unwrap().begin() else {
+        panic!("a seed takes a round");
+    };
+    let (node, round) = rounds.remove(0);
+    let mut part = RoundParticipant::new(round.query, node, plan.parameters);
+    let mut places = plan.participants.iter().flat_map(|it| &it.partitions);
+    let place = places
+        .find(|it| part.lacking(&round) == [it.partition])
+        .unwrap();
+    part.add(place.partition, Arrays::Aged(0).of(&graph, place.slots));
+    part.begin(round).unwrap();
+    assert_eq!(
+        part.reply(Pace::Quick, &Alone).unwrap(),
+        Some(RoundReply::TooLarge)
+    );
 }

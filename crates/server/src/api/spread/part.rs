@@ -8,9 +8,9 @@ use engram_cluster::routing::Here;
 use engram_core::filter::Filter;
 use engram_core::partition::{EdgeAges, PartitionAdjacency, ReadError};
 use engram_core::spread::{
-    Control, Crew, Frame, HopStats, Pace, Participant, ParticipantError, PlanError, Push,
+    Control, Crew, HopStats, Pace, PackedFrame, Participant, ParticipantError, PlanError, Push,
     PushReport, PushStep, Pusher, PusherError, QueryId, Report, SpreadMode, SpreadParameters,
-    SpreadStart, Step,
+    SpreadStart,
 };
 use engram_core::types::{EdgeContext, NodeId, PartitionId};
 use engram_proto::peer::spread_frame_message::Content as WordContent;
@@ -24,7 +24,7 @@ const PUSHES_PER_STEP: usize = 2_048;
 /// What a participant can be told.
 #[derive(Clone)]
 pub enum Word {
-    Frame(Frame),
+    Frame(PackedFrame),
     Push(Push),
     Control(Control),
 }
@@ -49,7 +49,7 @@ impl Word {
     /// How many amounts it carries.
     pub fn amounts(&self) -> usize {
         match self {
-            Self::Frame(frame) => frame.sections.iter().map(|it| it.arrivals.len()).sum(),
+            Self::Frame(frame) => frame.arrivals() as usize,
             Self::Push(push) => push.sections.iter().map(|it| it.arrivals.len()).sum(),
             Self::Control(_) => 0,
         }
@@ -71,7 +71,7 @@ impl Word {
     /// Why the message is no word.
     pub fn decode(message: &SpreadFrameMessage) -> Result<Self, String> {
         let word = match &message.content {
-            Some(WordContent::Frame(bytes)) => Frame::decode(bytes).map(Self::Frame),
+            Some(WordContent::Frame(bytes)) => PackedFrame::decode(bytes).map(Self::Frame),
             Some(WordContent::Push(bytes)) => Push::decode(bytes).map(Self::Push),
             Some(WordContent::Control(bytes)) => Control::decode(bytes).map(Self::Control),
             None => return Err("the message has an unknown type".into()),
@@ -221,6 +221,7 @@ impl Part {
             SpreadMode::Exact => {
                 let mut part = Participant::new(start, node, partitions).map_err(unfit)?;
                 part.set_crew(crew);
+                part.keep_frames_packed();
                 part.set_pace(Pace::Quick);
                 Self::Exact(Box::new(part))
             }
@@ -253,11 +254,16 @@ impl Part {
                 let step = match words.into_iter().next() {
                     None if part.is_held() => part.go_on(),
                     None => part.begin(),
-                    Some(Word::Frame(frame)) => part.on_frame(frame),
+                    Some(Word::Frame(frame)) => part.on_packed_frame(frame),
                     Some(Word::Control(control)) => part.on_control(&control),
                     Some(Word::Push(push)) => return Err(other_mode(push.source)),
-                };
-                step.map(Doing::from).map_err(Trouble::from)
+                }?;
+                let frames = part.take_packed_frames().into_iter();
+                Ok(Doing {
+                    words: Vec::from_iter(frames.map(|(node, it)| (node, Word::Frame(it)))),
+                    report: step.report.map(|report| Told::Report(Box::new(report))),
+                    hops: step.hops,
+                })
             }
             Self::Async(part) => {
                 let mut bad = None;
@@ -316,19 +322,6 @@ fn other_mode(source: NodeId) -> Trouble {
     Trouble::BadWord {
         source,
         reason: "the message is for a different spread mode".into(),
-    }
-}
-
-impl From<Step> for Doing {
-    fn from(step: Step) -> Self {
-        let frames = step.frames.into_iter();
-        Self {
-            words: frames
-                .map(|(node, frame)| (node, Word::Frame(frame)))
-                .collect(),
-            report: step.report.map(|report| Told::Report(Box::new(report))),
-            hops: step.hops,
-        }
     }
 }
 

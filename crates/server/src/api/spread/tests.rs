@@ -289,7 +289,7 @@ fn early_frames_are_bounded() {
             sections: Vec::new(),
         };
         let taken = (1..1_000)
-            .take_while(|number| registry.deliver(Word::Frame(frame(*number))).is_ok())
+            .take_while(|number| registry.deliver(Word::Frame(frame(*number).into())).is_ok())
             .count();
         assert_eq!(taken, 64);
         let later = Frame {
@@ -297,7 +297,7 @@ fn early_frames_are_bounded() {
             query: QueryId([6; 16]),
             ..frame(1)
         };
-        let refused = registry.deliver(Word::Frame(later)).unwrap_err();
+        let refused = registry.deliver(Word::Frame(later.into())).unwrap_err();
         assert!(refused.contains("gone"), "{refused}");
         assert_eq!(registry.held(), (0, 0, 1));
         let over = |attempt| Control {
