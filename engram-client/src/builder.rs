@@ -128,7 +128,7 @@ impl ClientBuilder {
         self
     }
 
-    /// Whether single-memory requests go straight to the primary. Default true; switch it off when
+    /// Whether imports, scoped and single-memory requests go straight to the primary. Default true; switch it off when
     /// the nodes' own addresses cannot be reached from here.
     pub fn routing(mut self, routing: bool) -> Self {
         self.settings.routing = routing;

@@ -78,6 +78,8 @@ pub(crate) enum Route<'a> {
     Memory { space: &'a str, id: &'a str },
     /// The partition of the scope that the name has. For a read without one, a node with read replicas.
     Space(&'a str),
+    /// As `Space`. Without a scope, the node that is the primary of all partitions, if one is.
+    Bulk(&'a str),
 }
 
 impl<'a> Call<'a> {
@@ -351,11 +353,11 @@ impl Client {
         let (name, id) = match call.route {
             Route::Any => return None,
             Route::Memory { space, id } => (space, Some(id)),
-            Route::Space(space) => (space, None),
+            Route::Space(space) | Route::Bulk(space) => (space, None),
         };
         let is_read = matches!(call.safety, Safety::Read);
         let slot = split_space(name).1.or(id).map(HashSlot::of);
-        if slot.is_none() && !is_read {
+        if slot.is_none() && !is_read && matches!(call.route, Route::Space(_)) {
             return None;
         }
         let find = || self.inner.routes.find(without_point(name), slot, is_read);
@@ -428,7 +430,7 @@ impl Client {
         if unreachable {
             self.inner.pool.failed(&target.address);
         }
-        if let Route::Memory { space, .. } | Route::Space(space) = route
+        if let Route::Memory { space, .. } | Route::Space(space) | Route::Bulk(space) = route
             && (unreachable || error.leader_hint.is_some())
         {
             self.inner.routes.stale(without_point(space));

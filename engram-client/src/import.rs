@@ -212,7 +212,7 @@ impl Importer {
             if let Some(stream) = self.stream.take() {
                 self.space
                     .client
-                    .note_failure(Route::Any, &stream.target, &error);
+                    .note_failure(self.route(), &stream.target, &error);
             }
             let wait = self
                 .space
@@ -301,13 +301,19 @@ impl Importer {
         }
     }
 
+    /// Forwarding would decode and encode each batch again.
+    fn route(&self) -> Route<'_> {
+        Route::Bulk(self.space.name())
+    }
+
     /// Opens a stream and sends all unanswered batches on it.
     async fn open(&mut self, deadline: Deadline) -> Result<(), Error> {
         let client: &Client = &self.space.client;
         let target = client
-            .target(Call::write("import", Route::Any), None, deadline)
+            .target(Call::write("import", self.route()), None, deadline)
             .await?;
         let (batches, outgoing) = mpsc::channel(IN_FLIGHT_MAX);
+        let were_sent = Vec::from_iter(self.unanswered.iter().map(|it| it.sent));
         for pending in &mut self.unanswered {
             if pending.sent && planted!("import-retried-anew") {
                 pending.ticket = self.ids.issue().await;
@@ -328,7 +334,10 @@ impl Importer {
         let limit = deadline.remaining().min(client.settings.attempt);
         let result = match machine::within(limit, opening).await {
             None => Err(Error::timed_out("import", limit)),
-            Some(Err(status)) => Err(Error::from_status(&status, &target.address)),
+            Some(Err(status)) => {
+                self.pause = engram_proto::errors::retry_after(&status);
+                Err(Error::from_status(&status, &target.address))
+            }
             Some(Ok(response)) => Ok(response.into_inner()),
         };
         match result {
@@ -341,7 +350,13 @@ impl Importer {
                 Ok(())
             }
             Err(error) => {
-                client.note_failure(Route::Any, &target, &error);
+                client.note_failure(self.route(), &target, &error);
+                // No node has read them, so a later refusal is still exact.
+                if error.outcome == Outcome::NotApplied {
+                    for (pending, was_sent) in self.unanswered.iter_mut().zip(were_sent) {
+                        pending.sent = was_sent;
+                    }
+                }
                 Err(error)
             }
         }

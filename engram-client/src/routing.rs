@@ -63,7 +63,9 @@ impl Routes {
     pub(crate) fn find(&self, space: &str, slot: Option<HashSlot>, is_read: bool) -> Found {
         let spaces = self.spaces.read();
         let routes = match spaces.get(space) {
-            None if slot.is_none() && !self.is_read_often(space) => return Found::Route(None),
+            None if slot.is_none() && is_read && !self.is_read_often(space) => {
+                return Found::Route(None);
+            }
             Some(it) if !(it.learn_at.passed() && it.not_before.passed()) => it,
             _ => return Found::Learn,
         };
@@ -76,7 +78,12 @@ impl Routes {
             (Some(owner), true) => [&owner.voters[..], &owner.read_replicas].concat(),
             (Some(owner), false) => vec![owner.primary],
             (None, true) => routes.widest.clone(),
-            (None, false) => Vec::new(),
+            (None, false) if is_read => Vec::new(),
+            (None, false) => {
+                let mut primaries = layout.partitions.iter().map(|it| it.primary);
+                let first = primaries.next();
+                Vec::from_iter(first.filter(|first| primaries.all(|it| it == *first)))
+            }
         };
         let addresses = Vec::from_iter(nodes.iter().filter_map(|node| layout.addresses.get(node)));
         let turn = self
@@ -227,6 +234,19 @@ mod tests {
             routes.find("other", Some(HashSlot::of("a")), false),
             Found::Learn
         );
+    }
+
+    #[test]
+    fn a_write_to_the_whole_space_is_routed_only_if_one_node_leads_all_of_it() {
+        let routes = Routes::default();
+        assert_eq!(routes.find("s", None, false), Found::Learn);
+        for (primaries, expected) in [([2, 2], Some("n2:7400".into())), ([1, 2], None)] {
+            let halves = SlotRange::split_evenly(2).into_iter().zip(primaries);
+            let halves = Vec::from_iter(halves.map(|(slots, node)| partition(slots, node)));
+            routes.learned("s", layout_of(&[node(1), node(2)], &halves));
+            assert_eq!(routes.find("s", None, false), Found::Route(expected));
+            assert_eq!(routes.find("s", None, true), Found::Route(None));
+        }
     }
 
     #[test]

@@ -18,7 +18,7 @@ use v1::memories_server::{Memories, MemoriesServer};
 
 type Boxed<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
-/// Answers to `remember` and `spread` in order, then success; and what was seen.
+/// Answers to `remember`, `import` and `spread` in order, then success; and what was seen.
 #[derive(Clone, Default)]
 struct Fake(Arc<Mutex<Seen>>);
 
@@ -89,6 +89,9 @@ impl Memories for Fake {
         request: Request<Streaming<v1::ImportBatch>>,
     ) -> Result<Response<Self::ImportStream>, Status> {
         let seen = self.0.clone();
+        if let Some(status) = seen.lock().answers.pop_front() {
+            return Err(status);
+        }
         let mut left = seen.lock().breaks.pop_front();
         let acks = request.into_inner().map(move |batch| {
             let batch = batch?;
@@ -419,6 +422,26 @@ async fn nobody_there_is_unavailable_and_changed_nothing() {
         (error.kind, error.outcome),
         (ErrorKind::Unavailable, Outcome::NotApplied),
         "{error}"
+    );
+}
+
+#[tokio::test]
+async fn batches_on_a_stream_that_was_refused_were_never_sent() {
+    let fake = Fake::default();
+    let outcome = v1::error_detail::Outcome::NotApplied;
+    let refusal = status(Code::ResourceExhausted, "RATE_LIMITED", outcome, true, "");
+    fake.0.lock().answers.push_back(refusal);
+    let mut importer = client(&[serve(fake.clone()).await]).space("s").importer();
+    importer
+        .send(vec![memory("a")], vec![])
+        .await
+        .expect("sent");
+    importer.finish().await.expect("finished");
+    let seen = fake.0.lock();
+    assert!(seen.answers.is_empty());
+    assert_eq!(
+        Vec::from_iter(seen.batches.iter().map(|id| id.retried)),
+        [false]
     );
 }
 
