@@ -5,8 +5,8 @@ mod scan;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 
@@ -31,6 +31,8 @@ pub struct PartitionAdjacency {
     projected: Option<Arc<Projected>>,
     /// Tells which memories exist, where no arrays do.
     attributes: Option<(Arc<Attributes>, Health)>,
+    /// Has the ids of the memories, until a write changes it. Holding it would make that write copy.
+    ids: Weak<Attributes>,
     /// `None` when the query sees every memory.
     selection: Option<Arc<Selection>>,
     /// `None` follows all.
@@ -69,7 +71,7 @@ impl Partition {
         ages: impl Into<EdgeAges>,
     ) -> PartitionAdjacency {
         let ages: EdgeAges = ages.into();
-        let (selection, view, graph, attributes) = {
+        let (selection, view, graph, attributes, ids) = {
             let published = self.published.read();
             let view = self.view_of(&published);
             let selection = published.selection(&view, filter).map(Arc::new);
@@ -80,7 +82,8 @@ impl Partition {
             // Only then: writes copy parts of an index that a reader holds.
             let attributes =
                 reads_records.then(|| (Arc::clone(&published.attributes), self.health.clone()));
-            (selection, view, published.graph.clone(), attributes)
+            let ids = Arc::downgrade(&published.attributes);
+            (selection, view, published.graph.clone(), attributes, ids)
         };
         let decay = ages.decay.unwrap_or(view.state.config.decay);
         if graph.arrays().is_none() {
@@ -104,6 +107,7 @@ impl Partition {
             graph,
             projected,
             attributes,
+            ids,
             selection,
             relations,
             ages,
@@ -141,6 +145,7 @@ impl PartitionAdjacency {
             graph: GraphVersion::default(),
             projected: None,
             attributes: None,
+            ids: Weak::new(),
             selection: self.selection.clone(),
             relations: self.relations.clone(),
             ages: self.ages,
@@ -352,7 +357,11 @@ impl Adjacency for PartitionAdjacency {
         if let Some(id) = self.names.get(memory) {
             return Ok(id);
         }
-        let id = self.look_up(memory)?.ok_or_else(|| StorageError::Corrupt {
+        let id = match self.ids.upgrade().and_then(|it| it.id(memory)) {
+            None => self.look_up(memory)?,
+            indexed => indexed,
+        };
+        let id = id.ok_or_else(|| StorageError::Corrupt {
             what: format!("memory {memory:?}"),
             reason: "a query resolved it, but it is not in the query's view".into(),
         })?;

@@ -59,6 +59,8 @@ enum Stage {
 pub(super) struct Activation {
     /// With their relevance.
     seeds: BTreeMap<MemoryHash, f64>,
+    /// The score of the best seed.
+    top: f64,
     query_names: BTreeSet<MemoryHash>,
     stage: Stage,
     /// The strongest route to each memory from a name in the query.
@@ -70,6 +72,7 @@ pub(super) struct Activation {
 impl Activation {
     pub fn new(seeds: BTreeMap<MemoryHash, f64>, query_names: BTreeSet<MemoryHash>) -> Self {
         Self {
+            top: seeds.values().copied().fold(0.0, f64::max),
             seeds,
             query_names,
             stage: Stage::Seeds,
@@ -106,6 +109,9 @@ impl Activation {
         match std::mem::replace(&mut self.stage, Stage::Done) {
             Stage::Seeds => {
                 self.follow_query_names(&round);
+                let seeds = self.seeds.iter();
+                let scores = seeds.map(|(seed, relevance)| relevance + self.named_strength(*seed));
+                self.top = scores.fold(0.0, f64::max);
                 self.stage = Stage::Connectors(self.departures(&round));
             }
             Stage::Connectors(departures) => {
@@ -135,9 +141,8 @@ impl Activation {
     /// The steps to the most promising connectors.
     fn departures(&self, round: &Round) -> Vec<Departure> {
         let mut departures = Vec::new();
-        let top = self.top();
         for (&seed, relevance) in &self.seeds {
-            let standing = (relevance + self.named_strength(seed)) / top;
+            let standing = (relevance + self.named_strength(seed)) / self.top;
             // Only edges of one kind compete, so that many mentions do not weaken another relation.
             for steps in round
                 .steps(seed)
@@ -219,7 +224,7 @@ impl Activation {
         novelty: impl Fn(MemoryHash) -> Option<f64>,
     ) -> (f64, Option<&Path>) {
         let named = self.named_strength(memory);
-        let gap = (self.top() - relevance - named).max(0.0);
+        let gap = (self.top - relevance - named).max(0.0);
         let routes = self.routes.get(&memory).into_iter().flatten();
         let lifts = routes.filter_map(|route| {
             let pull = route.strength * (PULL + NOVELTY_PULL * novelty(route.path.start)?);
@@ -236,13 +241,6 @@ impl Activation {
 
     fn named_strength(&self, memory: MemoryHash) -> f64 {
         self.named.get(&memory).map_or(0.0, |route| route.strength)
-    }
-
-    /// The score of the best seed.
-    fn top(&self) -> f64 {
-        let seeds = self.seeds.iter();
-        let scores = seeds.map(|(seed, relevance)| relevance + self.named_strength(*seed));
-        scores.fold(0.0, f64::max)
     }
 }
 

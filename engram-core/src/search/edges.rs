@@ -13,26 +13,34 @@ pub(super) struct Round {
 }
 
 impl Round {
+    /// `asks` ascend by vertex.
     pub fn new(asks: &[EdgeAsk], answer: EdgeAnswer) -> Self {
-        let mut directed: BTreeMap<_, Vec<PathStep>> = BTreeMap::new();
+        // By the place of the ask; outgoing, then incoming.
+        let mut directed = vec![[Vec::new(), Vec::new()]; asks.len()];
+        let mut place = 0;
         for edge in answer.edges {
+            // The edges at a vertex mostly come together.
+            if asks.get(place).is_none_or(|ask| ask.vertex != edge.at) {
+                let found = asks.binary_search_by_key(&edge.at, |ask| ask.vertex);
+                place = found.unwrap_or(asks.len());
+            }
             let is_reversed = edge.heading == Heading::In;
-            let steps = directed.entry((edge.at, is_reversed)).or_default();
-            steps.push(PathStep {
-                to: edge.other,
-                edge: StepEdge {
-                    relation: edge.relation,
-                    weight: edge.weight,
-                    is_reversed,
-                },
-            });
+            if let Some(steps) = directed.get_mut(place) {
+                steps[usize::from(is_reversed)].push(PathStep {
+                    to: edge.other,
+                    edge: StepEdge {
+                        relation: edge.relation,
+                        weight: edge.weight,
+                        is_reversed,
+                    },
+                });
+            }
         }
         let hidden: BTreeSet<_> = answer.hidden.into_iter().collect();
         let mut steps = BTreeMap::new();
-        for ask in asks.iter().filter(|ask| !hidden.contains(&ask.vertex)) {
-            let mut followed: Vec<PathStep> = [false, true]
-                .into_iter()
-                .filter_map(|is_reversed| directed.remove(&(ask.vertex, is_reversed)))
+        let asks = asks.iter().zip(directed);
+        for (ask, directed) in asks.filter(|(ask, _)| !hidden.contains(&ask.vertex)) {
+            let mut followed: Vec<PathStep> = (directed.into_iter())
                 .filter(|steps| steps.len() <= ask.edges_max)
                 .flatten()
                 .filter(|step| step.to != ask.vertex && weight(step) > 0.0)

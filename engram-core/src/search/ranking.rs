@@ -1,5 +1,6 @@
 //! The steps of one search, from the legs' results to the hits.
 
+use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::activation::{Activation, SEEDS};
@@ -95,7 +96,8 @@ impl Search {
     pub fn finish(&self, found: &[Found]) -> Vec<Hit> {
         let found: BTreeMap<_, _> = found.iter().map(|found| (found.memory, found)).collect();
         let mut hits: Vec<Hit> = found.values().map(|one| self.hit(one, &found)).collect();
-        self.sort(&mut hits, |hit| (hit.memory, hit.score));
+        let key = |hit: &Hit| (hit.score, self.fused(hit.memory).rank, hit.memory);
+        hits.sort_by(|one, other| by_score(key(one), key(other)));
         hits.truncate(self.limit);
         hits
     }
@@ -130,17 +132,19 @@ impl Search {
     /// Every memory met so far, best first, as far as can be told without its terms.
     fn provisional_order(&self) -> Vec<MemoryHash> {
         let met = self.legs.keys().copied().chain(self.activation.reached());
-        let met: BTreeSet<MemoryHash> = met.collect();
+        let mut met = Vec::from_iter(met);
+        met.sort_unstable();
+        met.dedup();
         let score = |memory| {
             let fused = self.fused(memory);
             let (activation, _) = self
                 .activation
                 .received(memory, fused.relevance, |_| Some(0.0));
-            (memory, self.score(fused, activation))
+            (self.score(fused, activation), fused.rank, memory)
         };
         let mut scored: Vec<_> = met.into_iter().map(score).collect();
-        self.sort(&mut scored, |scored| *scored);
-        scored.into_iter().map(|(memory, _)| memory).collect()
+        scored.sort_unstable_by(|one, other| by_score(*one, *other));
+        scored.into_iter().map(|(.., memory)| memory).collect()
     }
 
     fn score(&self, fused: Fused, activation: f64) -> f64 {
@@ -151,16 +155,12 @@ impl Search {
         }
     }
 
-    fn sort<T>(&self, items: &mut [T], key: impl Fn(&T) -> (MemoryHash, f64)) {
-        let tie_break = |memory| (self.fused(memory).rank, memory);
-        items.sort_by(|one, other| {
-            let (one, other) = (key(one), key(other));
-            let by_score = other.1.total_cmp(&one.1);
-            by_score.then_with(|| tie_break(one.0).cmp(&tie_break(other.0)))
-        });
-    }
-
     fn fused(&self, memory: MemoryHash) -> Fused {
         self.legs.get(&memory).copied().unwrap_or(Fused::ABSENT)
     }
+}
+
+/// Best first. The rank in the legs, and then the hash, orders equal scores.
+fn by_score(one: (f64, usize, MemoryHash), other: (f64, usize, MemoryHash)) -> Ordering {
+    (other.0.total_cmp(&one.0)).then_with(|| (one.1, one.2).cmp(&(other.1, other.2)))
 }

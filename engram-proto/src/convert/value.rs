@@ -146,16 +146,29 @@ impl api::Memory {
     /// A value that release 0.1 cannot hold also leaves an empty entry in `properties`. A node of
     /// that release then refuses the memory, instead of storing it without the property.
     pub fn set_property(&mut self, key: impl Into<String>, value: impl Into<serde_json::Value>) {
-        let (key, exact) = (key.into(), api::Value::from(value.into()));
-        let value = Value::try_from(exact.clone()).ok();
-        let simple = value.as_ref().and_then(Value::to_simple);
-        if simple.is_some() && !matches!(value, Some(Value::Integer(_))) {
+        use api::property_value::Value as Simple;
+        let (key, mut exact) = (key.into(), api::Value::from(value.into()));
+        // The usual kinds need no copy.
+        let (simple, is_whole) = match &mut exact.kind {
+            Some(Kind::Text(text)) => (Some(Simple::Text(std::mem::take(text))), true),
+            Some(Kind::Integer(integer)) if integer.unsigned_abs() < 1 << f64::MANTISSA_DIGITS => {
+                (Some(Simple::Number(*integer as f64)), false)
+            }
+            _ => {
+                let value = Value::try_from(exact.clone()).ok();
+                let simple = value.as_ref().and_then(Value::to_simple);
+                let is_whole = simple.is_some() && !matches!(value, Some(Value::Integer(_)));
+                let simple = simple.and_then(|it| api::PropertyValue::from(&it).value);
+                (simple, is_whole)
+            }
+        };
+        if is_whole {
             self.values.remove(&key);
         } else {
             self.values.insert(key.clone(), exact);
         }
-        let simple = simple.as_ref().map(api::PropertyValue::from);
-        self.properties.insert(key, simple.unwrap_or_default());
+        self.properties
+            .insert(key, api::PropertyValue { value: simple });
     }
 
     /// All properties, from both `properties` and `values`.
@@ -190,7 +203,7 @@ mod tests {
     fn json_keeps_its_types_and_digits() {
         let written = json!({
             "three": 3, "float": 3.0, "owner": 1_300_000_000_000_000_001_i64, "top": u64::MAX,
-            "none": null, "texts": ["a"], "nested": {"list": [1, "a", {"b": false}]},
+            "none": null, "text": "t", "least": i64::MIN, "texts": ["a"], "nested": {"list": [1, "a", {"b": false}]},
         });
         let mut memory = api::Memory::default();
         for (key, value) in written.as_object().unwrap() {
@@ -198,7 +211,10 @@ mod tests {
         }
         assert_eq!(serde_json::Value::from(memory.json_properties()), written);
         let (properties, values) = stored(memory);
-        assert_eq!(Vec::from_iter(properties.keys()), ["float", "texts"]);
+        assert_eq!(
+            Vec::from_iter(properties.keys()),
+            ["float", "text", "texts"]
+        );
         assert_eq!(values["owner"], Value::Integer(1_300_000_000_000_000_001));
         assert_eq!(values["three"], Value::Integer(3));
     }

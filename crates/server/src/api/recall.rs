@@ -308,6 +308,23 @@ mod tests {
     }
 
     #[test]
+    fn partitions_share_only_the_default_effort_without_a_filter() {
+        let shared = |effort, filter: &str, partitions| {
+            let mut query = RecallQuery {
+                effort,
+                filter: filter.into(),
+                ..Default::default()
+            };
+            query.share_effort(partitions);
+            query.effort as usize
+        };
+        assert_eq!(shared(0, "", 4), DEFAULT_EFFORT / 2);
+        assert_eq!(shared(0, "", 1_024), SHARED_EFFORT_MIN as usize);
+        assert_eq!(shared(200, "", 4), 200);
+        assert_eq!(shared(0, "label = 'a'", 4), 0);
+    }
+
+    #[test]
     fn scores_grow_with_nearness() {
         let hits = || vec![hit("near", 0.25, 1.0), hit("far", 1.5, 1.0)];
         let cosine = scored(&config(Metric::Cosine), hits(), false);

@@ -54,6 +54,10 @@ impl Number {
 
     /// Floats of up to 64 bits lie at most 2,048 apart, so the remainder fits.
     pub(crate) fn integer(integer: i128) -> Self {
+        // Conversions of 128 bits are done in software.
+        if let Ok(small) = i32::try_from(integer) {
+            return Self::float(small.into());
+        }
         let nearest = integer as f64;
         Self {
             remainder: (integer - nearest as i128) as i16,

@@ -141,8 +141,23 @@ impl fmt::Display for MemoryId {
 }
 
 /// First 128 bits of the BLAKE3 hash of a memory's id: its name in keys and in spread frames.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct MemoryHash(pub [u8; 16]);
+
+/// The order of the bytes. Arrays would be compared by a call of `memcmp`.
+impl Ord for MemoryHash {
+    #[inline]
+    fn cmp(&self, other: &Self) -> std::cmp::Ordering {
+        u128::from_be_bytes(self.0).cmp(&u128::from_be_bytes(other.0))
+    }
+}
+
+impl PartialOrd for MemoryHash {
+    #[inline]
+    fn partial_cmp(&self, other: &Self) -> Option<std::cmp::Ordering> {
+        Some(self.cmp(other))
+    }
+}
 
 impl MemoryHash {
     /// Of the memory with this id.
@@ -197,6 +212,7 @@ impl SlotRange {
     };
 
     #[must_use]
+    #[inline]
     pub fn contains(self, slot: HashSlot) -> bool {
         (self.start..self.end).contains(&slot.0)
     }

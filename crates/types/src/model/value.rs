@@ -148,8 +148,11 @@ pub fn set_property(
     key: String,
     value: Value,
 ) {
-    let is_integer = matches!(value, Value::Integer(_));
-    match value.to_simple().filter(|_| !is_integer) {
+    let simple = match value {
+        Value::Integer(_) => None,
+        _ => value.to_simple(),
+    };
+    match simple {
         Some(simple) => {
             values.remove(&key);
             properties.insert(key, simple);

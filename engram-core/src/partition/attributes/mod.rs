@@ -35,7 +35,7 @@ use crate::keys;
 use crate::planted;
 use crate::scope::{Scope, split_id};
 use crate::storage::{Family, Reader, StorageError};
-use crate::types::{MemoryHash, PartitionId, PropertyValue, Unit, Values};
+use crate::types::{MemoryHash, MemoryId, PartitionId, PropertyValue, Unit, Values};
 
 /// The parts of a memory that the index holds.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -168,7 +168,8 @@ impl Attributes {
         {
             return;
         }
-        if let (Some((before, after)), Some(row)) = (both, self.row_of(change.hash))
+        let row = (change.before.as_ref()).and_then(|_| self.row_of(change.hash));
+        if let (Some((before, after)), Some(row)) = (both, row)
             && before.differs_only_in_properties(after)
             && self.properties.is_separable(before, after, row)
         {
@@ -176,7 +177,7 @@ impl Attributes {
             (self.properties).edit(Edit::Insert, &after.properties_not_in(before), row);
             return;
         }
-        if let (Some(before), Some(row)) = (&change.before, self.row_of(change.hash)) {
+        if let (Some(before), Some(row)) = (&change.before, row) {
             self.edit(Edit::Remove, change.hash, before, row);
             self.live.remove(row);
             let id = self.table.id_and_confidence(row).map_or("", |(id, _)| id);
@@ -271,6 +272,12 @@ impl Attributes {
     /// The id and the confidence of a vector's memory.
     pub fn describe_owner(&self, vector: VectorId) -> Option<(&str, Unit)> {
         self.table.id_and_confidence(self.row_of_vector(vector)?)
+    }
+
+    /// `None` also if the index is damaged there.
+    pub fn id(&self, hash: MemoryHash) -> Option<MemoryId> {
+        let (id, _) = self.table.id_and_confidence(self.row_of(hash)?)?;
+        MemoryId::new(id).ok().filter(|id| id.hash() == hash)
     }
 
     /// The memories of a scope, expired ones included.

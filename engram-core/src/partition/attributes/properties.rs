@@ -183,21 +183,25 @@ impl Walk<'_> {
             budget,
             ..
         } = &mut *self.properties;
-        if self.edit == Edit::Insert && paths.len() < budget.paths && !paths.contains_key(name) {
-            paths.insert(name.into(), Arc::default());
-            *bytes += PATH_BYTES;
-        }
-        let Some(path) = paths.get_mut(name).map(Arc::make_mut) else {
-            self.is_complete = false;
-            return;
-        };
+        let may_add = self.edit == Edit::Insert && paths.len() < budget.paths;
+        let path = Arc::make_mut(match paths.get_mut(name) {
+            Some(path) => path,
+            None if may_add => {
+                *bytes += PATH_BYTES;
+                paths.entry(name.into()).or_default()
+            }
+            None => {
+                self.is_complete = false;
+                return;
+            }
+        });
         path.is_nested |= self.is_nested;
         let column = match role {
             Role::Value => &mut path.values,
             Role::Member => &mut path.members,
         };
         column.edit(self.edit, value, self.row, bytes);
-        if path.values.is_empty() && path.members.is_empty() {
+        if self.edit == Edit::Remove && path.values.is_empty() && path.members.is_empty() {
             paths.remove(name);
             *bytes = bytes.saturating_sub(PATH_BYTES);
         }
