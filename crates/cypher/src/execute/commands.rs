@@ -1,0 +1,217 @@
+//! Creates and drops indexes, constraints and databases.
+
+use std::sync::Arc;
+
+use super::{Executor, type_error};
+use crate::error::{Error, ErrorKind, Result};
+use crate::limits::DEFINITIONS_MAX;
+use crate::options::Options;
+use crate::outcome::Outcome;
+use crate::plan::Program;
+use crate::procedures::required_databases;
+use crate::schema::{Definition, DefinitionKind, EntityKind, Schema, SchemaChange};
+use crate::store::Store;
+use crate::syntax::ast::{self, CommandKind, ObjectName};
+use crate::transaction::Graph;
+use crate::value::Value;
+
+/// `settings` computes the command's `OPTIONS`.
+pub(crate) fn run_command<'a>(
+    command: &CommandKind,
+    settings: &'a Program,
+    graph: Graph<'a>,
+    options: &'a Options<'a>,
+) -> Result<Outcome> {
+    let mut executor = Executor::new(settings, graph, options, &[]);
+    let settings = executor.result(settings)?;
+    let settings = &settings.row(0)[0];
+    match command {
+        CommandKind::CreateIndex { kind, definition } => {
+            executor.define((*kind).into(), definition, settings)
+        }
+        CommandKind::CreateConstraint(it) => {
+            executor.define(DefinitionKind::UniqueConstraint, it, settings)
+        }
+        CommandKind::DropIndex { name, if_exists } => executor.undefine(name, *if_exists, "index"),
+        CommandKind::DropConstraint { name, if_exists } => {
+            executor.undefine(name, *if_exists, "constraint")
+        }
+        CommandKind::CreateDatabase {
+            name,
+            if_not_exists,
+            or_replace,
+        } => executor.create_database(name, *if_not_exists, *or_replace),
+        CommandKind::DropDatabase { name, if_exists } => executor.drop_database(name, *if_exists),
+    }?;
+    Ok(Outcome {
+        counters: executor.graph.counters,
+        ..Outcome::default()
+    })
+}
+
+fn schema_error(code: &'static str, message: String) -> Result<()> {
+    Err(Error::new(ErrorKind::Schema, code, message))
+}
+
+fn noun(definition: &Definition) -> &'static str {
+    if definition.is_constraint() {
+        "constraint"
+    } else {
+        "index"
+    }
+}
+
+impl Executor<'_> {
+    fn object_name(&self, name: &ObjectName) -> Result<Arc<str>> {
+        let value = match name {
+            ObjectName::Literal(name) => name.as_str().into(),
+            ObjectName::Parameter(name) => self
+                .options
+                .parameters
+                .get(name)
+                .cloned()
+                .unwrap_or_default(),
+        };
+        match value {
+            Value::String(name) if !name.is_empty() => Ok(name),
+            other => Err(type_error("a name that is not empty", &other)),
+        }
+    }
+
+    fn define(
+        &mut self,
+        kind: DefinitionKind,
+        source: &ast::Definition,
+        settings: &Value,
+    ) -> Result<()> {
+        let schema = self.graph.schema()?;
+        let names = |names: &[String]| names.iter().map(|it| it.as_str().into()).collect();
+        let entity = match source.entity {
+            ast::EntityKind::Node => EntityKind::Node,
+            ast::EntityKind::Relationship => EntityKind::Relationship,
+        };
+        let mut new = Definition::new(
+            "".into(),
+            kind,
+            entity,
+            names(&source.labels),
+            names(&source.properties),
+        );
+        new.name = match &source.name {
+            Some(name) => self.object_name(name)?,
+            None => free_name(&schema, &new),
+        };
+        if !settings.is_null() {
+            new.options = self.as_map(settings)?.iter().cloned().collect();
+        }
+        let is_equivalent = |it: &Definition| {
+            (it.kind, it.entity, &it.labels, &it.properties)
+                == (kind, entity, &new.labels, &new.properties)
+        };
+        if let Some(old) = schema
+            .definitions
+            .iter()
+            .find(|it| it.name == new.name || is_equivalent(it))
+        {
+            let (code, reason) = match is_equivalent(old) {
+                _ if source.if_not_exists => return Ok(()),
+                true => ("EquivalentSchemaRuleAlreadyExists", "an equivalent"),
+                false => ("SchemaNameTaken", "another"),
+            };
+            let message = format!(
+                "{reason} {} `{}` already exists; drop it, or add IF NOT EXISTS",
+                noun(old),
+                old.name
+            );
+            return schema_error(code, message);
+        }
+        if schema.definitions.len() >= DEFINITIONS_MAX {
+            let message =
+                format!("there are already {DEFINITIONS_MAX} indexes and constraints; drop some");
+            return Err(Error::new(ErrorKind::Limit, "TooManyDefinitions", message));
+        }
+        if new.is_constraint() {
+            self.graph.check_new_constraint(&new)?;
+            self.graph.counters.constraints_added += 1;
+        } else {
+            self.graph.counters.indexes_added += 1;
+        }
+        self.graph.change_schema(SchemaChange::Create(new))
+    }
+
+    fn undefine(&mut self, name: &ObjectName, if_exists: bool, wanted: &str) -> Result<()> {
+        let name = self.object_name(name)?;
+        match self.graph.schema()?.get(&name) {
+            Some(it) if noun(it) != wanted => {
+                let message = format!(
+                    "`{name}` is no {wanted}; use DROP {}",
+                    noun(it).to_uppercase()
+                );
+                return schema_error("SchemaKindMismatch", message);
+            }
+            Some(it) if it.is_constraint() => self.graph.counters.constraints_removed += 1,
+            Some(_) => self.graph.counters.indexes_removed += 1,
+            None if if_exists => return Ok(()),
+            None => {
+                return schema_error(
+                    "SchemaRuleNotFound",
+                    format!("there is no {wanted} `{name}`; add IF EXISTS"),
+                );
+            }
+        }
+        self.graph.change_schema(SchemaChange::Drop(name))
+    }
+
+    fn create_database(
+        &self,
+        name: &ObjectName,
+        if_not_exists: bool,
+        or_replace: bool,
+    ) -> Result<()> {
+        let (databases, name) = (
+            required_databases(self.options.databases)?,
+            self.object_name(name)?,
+        );
+        match databases.names()?.iter().any(|it| **it == *name) {
+            true if or_replace => databases.remove(&name)?,
+            true if if_not_exists => return Ok(()),
+            true => {
+                let message = format!("the database `{name}` already exists; add IF NOT EXISTS");
+                return schema_error("ExistingDatabaseFound", message);
+            }
+            false => {}
+        }
+        databases.create(&name)
+    }
+
+    fn drop_database(&self, name: &ObjectName, if_exists: bool) -> Result<()> {
+        let (databases, name) = (
+            required_databases(self.options.databases)?,
+            self.object_name(name)?,
+        );
+        match databases.names()?.iter().any(|it| **it == *name) {
+            true => databases.remove(&name),
+            false if if_exists => Ok(()),
+            false => schema_error(
+                "DatabaseNotFound",
+                format!("there is no database `{name}`; add IF EXISTS"),
+            ),
+        }
+    }
+}
+
+/// A name such as `index_Person_name`, with a number if that is taken.
+fn free_name(schema: &Schema, definition: &Definition) -> Arc<str> {
+    let parts = definition
+        .labels
+        .iter()
+        .chain(&definition.properties)
+        .map(|it| &**it);
+    let stem = Vec::from_iter([noun(definition)].into_iter().chain(parts)).join("_");
+    let (mut name, mut number) = (stem.clone(), 1);
+    while schema.get(&name).is_some() {
+        number += 1;
+        name = format!("{stem}_{number}");
+    }
+    name.into()
+}

@@ -1,0 +1,185 @@
+//! Expands one relationship from a node, and what all expansions share.
+
+use super::{Executor, Flow, Input, Sink, proceed, type_error};
+use crate::error::Result;
+use crate::plan::expression::Slot;
+use crate::plan::operator::{Hop, PathParts, Scan, Target};
+use crate::store::{Neighbor, Store};
+use crate::value::{NodeId, Path, RelationshipId, Value};
+
+/// From this many relationships on, an expansion considers an index lookup of its other end.
+const HUB_DEGREE_MIN: usize = 64;
+/// Checking one node of that lookup costs about as much as testing this many neighbours.
+const NEIGHBORS_PER_CANDIDATE: usize = 4;
+/// The table of hubs starts anew when it has this many.
+const HUBS_MAX: usize = 1 << 14;
+
+impl<'a> Executor<'a> {
+    pub(super) fn expand(
+        &mut self,
+        hop: &Hop,
+        seek: Option<&Scan>,
+        input: Input<'_>,
+        sink: Sink<'_, 'a>,
+    ) -> Result<Flow> {
+        let mut found = self.spare_neighbors.pop().unwrap_or_default();
+        let mut held = self.budget.reserve();
+        let keeps_relationship = self.is_read[hop.slot];
+        let flow = self.produce(input, &mut |it| {
+            found.clear();
+            match seek {
+                Some(seek) => it.neighbors_or_seek(hop, seek, &mut found)?,
+                None => it.neighbors(hop, &mut found)?,
+            }
+            held.cover(size_of_val(&*found))?;
+            for neighbor in &found {
+                if it.is_taken(&hop.distinct_from, neighbor.relationship) {
+                    continue;
+                }
+                if let Target::Bind(slot) = hop.to {
+                    it.row[slot] = Value::Node(neighbor.node);
+                }
+                if keeps_relationship {
+                    it.row[hop.slot] = Value::Relationship(neighbor.relationship);
+                }
+                proceed!(sink(it));
+            }
+            Ok(Flow::Continue)
+        });
+        found.clear();
+        self.spare_neighbors.push(found);
+        flow
+    }
+
+    #[inline]
+    fn neighbors(&self, hop: &Hop, found: &mut Vec<Neighbor>) -> Result<()> {
+        let Some(from) = self.node_in(hop.from)? else {
+            return Ok(());
+        };
+        match hop.to {
+            Target::Bind(_) => self
+                .graph
+                .relationships(from, hop.direction, &hop.types, found),
+            Target::Check(slot) => match self.node_in(slot)? {
+                Some(to) => {
+                    (self.graph).relationships_between(from, to, hop.direction, &hop.types, found)
+                }
+                None => Ok(()),
+            },
+        }
+    }
+
+    /// Like [`Executor::neighbors`], but from a hub it may leave out nodes that the seek does not find.
+    fn neighbors_or_seek(
+        &mut self,
+        hop: &Hop,
+        seek: &Scan,
+        found: &mut Vec<Neighbor>,
+    ) -> Result<()> {
+        let Some(from) = self.node_in(hop.from)? else {
+            return Ok(());
+        };
+        let known_degree = self.hubs.get(&(hop.slot, from)).copied();
+        if known_degree.is_none() {
+            self.neighbors(hop, found)?;
+            if found.len() < HUB_DEGREE_MIN {
+                return Ok(());
+            }
+            if self.hubs.len() >= HUBS_MAX {
+                self.hubs.clear();
+            }
+            self.hubs.insert((hop.slot, from), found.len());
+        }
+        let candidates_max = known_degree.unwrap_or(found.len()) / NEIGHBORS_PER_CANDIDATE;
+        match self.few_candidates(seek, candidates_max)? {
+            Some(candidates) => {
+                found.clear();
+                candidates.into_iter().try_for_each(|it| {
+                    self.graph
+                        .relationships_between(from, it, hop.direction, &hop.types, found)
+                })
+            }
+            None if known_degree.is_some() => self.neighbors(hop, found),
+            None => Ok(()),
+        }
+    }
+
+    /// The nodes that a scan yields, unless there are more than `count_max`.
+    fn few_candidates(&mut self, scan: &Scan, count_max: usize) -> Result<Option<Vec<NodeId>>> {
+        let Some(selection) = self.selection(scan)? else {
+            return Ok(Some(Vec::new()));
+        };
+        if self.graph.estimate(&selection)? > count_max as u64 {
+            return Ok(None);
+        }
+        let candidates = self.graph.nodes(&selection)?.take(count_max + 1);
+        let candidates: Vec<NodeId> = candidates.collect::<Result<_>>()?;
+        Ok(Some(candidates).filter(|it| it.len() <= count_max))
+    }
+
+    /// The node in a slot; none for null.
+    #[inline]
+    pub(super) fn node_in(&self, slot: Slot) -> Result<Option<NodeId>> {
+        match &self.row[slot] {
+            Value::Node(node) => Ok(Some(*node)),
+            Value::Null => Ok(None),
+            other => Err(type_error("a node", other)),
+        }
+    }
+
+    /// Binds the target to the node, or says whether it holds that node.
+    #[inline]
+    pub(super) fn reach(&mut self, target: Target, node: NodeId) -> bool {
+        match target {
+            Target::Bind(slot) => {
+                self.row[slot] = Value::Node(node);
+                true
+            }
+            Target::Check(slot) => matches!(self.row[slot], Value::Node(it) if it == node),
+        }
+    }
+
+    /// Whether one of the slots holds the relationship, alone or in a list.
+    #[inline]
+    pub(super) fn is_taken(&self, slots: &[Slot], relationship: RelationshipId) -> bool {
+        (slots.iter()).any(|&slot| relationships_in(&self.row[slot]).any(|it| it == relationship))
+    }
+
+    pub(super) fn are_disjoint(&self, a: Slot, b: Slot) -> bool {
+        !relationships_in(&self.row[a]).any(|it| self.is_taken(&[b], it))
+    }
+
+    pub(super) fn build_path(&mut self, parts: &PathParts) -> Result<()> {
+        if !self.is_read[parts.slot] {
+            return Ok(());
+        }
+        let mut nodes = Vec::from_iter(self.node_in(parts.start)?);
+        let mut relationships = Vec::new();
+        for &(link, node) in &parts.steps {
+            if let Value::Relationship(relationship) = self.row[link] {
+                relationships.push(relationship);
+                nodes.extend(self.node_in(node)?);
+                continue;
+            }
+            for relationship in relationships_in(&self.row[link]) {
+                let ends = self.graph.ends(relationship)?;
+                let is_forward = nodes.last() == Some(&ends.start);
+                nodes.push(if is_forward { ends.end } else { ends.start });
+                relationships.push(relationship);
+            }
+        }
+        self.budget.work(relationships.len())?;
+        let is_complete = nodes.len() == relationships.len() + 1;
+        self.row[parts.slot] = is_complete.then(|| Path::new(nodes, relationships)).into();
+        Ok(())
+    }
+}
+
+#[inline]
+pub(super) fn relationships_in(value: &Value) -> impl Iterator<Item = RelationshipId> {
+    let values = value.as_list().map_or(std::slice::from_ref(value), |it| it);
+    values.iter().filter_map(|it| match it {
+        Value::Relationship(relationship) => Some(*relationship),
+        _ => None,
+    })
+}

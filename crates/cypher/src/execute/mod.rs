@@ -1,0 +1,336 @@
+//! Runs a plan.
+//!
+//! There is one row, a vector of slots. An operator runs the operators before it with a callback, which fills its own
+//! slots and calls the callback of the operator after it. So a row is copied only where an operator must keep it, and
+//! an operator's state is in local variables. [`Op::Eager`] ends a stage, which bounds the depth of the stack.
+
+mod aggregate;
+mod call;
+mod commands;
+mod count;
+mod entities;
+mod evaluate;
+mod expand;
+mod lists;
+mod nested;
+mod output;
+mod paths;
+mod rows;
+mod scan;
+mod shortest;
+mod sort;
+mod table;
+mod writes;
+
+use rustc_hash::FxHashMap;
+
+pub(crate) use self::commands::run_command;
+use self::lists::MemberSet;
+use self::table::Table;
+use crate::budget::Budget;
+use crate::error::{Error, ErrorKind, Result};
+use crate::options::Options;
+use crate::outcome::Outcome;
+use crate::plan::expression::Slot;
+use crate::plan::operator::{Op, Operator};
+use crate::plan::{self, Program};
+use crate::procedures::Signature;
+use crate::store::Neighbor;
+use crate::syntax::ast::Mode;
+use crate::transaction::Graph;
+use crate::value::{NodeId, Regexes, Value};
+
+/// Operators that are running at one time, over all levels of subqueries. It bounds the stack.
+const RUNNING_OPERATORS_MAX: usize = 400;
+
+/// Whether the consumer of rows wants more.
+#[derive(Clone, Copy, PartialEq, Eq)]
+#[must_use]
+enum Flow {
+    Continue,
+    Stop,
+}
+
+/// Returns from the enclosing function unless the consumer wants more rows.
+macro_rules! proceed {
+    ($flow:expr) => {
+        if $flow? == $crate::execute::Flow::Stop {
+            return Ok($crate::execute::Flow::Stop);
+        }
+    };
+}
+use proceed;
+
+/// Takes the current row.
+type Sink<'s, 'a> = &'s mut dyn FnMut(&mut Executor<'a>) -> Result<Flow>;
+
+/// What comes before an operator in its stage.
+#[derive(Clone, Copy)]
+struct Input<'p> {
+    operators: &'p [Operator],
+    /// The rows of the stage before, and their slots. Without it there is one row, the current one.
+    source: Option<(&'p Table<'p>, &'p [Slot])>,
+    /// The operator that takes the rows.
+    consumer: Option<&'p Operator>,
+}
+
+struct Executor<'a> {
+    graph: Graph<'a>,
+    budget: &'a Budget<'a>,
+    options: &'a Options<'a>,
+    procedures: &'a [Signature],
+    is_read: &'a [bool],
+    row: Vec<Value>,
+    /// The values of [`Expr::Once`](plan::expression::Expr::Once).
+    constants: FxHashMap<Slot, Value>,
+    member_sets: FxHashMap<Slot, MemberSet<'a>>,
+    /// The number of relationships that an expansion, known by its slot, found at a hub.
+    hubs: FxHashMap<(Slot, NodeId), usize>,
+    regexes: Regexes,
+    /// Empty vectors for reuse, since a subquery starts its operators anew for each row.
+    spare_neighbors: Vec<Vec<Neighbor>>,
+    running_operators: usize,
+    /// The rows of each operator, under `PROFILE`.
+    row_counts: Option<Vec<u64>>,
+}
+
+pub(crate) fn run_program<'a>(
+    program: &'a Program,
+    graph: Graph<'a>,
+    options: &'a Options<'a>,
+    procedures: &'a [Signature],
+    mode: Mode,
+) -> Result<Outcome> {
+    let mut outcome = Outcome {
+        columns: program.columns.iter().map(|it| it.0.clone()).collect(),
+        ..Outcome::default()
+    };
+    let mut executor = Executor::new(program, graph, options, procedures);
+    if mode == Mode::Profile {
+        executor.row_counts = Some(vec![0; program.operator_count]);
+    }
+    if mode != Mode::Explain {
+        let result = executor.result(program)?;
+        executor.graph.check_writes()?;
+        outcome.rows = output::materialize(&executor.graph, &result)?;
+        outcome.counters = executor.graph.counters;
+    }
+    if mode != Mode::Run {
+        outcome.plan = Some(plan::explain(program, executor.row_counts.as_deref()));
+    }
+    Ok(outcome)
+}
+
+impl<'a> Executor<'a> {
+    fn new(
+        program: &'a Program,
+        graph: Graph<'a>,
+        options: &'a Options<'a>,
+        procedures: &'a [Signature],
+    ) -> Self {
+        Self {
+            budget: graph.budget,
+            graph,
+            options,
+            procedures,
+            is_read: &program.is_read,
+            row: vec![Value::Null; program.is_read.len()],
+            constants: FxHashMap::default(),
+            member_sets: FxHashMap::default(),
+            hubs: FxHashMap::default(),
+            regexes: Regexes::default(),
+            spare_neighbors: Vec::new(),
+            running_operators: 0,
+            row_counts: None,
+        }
+    }
+
+    fn result(&mut self, program: &Program) -> Result<Table<'a>> {
+        let slots: Vec<Slot> = program.columns.iter().map(|it| it.1).collect();
+        if slots.is_empty() {
+            self.run_through(&program.plan)?;
+            return Ok(Table::new(self.budget, 0));
+        }
+        self.run_into_table(&program.plan, &slots)
+    }
+
+    /// Runs a plan for the current row.
+    fn run(&mut self, mut plan: &[Operator], sink: Sink<'_, 'a>) -> Result<Flow> {
+        let last = plan.last();
+        let mut source: Option<(Table<'a>, &[Slot])> = None;
+        loop {
+            let barrier = plan.iter().enumerate().find_map(|(at, it)| match &it.op {
+                Op::Eager(slots) => Some((at, &slots[..])),
+                _ => None,
+            });
+            let input = Input {
+                operators: barrier.map_or(plan, |it| &plan[..it.0]),
+                source: source.as_ref().map(|it| (&it.0, it.1)),
+                consumer: None,
+            };
+            let Some((at, slots)) = barrier else {
+                let flow = self.run_stage(input, sink)?;
+                return self.vacate(last).map(|()| flow);
+            };
+            let mut table = Table::new(self.budget, slots.len());
+            let _ = self.run_stage(input, &mut |it| table.save(&it.row, slots))?;
+            if let Some(counts) = &mut self.row_counts {
+                counts[plan[at].number] += table.len() as u64;
+            }
+            self.vacate(plan.get(at))?;
+            source = Some((table, slots));
+            plan = &plan[at + 1..];
+        }
+    }
+
+    /// Runs a plan for its effects.
+    fn run_through(&mut self, plan: &[Operator]) -> Result<()> {
+        self.run(plan, &mut |_| Ok(Flow::Continue)).map(drop)
+    }
+
+    fn run_into_table(&mut self, plan: &[Operator], slots: &[Slot]) -> Result<Table<'a>> {
+        let mut table = Table::new(self.budget, slots.len());
+        let _ = self.run(plan, &mut |it| table.save(&it.row, slots))?;
+        Ok(table)
+    }
+
+    fn run_stage(&mut self, input: Input<'_>, sink: Sink<'_, 'a>) -> Result<Flow> {
+        self.running_operators += input.operators.len();
+        if self.running_operators > RUNNING_OPERATORS_MAX {
+            return Err(too_deep());
+        }
+        let flow = self.produce(input, sink);
+        self.running_operators -= input.operators.len();
+        flow
+    }
+
+    /// Gives each row of the input to `sink`.
+    fn produce(&mut self, input: Input<'_>, sink: Sink<'_, 'a>) -> Result<Flow> {
+        let Some((last, operators)) = input.operators.split_last() else {
+            return match input.source {
+                Some((table, slots)) => self.replay(table, slots, sink),
+                None => sink(self),
+            };
+        };
+        let input = Input {
+            operators,
+            consumer: Some(last),
+            ..input
+        };
+        if self.row_counts.is_none() {
+            return self.operate(&last.op, input, sink);
+        }
+        self.operate(&last.op, input, &mut |it| {
+            it.row_counts
+                .iter_mut()
+                .for_each(|counts| counts[last.number] += 1);
+            sink(it)
+        })
+    }
+
+    /// Gives all rows of the input to `take`.
+    fn consume(
+        &mut self,
+        input: Input<'_>,
+        mut take: impl FnMut(&mut Self) -> Result<()>,
+    ) -> Result<()> {
+        let _ = self.produce(input, &mut |it| take(it).map(|()| Flow::Continue))?;
+        self.vacate(input.consumer)
+    }
+
+    /// Empties the slots of operators that have finished. Their values no longer count against the memory limit.
+    #[inline]
+    fn vacate(&mut self, up_to: Option<&Operator>) -> Result<()> {
+        let slots = up_to.map(|it| it.slots.clone()).unwrap_or_default();
+        self.budget.work(slots.len() / 16)?;
+        self.row[slots].fill(Value::Null);
+        Ok(())
+    }
+
+    fn operate(&mut self, op: &Op, input: Input<'_>, sink: Sink<'_, 'a>) -> Result<Flow> {
+        match op {
+            Op::Expand(hop, seek) => self.expand(hop, seek.as_deref(), input, sink),
+            Op::Count(count) => self.count(count, input, sink),
+            Op::HashJoin(join) => self.hash_join(join, input, sink),
+            Op::Prefetch(prefetch) => self.prefetch(prefetch, input, sink),
+            Op::Filter(conditions) => self.filter(conditions, input, sink),
+            Op::Project(items) => self.project(items, input, sink),
+            Op::Distinct(slots) => self.distinct(slots, input, sink),
+            Op::Aggregate(aggregate) => self.aggregate(aggregate, input, sink),
+            Op::Sort(sort) => self.sort(sort, input, sink),
+            Op::Slice(window) => self.slice(window, input, sink),
+            Op::Batches(batches) => self.batches(batches, input, sink),
+            _ => self.produce(input, &mut |it| it.operate_on_row(op, sink)),
+        }
+    }
+
+    /// Runs an operator that keeps nothing from one row to the next.
+    fn operate_on_row(&mut self, op: &Op, sink: Sink<'_, 'a>) -> Result<Flow> {
+        match op {
+            Op::Scan(scan) => self.scan(scan, sink),
+            Op::Lookup(lookup) => self.lookup(lookup, sink),
+            Op::Ends(ends) => self.ends(ends, sink),
+            Op::CountNodes(label, slot) => self.count_nodes(*label, *slot, sink),
+            Op::VariableExpand(expand) => self.variable_expand(expand, sink),
+            Op::Shortest(shortest) => self.shortest(shortest, sink),
+            Op::Repeat(repeat) => self.repeat(repeat, sink),
+            Op::Path(parts) => self.build_path(parts).and_then(|()| sink(self)),
+            Op::Unwind(list, slot) => self.unwind(list, *slot, sink),
+            Op::Optional(plan, slots) => self.optional(plan, slots, sink),
+            Op::Apply(plan) => self.run(plan, sink),
+            Op::Run(plan) => self.run_through(plan).and_then(|()| sink(self)),
+            Op::Union(plans) => self.union(plans, sink),
+            Op::Call(call) => self.call(call, sink),
+            Op::Show(listing, columns) => self.show(*listing, columns, sink),
+            Op::Create(creations) => self.create(creations, false).and_then(|()| sink(self)),
+            Op::Merge(merge) => self.merge(merge, sink),
+            Op::Update(updates) => self.update(updates).and_then(|()| sink(self)),
+            Op::Delete { detach, targets } => {
+                self.delete(*detach, targets).and_then(|()| sink(self))
+            }
+            Op::Expand(..)
+            | Op::Count(_)
+            | Op::HashJoin(_)
+            | Op::Prefetch(_)
+            | Op::Filter(_)
+            | Op::Project(_)
+            | Op::Distinct(_)
+            | Op::Aggregate(_)
+            | Op::Sort(_)
+            | Op::Slice(_)
+            | Op::Batches(_)
+            | Op::Eager(_) => {
+                unreachable!("`operate` and `run` handle the operators that span rows")
+            }
+        }
+    }
+
+    fn load(&mut self, values: &[Value], slots: &[Slot]) {
+        for (value, &slot) in values.iter().zip(slots) {
+            self.row[slot] = value.clone();
+        }
+    }
+
+    fn replay(&mut self, table: &Table<'_>, slots: &[Slot], sink: Sink<'_, 'a>) -> Result<Flow> {
+        for at in 0..table.len() {
+            self.budget.work(1)?;
+            self.load(table.row(at), slots);
+            proceed!(sink(self));
+        }
+        Ok(Flow::Continue)
+    }
+}
+
+#[cold]
+fn too_deep() -> Error {
+    let message = format!(
+        "the statement nests subqueries with more than {RUNNING_OPERATORS_MAX} operators in all; flatten them"
+    );
+    Error::new(ErrorKind::Limit, "PlanTooDeep", message)
+}
+
+#[cold]
+fn type_error(expected: &str, found: &Value) -> Error {
+    let message = format!("expected {expected}, but found {}", found.type_name());
+    Error::new(ErrorKind::Type, "InvalidArgumentType", message)
+}

@@ -1,0 +1,236 @@
+//! Operators that run plans of their own, or gather rows into batches.
+
+use super::table::{Groups, Table};
+use super::{Executor, Flow, Input, Sink, proceed};
+use crate::error::{Error, ErrorKind, Result};
+use crate::plan::expression::{Expr, Slot, Subquery, SubqueryResult};
+use crate::plan::operator::{Batches, HashJoin, Operator, Plan, Prefetch};
+use crate::store::Store;
+use crate::transaction::Changes;
+use crate::value::{NodeId, Value};
+
+/// The rows of a batch for the store's prefetching. Batches start small, so that a `LIMIT` reads little.
+pub(super) const PREFETCH_ROWS_MAX: usize = 1024;
+const PREFETCH_ROWS_MIN: usize = 64;
+/// The rows of a transaction in `IN TRANSACTIONS` without `OF n ROWS`.
+const DEFAULT_BATCH_ROWS: usize = 1000;
+
+/// The build side of a hash join.
+struct JoinTable<'a> {
+    rows: Table<'a>,
+    keys: Groups<'a>,
+    /// The rows of each key.
+    members: Vec<Vec<usize>>,
+    _held: crate::budget::Reservation<'a>,
+}
+
+impl<'a> Executor<'a> {
+    pub(super) fn optional(
+        &mut self,
+        plan: &[Operator],
+        slots: &[Slot],
+        sink: Sink<'_, 'a>,
+    ) -> Result<Flow> {
+        let mut has_rows = false;
+        let flow = self.run(plan, &mut |it| {
+            has_rows = true;
+            sink(it)
+        })?;
+        if has_rows {
+            return Ok(flow);
+        }
+        slots.iter().for_each(|&it| self.row[it] = Value::Null);
+        sink(self)
+    }
+
+    pub(super) fn union(&mut self, plans: &[Plan], sink: Sink<'_, 'a>) -> Result<Flow> {
+        for plan in plans {
+            proceed!(self.run(plan, sink));
+        }
+        Ok(Flow::Continue)
+    }
+
+    pub(super) fn subquery(&mut self, subquery: &Subquery) -> Result<Value> {
+        let (mut count, mut values, mut held) = (0, Vec::new(), self.budget.reserve());
+        let _ = self.run(&subquery.plan, &mut |it| {
+            count += 1;
+            if let SubqueryResult::Collect(expr) | SubqueryResult::First(expr) = &subquery.result {
+                let value = it.evaluate(expr)?;
+                held.grow(value.size_bytes())?;
+                values.push(value);
+            }
+            Ok(match subquery.result {
+                SubqueryResult::Exists | SubqueryResult::First(_) => Flow::Stop,
+                SubqueryResult::Count | SubqueryResult::Collect(_) => Flow::Continue,
+            })
+        })?;
+        match subquery.result {
+            SubqueryResult::Exists => Ok(Value::Bool(count > 0)),
+            SubqueryResult::Count => Ok(Value::Int(count)),
+            SubqueryResult::Collect(_) => Value::list(values),
+            SubqueryResult::First(_) => Ok(values.pop().unwrap_or_default()),
+        }
+    }
+
+    pub(super) fn hash_join(
+        &mut self,
+        join: &HashJoin,
+        input: Input<'_>,
+        sink: Sink<'_, 'a>,
+    ) -> Result<Flow> {
+        let (mut built, mut key) = (None, Vec::new());
+        self.produce(input, &mut |it| {
+            let table = match &mut built {
+                Some(table) => table,
+                None => built.insert(it.build(join)?),
+            };
+            if table.members.is_empty() || !it.join_key(&join.probe_keys, &mut key)? {
+                return Ok(Flow::Continue);
+            }
+            let members = table.keys.find(&key)?.map(|it| &table.members[it]);
+            for &at in members.into_iter().flatten() {
+                it.budget.work(1)?;
+                it.load(table.rows.row(at), &join.saved);
+                proceed!(sink(it));
+            }
+            Ok(Flow::Continue)
+        })
+    }
+
+    /// Returns false if a part of the key is null, which equals nothing.
+    fn join_key(&mut self, parts: &[Expr], key: &mut Vec<Value>) -> Result<bool> {
+        key.clear();
+        for part in parts {
+            key.push(self.evaluate(part)?);
+        }
+        Ok(!key.iter().any(Value::is_null))
+    }
+
+    fn build(&mut self, join: &HashJoin) -> Result<JoinTable<'a>> {
+        let mut rows = Table::new(self.budget, join.saved.len());
+        let (mut keys, mut held) = (Groups::new(self.budget), self.budget.reserve());
+        let (mut members, mut key) = (Vec::<Vec<usize>>::new(), Vec::new());
+        let _ = self.run(&join.build, &mut |it| {
+            if !it.join_key(&join.build_keys, &mut key)? {
+                return Ok(Flow::Continue);
+            }
+            let number = keys.number(&mut key)?;
+            held.grow(size_of::<Vec<usize>>())?;
+            members.resize_with(keys.len(), Vec::new);
+            members[number].push(rows.len());
+            rows.save(&it.row, &join.saved)
+        })?;
+        Ok(JoinTable {
+            rows,
+            keys,
+            members,
+            _held: held,
+        })
+    }
+
+    /// The last row of a batch is the current one, so replaying a batch leaves the slots as earlier operators set them.
+    pub(super) fn prefetch(
+        &mut self,
+        prefetch: &Prefetch,
+        input: Input<'_>,
+        sink: Sink<'_, 'a>,
+    ) -> Result<Flow> {
+        let mut table = Table::new(self.budget, prefetch.saved.len());
+        let (mut nodes, mut rows_max) = (Vec::new(), PREFETCH_ROWS_MIN);
+        let mut flush = |it: &mut Self, table: &mut Table<'a>, nodes: &mut Vec<NodeId>| {
+            nodes.sort_unstable();
+            nodes.dedup();
+            match &prefetch.relationships {
+                _ if nodes.is_empty() => {}
+                Some((direction, types)) => {
+                    it.graph.prefetch_relationships(nodes, *direction, types)?
+                }
+                None => it.graph.prefetch_nodes(nodes)?,
+            }
+            let flow = it.replay(table, &prefetch.saved, sink);
+            table.clear();
+            nodes.clear();
+            flow
+        };
+        proceed!(self.produce(input, &mut |it| {
+            if let Value::Node(node) = it.row[prefetch.node] {
+                nodes.push(node);
+            }
+            let _ = table.save(&it.row, &prefetch.saved)?;
+            if table.len() < rows_max {
+                return Ok(Flow::Continue);
+            }
+            rows_max = (rows_max * 4).min(PREFETCH_ROWS_MAX);
+            flush(it, &mut table, &mut nodes)
+        }));
+        flush(self, &mut table, &mut nodes)
+    }
+
+    pub(super) fn batches(
+        &mut self,
+        batches: &Batches,
+        input: Input<'_>,
+        sink: Sink<'_, 'a>,
+    ) -> Result<Flow> {
+        let refused = |code, message| Err(Error::new(ErrorKind::Semantic, code, message));
+        let Some(commit) = self.options.commit_batch else {
+            return refused(
+                "BatchesInExplicitTransaction",
+                "CALL { ... } IN TRANSACTIONS can only run in an implicit transaction; send it as a statement of its own",
+            );
+        };
+        if self.graph.buffer.has_entities() {
+            return refused(
+                "BatchesAfterWrite",
+                "CALL { ... } IN TRANSACTIONS cannot follow a write; move the write into the braces",
+            );
+        }
+        let batch_rows = match self.row_count(batches.rows.as_ref(), "IN TRANSACTIONS OF")? {
+            Some(0) => return refused("InvalidArgumentValue", "a batch needs at least one row"),
+            rows => rows.unwrap_or(DEFAULT_BATCH_ROWS),
+        };
+        // The planner puts a barrier before this operator, so its slots are all that a row consists of.
+        let slots = input.source.map_or(&[][..], |it| it.1);
+        let mut batch = Table::new(self.budget, slots.len());
+        let mut table = Table::new(self.budget, batches.saved.len());
+        let mut flush = |it: &mut Self, batch: &mut Table<'a>| -> Result<()> {
+            let rows = it.batch(batches, (&*batch, slots), commit)?;
+            batch.clear();
+            (0..rows.len()).try_for_each(|at| table.push(rows.row(at).iter()))
+        };
+        self.consume(input, |it| {
+            let _ = batch.save(&it.row, slots)?;
+            match batch.len() == batch_rows {
+                true => flush(it, &mut batch),
+                false => Ok(()),
+            }
+        })?;
+        flush(self, &mut batch)?;
+        self.replay(&table, &batches.saved, sink)
+    }
+
+    /// Runs the subquery for some rows until it commits, and returns the rows of that attempt.
+    fn batch(
+        &mut self,
+        batches: &Batches,
+        (input, slots): (&Table<'_>, &[Slot]),
+        commit: &dyn Fn(Changes) -> Result<()>,
+    ) -> Result<Table<'a>> {
+        let counters = self.graph.counters;
+        loop {
+            let mut rows = Table::new(self.budget, batches.saved.len());
+            let _ = self.replay(input, slots, &mut |it| {
+                let ran = it.run(&batches.body, &mut |it| rows.save(&it.row, &batches.saved));
+                ran.map(|_| Flow::Continue)
+            })?;
+            match self.graph.commit_batch(commit, rows.values_mut()) {
+                Err(error) if error.kind() == ErrorKind::Conflict => {
+                    self.budget.check_interrupt()?;
+                    self.graph.discard_writes();
+                    self.graph.counters = counters;
+                }
+                result => return result.map(|()| rows),
+            }
+        }
+    }
+}

@@ -1,0 +1,159 @@
+//! Operators that find nodes and relationships without starting from another.
+
+use std::ops::Bound;
+
+use rustc_hash::FxHashSet;
+
+use super::table::ENTRY_BYTES;
+use super::{Executor, Flow, Sink, proceed};
+use crate::error::Result;
+use crate::plan::expression::Slot;
+use crate::plan::operator::{Ends, Lookup, LookupKey, Scan, members};
+use crate::store::{Direction, Predicate, Selection, Store, Test, Token};
+use crate::transaction::{Entity, has_entity};
+use crate::value::Value;
+
+impl<'a> Executor<'a> {
+    pub(super) fn scan(&mut self, scan: &Scan, sink: Sink<'_, 'a>) -> Result<Flow> {
+        self.budget.work(1)?;
+        let Some(selection) = self.selection(scan)? else {
+            return Ok(Flow::Continue);
+        };
+        for node in self.graph.candidates(&selection)? {
+            let node = node?;
+            self.budget.work(1)?;
+            if !self.graph.is_deleted(Entity::Node(node)) {
+                self.row[scan.slot] = Value::Node(node);
+                proceed!(sink(self));
+            }
+        }
+        Ok(Flow::Continue)
+    }
+
+    /// None if no node can match.
+    pub(super) fn selection(&mut self, scan: &Scan) -> Result<Option<Selection>> {
+        let mut predicates: Vec<Predicate> = Vec::new();
+        for seek in &scan.seeks {
+            let value = self.evaluate(&seek.value)?;
+            self.weigh(&value)?;
+            let Some(test) = seek.relation.test(value)? else {
+                return Ok(None);
+            };
+            let mut same_key = predicates.iter_mut().filter(|it| it.key == seek.key);
+            if !same_key.any(|it| close_range(&mut it.test, &test)) {
+                predicates.push(Predicate {
+                    key: seek.key,
+                    test,
+                });
+            }
+        }
+        Ok(Some(Selection::new(self.tokens(&scan.labels)?, predicates)))
+    }
+
+    pub(super) fn lookup(&mut self, lookup: &Lookup, sink: Sink<'_, 'a>) -> Result<Flow> {
+        let value = self.evaluate(&lookup.value)?;
+        let keys: Vec<&Value> = if lookup.is_list {
+            members(&value)?.collect()
+        } else {
+            vec![&value]
+        };
+        let (mut seen, mut held) = (FxHashSet::default(), self.budget.reserve());
+        for key in keys {
+            self.budget.work(1)?;
+            for found in self.find(lookup.by, key)? {
+                if Entity::of(&found).is_some_and(|it| !self.graph.is_deleted(it))
+                    && (!lookup.is_list || seen.insert(found.clone()))
+                {
+                    held.grow(ENTRY_BYTES)?;
+                    self.row[lookup.slot] = found;
+                    proceed!(sink(self));
+                }
+            }
+        }
+        Ok(Flow::Continue)
+    }
+
+    fn find(&self, by: LookupKey, value: &Value) -> Result<Vec<Value>> {
+        let found: Value = match (by, value) {
+            (LookupKey::Node, Value::Node(_))
+            | (LookupKey::Relationship, Value::Relationship(_)) => value.clone(),
+            (LookupKey::NodeElementId, Value::String(id)) => {
+                self.graph.node_by_element_id(id)?.into()
+            }
+            (LookupKey::NodeId, Value::Int(id)) => self.graph.node_by_id(*id)?.into(),
+            (LookupKey::NodeId, Value::Float(id)) => self.graph.node_by_id(*id as i64)?.into(),
+            (LookupKey::RelationshipElementId, Value::String(id)) => {
+                self.graph.relationship_by_element_id(id)?.into()
+            }
+            (LookupKey::RelationshipProperty { kind, key }, _)
+                if !value.is_null() && !has_entity(value) =>
+            {
+                let found = self.graph.relationships_with(kind, key, value)?;
+                return Ok(found.into_iter().map(Value::from).collect());
+            }
+            _ => Value::Null,
+        };
+        Ok(vec![found])
+    }
+
+    pub(super) fn ends(&mut self, op: &Ends, sink: Sink<'_, 'a>) -> Result<Flow> {
+        let Value::Relationship(relationship) = self.row[op.relationship] else {
+            return Ok(Flow::Continue);
+        };
+        let ends = self.graph.ends(relationship)?;
+        let has_type = op.types.is_empty() || op.types.contains(&ends.kind);
+        if !has_type || self.is_taken(&op.distinct_from, relationship) {
+            return Ok(Flow::Continue);
+        }
+        let forward = op.direction != Direction::Incoming;
+        let backward = op.direction != Direction::Outgoing && !(forward && ends.start == ends.end);
+        for (wanted, left, right) in [
+            (forward, ends.start, ends.end),
+            (backward, ends.end, ends.start),
+        ] {
+            if wanted && self.reach(op.left, left) && self.reach(op.right, right) {
+                proceed!(sink(self));
+            }
+        }
+        Ok(Flow::Continue)
+    }
+
+    pub(super) fn count_nodes(
+        &mut self,
+        label: Option<Token>,
+        slot: Slot,
+        sink: Sink<'_, 'a>,
+    ) -> Result<Flow> {
+        let count = match self.graph.count_nodes(label)? {
+            Some(count) => count,
+            None => self.count_by_scan(label)?,
+        };
+        self.row[slot] = Value::Int(count.try_into().unwrap_or(i64::MAX));
+        sink(self)
+    }
+
+    fn count_by_scan(&self, label: Option<Token>) -> Result<u64> {
+        let mut count = 0;
+        for node in self
+            .graph
+            .nodes(&Selection::new(Vec::from_iter(label), Vec::new()))?
+        {
+            let node = node?;
+            self.budget.work(1)?;
+            count += u64::from(label.map_or(Ok(true), |it| self.graph.has_label(node, it))?);
+        }
+        Ok(count)
+    }
+}
+
+/// Gives a half-open range the bound of another that it lacks. Returns whether it did.
+fn close_range(range: &mut Test, other: &Test) -> bool {
+    match (range, other) {
+        (Test::Range(open @ Bound::Unbounded, _), Test::Range(bound, Bound::Unbounded))
+        | (Test::Range(_, open @ Bound::Unbounded), Test::Range(Bound::Unbounded, bound)) => {
+            open.clone_from(bound);
+            true
+        }
+        _ => false,
+    }
+}

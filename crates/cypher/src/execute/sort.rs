@@ -1,0 +1,107 @@
+//! `ORDER BY`. The sort is stable, and with a limit it keeps only the rows that can still be among the first.
+
+use std::cmp::Ordering;
+
+use super::entities::IdOrder;
+use super::table::Table;
+use super::{Executor, Flow, Input, Sink, proceed};
+use crate::error::Result;
+use crate::plan::operator::Sort;
+use crate::value::Value;
+
+/// With a limit, the table is cut back when it has this many rows more than twice the limit.
+const SLACK_ROWS: usize = 16;
+
+impl<'a> Executor<'a> {
+    pub(super) fn sort(
+        &mut self,
+        sort: &Sort,
+        input: Input<'_>,
+        sink: Sink<'_, 'a>,
+    ) -> Result<Flow> {
+        let (skip, end) = self.window(&sort.window)?;
+        if skip == end {
+            return Ok(Flow::Continue);
+        }
+        let width = sort.keys.len() + sort.saved.len();
+        let mut table = Table::new(self.budget, width);
+        // Once it is cut, the table begins with `end` sorted rows, and a later row must beat the last of them.
+        let mut is_cut = false;
+        let mut keys = Vec::new();
+        self.consume(input, |it| {
+            keys.clear();
+            for (key, _) in &sort.keys {
+                keys.push(it.evaluate(key)?);
+            }
+            if is_cut && it.compare_keys(sort, &keys, table.row(end - 1))?.is_ge() {
+                return Ok(());
+            }
+            table.push(
+                keys.iter()
+                    .chain(sort.saved.iter().map(|&slot| &it.row[slot])),
+            )?;
+            if table.len().saturating_sub(SLACK_ROWS) / 2 >= end {
+                let mut best = Table::new(it.budget, width);
+                for at in it.sorted_positions(sort, &table)?.into_iter().take(end) {
+                    best.push(table.row(at).iter())?;
+                }
+                (table, is_cut) = (best, true);
+            }
+            Ok(())
+        })?;
+        for at in self
+            .sorted_positions(sort, &table)?
+            .into_iter()
+            .take(end)
+            .skip(skip)
+        {
+            self.budget.work(1)?;
+            self.load(&table.row(at)[sort.keys.len()..], &sort.saved);
+            proceed!(sink(self));
+        }
+        Ok(Flow::Continue)
+    }
+
+    #[inline]
+    fn compare_keys(&self, sort: &Sort, a: &[Value], b: &[Value]) -> Result<Ordering> {
+        let order = IdOrder::new(&self.graph);
+        for ((a, b), (_, descending)) in a.iter().zip(b).zip(&sort.keys) {
+            self.weigh(a)?;
+            let ordering = a.order(b, &order);
+            order.check()?;
+            if ordering.is_ne() {
+                return Ok(if *descending {
+                    ordering.reverse()
+                } else {
+                    ordering
+                });
+            }
+        }
+        Ok(Ordering::Equal)
+    }
+
+    /// A merge sort, because the standard library's sorts cannot be interrupted and their comparisons cannot fail.
+    fn sorted_positions(&self, sort: &Sort, table: &Table<'_>) -> Result<Vec<usize>> {
+        let mut held = self.budget.reserve();
+        held.grow(2 * size_of::<usize>() * table.len())?;
+        let mut positions: Vec<usize> = (0..table.len()).collect();
+        let mut merged = Vec::with_capacity(table.len());
+        let mut run = 1;
+        while run < table.len() {
+            for pair in positions.chunks(2 * run) {
+                let (mut left, mut right) = pair.split_at(run.min(pair.len()));
+                while let (Some(&a), Some(&b)) = (left.first(), right.first()) {
+                    self.budget.work(1)?;
+                    let is_left = self.compare_keys(sort, table.row(a), table.row(b))?.is_le();
+                    let side = if is_left { &mut left } else { &mut right };
+                    merged.extend(side.split_off_first());
+                }
+                merged.extend(left.iter().chain(right));
+            }
+            std::mem::swap(&mut positions, &mut merged);
+            merged.clear();
+            run *= 2;
+        }
+        Ok(positions)
+    }
+}

@@ -1,0 +1,263 @@
+//! The running state of one aggregating function over one group of rows.
+
+use std::cmp::Ordering;
+
+use rustc_hash::FxHashSet;
+
+use super::Aggregation;
+use crate::temporal::Duration;
+use crate::value::EntityOrder;
+use crate::value::operators::integer_overflow;
+use crate::{Error, ErrorKind, Result, Value};
+
+#[derive(Debug)]
+pub struct Aggregator {
+    aggregation: Aggregation,
+    /// The values so far, under `DISTINCT`.
+    seen: Option<FxHashSet<Value>>,
+    count: i64,
+    state: State,
+}
+
+#[derive(Debug)]
+enum State {
+    Count,
+    Total(Total),
+    Extreme {
+        best: Value,
+        charged_bytes: usize,
+    },
+    Collected(Vec<Value>),
+    /// Welford's method, which does not subtract large sums.
+    Spread {
+        mean: f64,
+        squares: f64,
+    },
+    Percentile {
+        values: Vec<Value>,
+        percentile: f64,
+    },
+}
+
+impl Aggregator {
+    pub fn new(aggregation: Aggregation, distinct: bool) -> Self {
+        let state = match aggregation {
+            Aggregation::Count => State::Count,
+            Aggregation::Sum | Aggregation::Avg => State::Total(Total::default()),
+            Aggregation::Min | Aggregation::Max => State::Extreme {
+                best: Value::Null,
+                charged_bytes: 0,
+            },
+            Aggregation::Collect => State::Collected(Vec::new()),
+            Aggregation::StDev | Aggregation::StDevP => State::Spread {
+                mean: 0.0,
+                squares: 0.0,
+            },
+            Aggregation::PercentileCont | Aggregation::PercentileDisc => State::Percentile {
+                values: Vec::new(),
+                percentile: 0.0,
+            },
+        };
+        Self {
+            aggregation,
+            seen: distinct.then(FxHashSet::default),
+            count: 0,
+            state,
+        }
+    }
+
+    /// Takes the arguments of one row, none for `count(*)`, and returns how many more bytes it now holds.
+    #[inline]
+    pub fn add(&mut self, arguments: &[Value], entities: &dyn EntityOrder) -> Result<usize> {
+        let Some(value) = arguments.first() else {
+            self.count += 1;
+            return Ok(0);
+        };
+        if value.is_null()
+            || self
+                .seen
+                .as_mut()
+                .is_some_and(|seen| !seen.insert(value.clone()))
+        {
+            return Ok(0);
+        }
+        self.count += 1;
+        let distinct_bytes = if self.seen.is_some() {
+            value.size_bytes()
+        } else {
+            0
+        };
+        Ok(distinct_bytes + self.accumulate(value, arguments.get(1), entities)?)
+    }
+
+    fn accumulate(
+        &mut self,
+        value: &Value,
+        second: Option<&Value>,
+        entities: &dyn EntityOrder,
+    ) -> Result<usize> {
+        match &mut self.state {
+            State::Count => {}
+            State::Total(total) => total.add(value, self.count == 1)?,
+            State::Extreme {
+                best,
+                charged_bytes,
+            } => {
+                let better = if self.aggregation == Aggregation::Min {
+                    Ordering::Less
+                } else {
+                    Ordering::Greater
+                };
+                if best.is_null() || value.order(best, entities) == better {
+                    let growth = value.size_bytes().saturating_sub(*charged_bytes);
+                    *charged_bytes += growth;
+                    *best = value.clone();
+                    return Ok(growth);
+                }
+            }
+            State::Collected(values) => {
+                values.push(value.clone());
+                return Ok(value.size_bytes());
+            }
+            State::Spread { mean, squares } => {
+                let number = number(value)?;
+                let deviation = number - *mean;
+                *mean += deviation / self.count as f64;
+                *squares += deviation * (number - *mean);
+            }
+            State::Percentile { values, percentile } => {
+                number(value)?;
+                *percentile = checked_percentile(second.unwrap_or(&Value::Null))?;
+                values.push(value.clone());
+                return Ok(value.size_bytes());
+            }
+        }
+        Ok(0)
+    }
+
+    pub fn finish(self) -> Result<Value> {
+        match self.state {
+            State::Count => Ok(Value::Int(self.count)),
+            State::Total(total) if self.aggregation == Aggregation::Sum => total.sum(),
+            State::Total(total) => total.mean(self.count),
+            State::Extreme { best, .. } => Ok(best),
+            State::Collected(values) => Value::list(values),
+            State::Spread { squares, .. } => {
+                let freedom = self.count - i64::from(self.aggregation == Aggregation::StDev);
+                Ok(Value::Float(if self.count < 2 {
+                    0.0
+                } else {
+                    (squares / freedom as f64).sqrt()
+                }))
+            }
+            State::Percentile { values, percentile } => {
+                Ok(at_percentile(values, percentile, self.aggregation))
+            }
+        }
+    }
+}
+
+fn type_error(message: String) -> Error {
+    Error::new(ErrorKind::Type, "InvalidArgumentValue", message)
+}
+
+fn number(value: &Value) -> Result<f64> {
+    let refusal = || {
+        type_error(format!(
+            "cannot aggregate {} as a number; convert it with toFloat()",
+            value.type_name()
+        ))
+    };
+    value.as_number().ok_or_else(refusal)
+}
+
+fn checked_percentile(value: &Value) -> Result<f64> {
+    let percentile = number(value)?;
+    if (0.0..=1.0).contains(&percentile) {
+        return Ok(percentile);
+    }
+    let message = format!("a percentile must be from 0 to 1, but is {value}");
+    Err(Error::new(ErrorKind::Argument, "NumberOutOfRange", message))
+}
+
+fn at_percentile(mut values: Vec<Value>, percentile: f64, aggregation: Aggregation) -> Value {
+    let Some(last) = values.len().checked_sub(1) else {
+        return Value::Null;
+    };
+    values.sort_by(Value::order_plain);
+    if aggregation == Aggregation::PercentileDisc {
+        let rank = (percentile * values.len() as f64).ceil() as usize;
+        return values.swap_remove(rank.saturating_sub(1).min(last));
+    }
+    let position = percentile * last as f64;
+    let at = |index: f64| values[index as usize].as_number().unwrap_or(f64::NAN);
+    let (below, above) = (at(position.floor()), at(position.ceil()));
+    Value::Float(if below == above {
+        below
+    } else {
+        below * (1.0 - position.fract()) + above * position.fract()
+    })
+}
+
+/// A sum of numbers or of durations. Integers add up exactly, and floats with compensation, so the order of the rows
+/// hardly matters.
+#[derive(Debug, Default)]
+pub(super) struct Total {
+    integers: i128,
+    /// The sum, and what rounding has lost from it.
+    floats: Option<(f64, f64)>,
+    durations: Option<Box<Duration>>,
+}
+
+impl Total {
+    #[inline]
+    pub fn add(&mut self, value: &Value, is_first: bool) -> Result<()> {
+        match (value, &mut self.durations) {
+            (Value::Int(value), None) => self.integers += i128::from(*value),
+            (Value::Float(value), None) => {
+                let (sum, lost) = self.floats.get_or_insert_default();
+                let next = *sum + value;
+                *lost += if sum.abs() >= value.abs() {
+                    (*sum - next) + value
+                } else {
+                    (value - next) + *sum
+                };
+                *sum = next;
+            }
+            (Value::Duration(duration), None) if is_first => {
+                self.durations = Some(Box::new(**duration))
+            }
+            (Value::Duration(duration), Some(sum)) => **sum = sum.plus(duration)?,
+            _ => {
+                let name = value.type_name();
+                return Err(type_error(format!(
+                    "cannot add {name} to a sum, which takes only numbers or only durations"
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    fn as_float(&self) -> f64 {
+        let (sum, lost) = self.floats.unwrap_or_default();
+        self.integers as f64 + if sum.is_finite() { sum + lost } else { sum }
+    }
+
+    pub fn sum(self) -> Result<Value> {
+        match (&self.durations, self.floats) {
+            (Some(sum), _) => Ok((**sum).into()),
+            (None, Some(_)) => Ok(self.as_float().into()),
+            (None, None) => i64::try_from(self.integers)
+                .map(Value::Int)
+                .map_err(|_| integer_overflow()),
+        }
+    }
+
+    pub fn mean(self, count: i64) -> Result<Value> {
+        match &self.durations {
+            _ if count == 0 => Ok(Value::Null),
+            Some(sum) => sum.times_ratio(1, count).map(Value::from),
+            None => Ok((self.as_float() / count as f64).into()),
+        }
+    }
+}

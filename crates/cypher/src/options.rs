@@ -1,0 +1,62 @@
+//! What the caller supplies to one execution of a statement.
+
+use crate::error::Result;
+use crate::limits::Limits;
+use crate::procedures::Procedures;
+use crate::transaction::Changes;
+use crate::value::Map;
+
+#[derive(Clone)]
+#[non_exhaustive]
+pub struct Options<'a> {
+    pub parameters: Map,
+    /// The time that `datetime()` and its kin return.
+    pub now_unix_nanos: i128,
+    /// Uniform random bits, for `rand()` and `randomUUID()`.
+    pub random: &'a dyn Fn() -> u64,
+    /// Called regularly. An error, usually of the kind `Interrupted`, ends the statement.
+    pub interrupt: &'a dyn Fn() -> Result<()>,
+    pub limits: Limits,
+    /// Told the bytes in use whenever they pass their highest value so far by a further MiB, so that statements can
+    /// share a pool. An error ends the statement.
+    pub memory: &'a dyn Fn(usize) -> Result<()>,
+    /// Carries out the procedures whose signatures were given to [`prepare`](crate::prepare).
+    pub procedures: Option<&'a dyn Procedures>,
+    /// Commits one batch of `CALL { .. } IN TRANSACTIONS`, which is refused without it. When it returns, the store must
+    /// show the batch, and its handles and tokens must keep their meaning. An error of the kind `Conflict` says that the
+    /// store shows a later state without the batch, which then runs again.
+    pub commit_batch: Option<&'a dyn Fn(Changes) -> Result<()>>,
+    /// Serves `SHOW DATABASES`, `CREATE DATABASE` and `DROP DATABASE`, which are refused without it.
+    pub databases: Option<&'a dyn Databases>,
+}
+
+impl<'a> Options<'a> {
+    /// No parameters, no interruption and the default limits.
+    pub fn new(now_unix_nanos: i128, random: &'a dyn Fn() -> u64) -> Self {
+        Self {
+            parameters: Map::default(),
+            now_unix_nanos,
+            random,
+            interrupt: &|| Ok(()),
+            limits: Limits::default(),
+            memory: &|_| Ok(()),
+            procedures: None,
+            commit_batch: None,
+            databases: None,
+        }
+    }
+}
+
+/// The caller's set of databases. Changes to it take effect at once, outside any transaction.
+pub trait Databases {
+    /// The database that the statement runs on.
+    fn current(&self) -> String;
+
+    fn names(&self) -> Result<Vec<String>>;
+
+    /// Called only for a name that [`Databases::names`] lacks.
+    fn create(&self, name: &str) -> Result<()>;
+
+    /// Called only for a name that [`Databases::names`] has.
+    fn remove(&self, name: &str) -> Result<()>;
+}

@@ -1,0 +1,145 @@
+//! Plans an aggregation that only counts rows, so that it need not produce them.
+
+use super::Planner;
+use super::expression::{Expr, Labels, Name, Slot};
+use super::operator::{Aggregate, AggregateCall, Branch, Count, Op, Operator, Target};
+use crate::functions::Aggregation;
+use crate::store::Token;
+
+impl Planner<'_> {
+    /// The cheapest operator for an aggregation whose keys read the slots `read`, with the details of the operators
+    /// that it replaces at the end of the plan. No key may be random.
+    pub(super) fn aggregation(&mut self, aggregate: Aggregate, read: &[Slot]) -> (Op, Vec<String>) {
+        let plan = &mut self.frame.plan;
+        if !aggregate.calls.iter().all(|it| counts_rows(it, plan)) {
+            return (Op::Aggregate(aggregate), Vec::new());
+        }
+        if let ([], [call]) = (&aggregate.keys[..], &aggregate.calls[..])
+            && let Some(label) = scanned_label(plan)
+        {
+            let details = plan.drain(..).take(1).map(|it| it.details);
+            return (Op::CountNodes(label, call.slot), details.collect());
+        }
+        let (mut branches, mut details) = (Vec::<Branch>::new(), Vec::new());
+        // A remote store gains more from reading in batches.
+        let is_local = !self.sources.graph.wants_prefetch();
+        while is_local && let Some(mut last) = last_branch(plan) {
+            let hangs_from_it = |it: &Branch| it.from == last.node;
+            // An optional branch without matches still counts one row, in which all that hangs from it is null.
+            let is_needed = read.contains(&last.node)
+                || read.contains(&last.relationship)
+                || (last.branch.is_optional && branches.iter().any(hangs_from_it));
+            if is_needed {
+                break;
+            }
+            last.branch.branches = branches.extract_if(.., |it| hangs_from_it(it)).collect();
+            branches.insert(0, last.branch);
+            details.insert(0, last.details);
+            plan.truncate(plan.len() - last.operators);
+        }
+        let count = Count {
+            keys: aggregate.keys,
+            branches,
+            slots: aggregate.calls.iter().map(|it| it.slot).collect(),
+        };
+        (Op::Count(count), details)
+    }
+}
+
+/// Whether the call is `count(*)`, or counts a variable that the last operators bind in every row.
+fn counts_rows(call: &AggregateCall, plan: &[Operator]) -> bool {
+    let binds = |slot: Slot| {
+        let ops = plan.iter().rev().map(|it| &it.op);
+        let mut ops = ops.take_while(|it| {
+            matches!(
+                it,
+                Op::Scan(_) | Op::Expand(..) | Op::Filter(_) | Op::Prefetch(_)
+            )
+        });
+        ops.any(|op| match op {
+            Op::Scan(scan) => scan.slot == slot,
+            Op::Expand(hop, _) => {
+                hop.slot == slot || matches!(hop.to, Target::Bind(it) if it == slot)
+            }
+            _ => false,
+        })
+    };
+    call.aggregation == Aggregation::Count
+        && !call.distinct
+        && call
+            .arguments
+            .iter()
+            .all(|it| matches!(it, Expr::Slot(slot) if binds(*slot)))
+}
+
+/// The labels that a filter demands of the node in `slot`, if it does nothing else.
+fn demanded_labels(conditions: &[Expr], slot: Slot) -> Option<Vec<Token>> {
+    let labels = conditions.iter().map(|condition| match condition {
+        Expr::HasLabels(node, labels) => match (&**node, &**labels) {
+            (Expr::Slot(node), Labels::All(Name::Static(label))) if *node == slot => Some(*label),
+            _ => None,
+        },
+        _ => None,
+    });
+    labels.collect()
+}
+
+/// If the plan only yields all nodes or those of one label: that label.
+fn scanned_label(plan: &[Operator]) -> Option<Option<Token>> {
+    let mut ops = plan
+        .iter()
+        .map(|it| &it.op)
+        .filter(|it| !matches!(it, Op::Prefetch(_)));
+    let (scan, labels) = match (ops.next()?, ops.next(), ops.next()) {
+        (Op::Scan(scan), None, _) => (scan, Vec::new()),
+        (Op::Scan(scan), Some(Op::Filter(tests)), None) => {
+            (scan, demanded_labels(tests, scan.slot)?)
+        }
+        _ => return None,
+    };
+    (scan.seeks.is_empty() && labels.len() <= 1).then(|| labels.first().copied())
+}
+
+/// An expansion at the end of a plan, with a test of labels at most.
+struct LastBranch {
+    branch: Branch,
+    node: Slot,
+    relationship: Slot,
+    operators: usize,
+    details: String,
+}
+
+fn last_branch(plan: &[Operator]) -> Option<LastBranch> {
+    let (conditions, operators) = match &plan.last()?.op {
+        Op::Optional(inner, _) => {
+            let mut last = last_branch(inner).filter(|it| it.operators == inner.len())?;
+            (last.branch.is_optional, last.operators) = (true, 1);
+            return Some(last);
+        }
+        Op::Filter(conditions) => (&conditions[..], 2),
+        _ => (&[][..], 1),
+    };
+    let at = plan.len().checked_sub(operators)?;
+    let Op::Expand(hop, _) = &plan[at].op else {
+        return None;
+    };
+    let (Target::Bind(node), []) = (hop.to, &hop.distinct_from[..]) else {
+        return None;
+    };
+    let branch = Branch {
+        number: plan[at].number,
+        from: hop.from,
+        direction: hop.direction,
+        types: hop.types.clone(),
+        labels: demanded_labels(conditions, node)?,
+        is_optional: false,
+        branches: Vec::new(),
+    };
+    Some(LastBranch {
+        branch,
+        node,
+        relationship: hop.slot,
+        operators,
+        details: plan[at].details.clone(),
+    })
+}

@@ -1,0 +1,478 @@
+//! The graph algorithms as procedures. Each takes a map that selects a part of the graph.
+
+use rustc_hash::FxHashSet;
+
+use super::{BuiltIn, Context, FieldType, Rows, Signature};
+use crate::algorithms::{self, Graph, Meter, PageRank, PathSearch};
+use crate::error::{Error, ErrorKind, Result};
+use crate::store::{Projection, Token};
+use crate::value::{Map, NodeId, Path, Value, excerpt};
+
+const LABELS: &str = "labels";
+const TYPES: &str = "relationshipTypes";
+const DIRECTION: &str = "direction";
+const WEIGHT: &str = "weightProperty";
+const DAMPING: &str = "dampingFactor";
+const TOLERANCE: &str = "tolerance";
+const SOURCES: &str = "sourceNodes";
+const RESOLUTION: &str = "resolution";
+const COST_MAX: &str = "maxCost";
+const PATHS: &str = "paths";
+
+const DEFAULT_WEIGHT: &str = "_weight";
+/// A row of up to three values, without what they point to.
+const ROW_BYTES: usize = size_of::<Vec<Value>>() + 3 * size_of::<Value>();
+
+pub(super) fn procedures() -> Vec<BuiltIn> {
+    let configured = |signature: Signature| {
+        signature.optional_input("config", FieldType::Map, Map::default().into())
+    };
+    let per_node = |name, description, column, kind| {
+        configured(Signature::new(name, description))
+            .output("node", FieldType::Node)
+            .output(column, kind)
+    };
+    let paths = |signature| {
+        configured(signature)
+            .output("node", FieldType::Node)
+            .output("cost", FieldType::Float)
+            .output("path", FieldType::Path)
+    };
+    let from_source =
+        |name, description| Signature::new(name, description).input("source", FieldType::Node);
+    vec![
+        BuiltIn {
+            signature: per_node(
+                "engram.pageRank",
+                "Scores nodes by PageRank, plain or personalised.",
+                "score",
+                FieldType::Float,
+            ),
+            call: page_rank,
+        },
+        BuiltIn {
+            signature: per_node(
+                "engram.weakComponents",
+                "Groups the nodes that are connected in any direction.",
+                "component",
+                FieldType::Integer,
+            ),
+            call: |arguments, context| components(arguments, context, algorithms::weak_components),
+        },
+        BuiltIn {
+            signature: per_node(
+                "engram.strongComponents",
+                "Groups the nodes that all reach each other.",
+                "component",
+                FieldType::Integer,
+            ),
+            call: |arguments, context| {
+                components(arguments, context, algorithms::strong_components)
+            },
+        },
+        BuiltIn {
+            signature: per_node(
+                "engram.communities",
+                "Finds densely connected groups with the Leiden algorithm.",
+                "community",
+                FieldType::Integer,
+            )
+            .output("modularity", FieldType::Float),
+            call: communities,
+        },
+        BuiltIn {
+            signature: paths(
+                from_source(
+                    "engram.shortestPath",
+                    "Finds a cheapest path between two nodes.",
+                )
+                .input("target", FieldType::Node),
+            ),
+            call: |arguments, context| {
+                shortest_paths(&arguments[0], Some(&arguments[1]), &arguments[2], context)
+            },
+        },
+        BuiltIn {
+            signature: paths(from_source(
+                "engram.shortestPaths",
+                "Finds a cheapest path to each node that the source reaches.",
+            )),
+            call: |arguments, context| shortest_paths(&arguments[0], None, &arguments[1], context),
+        },
+    ]
+}
+
+impl Meter for Context<'_, '_> {
+    fn charge(&mut self, bytes: usize) -> Result<()> {
+        Context::charge(self, bytes)
+    }
+
+    fn work(&self, units: usize) -> Result<()> {
+        Context::work(self, units)
+    }
+}
+
+fn page_rank(arguments: &[Value], context: &mut Context<'_, '_>) -> Result<Rows> {
+    let config = Config::new(
+        &arguments[0],
+        &[DIRECTION, WEIGHT, DAMPING, TOLERANCE, SOURCES],
+    )?;
+    let defaults = PageRank::default();
+    let damping = config.number(DAMPING, "at least 0 and less than 1", |it| {
+        (0.0..1.0).contains(&it)
+    })?;
+    let tolerance = config.number(TOLERANCE, "more than 0 and less than 1", |it| {
+        it > 0.0 && it < 1.0
+    })?;
+    let sources = config.list(SOURCES, "a node or a list of nodes", |item| match item {
+        Value::Node(node) => Some(*node),
+        _ => None,
+    })?;
+    // A search that found no sources must not turn into the ranking of the whole graph.
+    if sources.is_empty() && config.map.contains_key(SOURCES) {
+        return Ok(Rows::new());
+    }
+    let (graph, nodes) = config.load(&config.weighted_projection(context)?, context)?;
+    let settings = PageRank {
+        damping: damping.unwrap_or(defaults.damping),
+        tolerance: tolerance.unwrap_or(defaults.tolerance),
+        sources: numbers_of(&sources, &nodes)?,
+    };
+    let scores = algorithms::page_rank(&graph, &settings, context)?;
+    rows(&nodes, context, |number, node| {
+        vec![node, scores[number].into()]
+    })
+}
+
+fn components(
+    arguments: &[Value],
+    context: &mut Context<'_, '_>,
+    algorithm: fn(&Graph, &mut dyn Meter) -> Result<Vec<u32>>,
+) -> Result<Rows> {
+    let config = Config::new(&arguments[0], &[])?;
+    let (graph, nodes) = config.load(&config.projection(context)?, context)?;
+    let components = algorithm(&graph, context)?;
+    rows(&nodes, context, |number, node| {
+        vec![node, Value::Int(components[number].into())]
+    })
+}
+
+fn communities(arguments: &[Value], context: &mut Context<'_, '_>) -> Result<Rows> {
+    let config = Config::new(&arguments[0], &[WEIGHT, RESOLUTION])?;
+    let resolution = config.number(RESOLUTION, "finite and at least 0", |it| {
+        (0.0..f64::INFINITY).contains(&it)
+    })?;
+    let (graph, nodes) = config.load(&config.weighted_projection(context)?, context)?;
+    let found = algorithms::communities(&graph, resolution.unwrap_or(1.0), context)?;
+    rows(&nodes, context, |number, node| {
+        vec![
+            node,
+            Value::Int(found.membership[number].into()),
+            found.modularity.into(),
+        ]
+    })
+}
+
+fn shortest_paths(
+    source: &Value,
+    target: Option<&Value>,
+    config: &Value,
+    context: &mut Context<'_, '_>,
+) -> Result<Rows> {
+    let config = Config::new(config, &[DIRECTION, WEIGHT, COST_MAX, PATHS])?;
+    let cost_max = config.number(COST_MAX, "at least 0", |it| it >= 0.0)?;
+    let with_paths = config
+        .setting(PATHS, "true or false", Value::as_bool)?
+        .unwrap_or(true);
+    let (source, target) = match (source, target) {
+        (Value::Node(source), None) => (*source, None),
+        (Value::Node(source), Some(Value::Node(target))) => (*source, Some(*target)),
+        _ => return Ok(Rows::new()),
+    };
+    let projection = Projection {
+        with_relationships: with_paths,
+        ..config.weighted_projection(context)?
+    };
+    let (graph, nodes) = config.load(&projection, context)?;
+    let number_of = |node| numbers_of(&[node], &nodes).map(|numbers| numbers[0]);
+    let search = PathSearch {
+        source: number_of(source)?,
+        target: target.map(number_of).transpose()?,
+        cost_max: cost_max.unwrap_or(f64::INFINITY),
+    };
+    let tree = algorithms::shortest_paths(&graph, &search, context)?;
+    let mut rows = Rows::new();
+    for &end in tree
+        .reached()
+        .iter()
+        .filter(|end| search.target.is_none_or(|target| target == **end))
+    {
+        let hops = if with_paths { tree.hops(end) } else { 0 };
+        context.charge(ROW_BYTES + size_of::<Path>() + hops * 2 * size_of::<NodeId>())?;
+        context.work(1 + hops)?;
+        let path = with_paths.then(|| tree.path(end, &graph, &nodes));
+        rows.push(vec![
+            nodes[end as usize].into(),
+            tree.cost(end).into(),
+            path.into(),
+        ]);
+    }
+    Ok(rows)
+}
+
+/// One row for each node, from its number and itself.
+fn rows(
+    nodes: &[NodeId],
+    context: &mut Context<'_, '_>,
+    row: impl Fn(usize, Value) -> Vec<Value>,
+) -> Result<Rows> {
+    context.charge(nodes.len() * ROW_BYTES)?;
+    Ok(nodes
+        .iter()
+        .enumerate()
+        .map(|(number, node)| row(number, Value::Node(*node)))
+        .collect())
+}
+
+/// The numbers of the distinct `wanted` nodes, in ascending order.
+fn numbers_of(wanted: &[NodeId], nodes: &[NodeId]) -> Result<Vec<u32>> {
+    let wanted: FxHashSet<&NodeId> = wanted.iter().collect();
+    let numbers: Vec<u32> = (0..)
+        .zip(nodes)
+        .filter(|(_, node)| wanted.contains(node))
+        .map(|(number, _)| number)
+        .collect();
+    if numbers.len() < wanted.len() {
+        return Err(invalid(format!(
+            "a given node is deleted or has none of the `{LABELS}`; add one of its labels"
+        )));
+    }
+    Ok(numbers)
+}
+
+fn invalid(message: String) -> Error {
+    Error::new(ErrorKind::Argument, "InvalidArgumentValue", message)
+}
+
+/// The last argument of each procedure.
+struct Config {
+    map: Map,
+}
+
+impl Config {
+    /// Refuses keys other than `own_keys` and those that select labels and types.
+    fn new(argument: &Value, own_keys: &[&str]) -> Result<Self> {
+        let map = argument.as_map().cloned().unwrap_or_default();
+        let keys = [&[LABELS, TYPES], own_keys].concat();
+        if let Some(unknown) = map.keys().find(|key| !keys.contains(&key.as_ref())) {
+            return Err(invalid(format!(
+                "unknown setting {}; use {}",
+                excerpt(unknown),
+                keys.join(", ")
+            )));
+        }
+        Ok(Self { map })
+    }
+
+    /// `None` if the key is missing or null. `read` returns `None` for a value that is not `expected`.
+    fn setting<'a, T>(
+        &'a self,
+        key: &str,
+        expected: &str,
+        read: impl FnOnce(&'a Value) -> Option<T>,
+    ) -> Result<Option<T>> {
+        let given = self.map.get(key).filter(|value| !value.is_null());
+        given
+            .map(|value| read(value).ok_or_else(|| invalid(format!("`{key}` must be {expected}"))))
+            .transpose()
+    }
+
+    fn number(&self, key: &str, range: &str, is_in_range: fn(f64) -> bool) -> Result<Option<f64>> {
+        self.setting(key, &format!("a number that is {range}"), |value| {
+            value.as_number().filter(|it| is_in_range(*it))
+        })
+    }
+
+    /// A single item counts as a list of one.
+    fn list<'a, T>(
+        &'a self,
+        key: &str,
+        expected: &str,
+        read: fn(&'a Value) -> Option<T>,
+    ) -> Result<Vec<T>> {
+        let items = self.setting(key, expected, |value| {
+            value
+                .as_list()
+                .map_or(std::slice::from_ref(value), |list| list)
+                .iter()
+                .map(read)
+                .collect()
+        })?;
+        Ok(items.unwrap_or_default())
+    }
+
+    fn tokens(&self, key: &str, context: &Context<'_, '_>) -> Result<Vec<Token>> {
+        let mut names = self.list(key, "a string or a list of strings", Value::as_str)?;
+        names.sort_unstable();
+        names.dedup();
+        names
+            .into_iter()
+            .map(|name| context.graph().token(name))
+            .collect()
+    }
+
+    fn projection(&self, context: &Context<'_, '_>) -> Result<Projection> {
+        Ok(Projection {
+            labels: self.tokens(LABELS, context)?,
+            types: self.tokens(TYPES, context)?,
+            ..Projection::default()
+        })
+    }
+
+    fn weighted_projection(&self, context: &Context<'_, '_>) -> Result<Projection> {
+        let named = self.setting(WEIGHT, "a string, or null for no weights", Value::as_str)?;
+        let name = if self.map.contains_key(WEIGHT) {
+            named
+        } else {
+            Some(DEFAULT_WEIGHT)
+        };
+        let weight = name.map(|name| context.graph().token(name)).transpose()?;
+        Ok(Projection {
+            weight,
+            ..self.projection(context)?
+        })
+    }
+
+    /// The graph in the configured direction, and the node of each number.
+    fn load(
+        &self,
+        projection: &Projection,
+        context: &mut Context<'_, '_>,
+    ) -> Result<(Graph, Vec<NodeId>)> {
+        type Orient = fn(Graph, &mut dyn Meter) -> Result<Graph>;
+        let outgoing: Orient = |graph, _| Ok(graph);
+        let orient =
+            self.setting::<Orient>(DIRECTION, "'OUTGOING', 'INCOMING' or 'BOTH'", |value| {
+                match value.as_str()?.to_ascii_uppercase().as_str() {
+                    "OUTGOING" => Some(outgoing),
+                    "INCOMING" => Some(|graph, meter| graph.reversed(meter)),
+                    "BOTH" => Some(|graph, meter| graph.undirected(meter)),
+                    _ => None,
+                }
+            })?;
+        let (graph, nodes) = Graph::from_topology(context.topology(projection)?)?;
+        Ok((orient.unwrap_or(outgoing)(graph, context)?, nodes))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::MemoryStore;
+    use crate::functions::tests::rows;
+
+    /// A cycle of three towns with a costly shortcut, a ferry from it to a fourth, and a node apart.
+    fn towns() -> MemoryStore {
+        let store = MemoryStore::new();
+        let statement = "
+            CREATE (a:Town {name: 'a'}), (b:Town {name: 'b'}), (c:Town {name: 'c'}), (d:Town {name: 'd'}), ({name: 'e'}),
+                (a)-[:ROAD {km: 1}]->(b), (b)-[:ROAD {km: 2}]->(c), (c)-[:ROAD {km: 4}]->(a), (a)-[:ROAD {km: 9}]->(c),
+                (c)-[:FERRY {km: 0.5, _weight: 3, toll: -1}]->(d)";
+        rows(&store, statement).unwrap();
+        store
+    }
+
+    /// The rows of a call, in which `a` and `d` are those towns, or the code of its error.
+    fn call(call: &str, returned: &str) -> String {
+        let statement = format!(
+            "MATCH (a {{name: 'a'}}), (d {{name: 'd'}}) CALL engram.{call} RETURN {returned}"
+        );
+        rows(&towns(), &statement)
+            .map_or_else(|error| error.code().to_owned(), |rows| rows.join("; "))
+    }
+
+    #[test]
+    fn labels_and_types_select_the_graph() {
+        let components =
+            |name: &str| call(&format!("{name} YIELD component"), "collect(component)");
+        assert_eq!(components("weakComponents()"), "[0, 0, 0, 0, 1]");
+        assert_eq!(
+            components("weakComponents({labels: 'Town', relationshipTypes: ['FERRY', 'FERRY']})"),
+            "[0, 1, 2, 2]"
+        );
+        assert_eq!(components("strongComponents(null)"), "[0, 0, 0, 1, 2]");
+        assert_eq!(components("strongComponents({labels: ['Absent']})"), "[]");
+    }
+
+    #[test]
+    fn paths_follow_the_weight_and_the_direction() {
+        let path = |arguments: &str| {
+            call(
+                &format!("shortestPath({arguments}) YIELD cost, path"),
+                "cost, [n IN nodes(path) | n.name]",
+            )
+        };
+        assert_eq!(path("a, d"), "4.0, ['a', 'c', 'd']");
+        assert_eq!(path("a, d, {weightProperty: null}"), "2.0, ['a', 'c', 'd']");
+        assert_eq!(
+            path("a, d, {weightProperty: 'km'}"),
+            "3.5, ['a', 'b', 'c', 'd']"
+        );
+        assert_eq!(
+            path("d, a, {weightProperty: 'km', direction: 'INCOMING'}"),
+            "3.5, ['d', 'c', 'b', 'a']"
+        );
+        assert_eq!(path("a, a"), "0.0, ['a']");
+        assert_eq!(path("d, a"), "");
+        assert_eq!(path("a, null"), "");
+        let near = "shortestPaths(d, {weightProperty: 'km', direction: 'BOTH', maxCost: 2.5, paths: false}) YIELD node, cost, path";
+        assert_eq!(
+            call(near, "node.name, cost, path"),
+            "'d', 0.0, null; 'c', 0.5, null; 'b', 2.5, null"
+        );
+    }
+
+    #[test]
+    fn personalised_page_rank_restarts_at_its_sources() {
+        let scores = |config: &str| {
+            call(
+                &format!("pageRank({config}) YIELD score"),
+                "collect(round(score, 4))",
+            )
+        };
+        let ferry = "{sourceNodes: [d, d], relationshipTypes: 'FERRY', direction: 'BOTH', dampingFactor: 0.25}";
+        assert_eq!(scores(ferry), "[0.0, 0.0, 0.2, 0.8, 0.0]");
+        assert_eq!(scores("{dampingFactor: 0}"), "[0.2, 0.2, 0.2, 0.2, 0.2]");
+        assert_eq!(scores("{sourceNodes: []}"), "[]");
+    }
+
+    #[test]
+    fn communities_follow_the_weights() {
+        let found = call(
+            "communities() YIELD community, modularity",
+            "collect(community), round(max(modularity), 4)",
+        );
+        assert_eq!(found, "[0, 0, 1, 1, 2], 0.0306");
+    }
+
+    #[test]
+    fn unusable_settings_are_refused() {
+        let configs = [
+            "label: 'Town'",
+            "labels: [1]",
+            "direction: 'UP'",
+            "dampingFactor: 1",
+            "labels: 'Absent', sourceNodes: a",
+        ];
+        for config in configs {
+            assert_eq!(
+                call(&format!("pageRank({{{config}}}) YIELD node"), "1"),
+                "InvalidArgumentValue",
+                "{config}"
+            );
+        }
+        assert_eq!(
+            call("shortestPaths(a, {weightProperty: 'toll'}) YIELD node", "1"),
+            "NumberOutOfRange"
+        );
+    }
+}

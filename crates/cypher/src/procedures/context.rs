@@ -1,0 +1,105 @@
+//! What a running procedure can reach.
+
+use crate::budget::Reservation;
+use crate::error::{Error, ErrorKind, Result};
+use crate::store::{Ends, NameKind, Projection, Store, Token, Topology};
+use crate::transaction::{Entity, Graph};
+use crate::value::{NodeId, RelationshipId, Value};
+
+pub struct Context<'c, 'a> {
+    graph: &'c mut Graph<'a>,
+    held: Reservation<'a>,
+    writes: bool,
+}
+
+impl<'c, 'a> Context<'c, 'a> {
+    pub(crate) fn new(graph: &'c mut Graph<'a>, writes: bool) -> Self {
+        let held = graph.budget.reserve();
+        Self {
+            graph,
+            held,
+            writes,
+        }
+    }
+
+    /// The graph with the transaction's writes.
+    pub fn graph(&self) -> &dyn Store {
+        self.graph
+    }
+
+    /// Whether the transaction has written nodes or relationships, which the store's own indexes lack.
+    pub fn has_pending_writes(&self) -> bool {
+        self.graph.buffer.has_entities()
+    }
+
+    /// Whether the transaction deleted this node or relationship.
+    pub fn is_deleted(&self, entity: &Value) -> bool {
+        Entity::of(entity).is_some_and(|it| self.graph.is_deleted(it))
+    }
+
+    /// Asks the caller whether to go on.
+    pub fn check_interrupt(&self) -> Result<()> {
+        self.graph.budget.check_interrupt()
+    }
+
+    /// Counts units of work, such as visited relationships, and checks for an interrupt every few thousand.
+    pub fn work(&self, units: usize) -> Result<()> {
+        self.graph.budget.work(units)
+    }
+
+    /// Counts memory against the statement's limit until the procedure returns.
+    pub fn charge(&mut self, bytes: usize) -> Result<()> {
+        self.held.grow(bytes)
+    }
+
+    /// [`Store::topology`], within the statement's limits.
+    pub fn topology(&mut self, projection: &Projection) -> Result<Topology> {
+        let Self { graph, held, .. } = self;
+        graph.topology(projection, &mut |bytes| {
+            held.grow(bytes)?;
+            graph.budget.work(1 + bytes / 64)
+        })
+    }
+
+    /// [`Store::names_in_use`], within the statement's limits.
+    pub fn names_in_use(&self, kind: NameKind) -> Result<Vec<Token>> {
+        self.graph.names_in_use(kind, &mut |_| self.work(1))
+    }
+
+    pub fn create_node(
+        &mut self,
+        labels: &[Token],
+        properties: Vec<(Token, Value)>,
+    ) -> Result<NodeId> {
+        self.writer()?.create_node(labels, properties)
+    }
+
+    pub fn create_relationship(
+        &mut self,
+        ends: Ends,
+        properties: Vec<(Token, Value)>,
+    ) -> Result<RelationshipId> {
+        self.writer()?.create_relationship(ends, properties)
+    }
+
+    /// Sets a property of a node or a relationship. Null removes it.
+    pub fn set_property(&mut self, entity: &Value, key: Token, value: Value) -> Result<()> {
+        let entity = Entity::of(entity).ok_or_else(|| {
+            let message = format!(
+                "expected a node or a relationship, not {}",
+                entity.type_name()
+            );
+            Error::new(ErrorKind::Type, "InvalidArgumentType", message)
+        })?;
+        self.writer()?.set_property(entity, key, value)
+    }
+
+    /// Callers grant access by [`Signature::writes`](super::Signature::writes), so the flag is enforced.
+    fn writer(&mut self) -> Result<&mut Graph<'a>> {
+        if !self.writes {
+            let message = "a procedure that is declared to read tried to write";
+            return Err(Error::new(ErrorKind::Procedure, "ProcedureWrites", message));
+        }
+        Ok(self.graph)
+    }
+}

@@ -1,0 +1,212 @@
+//! The columns and rows of `SHOW`. Their names are those that Neo4j's clients ask for.
+
+use std::sync::Arc;
+
+use super::{Field, Signature, built_ins};
+use crate::error::{Error, ErrorKind, Result};
+use crate::functions::{self, Function};
+use crate::options::Databases;
+use crate::schema::{Definition, DefinitionKind, EntityKind};
+use crate::store::Store;
+use crate::syntax::ast::{IndexKind, Listing};
+use crate::value::{Map, Value};
+
+/// Without `all_columns`, only those that appear without a `YIELD`.
+pub(crate) fn listing_columns(listing: Listing, all_columns: bool) -> &'static [&'static str] {
+    #[rustfmt::skip]
+    let (columns, optional): (&[&str], usize) = match listing {
+        Listing::Indexes(_) => (
+            &["id", "name", "state", "populationPercent", "type", "entityType", "labelsOrTypes", "properties",
+              "indexProvider", "owningConstraint", "options"],
+            1,
+        ),
+        Listing::Constraints => (
+            &["id", "name", "type", "entityType", "labelsOrTypes", "properties", "ownedIndex", "propertyType",
+              "options"],
+            1,
+        ),
+        Listing::Procedures => (&["name", "description", "mode", "signature"], 1),
+        Listing::Functions => (&["name", "category", "description", "signature", "aggregating"], 2),
+        Listing::Databases => (&["name", "type", "access", "currentStatus", "default", "home"], 0),
+    };
+    &columns[..columns.len() - if all_columns { 0 } else { optional }]
+}
+
+/// One map for each row, in order of names. A column that a map lacks is null.
+pub(crate) fn listing_rows(
+    listing: Listing,
+    graph: &dyn Store,
+    supplied: &[Signature],
+    databases: Option<&dyn Databases>,
+) -> Result<Vec<Map>> {
+    let mut rows: Vec<Map> = match listing {
+        Listing::Indexes(kind) => {
+            let is_listed = |it: &Definition| {
+                kind.is_none_or(|kind| index_type(it.kind) == index_type(kind.into()))
+            };
+            definitions(graph, is_listed, index_columns)?
+        }
+        Listing::Constraints => definitions(graph, Definition::is_constraint, constraint_columns)?,
+        Listing::Procedures => {
+            let own = built_ins().iter().map(|it| &it.signature);
+            let own = own.filter(|it| supplied.iter().all(|other| other.name != it.name));
+            own.chain(supplied).map(procedure_row).collect()
+        }
+        Listing::Functions => {
+            let groups = functions::GROUPS.into_iter();
+            groups
+                .flat_map(|(category, all)| all.iter().map(move |it| function_row(category, it)))
+                .collect()
+        }
+        Listing::Databases => {
+            let databases = required_databases(databases)?;
+            let current = databases.current();
+            databases
+                .names()?
+                .iter()
+                .map(|it| database_row(it, *it == current))
+                .collect()
+        }
+    };
+    rows.sort_by(|a, b| {
+        a.get("name")
+            .and_then(Value::as_str)
+            .cmp(&b.get("name").and_then(Value::as_str))
+    });
+    Ok(rows)
+}
+
+pub(crate) fn required_databases(databases: Option<&dyn Databases>) -> Result<&dyn Databases> {
+    databases.ok_or_else(|| {
+        let message = "databases cannot be listed, created or dropped from here";
+        Error::new(ErrorKind::Semantic, "Unsupported", message)
+    })
+}
+
+impl From<IndexKind> for DefinitionKind {
+    fn from(kind: IndexKind) -> Self {
+        match kind {
+            IndexKind::Range => Self::RangeIndex,
+            IndexKind::Text => Self::TextIndex,
+            IndexKind::Point => Self::PointIndex,
+            IndexKind::Vector => Self::VectorIndex,
+            IndexKind::Fulltext => Self::FullTextIndex,
+            IndexKind::Lookup => Self::LookupIndex,
+        }
+    }
+}
+
+/// A constraint is also listed as the range index that serves it.
+fn index_type(kind: DefinitionKind) -> &'static str {
+    match kind {
+        DefinitionKind::RangeIndex | DefinitionKind::UniqueConstraint => "RANGE",
+        DefinitionKind::TextIndex => "TEXT",
+        DefinitionKind::PointIndex => "POINT",
+        DefinitionKind::LookupIndex => "LOOKUP",
+        DefinitionKind::FullTextIndex => "FULLTEXT",
+        DefinitionKind::VectorIndex => "VECTOR",
+    }
+}
+
+type Columns = Vec<(&'static str, Value)>;
+
+fn definitions(
+    graph: &dyn Store,
+    is_listed: impl Fn(&Definition) -> bool,
+    own_columns: fn(&Definition) -> Columns,
+) -> Result<Vec<Map>> {
+    let schema = graph.schema()?;
+    let names = |names: &[Arc<str>]| Value::List(names.iter().cloned().collect());
+    let listed = schema
+        .definitions
+        .iter()
+        .zip(1_i64..)
+        .filter(|it| is_listed(it.0));
+    let rows = listed.map(|(definition, id)| {
+        let entity = match definition.entity {
+            EntityKind::Node => "NODE",
+            EntityKind::Relationship => "RELATIONSHIP",
+        };
+        let shared = [
+            ("id", id.into()),
+            ("name", definition.name.clone().into()),
+            ("entityType", entity.into()),
+            ("labelsOrTypes", names(&definition.labels)),
+            ("properties", names(&definition.properties)),
+            (
+                "options",
+                Value::Map(definition.options.clone().into_iter().collect()),
+            ),
+        ];
+        shared.into_iter().chain(own_columns(definition)).collect()
+    });
+    Ok(rows.collect())
+}
+
+fn index_columns(definition: &Definition) -> Columns {
+    let owner = definition.is_constraint().then(|| definition.name.clone());
+    vec![
+        ("state", "ONLINE".into()),
+        ("populationPercent", 100.0.into()),
+        ("type", index_type(definition.kind).into()),
+        ("indexProvider", "engram".into()),
+        ("owningConstraint", owner.into()),
+    ]
+}
+
+fn constraint_columns(definition: &Definition) -> Columns {
+    let kind = match definition.entity {
+        EntityKind::Node => "UNIQUENESS",
+        EntityKind::Relationship => "RELATIONSHIP_UNIQUENESS",
+    };
+    vec![
+        ("type", kind.into()),
+        ("ownedIndex", definition.name.clone().into()),
+    ]
+}
+
+fn procedure_row(signature: &Signature) -> Map {
+    let fields = |fields: &[Field]| {
+        let fields = fields.iter().map(|it| match &it.default {
+            Some(default) => format!("{} = {default} :: {}", it.name, it.kind.name()),
+            None => format!("{} :: {}", it.name, it.kind.name()),
+        });
+        Vec::from_iter(fields).join(", ")
+    };
+    let text = format!(
+        "{}({}) :: ({})",
+        signature.name,
+        fields(&signature.inputs),
+        fields(&signature.outputs)
+    );
+    Map::from_iter([
+        ("name", signature.name.as_str().into()),
+        ("description", signature.description.as_str().into()),
+        (
+            "mode",
+            if signature.writes { "WRITE" } else { "READ" }.into(),
+        ),
+        ("signature", text.into()),
+    ])
+}
+
+fn function_row(category: &str, function: &Function) -> Map {
+    Map::from_iter([
+        ("name", function.name.into()),
+        ("category", category.into()),
+        ("description", function.description.into()),
+        ("signature", function.signature().into()),
+        ("aggregating", function.is_aggregate().into()),
+    ])
+}
+
+fn database_row(name: &str, is_current: bool) -> Map {
+    Map::from_iter([
+        ("name", name.into()),
+        ("type", "standard".into()),
+        ("access", "read-write".into()),
+        ("currentStatus", "online".into()),
+        ("default", is_current.into()),
+        ("home", is_current.into()),
+    ])
+}

@@ -1,0 +1,94 @@
+//! Declared indexes and constraints.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use crate::value::Value;
+
+/// The definitions of a graph, in order of creation. Indexes and constraints share one namespace.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Schema {
+    pub definitions: Vec<Definition>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum EntityKind {
+    Node,
+    Relationship,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum DefinitionKind {
+    RangeIndex,
+    TextIndex,
+    PointIndex,
+    LookupIndex,
+    FullTextIndex,
+    VectorIndex,
+    /// No two entities with the label or type have the same values for all of the properties.
+    UniqueConstraint,
+}
+
+/// An index or a constraint.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Definition {
+    pub name: Arc<str>,
+    pub kind: DefinitionKind,
+    pub entity: EntityKind,
+    /// Labels or relationship types: none for a lookup index, one or more for a full-text index, otherwise one.
+    pub labels: Vec<Arc<str>>,
+    pub properties: Vec<Arc<str>>,
+    /// The evaluated `OPTIONS`.
+    pub options: BTreeMap<Arc<str>, Value>,
+}
+
+impl Definition {
+    pub fn new(
+        name: Arc<str>,
+        kind: DefinitionKind,
+        entity: EntityKind,
+        labels: Vec<Arc<str>>,
+        properties: Vec<Arc<str>>,
+    ) -> Self {
+        Self {
+            name,
+            kind,
+            entity,
+            labels,
+            properties,
+            options: BTreeMap::new(),
+        }
+    }
+
+    pub fn is_constraint(&self) -> bool {
+        self.kind == DefinitionKind::UniqueConstraint
+    }
+}
+
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub enum SchemaChange {
+    Create(Definition),
+    /// Drops the definition of this name.
+    Drop(Arc<str>),
+}
+
+impl Schema {
+    pub fn new(definitions: Vec<Definition>) -> Self {
+        Self { definitions }
+    }
+
+    pub fn get(&self, name: &str) -> Option<&Definition> {
+        self.definitions.iter().find(|it| &*it.name == name)
+    }
+
+    pub fn apply(&mut self, change: &SchemaChange) {
+        match change {
+            SchemaChange::Create(definition) => self.definitions.push(definition.clone()),
+            SchemaChange::Drop(name) => self.definitions.retain(|it| it.name != *name),
+        }
+    }
+}

@@ -1,0 +1,147 @@
+//! A statement that is ready to run.
+
+use crate::check::{Checked, check};
+use crate::error::Result;
+use crate::execute::{run_command, run_program};
+use crate::options::Options;
+use crate::outcome::{Outcome, PlanNode};
+use crate::plan::{self, Sources};
+use crate::procedures::{Procedure, Signature};
+use crate::syntax;
+use crate::syntax::ast::{self, Body, ClauseKind, CommandKind, Mode};
+use crate::transaction::Graph;
+
+/// A parsed and checked statement. It depends on no store and no parameters, so it can be cached by its text.
+#[derive(Debug)]
+pub struct Prepared {
+    text: String,
+    statement: ast::Statement,
+    checked: Checked,
+    /// The caller's procedures, if the statement can reach them.
+    procedures: Vec<Signature>,
+}
+
+/// Parses and checks one statement. `procedures` are those that the caller adds to the built-in ones.
+pub fn prepare(text: &str, procedures: &[Signature]) -> Result<Prepared> {
+    let statement = syntax::parse(text)?;
+    let calls = std::cell::Cell::new(false);
+    let checked = check(&statement, text, &|name| {
+        calls.set(true);
+        Procedure::find(name, procedures).map(Procedure::signature)
+    })?;
+    let shows = clauses(&statement).any(|it| matches!(it, ClauseKind::Show(_)));
+    Ok(Prepared {
+        text: text.to_owned(),
+        procedures: if calls.get() || shows {
+            procedures.to_vec()
+        } else {
+            Vec::new()
+        },
+        statement,
+        checked,
+    })
+}
+
+/// The outermost clauses.
+fn clauses(statement: &ast::Statement) -> impl Iterator<Item = &ClauseKind> {
+    let parts = match &statement.body {
+        Body::Query(query) => &query.parts[..],
+        Body::Command(_) => &[],
+    };
+    parts.iter().flat_map(|it| &it.clauses).map(|it| &it.kind)
+}
+
+impl Prepared {
+    /// Whether running it may change the graph, the schema or the set of databases, also through a procedure.
+    pub fn writes(&self) -> bool {
+        self.checked.writes && self.statement.mode != Mode::Explain
+    }
+
+    /// Whether it creates or drops an index or a constraint.
+    pub fn changes_schema(&self) -> bool {
+        self.writes()
+            && matches!(self.statement.body, Body::Command(_))
+            && !self.changes_databases()
+    }
+
+    /// Whether it creates or drops a database.
+    pub fn changes_databases(&self) -> bool {
+        let Body::Command(command) = &self.statement.body else {
+            return false;
+        };
+        self.writes()
+            && matches!(
+                command.kind,
+                CommandKind::CreateDatabase { .. } | CommandKind::DropDatabase { .. }
+            )
+    }
+
+    /// Whether it has `CALL { .. } IN TRANSACTIONS`. Such a statement may fail after some batches have committed, so
+    /// it must not be retried as a whole.
+    pub fn commits_batches(&self) -> bool {
+        clauses(&self.statement)
+            .any(|it| matches!(it, ClauseKind::Subquery(it) if it.in_transactions.is_some()))
+    }
+
+    /// The parameters that it needs, in order of their names.
+    pub fn parameters(&self) -> &[String] {
+        &self.checked.parameters
+    }
+
+    pub(crate) fn run<'a>(&'a self, graph: Graph<'a>, options: &'a Options<'a>) -> Result<Outcome> {
+        let mode = self.statement.mode;
+        let is_missing =
+            |it: &&String| mode != Mode::Explain && !options.parameters.contains_key(it);
+        if let Some(name) = self.parameters().iter().find(is_missing) {
+            return Err(plan::missing_parameter(name));
+        }
+        let sources = Sources {
+            graph: &graph,
+            budget: graph.budget,
+            parameters: &options.parameters,
+            procedures: &self.procedures,
+            text: &self.text,
+            mode,
+        };
+        match &self.statement.body {
+            Body::Query(query) => {
+                let program = plan::plan_query(query, sources)?;
+                run_program(&program, graph, options, &self.procedures, mode)
+            }
+            Body::Command(command) => {
+                let settings = plan::plan_value(settings(&command.kind), sources)?;
+                let mut outcome = match mode {
+                    Mode::Explain => Outcome::default(),
+                    Mode::Run | Mode::Profile => {
+                        run_command(&command.kind, &settings, graph, options)?
+                    }
+                };
+                outcome.plan = (mode != Mode::Run).then(|| vec![self.command_plan(command)]);
+                Ok(outcome)
+            }
+        }
+    }
+
+    fn command_plan(&self, command: &ast::Command) -> PlanNode {
+        let text = self
+            .text
+            .get(command.span.start as usize..command.span.end as usize);
+        PlanNode {
+            operator: "Command",
+            details: text.unwrap_or_default().to_owned(),
+            estimated_rows: 0.0,
+            rows: (self.statement.mode == Mode::Profile).then_some(0),
+            children: Vec::new(),
+        }
+    }
+}
+
+/// The `OPTIONS` of a command.
+fn settings(command: &CommandKind) -> Option<&ast::Expr> {
+    match command {
+        CommandKind::CreateIndex { definition, .. } | CommandKind::CreateConstraint(definition) => {
+            definition.options.as_ref()
+        }
+        _ => None,
+    }
+}

@@ -1,0 +1,263 @@
+//! The read-only view of a graph that statements run on.
+//!
+//! A [`Store`] is one snapshot, used by one transaction on one thread at a time. Handles and tokens are valid for that
+//! transaction alone. The executor reads no more than a statement needs, so a store may record its reads and validate
+//! them at commit.
+
+mod selection;
+mod topology;
+
+use std::sync::Arc;
+
+pub use selection::{Predicate, Selection, Test};
+pub(crate) use topology::scan_names;
+pub use topology::{Projection, Topology, gather_topology};
+
+use crate::error::Result;
+use crate::schema::Schema;
+use crate::value::{NodeId, RelationshipId, Value};
+
+/// The node field that holds the element id. It can be given at creation only.
+pub const ID_FIELD: &str = "_id";
+
+pub const CONTENT_FIELD: &str = "_content";
+
+/// Keys that name fields of the engine on a node. They are read and written one by one like properties, but `keys()`,
+/// `properties()` and `SET n = map` leave them alone.
+pub const NODE_FIELDS: [&str; 5] = [
+    ID_FIELD,
+    CONTENT_FIELD,
+    "_embedding",
+    "_confidence",
+    "_expires_at",
+];
+
+/// The same for relationships.
+pub const RELATIONSHIP_FIELDS: [&str; 1] = ["_weight"];
+
+/// An interned name. Labels, relationship types and property keys share one table.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct Token(pub u32);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Direction {
+    Outgoing,
+    Incoming,
+    Both,
+}
+
+impl Direction {
+    /// The direction as seen from the other end.
+    pub fn reversed(self) -> Self {
+        match self {
+            Self::Outgoing => Self::Incoming,
+            Self::Incoming => Self::Outgoing,
+            Self::Both => Self::Both,
+        }
+    }
+}
+
+/// A relationship as seen from one of its ends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Neighbor {
+    /// The same handle from both ends.
+    pub relationship: RelationshipId,
+    /// The other end.
+    pub node: NodeId,
+    pub kind: Token,
+}
+
+/// The ends and the type of a relationship.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Ends {
+    pub start: NodeId,
+    pub kind: Token,
+    pub end: NodeId,
+}
+
+/// What `elementId()` and `id()` return.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Identity {
+    pub element_id: Arc<str>,
+    pub id: i64,
+}
+
+/// Candidates of a [`Selection`]. The executor calls other methods of the store while it holds them.
+pub type Nodes<'a> = Box<dyn Iterator<Item = Result<NodeId>> + 'a>;
+
+/// One snapshot of a graph. No handle that it gives out has the top bit set.
+///
+/// Every sequence comes in an order that depends on the data alone, not on its layout or on the values of handles.
+pub trait Store {
+    /// Interns a name, whether or not the graph uses it.
+    fn token(&self, name: &str) -> Result<Token>;
+
+    fn name(&self, token: Token) -> Result<Arc<str>>;
+
+    /// The nodes of `selection`, each once. The answer may hold others too: the executor checks every candidate.
+    fn nodes(&self, selection: &Selection) -> Result<Nodes<'_>>;
+
+    fn node_by_element_id(&self, element_id: &str) -> Result<Option<NodeId>>;
+
+    fn node_by_id(&self, id: i64) -> Result<Option<NodeId>>;
+
+    /// The exact number of nodes, or of those with a label, if the store knows it without a scan. This is a read.
+    fn count_nodes(&self, _label: Option<Token>) -> Result<Option<u64>> {
+        Ok(None)
+    }
+
+    /// About how many nodes `selection` has. The planner asks a few times for each pattern, so it must be cheap. No
+    /// answer depends on it, so it is not a read.
+    fn estimate(&self, selection: &Selection) -> Result<u64>;
+
+    /// About how many relationships there are, in all or of one type. Like [`Store::estimate`], not a read.
+    fn estimate_relationships(&self, kind: Option<Token>) -> Result<u64>;
+
+    /// About how many relationships of a type start at nodes with `label` ([`Direction::Outgoing`]) or end at them
+    /// ([`Direction::Incoming`]), if the store knows. It improves plans where one type joins several kinds of node.
+    fn estimate_incident(
+        &self,
+        _label: Token,
+        _direction: Direction,
+        _kind: Token,
+    ) -> Result<Option<u64>> {
+        Ok(None)
+    }
+
+    /// Called for most nodes that a pattern visits, so it should not load the node's record.
+    fn has_label(&self, node: NodeId, label: Token) -> Result<bool>;
+
+    fn labels(&self, node: NodeId) -> Result<Vec<Token>>;
+
+    /// A property or one of [`NODE_FIELDS`]; null if it is absent.
+    fn property(&self, node: NodeId, key: Token) -> Result<Value>;
+
+    /// The properties that are not null, without fields.
+    fn properties(&self, node: NodeId) -> Result<Vec<(Token, Value)>>;
+
+    fn element_id(&self, node: NodeId) -> Result<Arc<str>>;
+
+    /// Also the order of nodes in `ORDER BY`.
+    fn id(&self, node: NodeId) -> Result<i64>;
+
+    /// Appends the relationships of `node` that have one of `types`, or any type if there is none. `types` has no
+    /// duplicates. With [`Direction::Both`], a self-loop appears once.
+    fn relationships(
+        &self,
+        node: NodeId,
+        direction: Direction,
+        types: &[Token],
+        found: &mut Vec<Neighbor>,
+    ) -> Result<()>;
+
+    /// Like [`Store::relationships`], but only those whose other end is `other`. `MERGE` and cyclic patterns call it
+    /// for each row, so a store should override it to cost less than the degree of `node`.
+    fn relationships_between(
+        &self,
+        node: NodeId,
+        other: NodeId,
+        direction: Direction,
+        types: &[Token],
+        found: &mut Vec<Neighbor>,
+    ) -> Result<()> {
+        let start = found.len();
+        self.relationships(node, direction, types, found)?;
+        found
+            .extract_if(start.., |it| it.node != other)
+            .for_each(drop);
+        Ok(())
+    }
+
+    /// Candidates for the relationships of a type whose property `key` equals `value`, each once. Called only where the
+    /// schema declares an index or a constraint on that key. The default returns all of the type.
+    fn relationships_with(
+        &self,
+        kind: Token,
+        _key: Token,
+        _value: &Value,
+    ) -> Result<Vec<RelationshipId>> {
+        let mut found = Vec::new();
+        for node in self.nodes(&Selection::default())? {
+            self.relationships(node?, Direction::Outgoing, &[kind], &mut found)?;
+        }
+        Ok(found.iter().map(|it| it.relationship).collect())
+    }
+
+    fn relationship_by_element_id(&self, element_id: &str) -> Result<Option<RelationshipId>>;
+
+    fn ends(&self, relationship: RelationshipId) -> Result<Ends>;
+
+    /// A property or one of [`RELATIONSHIP_FIELDS`]; null if it is absent.
+    fn relationship_property(&self, relationship: RelationshipId, key: Token) -> Result<Value>;
+
+    /// The properties that are not null, without fields.
+    fn relationship_properties(&self, relationship: RelationshipId) -> Result<Vec<(Token, Value)>>;
+
+    fn relationship_element_id(&self, relationship: RelationshipId) -> Result<Arc<str>>;
+
+    fn relationship_id(&self, relationship: RelationshipId) -> Result<i64>;
+
+    /// Whether reads cost a round trip. Only then does the executor gather rows into batches and send the two hints
+    /// below.
+    fn wants_prefetch(&self) -> bool {
+        false
+    }
+
+    /// The labels or properties of these nodes are about to be read.
+    fn prefetch_nodes(&self, _nodes: &[NodeId]) -> Result<()> {
+        Ok(())
+    }
+
+    /// [`Store::relationships`] is about to be called for these nodes.
+    fn prefetch_relationships(
+        &self,
+        _nodes: &[NodeId],
+        _direction: Direction,
+        _types: &[Token],
+    ) -> Result<()> {
+        Ok(())
+    }
+
+    /// Names a node that the transaction creates: with the given element id, which must be free in the snapshot, or
+    /// with a new one.
+    fn new_node(&self, element_id: Option<&str>) -> Result<Identity>;
+
+    /// Names a relationship that the transaction creates, given the element ids of its ends. The name differs from
+    /// those in the snapshot and from those of earlier calls.
+    fn new_relationship(&self, start: &str, kind: &str, end: &str) -> Result<Identity>;
+
+    /// The value of a field on a new node or relationship until it is written.
+    fn initial_field(&self, _field: &str) -> Value {
+        Value::Null
+    }
+
+    /// The declared indexes and constraints.
+    fn schema(&self) -> Result<Arc<Schema>>;
+
+    /// The labels, relationship types or property keys in use, in any order. The default reads the whole graph.
+    /// `progress` is as in [`Store::topology`].
+    fn names_in_use(
+        &self,
+        kind: NameKind,
+        progress: &mut dyn FnMut(usize) -> Result<()>,
+    ) -> Result<Vec<Token>> {
+        scan_names(self, kind, progress)
+    }
+
+    /// A part of the graph as arrays, for algorithms. `progress` takes the bytes about to be allocated, and fails if
+    /// the statement is out of memory or interrupted.
+    fn topology(
+        &self,
+        projection: &Projection,
+        progress: &mut dyn FnMut(usize) -> Result<()>,
+    ) -> Result<Topology> {
+        gather_topology(self, projection, progress)
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NameKind {
+    Label,
+    RelationshipType,
+    PropertyKey,
+}

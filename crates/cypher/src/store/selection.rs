@@ -1,0 +1,51 @@
+//! Which nodes a scan or an index lookup asks for.
+
+use std::ops::Bound;
+use std::sync::Arc;
+
+use super::Token;
+use crate::value::Value;
+
+/// The nodes that have all of the labels and satisfy all of the predicates. The default is every node.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Selection {
+    pub labels: Vec<Token>,
+    pub predicates: Vec<Predicate>,
+}
+
+impl Selection {
+    pub fn new(labels: Vec<Token>, predicates: Vec<Predicate>) -> Self {
+        Self { labels, predicates }
+    }
+}
+
+/// A condition on one property or field.
+#[derive(Clone, Debug)]
+pub struct Predicate {
+    pub key: Token,
+    pub test: Test,
+}
+
+/// Comparisons are Cypher's: `1 = 1.0`, and values of different types are never in one range. No operand is null. A
+/// store that cannot serve a test, or an operand of some type, ignores the predicate.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub enum Test {
+    Equals(Value),
+    In(Vec<Value>),
+    Range(Bound<Value>, Bound<Value>),
+    IsNotNull,
+    StartsWith(Arc<str>),
+}
+
+impl Test {
+    /// The values to look up, for a test of equality or membership. They may repeat.
+    pub fn values(&self) -> Option<&[Value]> {
+        match self {
+            Self::Equals(value) => Some(std::slice::from_ref(value)),
+            Self::In(values) => Some(values),
+            Self::Range(..) | Self::IsNotNull | Self::StartsWith(_) => None,
+        }
+    }
+}

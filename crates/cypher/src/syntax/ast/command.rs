@@ -1,0 +1,73 @@
+//! Statements that change the schema or the set of databases.
+
+use super::{Expr, Span};
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Command {
+    pub kind: CommandKind,
+    pub span: Span,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum CommandKind {
+    CreateIndex {
+        kind: IndexKind,
+        definition: Definition,
+    },
+    DropIndex {
+        name: ObjectName,
+        if_exists: bool,
+    },
+    /// `.. IS UNIQUE`. The parser refuses the other kinds of constraint.
+    CreateConstraint(Definition),
+    DropConstraint {
+        name: ObjectName,
+        if_exists: bool,
+    },
+    CreateDatabase {
+        name: ObjectName,
+        if_not_exists: bool,
+        or_replace: bool,
+    },
+    DropDatabase {
+        name: ObjectName,
+        if_exists: bool,
+    },
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum IndexKind {
+    Range,
+    Text,
+    Point,
+    Vector,
+    Fulltext,
+    /// Only in `SHOW LOOKUP INDEXES`.
+    Lookup,
+}
+
+/// What an index or a constraint covers.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Definition {
+    pub name: Option<ObjectName>,
+    pub if_not_exists: bool,
+    pub entity: EntityKind,
+    /// Labels or relationship types. Only a full-text index has more than one.
+    pub labels: Vec<String>,
+    pub properties: Vec<String>,
+    /// A map or a parameter.
+    pub options: Option<Expr>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum EntityKind {
+    Node,
+    Relationship,
+}
+
+/// The name of an index, a constraint or a database.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum ObjectName {
+    Literal(String),
+    Parameter(String),
+}

@@ -1,0 +1,76 @@
+//! A recursive-descent parser. It decides by looking ahead, and reads each token once.
+
+mod atom;
+mod case;
+mod clause;
+mod command;
+mod cursor;
+mod label;
+mod operator;
+mod pattern;
+mod projection;
+mod types;
+mod update;
+
+use self::cursor::Parser;
+use super::STATEMENT_BYTES_MAX;
+use super::ast::{Body, Mode, Statement};
+use super::lexer::{TokenKind, tokenize};
+use crate::{Error, ErrorKind, Result};
+
+/// Parses one statement, which may end with a semicolon.
+pub fn parse(text: &str) -> Result<Statement> {
+    if text.len() > STATEMENT_BYTES_MAX {
+        let message = format!(
+            "the statement has {} bytes, and the limit is {STATEMENT_BYTES_MAX}; pass large values as parameters",
+            text.len()
+        );
+        return Err(Error::new(ErrorKind::Limit, "StatementTooLong", message));
+    }
+    Parser::new(text, tokenize(text)?).statement()
+}
+
+impl Parser<'_> {
+    fn statement(&mut self) -> Result<Statement> {
+        let mode = self.prefixes()?;
+        let body = if self.at("SHOW") {
+            Body::Query(self.show()?)
+        } else if self.at_command() {
+            Body::Command(Box::new(self.command()?))
+        } else {
+            Body::Query(self.query()?)
+        };
+        let mut ended = false;
+        while self.skip(";") {
+            ended = true;
+        }
+        match self.kind() {
+            TokenKind::End => Ok(Statement { mode, body }),
+            _ if ended => Err(self.error("a second statement starts here; send one at a time")),
+            _ => Err(self.expected("the end of the statement")),
+        }
+    }
+
+    /// `EXPLAIN` or `PROFILE`, and `CYPHER 5 runtime=slotted`, whose options choose nothing here.
+    fn prefixes(&mut self) -> Result<Mode> {
+        let mut mode = Mode::Run;
+        loop {
+            if mode == Mode::Run && self.skip("EXPLAIN") {
+                mode = Mode::Explain;
+            } else if mode == Mode::Run && self.skip("PROFILE") {
+                mode = Mode::Profile;
+            } else if self.skip("CYPHER") {
+                if self.kind() == TokenKind::Number {
+                    self.advance();
+                }
+                while self.kind() == TokenKind::Word && self.at_ahead(1, "=") {
+                    self.advance();
+                    self.advance();
+                    self.identifier("the value of the option")?;
+                }
+            } else {
+                return Ok(mode);
+            }
+        }
+    }
+}

@@ -1,0 +1,66 @@
+//! What a transaction wrote, in names rather than tokens.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use crate::schema::SchemaChange;
+use crate::store::Identity;
+use crate::value::Value;
+
+/// The net effect of a transaction: an entity appears at most once, and not at all if it was created and then deleted.
+/// A created node may have the identity of a deleted one.
+/// Each list is in the order of the first write.
+///
+/// Apply it in the order of the fields. The relationships of a deleted node are among the deleted relationships.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Changes {
+    pub schema: Vec<SchemaChange>,
+    pub deleted_relationships: Vec<RelationshipKey>,
+    pub deleted_nodes: Vec<Identity>,
+    pub created_nodes: Vec<NodeChange>,
+    pub changed_nodes: Vec<NodeChange>,
+    pub created_relationships: Vec<RelationshipChange>,
+    pub changed_relationships: Vec<RelationshipChange>,
+}
+
+impl Changes {
+    pub fn is_empty(&self) -> bool {
+        self.schema.is_empty()
+            && self.deleted_relationships.is_empty()
+            && self.deleted_nodes.is_empty()
+            && self.created_nodes.is_empty()
+            && self.changed_nodes.is_empty()
+            && self.created_relationships.is_empty()
+            && self.changed_relationships.is_empty()
+    }
+}
+
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct NodeChange {
+    pub identity: Identity,
+    /// All labels.
+    pub labels: Vec<Arc<str>>,
+    /// All properties, and the fields that were written, except `_id`. Only a field that was removed is null.
+    pub properties: BTreeMap<Arc<str>, Value>,
+}
+
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct RelationshipKey {
+    pub identity: Identity,
+    /// The element id of the start node.
+    pub start: Arc<str>,
+    pub kind: Arc<str>,
+    /// The element id of the end node.
+    pub end: Arc<str>,
+}
+
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct RelationshipChange {
+    pub key: RelationshipKey,
+    /// As in [`NodeChange::properties`].
+    pub properties: BTreeMap<Arc<str>, Value>,
+}

@@ -1,0 +1,138 @@
+//! Turns the buffer into [`Changes`].
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::changes::{Changes, NodeChange, RelationshipChange, RelationshipKey};
+use super::graph::{Buffer, Entity, Graph};
+use super::records::Record;
+use crate::error::Result;
+use crate::store::{Store, Token};
+use crate::value::{NodeId, Path, RelationshipId, Value};
+
+impl Graph<'_> {
+    pub fn changes(&self) -> Result<Changes> {
+        let mut changes = Changes {
+            schema: self.buffer.schema_changes.clone(),
+            ..Changes::default()
+        };
+        for record in self.buffer.nodes.all() {
+            let identity = self.identity(Entity::Node(NodeId(record.handle)))?;
+            let list = match (record.identity.is_some(), record.deleted) {
+                (true, true) => continue,
+                (false, true) => {
+                    changes.deleted_nodes.push(identity);
+                    continue;
+                }
+                (true, false) => &mut changes.created_nodes,
+                (false, false) => &mut changes.changed_nodes,
+            };
+            list.push(NodeChange {
+                identity,
+                labels: self.names(&record.labels)?,
+                properties: self.exported_properties(record, self.id_field())?,
+            });
+        }
+        for record in self.buffer.relationships.all() {
+            let key = self.relationship_key(RelationshipId(record.handle))?;
+            let list = match (record.identity.is_some(), record.deleted) {
+                (true, true) => continue,
+                (false, true) => {
+                    changes.deleted_relationships.push(key);
+                    continue;
+                }
+                (true, false) => &mut changes.created_relationships,
+                (false, false) => &mut changes.changed_relationships,
+            };
+            let properties = self.exported_properties(record, None)?;
+            list.push(RelationshipChange { key, properties });
+        }
+        Ok(changes)
+    }
+
+    fn relationship_key(&self, relationship: RelationshipId) -> Result<RelationshipKey> {
+        let ends = self.ends(relationship)?;
+        Ok(RelationshipKey {
+            identity: self.identity(Entity::Relationship(relationship))?,
+            start: self.element_id(ends.start)?,
+            kind: self.name(ends.kind)?,
+            end: self.element_id(ends.end)?,
+        })
+    }
+
+    fn exported_properties(
+        &self,
+        record: &Record,
+        except: Option<Token>,
+    ) -> Result<BTreeMap<Arc<str>, Value>> {
+        let entries = record.properties.iter().filter(|it| Some(*it.0) != except);
+        entries
+            .map(|(&key, value)| Ok((self.name(key)?, value.clone())))
+            .collect()
+    }
+
+    /// Commits the buffer through `commit` and empties it. The handles of created entities in `values` become those
+    /// that the store has for them now.
+    pub fn commit_batch(
+        &mut self,
+        commit: &dyn Fn(Changes) -> Result<()>,
+        values: &mut [Value],
+    ) -> Result<()> {
+        self.check_writes()?;
+        let changes = self.changes()?;
+        if !changes.is_empty() {
+            commit(changes)?;
+        }
+        for value in values.iter_mut().filter(|it| super::has_entity(it)) {
+            *value = self.committed(value)?;
+        }
+        self.discard_writes();
+        Ok(())
+    }
+
+    pub fn discard_writes(&mut self) {
+        self.budget.release(self.buffer.bytes);
+        *self.buffer = Buffer::default();
+    }
+
+    /// An entity that was created and deleted becomes null.
+    fn committed(&self, value: &Value) -> Result<Value> {
+        Ok(match value {
+            Value::Node(node) => self.committed_node(*node)?.into(),
+            Value::Relationship(it) => self.committed_relationship(*it)?.into(),
+            Value::Path(path) => {
+                let nodes = path.nodes.iter().map(|&it| self.committed_node(it));
+                let relationships = path.relationships.iter();
+                let relationships = relationships.map(|&it| self.committed_relationship(it));
+                let nodes: Option<_> = nodes.collect::<Result<_>>()?;
+                let parts = nodes.zip(relationships.collect::<Result<Option<_>>>()?);
+                parts.map(|it| Path::new(it.0, it.1)).into()
+            }
+            Value::List(items) => {
+                let items = items.iter().map(|it| self.committed(it));
+                Value::List(items.collect::<Result<_>>()?)
+            }
+            Value::Map(map) => {
+                let entries = map
+                    .iter()
+                    .map(|(key, it)| Ok((key.clone(), self.committed(it)?)));
+                Value::Map(entries.collect::<Result<_>>()?)
+            }
+            other => other.clone(),
+        })
+    }
+
+    fn committed_node(&self, node: NodeId) -> Result<Option<NodeId>> {
+        if !Entity::Node(node).is_created() {
+            return Ok(Some(node));
+        }
+        self.store.node_by_element_id(&self.element_id(node)?)
+    }
+
+    fn committed_relationship(&self, it: RelationshipId) -> Result<Option<RelationshipId>> {
+        if !Entity::Relationship(it).is_created() {
+            return Ok(Some(it));
+        }
+        (self.store).relationship_by_element_id(&self.relationship_element_id(it)?)
+    }
+}

@@ -1,0 +1,233 @@
+//! The graph as a transaction sees it: its buffer over the store.
+
+use std::sync::Arc;
+
+use rustc_hash::{FxHashMap, FxHashSet};
+
+use super::records::{Record, Records, is_created};
+use crate::budget::Budget;
+use crate::error::{Error, ErrorKind, Result};
+use crate::limits::Limits;
+use crate::outcome::Counters;
+use crate::schema::{Schema, SchemaChange};
+use crate::store::{Direction, Identity, Neighbor, Nodes, Selection, Store, Test, Token};
+use crate::value::{NodeId, RelationshipId, Value};
+
+/// The writes of a transaction.
+#[derive(Default)]
+pub(crate) struct Buffer {
+    pub(super) nodes: Records,
+    pub(super) relationships: Records,
+    /// Created relationships at each of their ends, with their direction from there. A self-loop has `Both`.
+    pub(super) adjacency: FxHashMap<NodeId, Vec<(Direction, Neighbor)>>,
+    /// The same by both ends, so that a `MERGE` at a hub does not read all of the hub's relationships.
+    pub(super) pairs: FxHashMap<(NodeId, NodeId), Vec<(Direction, Neighbor)>>,
+    pub(super) created_nodes: FxHashMap<Arc<str>, NodeId>,
+    pub(super) created_nodes_by_id: FxHashMap<i64, NodeId>,
+    pub(super) created_relationships: FxHashMap<Arc<str>, RelationshipId>,
+    /// The tokens of `NODE_FIELDS` and `RELATIONSHIP_FIELDS`, from the first write on.
+    pub(super) node_fields: Vec<Token>,
+    pub(super) relationship_fields: Vec<Token>,
+    /// The store's schema with `schema_changes`, if there are any.
+    pub(super) schema: Option<Arc<Schema>>,
+    pub(super) schema_changes: Vec<SchemaChange>,
+    pub(super) deletes_stored_nodes: bool,
+    pub(super) bytes: usize,
+}
+
+impl Buffer {
+    pub fn has_entities(&self) -> bool {
+        !self.nodes.all().is_empty() || !self.relationships.all().is_empty()
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Entity {
+    Node(NodeId),
+    Relationship(RelationshipId),
+}
+
+impl Entity {
+    #[inline]
+    pub fn of(value: &Value) -> Option<Self> {
+        match value {
+            Value::Node(node) => Some(Self::Node(*node)),
+            Value::Relationship(relationship) => Some(Self::Relationship(*relationship)),
+            _ => None,
+        }
+    }
+
+    pub(super) fn handle(self) -> u64 {
+        match self {
+            Self::Node(NodeId(handle)) | Self::Relationship(RelationshipId(handle)) => handle,
+        }
+    }
+
+    pub fn is_created(self) -> bool {
+        is_created(self.handle())
+    }
+}
+
+/// One statement's access to the graph. It is a [`Store`] itself, which shows the transaction's writes.
+pub(crate) struct Graph<'a> {
+    pub(crate) store: &'a dyn Store,
+    pub(crate) buffer: &'a mut Buffer,
+    pub(crate) budget: &'a Budget<'a>,
+    pub(crate) counters: Counters,
+    pub(super) limits: Limits,
+}
+
+#[cold]
+pub(super) fn deleted_error() -> Error {
+    Error::new(
+        ErrorKind::EntityNotFound,
+        "DeletedEntityAccess",
+        "the node or relationship was deleted in this transaction; use it before the DELETE",
+    )
+}
+
+impl<'a> Graph<'a> {
+    pub fn new(
+        store: &'a dyn Store,
+        buffer: &'a mut Buffer,
+        budget: &'a Budget<'a>,
+        limits: Limits,
+    ) -> Result<Self> {
+        budget.charge(buffer.bytes)?;
+        Ok(Self {
+            store,
+            buffer,
+            budget,
+            counters: Counters::default(),
+            limits,
+        })
+    }
+
+    #[inline]
+    pub(super) fn records(&self, entity: Entity) -> &Records {
+        match entity {
+            Entity::Node(_) => &self.buffer.nodes,
+            Entity::Relationship(_) => &self.buffer.relationships,
+        }
+    }
+
+    #[inline]
+    fn record(&self, entity: Entity) -> Option<&Record> {
+        self.records(entity).get(entity.handle())
+    }
+
+    /// The entity's record if it was written, or an error if it was deleted.
+    #[inline]
+    pub(super) fn live_record(&self, entity: Entity) -> Result<Option<&Record>> {
+        match self.record(entity) {
+            Some(record) if record.deleted => Err(deleted_error()),
+            record => Ok(record),
+        }
+    }
+
+    #[inline]
+    pub fn is_deleted(&self, entity: Entity) -> bool {
+        self.records(entity).is_deleted(entity.handle())
+    }
+
+    pub(super) fn is_field(&self, entity: Entity, key: Token) -> bool {
+        match entity {
+            Entity::Node(_) => self.buffer.node_fields.contains(&key),
+            Entity::Relationship(_) => self.buffer.relationship_fields.contains(&key),
+        }
+    }
+
+    /// A property or a field.
+    #[inline]
+    pub fn get(&self, entity: Entity, key: Token) -> Result<Value> {
+        if let Some(record) = self.live_record(entity)? {
+            if let Some(value) = record.properties.get(&key) {
+                return Ok(value.clone());
+            } else if !self.is_field(entity, key) {
+                return Ok(Value::Null);
+            } else if record.identity.is_some() {
+                return Ok(self.store.initial_field(&self.store.name(key)?));
+            }
+        }
+        match entity {
+            Entity::Node(node) => self.store.property(node, key),
+            Entity::Relationship(it) => self.store.relationship_property(it, key),
+        }
+    }
+
+    /// The properties, without fields, in no particular order.
+    pub fn entries(&self, entity: Entity) -> Result<Vec<(Token, Value)>> {
+        match (self.live_record(entity)?, entity) {
+            (Some(record), _) => {
+                let entries = record.properties.iter();
+                let properties = entries.filter(|(key, _)| !self.is_field(entity, **key));
+                Ok(properties.map(|(key, it)| (*key, it.clone())).collect())
+            }
+            (None, Entity::Node(node)) => self.store.properties(node),
+            (None, Entity::Relationship(it)) => self.store.relationship_properties(it),
+        }
+    }
+
+    /// The properties by name.
+    pub fn named_entries<T: FromIterator<(Arc<str>, Value)>>(&self, entity: Entity) -> Result<T> {
+        let entries = self.entries(entity)?.into_iter();
+        entries
+            .map(|(key, value)| Ok((self.name(key)?, value)))
+            .collect()
+    }
+
+    pub fn names(&self, tokens: &[Token]) -> Result<Vec<Arc<str>>> {
+        tokens.iter().map(|&it| self.name(it)).collect()
+    }
+
+    /// In alphabetical order, which is the same before and after a commit.
+    pub fn label_names(&self, node: NodeId) -> Result<Vec<Arc<str>>> {
+        let mut names = self.names(&self.labels(node)?)?;
+        names.sort_unstable();
+        Ok(names)
+    }
+
+    pub(super) fn created_identity(&self, entity: Entity) -> Option<&Identity> {
+        self.record(entity)?.identity.as_ref()
+    }
+
+    pub fn identity(&self, entity: Entity) -> Result<Identity> {
+        let (element_id, id) = match entity {
+            Entity::Node(node) => (self.element_id(node)?, self.id(node)?),
+            Entity::Relationship(it) => {
+                (self.relationship_element_id(it)?, self.relationship_id(it)?)
+            }
+        };
+        Ok(Identity { element_id, id })
+    }
+
+    /// Like [`Store::nodes`], but it may include deleted nodes, and does not borrow the buffer.
+    pub fn candidates(&self, selection: &Selection) -> Result<Nodes<'a>> {
+        let stored = self.store.nodes(selection)?;
+        if self.buffer.nodes.all().is_empty() {
+            return Ok(stored);
+        }
+        let mut tests = Vec::new();
+        for predicate in &selection.predicates {
+            if !self.matches_initial_field(predicate.key, &predicate.test)? {
+                tests.push((predicate.key, &predicate.test));
+            }
+        }
+        let written = (self.buffer.nodes).candidates(&selection.labels, tests.into_iter());
+        self.budget.work(written.len())?;
+        let changed = written.iter().copied().filter(|&it| !is_created(it));
+        let changed: FxHashSet<u64> = changed.collect();
+        let others = stored.filter(move |it| !matches!(it, Ok(node) if changed.contains(&node.0)));
+        let written = written.into_iter().map(|it| Ok(NodeId(it)));
+        Ok(Box::new(others.chain(written)))
+    }
+
+    /// The buffer's index lacks the fields that a created node has not written.
+    fn matches_initial_field(&self, key: Token, test: &Test) -> Result<bool> {
+        if !self.buffer.node_fields.contains(&key) {
+            return Ok(false);
+        }
+        let initial = self.store.initial_field(&self.store.name(key)?);
+        Ok(test.values().is_some_and(|it| it.contains(&initial)))
+    }
+}

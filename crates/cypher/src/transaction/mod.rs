@@ -1,0 +1,82 @@
+//! A transaction: writes buffered over a store, across statements.
+
+mod changes;
+mod constraints;
+mod export;
+mod graph;
+mod records;
+mod view;
+mod writes;
+
+pub use changes::{Changes, NodeChange, RelationshipChange, RelationshipKey};
+pub(crate) use graph::{Buffer, Entity, Graph};
+pub(crate) use writes::has_entity;
+
+use crate::budget::Budget;
+use crate::error::{Error, ErrorKind, Result};
+use crate::options::Options;
+use crate::outcome::Outcome;
+use crate::statement::Prepared;
+use crate::store::Store;
+
+/// Buffers the writes of its statements, and shows them to later ones. Dropping it rolls it back.
+///
+/// Every call must get the same store, since the buffer holds its handles and tokens.
+#[derive(Default)]
+pub struct Transaction {
+    buffer: Buffer,
+    failed: bool,
+}
+
+impl Transaction {
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// Runs a statement to its end. After an error the transaction can only be dropped.
+    pub fn execute(
+        &mut self,
+        store: &dyn Store,
+        statement: &Prepared,
+        options: &Options<'_>,
+    ) -> Result<Outcome> {
+        self.check_usable()?;
+        self.failed = true;
+        let budget = Budget::new(options);
+        budget.check_interrupt()?;
+        let graph = Graph::new(store, &mut self.buffer, &budget, options.limits)?;
+        let outcome = statement.run(graph, options)?;
+        self.failed = false;
+        Ok(outcome)
+    }
+
+    pub fn has_failed(&self) -> bool {
+        self.failed
+    }
+
+    /// Whether any statement has written so far.
+    pub fn has_writes(&self) -> bool {
+        self.buffer.has_entities() || !self.buffer.schema_changes.is_empty()
+    }
+
+    /// Ends the transaction. The caller commits what it returns.
+    pub fn finish(mut self, store: &dyn Store) -> Result<Changes> {
+        self.check_usable()?;
+        let mut options = Options::new(0, &|| 0);
+        options.limits.memory_bytes_max = usize::MAX;
+        let budget = Budget::new(&options);
+        Graph::new(store, &mut self.buffer, &budget, options.limits)?.changes()
+    }
+
+    fn check_usable(&self) -> Result<()> {
+        if self.failed {
+            let message = "an earlier statement of the transaction failed; roll it back";
+            return Err(Error::new(
+                ErrorKind::Semantic,
+                "TransactionFailed",
+                message,
+            ));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,204 @@
+//! The written nodes, or the written relationships, of a transaction, with indexes on them.
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+
+use rustc_hash::FxHashMap;
+
+use crate::store::{Ends, Identity, Test, Token};
+use crate::value::Value;
+
+/// Marks the handle of a created entity. The other bits are its position in [`Records`].
+const CREATED: u64 = 1 << 63;
+
+pub(super) fn is_created(handle: u64) -> bool {
+    handle & CREATED != 0
+}
+
+/// The whole new state of an entity.
+#[derive(Default)]
+pub(super) struct Record {
+    pub handle: u64,
+    /// Present if the transaction created the entity.
+    pub identity: Option<Identity>,
+    /// The labels of a node, or the type of a relationship.
+    pub labels: Vec<Token>,
+    /// Present for a relationship.
+    pub ends: Option<Ends>,
+    /// Properties, and fields that were written. A removed field stays as null.
+    pub properties: FxHashMap<Token, Value>,
+    pub deleted: bool,
+    /// Whether the record is in [`Records::unchecked`].
+    pub unchecked: bool,
+}
+
+/// Positions of records. They are ordered, so that lookups answer in the order of the first write.
+type Postings = BTreeSet<usize>;
+
+#[derive(Default)]
+pub(super) struct Records {
+    list: Vec<Record>,
+    /// The positions of entities that are also in the store.
+    stored: FxHashMap<u64, usize>,
+    by_label: FxHashMap<Token, Postings>,
+    /// A key is indexed from its first lookup on.
+    by_value: RefCell<FxHashMap<Token, FxHashMap<Value, Postings>>>,
+    /// Records written since the constraints were last checked.
+    unchecked: Vec<usize>,
+}
+
+impl Records {
+    pub fn all(&self) -> &[Record] {
+        &self.list
+    }
+
+    pub fn next_handle(&self) -> u64 {
+        CREATED | self.list.len() as u64
+    }
+
+    #[inline]
+    pub fn position(&self, handle: u64) -> Option<usize> {
+        if self.list.is_empty() {
+            None
+        } else if is_created(handle) {
+            Some((handle & !CREATED) as usize).filter(|&at| at < self.list.len())
+        } else {
+            self.stored.get(&handle).copied()
+        }
+    }
+
+    #[inline]
+    pub fn get(&self, handle: u64) -> Option<&Record> {
+        self.position(handle).map(|at| &self.list[at])
+    }
+
+    #[inline]
+    pub fn is_deleted(&self, handle: u64) -> bool {
+        self.get(handle).is_some_and(|it| it.deleted)
+    }
+
+    /// Adds a record that has no properties yet.
+    pub fn push(&mut self, record: Record) -> usize {
+        debug_assert!(record.properties.is_empty());
+        let at = self.list.len();
+        if !is_created(record.handle) {
+            self.stored.insert(record.handle, at);
+        }
+        for &label in &record.labels {
+            self.by_label.entry(label).or_default().insert(at);
+        }
+        self.list.push(record);
+        self.mark(at);
+        at
+    }
+
+    fn mark(&mut self, at: usize) {
+        if !std::mem::replace(&mut self.list[at].unchecked, true) {
+            self.unchecked.push(at);
+        }
+    }
+
+    pub fn take_unchecked(&mut self) -> Vec<usize> {
+        let unchecked = std::mem::take(&mut self.unchecked);
+        for &at in &unchecked {
+            self.list[at].unchecked = false;
+        }
+        unchecked
+    }
+
+    /// Stores or removes an entry, and returns the one before.
+    pub fn put(&mut self, at: usize, key: Token, value: Option<Value>) -> Option<Value> {
+        self.mark(at);
+        let properties = &mut self.list[at].properties;
+        if let Some(index) = self.by_value.get_mut().get_mut(&key) {
+            if let Some(old) = properties.get(&key)
+                && let Some(postings) = index.get_mut(old)
+                && postings.remove(&at)
+                && postings.is_empty()
+            {
+                index.remove(old);
+            }
+            if let Some(value) = &value {
+                index.entry(value.clone()).or_default().insert(at);
+            }
+        }
+        match value {
+            Some(value) => properties.insert(key, value),
+            None => properties.remove(&key),
+        }
+    }
+
+    /// Adds or removes a label that the record lacks or has.
+    pub fn set_label(&mut self, at: usize, label: Token, present: bool) {
+        self.mark(at);
+        let postings = self.by_label.entry(label).or_default();
+        if present {
+            postings.insert(at);
+            self.list[at].labels.push(label);
+        } else {
+            postings.remove(&at);
+            self.list[at].labels.retain(|&it| it != label);
+        }
+    }
+
+    /// Marks a record as deleted and takes it out of the index of labels.
+    pub fn delete(&mut self, at: usize) {
+        self.mark(at);
+        self.list[at].deleted = true;
+        for label in std::mem::take(&mut self.list[at].labels) {
+            self.by_label.entry(label).or_default().remove(&at);
+        }
+    }
+
+    pub fn count_with_label(&self, label: Token) -> usize {
+        self.by_label.get(&label).map_or(0, BTreeSet::len)
+    }
+
+    /// The handles of records that may have the labels and pass the tests, by the most selective index.
+    pub fn candidates<'t>(
+        &self,
+        labels: &[Token],
+        tests: impl Iterator<Item = (Token, &'t Test)>,
+    ) -> Vec<u64> {
+        let lookups: Vec<(Token, &[Value])> = tests
+            .filter_map(|(key, test)| Some((key, test.values()?)))
+            .collect();
+        for &(key, _) in &lookups {
+            self.index(key);
+        }
+        let by_value = self.by_value.borrow();
+        let of_labels = labels
+            .iter()
+            .map(|label| self.by_label.get(label).into_iter().collect());
+        let of_values = lookups.iter().map(|(key, values)| {
+            let postings = values.iter().filter_map(|it| by_value.get(key)?.get(it));
+            postings.collect::<Vec<_>>()
+        });
+        let best = of_labels
+            .chain(of_values)
+            .min_by_key(|postings: &Vec<_>| postings.iter().map(|it| it.len()).sum::<usize>());
+        let mut positions: Vec<usize> = match best {
+            Some(postings) => postings.into_iter().flatten().copied().collect(),
+            None => (0..self.list.len()).collect(),
+        };
+        positions.sort_unstable();
+        positions.dedup();
+        let records = positions.into_iter().map(|at| &self.list[at]);
+        records
+            .filter(|it| !it.deleted)
+            .map(|it| it.handle)
+            .collect()
+    }
+
+    fn index(&self, key: Token) {
+        self.by_value.borrow_mut().entry(key).or_insert_with(|| {
+            let mut index = FxHashMap::<Value, Postings>::default();
+            for (at, record) in self.list.iter().enumerate() {
+                if let Some(value) = record.properties.get(&key) {
+                    index.entry(value.clone()).or_default().insert(at);
+                }
+            }
+            index
+        });
+    }
+}

@@ -1,0 +1,317 @@
+//! Creates, changes and deletes entities in the buffer.
+
+use std::sync::Arc;
+
+use super::graph::{Entity, Graph, deleted_error};
+use super::records::{Record, Records};
+use crate::error::{Error, ErrorKind, Result};
+use crate::schema::SchemaChange;
+use crate::store::{
+    Direction, Ends, ID_FIELD, Identity, NODE_FIELDS, Neighbor, RELATIONSHIP_FIELDS, Store, Token,
+};
+use crate::value::{NodeId, RelationshipId, Value};
+
+/// A record with its entries in the tables of identities and neighbours.
+const RECORD_BYTES: usize = 384;
+/// A property or a label with its entries in the indexes, apart from the value.
+const ENTRY_BYTES: usize = 96;
+
+fn entry_bytes(value: Option<&Value>) -> usize {
+    value.map_or(0, |it| ENTRY_BYTES + it.size_bytes())
+}
+
+impl Graph<'_> {
+    fn records_mut(&mut self, entity: Entity) -> &mut Records {
+        match entity {
+            Entity::Node(_) => &mut self.buffer.nodes,
+            Entity::Relationship(_) => &mut self.buffer.relationships,
+        }
+    }
+
+    fn account(&mut self, added_bytes: usize, freed_bytes: usize) -> Result<()> {
+        self.budget.release(freed_bytes);
+        self.budget.charge(added_bytes)?;
+        self.buffer.bytes = self.buffer.bytes + added_bytes - freed_bytes;
+        self.budget.work(1)
+    }
+
+    fn intern_fields(&mut self) -> Result<()> {
+        if self.buffer.node_fields.is_empty() {
+            let intern = |names: &[&str]| -> Result<Vec<Token>> {
+                names.iter().map(|it| self.store.token(it)).collect()
+            };
+            self.buffer.relationship_fields = intern(&RELATIONSHIP_FIELDS)?;
+            self.buffer.node_fields = intern(&NODE_FIELDS)?;
+        }
+        Ok(())
+    }
+
+    /// The token of [`ID_FIELD`], once the fields are interned.
+    pub(super) fn id_field(&self) -> Option<Token> {
+        self.buffer.node_fields.first().copied()
+    }
+
+    fn add_record(&mut self, entity: Entity, record: Record) -> Result<usize> {
+        self.intern_fields()?;
+        let written = self.buffer.nodes.all().len() + self.buffer.relationships.all().len();
+        if written >= self.limits.entities_written_max {
+            let message = format!(
+                "the transaction writes more than {} nodes and relationships; write in batches with \
+                 CALL {{ ... }} IN TRANSACTIONS",
+                self.limits.entities_written_max
+            );
+            return Err(Error::new(ErrorKind::Limit, "TooManyWrites", message));
+        }
+        self.account(RECORD_BYTES + ENTRY_BYTES * record.labels.len(), 0)?;
+        let handle = entity.handle();
+        Ok(self.records_mut(entity).push(Record { handle, ..record }))
+    }
+
+    fn put(&mut self, entity: Entity, at: usize, key: Token, value: Option<Value>) -> Result<()> {
+        let added_bytes = entry_bytes(value.as_ref());
+        let old = self.records_mut(entity).put(at, key, value);
+        self.account(added_bytes, entry_bytes(old.as_ref()))
+    }
+
+    /// The position of the entity's record. The first write to a stored entity copies it into the buffer.
+    fn load(&mut self, entity: Entity) -> Result<usize> {
+        if let Some(at) = self.records(entity).position(entity.handle()) {
+            return if self.is_deleted(entity) {
+                Err(deleted_error())
+            } else {
+                Ok(at)
+            };
+        }
+        let mut record = Record::default();
+        match entity {
+            Entity::Node(node) => record.labels = self.labels(node)?,
+            Entity::Relationship(relationship) => {
+                let ends = self.ends(relationship)?;
+                (record.labels, record.ends) = (vec![ends.kind], Some(ends));
+            }
+        }
+        let properties = self.entries(entity)?;
+        let at = self.add_record(entity, record)?;
+        for (key, value) in properties {
+            self.put(entity, at, key, Some(value))?;
+        }
+        Ok(at)
+    }
+
+    /// Null properties are left out. Of two entries with one key, the later wins.
+    pub fn create_node(
+        &mut self,
+        labels: &[Token],
+        properties: Vec<(Token, Value)>,
+    ) -> Result<NodeId> {
+        self.intern_fields()?;
+        let id_field = self.buffer.node_fields[0];
+        let given = properties.iter().rev().find(|it| it.0 == id_field);
+        let identity = self.new_identity(self.free_id(given.map(|it| &it.1))?)?;
+        let node = NodeId(self.buffer.nodes.next_handle());
+        let entity = Entity::Node(node);
+        let record = Record {
+            identity: Some(identity.clone()),
+            ..Record::default()
+        };
+        let at = self.add_record(entity, record)?;
+        let element_id = Value::String(identity.element_id.clone());
+        self.put(entity, at, id_field, Some(element_id))?;
+        self.buffer.created_nodes.insert(identity.element_id, node);
+        self.buffer.created_nodes_by_id.insert(identity.id, node);
+        self.counters.nodes_created += 1;
+        for &label in labels {
+            self.set_label(node, label, true)?;
+        }
+        for (key, value) in properties {
+            if key != id_field && !value.is_null() {
+                self.set_property(entity, key, value)?;
+            }
+        }
+        Ok(node)
+    }
+
+    /// The id of a stored node is free again once the transaction has deleted that node.
+    fn new_identity(&self, element_id: Option<&str>) -> Result<Identity> {
+        if let Some(element_id) = element_id.filter(|_| self.buffer.deletes_stored_nodes)
+            && let Some(old) = self.store.node_by_element_id(element_id)?
+            && self.is_deleted(Entity::Node(old))
+        {
+            return self.identity(Entity::Node(old));
+        }
+        self.store.new_node(element_id)
+    }
+
+    fn free_id<'v>(&self, given: Option<&'v Value>) -> Result<Option<&'v str>> {
+        match given {
+            None | Some(Value::Null) => Ok(None),
+            Some(Value::String(id)) => match self.buffer.created_nodes.get(id) {
+                Some(&node) if !self.is_deleted(Entity::Node(node)) => Err(Error::new(
+                    ErrorKind::ConstraintVerificationFailed,
+                    "ElementIdTaken",
+                    format!("a node with the {ID_FIELD} {id:?} already exists; use MERGE"),
+                )),
+                _ => Ok(Some(id)),
+            },
+            Some(other) => Err(Error::new(
+                ErrorKind::Type,
+                "InvalidPropertyType",
+                format!("{ID_FIELD} must be a STRING, not {}", other.type_name()),
+            )),
+        }
+    }
+
+    pub fn create_relationship(
+        &mut self,
+        ends: Ends,
+        properties: Vec<(Token, Value)>,
+    ) -> Result<RelationshipId> {
+        let Ends { start, kind, end } = ends;
+        if self.is_deleted(Entity::Node(start)) || self.is_deleted(Entity::Node(end)) {
+            return Err(deleted_error());
+        }
+        let (start_id, end_id) = (self.element_id(start)?, self.element_id(end)?);
+        let identity = (self.store).new_relationship(&start_id, &self.name(kind)?, &end_id)?;
+        let relationship = RelationshipId(self.buffer.relationships.next_handle());
+        let entity = Entity::Relationship(relationship);
+        let record = Record {
+            identity: Some(identity.clone()),
+            labels: vec![kind],
+            ends: Some(ends),
+            ..Record::default()
+        };
+        self.add_record(entity, record)?;
+        self.account(identity.element_id.len(), 0)?;
+        (self.buffer.created_relationships).insert(identity.element_id, relationship);
+        let mut link = |from: NodeId, direction: Direction, node: NodeId| {
+            let neighbor = Neighbor {
+                relationship,
+                node,
+                kind,
+            };
+            let entry = (direction, neighbor);
+            self.buffer.adjacency.entry(from).or_default().push(entry);
+            (self.buffer.pairs.entry((from, node)).or_default()).push(entry);
+        };
+        if start == end {
+            link(start, Direction::Both, end);
+        } else {
+            link(start, Direction::Outgoing, end);
+            link(end, Direction::Incoming, start);
+        }
+        self.counters.relationships_created += 1;
+        for (key, value) in properties {
+            if !value.is_null() {
+                self.set_property(entity, key, value)?;
+            }
+        }
+        Ok(relationship)
+    }
+
+    /// Null removes the property.
+    pub fn set_property(&mut self, entity: Entity, key: Token, value: Value) -> Result<()> {
+        check_storable(&value)?;
+        self.intern_fields()?;
+        if matches!(entity, Entity::Node(_)) && Some(key) == self.id_field() {
+            return self.keep_id(entity, key, &value);
+        }
+        if value.is_null() && self.get(entity, key)?.is_null() {
+            return Ok(());
+        }
+        let at = self.load(entity)?;
+        self.counters.properties_set += 1;
+        let is_kept = !value.is_null() || self.is_field(entity, key);
+        self.put(entity, at, key, is_kept.then_some(value))
+    }
+
+    fn keep_id(&self, entity: Entity, key: Token, value: &Value) -> Result<()> {
+        if self.get(entity, key)? == *value {
+            return Ok(());
+        }
+        let message = format!("{ID_FIELD} cannot change; give it when the node is created");
+        Err(Error::new(ErrorKind::Semantic, "ImmutableField", message))
+    }
+
+    pub fn set_label(&mut self, node: NodeId, label: Token, present: bool) -> Result<()> {
+        if self.is_deleted(Entity::Node(node)) {
+            return Err(deleted_error());
+        }
+        if self.has_label(node, label)? == present {
+            return Ok(());
+        }
+        let at = self.load(Entity::Node(node))?;
+        self.buffer.nodes.set_label(at, label, present);
+        if present {
+            self.counters.labels_added += 1;
+            self.account(ENTRY_BYTES, 0)
+        } else {
+            self.counters.labels_removed += 1;
+            self.account(0, ENTRY_BYTES)
+        }
+    }
+
+    /// Deleting twice does nothing. A node may keep its relationships until the end of the statement.
+    pub fn delete(&mut self, entity: Entity) -> Result<()> {
+        if self.is_deleted(entity) {
+            return Ok(());
+        }
+        let at = match self.records(entity).position(entity.handle()) {
+            Some(at) => at,
+            None => self.add_record(entity, Record::default())?,
+        };
+        let keys = self.records(entity).all()[at].properties.keys();
+        for key in keys.copied().collect::<Vec<_>>() {
+            self.put(entity, at, key, None)?;
+        }
+        self.records_mut(entity).delete(at);
+        match entity {
+            Entity::Node(_) => {
+                self.counters.nodes_deleted += 1;
+                self.buffer.deletes_stored_nodes |= !entity.is_created();
+            }
+            Entity::Relationship(_) => self.counters.relationships_deleted += 1,
+        }
+        Ok(())
+    }
+
+    /// Deletes the relationships of a node.
+    pub fn detach(&mut self, node: NodeId) -> Result<()> {
+        let mut found = Vec::new();
+        self.relationships(node, Direction::Both, &[], &mut found)?;
+        found
+            .iter()
+            .try_for_each(|it| self.delete(Entity::Relationship(it.relationship)))
+    }
+
+    pub fn change_schema(&mut self, change: SchemaChange) -> Result<()> {
+        let mut schema = Arc::unwrap_or_clone(self.schema()?);
+        schema.apply(&change);
+        self.buffer.schema = Some(Arc::new(schema));
+        self.buffer.schema_changes.push(change);
+        self.account(RECORD_BYTES, 0)
+    }
+}
+
+/// Engram stores maps too, but the specification forbids a list of maps.
+fn check_storable(value: &Value) -> Result<()> {
+    let is_map = |it: &Value| matches!(it, Value::Map(_));
+    let refused = if has_entity(value) {
+        "a node, a relationship or a path; store its element id"
+    } else if value.as_list().is_some_and(|it| it.iter().any(is_map)) {
+        "a list of maps; store a map of lists, or create a node for each map"
+    } else {
+        return Ok(());
+    };
+    let message = format!("a property cannot hold {refused}");
+    Err(Error::new(ErrorKind::Type, "InvalidPropertyType", message))
+}
+
+/// Whether there is a handle anywhere in the value.
+pub(crate) fn has_entity(value: &Value) -> bool {
+    match value {
+        Value::Node(_) | Value::Relationship(_) | Value::Path(_) => true,
+        Value::List(items) => items.iter().any(has_entity),
+        Value::Map(map) => map.values().any(has_entity),
+        _ => false,
+    }
+}

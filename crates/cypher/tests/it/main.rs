@@ -1,0 +1,12 @@
+//! Tests of the planner, the executor and transactions, through the crate's API on the in-memory store.
+
+#![allow(clippy::unwrap_used)]
+
+mod clauses;
+mod limits;
+mod patterns;
+mod plans;
+mod schema;
+mod support;
+mod transactions;
+mod workloads;
