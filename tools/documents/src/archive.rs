@@ -1,0 +1,139 @@
+//! The ZIP archives of XML that Word and EPUB files are.
+
+use std::collections::BTreeMap;
+use std::io::Read;
+
+use flate2::bufread::DeflateDecoder;
+use rawzip::{CompressionMethod, ZipArchive, ZipArchiveEntryWayfinder, ZipSliceArchive};
+use roxmltree::{Document, Node, ParsingOptions};
+
+use crate::format::ZIP_MAGIC;
+use crate::{Error, Format, UNPACKED_BYTES_MAX, decode};
+
+pub(crate) struct Archive<'a> {
+    zip: ZipSliceArchive<&'a [u8]>,
+    /// By name in lower case, since references often differ from names in case.
+    entries: BTreeMap<String, Entry>,
+    /// Bytes that may still be decompressed.
+    pub budget: usize,
+}
+
+struct Entry {
+    place: ZipArchiveEntryWayfinder,
+    method: CompressionMethod,
+    is_encrypted: bool,
+}
+
+impl<'a> Archive<'a> {
+    pub fn open(bytes: &'a [u8], format: Format) -> Result<Self, Error> {
+        if !bytes.starts_with(ZIP_MAGIC) {
+            return Err(Error::OtherFormat(format));
+        }
+        let zip =
+            ZipArchive::from_slice(bytes).map_err(|_| Error::damaged("its end is missing"))?;
+        let (mut entries, mut headers) = (BTreeMap::new(), zip.entries());
+        while let Some(header) = headers.next_entry().map_err(Error::damaged)? {
+            let name = String::from_utf8_lossy(header.file_path().as_ref()).replace('\\', "/");
+            let entry = Entry {
+                place: header.wayfinder(),
+                method: header.compression_method(),
+                is_encrypted: header.flags().is_encrypted(),
+            };
+            entries.insert(name.to_lowercase(), entry);
+        }
+        Ok(Self {
+            zip,
+            entries,
+            budget: UNPACKED_BYTES_MAX,
+        })
+    }
+
+    /// The HTML or XML of an entry, if the archive has it.
+    pub fn text(&mut self, name: &str) -> Result<Option<String>, Error> {
+        let Some(entry) = self.entries.get(&name.to_lowercase()) else {
+            return Ok(None);
+        };
+        if entry.is_encrypted {
+            return Err(Error::Encrypted);
+        }
+        if entry.place.uncompressed_size_hint() > self.budget as u64 {
+            return Err(Error::UnpackedSize);
+        }
+        let stored = self.zip.get_entry(entry.place).map_err(Error::damaged)?;
+        let reader: Box<dyn Read> = match entry.method {
+            CompressionMethod::STORE => Box::new(stored.data()),
+            CompressionMethod::DEFLATE => Box::new(DeflateDecoder::new(stored.data())),
+            _ => return Err(Error::damaged(format!("{name} has an unknown compression"))),
+        };
+        let mut bytes = Vec::new();
+        // The size in the header may be wrong.
+        let mut reader = stored.verifying_reader(reader).take(self.budget as u64 + 1);
+        reader.read_to_end(&mut bytes).map_err(Error::damaged)?;
+        self.budget = (self.budget.checked_sub(bytes.len())).ok_or(Error::UnpackedSize)?;
+        Ok(Some(decode::markup(&bytes)))
+    }
+
+    /// The XML of an entry that a document may lack. It is then an empty element.
+    pub fn optional(&mut self, name: &str) -> Result<String, Error> {
+        Ok(self.text(name)?.unwrap_or_else(|| "<missing/>".to_owned()))
+    }
+
+    pub fn required(&mut self, name: &str) -> Result<String, Error> {
+        self.text(name)?
+            .ok_or_else(|| Error::damaged(format!("{name} is missing")))
+    }
+}
+
+/// The name of the entry to which the entry `base` refers with a relative URL.
+pub(crate) fn resolve(base: &str, url: &str) -> String {
+    let path = url.split('#').next().unwrap_or_default();
+    let path = percent_encoding::percent_decode_str(path).decode_utf8_lossy();
+    let mut parts = Vec::from_iter(base.split('/').filter(|_| !path.starts_with('/')));
+    parts.pop();
+    for part in path.split('/') {
+        match part {
+            "" | "." => {}
+            ".." => drop(parts.pop()),
+            part => parts.push(part),
+        }
+    }
+    parts.join("/")
+}
+
+pub(crate) fn parse(xml: &str) -> Result<Document<'_>, Error> {
+    let options = ParsingOptions {
+        allow_dtd: true,
+        ..ParsingOptions::default()
+    };
+    Document::parse_with_options(xml.trim_start(), options).map_err(Error::damaged)
+}
+
+/// Finds elements and attributes by local name, since each format has several namespaces for one thing.
+pub(crate) trait Local<'a>: Sized {
+    fn all(self, name: &str) -> impl Iterator<Item = Self>;
+    fn child(self, name: &str) -> Option<Self>;
+    fn get(self, attribute: &str) -> Option<&'a str>;
+
+    /// The text of the first such element.
+    fn text_of(self, name: &str) -> &'a str;
+}
+
+impl<'a> Local<'a> for Node<'a, '_> {
+    fn all(self, name: &str) -> impl Iterator<Item = Self> {
+        self.descendants()
+            .filter(move |it| it.tag_name().name() == name)
+    }
+
+    fn child(self, name: &str) -> Option<Self> {
+        self.children().find(|it| it.tag_name().name() == name)
+    }
+
+    fn get(self, attribute: &str) -> Option<&'a str> {
+        let found = self.attributes().find(|it| it.name() == attribute);
+        found.map(|it| it.value())
+    }
+
+    fn text_of(self, name: &str) -> &'a str {
+        self.all(name).find_map(|it| it.text()).unwrap_or_default()
+    }
+}

@@ -1,0 +1,333 @@
+//! HTML: the text that a browser shows, without navigation and controls.
+//!
+//! It reads tokens and builds no tree, so nesting costs no stack, and XHTML's `<script/>` ends at once.
+
+use html5gum::{StartTag, State, Token, Tokenizer};
+
+use crate::markdown::Writer;
+use crate::{Converted, Error, Format, decode};
+
+/// Open elements of an HTML page that `add` tracks. It reads deeper ones as part of their parent.
+const OPEN_ELEMENTS_MAX: usize = 512;
+/// A cell with more text lays out the page, so its paragraphs stay apart.
+const LONG_CELL_BYTES: usize = 200;
+
+pub(crate) fn convert(bytes: &[u8]) -> Result<Converted, Error> {
+    let html = decode::markup(bytes);
+    let controls = html.bytes().filter(|it| *it < b'\t').count();
+    if html.starts_with("%PDF-") || controls > 1 + html.len() / 100 {
+        return Err(Error::OtherFormat(Format::Html));
+    }
+    let mut writer = Writer::default();
+    let title = write(&html, &mut writer);
+    writer.finish(&title)
+}
+
+/// Returns the page's title.
+pub(crate) fn write(html: &str, writer: &mut Writer) -> String {
+    let mut page = Page {
+        writer,
+        open: Vec::new(),
+        text: String::new(),
+        marker: None,
+        first_cells: 0,
+        title: String::new(),
+    };
+    let mut tokens = Tokenizer::new(html);
+    while let Some(Ok(token)) = tokens.next() {
+        match token {
+            Token::StartTag(tag) => {
+                if let Some(state) = raw_state(&tag) {
+                    tokens.set_state(state);
+                }
+                page.start(&tag);
+            }
+            Token::EndTag(tag) => page.end(&String::from_utf8_lossy(&tag.name)),
+            Token::String(text) => page.push(&String::from_utf8_lossy(&text)),
+            _ => {}
+        }
+    }
+    page.close_from(0);
+    page.flush();
+    page.title
+}
+
+/// How the content of an element is tokenized, if it is not markup.
+fn raw_state(tag: &StartTag<()>) -> Option<State> {
+    match &tag.name[..] {
+        _ if tag.self_closing => None,
+        b"script" => Some(State::ScriptData),
+        b"title" | b"textarea" => Some(State::RcData),
+        b"style" | b"iframe" | b"noembed" | b"noframes" | b"xmp" => Some(State::RawText),
+        _ => None,
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    Inline,
+    Block,
+    Heading(usize),
+    Code,
+    /// With the number of the next item, if items are numbered.
+    List(Option<i64>),
+    Item,
+    Row,
+    Cell,
+    Title,
+    Hidden,
+}
+
+impl Kind {
+    fn of(name: &str, tag: &StartTag<()>) -> Self {
+        match name {
+            "html" | "body" => Self::Block,
+            _ if is_hidden(name, tag) => Self::Hidden,
+            "title" => Self::Title,
+            "h1" | "h2" | "h3" | "h4" | "h5" | "h6" => {
+                Self::Heading(usize::from(name.as_bytes()[1] - b'0'))
+            }
+            "pre" | "xmp" => Self::Code,
+            "ol" => Self::List(Some(attribute(tag, "start").parse().unwrap_or(1))),
+            "ul" | "menu" => Self::List(None),
+            "li" => Self::Item,
+            "tr" => Self::Row,
+            "td" | "th" => Self::Cell,
+            "address" | "article" | "aside" | "blockquote" | "caption" | "center" | "dd"
+            | "details" | "div" | "dl" | "dt" | "fieldset" | "figcaption" | "figure" | "footer"
+            | "form" | "header" | "hr" | "legend" | "main" | "p" | "section" | "summary"
+            | "table" => Self::Block,
+            _ => Self::Inline,
+        }
+    }
+}
+
+fn attribute<'a>(tag: &'a StartTag<()>, name: &str) -> &'a str {
+    let value = tag.attributes.get(name.as_bytes());
+    value
+        .and_then(|it| str::from_utf8(it).ok())
+        .unwrap_or_default()
+}
+
+fn is_hidden(name: &str, tag: &StartTag<()>) -> bool {
+    let is_unread = matches!(
+        name,
+        "script"
+            | "style"
+            | "noscript"
+            | "template"
+            | "svg"
+            | "canvas"
+            | "iframe"
+            | "audio"
+            | "video"
+            | "noembed"
+            | "noframes"
+            | "nav"
+            | "select"
+            | "datalist"
+            | "textarea"
+            | "annotation"
+            | "rt"
+            | "rp"
+            | "xml"
+    );
+    let style = attribute(tag, "style")
+        .to_ascii_lowercase()
+        .replace(' ', "");
+    let is_permalink = |class| matches!(class, "headerlink" | "anchor-link" | "mw-editsection");
+    is_unread
+        || (tag.attributes.contains_key(&b"hidden"[..]) && attribute(tag, "hidden") != "until-found")
+        || style.split(';').any(|it| it.starts_with("display:none"))
+        || matches!(attribute(tag, "role"), "navigation" | "search")
+        || attribute(tag, "class").split(' ').any(is_permalink)
+        // A page that was saved with a dialog open has this on all its content.
+        || (attribute(tag, "aria-hidden") == "true" && matches!(name, "a" | "i" | "span"))
+}
+
+fn is_void(name: &str) -> bool {
+    matches!(
+        name,
+        "area"
+            | "base"
+            | "br"
+            | "col"
+            | "embed"
+            | "frame"
+            | "hr"
+            | "img"
+            | "input"
+            | "link"
+            | "meta"
+            | "param"
+            | "source"
+            | "track"
+            | "wbr"
+    )
+}
+
+struct Element {
+    name: String,
+    kind: Kind,
+    /// The kind that decides how text in it is written: its own, or that of an element around it.
+    context: Kind,
+}
+
+struct Page<'a> {
+    writer: &'a mut Writer,
+    open: Vec<Element>,
+    /// Of the current block.
+    text: String,
+    /// The bullet or number of an item that has no text yet.
+    marker: Option<String>,
+    /// The cells of the current row up to the first one with text.
+    first_cells: usize,
+    title: String,
+}
+
+impl Page<'_> {
+    fn context(&self) -> Kind {
+        self.open.last().map_or(Kind::Block, |it| it.context)
+    }
+
+    fn start(&mut self, tag: &StartTag<()>) {
+        let name = String::from_utf8_lossy(&tag.name).into_owned();
+        let mut kind = Kind::of(&name, tag);
+        self.close_implied(&name, kind);
+        let outer = self.context();
+        // The button of a collapsible section holds its heading.
+        if name == "button" && !matches!(outer, Kind::Heading(_)) {
+            kind = Kind::Hidden;
+        }
+        let context = match (outer, kind) {
+            (Kind::Hidden, _) | (_, Kind::Hidden) => Kind::Hidden,
+            (Kind::Code | Kind::Heading(_), _) | (_, Kind::Inline) => outer,
+            (Kind::Item | Kind::Cell, Kind::Block) if name != "table" => outer,
+            _ => kind,
+        };
+        if context != Kind::Hidden {
+            self.separate(kind, context);
+            match (kind, &*name) {
+                (Kind::Item, _) if context == kind => self.marker = Some(self.next_marker()),
+                (Kind::Cell, _) if !self.text.trim().is_empty() => self.text += " | ",
+                (Kind::Cell, _) => self.first_cells += 1,
+                (Kind::Row, _) => self.first_cells = 0,
+                (_, "br") if outer == Kind::Cell && self.text.len() < LONG_CELL_BYTES => {
+                    self.text.push(' ')
+                }
+                (_, "br") => self.text.push('\n'),
+                // Otherwise 10<sup>3</sup> would read as 103.
+                (_, "sup") if self.text.ends_with(|it: char| it.is_ascii_digit()) => {
+                    self.text.push('^')
+                }
+                _ => {}
+            }
+        }
+        let has_room = self.open.len() < OPEN_ELEMENTS_MAX || raw_state(tag).is_some();
+        if has_room && !tag.self_closing && !is_void(&name) {
+            self.open.push(Element {
+                name,
+                kind,
+                context,
+            });
+        }
+    }
+
+    /// Closes the elements whose end tags HTML lets authors leave out.
+    fn close_implied(&mut self, name: &str, kind: Kind) {
+        let (closed, within): (&[&str], &[&str]) = match name {
+            "li" => (&["li"], &["ul", "ol", "menu"]),
+            "dt" | "dd" => (&["dt", "dd"], &["dl"]),
+            "td" | "th" => (&["td", "th"], &["table"]),
+            "tr" => (&["tr"], &["table"]),
+            "rt" | "rp" => (&["rt", "rp"], &["ruby"]),
+            _ if matches!(kind, Kind::Inline | Kind::Hidden) && name != "p" => return,
+            "p" | "h1" | "h2" | "h3" | "h4" | "h5" | "h6" => (
+                &["p", "h1", "h2", "h3", "h4", "h5", "h6"],
+                &["table", "button", "svg"],
+            ),
+            _ => (&["p"], &["table", "button", "svg"]),
+        };
+        let is_end = |it: &Element| closed.contains(&&*it.name) || within.contains(&&*it.name);
+        let found = self.open.iter().rposition(is_end);
+        if let Some(position) = found.filter(|at| closed.contains(&&*self.open[*at].name)) {
+            self.close_from(position);
+        }
+    }
+
+    fn next_marker(&mut self) -> String {
+        let list = self
+            .open
+            .iter_mut()
+            .rfind(|it| matches!(it.kind, Kind::List(_)));
+        let Some(Kind::List(Some(next))) = list.map(|it| &mut it.kind) else {
+            return "- ".to_owned();
+        };
+        let marker = format!("{next}. ");
+        *next = next.saturating_add(1);
+        marker
+    }
+
+    fn end(&mut self, name: &str) {
+        // Browsers end a heading at the end tag of any level.
+        let is_heading = matches!(name.as_bytes(), [b'h', b'1'..=b'6']);
+        let is_it =
+            |it: &Element| it.name == name || (is_heading && matches!(it.kind, Kind::Heading(_)));
+        if let Some(position) = self.open.iter().rposition(is_it) {
+            self.close_from(position);
+        }
+    }
+
+    fn close_from(&mut self, position: usize) {
+        for at in (position..self.open.len()).rev() {
+            let Element { kind, context, .. } = self.open[at];
+            let outer = self.open[..at].last().map_or(Kind::Block, |it| it.context);
+            if context != Kind::Hidden {
+                self.separate(kind, outer);
+            }
+            if kind == Kind::Item {
+                self.marker = None;
+            }
+            self.open.pop();
+        }
+    }
+
+    /// Ends the current block, if an element of this kind does so where it leads to the context `next`.
+    fn separate(&mut self, kind: Kind, next: Kind) {
+        match (self.context(), kind, next) {
+            (_, Kind::Inline | Kind::Title, _) => {}
+            (Kind::Code, _, Kind::Code) => self
+                .text
+                .extend((!self.text.ends_with('\n')).then_some('\n')),
+            (Kind::Heading(_), _, Kind::Heading(_)) | (_, Kind::Cell, _) => self.text.push(' '),
+            (Kind::Cell, Kind::Block, Kind::Cell) if self.text.len() < LONG_CELL_BYTES => {
+                self.text.push(' ')
+            }
+            _ => self.flush(),
+        }
+    }
+
+    fn push(&mut self, text: &str) {
+        match self.context() {
+            Kind::Hidden => {}
+            Kind::Title => self.title += text,
+            Kind::Code => self.text += text,
+            _ => self.text += &text.replace(['\n', '\x0c'], " "),
+        }
+    }
+
+    fn flush(&mut self) {
+        let text = std::mem::take(&mut self.text);
+        if text.trim().is_empty() {
+            return;
+        }
+        let empty_cells = std::mem::take(&mut self.first_cells).saturating_sub(1);
+        match (self.context(), self.marker.take()) {
+            (Kind::Heading(level), _) => self.writer.heading(level, &text),
+            (Kind::Code, _) => self.writer.code("", &text),
+            (_, Some(marker)) => self.writer.item(&(marker + text.trim_start())),
+            (Kind::Row, None) => self.writer.item(&("| ".repeat(empty_cells) + &text)),
+            _ => self.writer.paragraph(&text),
+        }
+    }
+}

@@ -1,0 +1,76 @@
+//! Converts PDF, Word, HTML, RTF, EPUB and Jupyter notebooks to Markdown, for `engram add`.
+//!
+//! [`convert`] parses in the calling process. [`convert_in_child`] runs it in a process that calls
+//! [`serve`], and so also bounds time and memory, and survives a crash of a parser.
+//!
+//! What must hold: this crate uses no other crate of Engram, and follows no reference out of a file.
+//! The same bytes give the same text. The text has no control characters but tabs and line feeds,
+//! and no line of it spans two pages.
+
+mod archive;
+mod child;
+mod decode;
+mod epub;
+mod error;
+mod format;
+mod html;
+mod markdown;
+mod notebook;
+mod pdf;
+mod rtf;
+#[cfg(test)]
+mod tests;
+mod word;
+
+use serde::{Deserialize, Serialize};
+
+pub use self::child::{SUBCOMMAND, convert_in_child, serve};
+pub use self::error::Error;
+pub use self::format::{Format, SNIFFED_BYTES};
+
+/// Size of a PDF, Word, HTML, RTF, EPUB or notebook file that `add` reads, in bytes.
+pub const CONVERTED_FILE_BYTES_MAX: usize = 256 << 20;
+/// Bytes that `add` decompresses from one Word, EPUB or PDF file. Images are not decompressed.
+const UNPACKED_BYTES_MAX: usize = 256 << 20;
+/// Bytes of the text that `add` takes from a file that it converts.
+const CONVERTED_TEXT_BYTES_MAX: usize = 8 << 20;
+
+/// A document as Markdown.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Converted {
+    /// Empty if the document has no title, or no text.
+    pub title: String,
+    pub text: String,
+    /// The line of `text` at which each page begins, from 1. A page without text has the line of
+    /// the next one. Empty if the document has no fixed pages.
+    pub page_lines: Vec<u32>,
+    /// The pages, from 1, that are left out because they are images without text.
+    pub scanned_pages: Vec<u32>,
+}
+
+/// Converts a file in this process, without a limit on time or memory.
+///
+/// # Errors
+/// If the file is damaged, encrypted, scanned, too large, or of another format.
+pub fn convert(bytes: Vec<u8>, format: Format) -> Result<Converted, Error> {
+    if bytes.len() > CONVERTED_FILE_BYTES_MAX {
+        return Err(Error::FileSize);
+    }
+    if bytes.trim_ascii().is_empty() {
+        return Ok(Converted::default());
+    }
+    // Programs export RTF and HTML under Word's extensions, because Word opens them.
+    let format = match (format, Format::of_content(&bytes)) {
+        (Format::Word | Format::Rtf, Some(actual)) => actual,
+        _ => format,
+    };
+    match format {
+        Format::Pdf => pdf::convert(bytes),
+        Format::Word => word::convert(&bytes),
+        Format::Html => html::convert(&bytes),
+        Format::Rtf => rtf::convert(&bytes),
+        Format::Epub => epub::convert(&bytes),
+        Format::Notebook => notebook::convert(&bytes),
+    }
+}

@@ -1,0 +1,351 @@
+//! RTF: paragraphs and rows, with headings from styles and outline levels.
+
+use std::collections::BTreeMap;
+
+use encoding_rs::{Encoding, WINDOWS_1252};
+
+use crate::markdown::Writer;
+use crate::word::level_of_style;
+use crate::{Converted, Error, Format};
+
+/// Nesting of the groups of an RTF file that `add` reads.
+const RTF_DEPTH_MAX: usize = 1_024;
+
+pub(crate) fn convert(bytes: &[u8]) -> Result<Converted, Error> {
+    let bytes = bytes
+        .strip_prefix(b"\xef\xbb\xbf")
+        .unwrap_or(bytes)
+        .trim_ascii_start();
+    if !bytes.starts_with(b"{\\rtf") {
+        return Err(Error::OtherFormat(Format::Rtf));
+    }
+    let mut reader = Reader {
+        rest: bytes,
+        is_utf8: str::from_utf8(bytes).is_ok(),
+        ..Reader::default()
+    };
+    reader.read()?;
+    reader.end_paragraph();
+    let converted = reader
+        .writer
+        .finish(&String::from_utf16_lossy(&reader.title))?;
+    match converted.text.is_empty() && reader.has_images {
+        true => Err(Error::Scanned),
+        false => Ok(converted),
+    }
+}
+
+/// Where the text of a group goes.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum Destination {
+    #[default]
+    Body,
+    Note,
+    /// The bullet or number of an item.
+    Marker,
+    Fonts,
+    Styles,
+    Information,
+    Title,
+    Ignored,
+}
+
+/// The settings that end with a group.
+#[derive(Clone, Copy, Default)]
+struct Group {
+    destination: Destination,
+    font: Option<i32>,
+    style: i32,
+    outline_level: Option<usize>,
+    is_in_table: bool,
+    is_hidden: bool,
+    is_deleted: bool,
+    /// How many characters follow `\u` for readers without Unicode. One, unless it is set.
+    fallback_length: Option<i32>,
+}
+
+#[derive(Default)]
+struct Reader<'a> {
+    rest: &'a [u8],
+    /// Scripts paste UTF-8 into templates, whatever code page those declare.
+    is_utf8: bool,
+    writer: Writer,
+    group: Group,
+    outer: Vec<Group>,
+    encoding: Option<&'static Encoding>,
+    default_font: i32,
+    font_encodings: BTreeMap<i32, &'static Encoding>,
+    heading_styles: BTreeMap<i32, usize>,
+    /// Not decoded yet, since a character may take several escapes.
+    bytes: Vec<u8>,
+    fallback_left: i32,
+    /// UTF-16, as `\u` gives it.
+    text: Vec<u16>,
+    title: Vec<u16>,
+    style_name: Vec<u16>,
+    is_item: bool,
+    has_images: bool,
+}
+
+impl<'a> Reader<'a> {
+    fn read(&mut self) -> Result<(), Error> {
+        while let Some(&byte) = self.rest.split_off_first() {
+            match byte {
+                b'{' if self.outer.len() == RTF_DEPTH_MAX => {
+                    return Err(Error::damaged("it is nested too deeply"));
+                }
+                b'{' => {
+                    self.decode();
+                    self.outer.push(self.group);
+                }
+                b'}' if self.outer.len() == 1 && !self.rest.contains(&b'}') => return Ok(()),
+                b'}' => self.end_group(),
+                b'\\' => self.control(),
+                b'\r' | b'\n' => {}
+                0x80.. if self.is_utf8 => {
+                    self.decode();
+                    let length = self.rest.iter().take_while(|it| !it.is_ascii()).count();
+                    let rest = self.rest.split_off(..length).unwrap_or_default();
+                    self.push(&String::from_utf8_lossy(&[&[byte], rest].concat()));
+                }
+                byte => self.byte(byte),
+            }
+        }
+        Err(Error::damaged("its end is missing"))
+    }
+
+    fn end_group(&mut self) {
+        self.decode();
+        self.fallback_left = 0;
+        let (inner, outer) = (self.group, self.outer.last().copied().unwrap_or_default());
+        match inner.destination {
+            Destination::Note if outer.destination != Destination::Note => self.push("]"),
+            Destination::Styles => {
+                let name = String::from_utf16_lossy(&std::mem::take(&mut self.style_name));
+                let level = level_of_style(name.trim_end_matches(';')).or(inner.outline_level);
+                self.heading_styles
+                    .extend(level.map(|it| (inner.style, it)));
+            }
+            _ => {}
+        }
+        // Some writers close the document early, and go on.
+        if self.outer.len() > 1 {
+            self.outer.pop();
+            self.group = outer;
+        }
+    }
+
+    fn take_while(&mut self, is_part: fn(&u8) -> bool) -> &'a str {
+        let length = self.rest.iter().take_while(|it| is_part(it)).count();
+        str::from_utf8(self.rest.split_off(..length).unwrap_or_default()).unwrap_or_default()
+    }
+
+    fn control(&mut self) {
+        let word = self.take_while(u8::is_ascii_alphabetic);
+        if word.is_empty() {
+            return self.symbol();
+        }
+        let is_negative = matches!(self.rest, [b'-', b'0'..=b'9', ..]);
+        self.rest = &self.rest[usize::from(is_negative)..];
+        let number = self.take_while(u8::is_ascii_digit).parse::<i32>().ok();
+        self.rest = self.rest.strip_prefix(b" ").unwrap_or(self.rest);
+        self.decode();
+        if word == "bin" {
+            self.rest = self
+                .rest
+                .get(number.unwrap_or(0) as usize..)
+                .unwrap_or_default();
+        } else if self.group.destination != Destination::Ignored {
+            self.word(word, number.map(|it| if is_negative { -it } else { it }));
+        }
+    }
+
+    fn symbol(&mut self) {
+        match self.rest.split_off_first() {
+            Some(b'\'') => {
+                let digits = self
+                    .rest
+                    .split_off(..2)
+                    .and_then(|it| str::from_utf8(it).ok());
+                if let Some(byte) = digits.and_then(|it| u8::from_str_radix(it, 16).ok()) {
+                    self.byte(byte);
+                }
+            }
+            // It marks a group that a reader may ignore. These hold text.
+            Some(b'*')
+                if self.rest.starts_with(b"\\footnote") || self.rest.starts_with(b"\\shpinst") => {}
+            Some(b'*') => self.group.destination = Destination::Ignored,
+            Some(b'\r' | b'\n') => {
+                self.decode();
+                self.word("par", None);
+            }
+            Some(b'~') => self.byte(b' '),
+            Some(b'_') => self.byte(b'-'),
+            Some(&byte @ (b'\\' | b'{' | b'}')) => self.byte(byte),
+            _ => {}
+        }
+    }
+
+    fn word(&mut self, word: &str, number: Option<i32>) {
+        let (group, value) = (&mut self.group, number.unwrap_or(1));
+        let is_body = group.destination == Destination::Body;
+        match word {
+            "ansicpg" => self.encoding = code_page(value),
+            "mac" => self.encoding = Some(encoding_rs::MACINTOSH),
+            "deff" => self.default_font = value,
+            "f" => group.font = Some(value),
+            "fcharset" => self
+                .font_encodings
+                .extend(group.font.zip(character_set(value))),
+            "s" => group.style = value,
+            "outlinelevel" => {
+                group.outline_level = (0..9).contains(&value).then(|| value as usize + 1)
+            }
+            "intbl" => group.is_in_table = true,
+            "pard" => (group.style, group.outline_level, group.is_in_table) = (0, None, false),
+            "plain" => (group.font, group.is_hidden, group.is_deleted) = (None, false, false),
+            "v" => group.is_hidden = value != 0,
+            "deleted" => group.is_deleted = value != 0,
+            "uc" => group.fallback_length = number,
+            "u" => {
+                self.fallback_left = group.fallback_length.unwrap_or(1);
+                self.push_units([value as u16]);
+            }
+            "par" | "sect" | "page" if is_body && !group.is_in_table => self.end_paragraph(),
+            "row" | "nestrow" if is_body => {
+                self.is_item = true;
+                self.end_paragraph();
+            }
+            "cell" | "nestcell" => self.push(" | "),
+            "super"
+                if self
+                    .text
+                    .last()
+                    .is_some_and(|it| (0x30..=0x39).contains(it)) =>
+            {
+                self.push("^")
+            }
+            "line" => self.push("\n"),
+            "par" | "tab" | "emspace" | "enspace" => self.push(" "),
+            "emdash" => self.push("—"),
+            "endash" => self.push("–"),
+            "bullet" => self.push("•"),
+            "lquote" => self.push("‘"),
+            "rquote" => self.push("’"),
+            "ldblquote" => self.push("“"),
+            "rdblquote" => self.push("”"),
+            _ => self.destination(word),
+        }
+    }
+
+    fn destination(&mut self, word: &str) {
+        self.group.destination = match word {
+            "fonttbl" => Destination::Fonts,
+            "stylesheet" => Destination::Styles,
+            "info" => Destination::Information,
+            "title" => Destination::Title,
+            "footnote" => {
+                self.push(" [");
+                Destination::Note
+            }
+            "listtext" | "pntext" => {
+                self.is_item = true;
+                Destination::Marker
+            }
+            "pict" => {
+                self.has_images = true;
+                Destination::Ignored
+            }
+            "colortbl" | "fldinst" | "listtable" | "listoverridetable" | "revtbl" | "header"
+            | "headerf" | "headerl" | "headerr" | "footer" | "footerf" | "footerl" | "footerr"
+            | "objdata" | "sp" | "shprslt" | "nonshppict" | "nonesttables" | "xe" | "tc"
+            | "NeXTGraphic" => Destination::Ignored,
+            _ => return,
+        };
+    }
+
+    fn byte(&mut self, byte: u8) {
+        if self.fallback_left > 0 {
+            self.fallback_left -= 1;
+        } else if self.group.destination != Destination::Ignored {
+            self.bytes.push(byte);
+        }
+    }
+
+    fn decode(&mut self) {
+        let bytes = std::mem::take(&mut self.bytes);
+        let font = self
+            .font_encodings
+            .get(&self.group.font.unwrap_or(self.default_font));
+        let encoding = font.copied().or(self.encoding).unwrap_or(WINDOWS_1252);
+        match self.group.destination {
+            // A bullet is a character of a symbol font.
+            Destination::Marker if !bytes.is_ascii() && bytes.trim_ascii().len() == 1 => {
+                self.push("- ")
+            }
+            _ => self.push(&encoding.decode_without_bom_handling(&bytes).0),
+        }
+    }
+
+    fn push(&mut self, text: &str) {
+        self.push_units(text.encode_utf16());
+    }
+
+    fn push_units(&mut self, units: impl IntoIterator<Item = u16>) {
+        match self.group.destination {
+            _ if self.group.is_hidden || self.group.is_deleted => {}
+            Destination::Body | Destination::Note | Destination::Marker => self.text.extend(units),
+            Destination::Title => self.title.extend(units),
+            Destination::Styles => self.style_name.extend(units),
+            Destination::Fonts | Destination::Information | Destination::Ignored => {}
+        }
+    }
+
+    fn end_paragraph(&mut self) {
+        self.decode();
+        let text = String::from_utf16_lossy(&std::mem::take(&mut self.text));
+        let style_level = self.heading_styles.get(&self.group.style).copied();
+        match (
+            std::mem::take(&mut self.is_item),
+            self.group.outline_level.or(style_level),
+        ) {
+            (_, Some(level)) if !self.group.is_in_table => self.writer.heading(level, &text),
+            (true, _) => self.writer.item(text.trim_end_matches([' ', '|'])),
+            (false, _) => self.writer.paragraph(&text),
+        }
+    }
+}
+
+fn code_page(number: i32) -> Option<&'static Encoding> {
+    match number {
+        932 => Some(encoding_rs::SHIFT_JIS),
+        936 => Some(encoding_rs::GBK),
+        949 => Some(encoding_rs::EUC_KR),
+        950 => Some(encoding_rs::BIG5),
+        10_000 => Some(encoding_rs::MACINTOSH),
+        65_001 => Some(encoding_rs::UTF_8),
+        _ => Encoding::for_label(format!("windows-{number}").as_bytes()),
+    }
+}
+
+/// The encoding of a font, unless it is that of the document.
+fn character_set(number: i32) -> Option<&'static Encoding> {
+    code_page(match number {
+        0 => 1252,
+        77 => 10_000,
+        128 => 932,
+        129 => 949,
+        134 => 936,
+        136 => 950,
+        161 => 1253,
+        162 => 1254,
+        163 => 1258,
+        177 => 1255,
+        178 => 1256,
+        186 => 1257,
+        204 => 1251,
+        222 => 874,
+        238 => 1250,
+        _ => return None,
+    })
+}

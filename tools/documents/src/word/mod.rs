@@ -1,0 +1,247 @@
+//! Word (.docx): the body with its tracked changes accepted, and each note after its paragraph.
+//!
+//! The format has no fixed pages, but Word marks where it last broke them. These marks are used only
+//! if they add up to the number of pages that Word recorded.
+
+mod styles;
+
+use std::collections::BTreeMap;
+
+use roxmltree::Node;
+
+pub(crate) use self::styles::level_of_style;
+use self::styles::{Styles, value};
+use crate::archive::{Archive, Local as _, parse, resolve};
+use crate::format::COMPOUND_MAGIC;
+use crate::markdown::{Writer, one_line};
+use crate::{Converted, Error, Format};
+
+/// Stands for a page break in a paragraph's text. XML cannot contain it.
+const PAGE_BREAK: char = '\x0c';
+
+pub(crate) fn convert(bytes: &[u8]) -> Result<Converted, Error> {
+    if bytes.starts_with(COMPOUND_MAGIC) {
+        return Err(compound_file(bytes));
+    }
+    let mut archive = Archive::open(bytes, Format::Word)?;
+    let path = main_part(&mut archive)?;
+    let document = archive.required(&path)?;
+    let document = parse(&document)?;
+    let content = document.root_element().child("body");
+    let content = content.ok_or(Error::OtherFormat(Format::Word))?;
+    let mut part = |name| archive.optional(&resolve(&path, name));
+    let (styles, numbering) = (part("styles.xml")?, part("numbering.xml")?);
+    let (footnotes, endnotes) = (part("footnotes.xml")?, part("endnotes.xml")?);
+    let (core, application) = (part("/docProps/core.xml")?, part("/docProps/app.xml")?);
+    let (styles, numbering) = (parse(&styles)?, parse(&numbering)?);
+    let (footnotes, endnotes) = (parse(&footnotes)?, parse(&endnotes)?);
+    let notes = footnotes
+        .root()
+        .all("footnote")
+        .chain(endnotes.root().all("endnote"));
+    let notes = notes.filter_map(|it| Some(((it.tag_name().name(), it.get("id")?), it)));
+
+    let mut body = Body {
+        styles: Styles::new(styles.root(), numbering.root()),
+        notes: notes.collect(),
+        ..Body::default()
+    };
+    body.writer.begin_page();
+    body.blocks(content);
+    let pages = parse(&application)?.root().text_of("Pages").parse();
+    let has_pages = body.was_laid_out && pages == Ok(body.writer.pages());
+    let mut converted = body.writer.finish(parse(&core)?.root().text_of("title"))?;
+    if !has_pages {
+        converted.page_lines.clear();
+    }
+    let has_images = content
+        .all("blip")
+        .chain(content.all("imagedata"))
+        .next()
+        .is_some();
+    match converted.text.is_empty() && has_images {
+        true => Err(Error::Scanned),
+        false => Ok(converted),
+    }
+}
+
+/// Tells by the names of its streams what a compound file is.
+fn compound_file(bytes: &[u8]) -> Error {
+    let has_stream = |name: &str| {
+        let name = Vec::from_iter(name.encode_utf16().flat_map(u16::to_le_bytes));
+        memchr::memmem::find(bytes, &name).is_some()
+    };
+    if has_stream("EncryptedPackage") {
+        Error::Encrypted
+    } else if has_stream("WordDocument") {
+        Error::OldWord
+    } else {
+        Error::OtherFormat(Format::Word)
+    }
+}
+
+fn main_part(archive: &mut Archive<'_>) -> Result<String, Error> {
+    let xml = archive.optional("_rels/.rels")?;
+    let xml = parse(&xml)?;
+    let mut parts = xml.root().all("Relationship");
+    let main = parts.find(|it| {
+        it.get("Type")
+            .is_some_and(|it| it.ends_with("/officeDocument"))
+    });
+    Ok(resolve(
+        "",
+        main.and_then(|it| it.get("Target"))
+            .unwrap_or("word/document.xml"),
+    ))
+}
+
+#[derive(Default)]
+struct Body<'a> {
+    writer: Writer,
+    styles: Styles<'a>,
+    /// The notes that nothing has referred to yet, by element name and id.
+    notes: BTreeMap<(&'a str, &'a str), Node<'a, 'a>>,
+    notes_seen: usize,
+    /// The notes of the current block.
+    due_notes: Vec<String>,
+    /// Whether Word has marked a page break of its own.
+    was_laid_out: bool,
+    /// Word may or may not mark a break that the author made.
+    is_after_manual_break: bool,
+}
+
+impl<'a> Body<'a> {
+    fn blocks(&mut self, parent: Node<'a, 'a>) {
+        for node in parent.children().filter(|it| is_shown(*it)) {
+            match node.tag_name().name() {
+                "p" => self.paragraph(node),
+                "tr" => self.row(node),
+                _ => self.blocks(node),
+            }
+            for note in self.due_notes.drain(..) {
+                self.writer.paragraph(&note);
+            }
+        }
+    }
+
+    fn paragraph(&mut self, paragraph: Node<'a, 'a>) {
+        let (level, mut marker) = (
+            self.styles.heading_level(paragraph),
+            self.styles.marker(paragraph),
+        );
+        let mut text = String::new();
+        self.inline(paragraph, &mut text);
+        for (position, part) in text.split(PAGE_BREAK).enumerate() {
+            if position > 0 {
+                self.writer.begin_page();
+            }
+            if part.trim().is_empty() {
+                continue;
+            }
+            match (level, marker.take()) {
+                (Some(level), marker) => self
+                    .writer
+                    .heading(level, &(marker.unwrap_or_default() + part)),
+                (None, Some(marker)) => self.writer.item(&(marker + part)),
+                (None, None) => self.writer.paragraph(part),
+            }
+        }
+    }
+
+    /// Each cell of a row may mark the same page break.
+    fn row(&mut self, row: Node<'a, 'a>) {
+        let cells = row
+            .children()
+            .filter(|it| matches!(it.tag_name().name(), "tc" | "sdt"));
+        let cells = Vec::from_iter(cells.map(|cell| {
+            let mut text = String::new();
+            self.inline(cell, &mut text);
+            text
+        }));
+        let breaks = cells.iter().map(|it| it.matches(PAGE_BREAK).count()).max();
+        for page in 0..=breaks.unwrap_or(0) {
+            if page > 0 {
+                self.writer.begin_page();
+            }
+            let starts_page = |cell: &str| cell.trim_start_matches('\n').starts_with(PAGE_BREAK);
+            let has_moved = cells.iter().any(|it| starts_page(it));
+            let parts = cells.iter().map(|cell| {
+                let skipped = usize::from(has_moved && !starts_page(cell));
+                let part = page
+                    .checked_sub(skipped)
+                    .and_then(|at| cell.split(PAGE_BREAK).nth(at));
+                one_line(part.unwrap_or_default())
+            });
+            let parts = Vec::from_iter(parts);
+            if parts.iter().any(|it| !it.is_empty()) {
+                self.writer.item(&parts.join(" | "));
+            }
+        }
+    }
+
+    fn inline(&mut self, parent: Node<'a, 'a>, text: &mut String) {
+        for node in parent.children().filter(|it| is_shown(*it)) {
+            match node.tag_name().name() {
+                "t" => {
+                    self.is_after_manual_break = false;
+                    *text += &node.text().unwrap_or_default().replace('\n', " ");
+                }
+                "tab" | "ptab" => text.push(' '),
+                "noBreakHyphen" => text.push('-'),
+                "br" if node.get("type") == Some("page") => {
+                    self.is_after_manual_break = true;
+                    text.push(PAGE_BREAK);
+                }
+                "br" | "cr" => text.push('\n'),
+                "lastRenderedPageBreak" => {
+                    self.was_laid_out = true;
+                    let is_new = !std::mem::take(&mut self.is_after_manual_break);
+                    text.extend(is_new.then_some(PAGE_BREAK));
+                }
+                "footnoteReference" => self.note("footnote", node, text),
+                "endnoteReference" => self.note("endnote", node, text),
+                // Of a cell, a note or a text box.
+                "p" => {
+                    text.push('\n');
+                    self.inline(node, text);
+                    text.push('\n');
+                }
+                "r" if is_raised(node) && text.ends_with(|it: char| it.is_ascii_digit()) => {
+                    text.extend(node.child("t").map(|_| '^'));
+                    self.inline(node, text);
+                }
+                _ => self.inline(node, text),
+            }
+        }
+    }
+
+    fn note(&mut self, kind: &'a str, reference: Node<'a, 'a>, text: &mut String) {
+        if let Some(note) = reference
+            .get("id")
+            .and_then(|id| self.notes.remove(&(kind, id)))
+        {
+            self.notes_seen += 1;
+            let mut content = format!("[{}] ", self.notes_seen);
+            *text += content.trim_end();
+            self.inline(note, &mut content);
+            self.due_notes.push(one_line(&content));
+        }
+    }
+}
+
+fn is_raised(run: Node<'_, '_>) -> bool {
+    run.child("rPr").and_then(|it| value(it, "vertAlign")) == Some("superscript")
+}
+
+fn is_shown(node: Node<'_, '_>) -> bool {
+    let is_on = |switch: Node<'_, '_>| !matches!(switch.get("val"), Some("0" | "false" | "off"));
+    match node.tag_name().name() {
+        // A fallback repeats the choice before it.
+        "" | "del" | "moveFrom" | "Fallback" | "pPr" | "rPr" | "rt" => false,
+        "r" => !node
+            .child("rPr")
+            .and_then(|it| it.child("vanish"))
+            .is_some_and(is_on),
+        _ => true,
+    }
+}
