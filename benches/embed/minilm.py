@@ -11,10 +11,13 @@ from tokenizers import Tokenizer
 TOKENS_MAX = 256
 
 
+def cache() -> Path:
+    """The directory that Engram downloads models to."""
+    return Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache", "engram", "models")
+
+
 def cached_model() -> Path:
-    """The folder that Engram has downloaded the model to."""
-    cache = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache")
-    return next((cache / "engram" / "models").glob("all-MiniLM-L6-v2-*"))
+    return next(cache().glob("all-MiniLM-L6-v2-*"))
 
 
 class Reference:

@@ -1,20 +1,39 @@
-//! The built-in model: all-MiniLM-L6-v2 in fp32, from a folder or the download cache.
+//! The built-in model: all-MiniLM-L6-v2, from a folder or the download cache.
+//!
+//! In fp32, rten runs its ONNX graph. In int8, [`Bert`] runs the weights of the same file.
 
+use std::fs::File;
 use std::path::Path;
 use std::sync::Arc;
 
+use crate::bert::{Activation, Bert, Config, OnnxTensors, Precision};
 use crate::download::{self, PinnedFile, Repository};
-use crate::embedder::{Backend, Loaded, Model};
+use crate::embedder::{Backend, Encoder, Loaded, Model};
 use crate::error::Error;
-use crate::onnx::{self, Encoder, TOKENIZER_FILE};
+use crate::onnx::{self, TOKENIZER_FILE};
 use crate::options::{Options, Pooling};
 use crate::tokens::{Limit, Tokenizer};
 
 /// Spaces store this. It changes only together with the files, the limit or the pooling.
 const IDENTITY: &str = "all-MiniLM-L6-v2/384@60ffc732bc462dde";
+/// Also changes together with the quantisation.
+const INT8_IDENTITY: &str = "all-MiniLM-L6-v2:int8/384@60ffc732bc462dde";
 const DIMENSION: u32 = 384;
 const TOKENS_MAX: usize = 256;
 pub const CACHE_FOLDER: &str = "all-MiniLM-L6-v2-60ffc732";
+
+const CONFIG: Config = Config {
+    width: DIMENSION as usize,
+    inner_width: 1_536,
+    layers: 6,
+    heads: 12,
+    words: 30_522,
+    positions: 512,
+    first_position: 0,
+    segments: 2,
+    epsilon: 1e-12,
+    activation: Activation::Gelu,
+};
 
 const WEIGHTS: PinnedFile = PinnedFile {
     path: "onnx/model.onnx",
@@ -33,9 +52,9 @@ const REPOSITORY: Repository = Repository {
 };
 
 /// Blocks, for as long as a download takes.
-pub fn load(options: &Options) -> Result<Loaded, Error> {
+pub fn load(options: &Options, precision: Precision) -> Result<Loaded, Error> {
     if let Some(folder) = &options.model_dir {
-        return read(folder);
+        return read(folder, precision);
     }
     let cache = options.cache_dir.as_ref().ok_or_else(|| {
         Error::unavailable(
@@ -44,17 +63,22 @@ pub fn load(options: &Options) -> Result<Loaded, Error> {
         )
     })?;
     let folder = cache.join(CACHE_FOLDER);
-    read(&folder).or_else(|_| {
+    read(&folder, precision).or_else(|_| {
         download::fetch(options, &REPOSITORY, &folder)?;
-        read(&folder)
+        read(&folder, precision)
     })
 }
 
 /// Every start checks the hashes, beside the loading: damaged weights would give wrong vectors.
-fn read(folder: &Path) -> Result<Loaded, Error> {
+fn read(folder: &Path, precision: Precision) -> Result<Loaded, Error> {
     let (weights, tokenizer) = (onnx::model_file(folder), folder.join(TOKENIZER_FILE));
     let (encoder, tokenizer) = std::thread::scope(|scope| {
-        let encoder = scope.spawn(|| Encoder::read(&weights, Pooling::Mean));
+        let encoder = scope.spawn(|| match precision {
+            Precision::Float => {
+                onnx::Encoder::read(&weights, Pooling::Mean).map(|it| Encoder::Onnx(Arc::new(it)))
+            }
+            Precision::Int8 => quantize(&weights),
+        });
         let tokenizer = check(&WEIGHTS, &weights)
             .and_then(|()| check(&TOKENIZER, &tokenizer))
             .and_then(|()| Tokenizer::read(&tokenizer));
@@ -62,17 +86,29 @@ fn read(folder: &Path) -> Result<Loaded, Error> {
     });
     let (tokenizer, _) = tokenizer?;
     let encoder = encoder.unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
+    let identity = match precision {
+        Precision::Float => IDENTITY,
+        Precision::Int8 => INT8_IDENTITY,
+    };
     let model = Model {
-        identity: IDENTITY.to_owned(),
+        identity: identity.to_owned(),
         dimension: DIMENSION,
     };
     Ok(Loaded {
-        backend: Backend::Onnx(Arc::new(encoder), model),
+        backend: Backend::Local(encoder, model),
         limit: Limit::new(tokenizer, TOKENS_MAX),
         chunk_limit: None,
         query_prefix: String::new(),
         document_prefix: String::new(),
     })
+}
+
+fn quantize(path: &Path) -> Result<Encoder, Error> {
+    let file = File::open(path).map_err(|error| error.to_string());
+    let tensors = file.and_then(OnnxTensors::open);
+    let bert = tensors.and_then(|mut it| Bert::read(CONFIG, &mut it, Precision::Int8));
+    let bert = bert.map_err(onnx::unreadable(path))?;
+    Ok(Encoder::Bert(Arc::new(bert), Pooling::Mean))
 }
 
 fn check(file: &PinnedFile, path: &Path) -> Result<(), Error> {

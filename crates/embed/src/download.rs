@@ -1,21 +1,24 @@
-//! Fetches files with pinned hashes from a model hub.
+//! Fetches files from a model hub.
 //!
-//! A file gets its name only when its hash is right. Until then it is `NAME.partial`, which the next
+//! A file gets its name only when its hash is right or becomes its pin. Until then it is `NAME.partial`, which the next
 //! attempt continues. A lock on the folder makes other processes wait and then find the files.
 
 use std::fs::{self, File};
 use std::io::{self, IsTerminal as _, Write as _};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
-use reqwest::header::RANGE;
+use reqwest::header::{ETAG, RANGE};
 use reqwest::{Client, Response, StatusCode, Url};
+use tokio::runtime::Runtime;
 
 use crate::error::Error;
 use crate::http;
 use crate::options::{Options, Secret};
 
+/// The branch that holds the current version of a model.
+pub const MAIN: &str = "main";
 /// How long the hub may send nothing.
 const READ_WAIT: Duration = Duration::from_secs(60);
 /// Transfers of one file that may break off before the download fails.
@@ -30,17 +33,17 @@ const HUB_PAUSE_MAX: Duration = Duration::from_secs(300);
 pub struct Repository {
     pub name: &'static str,
     pub commit: &'static str,
-    pub files: &'static [PinnedFile],
+    pub files: &'static [PinnedFile<'static>],
 }
 
-pub struct PinnedFile {
+pub struct PinnedFile<'a> {
     /// In the repository, and below the folder.
-    pub path: &'static str,
+    pub path: &'a str,
     pub bytes: u64,
-    pub blake3: &'static str,
+    pub blake3: &'a str,
 }
 
-impl PinnedFile {
+impl PinnedFile<'_> {
     pub fn check(&self, path: &Path) -> io::Result<()> {
         let file = File::open(path)?;
         if file.metadata()?.len() == self.bytes {
@@ -64,6 +67,8 @@ enum Failure {
     Interrupted(String),
     #[error("{0}")]
     Refused(String),
+    #[error("{0}: status {1}")]
+    Status(String, StatusCode),
     /// With the next step.
     #[error("{0}")]
     Explained(String),
@@ -71,101 +76,235 @@ enum Failure {
 
 /// Fetches the files that `folder` lacks or has damaged. Blocks; call it outside of a runtime.
 pub fn fetch(options: &Options, repository: &Repository, folder: &Path) -> Result<(), Error> {
-    let name = repository.name;
-    if options.is_offline {
-        return Err(Error::unavailable(format!(
-            "the model {name} is not in {}, and HF_HUB_OFFLINE forbids its download; \
-             unset that, or set ENGRAM_MODEL_DIR to a folder that holds the model",
-            folder.display()
-        )));
-    }
-    let hub = Url::parse(&options.hub).map_err(|error| {
-        Error::unavailable(format!(
-            "HF_ENDPOINT is not a URL: {error}; correct or unset it"
-        ))
-    })?;
-    let token = options.hub_token.as_ref();
-    fetch_locked((&hub, token), repository, folder).map_err(|failure| {
-        Error::unavailable(match failure {
-            Failure::Disk(error) => format!(
-                "cannot store the model {name} in {}: {error}; \
-                 set ENGRAM_MODEL_CACHE_DIR to a writable directory",
-                folder.display()
-            ),
-            Failure::Interrupted(cause) | Failure::Refused(cause) => format!(
-                "cannot download the model {name} from {}: {cause}; retry, set HF_ENDPOINT to a \
-                 mirror, or set ENGRAM_MODEL_DIR to a folder that holds the model",
-                http::origin(&hub)
-            ),
-            Failure::Explained(cause) => format!(
-                "cannot download the model {name} from {}: {cause}, or set ENGRAM_MODEL_DIR to a \
-                 folder that holds the model",
-                http::origin(&hub)
-            ),
-        })
-    })
+    let session = Session::start(options, repository.name, folder)?;
+    (repository.files.iter()).try_for_each(|file| session.fetch_pinned(repository.commit, file))
 }
 
-fn fetch_locked(
-    (hub, token): (&Url, Option<&Secret>),
-    repository: &Repository,
-    folder: &Path,
-) -> Result<(), Failure> {
+/// Where the file `target` is until it is accepted.
+pub fn partial_path(target: &Path) -> PathBuf {
+    target.with_added_extension("partial")
+}
+
+/// Says which version an unpinned partial file is a part of.
+fn version_path(target: &Path) -> PathBuf {
+    target.with_added_extension("version")
+}
+
+/// Gives a file of [`Session::fetch_unpinned`] its name.
+pub fn accept(target: &Path) -> io::Result<()> {
+    fs::rename(partial_path(target), target)?;
+    fs::remove_file(version_path(target))
+}
+
+/// Whether `text` can stand for a revision in a URL.
+pub fn is_commit(text: &str) -> bool {
+    (1..=64).contains(&text.len()) && text.bytes().all(|it| it.is_ascii_hexdigit())
+}
+
+/// A complete file at its [`partial_path`].
+pub struct Fetched {
+    pub commit: Option<String>,
+}
+
+/// Holds the lock on one model's folder. Its methods block; use it outside of a runtime.
+pub struct Session<'a> {
+    name: &'a str,
+    folder: PathBuf,
+    hub: Url,
+    /// Not sent on after a redirect to another host.
+    token: Option<&'a Secret>,
+    client: Client,
+    runtime: Runtime,
+    _lock: File,
+}
+
+impl<'a> Session<'a> {
+    pub fn start(options: &'a Options, name: &'a str, folder: &Path) -> Result<Self, Error> {
+        if options.is_offline {
+            return Err(Error::unavailable(format!(
+                "the model {name} is not in {}, and HF_HUB_OFFLINE forbids its download; \
+                 unset that, or set ENGRAM_MODEL_DIR to a folder that holds the model",
+                folder.display()
+            )));
+        }
+        let hub = Url::parse(&options.hub).map_err(|error| {
+            Error::unavailable(format!(
+                "HF_ENDPOINT is not a URL: {error}; correct or unset it"
+            ))
+        })?;
+        let start = || {
+            let lock = lock(folder)?;
+            let runtime = tokio::runtime::Builder::new_current_thread()
+                .enable_all()
+                .build()?;
+            let entered = runtime.enter();
+            let client = http::client(&hub, |builder| builder.read_timeout(READ_WAIT));
+            drop(entered);
+            Ok(Self {
+                name,
+                folder: folder.to_owned(),
+                hub: hub.clone(),
+                token: options.hub_token.as_ref(),
+                client: client.map_err(Failure::Explained)?,
+                runtime,
+                _lock: lock,
+            })
+        };
+        start().map_err(|failure: Failure| failure.explain(name, folder, &hub))
+    }
+
+    /// Does nothing if the folder has the file intact.
+    pub fn fetch_pinned(&self, revision: &str, file: &PinnedFile) -> Result<(), Error> {
+        let target = self.folder.join(file.path);
+        if file.check(&target).is_ok() {
+            return Ok(());
+        }
+        let download = Download {
+            session: self,
+            revision,
+            path: file.path,
+            bytes: file.bytes,
+            tag: None,
+        };
+        self.run(download.save(file, &target))
+    }
+
+    /// Fetches a file whose hash is not known yet. `None` if the repository lacks it.
+    pub fn fetch_unpinned(
+        &self,
+        revision: &str,
+        path: &str,
+        bytes_max: u64,
+    ) -> Result<Option<Fetched>, Error> {
+        let download = Download {
+            session: self,
+            revision,
+            path,
+            bytes: bytes_max,
+            tag: None,
+        };
+        self.run(async {
+            match download.request(0).await {
+                Ok(response) => download.save_unpinned(response).await.map(Some),
+                Err(Failure::Status(_, StatusCode::NOT_FOUND)) => Ok(None),
+                // The hub also answers so for a repository that does not exist.
+                Err(it @ Failure::Status(_, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN)) => {
+                    Err(Failure::Explained(format!(
+                        "{it}; check the name, set HF_TOKEN if the model is private or gated"
+                    )))
+                }
+                Err(failure) => Err(failure),
+            }
+        })
+    }
+
+    fn run<T>(&self, work: impl Future<Output = Result<T, Failure>>) -> Result<T, Error> {
+        let outcome = self.runtime.block_on(work);
+        outcome.map_err(|failure| failure.explain(self.name, &self.folder, &self.hub))
+    }
+}
+
+fn lock(folder: &Path) -> io::Result<File> {
     fs::create_dir_all(folder)?;
     let lock = File::create(folder.join("lock"))?;
     if lock.try_lock().is_err() {
         tracing::info!("waiting for another process that downloads the model");
         lock.lock()?;
     }
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()?;
-    let _entered = runtime.enter();
-    let client = http::client(hub, |builder| builder.read_timeout(READ_WAIT));
-    let client = client.map_err(Failure::Explained)?;
-    for file in repository.files {
-        let target = folder.join(file.path);
-        if file.check(&target).is_err() {
-            let download = Download {
-                client: &client,
-                hub,
-                token,
-                repository,
-                file,
-            };
-            runtime.block_on(download.save(&target))?;
-        }
-    }
-    Ok(())
+    Ok(lock)
 }
 
+impl Failure {
+    fn explain(&self, name: &str, folder: &Path, hub: &Url) -> Error {
+        Error::unavailable(match self {
+            Self::Disk(error) => format!(
+                "cannot store the model {name} in {}: {error}; \
+                 set ENGRAM_MODEL_CACHE_DIR to a writable directory",
+                folder.display()
+            ),
+            Self::Interrupted(_) | Self::Refused(_) | Self::Status(..) => format!(
+                "cannot download the model {name} from {}: {self}; retry, set HF_ENDPOINT to a \
+                 mirror, or set ENGRAM_MODEL_DIR to a folder that holds the model",
+                http::origin(hub)
+            ),
+            Self::Explained(cause) => format!(
+                "cannot download the model {name} from {}: {cause}, or set ENGRAM_MODEL_DIR to a \
+                 folder that holds the model",
+                http::origin(hub)
+            ),
+        })
+    }
+}
+
+fn open_partial(target: &Path) -> io::Result<File> {
+    fs::create_dir_all(target.parent().unwrap_or(target))?;
+    let path = partial_path(target);
+    File::options().create(true).append(true).open(path)
+}
+
+#[derive(Clone, Copy)]
 struct Download<'a> {
-    client: &'a Client,
-    hub: &'a Url,
-    /// Not sent on after a redirect to another host.
-    token: Option<&'a Secret>,
-    repository: &'a Repository,
-    file: &'a PinnedFile,
+    session: &'a Session<'a>,
+    revision: &'a str,
+    path: &'a str,
+    /// The file's length, or its limit while that is unknown.
+    bytes: u64,
+    /// The ETag that every part must have.
+    tag: Option<&'a str>,
 }
 
 impl Download<'_> {
-    async fn save(&self, target: &Path) -> Result<(), Failure> {
-        fs::create_dir_all(target.parent().unwrap_or(target))?;
-        let path = target.with_added_extension("partial");
-        let mut partial = File::options().create(true).append(true).open(&path)?;
+    async fn save(&self, file: &PinnedFile<'_>, target: &Path) -> Result<(), Failure> {
+        let (path, mut partial) = (partial_path(target), open_partial(target)?);
         let is_continued = partial.metadata()?.len() > 0;
         self.complete(&mut partial).await?;
-        if is_continued && self.file.check(&path).is_err() {
+        if is_continued && file.check(&path).is_err() {
             // What an earlier process left may be the damaged part.
             partial.set_len(0)?;
             self.complete(&mut partial).await?;
         }
-        if let Err(error) = self.file.check(&path) {
+        if let Err(error) = file.check(&path) {
             fs::remove_file(&path)?;
-            return Err(Failure::Refused(format!("{}: {error}", self.file.path)));
+            return Err(Failure::Refused(format!("{}: {error}", self.path)));
         }
         partial.sync_all()?;
         Ok(fs::rename(path, target)?)
+    }
+
+    /// No hash would reveal a mix of two versions, so a transfer is continued only under the same ETag.
+    async fn save_unpinned(&self, response: Response) -> Result<Fetched, Failure> {
+        let commit = header(&response, "x-repo-commit").filter(|it| is_commit(it));
+        let (length, tag) = (response.content_length(), header(&response, ETAG.as_str()));
+        if length.is_some_and(|length| length > self.bytes) {
+            return Err(self.too_long());
+        }
+        let download = Download {
+            bytes: length.unwrap_or(self.bytes),
+            tag: tag.as_deref(),
+            ..*self
+        };
+        let target = self.session.folder.join(self.path);
+        let mut partial = open_partial(&target)?;
+        let version = length.zip(tag.as_ref());
+        let version = version.map(|(length, tag)| format!("{length} {tag}"));
+        if version.is_none() || version != fs::read_to_string(version_path(&target)).ok() {
+            partial.set_len(0)?;
+            let noted = version.as_deref().unwrap_or_default();
+            fs::write(version_path(&target), noted)?;
+        }
+        if partial.metadata()?.len() == 0 {
+            match download.receive(response, &mut partial).await {
+                Err(Failure::Interrupted(_)) if version.is_some() => {}
+                outcome => outcome?,
+            }
+        } else {
+            drop(response);
+        }
+        if version.is_some() {
+            download.complete(&mut partial).await?;
+        }
+        partial.sync_all()?;
+        Ok(Fetched { commit })
     }
 
     async fn complete(&self, partial: &mut File) -> Result<(), Failure> {
@@ -182,33 +321,46 @@ impl Download<'_> {
 
     /// Appends what `partial` lacks.
     async fn transfer(&self, partial: &mut File) -> Result<(), Failure> {
-        let PinnedFile { path, bytes, .. } = *self.file;
-        let mut have = partial.metadata()?.len();
-        if have >= bytes {
+        let have = partial.metadata()?.len();
+        if have >= self.bytes {
             return Ok(());
         }
-        let mut response = self.request(have).await?;
-        if response.status() != StatusCode::PARTIAL_CONTENT {
-            partial.set_len(0)?;
-            have = 0;
+        let response = self.request(have).await?;
+        if self.tag.is_some() && self.tag != header(&response, ETAG.as_str()).as_deref() {
+            let cause = format!("{} changed during its download", self.path);
+            return Err(Failure::Refused(cause));
         }
-        let mut progress = Progress::new(format!("{}/{path}", self.repository.name), have, bytes);
-        let interrupted = |error| Failure::Interrupted(http::describe(error));
-        while let Some(piece) = response.chunk().await.map_err(interrupted)? {
-            have += piece.len() as u64;
-            if have > bytes {
-                partial.set_len(0)?;
-                let cause = format!("{path} is longer than {bytes} bytes");
-                return Err(Failure::Refused(cause));
-            }
-            partial.write_all(&piece)?;
-            progress.advance_to(have);
-        }
+        self.receive(response, partial).await?;
+        let (path, have, bytes) = (self.path, partial.metadata()?.len(), self.bytes);
         if have < bytes {
             let cause = format!("{path} ended after {have} of {bytes} bytes");
             return Err(Failure::Interrupted(cause));
         }
         Ok(())
+    }
+
+    async fn receive(&self, mut response: Response, partial: &mut File) -> Result<(), Failure> {
+        if response.status() != StatusCode::PARTIAL_CONTENT {
+            partial.set_len(0)?;
+        }
+        let (mut have, bytes) = (partial.metadata()?.len(), self.bytes);
+        let mut progress =
+            Progress::new(format!("{}/{}", self.session.name, self.path), have, bytes);
+        let interrupted = |error| Failure::Interrupted(http::describe(error));
+        while let Some(piece) = response.chunk().await.map_err(interrupted)? {
+            have += piece.len() as u64;
+            if have > bytes {
+                partial.set_len(0)?;
+                return Err(self.too_long());
+            }
+            partial.write_all(&piece)?;
+            progress.advance_to(have);
+        }
+        Ok(())
+    }
+
+    fn too_long(&self) -> Failure {
+        Failure::Refused(format!("{} is longer than {} bytes", self.path, self.bytes))
     }
 
     async fn request(&self, from: u64) -> Result<Response, Failure> {
@@ -229,28 +381,29 @@ impl Download<'_> {
             tokio::time::sleep(pause).await;
             retries += 1;
         };
-        let cause = format!("{}: status {status}", self.file.path);
+        let cause = Failure::Status(self.path.to_owned(), status);
         Err(match status {
             StatusCode::TOO_MANY_REQUESTS => Failure::Explained(format!(
                 "{cause}; that is the hub's rate limit: retry later, set HF_TOKEN to raise it"
             )),
-            _ => Failure::Refused(cause),
+            _ => cause,
         })
     }
 
     async fn request_once(&self, from: u64) -> Result<Response, Failure> {
-        let (commit, mut token) = (self.repository.commit, self.token);
+        let (commit, mut token) = (self.revision, self.session.token);
         let mut response = self.get(commit, from, token).await?;
         if token.is_some() && response.status() == StatusCode::UNAUTHORIZED {
             // The model is public, so an expired token need not stop its download.
             token = None;
             response = self.get(commit, from, token).await?;
         }
-        if response.status().is_success() || response.status() == StatusCode::TOO_MANY_REQUESTS {
+        let status = response.status();
+        if commit == MAIN || status.is_success() || status == StatusCode::TOO_MANY_REQUESTS {
             return Ok(response);
         }
         // Some mirrors serve only the main branch. The hash decides either way.
-        self.get("main", from, token).await
+        self.get(MAIN, from, token).await
     }
 
     async fn get(
@@ -259,9 +412,10 @@ impl Download<'_> {
         from: u64,
         token: Option<&Secret>,
     ) -> Result<Response, Failure> {
-        let hub = self.hub.as_str().trim_end_matches('/');
-        let (name, path) = (self.repository.name, self.file.path);
+        let hub = self.session.hub.as_str().trim_end_matches('/');
+        let (name, path) = (self.session.name, self.path);
         let mut request = self
+            .session
             .client
             .get(format!("{hub}/{name}/resolve/{revision}/{path}"));
         if let Some(Secret(token)) = token {
@@ -273,6 +427,10 @@ impl Download<'_> {
         let response = request.send().await;
         response.map_err(|error| Failure::Refused(http::describe(error)))
     }
+}
+
+fn header(response: &Response, name: &str) -> Option<String> {
+    Some(response.headers().get(name)?.to_str().ok()?.to_owned())
 }
 
 /// A bar on a terminal, and otherwise a log line for each tenth.

@@ -5,14 +5,15 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use crate::bert::Bert;
 use crate::chunk::{self, Chunk, Format};
 use crate::error::{Error, ErrorKind};
 use crate::loader::Loader;
-use crate::onnx::{self, Encoder};
-use crate::options::{Definition, Source};
+use crate::onnx;
+use crate::options::{Definition, Pooling, Source};
 use crate::pool::{Call, Pool, Priority, Queue};
 use crate::provider::{Provider, key_of};
-use crate::tokens::{Limit, Tokenizer};
+use crate::tokens::{Limit, Tokenizer, Tokens};
 
 /// How long the first request to a provider may take. A local server loads its model meanwhile.
 const PROBE_WAIT: Duration = Duration::from_secs(60);
@@ -46,8 +47,31 @@ pub struct Embedded {
 }
 
 pub(crate) enum Backend {
-    Onnx(Arc<Encoder>, Model),
+    Local(Encoder, Model),
     Provider(Arc<Provider>, Fingerprint),
+}
+
+/// A model that runs in this process.
+pub(crate) enum Encoder {
+    Onnx(Arc<onnx::Encoder>),
+    Bert(Arc<Bert>, Pooling),
+}
+
+impl Encoder {
+    /// One vector of unit length per text, in order.
+    async fn embed(&self, call: &Call, texts: Vec<Tokens>) -> Result<Vec<Vec<f32>>, Error> {
+        match self {
+            Self::Onnx(encoder) => {
+                let ids = texts.into_iter().map(|it| it.ids).collect();
+                encoder.embed(call, ids).await
+            }
+            Self::Bert(bert, pooling) => {
+                let (pooling, width) = (*pooling, bert.width());
+                let pool = move |states: &[f32]| pooling.apply(states, width);
+                bert.run(call, texts, pool).await
+            }
+        }
+    }
 }
 
 pub(crate) struct Loaded {
@@ -71,15 +95,19 @@ impl Fingerprint {
             &definition.query_prefix,
             &definition.document_prefix,
         ];
+        Self::of(&[&shared, source].concat())
+    }
+
+    pub fn of(parts: &[&str]) -> Self {
         let mut hasher = blake3::Hasher::new();
-        for part in shared.iter().chain(source) {
+        for part in parts {
             hasher.update(&(part.len() as u64).to_le_bytes());
             hasher.update(part.as_bytes());
         }
         Self(hasher.finalize())
     }
 
-    fn model(&self, name: &str, dimension: u32) -> Model {
+    pub fn model(&self, name: &str, dimension: u32) -> Model {
         let shown = name.chars().filter(char::is_ascii_graphic);
         let shown: String = shown.take(SHOWN_NAME_CHARS).collect();
         Model {
@@ -95,12 +123,15 @@ pub(crate) fn load(name: &str, definition: &Definition) -> Result<Loaded, Error>
         Source::Folder { path, pooling } => {
             let (tokenizer, tokenizer_hash) = Tokenizer::read(&path.join(onnx::TOKENIZER_FILE))?;
             let limit = Limit::new(tokenizer, definition.max_tokens);
-            let (encoder, hash) = Encoder::read_hashed(&onnx::model_file(path), *pooling)?;
+            let (encoder, hash) = onnx::Encoder::read_hashed(&onnx::model_file(path), *pooling)?;
             let dimension = encoder.dimension(limit.encode("probe")?)?;
             let (hash, tokenizer_hash) = (hash.to_hex(), tokenizer_hash.to_hex());
             let source = [hash.as_str(), tokenizer_hash.as_str(), pooling.name()];
             let model = Fingerprint::new(definition, &source).model("onnx", dimension);
-            (Backend::Onnx(Arc::new(encoder), model), limit)
+            (
+                Backend::Local(Encoder::Onnx(Arc::new(encoder)), model),
+                limit,
+            )
         }
         Source::Provider(options) => {
             let file = options.tokenizer.as_deref().map(Tokenizer::read);
@@ -158,13 +189,17 @@ impl Embedder {
         }
     }
 
+    pub(crate) fn is_loaded(&self) -> bool {
+        self.loader.loaded().is_some()
+    }
+
     /// The first call may download the model, or asks the provider for one vector.
     ///
     /// # Errors
     /// Also when the provider fails.
     pub async fn model(&self) -> Result<Model, Error> {
         match &self.loader.get().await?.backend {
-            Backend::Onnx(_, model) => Ok(model.clone()),
+            Backend::Local(_, model) => Ok(model.clone()),
             Backend::Provider(provider, fingerprint) => {
                 let dimension = provider.dimension(Instant::now() + PROBE_WAIT).await?;
                 Ok(fingerprint.model(provider.model(), dimension))
@@ -208,12 +243,15 @@ impl Embedder {
         let loaded = self.loader.get().await?;
         let shared = Arc::clone(&loaded);
         match &loaded.backend {
-            Backend::Onnx(encoder, _) => {
+            Backend::Local(encoder, _) => {
                 let encode = move |text| shared.limit.encode(&shared.input(purpose, text));
-                let tokens = call.map(texts, encode).await?.into_iter();
-                let (ids, truncated): (_, Vec<bool>) =
-                    tokens.map(|it| (it.ids, it.truncated)).unzip();
-                let embedded = encoder.embed(call, ids).await?.into_iter().zip(truncated);
+                let tokens = call.map(texts, encode).await?;
+                let truncated: Vec<bool> = tokens.iter().map(|it| it.truncated).collect();
+                let embedded = encoder
+                    .embed(call, tokens)
+                    .await?
+                    .into_iter()
+                    .zip(truncated);
                 Ok(embedded
                     .map(|(vector, truncated)| Embedded { vector, truncated })
                     .collect())
@@ -249,7 +287,7 @@ impl Embedder {
 
     fn provider(&self) -> Option<Arc<Provider>> {
         match &self.loader.loaded()?.backend {
-            Backend::Onnx(..) => None,
+            Backend::Local(..) => None,
             Backend::Provider(provider, _) => Some(Arc::clone(provider)),
         }
     }

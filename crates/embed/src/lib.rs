@@ -1,4 +1,4 @@
-//! Text to vector: the built-in model, OpenAI-compatible providers, and chunking.
+//! Text to vector: the built-in model, models by name, OpenAI-compatible providers, and chunking.
 //!
 //! The server calls [`Embedders`]. Nothing is loaded, and no thread starts, before its first use.
 //! What must hold: no model or tokenizer runs on a thread of the caller's runtime; work whose caller
@@ -8,12 +8,14 @@
     reason = "the simulation replaces this whole crate, so it needs no seams"
 )]
 
+mod bert;
 mod builtin;
 mod chunk;
 mod download;
 mod embedder;
 mod error;
 mod http;
+mod hub;
 mod loader;
 mod onnx;
 mod options;
@@ -23,50 +25,93 @@ mod provider;
 mod tests;
 mod tokens;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 pub use chunk::{Chunk, Format};
 pub use embedder::{Embedded, Embedder, Model, Purpose};
 pub use error::{Error, ErrorKind};
+pub use hub::{AllowedModels, RERANKER};
 pub use options::{Definition, Key, Options, Pooling, ProviderOptions, Source};
 
+use bert::Precision;
+use hub::Hub;
 use pool::{Pool, Priority, Queue};
 use tokens::{Limit, Tokenizer};
 
 /// The name of the built-in model.
 pub const BUILTIN: &str = "builtin";
+/// The name of the built-in model with int8 weights, which is faster and gives slightly other vectors.
+pub const BUILTIN_INT8: &str = "builtin:int8";
 /// Size of a chunk for which no model sets one, in estimated tokens.
 const PLAIN_CHUNK_TOKENS: usize = 256;
 
-/// The built-in model and the configured embedders, which share one pool of threads.
+/// The built-in model, the configured embedders and models by name, which share one pool of threads.
 pub struct Embedders {
-    named: BTreeMap<String, Embedder>,
+    named: BTreeMap<String, Arc<Embedder>>,
+    builtin_int8: Arc<Embedder>,
+    hub: Hub,
     /// For the work that needs no embedder.
     queue: Queue,
 }
 
 impl Embedders {
+    /// Allows no model by name.
     #[must_use]
-    pub fn new(mut options: Options) -> Self {
+    pub fn new(options: Options) -> Self {
+        Self::with_models(options, AllowedModels::Only(BTreeSet::new()))
+    }
+
+    #[must_use]
+    pub fn with_models(mut options: Options, allowed: AllowedModels) -> Self {
         let pool = Arc::new(Pool::new(options.threads));
         let mut named = BTreeMap::new();
         for (name, definition) in std::mem::take(&mut options.embedders) {
             let label = name.clone();
             let load = move || embedder::load(&label, &definition);
-            named.insert(name, Embedder::new(&pool, load));
+            named.insert(name, Arc::new(Embedder::new(&pool, load)));
         }
-        let builtin = Embedder::new(&pool, move || builtin::load(&options));
-        named.insert(BUILTIN.to_owned(), builtin);
-        let queue = Queue::new(&pool);
-        Self { named, queue }
+        let options = Arc::new(options);
+        let builtin = |precision| {
+            let options = Arc::clone(&options);
+            let load = move || builtin::load(&options, precision);
+            Arc::new(Embedder::new(&pool, load))
+        };
+        named.insert(BUILTIN.to_owned(), builtin(Precision::Float));
+        Self {
+            named,
+            builtin_int8: builtin(Precision::Int8),
+            hub: Hub::new(options, allowed, &pool),
+            queue: Queue::new(&pool),
+        }
     }
 
+    /// [`BUILTIN`] or a configured embedder. [`Self::embedder`] also finds the others.
     #[must_use]
     pub fn get(&self, name: &str) -> Option<&Embedder> {
-        self.named.get(name)
+        self.named.get(name).map(Arc::as_ref)
     }
 
+    /// As [`Self::get`], and also [`BUILTIN_INT8`], and a model of the hub as `OWNER/MODEL` or
+    /// `OWNER/MODEL:int8`. Loads nothing.
+    ///
+    /// # Errors
+    /// [`ErrorKind::Input`] when the name is neither known nor that of an allowed model.
+    pub fn embedder(&self, name: &str) -> Result<Arc<Embedder>, Error> {
+        match self.named.get(name) {
+            Some(embedder) => Ok(Arc::clone(embedder)),
+            None if name == BUILTIN_INT8 => Ok(Arc::clone(&self.builtin_int8)),
+            None => self.hub.embedder(name),
+        }
+    }
+
+    /// # Errors
+    /// [`ErrorKind::Input`] unless `name` is `OWNER/MODEL` and allowed.
+    pub fn check_allowed(&self, name: &str) -> Result<(), Error> {
+        self.hub.check(name)
+    }
+
+    /// The names that [`Self::get`] knows.
     pub fn names(&self) -> impl Iterator<Item = &str> {
         self.named.keys().map(String::as_str)
     }
@@ -101,5 +146,52 @@ impl Embedders {
         let call = self.queue.admit(Priority::Urgent)?;
         call.run(move |_| Ok(limit.truncate(&text)?.to_owned()))
             .await
+    }
+
+    /// As [`Self::count_tokens`], with the tokenizer of the model `OWNER/MODEL`, and without the
+    /// special tokens that it adds to an input. An empty name means o200k_base.
+    ///
+    /// # Errors
+    /// Also when the model is not allowed, or its tokenizer cannot be loaded.
+    pub async fn count_tokens_of(
+        &self,
+        tokenizer: &str,
+        texts: Vec<String>,
+    ) -> Result<Vec<usize>, Error> {
+        if tokenizer.is_empty() {
+            return self.count_tokens(texts).await;
+        }
+        let call = self.hub.queue.admit(Priority::Urgent)?;
+        let tokenizer = self.hub.tokenizer(tokenizer).await?;
+        call.map(texts, move |text| tokenizer.count(&text)).await
+    }
+
+    /// As [`Self::truncate`], with tokens as [`Self::count_tokens_of`] counts them.
+    ///
+    /// # Errors
+    /// As [`Self::count_tokens_of`].
+    pub async fn truncate_for(
+        &self,
+        tokenizer: &str,
+        text: String,
+        tokens: usize,
+    ) -> Result<String, Error> {
+        if tokenizer.is_empty() {
+            return self.truncate(text, tokens).await;
+        }
+        let call = self.hub.queue.admit(Priority::Urgent)?;
+        let tokenizer = self.hub.tokenizer(tokenizer).await?;
+        let limit = Limit { tokenizer, tokens };
+        call.run(move |_| Ok(limit.truncate(&text)?.to_owned()))
+            .await
+    }
+
+    /// For each passage, in order, the probability by [`RERANKER`] that it answers `query`. Where a
+    /// pair exceeds the model's limit, the longer text loses its end.
+    ///
+    /// # Errors
+    /// When that model is not allowed or cannot be loaded, or there are too many passages or calls.
+    pub async fn rerank(&self, query: String, passages: Vec<String>) -> Result<Vec<f32>, Error> {
+        self.hub.rerank(query, passages).await
     }
 }

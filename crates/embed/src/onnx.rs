@@ -24,6 +24,11 @@ thread_local! {
     static ONE_THREAD: Arc<ThreadPool> = Arc::new(ThreadPool::with_num_threads(1));
 }
 
+/// Keeps the matrix kernels that `work` calls from spreading over all cores.
+pub fn on_one_thread<T: Send>(work: impl FnOnce() -> T + Send) -> T {
+    ONE_THREAD.with(|thread| thread.run(work))
+}
+
 /// The model's file in a folder, which may have the layout of the hub's repository.
 pub fn model_file(folder: &Path) -> PathBuf {
     let nested = folder.join("onnx").join(MODEL_FILE);
@@ -39,6 +44,25 @@ impl Pooling {
             Self::Mean => "mean",
             Self::Cls => "cls",
         }
+    }
+
+    /// A vector of unit length, from one row per token.
+    pub(crate) fn apply(self, states: &[f32], dimension: usize) -> Result<Vec<f32>, Error> {
+        let tokens = match self {
+            Self::Mean => usize::MAX,
+            Self::Cls => 1,
+        };
+        let mut sums = vec![0.0; dimension];
+        for state in states.chunks(dimension).take(tokens) {
+            for (sum, value) in sums.iter_mut().zip(state) {
+                *sum += value;
+            }
+        }
+        let length = sums.iter().map(|sum| sum * sum).sum::<f32>().sqrt();
+        if !length.is_normal() {
+            return Err(failed("a vector is zero or not finite"));
+        }
+        Ok(sums.iter().map(|sum| sum / length).collect())
     }
 }
 
@@ -133,26 +157,11 @@ impl Encoder {
         }
         let texts = states.chunks(width * dimension).zip(batch);
         texts
-            .map(|(states, ids)| self.pool(&states[..ids.len() * dimension], dimension))
+            .map(|(states, ids)| {
+                self.pooling
+                    .apply(&states[..ids.len() * dimension], dimension)
+            })
             .collect()
-    }
-
-    fn pool(&self, states: &[f32], dimension: usize) -> Result<Vec<f32>, Error> {
-        let tokens = match self.pooling {
-            Pooling::Mean => usize::MAX,
-            Pooling::Cls => 1,
-        };
-        let mut sums = vec![0.0; dimension];
-        for state in states.chunks(dimension).take(tokens) {
-            for (sum, value) in sums.iter_mut().zip(state) {
-                *sum += value;
-            }
-        }
-        let length = sums.iter().map(|sum| sum * sum).sum::<f32>().sqrt();
-        if !length.is_normal() {
-            return Err(failed("a vector is zero or not finite"));
-        }
-        Ok(sums.iter().map(|sum| sum / length).collect())
     }
 }
 
@@ -176,7 +185,7 @@ fn batches(texts: Vec<Vec<u32>>, threads: usize) -> Vec<Vec<Vec<u32>>> {
     batches
 }
 
-fn unreadable<E: Display>(path: &Path) -> impl Fn(E) -> Error {
+pub fn unreadable<E: Display>(path: &Path) -> impl Fn(E) -> Error {
     move |error| {
         Error::unavailable(format!(
             "cannot load the model {}: {error}; put a BERT-type model in one ONNX file there",

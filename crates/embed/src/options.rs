@@ -9,9 +9,9 @@ const HUB_DEFAULT: &str = "https://huggingface.co";
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Options {
-    /// A folder with the built-in model. With it, nothing is downloaded.
+    /// A folder with the built-in model, and with models by name in `OWNER/MODEL`. With it, nothing is downloaded.
     pub model_dir: Option<PathBuf>,
-    /// Where the built-in model is downloaded to.
+    /// Where models are downloaded to.
     pub cache_dir: Option<PathBuf>,
     /// URL of the model hub.
     pub hub: String,

@@ -1,13 +1,16 @@
 //! Counting tokens, and cutting texts to a limit. The cost of a cut does not depend on the text beyond it.
 
 use std::path::Path;
+use std::sync::Arc;
 
 use tiktoken_rs::CoreBPE;
-use tokenizers::{PostProcessor as _, TruncationDirection};
+use tokenizers::normalizers::{Lowercase, Sequence};
+use tokenizers::{Encoding, PostProcessor as _, TruncationDirection};
 
 use crate::error::{Error, ErrorKind};
 
-const TOKENIZER_FILE_BYTES_MAX: u64 = 128 << 20;
+/// Largest `tokenizer.json`.
+pub const TOKENIZER_FILE_BYTES_MAX: u64 = 128 << 20;
 const ESTIMATED_TOKEN_BYTES: usize = 4;
 /// tiktoken's regular expression runs out of stack on a run of a million characters.
 const SEGMENT_BYTES: usize = 128 << 10;
@@ -16,9 +19,10 @@ const MARGIN_TOKENS: usize = 128;
 /// How far a cut moves back to fall between words.
 const WORD_BYTES: usize = 64;
 
+#[derive(Clone)]
 pub enum Tokenizer {
     /// From a model's `tokenizer.json`.
-    File(Box<tokenizers::Tokenizer>),
+    File(Arc<tokenizers::Tokenizer>),
     /// Loaded on first use.
     Tiktoken(fn() -> &'static CoreBPE),
     /// By the number of bytes.
@@ -36,10 +40,7 @@ impl Tokenizer {
                 return Err("the file is too large".into());
             }
             let bytes = std::fs::read(path)?;
-            let mut tokenizer = tokenizers::Tokenizer::from_bytes(&bytes)?;
-            // MiniLM's file pads and cuts at 128 tokens, which is not the model's limit.
-            tokenizer.with_truncation(None)?.with_padding(None);
-            Ok((Self::File(Box::new(tokenizer)), blake3::hash(&bytes)))
+            Ok((Self::parse(&bytes)?, blake3::hash(&bytes)))
         };
         read().map_err(|error| {
             Error::unavailable(format!(
@@ -47,6 +48,38 @@ impl Tokenizer {
                 path.display()
             ))
         })
+    }
+
+    pub fn parse(json: &[u8]) -> tokenizers::Result<Self> {
+        let mut tokenizer = tokenizers::Tokenizer::from_bytes(json)?;
+        // MiniLM's file pads and cuts at 128 tokens, which is not the model's limit.
+        tokenizer.with_truncation(None)?.with_padding(None);
+        Ok(Self::File(Arc::new(tokenizer)))
+    }
+
+    /// Makes spellings of special tokens count as plain text.
+    pub fn for_plain_text(mut self) -> Self {
+        if let Self::File(file) = &mut self {
+            Arc::make_mut(file).set_encode_special_tokens(true);
+        }
+        self
+    }
+
+    /// Makes the tokenizer lowercase each text first.
+    pub fn lowercasing(mut self) -> Result<Self, Error> {
+        if let Self::File(file) = &mut self {
+            let steps = std::iter::once(Lowercase.into()).chain(file.get_normalizer().cloned());
+            let normalizer = Some(Sequence::new(steps.collect()));
+            (Arc::make_mut(file).with_normalizer(normalizer)).map_err(refused)?;
+        }
+        Ok(self)
+    }
+
+    fn file(&self) -> Result<&tokenizers::Tokenizer, Error> {
+        match self {
+            Self::File(file) => Ok(file),
+            Self::Tiktoken(_) | Self::Estimate => Err(refused("it belongs to no model")),
+        }
     }
 
     pub fn count(&self, text: &str) -> Result<usize, Error> {
@@ -77,11 +110,11 @@ impl Tokenizer {
     }
 
     /// Tokens that the model adds to each input.
-    fn special_tokens(&self) -> usize {
+    fn special_tokens(&self, is_pair: bool) -> usize {
         match self {
             Self::File(file) => file
                 .get_post_processor()
-                .map_or(0, |it| it.added_tokens(false)),
+                .map_or(0, |it| it.added_tokens(is_pair)),
             Self::Tiktoken(_) | Self::Estimate => 0,
         }
     }
@@ -111,6 +144,8 @@ fn segments(mut text: &str) -> impl Iterator<Item = &str> {
 pub struct Tokens {
     /// With the model's special tokens.
     pub ids: Vec<u32>,
+    /// The token type of each id, which tells the texts of a pair apart.
+    pub segments: Vec<u32>,
     pub truncated: bool,
 }
 
@@ -123,7 +158,13 @@ pub struct Limit {
 
 impl Limit {
     pub fn new(tokenizer: Tokenizer, max_tokens: usize) -> Self {
-        let tokens = max_tokens.saturating_sub(tokenizer.special_tokens());
+        let tokens = max_tokens.saturating_sub(tokenizer.special_tokens(false));
+        Self { tokenizer, tokens }
+    }
+
+    /// For a model that reads two texts together.
+    pub fn of_pairs(tokenizer: Tokenizer, max_tokens: usize) -> Self {
+        let tokens = max_tokens.saturating_sub(tokenizer.special_tokens(true));
         Self { tokenizer, tokens }
     }
 
@@ -152,17 +193,40 @@ impl Limit {
     }
 
     pub fn encode(&self, text: &str) -> Result<Tokens, Error> {
-        let Tokenizer::File(file) = &self.tokenizer else {
-            return Err(refused("it belongs to no model"));
-        };
+        let mut encoding = self.head(text)?;
+        let truncated = shorten(&mut encoding, self.tokens);
+        self.finish(encoding, None, truncated)
+    }
+
+    /// `first` comes from [`Self::head`]. The longer text loses tokens first.
+    pub fn encode_pair(&self, mut first: Encoding, second: &str) -> Result<Tokens, Error> {
+        let mut second = self.head(second)?;
+        let room = (self.tokens / 2).max(self.tokens.saturating_sub(second.len()));
+        let truncated = shorten(&mut first, room) | shorten(&mut second, self.tokens - first.len());
+        second.set_type_ids(vec![1; second.len()]);
+        self.finish(first, Some(second), truncated)
+    }
+
+    /// The tokens of `text`, or of a prefix that is over the limit, without special tokens.
+    pub fn head(&self, text: &str) -> Result<Encoding, Error> {
+        let file = self.tokenizer.file()?;
         let encode = |head: &str| file.encode_fast(head, false).map_err(refused);
-        let mut encoding = self.tokenize_head(text, encode, tokenizers::Encoding::len)?;
-        let truncated = encoding.len() > self.tokens;
-        encoding.truncate(self.tokens, 0, TruncationDirection::Right);
-        drop(encoding.take_overflowing());
-        let encoding = file.post_process(encoding, None, true).map_err(refused)?;
-        let ids = encoding.get_ids().to_vec();
-        Ok(Tokens { ids, truncated })
+        self.tokenize_head(text, encode, Encoding::len)
+    }
+
+    fn finish(
+        &self,
+        first: Encoding,
+        second: Option<Encoding>,
+        truncated: bool,
+    ) -> Result<Tokens, Error> {
+        let encoding = self.tokenizer.file()?.post_process(first, second, true);
+        let encoding = encoding.map_err(refused)?;
+        Ok(Tokens {
+            ids: encoding.get_ids().to_vec(),
+            segments: encoding.get_type_ids().to_vec(),
+            truncated,
+        })
     }
 
     /// Tokenizes all of `text`, or a prefix that is well over the limit.
@@ -182,6 +246,14 @@ impl Limit {
             bytes = bytes.saturating_mul(2);
         }
     }
+}
+
+/// Whether `encoding` had more than `tokens` tokens.
+fn shorten(encoding: &mut Encoding, tokens: usize) -> bool {
+    let is_longer = encoding.len() > tokens;
+    encoding.truncate(tokens, 0, TruncationDirection::Right);
+    drop(encoding.take_overflowing());
+    is_longer
 }
 
 /// `text[..cut]`, without a word that the cut would split.

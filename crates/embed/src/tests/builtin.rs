@@ -2,9 +2,9 @@ use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
 
-use super::{EMBEDDERS, builtin, embed};
+use super::{EMBEDDERS, builtin, cosine, embed};
 use crate::builtin::CACHE_FOLDER;
-use crate::{BUILTIN, Definition, Embedders, ErrorKind, Options, Pooling, Source};
+use crate::{BUILTIN, BUILTIN_INT8, Definition, Embedders, ErrorKind, Options, Pooling, Source};
 
 /// Made by `benches/embed/golden.py`, with onnxruntime.
 #[derive(Deserialize)]
@@ -16,11 +16,6 @@ struct Golden {
 fn golden() -> Vec<Golden> {
     let lines = include_str!("golden.jsonl").lines();
     lines.map(|it| serde_json::from_str(it).unwrap()).collect()
-}
-
-fn cosine(a: &[f32], b: &[f32]) -> f32 {
-    assert_eq!(a.len(), b.len());
-    a.iter().zip(b).map(|(a, b)| a * b).sum()
 }
 
 async fn downloaded() -> PathBuf {
@@ -46,6 +41,27 @@ async fn vectors_are_those_of_the_reference() {
     }
     let truncated: Vec<bool> = embedded.iter().map(|it| it.truncated).collect();
     assert_eq!(truncated, [false, false, false, false, true]);
+}
+
+#[tokio::test]
+async fn int8_vectors_are_near_the_reference_and_the_same_in_any_batch() {
+    let embedders = from_folder(&downloaded().await);
+    let (int8, golden) = (embedders.embedder(BUILTIN_INT8).unwrap(), golden());
+    let texts: Vec<&str> = golden.iter().map(|it| it.text.as_str()).collect();
+    let embedded = embed(&int8, &texts).await.unwrap();
+    for (found, expected) in embedded.iter().zip(&golden) {
+        let cosine = cosine(&found.vector, &expected.vector);
+        // The empty text has only the special tokens, whose states have the largest outliers.
+        let least = if expected.text.is_empty() {
+            0.98
+        } else {
+            0.995
+        };
+        assert!(cosine >= least, "{cosine}: {}", expected.text);
+        assert_eq!(found, &embed(&int8, &[&expected.text]).await.unwrap()[0]);
+    }
+    let identity = int8.model().await.unwrap().identity;
+    assert_eq!(identity, "all-MiniLM-L6-v2:int8/384@60ffc732bc462dde");
 }
 
 #[tokio::test]

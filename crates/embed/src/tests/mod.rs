@@ -5,7 +5,10 @@ mod chunks;
 mod download;
 mod limits;
 mod mock;
+mod named;
 mod provider;
+mod published;
+mod tiny;
 
 use std::sync::LazyLock;
 use std::time::Duration;
@@ -17,6 +20,11 @@ static EMBEDDERS: LazyLock<Embedders> =
 
 fn builtin() -> &'static Embedder {
     EMBEDDERS.get(BUILTIN).unwrap()
+}
+
+fn cosine(a: &[f32], b: &[f32]) -> f32 {
+    assert_eq!(a.len(), b.len());
+    a.iter().zip(b).map(|(a, b)| a * b).sum()
 }
 
 async fn embed(embedder: &Embedder, texts: &[&str]) -> Result<Vec<Embedded>, Error> {
@@ -32,6 +40,9 @@ async fn calls_can_move_between_threads() {
         builtin().model().await?;
         builtin().exceeds_limit(texts.clone()).await?;
         EMBEDDERS.count_tokens(texts).await?;
+        EMBEDDERS.count_tokens_of("", Vec::new()).await?;
+        EMBEDDERS.truncate_for("", String::new(), 1).await?;
+        assert!(EMBEDDERS.rerank(String::new(), Vec::new()).await.is_err());
         embed(builtin(), &["tide"]).await
     });
     assert_eq!(calls.await.unwrap().unwrap().len(), 1);
