@@ -5,12 +5,15 @@ use std::path::PathBuf;
 const FILES: &[&str] = &[
     "engram/v1/engram.proto",
     "engram/v1/consolidation.proto",
+    "engram/v1/conversations.proto",
+    "engram/v1/cypher.proto",
     "engram/v1/disks.proto",
     "engram/v1/edits.proto",
     "engram/v1/history.proto",
     "engram/v1/indexes.proto",
     "engram/v1/lookup.proto",
     "engram/v1/recovery.proto",
+    "engram/v1/retrieval.proto",
     "engram/v1/scaling.proto",
     "engram/v1/splits.proto",
     "engram/v1/sync.proto",
@@ -46,6 +49,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .btree_map(".engram.log.v1")
         .btree_map(".engram.v1.ValueObject")
         .btree_map(".engram.v1.Layout")
+        .btree_map(".engram.v1.QueryRequest")
+        .btree_map(".engram.v1.QueryResponse")
         .btree_map(".engram.peer.v1.CountCallsResponse")
         // Answers have a hundred of them, mostly without content.
         .boxed(".engram.v1.Activated.memory")

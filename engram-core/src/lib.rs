@@ -32,3 +32,5 @@ pub use engram_types::{
     command, derivation, device_sync, filter, history, limits, model as types, planted, split,
     state, text,
 };
+#[doc(hidden)]
+pub use engram_types::{conversation, time, transaction};

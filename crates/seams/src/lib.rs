@@ -67,6 +67,10 @@ pub trait Tasks: Send + Sync {
         self.spawn_blocking(work);
         None
     }
+    /// Whether blocking work may wait for a task. It may not where both take turns on one thread.
+    fn work_can_wait(&self) -> bool {
+        true
+    }
     /// How much blocking work can go on at once.
     fn cores(&self) -> usize;
 }

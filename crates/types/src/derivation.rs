@@ -15,8 +15,8 @@ pub const SEMANTIC_PREFIX: &str = "semantic:";
 pub const EPISODES: &str = "episodes";
 /// Its field with the documents of those episodes that are chunks. A chunk's id changes when its document does.
 pub const DOCUMENTS: &str = "documents";
-/// The fields of the property `engram` that hold ids of memories.
-pub const ID_FIELDS: [&str; 3] = [DOCUMENT, EPISODES, DOCUMENTS];
+/// The fields of the property `engram` that are stored with the tag of their scope: ids of memories, and a message's place.
+pub const ID_FIELDS: [&str; 4] = [DOCUMENT, EPISODES, DOCUMENTS, crate::conversation::TURN];
 /// The label of semantic memories.
 pub const SEMANTIC_LABEL: &str = "engram:semantic";
 /// The relation from an episode to its semantic memory.

@@ -10,6 +10,8 @@
 //! programs must treat it so. `#[doc(hidden)]` items are for the engine alone.
 
 pub mod command;
+#[doc(hidden)]
+pub mod conversation;
 pub mod derivation;
 pub mod device_sync;
 pub mod edges;
@@ -25,4 +27,8 @@ pub mod split;
 pub mod state;
 pub mod storage;
 pub mod text;
+#[doc(hidden)]
+pub mod time;
+#[doc(hidden)]
+pub mod transaction;
 pub mod vector;

@@ -79,6 +79,16 @@ pub const REGISTRY: &[Bug] = &[
         "backups: a node's answer makes no sense, or a backup holds old records",
     ),
     bug(
+        "commit-ignores-lookups",
+        "a commit does not check that its index lookups still find the same memories",
+        "transactions: write skew, or two nodes from one MERGE",
+    ),
+    bug(
+        "commit-ignores-versions",
+        "a commit does not check that the memories that it read are unchanged",
+        "transactions: a lost update",
+    ),
+    bug(
         "confirmation-shared-with-later-reads",
         "a read replica answers a read with a confirmation that was asked for before the read began",
         "linearizability",

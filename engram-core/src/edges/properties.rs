@@ -37,6 +37,15 @@ impl Properties {
         }
     }
 
+    /// Makes these the only properties. One that keeps its value keeps its sequence.
+    pub fn replace(&mut self, sequence: Sequence, values: &Values) {
+        self.0
+            .retain(|key, (_, value)| values.get(key) == Some(value));
+        for (key, value) in values {
+            (self.0.entry(key.clone())).or_insert_with(|| (sequence, value.clone()));
+        }
+    }
+
     /// Deletes the keys that a removal with this context has seen.
     pub fn remove_seen(&mut self, context: &EdgeContext) {
         self.0.retain(|_, (written, _)| *written > context.sequence);

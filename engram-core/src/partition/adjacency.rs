@@ -171,7 +171,7 @@ impl PartitionAdjacency {
     }
 
     fn follows(&self, relation: &Relation) -> bool {
-        let followed = |relations: &BTreeSet<_>| relations.contains(relation);
+        let followed = |relations: &BTreeSet<_>| relation.is_among(relations);
         self.relations.as_ref().is_none_or(followed)
     }
 

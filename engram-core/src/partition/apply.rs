@@ -23,8 +23,10 @@ use super::reembed::ReembedRecord;
 use super::requests::{Admission, TableChange};
 use super::step::{MEMORIES_PER_PIECE, Step};
 use super::text_index::TextChange;
+use super::transaction::Uniqueness;
 use super::{Applier, Newest, Partition, Published, digest};
 use crate::command::{Applied, Op, OpOutcome, OverlayDelta, PartitionCommand, Rejection, Write};
+use crate::history::HistoryCommand;
 use crate::index::{
     Alone, Crew, GENERATION_DEAD_PERCENT, GENERATION_SLOTS_MIN, Generation, IndexPosition,
     NewVector, VectorId, gather,
@@ -196,6 +198,7 @@ impl Partition {
         }
         let mut draft = Draft::over(&*self.storage);
         let mut done: Vec<Done> = Vec::with_capacity(run.len());
+        let mut unique = Uniqueness::new(self);
         for logged in run {
             let (state, covered) = match done.last_mut() {
                 None => (&*state, &*covered),
@@ -212,8 +215,10 @@ impl Partition {
                 false => &draft,
             };
             let step = Step::new(self.id, reader, state, covered, &applier);
-            done.push(self.work_out(step, &applier, *logged, crew)?);
+            done.push(self.work_out(step, (&applier, &mut unique), *logged, crew)?);
         }
+        // It may hold the attribute index, which the run would then copy.
+        drop(unique);
         let batches = (batch, draft.into_batch());
         let applied = self.publish(done, batches, &mut applier, (durability, crew))?;
         applier.is_ahead = false;
@@ -224,7 +229,7 @@ impl Partition {
     fn work_out(
         &self,
         mut step: Step<'_>,
-        applier: &Applier,
+        (applier, unique): (&Applier, &mut Uniqueness<'_>),
         (command, command_bytes): Logged<'_>,
         crew: &dyn Crew,
     ) -> Result<Done, ApplyError> {
@@ -238,7 +243,7 @@ impl Partition {
                 unreachable!("it is the whole run")
             }
             PartitionCommand::Write(write) => {
-                (outcomes, table) = apply_write(&mut step, write, applier)?;
+                (outcomes, table) = apply_write(&mut step, write, applier, unique)?;
             }
             PartitionCommand::Adopt { deltas } => {
                 self.count_reused_dots(deltas);
@@ -252,6 +257,14 @@ impl Partition {
                 if !step.follow_reembed(command)? {
                     outcomes.push((0, OpOutcome::ModelChanging));
                 }
+            }
+            PartitionCommand::History {
+                command: HistoryCommand::Commit(commit),
+                ..
+            } => {
+                let outcome;
+                (outcome, table) = self.apply_commit(&mut step, applier, commit)?;
+                outcomes.push((0, outcome));
             }
             PartitionCommand::History { stamp, command } => {
                 let outcome = self.apply_history(&mut step, *stamp, command)?;
@@ -582,6 +595,7 @@ fn apply_write(
     step: &mut Step<'_>,
     write: &Write,
     applier: &Applier,
+    unique: &mut Uniqueness<'_>,
 ) -> Result<(Outcomes, TableChange), StorageError> {
     let table = &applier.requests;
     let at = step.sequence();
@@ -612,7 +626,10 @@ fn apply_write(
             Some(outcome) if !again => outcome.clone(),
             _ if known.stored.is_some() && planted!("rest-of-batch-skipped") => continue,
             _ => {
-                let outcome = apply_op(step, write, *index, op)?;
+                let outcome = match unique.check(step, op, write.stamp.millis())? {
+                    Some(rejection) => OpOutcome::Rejected(rejection),
+                    None => apply_op(step, write, *index, op)?,
+                };
                 known.record.note(*index, outcome.clone());
                 applied_any = true;
                 outcome
@@ -640,7 +657,7 @@ impl RequestRecord {
     }
 
     /// Keeps the outcomes in the order of their indexes.
-    fn note(&mut self, index: u32, outcome: OpOutcome) {
+    pub(super) fn note(&mut self, index: u32, outcome: OpOutcome) {
         let place = self.outcomes.partition_point(|(noted, _)| *noted < index);
         self.outcomes.insert(place, (index, outcome));
     }

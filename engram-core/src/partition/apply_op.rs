@@ -393,7 +393,7 @@ fn index_text(step: &mut Step<'_>, index: &IndexText) -> Result<OpOutcome, Stora
 }
 
 /// The memory with the parts that an update names, but for its vector.
-fn updated(mut memory: Memory, update: &Update) -> Memory {
+pub(super) fn updated(mut memory: Memory, update: &Update) -> Memory {
     if let Some(content) = &update.content {
         memory.content.clone_from(content);
     }

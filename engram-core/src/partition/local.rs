@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 
-use super::overlay::{OverlayStats, Received, edge_of};
-use super::{Partition, Published};
+use super::overlay::{OverlayStats, Received, delta_bytes, edge_of};
+use super::{Partition, Published, read};
 use crate::command::{EdgeChange, OverlayDelta};
 use crate::keys;
 use crate::limits;
@@ -92,7 +92,7 @@ impl Partition {
     }
 
     /// Accepts changes under the actor's next dots and returns them. A change whose request and edge
-    /// are held already gets the dot it has.
+    /// are held already gets the dot it has. The removals of parallel edges follow at the end.
     ///
     /// # Errors
     /// See [`LocalError`].
@@ -122,32 +122,57 @@ impl Partition {
         if !wanted() {
             return Err(LocalError::TooLate);
         }
+        let parallel = self.parallel_removals(changes)?;
         let mut accepted: Vec<OverlayDelta> = Vec::with_capacity(changes.len());
         let mut fresh = Vec::new();
+        let mut fresh_dots: BTreeMap<EdgeKey, Vec<OverlayDot>> = BTreeMap::new();
         {
             let published = self.published.read();
-            self.check_room(published.overlay.stats().bytes)?;
+            let mut bytes = published.overlay.stats().bytes;
+            self.check_room(bytes)?;
             let mut n = published.overlay.next_n(actor);
-            for change in changes {
+            for (number, change) in changes.iter().chain(&parallel).enumerate() {
                 self.check_source(&change.from, published.state.slots)?;
                 let mut delta = change.delta(OverlayDot { actor, n });
                 let key = edge_of(&delta);
                 if let EdgeChange::Remove { context } = &mut delta.change {
                     *context = published.edge_context(&key);
-                    let before = fresh.iter().filter(|other| edge_of(other) == key);
-                    before.for_each(|other: &OverlayDelta| context.overlay.insert(other.dot));
+                    let before = fresh_dots.get(&key).into_iter().flatten();
+                    before.for_each(|dot| context.overlay.insert(*dot));
                 }
                 if let Some(held) = published.overlay.twin(&delta) {
                     accepted.push(held.clone());
-                } else {
-                    n += 1;
-                    fresh.push(delta.clone());
-                    accepted.push(delta);
+                    continue;
                 }
+                // The size of a request does not limit these.
+                if number >= changes.len() {
+                    bytes += delta_bytes(&delta);
+                    self.check_room(bytes)?;
+                }
+                n += 1;
+                fresh_dots.entry(key).or_default().push(delta.dot);
+                fresh.push(delta.clone());
+                accepted.push(delta);
             }
         }
         self.keep(fresh)?;
         Ok(accepted)
+    }
+
+    /// A removal also takes the further edges of its type that the log has, as a logged one does.
+    fn parallel_removals(&self, changes: &[LocalChange]) -> Result<Vec<LocalChange>, StorageError> {
+        let mut removals = Vec::new();
+        for change in changes {
+            if matches!(change.change, EdgeChange::Remove { .. }) {
+                let first = EdgeKey::of(&change.from, &change.to, &change.relation);
+                let found = read::parallel_edges(&*self.view().reader, self.id, &first)?;
+                removals.extend(found.into_iter().map(|key| LocalChange {
+                    relation: key.relation,
+                    ..change.clone()
+                }));
+            }
+        }
+        Ok(removals)
     }
 
     fn check_room(&self, bytes: usize) -> Result<(), LocalError> {

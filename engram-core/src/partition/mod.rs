@@ -17,7 +17,7 @@
 //! that pass a filter), `text_index` (postings), `reembed` and `switch` (a change of model), `codes` (one of the index's codes), `history`
 //! (the change feed, past states and branches), `device_sync` (versions and queues for devices),
 //! `split` (copying into children), `checkpoint` (the indexes in files), `cache` (some of them as a stream),
-//! `usage` (what counts towards a quota).
+//! `usage` (what counts towards a quota), `transaction` (the reads and the commit of a query).
 
 mod adjacency;
 mod apply;
@@ -62,6 +62,8 @@ mod switch;
 mod tests;
 mod text_index;
 mod touched;
+mod transaction;
+mod turns;
 mod usage;
 mod view;
 
@@ -102,6 +104,10 @@ pub use select::{Counted, Listed, Selection};
 pub use snapshot::{InstallError, PartitionSnapshot, SnapshotWriteError};
 pub use split::{SourceError as SplitSourceError, SplitPage, SplitSource};
 pub use stream::StreamError;
+#[doc(hidden)]
+pub use transaction::{
+    Duplicate, GraphAnswer, GraphEdge, GraphNode, GraphQuestion, GraphSummary, GraphView, Neighbor,
+};
 pub use usage::Usage;
 pub use view::{
     Direction, EdgePage, Found, FoundEdge, FoundMemory, MemoryPage, Neighbors, NeighborsQuery,

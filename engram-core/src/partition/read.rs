@@ -39,12 +39,8 @@ pub fn vector(
     partition: PartitionId,
     id: VectorId,
 ) -> Result<Option<VectorRecord>, StorageError> {
-    record(
-        reader,
-        Family::Vectors,
-        &keys::vector(partition, id.0),
-        "a vector record",
-    )
+    let bytes = reader.get(Family::Vectors, &keys::vector(partition, id.0))?;
+    bytes.map(|bytes| VectorRecord::decode(&bytes)).transpose()
 }
 
 pub fn edge(
@@ -54,6 +50,22 @@ pub fn edge(
 ) -> Result<Option<EdgeRecord>, StorageError> {
     let bytes = reader.get(Family::Edges, &keys::edge(partition, key))?;
     bytes.map(|bytes| decode_edge(&bytes)).transpose()
+}
+
+/// The further edges that are stored with the ends and the type of this one.
+pub fn parallel_edges(
+    reader: &dyn Reader,
+    partition: PartitionId,
+    first: &EdgeKey,
+) -> Result<Vec<EdgeKey>, StorageError> {
+    let (mut prefix, start) = (Vec::new(), first.relation.parallel_prefix());
+    keys::put_edge(&mut prefix, partition, (first.from, first.to), &start);
+    let mut found = Vec::new();
+    for entry in range(reader, Family::Edges, &KeyRange::of_prefix(prefix)) {
+        let key = keys::parse_edge(&entry?.0).ok_or_else(|| bad_key("an edge"))?;
+        found.extend(key.relation.is_of(&first.relation).then_some(key));
+    }
+    Ok(found)
 }
 
 pub fn decode_edge(bytes: &[u8]) -> Result<EdgeRecord, StorageError> {

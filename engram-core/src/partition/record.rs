@@ -1,14 +1,14 @@
 //! The records of a partition that are neither edges nor generations. Field order is the on-disk
 //! format (postcard behind `keys::encode`'s version byte).
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, de};
 
 use crate::command::{LoadId, OpOutcome};
 use crate::edges::Conflict;
 use crate::index::{IndexPosition, VectorId};
 use crate::keys;
 use crate::storage::StorageError;
-use crate::text::MemoryText;
+use crate::text::{MemoryText, Terms};
 use crate::types::{
     ClientId, EdgeContext, EdgeKey, Memory, MemoryHash, MemoryId, Sequence, SlotRange, SpaceConfig,
 };
@@ -68,8 +68,8 @@ impl MemoryRecord {
             (record.memory.values, record.memory.expires_at_millis) = (values, expiry);
             record
         };
-        let with_text = |(record, text)| Self {
-            text: Some(text),
+        let with_text = |(record, (analyser, StoredTerms(terms), vector_key))| Self {
+            text: Some(MemoryText::new(analyser, terms, vector_key)),
             ..extended(record)
         };
         let record = match bytes.first() {
@@ -81,12 +81,41 @@ impl MemoryRecord {
     }
 }
 
+/// Reads [`Terms`] in one piece instead of byte by byte. postcard stores both alike.
+struct StoredTerms(Terms);
+
+impl<'de> Deserialize<'de> for StoredTerms {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let bytes = <&[u8]>::deserialize(deserializer)?;
+        let terms = Terms::try_from(bytes.to_vec());
+        terms.map(Self).map_err(de::Error::custom)
+    }
+}
+
 /// An embedding as the index compares it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct VectorRecord {
     pub inserted: Sequence,
     pub owner: MemoryHash,
     pub components: Vec<f32>,
+}
+
+impl VectorRecord {
+    /// As [`keys::decode`], but it copies the components in one piece.
+    pub(super) fn decode(bytes: &[u8]) -> Result<Self, StorageError> {
+        let head = postcard::take_from_bytes::<(u8, Sequence, MemoryHash, usize)>(bytes);
+        match head {
+            Ok(((1, inserted, owner, count), rest)) if count.checked_mul(4) == Some(rest.len()) => {
+                let components = rest.as_chunks().0.iter().copied().map(f32::from_le_bytes);
+                Ok(Self {
+                    inserted,
+                    owner,
+                    components: components.collect(),
+                })
+            }
+            _ => keys::decode(bytes).map_err(|error| error.at("a vector record")),
+        }
+    }
 }
 
 /// A client of the request table.
@@ -150,3 +179,22 @@ pub struct LoadRecord {
 /// the log has not adopted yet.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SourceRemovals(pub Vec<EdgeContext>);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_vector_is_read_as_it_was_written_or_refused() {
+        let record = VectorRecord {
+            inserted: Sequence(300),
+            owner: MemoryHash::of("owner"),
+            components: (0..200).map(|it| it as f32 / -7.0).collect(),
+        };
+        let bytes = keys::encode(&record);
+        assert_eq!(VectorRecord::decode(&bytes).unwrap(), record);
+        for wrong in [&bytes[..bytes.len() - 1], &[&bytes[..], &[0]].concat()] {
+            assert!(VectorRecord::decode(wrong).is_err());
+        }
+    }
+}

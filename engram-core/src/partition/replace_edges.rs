@@ -11,7 +11,8 @@ use super::step::Step;
 use super::step_edges::{Evidence, has_evidence};
 use super::{Partition, read};
 use crate::command::{
-    Detach, Op, OpOutcome, OverlayDelta, PutEdge, Rejection, ReplaceEdges, RestoreEdge, Write,
+    Detach, Op, OpOutcome, OverlayDelta, PartitionCommand, PutEdge, Rejection, ReplaceEdges,
+    RestoreEdge, Write,
 };
 use crate::edges::{Properties, SOURCE, check_properties};
 use crate::keys;
@@ -155,11 +156,23 @@ impl Partition {
     /// them in the log. Each list fits one log entry.
     #[must_use]
     pub fn adoptions_before(&self, write: &Write) -> Vec<Vec<OverlayDelta>> {
-        if !write.ops.iter().any(|(_, op)| op.follows_adoption()) {
+        self.adoptions_for(write, BTreeSet::new())
+    }
+
+    /// As [`Self::adoptions_before`], for any command.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn adoptions_before_command(&self, command: &PartitionCommand) -> Vec<Vec<OverlayDelta>> {
+        let edited = command.commit().into_iter().flat_map(|it| &it.edges);
+        let edited = edited.map(|(key, _)| key.clone()).collect();
+        (command.write()).map_or_else(Vec::new, |write| self.adoptions_for(write, edited))
+    }
+
+    fn adoptions_for(&self, write: &Write, mut edges: BTreeSet<EdgeKey>) -> Vec<Vec<OverlayDelta>> {
+        if edges.is_empty() && !write.ops.iter().any(|(_, op)| op.follows_adoption()) {
             return Vec::new();
         }
         let overlay = self.published.read().overlay.view();
-        let mut edges = BTreeSet::new();
         for (_, op) in write.ops.iter().filter(|(_, op)| op.follows_adoption()) {
             match op {
                 Op::PutEdge(PutEdge { from, edge, .. }) => {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use super::text_index::IndexedText;
+use super::turns::answer_probes;
 use super::view::ReadError;
 use super::{Partition, Selection, read};
 use crate::checkpoint::without_loading;
@@ -29,9 +30,9 @@ impl Partition {
     #[must_use]
     pub fn keyword_statistics(&self, terms: &[Term]) -> Statistics {
         let published = self.published.read();
-        self.text
-            .read()
-            .statistics(terms, published.attributes.len() as u64)
+        let memories = published.attributes.len() as u64;
+        let statistics = self.text.read().statistics(terms, memories);
+        answer_probes((&published.attributes, None), terms, statistics)
     }
 
     /// The statistics of one scope alone.
@@ -48,6 +49,7 @@ impl Partition {
             (Arc::clone(&published.attributes), self.text.read())
         };
         let statistics = index.subset(attributes.members(scope)).statistics(terms);
+        let statistics = answer_probes((&attributes, Some(scope)), terms, statistics);
         self.health.check()?;
         Ok(statistics)
     }
@@ -58,7 +60,14 @@ impl Partition {
         let published = self.published.try_read()?;
         let index = self.text.try_read()?;
         let memories = published.attributes.len() as u64;
-        let statistics = without_loading(|| Some(index.statistics(terms, memories)))?;
+        let statistics = without_loading(|| {
+            let statistics = index.statistics(terms, memories);
+            Some(answer_probes(
+                (&published.attributes, None),
+                terms,
+                statistics,
+            ))
+        })?;
         let is_final = statistics.pending == 0 || self.is_text_prepared.load(Ordering::Acquire);
         (is_final && !self.has_damaged_index()).then_some(statistics)
     }
@@ -138,10 +147,14 @@ impl Partition {
         let _ = config.metric == Metric::Cosine && query.normalise();
         let kernel = Kernel::detect();
         let mut scored = Vec::new();
+        // The index has the forms, which a record would have to derive from its content again.
+        let contributions = (self.text.read())
+            .subset(memories.iter().copied())
+            .contributions(keywords);
         for hash in memories.iter().copied() {
-            if self.text.read().is_name(hash) != Some(false) {
+            let Some(terms) = contributions.get(&hash) else {
                 continue;
-            }
+            };
             let Some(record) = view.visible(hash)? else {
                 continue;
             };
@@ -153,13 +166,12 @@ impl Partition {
             let stored = record.vector.filter(|_| !vector.is_empty());
             let stored = stored.map(|id| read::vector(&*view.reader, self.id, id));
             let distance = |row: &[f32]| kernel.distance(config.metric, &query, &Row::new(row)).0;
-            let terms = record.text.map(|it| it.terms).unwrap_or_default();
             scored.push(Scored {
                 distance: stored
                     .transpose()?
                     .flatten()
                     .map(|it| distance(&it.components)),
-                terms: keywords.contributions_of(&terms, &record.memory.content),
+                terms: terms.clone(),
                 memory: record.memory,
             });
         }
@@ -241,10 +253,7 @@ impl Partition {
         limit: usize,
         bytes_max: usize,
     ) -> Result<Vec<Memory>, ReadError> {
-        let (view, attributes) = {
-            let published = self.published.read();
-            (self.view_of(&published), published.attributes.clone())
-        };
+        let (view, attributes) = self.view_and_attributes();
         let hashes = attributes.in_order(after).map(|row| attributes.hash(row));
         let (mut memories, mut bytes) = (Vec::new(), 0);
         for hash in hashes.filter(|hash| self.text.read().is_name(*hash).is_none()) {

@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 
 use super::attributes::{Attributes, Matches, Row};
 use super::view::{Direction, EdgePage, FoundMemory, PartitionView, ReadError};
-use super::{Partition, Published};
+use super::{Partition, Published, read};
 use crate::checkpoint::Health;
 use crate::filter::{EdgeTest, Filter};
 use crate::index::VectorId;
@@ -339,14 +339,21 @@ impl PartitionView {
     /// same on any layout.
     fn has_edge(&self, from: MemoryHash, test: &EdgeTest) -> Result<bool, StorageError> {
         if let Some(to) = &test.to {
-            return self.is_live(&EdgeKey {
+            let first = EdgeKey {
                 from,
                 to: to.hash(),
                 relation: test.relation.clone(),
-            });
+            };
+            let parallel = read::parallel_edges(&*self.reader, self.partition, &first)?;
+            for key in [first].iter().chain(&parallel) {
+                if self.is_live(key)? {
+                    return Ok(true);
+                }
+            }
+            return Ok(false);
         }
         for key in self.edge_keys(from, Direction::Out)? {
-            if key.relation == test.relation && self.is_live(&key)? {
+            if key.relation.is_of(&test.relation) && self.is_live(&key)? {
                 return Ok(true);
             }
         }
@@ -356,7 +363,7 @@ impl PartitionView {
     fn sources(&self, relation: &Relation, to: &MemoryId) -> Result<Vec<MemoryHash>, StorageError> {
         let mut sources = Vec::new();
         for key in self.edge_keys(to.hash(), Direction::In)? {
-            if key.relation == *relation && self.is_live(&key)? {
+            if key.relation.is_of(relation) && self.is_live(&key)? {
                 sources.push(key.from);
             }
         }

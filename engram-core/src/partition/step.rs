@@ -123,6 +123,16 @@ impl<'a> Step<'a> {
         }
     }
 
+    /// Another step for the same command, which can be discarded. This one has changed nothing yet.
+    pub(super) fn again(&self, applier: &Applier) -> Self {
+        Self {
+            state: self.state.clone(),
+            log: self.log.clone(),
+            purges: self.purges,
+            ..Self::new(self.partition, self.reader, &self.state, &self.log, applier)
+        }
+    }
+
     pub fn sequence(&self) -> Sequence {
         self.state.sequence
     }

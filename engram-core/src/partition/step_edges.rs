@@ -14,7 +14,9 @@ use crate::edges::{
 };
 use crate::keys;
 use crate::storage::{Family, StorageError};
-use crate::types::{Dot, EdgeContext, EdgeKey, MemoryHash, MemoryId, RequestId, Sequence};
+use crate::types::{
+    Dot, EdgeContext, EdgeKey, MemoryHash, MemoryId, Relation, Release, RequestId, Sequence,
+};
 
 /// A state change, or why there is none; storage may fail on the way.
 pub type Changed = Result<Result<(), Rejection>, StorageError>;
@@ -108,8 +110,30 @@ impl Step<'_> {
             self.change_edge(&key, to, |state| state.apply_removal(dot, removal, &log))?;
         if changed.is_ok() {
             self.remove_properties(&key, &seen)?;
+            self.remove_parallel_edges(&key, &seen, evidence)?;
         }
         Ok(changed)
+    }
+
+    /// Removes what a context covers of the logged evidence of the further edges of a type.
+    fn remove_parallel_edges(
+        &mut self,
+        first: &EdgeKey,
+        context: &EdgeContext,
+        evidence: Evidence<'_>,
+    ) -> Result<(), StorageError> {
+        if self.release < Release::THIRD {
+            return Ok(());
+        }
+        let mut everything = self.log.clone();
+        everything.join(context);
+        for key in read::parallel_edges(self.reader, self.partition, first)? {
+            let (dot, removal) = (self.next_dot(), evidence.removal(context.clone()));
+            self.load_edge(&key)?;
+            self.change_found(&key, |state| state.apply_removal(dot, removal, &everything));
+            self.remove_properties(&key, context)?;
+        }
+        Ok(())
     }
 
     /// Stores an edge of a backup; `Ok(false)` when there is one already.
@@ -338,12 +362,14 @@ impl Step<'_> {
     /// Edges out of a memory that storage holds or this command has touched.
     pub fn out_edges(&self, from: MemoryHash) -> Result<Vec<EdgeKey>, StorageError> {
         let range = keys::out_edges(self.partition, from);
-        let mut found: Vec<EdgeKey> = self
-            .edges
-            .keys()
-            .filter(|key| key.from == from)
-            .cloned()
-            .collect();
+        let least = Relation::new("\0").map(|relation| EdgeKey {
+            from,
+            to: MemoryHash([0; 16]),
+            relation,
+        });
+        let touched = least.into_iter().flat_map(|it| self.edges.range(it..));
+        let touched = touched.map(|(key, _)| key.clone());
+        let mut found = Vec::from_iter(touched.take_while(|key| key.from == from));
         for entry in read::range(self.reader, Family::Edges, &range) {
             let (key, _) = entry?;
             found.push(keys::parse_edge(&key).ok_or_else(|| read::bad_key("an edge"))?);

@@ -213,7 +213,7 @@ impl PartitionView {
         let mut edges = Vec::new();
         if self.may_show(query.id)? {
             for key in self.edge_keys(hash, query.direction)? {
-                let wanted = query.relations.is_empty() || query.relations.contains(&key.relation);
+                let wanted = query.relations.is_empty() || key.relation.is_among(query.relations);
                 if wanted && let Some(edge) = self.edge(&key, None, query.now_millis, false)? {
                     edges.push(edge);
                 }

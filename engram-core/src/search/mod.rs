@@ -10,9 +10,13 @@
 
 mod activation;
 mod context;
+#[doc(hidden)]
+pub mod conversation;
 mod edges;
 mod fusion;
 mod ranking;
+#[doc(hidden)]
+pub mod relevance;
 #[cfg(test)]
 mod tests;
 
@@ -106,6 +110,14 @@ pub struct Hit {
     pub activation: f64,
     /// The path that brought the most activation.
     pub path: Option<Path>,
+    /// For a message, what each signal of its conversation added to its rank.
+    pub signals: Vec<(&'static str, f64)>,
+}
+
+/// A result of `exp` or `ln` as a multiple of 2^-20, which hides that they differ between platforms.
+fn rounded(value: f64) -> f64 {
+    const SCALE: f64 = (1 << 20) as f64;
+    (value * SCALE).round() / SCALE
 }
 
 /// One or two associations that lead to a hit.

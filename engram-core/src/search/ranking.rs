@@ -117,6 +117,7 @@ impl Search {
             relevance: fused.relevance,
             activation,
             path: path.cloned(),
+            signals: Vec::new(),
         }
     }
 

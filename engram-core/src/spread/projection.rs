@@ -72,6 +72,8 @@ pub struct Projection {
     /// One more than vertices: places in `reverse`.
     reverse_starts: Array<u32>,
     reverse: Array<u32>,
+    /// Ascending: both ends of each edge that was left out.
+    weightless: Array<[u8; 16]>,
     scratch: Mutex<Vec<Scratch>>,
 }
 
@@ -177,6 +179,11 @@ impl Projection {
     #[must_use]
     pub fn relation_names(&self) -> &[Relation] {
         &self.relation_names
+    }
+
+    /// Whether an edge into or out of a memory was left out because it weighs nothing.
+    pub(crate) fn has_weightless_edge(&self, memory: MemoryHash) -> bool {
+        self.weightless.binary_search(&memory.0).is_ok()
     }
 
     /// Whether weights have an age.

@@ -36,10 +36,11 @@ impl SpreadParameters {
     /// Relation filter and factor: the weight that counts, or `None` if the edge is not followed.
     pub(super) fn effective_weight(&self, relation: &Relation, weight: Unit) -> Option<Unit> {
         let followed = self.relations.as_ref();
-        if followed.is_some_and(|followed| !followed.contains(relation)) {
+        if followed.is_some_and(|followed| !relation.is_among(followed)) {
             return None;
         }
-        let factor = self.relation_factors.get(relation);
+        let factor = (self.relation_factors.get(relation))
+            .or_else(|| self.relation_factors.get(&relation.first_of_type()?));
         Some(factor.map_or(weight, |factor| weight.times(*factor)))
     }
 

@@ -3,11 +3,14 @@
 //! [`DecodeError`] that names the part, never a default.
 
 mod backup;
+mod chat;
 mod consolidation;
 mod history;
 mod log;
+mod retrieval;
 #[cfg(feature = "peer")]
 mod text;
+mod times;
 mod v1;
 mod value;
 #[cfg(feature = "peer")]

@@ -39,6 +39,8 @@ impl Stream {
     /// Its watermark is the time at which the backup began from which a hub was restored.
     #[doc(hidden)]
     pub const BACKUP: Self = Self([0xff; 16]);
+    /// In a removal, it marks the operation as one that only removes properties.
+    const PROPERTIES: Self = Self([0xfe; 16]);
 
     #[doc(hidden)]
     pub fn of(lineage: u64, partition: PartitionId, client: ClientId) -> Self {
@@ -75,11 +77,24 @@ impl Seen {
     pub fn include(&mut self, op: &EdgeOp) {
         self.pulled = (op.removal.iter()).fold(self.pulled, |pulled, seen| pulled.max(seen.pulled));
         let earlier = op.removal.iter().flat_map(|seen| &seen.own);
+        let earlier = earlier.filter(|(stream, _)| **stream != Stream::PROPERTIES);
         for (stream, (first, last)) in earlier.chain([(&op.id.stream, &(op.id.tick, op.id.tick))]) {
             let own = self.own.entry(*stream).or_insert((*first, *last));
             *own = (own.0.min(*first), own.1.max(*last));
         }
-        while self.own.len() > STREAMS_MAX {
+        self.keep_newest(STREAMS_MAX);
+    }
+
+    /// Makes its operation remove only the properties that its addition lacks. The addition must hold the whole
+    /// association: a hub before 0.3 does not know the mark, and replaces what the device has seen with it.
+    #[doc(hidden)]
+    pub fn limit_to_properties(&mut self) {
+        self.keep_newest(STREAMS_MAX - 1);
+        self.own.insert(Stream::PROPERTIES, (0, 0));
+    }
+
+    fn keep_newest(&mut self, streams: usize) {
+        while self.own.len() > streams {
             let oldest = self.own.values().min().copied();
             self.own.retain(|_, ticks| Some(*ticks) != oldest);
         }
@@ -153,6 +168,14 @@ impl Addition {
 }
 
 impl EdgeOp {
+    /// Its removal, unless that is [limited to properties](Seen::limit_to_properties).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn evidence_removal(&self) -> Option<&Seen> {
+        let is_whole = |seen: &&Seen| !seen.own.contains_key(&Stream::PROPERTIES);
+        self.removal.as_ref().filter(is_whole)
+    }
+
     /// # Errors
     /// When no device could have made it.
     pub fn check(&self) -> Result<(), InvalidChange> {
@@ -272,6 +295,25 @@ impl SharedEdge {
     /// Applies a device's operation. On the device, it is a replay over the pulled state.
     #[doc(hidden)]
     pub fn apply(&mut self, op: &EdgeOp, tick: Tick) {
+        match (&op.removal, &op.addition) {
+            (Some(seen), Some(kept)) if op.evidence_removal().is_none() => {
+                self.remove_properties(seen, &kept.properties, tick);
+            }
+            _ => self.apply_whole(op, tick),
+        }
+    }
+
+    /// Removes the properties that were seen and are not `kept`. The evidence stays.
+    #[doc(hidden)]
+    pub fn remove_properties(&mut self, seen: &Seen, kept: &Values, tick: Tick) {
+        self.tick = tick;
+        self.properties
+            .retain(|key, (origin, _)| kept.contains_key(key) || !seen.covers(origin));
+    }
+
+    /// As releases before 0.3 apply any operation.
+    #[doc(hidden)]
+    pub fn apply_whole(&mut self, op: &EdgeOp, tick: Tick) {
         let is_included = self
             .parts
             .iter()
@@ -408,5 +450,50 @@ impl SharedEdge {
         let property = |(key, (_, value)): (&String, &(Origin, Value))| key.len() + value.bytes();
         let properties = self.properties.iter().map(property).sum::<usize>();
         ITEM_BYTES + ends + properties + (self.parts.len() + self.properties.len()) * 64
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::Hlc;
+
+    #[test]
+    fn a_hub_of_any_release_applies_the_removal_of_a_property() {
+        let [from, to] = ["a", "b"].map(|it| MemoryId::new(it).unwrap());
+        let key = EdgeKey::of(&from, &to, &Relation::new("r").unwrap());
+        let image = |keys: &[&str]| EdgeImage {
+            to: to.clone(),
+            evidence: EvidenceSums {
+                sum_wc: 1,
+                sum_c: 1,
+                count: 1,
+                newest: Hlc(1),
+            },
+            properties: Values::from_iter(keys.iter().map(|it| (it.to_string(), Value::Null))),
+        };
+        let (slot, rest) = (from.hash_slot(), image(&["y"]));
+        let shared = SharedEdge::initial((key.clone(), slot), None, Some(&image(&["x", "y"])));
+        let mut seen = Seen {
+            pulled: shared.tick,
+            ..Seen::default()
+        };
+        seen.limit_to_properties();
+        let op = EdgeOp {
+            key,
+            slot,
+            id: OpId {
+                stream: Stream([1; 16]),
+                tick: 2,
+            },
+            removal: Some(seen),
+            addition: Addition::between((None, Some(&rest)), false, None).1,
+        };
+        op.check().unwrap();
+        for apply in [SharedEdge::apply, SharedEdge::apply_whole] {
+            let mut hub = shared.clone();
+            apply(&mut hub, &op, 3);
+            assert_eq!(hub.image().as_ref(), Some(&rest));
+        }
     }
 }

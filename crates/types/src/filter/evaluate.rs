@@ -4,8 +4,9 @@ use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::scalar::{Number, Scalar};
+use super::times::TimeField;
 use super::{Comparison, EdgeTest, Expression, Filter, Literal, Test};
-use crate::model::{Memory, PropertyValue, Unit, Value, Values};
+use crate::model::{Hlc, Memory, PropertyValue, Unit, Value, Values};
 
 /// What a filter looks at.
 #[derive(Clone, Copy)]
@@ -15,6 +16,8 @@ struct Parts<'a> {
     properties: &'a BTreeMap<String, PropertyValue>,
     values: &'a Values,
     confidence: Unit,
+    /// Of the creation and the last write.
+    times: Option<(Hlc, Hlc)>,
     has_edge: &'a dyn Fn(&EdgeTest) -> bool,
 }
 
@@ -50,6 +53,7 @@ impl Filter {
             properties: &memory.properties,
             values: &memory.values,
             confidence: memory.confidence,
+            times: Some((memory.created, memory.updated)),
             has_edge,
         })
     }
@@ -68,6 +72,7 @@ impl Filter {
             properties,
             values: &Values::new(),
             confidence,
+            times: None,
             has_edge: &|_| false,
         })
     }
@@ -119,6 +124,17 @@ impl Test {
             }
             Self::Scope(scope) => scope.contains(parts.id),
             Self::Edge(test) => (parts.has_edge)(test),
+            Self::Time(test) => match test.expanded() {
+                Some(expression) => expression.holds(parts),
+                None => test.comparison.holds(parts.times.map(|(created, updated)| {
+                    let time = if test.field == TimeField::Created {
+                        created
+                    } else {
+                        updated
+                    };
+                    (time.millis() as i64).cmp(&test.millis)
+                })),
+            },
         }
     }
 }

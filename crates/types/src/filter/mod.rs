@@ -11,9 +11,12 @@ mod parser;
 mod render;
 mod scalar;
 mod scoped;
+mod times;
 
 #[doc(hidden)]
 pub use scalar::{Number, Scalar};
+#[doc(hidden)]
+pub use times::TimeTest;
 
 use crate::model::{MemoryId, Relation, Unit};
 use crate::scope::Scope;
@@ -94,6 +97,7 @@ pub enum Test {
     },
     Edge(EdgeTest),
     Scope(Scope),
+    Time(TimeTest),
 }
 
 /// The memory has an out-edge of this relation: any, or the one to `to`.

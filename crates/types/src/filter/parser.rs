@@ -1,6 +1,7 @@
 //! From tokens to a filter, by recursive descent of bounded depth.
 
 use super::lexer::{Token, tokens};
+use super::times::{TimeField, TimeTest};
 use super::{
     Comparison, EdgeTest, Expression, Filter, FilterError, FilterErrorReason, Literal, Test,
 };
@@ -166,9 +167,21 @@ impl Parser {
         } else if matches!(self.peek(), Token::Word(word) if word.eq_ignore_ascii_case("property"))
         {
             self.property_test()
+        } else if let Some(field) = TimeField::ALL
+            .into_iter()
+            .find(|it| self.eat_word(it.name()))
+        {
+            let comparison = self.comparison("a comparison")?;
+            let expected = "a time in quotes, such as \"2026-05-01\" or \"2026-05-01T12:00:00Z\"";
+            let millis = self.text_as(expected, |text| crate::time::parse(text).ok())?;
+            Ok(Test::Time(TimeTest {
+                field,
+                comparison,
+                millis,
+            }))
         } else {
             Err(self.unexpected(
-                "'label', 'property', 'confidence', 'edge', 'scope', 'exists', 'not' or '('",
+                "'label', 'property', 'confidence', 'edge', 'scope', a time such as 'created', 'exists', 'not' or '('",
             ))
         }
     }

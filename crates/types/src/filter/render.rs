@@ -89,6 +89,10 @@ impl Display for Test {
             } => {
                 write!(f, "{} {} {value}", Key(key), comparison.symbol())
             }
+            Self::Time(test) => {
+                write!(f, "{} {} ", test.field.name(), test.comparison.symbol())?;
+                quoted(f, &crate::time::format(test.millis))
+            }
             Self::Confidence { comparison, value } => {
                 write!(f, "confidence {} {:?}", comparison.symbol(), value.to_f64())
             }

@@ -4,8 +4,13 @@ use super::{Expression, Filter, Literal, Test};
 use crate::model::MemoryIdError;
 use crate::scope::{Scope, id_in};
 
-/// The properties that hold ids of memories.
-const ID_PATHS: [&str; 3] = ["engram.document", "engram.episodes", "engram.documents"];
+/// The properties that are stored with the tag of their scope.
+const ID_PATHS: [&str; 4] = [
+    "engram.document",
+    "engram.episodes",
+    "engram.documents",
+    "engram.turn",
+];
 
 impl Filter {
     /// The filter that all memories of a scope pass.

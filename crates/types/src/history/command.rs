@@ -63,6 +63,10 @@ pub enum HistoryCommand {
         codes: IndexCodes,
         map_index: u64,
     },
+    /// Commits a transaction. It has an encoding of its own, which releases before 0.3 do not read.
+    #[doc(hidden)]
+    #[serde(skip)]
+    Commit(Box<crate::transaction::Commit>),
 }
 
 /// One partition's part of a merge or revert.
@@ -127,4 +131,6 @@ pub enum HistoryOutcome {
     Off,
     /// The command needs history that is not kept.
     Expired,
+    /// What a transaction has read has changed, so nothing of it was applied.
+    Conflict,
 }

@@ -12,6 +12,11 @@ pub const SINGLE_HIT: &str = "single_hit";
 /// Its field that is true if the chunk links to the names of its own scope.
 pub const SCOPED: &str = "scoped";
 
+/// Its field with the page on which the chunk begins, from 1, if the document has pages.
+pub const PAGE: &str = "page";
+/// The property by which a document that is added gives the first line of each page, such as `"1 40 77"`.
+pub const PAGES: &str = "engram_pages";
+
 /// The id under which a search returns a chunk, unless that is its own.
 #[must_use]
 pub fn hit_id(memory: &Memory) -> Option<String> {

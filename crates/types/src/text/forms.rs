@@ -36,6 +36,7 @@ pub fn forms(text: &str) -> Terms {
         forms.push(compound.whole());
         forms.extend(compound.pieces());
     });
+    forms.extend(super::languages::stems_of_text(text));
     Terms::counted(forms)
 }
 
@@ -193,7 +194,7 @@ impl<'a> Compound<'a> {
     }
 }
 
-fn form(kind: char, text: &str) -> Term {
+pub(super) fn form(kind: char, text: &str) -> Term {
     let mut text = text.to_lowercase();
     text.retain(|character| character != ',');
     // Hyphenated words are inflected like others.

@@ -6,6 +6,7 @@ mod characters;
 pub mod document;
 mod excerpt;
 mod forms;
+mod languages;
 mod names;
 mod question;
 mod spans;

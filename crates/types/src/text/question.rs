@@ -1,10 +1,11 @@
 //! The terms of a question and their weights, under each version of the analyser (ADR 0038).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
 use super::forms::{for_each_compound, with_plus};
+use super::languages::stems_of_question;
 use super::{KeywordQuery, Statistics, Term, Terms};
 
 /// The share of their weight that the parts of a compound keep if some memory has it whole.
@@ -16,6 +17,9 @@ const PARTS_SHARE_ALONE: f64 = 1.0 / 256.0;
 /// of [`with_plus`] has the word twice, so its score stays positive.
 const OTHER_NAME_SHARE: f64 = 0.5;
 
+/// The share of its weight that a stem of another language has. The word as it is spelled matches beside it.
+const STEM_SHARE: f64 = 0.5;
+
 /// How a space analyses questions. The order of the variants is the format of the cluster map.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -23,7 +27,7 @@ pub enum AnalyserVersion {
     /// The terms of [`tokens`](super::tokens).
     #[default]
     First,
-    /// Those terms, and the written forms of words with punctuation.
+    /// Those terms, the written forms of words with punctuation, and the stems of other languages.
     Second,
 }
 
@@ -35,6 +39,7 @@ pub struct KeywordQuestion {
     compounds: Vec<Asked>,
     /// The forms of other names that contain a plain word of the question, each with that word's term.
     other_names: BTreeMap<Term, Term>,
+    stems: BTreeSet<Term>,
 }
 
 /// A compound in a question.
@@ -49,7 +54,9 @@ impl KeywordQuestion {
     #[must_use]
     pub fn new(text: &str, version: AnalyserVersion) -> Self {
         let (mut compounds, mut other_names) = (Vec::new(), BTreeMap::new());
+        let mut stems = BTreeSet::new();
         if version != AnalyserVersion::First {
+            stems.extend(stems_of_question(text));
             for_each_compound(text, |compound| {
                 compounds.push(Asked {
                     whole: compound.whole(),
@@ -73,12 +80,13 @@ impl KeywordQuestion {
             terms.extend(&compound.pieces);
             other_names.remove(&compound.whole);
         }
-        terms.extend(other_names.keys());
+        terms.extend(other_names.keys().chain(&stems));
         let terms = Terms::counted(terms);
         Self {
             terms,
             compounds,
             other_names,
+            stems,
         }
     }
 
@@ -119,6 +127,8 @@ impl KeywordQuestion {
                 *weight = -OTHER_NAME_SHARE * idf.get(word).copied().unwrap_or_default();
             } else if as_part.contains_key(term) {
                 *weight *= share;
+            } else if self.stems.contains(term) {
+                *weight *= STEM_SHARE;
             }
         }
         query

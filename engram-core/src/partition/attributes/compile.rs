@@ -304,18 +304,27 @@ impl Compiler<'_> {
                     other => compare(*other),
                 });
             }
+            Test::Time(test) => {
+                let expanded = test.expanded();
+                return expanded
+                    .map_or_else(|| Ok(self.all_undecided()), |it| self.expression(&it));
+            }
             Test::Edge(edge) => {
                 let Some(to) = &edge.to else {
-                    return Ok(Matches {
-                        possible: self.index.live.clone(),
-                        undecided: Some(self.index.live.clone()),
-                    });
+                    return Ok(self.all_undecided());
                 };
                 let found = (self.sources)(&edge.relation, to)?.into_iter();
                 (found.filter_map(|hash| self.index.row_of(hash))).for_each(|row| rows.insert(row));
             }
         }
         Ok(Matches::exactly(rows))
+    }
+
+    fn all_undecided(&self) -> Matches {
+        Matches {
+            possible: self.index.live.clone(),
+            undecided: Some(self.index.live.clone()),
+        }
     }
 
     fn exists(&self, name: &str) -> Matches {

@@ -7,12 +7,14 @@
 mod column;
 mod compile;
 mod key;
+mod lookup;
 mod properties;
 mod rows;
 mod saved;
 mod sorted;
 mod steps;
 mod table;
+mod turns;
 
 use std::collections::{BTreeMap, BTreeSet};
 

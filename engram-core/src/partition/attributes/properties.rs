@@ -147,6 +147,11 @@ impl Walk<'_> {
     fn value(&mut self, path: &str, value: &Value) {
         self.enter(path, Role::Value, Scalar::of(value));
         if let Value::List(items) = value {
+            // A filter has to read such a memory anyway. Embeddings would otherwise fill the index.
+            if self.edit == Edit::Insert && items.len() > self.values_left {
+                self.is_complete = false;
+                return;
+            }
             for member in items.iter().filter_map(Scalar::of) {
                 self.enter(path, Role::Member, Some(member));
             }

@@ -159,6 +159,21 @@ impl<K: Key> Sorted<K> {
             .cloned()
     }
 
+    /// Adds the rows whose key no other row has.
+    pub fn lone_rows(&self, found: &mut Vec<Row>) {
+        let mut last: Option<(K, Option<Row>)> = None;
+        for mut chunk in self.chunks.iter().cloned() {
+            let Pairs { keys, rows } = chunk.pairs_mut();
+            for (key, row) in keys.drain(..).zip(rows.drain(..)) {
+                match &mut last {
+                    Some((held, lone)) if *held == key => *lone = None,
+                    _ => found.extend(last.replace((key, Some(row))).and_then(|it| it.1)),
+                }
+            }
+        }
+        found.extend(last.and_then(|it| it.1));
+    }
+
     pub fn end(&self) -> Place {
         Place(self.chunks.len(), 0)
     }
@@ -294,7 +309,7 @@ impl<K: Key> Sorted<K> {
     }
 
     /// The rows between two places, in the order of their keys, a chunk at a time.
-    pub fn rows(&self, from: Place, to: Place) -> impl Iterator<Item = &[Row]> {
+    pub fn rows(&self, from: Place, to: Place) -> impl DoubleEndedIterator<Item = &[Row]> {
         let chunks = self.chunks.iter().enumerate().take(to.0 + 1).skip(from.0);
         chunks.map(move |(number, chunk)| {
             let rows = chunk.rows();

@@ -11,6 +11,7 @@ use crate::keys::device_sync as keys;
 use crate::limits::DEVICES_MAX;
 use crate::planted;
 use crate::storage::StorageError;
+use crate::types::Release;
 
 impl Syncing<'_, '_> {
     pub fn check_in(&mut self, call: &CheckIn) -> Result<SyncOutcome, StorageError> {
@@ -131,7 +132,10 @@ impl Syncing<'_, '_> {
             }
         };
         let (before, tick) = (record.shared.tick, self.tick());
-        record.shared.apply(op, tick);
+        match self.step.release < Release::THIRD {
+            true => record.shared.apply_whole(op, tick),
+            false => record.shared.apply(op, tick),
+        }
         record.push = push;
         self.write_edge(&record.shared)?;
         self.publish_edge(&record, before)

@@ -21,5 +21,5 @@ mod split;
 mod syncing;
 mod tracking;
 
-pub(super) use records::has_role;
+pub(super) use records::{has_role, is_device};
 pub(super) use split::{home_of_queued, recompute_digest, slot_in_sync};

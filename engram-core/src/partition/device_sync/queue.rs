@@ -18,6 +18,15 @@ use crate::partition::{Partition, read};
 use crate::storage::{Family, StorageError};
 use crate::types::{MemoryHash, MemoryId};
 
+/// What a device has seen of the hub's state. It shows nothing of an edge outside its filter.
+fn pulled(record: &EdgeRecord) -> Seen {
+    let mut seen = Seen::default();
+    if !record.shared.is_outside {
+        seen.pulled = record.shared.tick;
+    }
+    seen
+}
+
 impl Syncing<'_, '_> {
     /// Gives a changed memory its next version, and moves it to the end of the queue.
     pub fn queue_memory(
@@ -68,11 +77,7 @@ impl Syncing<'_, '_> {
     ) -> Result<(), StorageError> {
         let (waits, mut removal) = (stream == Stream::DEFERRED, None);
         if is_reset {
-            let seen = removal.insert(Seen::default());
-            // The device shows nothing of an edge outside its filter.
-            if !record.shared.is_outside {
-                seen.pulled = record.shared.tick;
-            }
+            let seen = removal.insert(pulled(record));
             for op in self.pending_ops(record)? {
                 seen.include(&op);
                 if !waits || is_deferred(&op) {
@@ -84,6 +89,24 @@ impl Syncing<'_, '_> {
             }
         }
         self.append_op(record, stream, (removal, addition))
+    }
+
+    /// Queues the removal of the properties that an edge had beyond the `rest`.
+    pub fn queue_lost_properties(
+        &mut self,
+        record: &mut EdgeRecord,
+        stream: Stream,
+        (from, rest): (Option<MemoryId>, &EdgeImage),
+    ) -> Result<(), StorageError> {
+        let mut seen = pulled(record);
+        for op in self.pending_ops(record)? {
+            if !is_deferred(&op) {
+                seen.include(&op);
+            }
+        }
+        seen.limit_to_properties();
+        let (_, whole) = Addition::between((None, Some(rest)), false, from);
+        self.append_op(record, stream, (Some(seen), whole))
     }
 
     pub fn append_op(

@@ -396,7 +396,7 @@ impl Syncing<'_, '_> {
             record.shared = shared.clone();
             // The same state again must not bring back the ids that a pending removal has erased.
             let decided = ops.iter().filter(|op| !is_deferred(op));
-            for seen in decided.filter_map(|op| op.removal.as_ref()) {
+            for seen in decided.filter_map(|op| op.evidence_removal()) {
                 record.shared.change(Some(seen), None, (shared.tick, None));
             }
         }
@@ -405,7 +405,7 @@ impl Syncing<'_, '_> {
         }
         let mut view = record.shared.clone();
         for op in &mut ops {
-            if let Some(seen) = &op.removal {
+            if let Some(seen) = op.evidence_removal() {
                 view.change(Some(seen), None, (Tick::MAX, None));
             }
             // The hub may hold an unacknowledged observation as another device's copy.

@@ -204,6 +204,11 @@ pub fn has_role(reader: &dyn Reader, id: PartitionId) -> Result<bool, StorageErr
         .is_some())
 }
 
+pub fn is_device(reader: &dyn Reader, id: PartitionId) -> Result<bool, StorageError> {
+    let settings: Option<Settings> = stored(reader, &keys::device_sync::settings(id))?;
+    Ok(settings.is_some_and(|it| matches!(it.role, Role::Device { .. })))
+}
+
 /// The memories or the edges of a partition behind a place, each with the place behind it.
 pub fn subjects_after<'a>(
     reader: &'a dyn Reader,

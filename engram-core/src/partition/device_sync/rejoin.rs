@@ -179,7 +179,7 @@ fn has_pending_removal(
     let range = keys::edge_ops(id, &record.shared.key);
     for entry in read::range(reader, Family::Edges, &range) {
         if let Some(Queued::Op(op)) = stored(reader, &keys::queued(id, tick_of(&entry?.0)?))?
-            && op.removal.is_some()
+            && op.evidence_removal().is_some()
             && !is_deferred(&op)
         {
             return Ok(true);

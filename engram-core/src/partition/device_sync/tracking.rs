@@ -14,7 +14,7 @@ use crate::partition::read;
 use crate::partition::step::Step;
 use crate::storage::{Family, StorageError};
 use crate::text::document::PROPERTY;
-use crate::types::{ClientId, EdgeKey, HashSlot, Memory, MemoryHash, MemoryId};
+use crate::types::{ClientId, EdgeKey, HashSlot, Memory, MemoryHash, MemoryId, Release};
 
 /// An edge before and after a change.
 pub struct EdgeChange {
@@ -22,6 +22,18 @@ pub struct EdgeChange {
     pub after: Option<EdgeImage>,
     pub has_lost_evidence: bool,
     pub writer: ClientId,
+}
+
+impl EdgeChange {
+    /// Takes the properties that the edge has lost out of `before`, and says whether there were any.
+    fn drop_lost_keys(&mut self) -> bool {
+        let (Some(before), Some(after)) = (&mut self.before, &self.after) else {
+            return false;
+        };
+        let count = before.properties.len();
+        (before.properties).retain(|key, _| after.properties.contains_key(key));
+        before.properties.len() < count
+    }
 }
 
 impl Step<'_> {
@@ -97,7 +109,7 @@ pub fn has_same_body(one: Option<&MemoryImage>, other: Option<&MemoryImage>) -> 
 
 impl Syncing<'_, '_> {
     pub fn is_derived(&self, image: &MemoryImage) -> bool {
-        self.step.release >= crate::types::Release::THIRD && derivation(&image.memory).is_some()
+        self.step.release >= Release::THIRD && derivation(&image.memory).is_some()
     }
 
     /// The expiry of a synced memory is no change of the device's. The hub has its own sweep.
@@ -148,7 +160,7 @@ impl Syncing<'_, '_> {
             (None, None) => return Ok(()),
         };
         let is_unnamed = is_purge && purged.is_none() && before.is_none();
-        if is_unnamed && !is_hub && self.step.release >= crate::types::Release::THIRD {
+        if is_unnamed && !is_hub && self.step.release >= Release::THIRD {
             return self.purge_locally(hash, record);
         }
         record.is_outside = false;
@@ -254,9 +266,14 @@ impl Syncing<'_, '_> {
             change.before.take_if(|_| change.after.is_none());
             self.queue_held_edge(&mut record, change.before.as_ref(), from.clone())?;
         }
+        // Lost properties are a change of their own. Two sides that each added the evidence again would double it.
+        let has_lost_keys = self.step.release >= Release::THIRD && change.drop_lost_keys();
         let images = (change.before.as_ref(), change.after.as_ref());
-        let (is_reset, addition) = Addition::between(images, change.has_lost_evidence, from);
-        if !is_reset && addition.is_none() {
+        let (is_reset, addition) =
+            Addition::between(images, change.has_lost_evidence, from.clone());
+        let rest = change.after.filter(|_| has_lost_keys && !is_reset);
+        let is_changed = is_reset || addition.is_some();
+        if !is_changed && rest.is_none() {
             return Ok(());
         }
         if let Role::Device { lineage, .. } = self.settings.role {
@@ -264,16 +281,23 @@ impl Syncing<'_, '_> {
                 true => Stream::DEFERRED,
                 false => Stream::of(lineage, self.partition, change.writer),
             };
-            return self.queue_edge(&mut record, stream, (is_reset, addition));
+            if is_changed {
+                self.queue_edge(&mut record, stream, (is_reset, addition))?;
+            }
+            return match rest {
+                Some(rest) => self.queue_lost_properties(&mut record, stream, (from, &rest)),
+                None => Ok(()),
+            };
         }
         let (before, tick) = (record.shared.tick, self.tick());
-        let all = is_reset.then(|| Seen {
+        let all = Seen {
             pulled: tick,
             ..Seen::default()
-        });
-        record
-            .shared
-            .change(all.as_ref(), addition.as_ref(), (tick, None));
+        };
+        if let Some(rest) = rest {
+            (record.shared).remove_properties(&all, &rest.properties, tick);
+        }
+        (record.shared).change(is_reset.then_some(&all), addition.as_ref(), (tick, None));
         record.push = 0;
         self.publish_edge(&record, before)
     }

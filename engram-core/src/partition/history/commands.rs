@@ -159,6 +159,7 @@ impl Partition {
                 step.set_codes(*codes, *map_index);
                 Ok(HistoryOutcome::Done)
             }
+            HistoryCommand::Commit(_) => unreachable!("a commit is applied as a request"),
             HistoryCommand::Merge(spec) => step.merge_page(&self.store.view(), spec),
             HistoryCommand::DropEdges(spec) => step.drop_edges(&self.store.view(), spec),
             HistoryCommand::Announce(spec, memories) => {

@@ -238,6 +238,9 @@ impl Step<'_> {
         self.recording
             .sources
             .extend(write.from.map(|from| (key.from, from)));
+        if !write.is_reset && write.added.is_none() {
+            return self.replace_properties(key, &write.properties).map(drop);
+        }
         self.load_edge(key)?;
         if write.is_reset {
             self.clear_edge(key)?;

@@ -335,14 +335,17 @@ impl<'a> Merger<'a> {
             }
         }
         let theirs = self.theirs.edge(key, self.until)?;
+        let (side, at) = self.base(fork, &marks);
         let changes = own.added.is_some() || own.is_reset && ours.is_some();
-        let Some(to) = theirs
-            .iter()
-            .chain(&ours)
-            .next()
-            .filter(|_| changes)
-            .map(|it| it.to.clone())
-        else {
+        if !changes {
+            return Ok(
+                match self.release >= Release::THIRD && merged < self.until {
+                    true => edited(from, [side.edge(key, at)?, ours, theirs]),
+                    false => EdgeDecision::Keep,
+                },
+            );
+        }
+        let Some(to) = theirs.iter().chain(&ours).next().map(|it| it.to.clone()) else {
             return Ok(EdgeDecision::Keep);
         };
         // An edge that one side lacks, or that both have written anew, has no properties to compare with.
@@ -357,7 +360,6 @@ impl<'a> Merger<'a> {
             }
             added = OwnEvidence::sum(added, unseen.added.filter(|_| ours.is_some()));
         }
-        let (side, at) = self.base(fork, &marks);
         let has_base = !is_anew || self.release < Release::THIRD;
         Ok(EdgeDecision::Write(EdgeWrite {
             from,
@@ -372,6 +374,25 @@ impl<'a> Merger<'a> {
                 None => Values::new(),
             },
         }))
+    }
+}
+
+/// For an edge whose evidence the source has not changed. A transaction can still have changed its properties.
+fn edited(from: Option<MemoryId>, sides: [Option<EdgeImage>; 3]) -> EdgeDecision {
+    let [Some(_), Some(ours), Some(_)] = &sides else {
+        return EdgeDecision::Keep;
+    };
+    let (to, held) = (ours.to.clone(), ours.properties.clone());
+    match merged_properties(sides) {
+        properties if properties == held => EdgeDecision::Keep,
+        properties => EdgeDecision::Write(EdgeWrite {
+            from,
+            to,
+            is_reset: false,
+            added: None,
+            is_theirs: false,
+            properties,
+        }),
     }
 }
 

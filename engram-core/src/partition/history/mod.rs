@@ -37,6 +37,7 @@ pub use feed::{ChangePage, ChangeQuery};
 pub(super) use inherit::{Inheritance, Inherited};
 pub use merge_base::{MergedSide, RestorePin};
 pub use merge_plan::{AddedEdge, PlanPage};
+pub(super) use merger::{EdgeDecision, Merger};
 pub(super) use recording::Recording;
 pub(super) use records::{History, Settings};
 pub(super) use split::{own_entries, recount, slot_in_history};

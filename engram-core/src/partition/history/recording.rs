@@ -141,8 +141,8 @@ impl Step<'_> {
         has_edges: bool,
     ) -> BTreeMap<EdgeKey, ClientId> {
         let (recording, mut writers) = (&mut self.recording, BTreeMap::new());
-        match command {
-            PartitionCommand::Write(write) => {
+        match (command.write(), command) {
+            (Some(write), _) => {
                 (recording.stamp, recording.writer) = (write.stamp, write.client);
                 let ops = write.ops.iter().filter(|_| has_edges);
                 let ids = ops.filter_map(|(_, op)| op.memory_or_slot().ok());
@@ -150,7 +150,7 @@ impl Step<'_> {
                     .sources
                     .extend(ids.map(|id| (id.hash(), id.clone())));
             }
-            PartitionCommand::Adopt { deltas } => {
+            (None, PartitionCommand::Adopt { deltas }) => {
                 for delta in deltas {
                     let key = edge_of(delta);
                     recording.stamp = recording.stamp.max(delta.stamp);

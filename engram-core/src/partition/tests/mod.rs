@@ -21,5 +21,6 @@ mod runs;
 mod snapshots;
 mod support;
 mod text;
+mod transactions;
 mod updates;
 mod usage;

@@ -1,5 +1,7 @@
 //! Some memories of the keyword index, searched as if it held no others, at a cost that grows with their number.
 
+use std::collections::BTreeMap;
+
 use super::top::{List, Top};
 use super::{Document, Layer, Posting, TextIndex};
 use crate::storage::StorageError;
@@ -59,6 +61,30 @@ impl Subset<'_> {
             }
         }
         statistics
+    }
+
+    /// What each term of the query adds to the score of each memory that is not a name.
+    pub fn contributions(&self, query: &KeywordQuery) -> BTreeMap<MemoryHash, Vec<f64>> {
+        let (scorer, mut all) = (query.scorer(), BTreeMap::new());
+        for (layer, documents) in self.layers.iter().filter(|it| !it.1.is_empty()) {
+            let lengths = layer.lengths();
+            let lists = Vec::from_iter(query.terms.iter().map(|it| layer.list(it.0).postings));
+            for &number in documents {
+                let document = layer.document(number);
+                let document = document.filter(|it| it.flags & Document::IS_NAME == 0);
+                let (Some(document), Some(&length)) = (document, lengths.get(number as usize))
+                else {
+                    continue;
+                };
+                let part = |((_, weight), list): (&(Term, f64), &&[Posting])| {
+                    let place = list.binary_search_by_key(&number, |it| it.document);
+                    scorer.score(*weight, place.map_or(0, |at| list[at].count), length)
+                };
+                let parts = query.terms.iter().zip(&lists).map(part);
+                all.insert(MemoryHash(document.hash), parts.collect());
+            }
+        }
+        all
     }
 
     /// As [`TextIndex::best`].

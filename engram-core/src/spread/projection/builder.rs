@@ -88,6 +88,7 @@ impl ProjectionBuilder {
         stamp_millis: u64,
     ) -> Result<(), ProjectionError> {
         let Some(weight_less_one) = weight.bits().checked_sub(1) else {
+            self.arrays.weightless.extend([from.0, to.0]);
             return Ok(());
         };
         let from = match self.current {
@@ -174,6 +175,8 @@ impl ProjectionBuilder {
         for source in &mut arrays.sources[before..] {
             source.first = end;
         }
+        arrays.weightless.sort_unstable();
+        arrays.weightless.dedup();
         let (reverse_starts, reverse) = arrays.reverse();
         Projection {
             names: arrays.names.into(),
@@ -188,6 +191,7 @@ impl ProjectionBuilder {
             stamps: arrays.stamps.into(),
             reverse_starts: reverse_starts.into(),
             reverse: reverse.into(),
+            weightless: arrays.weightless.into(),
             scratch: Mutex::default(),
         }
     }
@@ -206,6 +210,7 @@ struct Arrays {
     relations: Vec<u32>,
     relation_names: Vec<Relation>,
     stamps: Vec<[u8; 6]>,
+    weightless: Vec<[u8; 16]>,
 }
 
 impl Arrays {

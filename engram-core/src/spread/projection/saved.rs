@@ -13,7 +13,7 @@ pub(crate) struct StoredProjection {
     bucket_shift: u32,
     relation_names: Vec<Relation>,
     /// In the order of [`Projection::save`].
-    blocks: [Block; 10],
+    blocks: [Block; 11],
 }
 
 impl Projection {
@@ -28,7 +28,8 @@ impl Projection {
         writer.block(&self.relations)?;
         writer.block(&self.stamps)?;
         writer.block(&self.reverse_starts)?;
-        writer.block(&self.reverse)
+        writer.block(&self.reverse)?;
+        writer.block(&self.weightless)
     }
 }
 
@@ -40,7 +41,7 @@ impl StoredProjection {
 
     pub fn load(reader: &mut Reader<'_>) -> io::Result<Self> {
         let (bucket_shift, relation_names) = reader.value()?;
-        let mut blocks = <[Block; 10]>::default();
+        let mut blocks = <[Block; 11]>::default();
         for block in &mut blocks {
             *block = reader.block()?;
         }
@@ -69,6 +70,7 @@ impl StoredProjection {
             stamps: Array::of_block(blocks.next()?)?,
             reverse_starts: Array::of_block(blocks.next()?)?,
             reverse: Array::of_block(blocks.next()?)?,
+            weightless: Array::of_block(blocks.next()?)?,
             bucket_shift: self.bucket_shift,
             relation_names: self.relation_names.clone(),
             scratch: Mutex::default(),

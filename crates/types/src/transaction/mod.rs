@@ -1,0 +1,9 @@
+//! The types of a transaction (ADR 0050): what it reads of a partition, and the log command that commits it.
+
+mod commit;
+mod lookup;
+mod schema;
+
+pub use commit::{Commit, EdgeEdit, Heading, Observation, Premises};
+pub use lookup::{FLOAT_TAG, Lookup, ValueTest};
+pub use schema::{SCHEMA_ID, SCHEMA_LABEL, UNIQUE_PROPERTY, UniqueKey, schema_hash};

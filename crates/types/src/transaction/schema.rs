@@ -1,0 +1,75 @@
+//! The memory that holds the indexes and constraints of a space, or of one scope. As a memory it has a history, and
+//! branches, backups and sync carry it.
+
+use crate::model::{Memory, MemoryHash, Value};
+
+/// Its plain id. Releases before 0.3 stored any id and label, so random digits keep it apart from those of programs.
+pub const SCHEMA_ID: &str = "engram:schema:183282befe3986f7";
+/// Its label. Queries do not show it as a node.
+pub const SCHEMA_LABEL: &str = SCHEMA_ID;
+/// The property that lists the unique constraints, each as its name, `node` or `relationship`, a label or type,
+/// and property keys.
+pub const UNIQUE_PROPERTY: &str = "unique";
+const ON_MEMORIES: &str = "node";
+const ON_EDGES: &str = "relationship";
+
+/// Of the schema of the scope with this name, or of the memories outside all scopes.
+#[must_use]
+pub fn schema_hash(scope: Option<&str>) -> MemoryHash {
+    match scope {
+        Some(name) => MemoryHash::of(&format!("{{{name}}}{SCHEMA_ID}")),
+        None => MemoryHash::of(SCHEMA_ID),
+    }
+}
+
+/// No two memories with the label, or edges of that type, have the same values under all of the keys.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct UniqueKey {
+    pub name: String,
+    pub is_on_edges: bool,
+    pub label: String,
+    /// Never empty.
+    pub keys: Vec<String>,
+}
+
+impl UniqueKey {
+    /// The constraints of a schema. An entry of another form is none.
+    #[must_use]
+    pub fn of_schema(schema: &Memory) -> Vec<Self> {
+        match schema.values.get(UNIQUE_PROPERTY) {
+            Some(Value::List(entries)) if schema.labels.contains(SCHEMA_LABEL) => {
+                entries.iter().filter_map(Self::of_entry).collect()
+            }
+            _ => Vec::new(),
+        }
+    }
+
+    fn of_entry(entry: &Value) -> Option<Self> {
+        let Value::List(items) = entry else {
+            return None;
+        };
+        let mut texts = items.iter().map(|item| match item {
+            Value::Text(text) => Some(text.clone()),
+            _ => None,
+        });
+        let constraint = Self {
+            name: texts.next()??,
+            is_on_edges: texts.next()?? == ON_EDGES,
+            label: texts.next()??,
+            keys: texts.collect::<Option<_>>()?,
+        };
+        (!constraint.keys.is_empty()).then_some(constraint)
+    }
+
+    /// Its entry in [`UNIQUE_PROPERTY`].
+    #[must_use]
+    pub fn to_entry(&self) -> Value {
+        let entity = match self.is_on_edges {
+            true => ON_EDGES,
+            false => ON_MEMORIES,
+        };
+        let head = [self.name.as_str(), entity, self.label.as_str()];
+        let texts = head.into_iter().chain(self.keys.iter().map(String::as_str));
+        Value::List(texts.map(|it| Value::Text(it.to_owned())).collect())
+    }
+}

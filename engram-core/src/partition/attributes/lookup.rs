@@ -1,0 +1,169 @@
+//! Lookups for a query planner. One for a value costs what it finds, where a compiled filter costs a bit per memory.
+
+use super::Attributes;
+use super::column::{Column, Unvalued};
+use super::compile::rows_of;
+use super::key::Key;
+use super::properties::ANY_KEY;
+use super::rows::Row;
+use super::sorted::Sorted;
+use crate::filter::Scalar;
+use crate::limits::INDEXED_TEXT_BYTES_MAX;
+use crate::storage::StorageError;
+use crate::transaction::{Lookup, ValueTest};
+use crate::types::Value;
+
+/// The rows that have one key of an index, as the index holds them.
+fn runs_of<'a, K: Key>(sorted: &'a Sorted<K>, key: &K::Query) -> Vec<&'a [Row]> {
+    sorted.rows(sorted.before(key), sorted.after(key)).collect()
+}
+
+fn len(runs: &[&[Row]]) -> usize {
+    runs.iter().map(|run| run.len()).sum()
+}
+
+impl Column {
+    fn runs_of(&self, value: &Value) -> Vec<&[Row]> {
+        match Scalar::of(value) {
+            Some(Scalar::Boolean(key)) => runs_of(&self.booleans, &key),
+            Some(Scalar::Number(key)) => runs_of(&self.numbers, &key),
+            Some(Scalar::Text(key)) => runs_of(&self.texts, key),
+            Some(Scalar::Null) | None => Vec::new(),
+        }
+    }
+
+    fn has(&self, value: &Value, row: Row) -> bool {
+        match Scalar::of(value) {
+            Some(Scalar::Boolean(key)) => self.booleans.contains(&key, row),
+            Some(Scalar::Number(key)) => self.numbers.contains(&key, row),
+            Some(Scalar::Text(key)) => self.texts.contains(key, row),
+            Some(Scalar::Null) | None => false,
+        }
+    }
+}
+
+impl Attributes {
+    pub fn has_label(&self, label: &str, row: Row) -> bool {
+        self.labels.contains(label, row)
+    }
+
+    pub fn is_in_scope(&self, name: &str, row: Row) -> bool {
+        self.scopes.contains(name, row)
+    }
+
+    pub fn labelled(&self, label: &str) -> impl Iterator<Item = Row> + use<'_> {
+        rows_of(&self.labels, label)
+    }
+
+    pub fn count_labelled(&self, label: &str) -> usize {
+        len(&runs_of(&self.labels, label))
+    }
+
+    /// How many entries the property of a lookup has in the index.
+    pub fn entries_for(&self, lookup: &Lookup) -> usize {
+        match &lookup.property {
+            Some((path, ValueTest::OneOf(values))) => len(&self.runs_with(path, values)),
+            _ => self.len(),
+        }
+    }
+
+    /// The rows that a lookup finds, and those for which only the stored memory can tell. Expired ones are among them.
+    pub fn look_up(&self, lookup: &Lookup) -> Result<(Vec<Row>, Vec<Row>), StorageError> {
+        let fits = |row: &Row| {
+            (lookup.scope.iter()).all(|name| self.is_in_scope(name, *row))
+                && (lookup.labels.iter()).all(|label| self.has_label(label, *row))
+        };
+        let (path, values) = match &lookup.property {
+            None => {
+                let rows = match self.fewest_rows(lookup) {
+                    Some(runs) if lookup.labels.len() + lookup.scope.iter().len() == 1 => {
+                        runs.concat()
+                    }
+                    Some(runs) => runs.concat().into_iter().filter(fits).collect(),
+                    None => self.in_order(None).collect(),
+                };
+                return Ok((rows, Vec::new()));
+            }
+            Some((path, ValueTest::OneOf(values))) => (path, values),
+            Some((_, ValueTest::Between(..) | ValueTest::Exists)) => {
+                let matches = self.matches(lookup.filter().as_ref(), 0, &|_, _| Ok(Vec::new()))?;
+                let is_decided = |row: &Row| matches.decide(*row).is_some();
+                return Ok(matches.possible().partition(is_decided));
+            }
+        };
+        let mut rows = self.rows_with(lookup, path, values);
+        rows.retain(fits);
+        let mut undecided = self.unindexed_at(path, values);
+        undecided.retain(|row| rows.binary_search(row).is_err() && fits(row));
+        Ok((rows, undecided))
+    }
+
+    /// Ascending: rows whose value under a top-level key is that of no other row, and none of the `others`. It leaves
+    /// out those of which the index cannot tell.
+    pub fn rows_with_own_value(&self, key: &str, others: &[Value]) -> Vec<Row> {
+        let is_complete = !key.contains('.') && self.unindexed_at(key, &[]).is_empty();
+        let mut rows = Vec::new();
+        if let Some(column) = self.column(key).filter(|_| is_complete) {
+            column.numbers.lone_rows(&mut rows);
+            column.texts.lone_rows(&mut rows);
+        }
+        let mut shared = self.runs_with(key, others).concat();
+        shared.sort_unstable();
+        rows.retain(|row| shared.binary_search(row).is_err());
+        rows.sort_unstable();
+        rows
+    }
+
+    /// The rows of the scope or the label that has the fewest.
+    fn fewest_rows(&self, lookup: &Lookup) -> Option<Vec<&[Row]>> {
+        let scope = lookup.scope.iter().map(|it| runs_of(&self.scopes, it));
+        let labels = lookup.labels.iter().map(|it| runs_of(&self.labels, it));
+        scope.chain(labels).min_by_key(|runs| len(runs))
+    }
+
+    fn column(&self, path: &str) -> Option<&Column> {
+        self.properties.paths.get(path).map(|it| &it.values)
+    }
+
+    fn runs_with(&self, path: &str, values: &[Value]) -> Vec<&[Row]> {
+        let columns = self.column(path).into_iter();
+        columns
+            .flat_map(|column| values.iter().flat_map(|it| column.runs_of(it)))
+            .collect()
+    }
+
+    /// Ascending: at least those rows of the lookup's scope and labels that have one of the values.
+    fn rows_with(&self, lookup: &Lookup, path: &str, values: &[Value]) -> Vec<Row> {
+        let runs = self.runs_with(path, values);
+        // A value that spans runs may be common in other scopes, or under other labels.
+        let fewer = (runs.len() > 2 * values.len())
+            .then(|| self.fewest_rows(lookup))
+            .flatten()
+            .filter(|fewer| len(fewer) * values.len() < len(&runs));
+        let mut rows = match fewer.zip(self.column(path)) {
+            Some((fewer, column)) => {
+                let has_value = |row: &Row| values.iter().any(|it| column.has(it, *row));
+                fewer.concat().into_iter().filter(has_value).collect()
+            }
+            None => runs.concat(),
+        };
+        rows.sort_unstable();
+        rows.dedup();
+        rows
+    }
+
+    /// The rows that may have one of the values although the index does not hold it.
+    fn unindexed_at(&self, path: &str, values: &[Value]) -> Vec<Row> {
+        let outer_keys = path.match_indices('.').map(|(dot, _)| &path[..dot]);
+        let keys = outer_keys.chain([path, ANY_KEY]);
+        let mut rows = Vec::from_iter(keys.flat_map(|it| rows_of(&self.properties.unindexed, it)));
+        let is_long =
+            |it: &Value| matches!(it, Value::Text(it) if it.len() > INDEXED_TEXT_BYTES_MAX);
+        if let Some(column) = self.column(path).filter(|_| values.iter().any(is_long)) {
+            rows.extend(rows_of(&column.others, &Unvalued::LongText));
+        }
+        rows.sort_unstable();
+        rows.dedup();
+        rows
+    }
+}

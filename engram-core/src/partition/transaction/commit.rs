@@ -1,0 +1,98 @@
+//! Applies the commit of a transaction: all of its changes, or none.
+
+use crate::command::{OpOutcome, Rejection};
+use crate::history::HistoryOutcome;
+use crate::partition::apply_op::apply_op;
+use crate::partition::requests::{Admission, TableChange};
+use crate::partition::step::Step;
+use crate::partition::{Applier, Partition};
+use crate::storage::StorageError;
+use crate::transaction::{Commit, EdgeEdit};
+use crate::types::{Dot, EdgeKey, Sequence, Values};
+
+const COMMITTED: OpOutcome = OpOutcome::History(HistoryOutcome::Done);
+const CONFLICT: OpOutcome = OpOutcome::History(HistoryOutcome::Conflict);
+
+impl Partition {
+    /// The command must be alone in its run, so that the published indexes show the state before it.
+    pub(in crate::partition) fn apply_commit(
+        &self,
+        step: &mut Step<'_>,
+        applier: &Applier,
+        commit: &Commit,
+    ) -> Result<(OpOutcome, TableChange), StorageError> {
+        let (table, write, at) = (&applier.requests, &commit.write, step.sequence());
+        let unchanged = |step: &mut Step<'_>, outcome| {
+            Ok((outcome, table.touch(&mut step.batch, write.client, at)))
+        };
+        let Admission::Known(mut known) = table.admit(step.reader, write.client, write.counter)?
+        else {
+            return unchanged(step, OpOutcome::Rejected(Rejection::RequestTooOld));
+        };
+        if let Some(outcome) = known.record.outcome(0) {
+            return unchanged(step, outcome.clone());
+        }
+        let model = &step.state.config.embedding_model;
+        if (write.ops.iter()).any(|(_, op)| step.reembed.refuses(op, model)) {
+            return unchanged(step, OpOutcome::ModelChanging);
+        }
+        let mut outcome = CONFLICT;
+        if (self.graph_view_without_request(None)).satisfies(&commit.premises)? {
+            let mut trial = step.again(applier);
+            outcome = trial.apply_changes(commit)?;
+            if outcome == COMMITTED {
+                *step = trial;
+            }
+        }
+        // A conflict is recorded too: a late copy of the command must not apply after its transaction was repeated.
+        known.record.note(0, outcome.clone());
+        known.record.sequence = at;
+        let id = (write.client, write.counter);
+        let change = table.record(step.reader, &mut step.batch, write.stamp, id, &known)?;
+        Ok((outcome, change))
+    }
+}
+
+impl Step<'_> {
+    /// Any outcome but [`COMMITTED`] leaves a step that must be discarded.
+    fn apply_changes(&mut self, commit: &Commit) -> Result<OpOutcome, StorageError> {
+        for (key, edit) in &commit.edges {
+            match edit {
+                EdgeEdit::Remove => self.clear_edge(key)?,
+                EdgeEdit::Properties(values) if self.replace_properties(key, values)? => {}
+                EdgeEdit::Properties(_) => return Ok(CONFLICT),
+            }
+        }
+        for (index, op) in &commit.write.ops {
+            match apply_op(self, &commit.write, *index, op)? {
+                // It has expired since it was read.
+                OpOutcome::NoSuchMemory => return Ok(CONFLICT),
+                failure @ (OpOutcome::Rejected(_) | OpOutcome::OverLimit) => return Ok(failure),
+                _ => {}
+            }
+        }
+        Ok(COMMITTED)
+    }
+
+    /// False if the log has no such edge. New values count as written with the newest evidence, so that a removal of all
+    /// evidence removes them.
+    pub(in crate::partition) fn replace_properties(
+        &mut self,
+        key: &EdgeKey,
+        values: &Values,
+    ) -> Result<bool, StorageError> {
+        self.load_edge(key)?;
+        let record = self.edges.get(key).and_then(|touched| touched.now());
+        let Some(state) = record.map(|it| &it.state).filter(|it| it.value().is_live()) else {
+            return Ok(false);
+        };
+        let logged = state.contributions().filter_map(|(dot, _)| match dot {
+            Dot::Log { sequence, .. } => Some(*sequence),
+            Dot::Overlay(_) => None,
+        });
+        // Every removal has seen the first command.
+        let written = logged.max().unwrap_or(Sequence(1));
+        self.change_properties(key, |properties| properties.replace(written, values))?;
+        Ok(true)
+    }
+}

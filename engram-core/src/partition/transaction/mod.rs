@@ -1,0 +1,16 @@
+//! Transactions (ADR 0050): a partition as a query reads it, and the commit that validates those reads.
+
+mod commit;
+mod duplicates;
+mod edges;
+mod hidden;
+mod observe;
+mod question;
+mod unique;
+mod view;
+
+pub use duplicates::Duplicate;
+pub use edges::Neighbor;
+pub use question::{GraphAnswer, GraphEdge, GraphNode, GraphQuestion, GraphSummary};
+pub(super) use unique::Uniqueness;
+pub use view::GraphView;

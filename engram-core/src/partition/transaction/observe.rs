@@ -1,0 +1,80 @@
+//! The digest of a read. A transaction takes it of its snapshot, and each replica again when it applies the commit.
+//!
+//! What must hold: it is a function of the log. Folding, overlays, the arrays and the limits of the attribute index do
+//! not change it.
+
+use serde::Serialize;
+
+use super::GraphView;
+use crate::keys;
+use crate::partition::{digest, read};
+use crate::planted;
+use crate::storage::StorageError;
+use crate::transaction::{Observation, Premises};
+
+pub(super) fn digest_of(value: &impl Serialize) -> u128 {
+    digest::of_record(&[], &keys::encode(value), &[])
+}
+
+impl GraphView {
+    /// Of a view from [`Self::logged`].
+    pub(super) fn observe(&self, observation: &Observation) -> Result<u128, StorageError> {
+        let view = &self.view;
+        Ok(match observation {
+            Observation::Exists(memory) => view.visible(*memory)?.is_some().into(),
+            Observation::Version(memory) => {
+                let record = view.visible(*memory)?;
+                record.map_or(0, |it| u128::from(it.memory.version.0) + 1)
+            }
+            Observation::Lookup(lookup) => {
+                let hashes = self.rows(lookup)?.into_iter();
+                let hashes = hashes.map(|row| u128::from_be_bytes(self.attributes.hash(row).0));
+                hashes.fold(0, u128::wrapping_add)
+            }
+            Observation::Edges(memory, heading, types) => {
+                let mut sum = 0_u128;
+                self.edges((*memory, *heading), types, &mut |it| {
+                    sum = sum.wrapping_add(digest_of(&(it.memory, it.relation)));
+                })?;
+                sum
+            }
+            Observation::Between(from, to) => digest_of(&self.between(*from, *to)?),
+            Observation::Edge(key) => {
+                let record = read::edge(&*view.reader, view.partition, key)?;
+                let sums = record.and_then(|it| it.state.value().sums());
+                digest_of(&(sums, view.properties_of(key)?))
+            }
+        })
+    }
+
+    /// Whether this state would answer a transaction's reads as its snapshot did.
+    pub(super) fn satisfies(&self, premises: &Premises) -> Result<bool, StorageError> {
+        if self.digests() == premises.state {
+            return Ok(true);
+        }
+        let Some(observed) = &premises.observed else {
+            return Ok(false);
+        };
+        let logged = self.logged(premises.now_millis);
+        let holds = logged.repeats(observed)?;
+        match logged.check() {
+            Ok(()) => Ok(holds),
+            // The other replicas decide with an intact index.
+            Err(_) => logged.with_fresh_index()?.repeats(observed),
+        }
+    }
+
+    fn repeats(&self, observed: &[(Observation, u128)]) -> Result<bool, StorageError> {
+        for (observation, digest) in observed {
+            let is_skipped = match observation {
+                Observation::Version(_) => planted!("commit-ignores-versions"),
+                Observation::Lookup(_) => planted!("commit-ignores-lookups"),
+                _ => false,
+            };
+            if !is_skipped && self.observe(observation)? != *digest {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+}

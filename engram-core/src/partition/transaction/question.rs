@@ -1,0 +1,252 @@
+//! The reads of a [`GraphView`] as values, so that another node can ask them. Field and variant order is their format.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use super::observe::digest_of;
+use super::{Duplicate, GraphView};
+use crate::partition::device_sync::is_device;
+use crate::storage::StorageError;
+use crate::transaction::{Heading, Lookup, Observation, schema_hash};
+use crate::types::{
+    Decay, EdgeKey, HashSlot, MemoryHash, MemoryId, Relation, Unit, Value, Values, values_bytes,
+};
+
+/// An answer to a list of memories or edges ends with the one that brings it to this size.
+const PAGE_BYTES: usize = 2 << 20;
+/// What an edge takes in an answer beside its relation.
+const NEIGHBOR_BYTES: usize = 24;
+
+/// An answer may cover only the first items of a list, and then covers at least one.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub enum GraphQuestion {
+    /// At most `limit` memories behind `after`.
+    Find {
+        lookup: Lookup,
+        after: Option<MemoryHash>,
+        limit: usize,
+    },
+    Count(Lookup),
+    /// About what a lookup costs.
+    Entries(Lookup),
+    Exist(Vec<MemoryHash>),
+    Nodes {
+        memories: Vec<MemoryHash>,
+        with_embeddings: bool,
+    },
+    Schema,
+    Neighbors {
+        memories: Vec<MemoryHash>,
+        heading: Heading,
+        types: Vec<String>,
+    },
+    Between(MemoryHash, MemoryHash),
+    Edges(Vec<EdgeKey>),
+    Observe(Vec<Observation>),
+    /// Whether it is a branch or a device, whose writes meet those of its origin later.
+    IsCopy,
+    Duplicates,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub enum GraphAnswer {
+    Found(Vec<MemoryHash>),
+    Count(u64),
+    Exist(Vec<bool>),
+    Nodes(Vec<Option<GraphNode>>),
+    Neighbors(Vec<Vec<(MemoryHash, Option<HashSlot>, Relation)>>),
+    Between(Vec<Relation>),
+    Edges(Vec<GraphEdge>),
+    Digests(Vec<u128>),
+    IsCopy(bool),
+    Duplicates(Vec<Duplicate>),
+}
+
+/// What a snapshot is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GraphSummary {
+    /// See [`Premises::state`](crate::transaction::Premises::state).
+    pub state: [u128; 2],
+    pub now_millis: u64,
+    /// Two snapshots with the same one show the same. `None` where weights decay, and in a branch, which a purge in
+    /// its parent changes.
+    pub fingerprint: Option<u128>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct GraphNode {
+    pub id: MemoryId,
+    pub content: String,
+    pub labels: BTreeSet<String>,
+    pub properties: Values,
+    pub confidence: Unit,
+    pub expires_at_millis: Option<u64>,
+    pub embedding: Option<Vec<f32>>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct GraphEdge {
+    /// After decay.
+    pub weight: Unit,
+    pub properties: Values,
+}
+
+impl GraphNode {
+    /// About what it takes in memory.
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        let labels: usize = self.labels.iter().map(String::len).sum();
+        let embedding = self.embedding.as_ref().map_or(0, |it| it.len() * 4);
+        let parts = self.id.as_str().len() + self.content.len() + labels + embedding;
+        size_of::<Self>() + parts + values_bytes(&self.properties)
+    }
+}
+
+/// The answers to the first items, up to [`PAGE_BYTES`].
+fn page<I, T>(
+    items: &[I],
+    bytes_of: impl Fn(&T) -> usize,
+    answer: impl Fn(&I) -> Result<T, StorageError>,
+) -> Result<Vec<T>, StorageError> {
+    let (mut answers, mut bytes) = (Vec::new(), 0);
+    for item in items {
+        let answer = answer(item)?;
+        bytes += bytes_of(&answer);
+        answers.push(answer);
+        if bytes >= PAGE_BYTES {
+            break;
+        }
+    }
+    Ok(answers)
+}
+
+impl GraphView {
+    #[must_use]
+    pub fn summary(&self) -> GraphSummary {
+        let (view, state) = (&self.view, self.digests());
+        let is_steady = view.state.config.decay == Decay::None && view.history.fork.is_none();
+        let expired = self.attributes.expired(view.now_millis).count();
+        let shown = (view.partition, state, view.overlay.seen(), expired);
+        GraphSummary {
+            state,
+            now_millis: view.now_millis,
+            fingerprint: is_steady.then(|| digest_of(&shown)),
+        }
+    }
+
+    pub(super) fn digests(&self) -> [u128; 2] {
+        [self.view.state.memory_digest, self.view.state.edge_digest]
+    }
+
+    /// May block.
+    ///
+    /// # Errors
+    /// When storage or an index cannot be read.
+    pub fn answer(&self, question: &GraphQuestion) -> Result<GraphAnswer, StorageError> {
+        let answer = match question {
+            GraphQuestion::Find {
+                lookup,
+                after,
+                limit,
+            } => GraphAnswer::Found(self.find_page(lookup, *after, *limit)?),
+            GraphQuestion::Entries(lookup) => GraphAnswer::Count(match lookup.scope {
+                Some(_) => self.count(lookup)?,
+                None => self.attributes.entries_for(lookup) as u64,
+            }),
+            GraphQuestion::Count(lookup) => GraphAnswer::Count(self.count(lookup)?),
+            GraphQuestion::Exist(memories) => {
+                GraphAnswer::Exist(memories.iter().map(|it| self.exists(*it)).collect())
+            }
+            GraphQuestion::Nodes {
+                memories,
+                with_embeddings,
+            } => {
+                let bytes = |node: &Option<GraphNode>| node.as_ref().map_or(0, GraphNode::bytes);
+                GraphAnswer::Nodes(page(memories, bytes, |it| {
+                    self.node(*it, *with_embeddings)
+                })?)
+            }
+            GraphQuestion::Schema => {
+                let schema = schema_hash(self.scope.as_deref());
+                GraphAnswer::Nodes(vec![self.node(schema, false)?])
+            }
+            GraphQuestion::Neighbors {
+                memories,
+                heading,
+                types,
+            } => self.neighbors(memories, *heading, types)?,
+            GraphQuestion::Between(from, to) => GraphAnswer::Between(self.between(*from, *to)?),
+            GraphQuestion::Edges(keys) => {
+                let bytes = |edge: &GraphEdge| values_bytes(&edge.properties);
+                GraphAnswer::Edges(page(keys, bytes, |key| self.edge(key))?)
+            }
+            GraphQuestion::IsCopy => {
+                let view = &self.view;
+                let is_branch = view.history.fork.is_some();
+                GraphAnswer::IsCopy(is_branch || is_device(&*view.reader, view.partition)?)
+            }
+            GraphQuestion::Duplicates => GraphAnswer::Duplicates(self.duplicates(None)?),
+            GraphQuestion::Observe(observations) => {
+                let logged = self.logged(self.view.now_millis);
+                let digests = observations.iter().map(|it| logged.observe(it));
+                GraphAnswer::Digests(digests.collect::<Result<_, _>>()?)
+            }
+        };
+        self.check()?;
+        Ok(answer)
+    }
+
+    fn neighbors(
+        &self,
+        memories: &[MemoryHash],
+        heading: Heading,
+        types: &[String],
+    ) -> Result<GraphAnswer, StorageError> {
+        let bytes = |list: &Vec<(_, _, Relation)>| {
+            let sizes = list.iter().map(|it| NEIGHBOR_BYTES + it.2.as_str().len());
+            sizes.sum()
+        };
+        let lists = page(memories, bytes, |memory| {
+            let mut list = Vec::new();
+            self.edges((*memory, heading), types, &mut |it| {
+                list.push((it.memory, it.elsewhere, it.relation.clone()));
+            })?;
+            Ok(list)
+        });
+        lists.map(GraphAnswer::Neighbors)
+    }
+
+    fn node(
+        &self,
+        hash: MemoryHash,
+        with_embedding: bool,
+    ) -> Result<Option<GraphNode>, StorageError> {
+        let Some(record) = self.view.visible(hash)? else {
+            return Ok(None);
+        };
+        let found = self.view.found(record, with_embedding)?;
+        let (memory, embedding) = (found.memory, found.embedding);
+        let mut properties = memory.values;
+        let simple = memory.properties.into_iter();
+        properties.extend(simple.map(|(key, value)| (key, Value::from(value))));
+        Ok(Some(GraphNode {
+            id: memory.id,
+            content: memory.content,
+            labels: memory.labels,
+            properties,
+            confidence: memory.confidence,
+            expires_at_millis: memory.expires_at_millis,
+            embedding,
+        }))
+    }
+
+    fn edge(&self, key: &EdgeKey) -> Result<GraphEdge, StorageError> {
+        Ok(GraphEdge {
+            weight: self
+                .live_edge(key)?
+                .map_or(Unit::ZERO, |(_, weight)| weight),
+            properties: self.view.properties_of(key)?,
+        })
+    }
+}

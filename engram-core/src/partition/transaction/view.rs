@@ -1,0 +1,181 @@
+//! One state of a partition as a property graph: which memories it shows, and their labels.
+
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, LazyLock, OnceLock};
+
+use super::hidden::Hidden;
+use crate::checkpoint::Health;
+use crate::partition::attributes::{Attributes, Row};
+use crate::partition::graph::GraphVersion;
+use crate::partition::overlay::{Overlay, OverlayView};
+use crate::partition::{Partition, PartitionView};
+use crate::storage::StorageError;
+use crate::transaction::Lookup;
+use crate::types::MemoryHash;
+
+static NO_OVERLAY: LazyLock<OverlayView> =
+    LazyLock::new(|| Overlay::new(Default::default()).view());
+
+/// A snapshot of a partition, or of one scope in it. Writes copy the parts of the indexes that it holds.
+pub struct GraphView {
+    pub(super) view: PartitionView,
+    pub(super) attributes: Arc<Attributes>,
+    pub(super) graph: GraphVersion,
+    pub(super) health: Health,
+    pub(super) scope: Option<String>,
+    hidden: OnceLock<Hidden>,
+}
+
+impl Partition {
+    /// The partition as it is now, or only the scope with this name.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn graph_view(&self, scope: Option<String>) -> GraphView {
+        let view = self.graph_view_without_request(scope);
+        if view.graph.arrays().is_none() && view.scope.is_none() {
+            self.graph_wanted.store(true, Ordering::Relaxed);
+        }
+        view
+    }
+
+    pub(super) fn graph_view_without_request(&self, scope: Option<String>) -> GraphView {
+        let published = self.published.read();
+        GraphView {
+            view: self.view_of(&published),
+            attributes: Arc::clone(&published.attributes),
+            graph: published.graph.clone(),
+            health: published.health.clone(),
+            scope,
+            hidden: OnceLock::new(),
+        }
+    }
+}
+
+impl GraphView {
+    /// What the log alone has at this time, in all scopes, without the arrays. It is the same on every replica.
+    pub(super) fn logged(&self, now_millis: u64) -> Self {
+        Self {
+            view: PartitionView {
+                overlay: NO_OVERLAY.clone(),
+                now_millis,
+                ..self.view.clone()
+            },
+            attributes: Arc::clone(&self.attributes),
+            graph: GraphVersion::default(),
+            health: self.health.clone(),
+            scope: None,
+            hidden: OnceLock::new(),
+        }
+    }
+
+    /// The same with an attribute index that is read from the records.
+    pub(super) fn with_fresh_index(self) -> Result<Self, StorageError> {
+        let attributes = Attributes::read(&*self.view.reader, self.view.partition)?;
+        Ok(Self {
+            attributes: Arc::new(attributes),
+            health: Health::default(),
+            hidden: OnceLock::new(),
+            ..self
+        })
+    }
+
+    /// To be asked before anything that was read is relied on.
+    ///
+    /// # Errors
+    /// When a read has met a damaged index file.
+    pub fn check(&self) -> Result<(), StorageError> {
+        self.health.check()
+    }
+
+    #[inline]
+    pub(super) fn hidden(&self) -> &Hidden {
+        (self.hidden).get_or_init(|| Hidden::of(&self.attributes, self.view.now_millis))
+    }
+
+    #[inline]
+    fn is_hidden(&self, row: Row) -> bool {
+        self.hidden().contains(&self.attributes, row)
+    }
+
+    fn row(&self, memory: MemoryHash) -> Option<Row> {
+        let row = self.attributes.row_of(memory)?;
+        let is_inside = |name: &String| self.attributes.is_in_scope(name, row);
+        (!self.is_hidden(row) && self.scope.as_ref().is_none_or(is_inside)).then_some(row)
+    }
+
+    #[must_use]
+    pub fn exists(&self, memory: MemoryHash) -> bool {
+        self.row(memory).is_some()
+    }
+
+    #[must_use]
+    pub fn has_label(&self, memory: MemoryHash, label: &str) -> bool {
+        (self.row(memory)).is_some_and(|row| self.attributes.has_label(label, row))
+    }
+
+    /// In the order of their hashes. The lookup names the scope.
+    pub(super) fn find(&self, lookup: &Lookup) -> Result<Vec<MemoryHash>, StorageError> {
+        let rows = self.rows(lookup)?.into_iter();
+        let mut found = Vec::from_iter(rows.map(|row| self.attributes.hash(row)));
+        found.sort_unstable();
+        Ok(found)
+    }
+
+    /// As [`Self::find`]: the first `limit` behind `after`.
+    pub(super) fn find_page(
+        &self,
+        lookup: &Lookup,
+        after: Option<MemoryHash>,
+        limit: usize,
+    ) -> Result<Vec<MemoryHash>, StorageError> {
+        let attributes = &self.attributes;
+        let matches = match (&lookup.scope, &lookup.labels[..], &lookup.property) {
+            (None, [], None) => usize::MAX,
+            (None, [label], None) => attributes.count_labelled(label),
+            _ => 0,
+        };
+        // Going through all memories in order visits fewer than there are matches to sort.
+        if limit.saturating_mul(attributes.len()) < matches.saturating_mul(matches) {
+            let fits = |row: &Row| {
+                (lookup.labels.iter()).all(|label| attributes.has_label(label, *row))
+                    && !self.is_hidden(*row)
+            };
+            let rows = attributes.in_order(after).filter(fits).take(limit);
+            return Ok(rows.map(|row| attributes.hash(row)).collect());
+        }
+        let mut found = self.find(lookup)?;
+        found.drain(..found.partition_point(|it| Some(*it) <= after));
+        found.truncate(limit);
+        Ok(found)
+    }
+
+    pub(super) fn count(&self, lookup: &Lookup) -> Result<u64, StorageError> {
+        let attributes = &self.attributes;
+        let hidden = self.hidden().rows().filter(|_| lookup.scope.is_none());
+        let count = match (hidden, &lookup.labels[..], &lookup.property) {
+            (Some(hidden), [], None) => attributes.len().saturating_sub(hidden.len()),
+            (Some(hidden), [label], None) => {
+                let has_label = |row: &&Row| attributes.has_label(label, **row);
+                let hidden = hidden.iter().filter(has_label).count();
+                attributes.count_labelled(label).saturating_sub(hidden)
+            }
+            _ => self.rows(lookup)?.len(),
+        };
+        Ok(count as u64)
+    }
+
+    pub(super) fn rows(&self, lookup: &Lookup) -> Result<Vec<Row>, StorageError> {
+        let (mut rows, undecided) = self.attributes.look_up(lookup)?;
+        if !undecided.is_empty()
+            && let Some(filter) = lookup.filter()
+        {
+            for row in undecided {
+                if self.view.passes(&filter, self.attributes.hash(row))? {
+                    rows.push(row);
+                }
+            }
+        }
+        rows.retain(|row| !self.is_hidden(*row));
+        Ok(rows)
+    }
+}
