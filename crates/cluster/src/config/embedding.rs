@@ -1,4 +1,4 @@
-//! Options of the built-in model, and the embedders that the configuration file defines.
+//! Options of the built-in model, and the embedders and models that the configuration file names.
 
 use std::collections::BTreeMap;
 use std::num::{NonZeroU16, NonZeroU32};
@@ -18,6 +18,8 @@ pub const BUILTIN_EMBEDDER: &str = "builtin";
 
 const EMBED_THREADS_MAX: u16 = 256;
 const NAME_BYTES_MAX: usize = 64;
+/// Longest owner, and longest model, in an entry of `allowed_models`.
+const ALLOWED_MODEL_PART_BYTES_MAX: usize = 96;
 const MAX_TOKENS: RangeInclusive<usize> = 16..=131_072;
 /// OpenAI takes no more.
 const BATCH_TEXTS: RangeInclusive<usize> = 1..=2_048;
@@ -25,10 +27,11 @@ const BATCH_TEXTS: RangeInclusive<usize> = 1..=2_048;
 /// Options of embedding.
 #[derive(Args, Clone, Debug, Default, PartialEq, Eq)]
 pub struct EmbeddingArgs {
-    /// Folder that holds the built-in embedding model; with it, nothing is downloaded.
+    /// Folder that holds the built-in embedding model, and models by name in OWNER/MODEL; with it,
+    /// nothing is downloaded.
     #[arg(long, env = "ENGRAM_MODEL_DIR", value_name = "DIR")]
     pub model_dir: Option<PathBuf>,
-    /// Directory that the built-in embedding model is downloaded to.
+    /// Directory that models are downloaded to.
     /// [default: ~/.cache/engram/models]
     #[arg(long, env = "ENGRAM_MODEL_CACHE_DIR", value_name = "DIR")]
     pub model_cache_dir: Option<PathBuf>,
@@ -41,6 +44,7 @@ pub struct EmbeddingArgs {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct EmbeddingConfig {
     pub options: EmbeddingArgs,
+    /// Also the entries of `allowed_models`; see [`EmbedderConfig::is_hub_model`].
     pub embedders: BTreeMap<String, EmbedderConfig>,
 }
 
@@ -78,6 +82,9 @@ pub(super) struct EmbeddingFile {
     pub model_dir: Option<PathBuf>,
     pub model_cache_dir: Option<PathBuf>,
     pub embed_threads: Option<NonZeroU16>,
+    /// Only a server has this key: local mode allows every model.
+    #[serde(skip)]
+    pub allowed_models: Vec<String>,
     pub embedders: BTreeMap<String, EmbedderConfig>,
 }
 
@@ -138,17 +145,55 @@ impl EmbeddingArgs {
             let reason = format!("must be at most {EMBED_THREADS_MAX}");
             return Err(invalid("--embed-threads", threads.to_string(), &reason));
         }
-        let embedders = file.embedders;
+        let mut embedders = file.embedders;
+        for name in file.allowed_models {
+            allow_model(&mut embedders, &name).map_err(|reason| ConfigError::File {
+                path: path.display().to_string(),
+                reason: format!("allowed_models: {name:?} {reason}"),
+            })?;
+        }
         Ok(EmbeddingConfig { options, embedders })
     }
 }
 
+fn is_plain(byte: u8) -> bool {
+    byte.is_ascii_alphanumeric() || b"-_.".contains(&byte)
+}
+
+/// Reports a wrong name at the start. `engram-embed` checks it again before it becomes a path.
+fn allow_model(
+    embedders: &mut BTreeMap<String, EmbedderConfig>,
+    name: &str,
+) -> Result<(), &'static str> {
+    let is_part = |part: &str| {
+        part.len() <= ALLOWED_MODEL_PART_BYTES_MAX
+            && part.starts_with(|it: char| it.is_ascii_alphanumeric())
+            && !part.ends_with('.')
+            && part.bytes().all(is_plain)
+    };
+    let (owner, model) = name.split_once('/').unwrap_or_default();
+    if !is_part(owner) || !is_part(model) {
+        return Err("must look like OWNER/MODEL, such as intfloat/e5-small-v2");
+    }
+    match embedders.entry(name.to_owned()).or_default().is_hub_model() {
+        true => Ok(()),
+        false => Err("is also the name of a table under [embedders]; rename that"),
+    }
+}
+
 impl EmbedderConfig {
+    /// Whether this stands for an entry of `allowed_models`: the model of its name on the hub. A table
+    /// never does, because it has either `url` or `folder`.
+    #[must_use]
+    pub fn is_hub_model(&self) -> bool {
+        self.url.is_none() && self.folder.is_none()
+    }
+
     fn check(&self, name: &str) -> Result<(), String> {
-        let is_plain = |it: u8| it.is_ascii_alphanumeric() || b"-_.".contains(&it);
-        if !(1..=NAME_BYTES_MAX).contains(&name.len()) || !name.bytes().all(is_plain) {
+        let is_allowed = |it: u8| is_plain(it) || it == b'/';
+        if !(1..=NAME_BYTES_MAX).contains(&name.len()) || !name.bytes().all(is_allowed) {
             return Err(format!(
-                "a name has 1 to {NAME_BYTES_MAX} letters, digits, dashes, underscores and dots"
+                "a name has 1 to {NAME_BYTES_MAX} letters, digits, dashes, underscores, dots and slashes"
             ));
         }
         if name == BUILTIN_EMBEDDER {

@@ -374,6 +374,7 @@ impl StartArgs {
             model_dir: file.model_dir,
             model_cache_dir: file.model_cache_dir,
             embed_threads: file.embed_threads,
+            allowed_models: file.allowed_models,
             embedders: tables.map(|(name, table)| (name, table.config)).collect(),
         };
         let has_tokens = self.token_file.is_some() || file.token_file.is_some();
@@ -428,7 +429,7 @@ impl StartArgs {
             embedding: self
                 .embedding
                 .over(embedding, &self.config.unwrap_or_default())?,
-            raft: RaftOptions::default(),
+            raft: self.verification.raft_over(&file.verification)?,
             spread_attempt_wait: SPREAD_ATTEMPT_WAIT,
             backup_cuts: BackupCuts::default(),
         };

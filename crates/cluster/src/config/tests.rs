@@ -198,6 +198,21 @@ fn a_wrong_embedder_is_refused_with_the_cause_and_without_its_key() {
 }
 
 #[test]
+fn allowed_models_are_names_on_the_hub() {
+    let resolve = |models: &str| {
+        let file = format!("allowed_models = [{models}]\n[embedders.'own/e5']\nfolder = 'f'");
+        over(&["--data-dir", "d"], &file)
+    };
+    let config = resolve("'intfloat/e5-small-v2'").expect("valid");
+    assert!(config.embedding.embedders["intfloat/e5-small-v2"].is_hub_model());
+    assert!(!config.embedding.embedders["own/e5"].is_hub_model());
+    for models in ["'e5'", "'../e5'", "'a/b/c'", "'a/b:int8'", "'own/e5'"] {
+        let message = resolve(models).expect_err(models).to_string();
+        assert!(message.contains("allowed_models"), "{message}");
+    }
+}
+
+#[test]
 fn an_embedder_is_open_to_the_keys_that_it_lists() {
     let text = "[embedders]\nopen = {folder = 'f'}\nnone = {folder = 'f', allowed_keys = []}\n\
                 some = {folder = 'f', allowed_keys = ['ops', 'team-*']}";

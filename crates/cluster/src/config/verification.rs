@@ -5,7 +5,7 @@ use std::time::Duration;
 use clap::Args;
 use serde::Deserialize;
 
-use super::{ConfigError, invalid};
+use super::{ConfigError, RaftOptions, invalid};
 
 /// The longest interval: a year.
 const INTERVAL_SECONDS_MAX: u64 = 365 * 24 * 3_600;
@@ -29,6 +29,10 @@ pub struct VerificationArgs {
     /// damaged records. Larger ones rely on their other replicas and on backups. [default: 268435456]
     #[arg(long, env = "ENGRAM_KEPT_SNAPSHOT_BYTES", value_name = "BYTES")]
     pub kept_snapshot_bytes: Option<u64>,
+    /// Log entries after which a Raft group takes a snapshot and shortens its log to a quarter of that. With
+    /// fewer, logs take less disk, and a replica that lags needs a snapshot sooner. [default: 20000]
+    #[arg(long, env = "ENGRAM_SNAPSHOT_EVERY_ENTRIES", value_name = "ENTRIES")]
+    pub snapshot_every_entries: Option<u64>,
 }
 
 /// The settings that a node runs with.
@@ -72,6 +76,22 @@ impl VerificationArgs {
         })
     }
 
+    pub(super) fn raft_over(&self, file: &Self) -> Result<RaftOptions, ConfigError> {
+        match self.snapshot_every_entries.or(file.snapshot_every_entries) {
+            None => Ok(RaftOptions::default()),
+            Some(entries @ 100..=1_000_000) => Ok(RaftOptions {
+                snapshot_every_entries: entries,
+                keep_entries: entries / 4,
+                ..RaftOptions::default()
+            }),
+            Some(entries) => Err(invalid(
+                "--snapshot-every-entries",
+                entries.to_string(),
+                "must be from 100 to 1000000",
+            )),
+        }
+    }
+
     pub(super) fn over(&self, file: &Self) -> Result<VerificationConfig, ConfigError> {
         let default = VerificationConfig::default();
         let interval = |option, given: Option<u64>, default| match given {
@@ -113,12 +133,30 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_log_keeps_a_quarter_of_the_entries_between_snapshots() {
+        let kept = |snapshot_every_entries| {
+            let file = VerificationArgs {
+                snapshot_every_entries,
+                ..VerificationArgs::default()
+            };
+            VerificationArgs::default()
+                .raft_over(&file)
+                .ok()
+                .map(|it| it.keep_entries)
+        };
+        assert_eq!(
+            [None, Some(1_000), Some(0)].map(kept),
+            [Some(5_000), Some(250), None]
+        );
+    }
+
+    #[test]
     fn zero_turns_an_interval_off_and_is_refused_as_a_rate() {
         let given = |interval, rate| VerificationArgs {
             verify_interval_seconds: interval,
             scrub_interval_seconds: None,
             scrub_bytes_per_second: rate,
-            kept_snapshot_bytes: None,
+            ..VerificationArgs::default()
         };
         let file = given(Some(7), None);
         let interval = |flag| given(flag, None).over(&file).map(|it| it.interval);

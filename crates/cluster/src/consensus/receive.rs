@@ -16,7 +16,10 @@ use engram_proto::peer::{
     RaftSnapshotHead,
 };
 use openraft::async_runtime::WatchReceiver as _;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest, VoteResponse};
+use openraft::errors::RaftError;
+use openraft::raft::{
+    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, VoteRequest, VoteResponse,
+};
 use parking_lot::Mutex;
 use tonic::Status;
 
@@ -439,6 +442,30 @@ impl Receiving {
     }
 }
 
+/// Installs a snapshot, unless the log already has its last entry.
+///
+/// openraft would install it then, too, and move its position in the log back to the snapshot's end, so that the later
+/// entries wait for the next write. Once it knows that the entry is committed, it applies the log instead.
+async fn install(
+    group: &Group,
+    vote: Vote,
+    snapshot: GroupSnapshot,
+) -> Result<SnapshotResponse<Types>, RaftError<Types>> {
+    // A delayed request must not add that entry between the check and the installation.
+    let _turn = group.appending.lock().await;
+    let last = snapshot.meta.last_log_id;
+    if last.is_some() && group.log_end_id() >= last {
+        let committed = AppendEntriesRequest {
+            vote,
+            prev_log_id: last,
+            entries: Vec::new(),
+            leader_commit: last,
+        };
+        group.raft.append_entries(committed).await?;
+    }
+    Ok(group.raft.install_full_snapshot(vote, snapshot).await?)
+}
+
 #[async_trait]
 impl SnapshotReceiver for Receiving {
     async fn chunk(&mut self, chunk: RaftSnapshotChunk) -> Result<(), Status> {
@@ -494,11 +521,7 @@ impl SnapshotReceiver for Receiving {
             meta: self.meta,
             snapshot: Some(file),
         };
-        let installed = self
-            .group
-            .raft
-            .install_full_snapshot(self.vote, snapshot)
-            .await;
+        let installed = install(&self.group, self.vote, snapshot).await;
         // Installed, it has been moved away; refused, nobody wants it.
         let (disk, path) = (Arc::clone(&self.seams.disk), self.path);
         self.seams

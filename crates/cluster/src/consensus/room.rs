@@ -5,11 +5,12 @@ use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::path::Path;
 
-use engram_core::command::{Op, PartitionCommand};
+use engram_core::command::{Op, PartitionCommand, Write as ClientWrite};
 use engram_core::device_sync::SyncCommand;
 use engram_core::history::HistoryCommand;
 use engram_core::split::SplitCommand;
 use engram_core::storage::{DiskRoom, Fullness};
+use engram_core::transaction::EdgeEdit;
 use engram_core::types::GroupId;
 use engram_proto::convert::decode_group_command;
 
@@ -26,8 +27,16 @@ const LONG_LOG_DIVISOR: u64 = 16;
 /// were admitted a moment ago, or are steps of a purge.
 #[must_use]
 pub fn refused_from(command: &PartitionCommand) -> Option<Fullness> {
+    let of_write = |write: &ClientWrite| write.ops.iter().filter_map(|(_, op)| of_op(op)).min();
     match command {
-        PartitionCommand::Write(write) => write.ops.iter().filter_map(|(_, op)| of_op(op)).min(),
+        PartitionCommand::Write(write) => of_write(write),
+        PartitionCommand::History {
+            command: HistoryCommand::Commit(commit),
+            ..
+        } => {
+            let adds = commit.edges.iter().any(|(_, it)| *it != EdgeEdit::Remove);
+            of_write(&commit.write).or(adds.then_some(Fullness::Exhausted))
+        }
         PartitionCommand::Reembed(step) => (!step.vectors.is_empty()).then_some(Fullness::Full),
         PartitionCommand::Split(step) => {
             matches!(step, SplitCommand::Fill { .. }).then_some(Fullness::Full)
@@ -55,7 +64,7 @@ pub fn refused_from(command: &PartitionCommand) -> Option<Fullness> {
 /// Whether a command forgets without purging. With history that frees nothing, and writes a copy of the memory.
 pub(crate) fn forgets_plainly(command: &PartitionCommand) -> bool {
     let is_plain = |op: &Op| matches!(op, Op::Forget(forget) if !forget.purge);
-    matches!(command, PartitionCommand::Write(write) if write.ops.iter().any(|(_, op)| is_plain(op)))
+    (command.write()).is_some_and(|write| write.ops.iter().any(|(_, op)| is_plain(op)))
 }
 
 fn of_op(op: &Op) -> Option<Fullness> {

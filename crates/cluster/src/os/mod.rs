@@ -5,6 +5,7 @@
 )]
 
 mod lanes;
+mod pool;
 
 use std::collections::BTreeMap;
 use std::io::Write as _;
@@ -20,6 +21,7 @@ use rand::Rng as _;
 use tokio::net::{TcpListener, TcpStream, UdpSocket, lookup_host};
 
 use self::lanes::LaneThread;
+use self::pool::Pool;
 use crate::repair;
 use crate::seams::private::create_private;
 use crate::seams::{
@@ -49,6 +51,16 @@ pub fn seams_with(store: RocksSettings) -> Seams {
         }),
         version: env!("CARGO_PKG_VERSION"),
     }
+}
+
+/// The tasks of a process that is one server, with threads for blocking work that end after a burst.
+#[doc(hidden)]
+#[must_use]
+pub fn server_tasks() -> Arc<dyn Tasks> {
+    Arc::new(TokioTasks {
+        pool: Some(Pool::default()),
+        ..TokioTasks::default()
+    })
 }
 
 /// Threads for the tasks of a node. Half of a write is blocking work, which has threads of its own; a thread for
@@ -85,6 +97,8 @@ struct TokioTasks {
     log: OnceLock<LaneThread>,
     apply: OnceLock<LaneThread>,
     follow: OnceLock<LaneThread>,
+    /// `None`: that of the runtime, which waits for its work when it is dropped.
+    pool: Option<Pool>,
 }
 
 impl Tasks for TokioTasks {
@@ -93,7 +107,10 @@ impl Tasks for TokioTasks {
     }
 
     fn spawn_blocking(&self, work: Work) {
-        tokio::task::spawn_blocking(work);
+        match &self.pool {
+            Some(pool) => pool.run(work),
+            None => drop(tokio::task::spawn_blocking(work)),
+        }
     }
 
     fn spawn_in(&self, lane: Lane, work: Work) -> Option<Turn> {

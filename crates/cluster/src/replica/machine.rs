@@ -318,6 +318,9 @@ impl DataMachine {
                     .map(|(index, _)| (*index, rejected.clone()))
                     .collect()
             }
+            _ if command.commit().is_some() => {
+                vec![(0, OpOutcome::Rejected(Rejection::NotInPartition))]
+            }
             _ => Vec::new(),
         };
         Ok(Applied {

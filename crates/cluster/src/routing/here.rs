@@ -28,6 +28,7 @@ use super::ports::{Groups, Locals};
 use super::reader::{self, Reader};
 use super::reads::ReadAt;
 use super::refusal::Refusal;
+use super::snapshots::{SnapshotRequest, Snapshots};
 use super::splits::SPLITTING;
 use super::stamps::{Reading, Stamps};
 use super::turns::Turns;
@@ -70,6 +71,7 @@ struct Inner {
     turns: Turns,
     accepted: Arc<Accepted>,
     backups: Backups,
+    snapshots: Snapshots,
     volatile: Arc<Volatile>,
 }
 
@@ -88,6 +90,7 @@ impl Here {
         let backups = Backups::new(seams.clone(), cuts, map.clone());
         Self {
             inner: Arc::new(Inner {
+                snapshots: Snapshots::new(seams.clone()),
                 seams,
                 backups,
                 node,
@@ -124,6 +127,11 @@ impl Here {
     #[must_use]
     pub fn volatile(&self) -> &Arc<Volatile> {
         &self.inner.volatile
+    }
+
+    #[must_use]
+    pub fn snapshots(&self) -> &Snapshots {
+        &self.inner.snapshots
     }
 
     pub(super) fn locals(&self) -> &dyn Locals {
@@ -294,7 +302,7 @@ impl Here {
         let left = until.saturating_sub(clock.monotonic());
         let turn = (self.inner.turns).take(&self.inner.seams, partition, &command, left);
         let _turn = turn.await?;
-        if let PartitionCommand::Write(write) = &mut command {
+        if let Some(write) = command.write_mut() {
             write.stamp = self.next_stamp().await?;
             if write.ops.iter().any(|(_, op)| op.needs_context()) {
                 if !planted!("removal-without-barrier") {
@@ -308,9 +316,8 @@ impl Here {
                 }
                 removals = Some(self.removal_starts(&replica, write));
             }
-        }
-        if let PartitionCommand::History { stamp, .. } | PartitionCommand::Sync { stamp, .. } =
-            &mut command
+        } else if let PartitionCommand::History { stamp, .. }
+        | PartitionCommand::Sync { stamp, .. } = &mut command
         {
             *stamp = self.next_stamp().await?;
             if self.inner.map.borrow().release < Release::SECOND {
@@ -322,18 +329,17 @@ impl Here {
             // It may be behind: then older rules hold for a while longer.
             false => self.inner.map.borrow().release,
         };
-        if let PartitionCommand::Write(write) = &command
-            && write.ops.iter().any(|(_, op)| op.release() > release)
+        let is_newer = |write: &Write| write.ops.iter().any(|(_, op)| op.release() > release);
+        if command.write().is_some_and(is_newer)
+            || command.commit().is_some() && release < Release::THIRD
         {
             return Err(Refusal::Stopped(UPGRADE_UNKNOWN.into()));
         }
-        if let PartitionCommand::Write(write) = &command {
-            for deltas in replica.adoptions_before(write) {
-                let adopt = PartitionCommand::Adopt { deltas };
-                let entry = encode_group_command(release, partition, &adopt);
-                let left = until.saturating_sub(clock.monotonic());
-                applied_of(&self.inner.groups.propose(group, entry, left).await?)?;
-            }
+        for deltas in replica.adoptions_before_command(&command) {
+            let adopt = PartitionCommand::Adopt { deltas };
+            let entry = encode_group_command(release, partition, &adopt);
+            let left = until.saturating_sub(clock.monotonic());
+            applied_of(&self.inner.groups.propose(group, entry, left).await?)?;
         }
         let entry = encode_group_command(release, partition, &command);
         let _tables = match self.inner.locals.staging() {
@@ -399,9 +405,10 @@ impl Here {
         wait: Duration,
     ) -> Result<(), Refusal> {
         let embeds = match command {
-            PartitionCommand::Write(write) => write.ops.iter().any(|(_, op)| op.has_embedding()),
             PartitionCommand::Sync { command, .. } => command.states().any(|it| it.has_embedding()),
-            _ => false,
+            _ => {
+                (command.write()).is_some_and(|it| it.ops.iter().any(|(_, op)| op.has_embedding()))
+            }
         };
         match self.inner.locals.gate() {
             // Half of the time is left for the log.
@@ -478,6 +485,19 @@ impl Here {
             None => replica,
         };
         self.hide_expired(&replica);
+        if let Some(request) = query.query.as_ref().and_then(SnapshotRequest::of_query) {
+            let answer = Box::pin(self.inner.snapshots.serve(&replica, request?)).await;
+            if replica.has_damaged_index() {
+                self.inner.locals.wake_jobs();
+            }
+            if replica.is_retired() {
+                return Err(Refusal::NoReplica);
+            }
+            if replica.wants_graph() {
+                self.inner.locals.wake_jobs();
+            }
+            return Ok(answer::served(&replica, answer?));
+        }
         let (state, backups) = (Arc::clone(&replica), self.inner.backups.clone());
         if let Some(Query::BackUpOpen(query)) = &query.query {
             let opened = backups.open(&state, query)?;

@@ -68,6 +68,10 @@ pub enum HistoryQuestion {
     },
     /// `PlanPage`.
     Resolved(MergeSpec, Position),
+    /// `bool`.
+    HasSchema,
+    /// `Vec<Duplicate>`, now or after the merge.
+    Duplicates(Option<MergeSpec>),
 }
 
 impl From<HistoryError> for Refusal {
@@ -165,6 +169,8 @@ pub(super) fn answer(
         HistoryQuestion::Plan(spec, from) => plan(partition.plan_merge(&spec, from)?),
         HistoryQuestion::OwnChanges(spec, from) => plan(partition.own_changes(&spec, from)?),
         HistoryQuestion::Resolved(spec, from) => plan(partition.resolved_conflicts(&spec, from)?),
+        HistoryQuestion::HasSchema => record(&partition.has_schema()),
+        HistoryQuestion::Duplicates(merge) => record(&partition.duplicates(merge.as_ref())?),
         HistoryQuestion::FormerMemories { filter, after } => {
             let found = partition.former_memories(&required_filter(&filter)?, after);
             record(&found.map_err(HistoryError::from)?)

@@ -29,6 +29,8 @@ mod reads;
 mod refusal;
 mod server;
 mod shared;
+#[doc(hidden)]
+pub mod snapshots;
 mod splits;
 mod stamps;
 mod sync;

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use engram_core::command::PartitionCommand;
+use engram_core::command::{PartitionCommand, Write};
 use engram_core::device_sync::SyncCommand;
 use engram_core::types::PartitionId;
 use tokio::sync::{RwLock, RwLockReadGuard, RwLockWriteGuard};
@@ -41,8 +41,9 @@ impl Turns {
         command: &PartitionCommand,
         wait: Duration,
     ) -> Result<Turn<'_>, Refusal> {
+        let removes = |write: &Write| write.ops.iter().any(|(_, op)| op.needs_context());
         let is_push = match command {
-            PartitionCommand::Write(it) if it.ops.iter().any(|(_, op)| op.needs_context()) => false,
+            _ if command.write().is_some_and(removes) => false,
             PartitionCommand::Sync {
                 command: SyncCommand::Push(..),
                 ..
@@ -69,7 +70,7 @@ mod tests {
 
     use async_trait::async_trait;
     use bytes::Bytes;
-    use engram_core::command::{Dissociate, Op, Write};
+    use engram_core::command::{Dissociate, Op};
     use engram_core::device_sync::{Model, Push};
     use engram_core::types::{
         ClientId, EdgeContext, GroupId, Hlc, MemoryId, NodeId, Relation, Release, SlotRange,

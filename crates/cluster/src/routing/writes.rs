@@ -163,7 +163,7 @@ impl Router {
                     self.note_leader(place.group, None);
                 }
             }
-            if let PartitionCommand::Write(write) = command {
+            if let Some(write) = command.write_mut() {
                 // The first attempt may have left its mark: contributions say so.
                 write.retried |= open;
             }

@@ -24,7 +24,7 @@ use crate::security::{Role, Security, Tokens};
 macro_rules! methods {
     ($(
         $module:ident::{$service:ident, $server:ident} $(with $($limit:ident),+)? {$(
-            $method:ident: $role:ident, $mode:ident $handler:ident($it:tt: $request:ty)
+            $method:ident: $role:ident, $mode:ident $handler:ident $(for $rpc:ident)? ($it:tt: $request:ty)
                 -> $response:ty $(as $stream:ident)? $(= $rule:expr)?;
         )*}
     )*) => {

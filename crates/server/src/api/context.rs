@@ -1,10 +1,13 @@
 //! Context: the results of a search, packed into a token budget.
 
+mod citation;
+
 use engram_cluster::routing::Deadline;
 use engram_core::search::Shingles;
 use engram_core::text::Excerpts;
 use engram_proto::v1;
 
+use self::citation::{Citation, in_spoken_order};
 use super::Services;
 use super::failure::Failure;
 use super::search::SEARCH_LIMIT_MAX;
@@ -26,11 +29,12 @@ const BYTES_PER_TOKEN: usize = 12;
 struct Block {
     passage: v1::ContextPassage,
     content: String,
+    citation: Citation,
 }
 
 impl Block {
     fn text_with(&self, content: &str) -> String {
-        format!("[{}]\n{content}", self.passage.id)
+        format!("[{}]{}\n{content}", self.passage.id, self.citation.note)
     }
 
     fn text(&self) -> String {
@@ -46,8 +50,12 @@ struct Size {
     matches: Option<usize>,
 }
 
-fn joined(blocks: &[Block]) -> String {
-    Vec::from_iter(blocks.iter().map(Block::text)).join("\n\n")
+/// Counts tokens as the reader's model does.
+#[derive(Clone, Copy)]
+struct Counter<'a> {
+    /// Empty: the default.
+    tokenizer: &'a str,
+    deadline: Deadline,
 }
 
 impl Services {
@@ -56,13 +64,25 @@ impl Services {
         request: v1::ContextRequest,
         deadline: Deadline,
     ) -> Result<v1::ContextResponse, Failure> {
+        Ok(self
+            .retrieve_context(request.into(), deadline)
+            .await?
+            .into())
+    }
+
+    pub(crate) async fn retrieve_context(
+        &self,
+        request: v1::RetrievalContextRequest,
+        deadline: Deadline,
+    ) -> Result<v1::RetrievalContextResponse, Failure> {
         let budget = match request.tokens {
             0 => CONTEXT_TOKENS_DEFAULT,
             tokens => tokens as usize,
         };
         input::at_most("tokens", "tokens", budget, CONTEXT_TOKENS_MAX)?;
         let (_, scope) = scopes::parse(&request.space)?;
-        let search = v1::SearchRequest {
+        let search = v1::RetrievalRequest {
+            options: request.options,
             space: request.space,
             query: request.query.clone(),
             mode: request.mode,
@@ -74,27 +94,34 @@ impl Services {
             consistency: request.consistency,
             token: request.token,
         };
-        let found = Box::pin(self.search(search, deadline)).await?;
+        let found = Box::pin(self.retrieve(search, deadline)).await?;
         let found = scopes::leave(scope.as_ref(), found);
         let blocks = self
             .router()
             .seams()
             .blocking(|| distinct(found.hits))
             .await;
-        let mut blocks = Box::pin(self.fitting(blocks, &request.query, budget, deadline)).await?;
+        let tokenizer = &request.tokenizer;
+        let counter = Counter {
+            tokenizer,
+            deadline,
+        };
+        let mut blocks = Box::pin(self.fitting(blocks, &request.query, budget, counter)).await?;
         // Tokens can merge or split where blocks meet, so only the count of the whole text is binding.
         loop {
-            let text = joined(&blocks);
+            let order = in_spoken_order(&Vec::from_iter(blocks.iter().map(|it| &it.citation)));
+            let text = Vec::from_iter(order.iter().map(|at| blocks[*at].text())).join("\n\n");
             let tokens = self
-                .tokens(vec![text.clone()], deadline)
+                .tokens(vec![text.clone()], counter)
                 .await?
                 .iter()
                 .sum::<usize>();
             if tokens <= budget {
-                return Ok(v1::ContextResponse {
+                return Ok(v1::RetrievalContextResponse {
+                    nothing_relevant: found.nothing_relevant,
                     text,
                     tokens: tokens as u32,
-                    passages: blocks.into_iter().map(|block| block.passage).collect(),
+                    passages: order.iter().map(|at| blocks[*at].passage.clone()).collect(),
                     token: found.token,
                 });
             }
@@ -102,9 +129,13 @@ impl Services {
         }
     }
 
-    async fn tokens(&self, texts: Vec<String>, deadline: Deadline) -> Result<Vec<usize>, Failure> {
-        self.before(deadline, self.embedders().count_tokens(texts))
-            .await
+    async fn tokens(
+        &self,
+        texts: Vec<String>,
+        counter: Counter<'_>,
+    ) -> Result<Vec<usize>, Failure> {
+        let counted = self.embedders().count_tokens_of(counter.tokenizer, texts);
+        self.before(counter.deadline, counted).await
     }
 
     /// The best blocks that fit, whole or cut to what matches the question.
@@ -113,10 +144,10 @@ impl Services {
         blocks: Vec<Block>,
         question: &str,
         budget: usize,
-        deadline: Deadline,
+        counter: Counter<'_>,
     ) -> Result<Vec<Block>, Failure> {
         let texts = blocks.iter().map(Block::text).collect();
-        let whole = self.tokens(texts, deadline).await?;
+        let whole = self.tokens(texts, counter).await?;
         if whole.iter().map(|size| size + 1).sum::<usize>() <= budget + 1 {
             return Ok(blocks);
         }
@@ -138,7 +169,7 @@ impl Services {
         let texts = blocks.iter().zip(&matches);
         let texts = texts.map(|(block, it)| block.text_with(it.as_deref().unwrap_or_default()));
         let texts = Vec::from_iter(texts);
-        let counted = self.tokens(texts, deadline).await?;
+        let counted = self.tokens(texts, counter).await?;
         let sizes = Vec::from_iter((0..blocks.len()).map(|at| Size {
             whole: whole[at] + 1,
             matches: matches[at].as_ref().map(|_| counted[at].min(whole[at]) + 1),
@@ -155,7 +186,7 @@ impl Services {
                     && share > 0
                     && size.matches != Some(share)
                 {
-                    content = self.excerpt(&block, excerpts, share - 1, deadline).await?;
+                    content = self.excerpt(&block, excerpts, share - 1, counter).await?;
                 }
                 let matches = matches.filter(|_| size.matches.is_some_and(|it| it <= share));
                 block.content = (matches.filter(|it| it.len() > content.len())).unwrap_or(content);
@@ -171,13 +202,13 @@ impl Services {
         block: &Block,
         excerpts: &Excerpts,
         tokens: usize,
-        deadline: Deadline,
+        counter: Counter<'_>,
     ) -> Result<String, Failure> {
         let mut bytes = tokens * BYTES_PER_TOKEN;
         loop {
             let content = excerpts.within(bytes);
             let counted = self
-                .tokens(vec![block.text_with(&content)], deadline)
+                .tokens(vec![block.text_with(&content)], counter)
                 .await?;
             let size: usize = counted.iter().sum();
             if size <= tokens || content.is_empty() {
@@ -231,18 +262,22 @@ fn shares(sizes: &[Size], budget: usize) -> Vec<usize> {
     shares
 }
 
-/// The hits that have content and repeat no better one.
-fn distinct(hits: Vec<v1::SearchHit>) -> Vec<Block> {
-    let mut kept: Vec<Shingles> = Vec::new();
-    let block = |hit: v1::SearchHit| {
-        let content = hit.memory?.content;
-        let content = content.trim();
+/// The hits that have content and repeat no better one. What was said at another time is no repetition.
+fn distinct(hits: Vec<v1::RetrievalHit>) -> Vec<Block> {
+    let mut kept: Vec<(Shingles, Option<i64>)> = Vec::new();
+    let block = |hit: v1::RetrievalHit| {
+        let memory = hit.memory?;
+        let (content, citation) = (memory.content.trim(), Citation::of(&memory));
         let shingles = Shingles::of(content);
-        if content.is_empty() || kept.iter().any(|it| shingles.is_near_duplicate_of(it)) {
+        let repeats = |(it, time): &(Shingles, _)| {
+            shingles.is_near_duplicate_of(it) && *time == citation.millis
+        };
+        if content.is_empty() || kept.iter().any(repeats) {
             return None;
         }
-        kept.push(shingles);
+        kept.push((shingles, citation.millis));
         Some(Block {
+            citation,
             content: content.to_owned(),
             passage: v1::ContextPassage {
                 id: hit.id,

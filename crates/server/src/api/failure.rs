@@ -63,6 +63,8 @@ pub enum Failure {
     #[error(transparent)]
     Sync(#[from] super::sync::SyncFailure),
     #[error(transparent)]
+    Query(#[from] super::cypher::QueryFailure),
+    #[error(transparent)]
     Embedder(#[from] EmbedError),
     /// A provider's rate limit.
     #[error("{cause}")]

@@ -127,7 +127,7 @@ impl Services {
 
     /// Forgets the other chunks of the document whose first chunk is gone, and the names that only it
     /// linked to.
-    async fn forget_derived(
+    pub(super) async fn forget_derived(
         &self,
         reading: &Reading<'_>,
         forget: &Forget,

@@ -22,6 +22,7 @@ use super::put_edge::edge_write;
 use super::releases::op_for;
 use super::scopes::records;
 use super::status;
+use super::text_writes::Prepared;
 use super::token::Positions;
 use super::writes::{home_of, write_of};
 use super::{Answers, Services};
@@ -52,6 +53,8 @@ struct Checked {
     sorted: Sorted,
     /// The number of truncated memories.
     truncated: u64,
+    /// The embedder has made vectors for it, which exist nowhere else.
+    is_embedded: bool,
     revisions: Revisions,
 }
 
@@ -84,16 +87,29 @@ impl Services {
         let services = self.clone();
         let (mut done, acknowledged) = oneshot::channel();
         self.router().seams().spawn("import-batch", async move {
-            let importing = async {
+            let checking = async {
                 // A batch takes the place of one call; it waits for it, which slows the sender.
-                let place = services.place().await;
-                let _place = place.map_err(|failure| services.status(&failure))?;
-                services.import_batch(batch).await
+                let place = services.place().await?;
+                let deadline = services.router().deadline(BATCH_WAIT);
+                let checked = services.check_batch(batch, deadline).await?;
+                Ok::<_, Failure>((place, checked, deadline))
             };
-            let ended = tokio::select! {
+            let checked = tokio::select! {
                 biased;
-                ended = importing => ended,
+                checked = checking => checked,
                 () = done.closed() => return,
+            };
+            let ended = match checked {
+                Err(failure) => Err(services.status(&failure)),
+                Ok((_place, checked, deadline)) => {
+                    // An earlier batch's failure ends the stream too. Giving up then would have a provider bill the repetition.
+                    let may_give_up = !checked.is_embedded;
+                    tokio::select! {
+                        biased;
+                        ended = services.store_batch(checked, deadline) => ended,
+                        () = done.closed(), if may_give_up => return,
+                    }
+                }
             };
             drop(room);
             drop(done.send(ended));
@@ -102,16 +118,19 @@ impl Services {
         ended.unwrap_or_else(|_| Err(Status::unavailable("the node is shutting down")))
     }
 
-    async fn import_batch(&self, batch: v1::ImportBatch) -> Result<v1::ImportAck, Status> {
-        let deadline = self.router().deadline(BATCH_WAIT);
-        let checked = self.check_batch(batch, deadline).await;
+    async fn store_batch(
+        &self,
+        checked: Checked,
+        deadline: Deadline,
+    ) -> Result<v1::ImportAck, Status> {
         let Checked {
             space,
             requester,
             mut sorted,
             truncated,
             revisions,
-        } = checked.map_err(|it| self.status(&it))?;
+            ..
+        } = checked;
         let written = self.write_sorted(requester, &mut sorted, deadline).await;
         let ack = written.and_then(|written| sorted.acknowledge(requester, written));
         // Other partitions may have stored their part.
@@ -154,26 +173,27 @@ impl Services {
                 .collect();
             sort_chunk(&space, ops?)
         };
-        let (truncated, revisions) = self.prepare_sorted(&space, &mut sorted, deadline).await?;
+        let (prepared, revisions) = self.prepare_sorted(&space, &mut sorted, deadline).await?;
         Ok(Checked {
             space,
             requester,
             sorted,
-            truncated,
+            truncated: prepared.truncated,
+            is_embedded: prepared.embedded > 0,
             revisions,
         })
     }
 
-    /// Gives the memories their terms and vectors, and chunks those that replace a document. The number
-    /// is that of truncated memories.
+    /// Gives the memories their terms and vectors, and chunks those that replace a document. The operations
+    /// go back to `sorted`, and their counts are returned.
     async fn prepare_sorted(
         &self,
         space: &SpaceRecord,
         sorted: &mut Sorted,
         deadline: Deadline,
-    ) -> Result<(u64, Revisions), Failure> {
+    ) -> Result<(Prepared, Revisions), Failure> {
         if space.text.is_none() {
-            return Ok((0, Revisions::default()));
+            return Ok(Default::default());
         }
         let parts = std::mem::take(&mut sorted.by_place).into_values();
         let mut ops = Vec::from_iter(parts.flat_map(|(_, ops)| ops));
@@ -182,13 +202,13 @@ impl Services {
             sorted.reject(*index, why);
         }
         let (indexes, ops): (Vec<u32>, Vec<Op>) = ops.into_iter().unzip();
-        let prepared = self
+        let mut prepared = self
             .prepare_revised(space, ops, &mut revisions, deadline)
             .await?;
-        for (index, op) in indexes.into_iter().zip(prepared.ops) {
+        for (index, op) in indexes.into_iter().zip(std::mem::take(&mut prepared.ops)) {
             sorted.take(space, index, Ok(op));
         }
-        Ok((prepared.truncated, revisions))
+        Ok((prepared, revisions))
     }
 
     /// Writes operations of the server's own. Those of one partition apply in their order, and the

@@ -14,7 +14,7 @@ use engram_cluster::routing::Deadline;
 use engram_core::command::{IndexText, Op};
 use engram_core::partition::Partition;
 use engram_core::planted;
-use engram_core::text::{MemoryText, NAME_LABEL, Terms};
+use engram_core::text::{MemoryText, NAME_LABEL};
 use engram_core::types::{Memory, MemoryHash};
 use engram_proto::v1;
 
@@ -49,8 +49,8 @@ impl Services {
                 .await;
         }
         let reading = Reading::new(&space, &Freshness::Linearizable, deadline);
-        let (terms, mut positions) = (Terms::default(), Positions::default());
-        let statistics = self.term_statistics(&reading, &terms, &mut positions);
+        let mut positions = Positions::default();
+        let statistics = self.term_statistics(&reading, &[], &mut positions);
         let pending = statistics.await.map(|statistics| statistics.pending);
         let pending = pending.map_err(|cause| Failure::Incomplete {
             what: "the space has a keyword index, but its progress is unknown",

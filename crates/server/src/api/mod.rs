@@ -18,7 +18,9 @@ mod conflicts;
 mod consolidate;
 mod context;
 mod controls;
+mod conversations;
 mod count;
+mod cypher;
 mod derived;
 mod detach;
 mod disk;
@@ -62,6 +64,7 @@ mod spaces;
 mod split;
 mod spread;
 pub(crate) mod status;
+mod supersede;
 mod survey;
 mod sync;
 mod text_answers;
@@ -89,6 +92,8 @@ use self::partition_read::reader;
 pub use access::Access;
 pub(crate) use admission::parse_timeout;
 pub use controls::{ControlFailure, Controls};
+#[doc(hidden)]
+pub use cypher::install_procedures;
 pub use peers::peer_services;
 pub use services::{Parts, Services};
 pub(crate) use status::request_timed_out;
@@ -116,10 +121,12 @@ const READERS: &[Reader] = &[
     reader::<peer::RecallQuery>(),
     reader::<peer::TextQuery>(),
     reader::<codes::CodesQuery>(),
+    reader::<conversations::LastMessages>(),
     reader::<derived::HistoryPurges>(),
     reader::<derived::SyncVersions>(),
     reader::<export::ScopeExport>(),
     reader::<scopes::ScopeSize>(),
+    reader::<search::TurnsQuery>(),
     reader::<usage::UsageQuery>(),
 ];
 
@@ -136,7 +143,8 @@ inventory::submit!(Readers(READERS));
 ///
 /// - `LIMITS` are the server's message sizes that are raised to `MESSAGE_BYTES_MAX`.
 /// - `ROLE` is checked on the headers. `RULE` is checked on the message, and can only ask for more.
-/// - `handler` is a method of [`Services`]. Metrics and the audit log use its name.
+/// - `handler` is a method of [`Services`]. Metrics and the audit log use its name. `handler for method`
+///   serves a method whose name another service has too.
 /// - `MODE` is `once`; `repeatable`, if the node may repeat the call after a split; `large`, which also checks
 ///   the size of the reply; `listing`, whose handler is told the caller; or `custom`, which the door serves and
 ///   authorizes by hand. Only `custom` compiles without a rule.
@@ -199,6 +207,27 @@ macro_rules! operations {
             IndexKeywords: Admin, once index_keywords(it: IndexKeywordsRequest) -> IndexKeywordsResponse = administers(&it.space).building(true);
             Reembed: Admin, once reembed(it: ReembedRequest) -> ReembedResponse
                 = administers(&it.space).naming(&it.embedder).building(!it.cancel).unless(it.embedder.is_empty() && !it.cancel);
+        }
+
+        retrieval_server::{Retrieval, RetrievalServer} with max_decoding_message_size, max_encoding_message_size {
+            Search: Read, large retrieve for search(it: RetrievalRequest) -> RetrievalResponse = reads(&it.space).asking(it.mode(), &it.vector);
+            Context: Read, large retrieve_context for context(it: RetrievalContextRequest) -> RetrievalContextResponse
+                = reads(&it.space).asking(it.mode(), &it.vector);
+            Supersede: Write, repeatable supersede(it: SupersedeRequest) -> SupersedeResponse = adds(&it.space, 0, it).rewriting(2);
+        }
+
+        conversations_server::{Conversations, ConversationsServer} with max_decoding_message_size, max_encoding_message_size {
+            AddMessages: Write, once add_messages(it: AddMessagesRequest) -> AddMessagesResponse
+                = adds(&it.space, it.messages.len(), it).storing_texts().embedding(true);
+            ListMessages: Read, large list_messages(it: ListMessagesRequest) -> ListMessagesResponse = reads(&it.space);
+        }
+
+        cypher_server::{Cypher, CypherServer} with max_decoding_message_size, max_encoding_message_size {
+            // A statement that can write, and each commit, is authorized again as a write.
+            Query: Read, listing query(it: QueryRequest) -> QueryResponse = reads(&it.space);
+            Begin: Read, listing begin_transaction for begin(it: BeginRequest) -> BeginResponse = reads(&it.space);
+            Commit: Read, listing commit_transaction for commit(it: TransactionRequest) -> CommitResponse = reads(&it.space);
+            Rollback: Read, once roll_back for rollback(it: TransactionRequest) -> RollbackResponse = reads(&it.space);
         }
 
         history_server::{History, HistoryServer} with max_encoding_message_size {

@@ -17,6 +17,7 @@ use super::partition_read::{FanOut, Part, PartitionRead};
 use super::token::{Freshness, Positions};
 
 /// One call's reads: its space, freshness and deadline, and the positions it met.
+#[derive(Clone, Copy)]
 pub(super) struct Reading<'a> {
     pub space: &'a SpaceRecord,
     pub freshness: &'a Freshness,
@@ -160,7 +161,7 @@ impl Services {
     }
 
     /// Partitions that have a replica here are confirmed together.
-    async fn send_all(
+    pub(super) async fn send_all(
         &self,
         reading: &Reading<'_>,
         query: &Query,

@@ -2,24 +2,34 @@
 //!
 //! 1. Term statistics, summed so that scores do not depend on the layout.
 //! 2. The nearest vectors and the best keyword matches.
-//! 3. In graph mode, the associations at the seeds, and then at what those reach.
-//! 4. The candidates themselves.
+//! 3. In graph mode, the associations at the seeds, and then at what those reach. For messages, their [`turns`].
+//! 4. The candidates themselves, which [`order`] puts in their final order.
 //!
 //! Only the first round proves freshness. The others read at least as far as it did.
+
+mod dated;
+mod options;
+mod order;
+mod turns;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use engram_cluster::control::SpaceRecord;
 use engram_cluster::routing::Deadline;
+use engram_core::conversation::{HAS_MESSAGES, HAS_VALIDITY};
 use engram_core::partition::VertexKind;
+use engram_core::search::conversation::{self, LEG_DEPTH, Turns};
+use engram_core::search::relevance::{RELEVANT_FROM, Scale};
 use engram_core::search::{EdgeAnswer, EdgeAsk, Found, Hit, Mode, Scored, Search, leg_size};
-use engram_core::text::{KeywordQuery, KeywordQuestion, is_name_link};
-use engram_core::types::{MemoryHash, Metric};
+use engram_core::text::{KeywordQuery, KeywordQuestion, Terms, is_name_link};
+use engram_core::types::{MemoryHash, Metric, Release};
 use engram_proto::convert::{DecodeError, fixed, hashes_to_peer, question_to_peer};
 use engram_proto::peer::text_query::Query;
 use engram_proto::peer::{self, ScoredMemory};
 use engram_proto::v1;
 
+use self::options::Options;
+pub(super) use self::turns::TurnsQuery;
 use super::Services;
 use super::failure::{Failure, InputError};
 use super::input;
@@ -38,66 +48,110 @@ const SEARCH_CHUNKS_MAX: usize = 1_000;
 /// Bytes of the question of a search.
 const QUESTION_BYTES_MAX: usize = 16 << 10;
 
+/// What the first round finds out.
+struct Survey {
+    keywords: KeywordQuery,
+    scale: Scale,
+    has_messages: bool,
+    has_validity: bool,
+}
+
 /// What the rounds after the first share.
 struct Rounds<'a> {
     reading: Reading<'a>,
-    request: &'a v1::SearchRequest,
+    /// Its filter includes the conditions on time.
+    request: &'a v1::RetrievalRequest,
+    options: Options,
     mode: Mode,
     question: peer::Question,
+    survey: Survey,
+    /// The exact similarity is needed. It costs a read for each candidate.
+    wants_relevance: bool,
 }
 
 /// The ranked hits, and what was read of their memories.
 struct Ranked {
     hits: Vec<Hit>,
     memories: BTreeMap<MemoryHash, ScoredMemory>,
+    turns: Turns,
 }
 
 impl Services {
     pub(crate) async fn search(
         &self,
-        mut request: v1::SearchRequest,
+        request: v1::SearchRequest,
         deadline: Deadline,
     ) -> Result<v1::SearchResponse, Failure> {
+        Ok(self.find(request.into(), false, deadline).await?.into())
+    }
+
+    pub(crate) async fn retrieve(
+        &self,
+        request: v1::RetrievalRequest,
+        deadline: Deadline,
+    ) -> Result<v1::RetrievalResponse, Failure> {
+        self.find(request, true, deadline).await
+    }
+
+    async fn find(
+        &self,
+        mut request: v1::RetrievalRequest,
+        with_relevance: bool,
+        deadline: Deadline,
+    ) -> Result<v1::RetrievalResponse, Failure> {
         let (mode, limit) = checked(&request)?;
         let freshness = Freshness::of(request.consistency, request.token.take())?;
         let space = self
             .text_space(&request.space, &freshness, deadline)
             .await?;
+        let clock = self.router().seams().clock.wall_millis();
+        let options = Options::checked(&request, &space, clock)?;
+        if options.bounds_time() {
+            self.require_nodes_of(Release::THIRD, "a search with since or until")?;
+        }
         let (vector, truncated) = self
             .question_vector(&space, &request, mode, deadline)
             .await?;
         let reading = Reading::new(&space, &freshness, deadline);
         let mut positions = Positions::default();
-        let text = if mode.has_keyword_leg() {
-            request.query.as_str()
-        } else {
-            ""
-        };
-        let keywords = self.keyword_query(&reading, text, &mut positions).await?;
+        let survey = self.first_round(&reading, (&request, mode), &mut positions);
+        let survey = survey.await?;
+        options.narrow(&mut request.filter, survey.has_validity);
+        let states_times = survey.has_messages || survey.has_validity;
+        let wanted = options.candidates(limit, states_times);
         let rounds = Rounds {
             reading: Reading {
                 freshness: &Freshness::Session(positions.clone()),
                 ..reading
             },
             request: &request,
+            options,
             mode,
-            question: question_to_peer(vector, &keywords),
+            question: question_to_peer(vector, &survey.keywords),
+            survey,
+            wants_relevance: with_relevance || request.explain || states_times,
         };
-        let mut chunks = limit;
+        let mut chunks = wanted;
         let ranked = loop {
             let mut ranked = Box::pin(self.rank(&rounds, chunks, &mut positions)).await?;
             let is_exhausted = ranked.hits.len() < chunks || chunks == SEARCH_CHUNKS_MAX;
-            ranked.keep_best_of_each_document(limit);
-            if ranked.hits.len() == limit || is_exhausted {
+            ranked.keep_best_of_each_document(wanted);
+            if ranked.hits.len() == wanted || is_exhausted {
                 break ranked;
             }
             chunks = (chunks * 3).min(SEARCH_CHUNKS_MAX);
         };
         let mut hits = self.hits(&rounds, ranked, &mut positions).await?;
+        Box::pin(self.order(&rounds, &mut hits, limit)).await?;
         if request.explain {
             Box::pin(self.explain_by_episodes(&rounds.reading, &mut hits, &mut positions)).await?;
         }
-        Ok(v1::SearchResponse {
+        // Keywords alone give too low a relevance to judge by.
+        let is_unrelated = |hit: &v1::RetrievalHit| {
+            !rounds.question.vector.is_empty() && hit.relevance() < RELEVANT_FROM
+        };
+        Ok(v1::RetrievalResponse {
+            nothing_relevant: hits.iter().all(is_unrelated),
             hits,
             truncated,
             token: Some(positions.token()),
@@ -108,7 +162,7 @@ impl Services {
     async fn question_vector(
         &self,
         space: &SpaceRecord,
-        request: &v1::SearchRequest,
+        request: &v1::RetrievalRequest,
         mode: Mode,
         deadline: Deadline,
     ) -> Result<(Vec<f32>, bool), Failure> {
@@ -136,20 +190,57 @@ impl Services {
         Ok((checked.components().to_vec(), truncated))
     }
 
-    async fn keyword_query(
+    async fn first_round(
         &self,
         reading: &Reading<'_>,
-        text: &str,
+        (request, mode): (&v1::RetrievalRequest, Mode),
         positions: &mut Positions,
-    ) -> Result<KeywordQuery, Failure> {
+    ) -> Result<Survey, Failure> {
+        let text = match mode.has_keyword_leg() {
+            true => request.query.as_str(),
+            false => "",
+        };
         let question = KeywordQuestion::new(text, reading.space.analyser().unwrap_or_default());
-        let statistics = self
-            .term_statistics(reading, question.terms(), positions)
-            .await?;
-        match statistics.pending {
-            0 => Ok(question.weighted(&statistics)),
-            pending => Err(Failure::IndexBuilding { pending }),
+        let terms = question.terms().iter().map(|(term, _)| term);
+        let terms = Vec::from_iter(terms.chain([HAS_MESSAGES, HAS_VALIDITY]));
+        let mut statistics = self.term_statistics(reading, &terms, positions).await?;
+        if let pending @ 1.. = statistics.pending {
+            return Err(Failure::IndexBuilding { pending });
         }
+        let mut probed = || statistics.frequencies.pop() > Some(0);
+        let (has_validity, has_messages) = (probed(), probed());
+        let keywords = question.weighted(&statistics);
+        Ok(Survey {
+            scale: Scale::new(&Terms::of(text), &keywords, &statistics),
+            keywords,
+            has_messages,
+            has_validity,
+        })
+    }
+
+    /// The nearest vectors and the best keyword matches.
+    async fn legs(
+        &self,
+        rounds: &Rounds<'_>,
+        (filter, depth): (&str, usize),
+        positions: &mut Positions,
+    ) -> Result<[Vec<Scored>; 2], Failure> {
+        let metric = rounds.reading.space.config.metric;
+        let query = Query::Candidates(peer::CandidatesQuery {
+            question: Some(rounds.question.clone()),
+            limit: depth as u32,
+        });
+        let (mut nearest, mut matching) = (Vec::new(), Vec::new());
+        for answer in self
+            .ask_text(&rounds.reading, filter, query, positions)
+            .await?
+        {
+            nearest.extend(leg(answer.nearest, |distance| {
+                score(metric, distance as f32)
+            })?);
+            matching.extend(leg(answer.matching, |score| score)?);
+        }
+        Ok([nearest, matching])
     }
 
     async fn rank(
@@ -159,49 +250,75 @@ impl Services {
         positions: &mut Positions,
     ) -> Result<Ranked, Failure> {
         let (reading, request) = (&rounds.reading, rounds.request);
-        let metric = reading.space.config.metric;
-        let query = Query::Candidates(peer::CandidatesQuery {
-            question: Some(rounds.question.clone()),
-            limit: leg_size(rounds.mode, chunks) as u32,
-        });
-        let (mut nearest, mut matching) = (Vec::new(), Vec::new());
-        for answer in self
-            .ask_text(reading, &request.filter, query, positions)
-            .await?
-        {
-            nearest.extend(leg(answer.nearest, |distance| {
-                score(metric, distance as f32)
-            })?);
-            matching.extend(leg(answer.matching, |score| score)?);
-        }
-        let asked = (rounds.mode, chunks, request.query.as_str());
+        let reads_turns = rounds.mode == Mode::Graph && rounds.survey.has_messages;
+        let depth = leg_size(rounds.mode, chunks).max(if reads_turns { LEG_DEPTH } else { 0 });
+        let legs = self
+            .legs(rounds, (&request.filter, depth), positions)
+            .await?;
+        let (turns, has_others) = match reads_turns {
+            true => Box::pin(self.turns(rounds, (&legs, depth), positions)).await?,
+            false => (Turns::new(), true),
+        };
+        let mut messages = rounds.conversation_question().rank(&turns);
+        messages.truncate(chunks);
+
+        let [nearest, matching] = if has_others { legs } else { Default::default() };
+        let asked = (
+            rounds.mode,
+            chunks,
+            if has_others {
+                request.query.as_str()
+            } else {
+                ""
+            },
+        );
         let mut search = Search::in_scope(reading.space.scope(), asked, nearest, matching);
         while let asks = search.edges_wanted()
             && !asks.is_empty()
         {
             search.take_edges(self.edges(rounds, &asks, positions).await?);
         }
+        let candidates = search.candidates();
+        let mut wanted = BTreeSet::from_iter(candidates.iter().copied());
+        wanted.extend(messages.iter().map(|it| it.memory));
+        let memories = self
+            .memories(rounds, &Vec::from_iter(wanted), positions)
+            .await?;
+        let metric = reading.space.config.metric;
+        let read = candidates
+            .iter()
+            .filter_map(|hash| Some(found(metric, *hash, memories.get(hash)?)));
+        let mut hits = conversation::merged(messages, search.finish(&Vec::from_iter(read)), &turns);
+        hits.truncate(chunks);
+        Ok(Ranked {
+            hits,
+            memories,
+            turns,
+        })
+    }
+
+    async fn memories(
+        &self,
+        rounds: &Rounds<'_>,
+        hashes: &[MemoryHash],
+        positions: &mut Positions,
+    ) -> Result<BTreeMap<MemoryHash, ScoredMemory>, Failure> {
         let mut question = rounds.question.clone();
-        if !request.explain {
-            // The exact similarity is only shown; it costs a read for each candidate.
+        if !rounds.wants_relevance {
             question.vector.clear();
         }
         let query = Query::Scores(peer::ScoresQuery {
             question: Some(question),
-            memories: hashes_to_peer(&search.candidates()),
-            with_content: request.with_content,
+            memories: hashes_to_peer(hashes),
+            with_content: rounds.request.with_content || rounds.orders_by_content(),
             ..Default::default()
         });
-        let answers = self
-            .ask_text(reading, &request.filter, query, positions)
-            .await?;
+        let answers = self.ask_text(&rounds.reading, &rounds.request.filter, query, positions);
         let mut memories = BTreeMap::new();
-        for memory in answers.into_iter().flat_map(|answer| answer.scored) {
+        for memory in answers.await?.into_iter().flat_map(|answer| answer.scored) {
             memories.insert(input::memory_id("id", &memory.id)?.hash(), memory);
         }
-        let found = Vec::from_iter(memories.iter().map(|(hash, it)| found(metric, *hash, it)));
-        let hits = search.finish(&found);
-        Ok(Ranked { hits, memories })
+        Ok(memories)
     }
 
     async fn edges(
@@ -233,9 +350,14 @@ impl Services {
     async fn hits(
         &self,
         rounds: &Rounds<'_>,
-        Ranked { hits, mut memories }: Ranked,
+        ranked: Ranked,
         positions: &mut Positions,
-    ) -> Result<Vec<v1::SearchHit>, Failure> {
+    ) -> Result<Vec<v1::RetrievalHit>, Failure> {
+        let mut relevances = rounds.relevances(&ranked);
+        Box::pin(self.credit_dates(rounds, (&ranked, &mut relevances), positions)).await?;
+        let Ranked {
+            hits, mut memories, ..
+        } = ranked;
         let explains = rounds.request.explain;
         let mut ids = BTreeMap::new();
         let paths = hits.iter().filter(|_| explains).flat_map(|hit| &hit.path);
@@ -244,16 +366,25 @@ impl Services {
         for id in self.ids_of(&rounds.reading, &named, positions).await? {
             ids.insert(input::memory_id("id", &id)?.hash(), id);
         }
-        let message = |hit: Hit| {
+        let message = |(hit, relevance): (Hit, f64)| {
             let stored = memories.remove(&hit.memory)?;
-            Some(v1::SearchHit {
+            let signals = hit.signals.iter().filter(|_| explains);
+            Some(v1::RetrievalHit {
+                relevance: Some(relevance),
+                signals: signals
+                    .map(|(name, value)| order::signal(name, *value))
+                    .collect(),
                 id: shown_id(&stored).to_owned(),
                 score: hit.score,
                 memory: stored.memory,
                 explanation: explains.then(|| explanation(&hit, &ids)),
             })
         };
-        Ok(hits.into_iter().filter_map(message).collect())
+        Ok(hits
+            .into_iter()
+            .zip(relevances)
+            .filter_map(message)
+            .collect())
     }
 }
 
@@ -267,7 +398,7 @@ impl Ranked {
     }
 }
 
-fn checked(request: &v1::SearchRequest) -> Result<(Mode, usize), InputError> {
+fn checked(request: &v1::RetrievalRequest) -> Result<(Mode, usize), InputError> {
     let mode = match v1::SearchMode::try_from(request.mode) {
         Ok(v1::SearchMode::Unspecified | v1::SearchMode::Graph) => Mode::Graph,
         Ok(v1::SearchMode::Vector) => Mode::Vector,

@@ -22,7 +22,8 @@ use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    Access, Controls, REQUESTS_IN_FLIGHT_MAX, admission, consolidate, history, load, reach, spread,
+    Access, Controls, REQUESTS_IN_FLIGHT_MAX, admission, consolidate, cypher, history, load, reach,
+    spread,
 };
 use crate::embedding::Embedders;
 
@@ -47,6 +48,7 @@ pub(super) struct Inner {
     pub feeds: history::Feeds,
     pub consolidations: consolidate::Consolidations,
     pub reach_indexes: reach::Indexes,
+    pub queries: cypher::Queries,
     pub room: Arc<load::Room>,
     pub replicas: Arc<Replicas>,
     pub staging: Staging,
@@ -146,6 +148,7 @@ impl Services {
                 feeds: history::Feeds::default(),
                 consolidations: consolidate::Consolidations::default(),
                 reach_indexes: reach::Indexes::default(),
+                queries: cypher::Queries::new(memory),
                 room,
                 replicas,
                 staging,

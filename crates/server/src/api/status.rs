@@ -11,11 +11,13 @@ use engram_core::command::Rejection;
 use engram_core::device_sync::SyncRefusal;
 use engram_core::load::LoadRefusal;
 use engram_core::types::{EmbeddingError, MemoryError, NodeId};
+use engram_cypher::ErrorKind;
 use engram_proto::v1::ErrorDetail;
 use engram_proto::v1::error_detail::Outcome;
 use tonic::{Code, Status};
 
 use super::access::AccessFailure;
+use super::cypher::QueryFailure;
 use super::failure::{Failure, InputError, SpreadFailure};
 use super::history::HistoryFailure;
 use super::sync::SyncFailure;
@@ -148,6 +150,7 @@ fn judge(failure: &Failure) -> Verdict {
     match failure {
         Failure::Input(input) => judge_input(input),
         Failure::Access(access) => judge_access(access),
+        Failure::Query(query) => judge_query(query),
         Failure::UnknownSpace { .. } => refused(Code::NotFound, "UNKNOWN_SPACE", SEE_SPACES),
         Failure::UnknownMemory { .. } => {
             refused(Code::NotFound, "UNKNOWN_MEMORY", "engram get SPACE ID")
@@ -598,6 +601,104 @@ fn judge_access(failure: &AccessFailure) -> Verdict {
     }
 }
 
+fn judge_query(failure: &QueryFailure) -> Verdict {
+    const AGAIN: &str = "run the whole transaction again";
+    const BATCHES: &str = "write in batches, with CALL { ... } IN TRANSACTIONS OF 1000 ROWS";
+    match failure {
+        QueryFailure::Statement(error) => judge_statement(error.kind()),
+        QueryFailure::Timeout => judge_statement(ErrorKind::Interrupted),
+        QueryFailure::ReadOnly => refused(
+            Code::FailedPrecondition,
+            "READ_ONLY",
+            "use a call that may write",
+        ),
+        QueryFailure::SpansPartitions { .. } => refused(
+            Code::FailedPrecondition,
+            "WRITE_SPANS_PARTITIONS",
+            "name a scope with --scope, or use a space of one partition",
+        ),
+        QueryFailure::Conflict => passing(Code::Aborted, "TRANSACTION_CONFLICT", AGAIN),
+        QueryFailure::UnknownTransaction => passing(Code::Aborted, "UNKNOWN_TRANSACTION", AGAIN),
+        QueryFailure::Elsewhere(node) => Verdict {
+            leader: Some(*node),
+            ..refused(
+                Code::FailedPrecondition,
+                "TRANSACTION_ELSEWHERE",
+                "send its calls to the node that answered Begin",
+            )
+        },
+        QueryFailure::InUse => refused(
+            Code::FailedPrecondition,
+            "TRANSACTION_IN_USE",
+            "send one call of a transaction at a time",
+        ),
+        QueryFailure::CommitUnknown(_) => Verdict {
+            outcome: Outcome::Unknown,
+            ..refused(
+                Code::DeadlineExceeded,
+                "COMMIT_UNKNOWN",
+                "read before writing again",
+            )
+        },
+        QueryFailure::PartlyCommitted { .. } => Verdict {
+            outcome: Outcome::Unknown,
+            ..refused(
+                Code::FailedPrecondition,
+                "PARTLY_COMMITTED",
+                "read what has changed before you run it again",
+            )
+        },
+        QueryFailure::ConstraintBroken(_) => Verdict {
+            outcome: Outcome::Unknown,
+            ..refused(
+                Code::FailedPrecondition,
+                "CONSTRAINT_BROKEN",
+                "list the pairs with CALL engram.duplicates(), and change or delete one of each",
+            )
+        },
+        QueryFailure::TooLarge { .. } => refused(Code::ResourceExhausted, "QUERY_LIMIT", BATCHES),
+        QueryFailure::MemoryFull { .. } => refused(
+            Code::ResourceExhausted,
+            "QUERY_LIMIT",
+            "try again when fewer statements run, or let this one read less",
+        ),
+        QueryFailure::Spread(_) => refused(
+            Code::FailedPrecondition,
+            "SPREAD_FAILED",
+            "engram spread with the same seeds",
+        ),
+    }
+}
+
+fn judge_statement(kind: ErrorKind) -> Verdict {
+    match kind {
+        ErrorKind::Syntax => refused(Code::InvalidArgument, "SYNTAX_ERROR", ""),
+        ErrorKind::ParameterMissing => refused(Code::InvalidArgument, "PARAMETER_MISSING", ""),
+        ErrorKind::Type => refused(Code::InvalidArgument, "TYPE_ERROR", ""),
+        ErrorKind::Argument => refused(Code::InvalidArgument, "ARGUMENT_ERROR", ""),
+        ErrorKind::Arithmetic => refused(Code::InvalidArgument, "ARITHMETIC_ERROR", ""),
+        ErrorKind::Procedure => {
+            refused(Code::InvalidArgument, "PROCEDURE_ERROR", "SHOW PROCEDURES")
+        }
+        ErrorKind::ConstraintVerificationFailed => {
+            refused(Code::FailedPrecondition, "CONSTRAINT_VIOLATED", "")
+        }
+        ErrorKind::EntityNotFound => refused(Code::FailedPrecondition, "ENTITY_NOT_FOUND", ""),
+        ErrorKind::Schema => refused(
+            Code::FailedPrecondition,
+            "SCHEMA_ERROR",
+            "SHOW INDEXES, or SHOW CONSTRAINTS",
+        ),
+        ErrorKind::Limit => refused(Code::ResourceExhausted, "QUERY_LIMIT", ""),
+        ErrorKind::Interrupted => refused(
+            Code::DeadlineExceeded,
+            "QUERY_TIMEOUT",
+            "see its plan with EXPLAIN, or give it a longer deadline",
+        ),
+        _ => refused(Code::InvalidArgument, "SEMANTIC_ERROR", ""),
+    }
+}
+
 fn judge_rejection(rejection: &Rejection) -> Verdict {
     match rejection {
         Rejection::VersionMismatch { .. } => refused(
@@ -690,246 +791,4 @@ fn judge_spread(error: &SpreadFailure) -> Verdict {
 }
 
 #[cfg(test)]
-mod tests {
-    use prost::Message as _;
-
-    use engram_core::types::{MemoryIdError, OutOfUnit, PartitionId};
-
-    use super::*;
-    use crate::api::controls::ControlFailure;
-    use engram_cluster::control::NodeRecord;
-
-    const P: PartitionId = PartitionId(7);
-
-    fn detail(failure: &Failure, map: &ClusterMap) -> (Code, ErrorDetail) {
-        let status = status(failure, map);
-        assert!(!status.message().is_empty());
-        (
-            status.code(),
-            ErrorDetail::decode(status.details()).unwrap(),
-        )
-    }
-
-    fn cause() -> String {
-        "node 2 is silent".to_owned()
-    }
-
-    #[test]
-    fn each_failure_has_its_code_and_says_what_may_have_happened() {
-        use Outcome::{NotApplied, Unknown};
-        let id = InputError::MemoryId {
-            what: "id",
-            why: MemoryIdError::Empty,
-        };
-        let unit = InputError::Unit {
-            what: "weight",
-            why: OutOfUnit(2.0),
-        };
-        let embedding = |error: EmbeddingError| Failure::Input(error.into());
-        let unknown = WriteError::Unknown {
-            partition: P,
-            waited: Duration::from_secs(1),
-            cause: cause(),
-            leader: None,
-        };
-        let not_applied = WriteError::NotApplied {
-            partition: P,
-            cause: cause(),
-            leader: None,
-        };
-        let local = LocalWriteError::NotAccepted {
-            partition: P,
-            open: false,
-            cause: cause(),
-        };
-        let control = |unknown| ControlFailure {
-            unknown,
-            leader: None,
-            reason: cause(),
-        };
-        let space = || "s".to_owned();
-        let cases: Vec<(Failure, Code, &str, Outcome, bool)> = vec![
-            (
-                id.into(),
-                Code::InvalidArgument,
-                "INVALID_MEMORY_ID",
-                NotApplied,
-                false,
-            ),
-            (
-                unit.into(),
-                Code::InvalidArgument,
-                "OUT_OF_RANGE",
-                NotApplied,
-                false,
-            ),
-            (
-                embedding(EmbeddingError::WrongDimension {
-                    expected: 3,
-                    actual: 2,
-                }),
-                Code::InvalidArgument,
-                "WRONG_DIMENSION",
-                NotApplied,
-                false,
-            ),
-            (
-                embedding(EmbeddingError::NotFinite {
-                    position: 0,
-                    value: f32::NAN,
-                }),
-                Code::InvalidArgument,
-                "NOT_FINITE",
-                NotApplied,
-                false,
-            ),
-            (
-                embedding(EmbeddingError::ZeroVector),
-                Code::InvalidArgument,
-                "ZERO_VECTOR",
-                NotApplied,
-                false,
-            ),
-            (
-                Failure::UnknownSpace { name: space() },
-                Code::NotFound,
-                "UNKNOWN_SPACE",
-                NotApplied,
-                false,
-            ),
-            (
-                unknown.clone().into(),
-                Code::DeadlineExceeded,
-                "OUTCOME_UNKNOWN",
-                Unknown,
-                true,
-            ),
-            (
-                not_applied.into(),
-                Code::Unavailable,
-                "NO_PRIMARY",
-                NotApplied,
-                true,
-            ),
-            (
-                Failure::NowhereAccepted {
-                    majority: unknown,
-                    local,
-                },
-                Code::DeadlineExceeded,
-                "OUTCOME_UNKNOWN",
-                Unknown,
-                true,
-            ),
-            (
-                Rejection::RequestTooOld.into(),
-                Code::FailedPrecondition,
-                "REQUEST_TOO_OLD",
-                Unknown,
-                false,
-            ),
-            (
-                Rejection::VersionMismatch {
-                    expected: "1".into(),
-                    found: "is absent".into(),
-                }
-                .into(),
-                Code::FailedPrecondition,
-                "VERSION_MISMATCH",
-                NotApplied,
-                false,
-            ),
-            (
-                ControlRefusal::SpaceExistsDifferent { reason: space() }.into(),
-                Code::AlreadyExists,
-                "SPACE_EXISTS",
-                NotApplied,
-                false,
-            ),
-            (
-                control(true).into(),
-                Code::Unavailable,
-                "CONTROL_UNAVAILABLE",
-                Unknown,
-                true,
-            ),
-            (
-                control(false).into(),
-                Code::Unavailable,
-                "CONTROL_UNAVAILABLE",
-                NotApplied,
-                true,
-            ),
-            (
-                Failure::Busy {
-                    what: "requests",
-                    limit: 1,
-                },
-                Code::ResourceExhausted,
-                "TOO_MANY_REQUESTS",
-                NotApplied,
-                true,
-            ),
-            (
-                SpreadFailure::Slow.into(),
-                Code::DeadlineExceeded,
-                "SPREAD_TOO_SLOW",
-                NotApplied,
-                false,
-            ),
-            (
-                SpreadFailure::TooManyActivated { hop: 2, max: 10 }.into(),
-                Code::ResourceExhausted,
-                "SPREAD_TOO_LARGE",
-                NotApplied,
-                false,
-            ),
-            (
-                ReadError::Unavailable {
-                    partition: P,
-                    cause: cause(),
-                    leader: None,
-                }
-                .into(),
-                Code::Unavailable,
-                "PARTITION_UNAVAILABLE",
-                NotApplied,
-                true,
-            ),
-        ];
-        let map = ClusterMap::default();
-        for (failure, grpc, code, outcome, retryable) in cases {
-            let (found, detail) = detail(&failure, &map);
-            assert_eq!(found, grpc, "{failure}");
-            assert_eq!(detail.code, code, "{failure}");
-            assert_eq!(detail.outcome(), outcome, "{failure}");
-            assert_eq!(detail.retryable, retryable, "{failure}");
-        }
-    }
-
-    #[test]
-    fn an_unavailable_partition_is_named_and_its_leader_is_an_address() {
-        let mut map = ClusterMap::default();
-        let node = NodeRecord {
-            id: NodeId(2),
-            identity: [0; 16],
-            client_address: "10.0.0.2:7400".into(),
-            peer_address: String::new(),
-            http_address: String::new(),
-            zone: String::new(),
-            version: String::new(),
-            state: engram_cluster::control::NodeState::Active,
-        };
-        map.nodes.insert(node.id, node);
-        let error = WriteError::NotApplied {
-            partition: P,
-            cause: cause(),
-            leader: Some(NodeId(2)),
-        };
-        let failure = Failure::Write(error);
-        assert!(failure.to_string().contains("partition 7"));
-        let (_, detail) = detail(&failure, &map);
-        assert_eq!(detail.leader_hint, "10.0.0.2:7400");
-        assert_eq!(detail.hint, SEE_PARTITIONS);
-    }
-}
+mod tests;

@@ -191,11 +191,11 @@ fn unstaged(
     })
 }
 
-fn question(question: Option<&peer::Question>) -> Result<&peer::Question, Refusal> {
+pub(super) fn question(question: Option<&peer::Question>) -> Result<&peer::Question, Refusal> {
     question.ok_or_else(|| DecodeError::Missing("the question").into())
 }
 
-fn hashes(bytes: &[u8]) -> Result<Vec<MemoryHash>, Refusal> {
+pub(super) fn hashes(bytes: &[u8]) -> Result<Vec<MemoryHash>, Refusal> {
     let hashes = sixteens("hashes", bytes)?;
     Ok(hashes.map(MemoryHash).collect())
 }

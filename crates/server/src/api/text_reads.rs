@@ -7,7 +7,7 @@ use engram_cluster::routing::Deadline;
 use engram_core::partition::Surroundings;
 use engram_core::scope::split_space;
 use engram_core::search::EdgeAsk;
-use engram_core::text::{Statistics, Terms};
+use engram_core::text::{Statistics, Term};
 use engram_core::types::MemoryHash;
 use engram_core::walk::Heading;
 use engram_proto::convert::{hashes_to_peer, join_surroundings};
@@ -64,10 +64,10 @@ impl Services {
     pub(super) async fn term_statistics(
         &self,
         reading: &Reading<'_>,
-        terms: &Terms,
+        terms: &[Term],
         positions: &mut Positions,
     ) -> Result<Statistics, Failure> {
-        let terms = terms.iter().map(|(term, _)| term.0).collect();
+        let terms = terms.iter().map(|term| term.0).collect();
         let query = Query::Statistics(peer::StatisticsQuery { terms });
         let mut total = Statistics::default();
         for answer in self.ask_text(reading, "", query, positions).await? {

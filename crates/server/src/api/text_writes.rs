@@ -4,10 +4,13 @@
 use engram_cluster::control::SpaceRecord;
 use engram_cluster::routing::Deadline;
 use engram_core::command::{Op, Remember};
+use engram_core::conversation::MessageMarks;
+use engram_core::text::document::PROPERTY;
 use engram_core::text::{MemoryText, NAME_LABEL};
+use engram_core::time::normalise_validity;
 
 use super::Services;
-use super::failure::Failure;
+use super::failure::{Failure, InputError};
 use super::input;
 use super::reembed::require_model_of;
 use super::vectors::Embedder;
@@ -33,7 +36,7 @@ impl Services {
     pub(super) async fn prepare(
         &self,
         space: &SpaceRecord,
-        ops: Vec<Op>,
+        mut ops: Vec<Op>,
         deadline: Deadline,
     ) -> Result<Prepared, Failure> {
         let mut prepared = Prepared::default();
@@ -42,6 +45,7 @@ impl Services {
             return Ok(prepared);
         }
         ops.iter().try_for_each(|op| require_model_of(space, op))?;
+        ops.iter_mut().try_for_each(read_validity)?;
         let analyse = move || Vec::from_iter(ops.into_iter().map(analysed));
         let mut ops = self.router().seams().blocking(analyse).await;
         let mut truncated: Vec<bool> = ops.iter().map(has_all_terms_it_may).collect();
@@ -55,6 +59,9 @@ impl Services {
                 prepared.cache_hits += u64::from(found.is_cached);
                 prepared.embedded += u64::from(!found.is_cached);
                 let embedding = input::embedding(&space.config, found.vector, embedder.identity)?;
+                // A key stands for the vector of a whole content.
+                let key =
+                    Some(found.key).filter(|_| text_to_embed(&ops[place]) == content(&ops[place]));
                 let (model, text) = match &mut ops[place] {
                     Op::RememberText(memory, text) => {
                         memory.embedding = Some(embedding);
@@ -68,7 +75,7 @@ impl Services {
                 };
                 embedder.identity.clone_into(model);
                 if let Some(text) = text {
-                    text.vector_key = Some(found.key);
+                    text.vector_key = key;
                 }
             }
             ops.iter_mut().for_each(drop_outdated_vector);
@@ -106,15 +113,35 @@ fn has_all_terms_it_may(op: &Op) -> bool {
     }
 }
 
-fn text_to_embed(op: &Op) -> Option<&str> {
-    let content = match op {
-        Op::RememberText(memory, _) if memory.embedding.is_none() && !is_name(memory) => {
-            &memory.content
+fn read_validity(op: &mut Op) -> Result<(), InputError> {
+    let read = match op {
+        Op::Remember(memory) => normalise_validity(&mut memory.properties, &mut memory.values),
+        Op::Update(update) => {
+            normalise_validity(&mut Default::default(), &mut update.set_properties)
         }
-        Op::Update(update) if update.embedding.is_none() => update.content.as_ref()?,
+        _ => Ok(()),
+    };
+    read.map_err(InputError::Invalid)
+}
+
+fn content(op: &Op) -> Option<&str> {
+    match op {
+        Op::RememberText(memory, _) => Some(&memory.content),
+        Op::Update(update) => update.content.as_deref(),
+        _ => None,
+    }
+}
+
+fn text_to_embed(op: &Op) -> Option<&str> {
+    let properties = match op {
+        Op::RememberText(memory, _) if memory.embedding.is_none() && !is_name(memory) => {
+            &memory.values
+        }
+        Op::Update(update) if update.embedding.is_none() => &update.set_properties,
         _ => return None,
     };
-    Some(content.as_str()).filter(|content| !content.trim().is_empty())
+    let (content, message) = (content(op)?, MessageMarks::of(properties.get(PROPERTY)));
+    Some(message.map_or(content, |it| it.embedded(content))).filter(|it| !it.trim().is_empty())
 }
 
 /// A content that became blank must not keep the vector of the text before.

@@ -91,6 +91,16 @@ impl Freshness {
         }
     }
 
+    /// The reverse of [`Self::of`].
+    #[must_use]
+    pub fn to_request(&self) -> (i32, Option<SessionToken>) {
+        match self {
+            Self::Linearizable => (Consistency::Linearizable.into(), None),
+            Self::Session(positions) => (Consistency::Session.into(), Some(positions.token())),
+            Self::Stale => (Consistency::Stale.into(), None),
+        }
+    }
+
     /// The newest partition that the session has seen.
     #[must_use]
     pub fn newest_partition(&self) -> Option<PartitionId> {

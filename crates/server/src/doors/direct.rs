@@ -8,8 +8,11 @@ use std::time::Duration;
 use engram_client::{AnyMessage, Direct};
 use engram_cluster::config::Config;
 use engram_cluster::telemetry::Observation;
+use engram_proto::v1::conversations_server::Conversations;
+use engram_proto::v1::cypher_server::Cypher;
 use engram_proto::v1::lookup_server::Lookup;
 use engram_proto::v1::memories_server::Memories;
+use engram_proto::v1::retrieval_server::Retrieval;
 use engram_proto::v1::text_server::Text;
 use futures::future::BoxFuture;
 use prost::Message;
@@ -108,9 +111,13 @@ impl DirectDoor {
             Memories::find_path: FindPath(FindPathRequest);
             Text::search: Search(SearchRequest);
             Text::context: Context(ContextRequest);
+            Retrieval::search: Search(RetrievalRequest);
+            Retrieval::context: Context(RetrievalContextRequest);
+            Conversations::list_messages: ListMessages(ListMessagesRequest);
             Lookup::list: List(ListRequest);
             Lookup::count: Count(CountRequest);
             Lookup::reaches: Reaches(ReachesRequest);
+            Cypher::query: Query(QueryRequest);
         }
         drop(message);
         Box::pin(async { Err(Status::unimplemented("this call needs a connection")) })

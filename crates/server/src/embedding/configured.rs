@@ -1,12 +1,15 @@
 //! The embedders of a real node: `engram-embed` behind the port, with metrics.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use engram_cluster::config::{AllowedKeys, EmbedderConfig, EmbeddingConfig, Pooling};
 use engram_cluster::seams::Seams;
 use engram_cluster::telemetry::{self, Step};
-use engram_embed::{Definition, Embedder, ErrorKind, Key, Options, ProviderOptions, Source};
+use engram_embed::{
+    AllowedModels, Definition, Embedder, ErrorKind, Key, Options, ProviderOptions, RERANKER, Source,
+};
 
 use super::{Chunk, EmbedError, EmbedErrorKind, Embedded, Embedders, Format, Model, Purpose};
 
@@ -16,7 +19,7 @@ const ESTIMATED_CHUNK_TOKENS: usize = 350;
 /// Begins the names of OpenAI's models, which read far more than the default limit.
 const ROOMY_MODELS: &str = "text-embedding-";
 
-/// The built-in model, and the embedders that a node's configuration defines.
+/// The built-in model, and the embedders and models that a node's configuration names.
 pub struct Configured {
     embedders: engram_embed::Embedders,
     allowed_keys: AllowedKeys,
@@ -27,14 +30,28 @@ impl Configured {
     /// Loads nothing: each embedder is loaded on first use.
     #[must_use]
     pub fn new(config: &EmbeddingConfig, seams: Seams) -> Self {
+        let models = config.embedders.iter().filter(|(_, it)| it.is_hub_model());
+        let allowed = AllowedModels::Only(models.map(|(name, _)| name.clone()).collect());
+        Self::with_models(config, allowed, seams)
+    }
+
+    /// As [`Self::new`], for local mode, whose user is the operator.
+    #[must_use]
+    pub fn with_any_model(config: &EmbeddingConfig, seams: Seams) -> Self {
+        Self::with_models(config, AllowedModels::Any, seams)
+    }
+
+    fn with_models(config: &EmbeddingConfig, allowed: AllowedModels, seams: Seams) -> Self {
         let (given, mut options) = (config.options.clone(), Options::from_environment());
         options.model_dir = given.model_dir;
         options.cache_dir = given.model_cache_dir.or(options.cache_dir);
         options.threads = given.embed_threads.map_or(options.threads, Into::into);
         for (name, embedder) in config.embedders.clone() {
-            options.embedders.insert(name, definition(embedder));
+            if !embedder.is_hub_model() {
+                options.embedders.insert(name, definition(embedder));
+            }
         }
-        let embedders = engram_embed::Embedders::new(options);
+        let embedders = engram_embed::Embedders::with_models(options, allowed);
         Self {
             embedders,
             allowed_keys: AllowedKeys::default(),
@@ -51,11 +68,21 @@ impl Configured {
         }
     }
 
-    fn get(&self, name: &str) -> Result<&Embedder, EmbedError> {
-        self.embedders.get(name).ok_or_else(|| {
+    fn get(&self, name: &str) -> Result<Arc<Embedder>, EmbedError> {
+        self.embedders.embedder(name).map_err(|error| {
+            if name.contains('/') {
+                return not_allowed(error);
+            }
             let known: Vec<&str> = self.embedders.names().collect();
             EmbedError::unknown(name, &known.join(", "))
         })
+    }
+
+    fn check_tokenizer(&self, name: &str) -> Result<(), EmbedError> {
+        match name.is_empty() {
+            true => Ok(()),
+            false => self.embedders.check_allowed(name).map_err(not_allowed),
+        }
     }
 
     async fn model_within(&self, name: &str, budget: Duration) -> Result<Model, EmbedError> {
@@ -156,6 +183,32 @@ impl Embedders for Configured {
         Ok(self.embedders.truncate(text, tokens).await?)
     }
 
+    async fn count_tokens_of(
+        &self,
+        tokenizer: &str,
+        texts: Vec<String>,
+    ) -> Result<Vec<usize>, EmbedError> {
+        self.check_tokenizer(tokenizer)?;
+        Ok(self.embedders.count_tokens_of(tokenizer, texts).await?)
+    }
+
+    async fn truncate_for(
+        &self,
+        tokenizer: &str,
+        text: String,
+        tokens: usize,
+    ) -> Result<String, EmbedError> {
+        self.check_tokenizer(tokenizer)?;
+        Ok(self.embedders.truncate_for(tokenizer, text, tokens).await?)
+    }
+
+    async fn rerank(&self, query: String, passages: Vec<String>) -> Result<Vec<f32>, EmbedError> {
+        let allowed = self.embedders.check_allowed(RERANKER);
+        allowed.map_err(not_allowed)?;
+        let scores = self.embedders.rerank(query, passages).await;
+        scores.map_err(|error| count_failure(RERANKER, error))
+    }
+
     fn pause(&self, name: &str, purpose: Purpose) -> Duration {
         let embedder = self.embedders.get(name);
         embedder.map_or(Duration::ZERO, |it| it.pause(purpose_of(purpose)))
@@ -191,7 +244,16 @@ impl From<engram_embed::Error> for EmbedError {
     }
 }
 
-/// Only for names that this node has, so that requests cannot add series.
+/// For the errors of looking up a model, where the input is its name and not a text.
+fn not_allowed(error: engram_embed::Error) -> EmbedError {
+    let mut error = EmbedError::from(error);
+    if error.kind == EmbedErrorKind::Input {
+        error.kind = EmbedErrorKind::Unknown;
+    }
+    error
+}
+
+/// Only for names that this node has or allows, so that requests cannot add series.
 fn count_failure(name: &str, error: impl Into<EmbedError>) -> EmbedError {
     let error = error.into();
     let kind = format!("{:?}", error.kind).to_lowercase();
@@ -274,5 +336,26 @@ mod tests {
         let unknown = embed("hashed-2", "hashed-2").await.unwrap_err();
         assert_eq!(unknown.kind, EmbedErrorKind::Unknown);
         assert!(unknown.message.contains("builtin, mock"), "{unknown}");
+    }
+
+    #[tokio::test]
+    async fn a_model_that_is_not_listed_is_unknown() {
+        let seams = engram_cluster::os::seams(RocksOptions::default());
+        let mut config = EmbeddingConfig::default();
+        let listed = EmbedderConfig::default();
+        config.embedders.insert("owner/listed".to_owned(), listed);
+        let local = Configured::with_any_model(&config, seams.clone());
+        assert!(local.get("owner/other").is_ok());
+        let embedders = Configured::new(&config, seams);
+        assert!(embedders.get("owner/listed:int8").is_ok());
+        for error in [
+            embedders.model("owner/other").await.err(),
+            embedders.count_tokens_of("a/b", Vec::new()).await.err(),
+            embedders.rerank(String::new(), Vec::new()).await.err(),
+        ] {
+            let error = error.unwrap();
+            assert_eq!(error.kind, EmbedErrorKind::Unknown);
+            assert!(error.message.contains("allowed_models"), "{error}");
+        }
     }
 }

@@ -1,5 +1,6 @@
 //! Embedders without a model, a clock or a thread, for the simulation and unit tests.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -88,6 +89,22 @@ impl Embedders for Hashed {
     async fn truncate(&self, text: String, tokens: usize) -> Result<String, EmbedError> {
         Ok(prefix(&text, tokens).to_owned())
     }
+
+    /// The share of the query's words that each passage has.
+    async fn rerank(&self, query: String, passages: Vec<String>) -> Result<Vec<f32>, EmbedError> {
+        let asked: BTreeSet<String> = words(&query).collect();
+        let score = |passage: &String| {
+            let found: BTreeSet<String> = words(passage).collect();
+            asked.intersection(&found).count() as f32 / asked.len().max(1) as f32
+        };
+        Ok(passages.iter().map(score).collect())
+    }
+}
+
+/// In lower case.
+fn words(text: &str) -> impl Iterator<Item = String> {
+    let words = text.split(|c: char| !c.is_alphanumeric());
+    words.filter(|word| !word.is_empty()).map(str::to_lowercase)
 }
 
 /// The name without its shift, and the shift.
@@ -113,9 +130,8 @@ fn prefix(text: &str, tokens: usize) -> &str {
 /// Of unit length, also for a text without words.
 fn bag_of_words(text: &str, dimension: usize, shift: usize) -> Vec<f32> {
     let mut vector = vec![0.0_f32; dimension];
-    let words = prefix(text, Hashed::TOKENS_MAX).split(|c: char| !c.is_alphanumeric());
-    for word in words.filter(|word| !word.is_empty()) {
-        let [a, b, c, d, ..] = *blake3::hash(word.to_lowercase().as_bytes()).as_bytes();
+    for word in words(prefix(text, Hashed::TOKENS_MAX)) {
+        let [a, b, c, d, ..] = *blake3::hash(word.as_bytes()).as_bytes();
         vector[u32::from_le_bytes([a, b, c, d]) as usize % dimension] += 1.0;
     }
     if vector.iter().all(|value| *value == 0.0) {
@@ -154,6 +170,13 @@ mod tests {
         assert_eq!(other.kind, EmbedErrorKind::Mismatch);
         let unknown = Hashed.model("builtin").await.unwrap_err();
         assert_eq!(unknown.kind, EmbedErrorKind::Unknown);
+    }
+
+    #[tokio::test]
+    async fn a_passage_scores_by_the_words_of_the_query_that_it_has() {
+        let passages = ["the budget of the harbour", "Budget, budget!", ""];
+        let scores = Hashed.rerank("Harbour budget?".into(), passages.map(String::from).into());
+        assert_eq!(scores.await.unwrap(), [1.0, 0.5, 0.0]);
     }
 
     #[tokio::test]

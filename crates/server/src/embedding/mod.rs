@@ -20,8 +20,8 @@ pub use engram_cluster::config::BUILTIN_EMBEDDER as BUILTIN;
 /// The models and providers of a node, and the tokenizers that go with them.
 #[async_trait]
 pub trait Embedders: Send + Sync + 'static {
-    /// Loads or probes the embedder on first use. `name` is [`BUILTIN`] or a name from the node's
-    /// configuration.
+    /// Loads or probes the embedder on first use. `name` is [`BUILTIN`], a name from the node's
+    /// configuration, or an allowed model as `OWNER/MODEL`. The first and the last may end in `:int8`.
     async fn model(&self, name: &str) -> Result<Model, EmbedError>;
 
     /// One result per text, in order. Fails if the embedder's identity on this node is not `identity`.
@@ -53,6 +53,38 @@ pub trait Embedders: Send + Sync + 'static {
     /// The longest prefix of `text`, cut at a word boundary if possible, that has at most `tokens`
     /// tokens in o200k_base.
     async fn truncate(&self, text: String, tokens: usize) -> Result<String, EmbedError>;
+
+    /// As [`Self::count_tokens`], with the tokenizer of the model `OWNER/MODEL`. An empty `tokenizer`
+    /// means o200k_base.
+    async fn count_tokens_of(
+        &self,
+        tokenizer: &str,
+        texts: Vec<String>,
+    ) -> Result<Vec<usize>, EmbedError> {
+        match tokenizer.is_empty() {
+            true => self.count_tokens(texts).await,
+            false => Err(EmbedError::unsupported("a model's tokenizer")),
+        }
+    }
+
+    /// As [`Self::truncate`], with tokens as [`Self::count_tokens_of`] counts them.
+    async fn truncate_for(
+        &self,
+        tokenizer: &str,
+        text: String,
+        tokens: usize,
+    ) -> Result<String, EmbedError> {
+        match tokenizer.is_empty() {
+            true => self.truncate(text, tokens).await,
+            false => Err(EmbedError::unsupported("a model's tokenizer")),
+        }
+    }
+
+    /// For each passage, in order, the probability that it answers `query`. The first call may wait
+    /// for a download, so the caller sets a deadline.
+    async fn rerank(&self, _query: String, _passages: Vec<String>) -> Result<Vec<f32>, EmbedError> {
+        Err(EmbedError::unsupported("a reranker"))
+    }
 
     /// How long a provider's rate limit asks callers to wait after [`EmbedErrorKind::Busy`]; zero if
     /// there is no such limit.
@@ -122,7 +154,7 @@ pub struct EmbedError {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EmbedErrorKind {
-    /// This node has no embedder of that name.
+    /// This node has no embedder of that name, or does not allow that model.
     Unknown,
     /// The embedder of that name is another model than the one asked for.
     Mismatch,
@@ -143,6 +175,13 @@ impl EmbedError {
                 "this node has no embedder {name:?} (it has {known}); \
                  define it under [embedders] in the configuration file of every node"
             ),
+        }
+    }
+
+    fn unsupported(what: &str) -> Self {
+        Self {
+            kind: EmbedErrorKind::Unknown,
+            message: format!("this node's embedders cannot run {what}; repeat the call without it"),
         }
     }
 }

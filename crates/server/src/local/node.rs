@@ -17,6 +17,7 @@ use engram_core::types::{GroupId, NodeId, PartitionId, Release, Sequence};
 use super::OpenError;
 use super::net::NoNetwork;
 use super::socket::Socket;
+use crate::embedding::Configured;
 use crate::server::attached::{Attached, Connections, NO_ADDRESS};
 use crate::server::{self, Server, ServerError, identity, resources};
 
@@ -62,7 +63,13 @@ impl Node {
             return Ok(None);
         };
         let (connections, attached) = Attached::local(storage);
-        let starting = Box::pin(server::start_attached(config, seams.clone(), attached));
+        let embedders = Arc::new(Configured::with_any_model(&config.embedding, seams.clone()));
+        let starting = Box::pin(server::start_attached_with_embedders(
+            config,
+            seams.clone(),
+            attached,
+            embedders,
+        ));
         let server = starting.await.map_err(OpenError::start)?;
         if !lead_all_groups(&server, &seams).await {
             Box::pin(server.stop()).await;

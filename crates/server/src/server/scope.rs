@@ -53,6 +53,10 @@ impl Tasks for ScopedTasks {
             .spawn_in(lane, Box::new(move || span.in_scope(work)))
     }
 
+    fn work_can_wait(&self) -> bool {
+        self.inner.work_can_wait()
+    }
+
     fn cores(&self) -> usize {
         self.inner.cores()
     }

@@ -3,12 +3,16 @@
 use bytes::Bytes;
 use engram_core::storage::{Batch, Durability, Family, Storage as _};
 use engram_core::types::NodeId;
+use engram_proto::peer::raft_message::Body;
 use engram_proto::peer::{RaftSnapshotChunk, RaftSnapshotEnd, RaftSnapshotHead};
+use openraft::raft::AppendEntriesRequest;
 use tonic::Code;
 
 use super::GROUP;
 use super::cluster::{Cluster, WAIT};
-use crate::consensus::runtime::{SnapshotMeta, Vote};
+use crate::consensus::runtime::{
+    Command, CommittedLeaderId, Entry, LogId, Payload, SnapshotMeta, Vote,
+};
 use crate::consensus::{Compaction, ConsensusConfig, codec, wire};
 use crate::transport::RaftHandler as _;
 
@@ -346,6 +350,75 @@ async fn what_was_harmed_on_its_way_is_refused() {
         receiver.finish(end).await.unwrap_err().code(),
         Code::DataLoss
     );
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_snapshot_that_ends_inside_the_log_holds_up_no_later_entry() {
+    let cluster = Cluster::start(3).await;
+    let sender = cluster.leader().await;
+    let follower = cluster.others(sender)[0];
+    cluster.put(sender, "before", "1").await.unwrap();
+    cluster
+        .eventually("it follows", || cluster.get(follower, "before").is_some())
+        .await;
+    // The test takes the place of the leader.
+    for node in cluster.others(follower) {
+        cluster.kill(node).await;
+    }
+    let consensus = cluster.consensus(follower);
+    let end = consensus.inner().group(GROUP).unwrap().log_end_id();
+    let vote = Vote::new_committed(99, sender.0);
+    let id = |offset| LogId::new(CommittedLeaderId::new(99), end.unwrap().index + offset);
+    let append = async |prev_log_id, entries, leader_commit| {
+        let request = Body::Append(wire::append(&AppendEntriesRequest {
+            vote,
+            prev_log_id,
+            entries,
+            leader_commit,
+        }));
+        let answer = consensus.inner().handle(sender, GROUP, request).await;
+        assert!(matches!(answer, Body::AppendAnswer(_)), "{answer:?}");
+    };
+    let entries = (1..=3).map(|offset| Entry {
+        log_id: id(offset),
+        payload: Payload::Normal(Command(format!("k{offset}=1").into())),
+    });
+    append(end, entries.collect(), end).await;
+
+    let meta = SnapshotMeta {
+        last_log_id: Some(id(2)),
+        ..Default::default()
+    };
+    let head = RaftSnapshotHead {
+        group: GROUP.0,
+        vote: Some(wire::vote(vote)),
+        meta: codec::encode_meta(&meta).into(),
+        ..Default::default()
+    };
+    let begun = consensus.inner().begin_snapshot(sender, head).await;
+    let mut receiver = begun.unwrap();
+    // A file that has only its checksum: the log makes its contents unnecessary.
+    let data = Bytes::copy_from_slice(blake3::hash(b"").as_bytes());
+    let end_of_file = RaftSnapshotEnd {
+        bytes: data.len() as u64,
+        hash: Bytes::copy_from_slice(blake3::hash(&data).as_bytes()),
+    };
+    let chunk = RaftSnapshotChunk {
+        offset: 0,
+        crc32c: crc32c::crc32c(&data),
+        data,
+    };
+    receiver.chunk(chunk).await.unwrap();
+    receiver.finish(end_of_file).await.unwrap();
+
+    append(Some(id(3)), Vec::new(), Some(id(3))).await;
+    let has = |key| cluster.get(follower, key).is_some();
+    cluster
+        .eventually("all entries are applied", || {
+            ["before", "k1", "k2", "k3"].into_iter().all(has)
+        })
+        .await;
     cluster.shutdown().await;
 }
 

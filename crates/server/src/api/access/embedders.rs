@@ -21,7 +21,7 @@ pub(super) struct Texts<'a> {
 }
 
 impl Texts<'_> {
-    fn with(self, content: &str, needs_vector: bool) -> Self {
+    pub fn with(self, content: &str, needs_vector: bool) -> Self {
         let has_text = !content.trim().is_empty();
         Self {
             embeds: self.embeds || (has_text && needs_vector),

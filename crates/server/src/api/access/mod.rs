@@ -255,43 +255,61 @@ impl Services {
         principal: &Principal,
         need: Need<'_>,
     ) -> Result<Receipt, Status> {
+        let authorized = self.authorize_step(principal, need).await;
+        authorized.map_err(|failure| self.status(&failure))
+    }
+
+    /// As [`Self::authorize`], for what an operation finds that it has to do.
+    pub(super) async fn authorize_step(
+        &self,
+        principal: &Principal,
+        need: Need<'_>,
+    ) -> Result<Receipt, Failure> {
+        let room = self.permit(principal, &need).await?;
+        let (audit, seams) = (&self.inner.access.audit, self.router().seams());
+        Ok(audit.receipt(seams, principal, &need).holding(room))
+    }
+
+    /// As [`Self::authorize_step`], but the audit log gets only a refusal.
+    pub(super) async fn permit(
+        &self,
+        principal: &Principal,
+        need: &Need<'_>,
+    ) -> Result<Option<Reservation>, Failure> {
+        self.check_all(principal, need)
+            .await
+            .inspect_err(|failure| {
+                self.refuse(
+                    principal,
+                    need.operation,
+                    need.space(),
+                    self.status(failure),
+                );
+            })
+    }
+
+    async fn check_all(
+        &self,
+        principal: &Principal,
+        need: &Need<'_>,
+    ) -> Result<Option<Reservation>, Failure> {
         // A large message may have taken longer to arrive than the lease lasts.
         if principal.key().is_some() {
             self.wait_for_lease().await;
         }
-        let mut allowed = self.check(principal, &need).map_err(Failure::from);
-        if allowed.is_ok()
-            && let Some(key) = principal.key()
-        {
-            allowed = self.check_embedder(key, &need).await;
+        self.check(principal, need)?;
+        if let Some(key) = principal.key() {
+            self.check_embedder(key, need).await?;
         }
-        if allowed.is_ok()
-            && let Some((space, bytes)) = need.space().zip(need.added_bytes())
+        if let Some((space, bytes)) = need.space().zip(need.added_bytes())
             && let Err(full) = self.check_disks(space, bytes)
             && !need.pushes_only_removals()
         {
-            allowed = Err(full);
+            return Err(full);
         }
-        let mut room = None;
-        if allowed.is_ok()
-            && let (Effect::Write(growth), Some(space)) = (&need.effect, need.space())
-        {
-            let checked = self.check_quota(space, &need, *growth).await;
-            allowed = checked.map(|reserved| room = reserved);
-        }
-        match allowed {
-            Ok(()) => Ok(self
-                .inner
-                .access
-                .audit
-                .receipt(self.router().seams(), principal, &need)
-                .holding(room)),
-            Err(failure) => Err(self.refuse(
-                principal,
-                need.operation,
-                need.space(),
-                self.status(&failure),
-            )),
+        match (&need.effect, need.space()) {
+            (Effect::Write(growth), Some(space)) => self.check_quota(space, need, *growth).await,
+            _ => Ok(None),
         }
     }
 

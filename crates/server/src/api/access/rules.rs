@@ -4,8 +4,12 @@
 //! for every request, so an operation without one does not compile.
 
 use engram_cluster::control::history::BRANCH_SEPARATOR;
+use engram_core::command::Op;
 use engram_core::device_sync::{DeviceId, Model};
 use engram_core::scope::split_space as split_scope;
+use engram_core::transaction::EdgeEdit;
+use engram_core::types::{EdgeKey, values_bytes};
+use engram_proto::log;
 use engram_proto::v1::*;
 use prost::Message;
 
@@ -200,6 +204,10 @@ impl<'a> Need<'a> {
         }
     }
 
+    fn rewriting(self, updates: u64) -> Self {
+        Self { updates, ..self }
+    }
+
     fn about(self, detail: String) -> Self {
         Self { detail, ..self }
     }
@@ -296,7 +304,7 @@ fn describe_quota(quota: &SetQuotaRequest) -> String {
 macro_rules! rules {
     ($(
         $module:ident::{$service:ident, $server:ident} $(with $($limit:ident),+)? {$(
-            $method:ident: $role:ident, $mode:ident $handler:ident($it:tt: $request:ty)
+            $method:ident: $role:ident, $mode:ident $handler:ident $(for $rpc:ident)? ($it:tt: $request:ty)
                 -> $response:ty $(as $stream:ident)? $(= $rule:expr)?;
         )*}
     )*) => {$($($(
@@ -310,6 +318,56 @@ operations!(rules);
 
 pub(crate) fn cluster_status(_: &StatusRequest) -> Need<'_> {
     lists().named("cluster_status")
+}
+
+/// For a statement that can write, before it runs.
+pub(crate) fn may_write(space: &str) -> Need<'_> {
+    changes(space).named("query")
+}
+
+/// For the changes of a transaction. One that only deletes is allowed over quota.
+pub(crate) fn commits<'a, 'o>(
+    space: &'a str,
+    ops: impl Iterator<Item = &'o Op>,
+    edges: &[(EdgeKey, EdgeEdit)],
+) -> Need<'a> {
+    let (mut memories, mut rewritten, mut forgotten) = (0, 0, 0);
+    let (mut records, mut bytes) = (0, 0);
+    let mut texts = Texts::default();
+    for op in ops {
+        match op {
+            Op::Remember(it) => {
+                memories += 1;
+                texts = texts.with(&it.content, it.embedding.is_none());
+            }
+            Op::Update(it) => {
+                rewritten += 1;
+                let content = it.content.as_deref().unwrap_or_default();
+                texts = texts.with(content, it.embedding.is_none());
+            }
+            Op::Forget(_) => {
+                forgotten += 1;
+                continue;
+            }
+            _ => {}
+        }
+        (records, bytes) = (records + 1, bytes + log::op::Op::from(op).encoded_len());
+    }
+    for (_, edit) in edges {
+        if let EdgeEdit::Properties(values) = edit {
+            (records, bytes) = (records + 1, bytes + values_bytes(values));
+        }
+    }
+    let bytes = stored_bytes(records, bytes);
+    let need = match records {
+        0 => forgets(space, false, forgotten),
+        _ => Need::new(
+            Reach::Space(space),
+            Effect::Write(Growth::Known { memories, bytes }),
+        )
+        .rewriting(rewritten),
+    };
+    Need { texts, ..need }.named("commit")
 }
 
 pub(super) fn import(batch: &ImportBatch) -> Need<'_> {

@@ -9,12 +9,14 @@ use engram_core::limits::{LABELS_MAX, MEMORY_ID_BYTES_MAX};
 use engram_core::scope::{Scope, id_in};
 use engram_core::text::document::{DOCUMENT, PROPERTY, SCOPED, SINGLE_HIT, is_blank};
 use engram_core::text::{self, NAME_LABEL, NameLink};
+use engram_core::time::{SUPERSEDED, VALID_FROM, VALID_TO, Validity, normalise_validity};
 use engram_core::types::{
     MemoryId, Relation, Unit, Value, Values, check_parts_with_values, set_property, values_bytes,
 };
 use engram_proto::convert::{DecodeError, values_from_api, values_to_api};
 use engram_proto::v1;
 
+use super::pages::Pages;
 use crate::api::failure::InputError;
 use crate::api::input;
 use crate::embedding::{Chunk, Format};
@@ -49,7 +51,7 @@ const ORIGIN: &str = "origin";
 /// The field of a chunk with its position.
 pub(super) const POSITION: &str = "chunk";
 /// The field of the first chunk with the number of chunks.
-pub(super) const CHUNKS: &str = "chunks";
+pub(in crate::api) const CHUNKS: &str = "chunks";
 
 /// The field of the first chunk with the hashes in the ids of the others. A sync finds the winner's chunks by it.
 pub(super) const PARTS: &str = "parts";
@@ -99,6 +101,7 @@ pub(super) struct Document {
     pub digest: String,
     labels: BTreeSet<String>,
     properties: Values,
+    pages: Pages,
     single_hit: bool,
     origin: String,
     entities: Vec<String>,
@@ -166,6 +169,11 @@ pub(super) fn position(chunk: &v1::Memory) -> i128 {
         Some(Value::Integer(position)) => position,
         _ => i128::MAX,
     }
+}
+
+/// The id of the document of which the memory is a chunk.
+pub(in crate::api) fn document_of(memory: &v1::Memory) -> Option<String> {
+    Some(text_mark(memory, DOCUMENT)).filter(|id| !id.is_empty())
 }
 
 pub(in crate::api) fn is_first_chunk(memory: &v1::Memory) -> bool {
@@ -237,7 +245,8 @@ impl Document {
             Err(_) => return Err(DecodeError::NotUnderstood("the document's format").into()),
         };
         let labels: BTreeSet<String> = given.labels.into_iter().collect();
-        let properties = values_from_api(given.properties)?;
+        let mut properties = values_from_api(given.properties)?;
+        normalise_validity(&mut BTreeMap::new(), &mut properties).map_err(InputError::Invalid)?;
         if properties.contains_key(PROPERTY) {
             return Err(InputError::Reserved(format!("the property {PROPERTY:?}")));
         }
@@ -271,6 +280,8 @@ impl Document {
         Ok(Self {
             id: input::memory_id("the document's id", &id)?,
             digest: digest(&(parts, settings, &entities, &triples)),
+            // After the digest, which covers the pages too.
+            pages: Pages::take(&mut properties),
             title: given.title,
             text: given.text,
             format,
@@ -442,11 +453,31 @@ impl Document {
             .collect();
         marks.insert(POSITION.into(), Value::Integer(place as i128));
         marks.insert("line".into(), Value::Integer(part.line.into()));
+        marks.extend(self.pages.mark(part.line));
         marks.extend(
             self.single_hit
                 .then(|| (SINGLE_HIT.into(), Value::Boolean(true))),
         );
         marks
+    }
+
+    /// A corrected text keeps its place among the versions of its fact, unless it brings another.
+    pub fn keep_validity(&mut self, stored: Validity) {
+        let given = self.validity();
+        let to = stored
+            .to
+            .filter(|to| stored.is_superseded && given.to.is_none() && given.from < Some(*to));
+        let from = stored
+            .from
+            .filter(|from| given.from.is_none() && given.to.is_none_or(|to| *from <= to));
+        for (key, millis) in [(VALID_FROM, from), (VALID_TO, to)] {
+            (self.properties).extend(millis.map(|it| (key.to_owned(), Value::Integer(it.into()))));
+        }
+        (self.properties).extend(to.map(|_| (SUPERSEDED.to_owned(), Value::Boolean(true))));
+    }
+
+    pub fn validity(&self) -> Validity {
+        Validity::of(|key| self.properties.get(key).cloned())
     }
 
     pub fn copied_bytes(&self, chunks: usize) -> usize {

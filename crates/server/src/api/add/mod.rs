@@ -7,6 +7,7 @@
 mod document;
 mod imported;
 mod merged;
+mod pages;
 mod relink;
 mod revise;
 mod rounds;
@@ -17,13 +18,17 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use engram_core::command::{Expected, Op};
 use engram_core::limits::LIST_LIMIT_MAX;
 use engram_core::scope::Scope;
+use engram_core::time::Validity;
 use engram_core::types::{MemoryId, Value, Values};
 use engram_proto::peer::CountQuery;
 use engram_proto::v1;
 
 use self::document::{CHUNK_DIGEST, Document, PlannedChunk, mark};
-pub(super) use self::document::{chunks_at, chunks_of, is_first_chunk, is_part_of_document};
+pub(super) use self::document::{
+    CHUNKS, chunks_at, chunks_of, document_of, is_first_chunk, is_part_of_document,
+};
 pub(super) use self::merged::MergedDocument;
+pub(super) use self::pages::page_of;
 pub(super) use self::revise::{Door, Revisions};
 use self::rounds::{Plan, is_refusal};
 use super::Services;
@@ -144,7 +149,7 @@ impl Services {
         let ids = Vec::from_iter(documents.iter().map(|it| it.id.to_string()));
         let stored = self.stored(reading, &ids, false, positions).await?;
         let mut changed = VecDeque::new();
-        for (place, document) in documents.into_iter().enumerate() {
+        for (place, mut document) in documents.into_iter().enumerate() {
             let first = stored.get(document.id.as_str());
             document.check_replaces(first)?;
             let chunks = self
@@ -157,6 +162,7 @@ impl Services {
                 chunks: chunks.unwrap_or(0) as u32,
             });
             if chunks.is_none() {
+                document.keep_validity(first.map(v1::Memory::validity).unwrap_or_default());
                 changed.push_back((place, document));
             }
         }
@@ -200,10 +206,12 @@ impl Services {
         let plan = move || document.plan(parts).map(|chunks| (document, chunks));
         let (document, mut writes) = self.router().seams().blocking(plan).await?;
         let mut stored = self.stored_chunks(reading, &document.id, positions).await?;
+        // Superseding changes the validity of chunks, and not their digests.
+        let validity = document.validity();
         let (chunks, stored_ids) = (writes.len(), stored.keys().cloned().collect());
         writes.retain(|chunk| {
-            let is_stored =
-                stored.remove(&chunk.id).flatten() == Some(Value::Text(chunk.digest.clone()));
+            let is_stored = stored.remove(&chunk.id)
+                == Some((Some(Value::Text(chunk.digest.clone())), validity));
             chunk.id == document.id || !is_stored
         });
         Ok(Change {
@@ -222,13 +230,13 @@ impl Services {
         })
     }
 
-    /// The stored chunks of a document, each with its digest.
+    /// The stored chunks of a document, each with its digest and its validity.
     async fn stored_chunks(
         &self,
         reading: &Reading<'_>,
         document: &MemoryId,
         positions: &mut Positions,
-    ) -> Result<BTreeMap<MemoryId, Option<Value>>, Failure> {
+    ) -> Result<BTreeMap<MemoryId, (Option<Value>, Validity)>, Failure> {
         let mut query = PageQuery {
             filter: &chunks_of(document.as_str()),
             after: None,
@@ -241,7 +249,7 @@ impl Services {
             for memory in &page.memories {
                 chunks.insert(
                     input::memory_id("id", &memory.id)?,
-                    mark(memory, CHUNK_DIGEST),
+                    (mark(memory, CHUNK_DIGEST), memory.validity()),
                 );
             }
             query.after = page.next;

@@ -148,7 +148,7 @@ impl Services {
         Ok(links.into_iter().flatten().collect())
     }
 
-    pub(super) async fn all_chunks(
+    pub(in crate::api) async fn all_chunks(
         &self,
         reading: &Reading<'_>,
         document: &str,
@@ -172,7 +172,7 @@ impl Services {
         }
     }
 
-    pub(super) async fn write_or_fail(
+    pub(in crate::api) async fn write_or_fail(
         &self,
         reading: &Reading<'_>,
         ops: Vec<Op>,

@@ -13,7 +13,7 @@ impl Services {
     pub(in crate::api) async fn explain_by_episodes(
         &self,
         reading: &Reading<'_>,
-        hits: &mut [v1::SearchHit],
+        hits: &mut [v1::RetrievalHit],
         positions: &mut Positions,
     ) -> Result<(), Failure> {
         let explained = hits.iter().filter(|hit| hit.explanation.is_some());

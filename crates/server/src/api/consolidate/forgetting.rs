@@ -55,7 +55,10 @@ impl Run {
         step: &Step,
         episodes: &[(Member, u64)],
     ) -> Result<Vec<(Member, u64)>, Failure> {
-        let home = |it: &Member| Some(self.homes.get(&(it.id.hash(), it.digest))?.to_string());
+        let home = |it: &Member| {
+            let home = self.homes.get(&(it.id.hash(), it.digest))?;
+            (!self.ended.contains(home)).then(|| home.to_string())
+        };
         let homes = Vec::from_iter(episodes.iter().filter_map(|(member, _)| home(member)));
         let (reading, mut positions) = (step.reading(), Positions::default());
         let existing = match self.dry_run {

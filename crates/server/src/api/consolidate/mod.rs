@@ -18,8 +18,9 @@ mod stored;
 mod successor;
 mod summaries;
 mod survey;
+mod validity;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -77,6 +78,8 @@ struct Run {
     may_have_written: bool,
     /// The semantic memory of each consolidated episode, by the episode's hash and digest.
     homes: BTreeMap<(MemoryHash, u64), MemoryId>,
+    /// The semantic memories whose validity has an end. They take no further episodes, and stand for none.
+    ended: BTreeSet<MemoryId>,
 }
 
 /// The space and the deadline of one step.
@@ -175,6 +178,7 @@ impl Run {
             positions: Positions::default(),
             may_have_written: false,
             homes: BTreeMap::new(),
+            ended: BTreeSet::new(),
         }
     }
 

@@ -67,8 +67,10 @@ impl<'a> Present<'a> {
         let present = members.iter().filter_map(|member| {
             let memory = episodes.get(member.id.as_str())?;
             let is_same = member_of(memory, within).is_ok_and(|now| now == *member);
-            // An expiry may have been set since. A copy of the text would outlive it.
-            let is_usable = !memory.embedding.is_empty() && memory.expires_at_millis.is_none();
+            // An expiry or a validity may have been set since. A copy of the text would outlive it.
+            let is_usable = !memory.embedding.is_empty()
+                && memory.expires_at_millis.is_none()
+                && memory.validity().to.is_none();
             (is_same && is_usable).then(|| (member.clone(), memory))
         });
         let (members, memories): (_, Vec<&v1::Memory>) = present.unzip();

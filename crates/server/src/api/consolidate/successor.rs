@@ -24,6 +24,7 @@ use crate::api::derived::copy_of;
 use crate::api::failure::{Failure, InputError};
 use crate::api::input;
 use crate::api::reads::Reading;
+use crate::api::supersede::properties_of;
 use crate::api::token::Positions;
 
 struct Successor<'a> {
@@ -62,6 +63,9 @@ impl<'a> Successor<'a> {
             true => text.clone(),
             false => present.central_text().to_owned(),
         };
+        if keeps_text {
+            memory.values.extend(properties_of(predecessor.validity()));
+        }
         // No remaining episode may have a vector, or their mean no direction.
         let centroid = present.centroid.vector.clone();
         memory.embedding = input::embedding(&space.config, centroid, "").ok();

@@ -121,7 +121,10 @@ impl Run {
         };
         let id = input::memory_id("a semantic memory's id", &memory.id)?;
         let is_of_series = record.series == self.rules.series();
-        let vector = if is_of_series {
+        if memory.validity().to.is_some() {
+            self.ended.insert(id.clone());
+        }
+        let vector = if is_of_series && !self.ended.contains(&id) {
             &memory.embedding[..]
         } else {
             &[]
@@ -170,8 +173,9 @@ impl Run {
     fn take_episode(&self, memory: &v1::Memory, survey: &mut Survey) -> Result<bool, Failure> {
         let (within, vector) = (&self.rules.within, &memory.embedding);
         let owner = owner_of(memory, within);
-        // A semantic memory would keep the text of an episode beyond its expiry.
+        // A semantic memory would keep the text of an episode beyond its expiry or its validity.
         if memory.expires_at_millis.is_some()
+            || memory.validity() != Default::default()
             || memory.content.len() > EPISODE_BYTES_MAX
             || owner.is_none() && !within.is_empty()
         {
@@ -186,7 +190,10 @@ impl Run {
             survey.free.push(episode);
         }
         let age = self.rules.forgetting.map(|it| it.older_than_millis);
-        if age.is_some_and(|age| self.age_millis(memory) >= age) && !is_part_of_document(memory) {
+        if age.is_some_and(|age| self.age_millis(memory) >= age)
+            && !is_part_of_document(memory)
+            && memory.message_marks().is_none()
+        {
             survey.count(&member.id, 0)?;
             survey.old.push((member, memory.version));
         }

@@ -29,6 +29,8 @@ struct Merging {
     max_conflicts: Option<u64>,
     /// What the job before it did, if this call had to finish one.
     applied: Applied,
+    /// False if it is known that the result has no unique constraints.
+    may_have_constraints: bool,
 }
 
 /// One policy for each partition of the target, in slot order.
@@ -120,6 +122,8 @@ impl Services {
                 )
             });
         let merging = Merging {
+            may_have_constraints: self.has_schema(&target, deadline).await?
+                || self.has_schema(&source, deadline).await?,
             specs: specs.collect(),
             target,
             source: source.config.space,
@@ -159,6 +163,7 @@ impl Services {
             target,
             dry_run: request.dry_run,
             max_conflicts: None,
+            may_have_constraints: true,
             applied,
         };
         Box::pin(self.plan_and_apply(merging, deadline)).await
@@ -234,6 +239,7 @@ impl Services {
             dry_run,
             max_conflicts,
             mut applied,
+            may_have_constraints,
         } = merging;
         let (reading, is_revert) = (
             linearizable(&target, deadline),
@@ -248,6 +254,13 @@ impl Services {
             _ if plan.open_conflict_count > 0 => State::Conflicts,
             _ => State::Merged,
         };
+        if state == State::Merged && may_have_constraints && !is_revert {
+            // A refusal says that nothing was applied.
+            if applied.memories + applied.edges > 0 {
+                self.check_stayed_unique(&target, deadline).await?;
+            }
+            (self.check_merge_is_unique(&target, &specs, deadline)).await?;
+        }
         if dry_run {
             return Ok(response(state, plan, None));
         }
@@ -289,6 +302,10 @@ impl Services {
             return Ok(response(State::Running, plan, Some(&applied)));
         }
         if applied.open_conflicts == 0 {
+            // The target may have taken a value since the check.
+            if may_have_constraints {
+                self.check_stayed_unique(&target, deadline).await?;
+            }
             return Ok(response(State::Merged, plan, Some(&applied)));
         }
         // The target has changed since the plan.

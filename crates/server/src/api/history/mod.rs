@@ -85,7 +85,7 @@ pub(super) fn linearizable(space: &SpaceRecord, deadline: Deadline) -> Reading<'
 
 impl Services {
     /// The record of a partition's answer, and the rest of it.
-    async fn ask_history<T: DeserializeOwned>(
+    pub(super) async fn ask_history<T: DeserializeOwned>(
         &self,
         reading: &Reading<'_>,
         place: PartitionRecord,
@@ -104,7 +104,7 @@ impl Services {
     }
 
     /// The records of all partitions' answers, in slot order.
-    async fn ask_all_history<T: DeserializeOwned>(
+    pub(super) async fn ask_all_history<T: DeserializeOwned>(
         &self,
         reading: &Reading<'_>,
         question: &HistoryQuestion,

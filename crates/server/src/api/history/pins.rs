@@ -6,7 +6,6 @@ use engram_cluster::control::{ClusterMap, HistoryChange, Pinned, SpaceRecord};
 use engram_cluster::routing::Deadline;
 use engram_core::history::{CURSOR_PREFIX, Cursor, HistoryCommand, HistoryOutcome, PinId};
 use engram_core::limits::REVISION_NAME_BYTES_MAX;
-use engram_core::text::Terms;
 use engram_proto::v1;
 use futures::future::try_join_all;
 
@@ -191,9 +190,9 @@ impl Services {
         if space.text.is_none() || space.parent().is_some() {
             return Ok(());
         }
-        let (reading, terms) = (linearizable(space, deadline), Terms::default());
+        let reading = linearizable(space, deadline);
         match self
-            .term_statistics(&reading, &terms, &mut Positions::default())
+            .term_statistics(&reading, &[], &mut Positions::default())
             .await?
             .pending
         {

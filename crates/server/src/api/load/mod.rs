@@ -97,6 +97,11 @@ impl Services {
         let tables = self.write_tables(id, rows, told).await.map_err(refuse)?;
         let filling = Filling::new(self, told, tables);
         let filled = filling.run().await;
+        // A partition with a constraint is not empty, but the rows may bring one along.
+        if filled.iter().all(|(_, result)| result.is_ok()) {
+            let checked = self.check_stayed_unique(&space, self.router().deadline(LOOK_WAIT));
+            checked.await.map_err(refuse)?;
+        }
         self.load_result(&places, filled, told).map_err(refuse)
     }
 

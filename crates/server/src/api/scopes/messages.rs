@@ -45,8 +45,11 @@ macro_rules! without_ids {
 }
 
 requests! {
+    // The ids are inside plain values, so the operation translates them once it has read those.
+    AddMessagesRequest {}
     AddRequest { documents, remove }
     AssociateRequest { edge }
+    BeginRequest {}
     ContextRequest { ; filter }
     CountRequest { ; filter }
     DescribeHistoryRequest {}
@@ -58,19 +61,26 @@ requests! {
     GetLayoutRequest {}
     GetRequest { ids }
     ImportEdgesRequest { edges }
+    ListMessagesRequest {}
     ListRequest { ; filter }
     ListVersionsRequest { id }
     MissingRequest { ids }
     NeighborhoodRequest { ids; filter }
     NeighborsRequest { id }
     PutEdgeRequest { edge }
+    // The store of a statement shows plain ids.
+    QueryRequest {}
     ReachesRequest { from, to }
     RecallRequest { query; filter }
     RememberRequest { memory, edges }
     ReplaceEdgesRequest { from, edges }
+    RetrievalContextRequest { ; filter }
+    RetrievalRequest { ; filter }
     SearchRequest { ; filter }
     SpreadRequest { seeds, nearest; filter }
     StrengthenRequest { edge }
+    SupersedeRequest { id, supersedes }
+    TransactionRequest {}
     UpdateManyRequest { updates }
     WatchRequest { ; filter }
 }
@@ -88,9 +98,12 @@ whole_space! {
 
 ids! {
     Activated { id, path, memory }
+    AddMessagesResponse { messages }
     AddResponse { documents }
     AddedDocument { id }
+    AddedMessage { id }
     Change { id, memory, edge }
+    ChatMessage { id }
     ConsolidateEvent { groups, forgotten, report }
     ConsolidatedGroup { id, episodes }
     ConsolidationReport { unused_summaries }
@@ -106,6 +119,7 @@ ids! {
     Hit { id, memory }
     HybridScoring { seeds }
     ImportEdge { from, to }
+    ListMessagesResponse { messages }
     ListResponse { memories }
     ListVersionsResponse { changes }
     MissingResponse { missing }
@@ -119,6 +133,8 @@ ids! {
     ReachesResponse { missing }
     RecallResponse { hits }
     RememberResponse { id }
+    RetrievalHit { id, memory, explanation }
+    RetrievalResponse { hits }
     SearchExplanation { path, episodes }
     SearchHit { id, memory, explanation }
     SearchResponse { hits }
@@ -126,12 +142,15 @@ ids! {
     SourcedEdge { to }
     SpreadEvent { event }
     SpreadResult { activated, missing_seeds, hybrid }
+    SupersedeResponse { previous, next }
     WalkStep { id }
     WatchResponse { changes }
 }
 
 // The text of a context cites ids, so that operation leaves the scope by itself.
-without_ids! { ContextResponse }
+without_ids! { ContextResponse RetrievalContextResponse }
+
+without_ids! { BeginResponse CommitResponse QueryResponse RollbackResponse }
 
 without_ids! {
     AlterSpaceResponse ApiKey BackUpEvent Branch CancelMovesResponse CompactResponse ConsolidationSchedule

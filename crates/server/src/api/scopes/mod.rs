@@ -14,8 +14,8 @@ use engram_core::derivation::ID_FIELDS;
 use engram_core::filter::Filter;
 use engram_core::planted;
 use engram_core::scope::{Scope, split_space};
-use engram_core::text::document::{DOCUMENT, SCOPED};
-use engram_core::types::Release;
+use engram_core::text::document::{DOCUMENT, PROPERTY, SCOPED};
+use engram_core::types::{Release, Value, Values};
 use engram_proto::v1::{self, value::Kind};
 use futures::{TryStreamExt as _, stream};
 
@@ -152,6 +152,17 @@ fn translate_marks(marks: Option<&mut v1::Value>, way: Way<'_>) {
         }
         Way::In(_) => {}
         Way::Out(_) => drop(marks.fields.remove(SCOPED)),
+    }
+}
+
+/// As [`translate_marks`], among the properties of a memory as the engine has them.
+pub(super) fn translate_marks_in(properties: &mut Values, way: Option<Way<'_>>) {
+    if let Some(way) = way
+        && let Some(marks) = properties.get_mut(PROPERTY)
+    {
+        let mut translated = v1::Value::from(&*marks);
+        translate_marks(Some(&mut translated), way);
+        *marks = Value::try_from(translated).unwrap_or(Value::Null);
     }
 }
 

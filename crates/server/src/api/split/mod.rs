@@ -76,6 +76,9 @@ impl Services {
         check_split(&map, space, total)?;
         for member in map.family(space) {
             self.check_no_device(member, deadline).await?;
+            if member.partitions.len() == 1 {
+                self.check_no_constraint(member, deadline).await?;
+            }
         }
         Ok(plan_space(&map, &self.hosts(), placed, space.replicas)?)
     }

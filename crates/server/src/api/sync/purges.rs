@@ -139,7 +139,10 @@ impl Services {
             let mut removed = BTreeSet::new();
             for (_, command) in commands {
                 if let SyncCommand::Push(_, push) = command {
-                    let removals = push.edges.iter().filter(|op| op.removal.is_some());
+                    let removals = push
+                        .edges
+                        .iter()
+                        .filter(|op| op.evidence_removal().is_some());
                     removed.extend(removals.map(|op| (op.key.from, op.key.to)));
                 }
             }

@@ -45,10 +45,29 @@ macro_rules! serve {
     };
 }
 
+/// The first name in the brackets is that of the method in its service.
+macro_rules! method {
+    ([$name:ident $($_handler:ident)?] $mode:ident $handler:ident($request:ty) -> $response:ty) => {
+        // Not `async_trait`: under its lifetime bounds, rustc cannot reuse its proofs that futures are `Send`.
+        fn $name<'s: 'f, 'f>(
+            &'s self,
+            request: Request<$request>,
+        ) -> BoxFuture<'f, Reply<$response>> {
+            fn boxed(
+                services: &Services,
+                request: Request<$request>,
+            ) -> BoxFuture<'_, Reply<$response>> {
+                Box::pin(async move { serve!($mode, services, request, $handler) })
+            }
+            boxed(self, request)
+        }
+    };
+}
+
 macro_rules! services {
     ($(
         $module:ident::{$service:ident, $server:ident} $(with $($limit:ident),+)? {$(
-            $method:ident: $role:ident, $mode:ident $handler:ident($it:tt: $request:ty)
+            $method:ident: $role:ident, $mode:ident $handler:ident $(for $rpc:ident)? ($it:tt: $request:ty)
                 -> $response:ty $(as $stream:ident)? $(= $rule:expr)?;
         )*}
     )*) => {
@@ -56,13 +75,7 @@ macro_rules! services {
             impl $module::$service for Services {$(
                 $(type $stream = $response;)?
 
-                // Not `async_trait`: under its lifetime bounds, rustc cannot reuse its proofs that futures are `Send`.
-                fn $handler<'s: 'f, 'f>(&'s self, request: Request<$request>) -> BoxFuture<'f, Reply<$response>> {
-                    fn boxed(services: &Services, request: Request<$request>) -> BoxFuture<'_, Reply<$response>> {
-                        Box::pin(async move { serve!($mode, services, request, $handler) })
-                    }
-                    boxed(self, request)
-                }
+                method!([$($rpc)? $handler] $mode $handler($request) -> $response);
             )*}
         )*
 

@@ -1,0 +1,157 @@
+//! The snapshots that queries read (ADR 0050). A query on this node takes its snapshot out. One on another node leaves
+//! it here and sends questions, until it releases the snapshot or stops asking.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use engram_core::partition::{GraphAnswer, GraphQuestion, GraphSummary, GraphView, Partition};
+use engram_proto::convert::{decode_record, encode_record};
+use engram_proto::peer::read_query::Query;
+use engram_proto::peer::served::Answer;
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+
+use super::refusal::Refusal;
+use super::{MESSAGE_BYTES_MAX, REPLY_TOO_LARGE};
+use crate::seams::Seams;
+
+/// Snapshots that one node keeps for the queries of other nodes.
+const SNAPSHOTS_MAX: usize = 16_384;
+/// How long a snapshot is kept after the last question. A purge waits for it.
+pub const SNAPSHOT_IDLE_MAX: Duration = Duration::from_secs(75);
+const SWEEP_EVERY: Duration = Duration::from_secs(5);
+/// In `Query::Sync`, as the other reads that have no variant (ADR 0037).
+const NAME: &[u8] = b"\0snapshot\0";
+
+/// Names a snapshot on one node.
+pub type SnapshotId = [u8; 16];
+
+/// Variant order is part of the peer protocol.
+#[derive(Debug, Serialize, Deserialize)]
+pub enum SnapshotRequest {
+    /// Of the scope with this name, or of the whole partition.
+    Open(Option<String>),
+    Ask(SnapshotId, GraphQuestion),
+    Release(SnapshotId),
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub enum SnapshotReply {
+    Opened(SnapshotId, GraphSummary),
+    Answer(GraphAnswer),
+    Gone,
+}
+
+impl SnapshotRequest {
+    #[must_use]
+    pub fn to_query(&self) -> Query {
+        Query::Sync([NAME, &encode_record(self)].concat().into())
+    }
+
+    pub(super) fn of_query(query: &Query) -> Option<Result<Self, Refusal>> {
+        let Query::Sync(bytes) = query else {
+            return None;
+        };
+        Some(decode_record(bytes.strip_prefix(NAME)?).map_err(Refusal::from))
+    }
+}
+
+impl SnapshotReply {
+    #[must_use]
+    pub fn of_answer(answer: &Answer) -> Option<Self> {
+        match answer {
+            Answer::Sync(bytes) => decode_record(bytes).ok(),
+            _ => None,
+        }
+    }
+}
+
+/// Cheap to clone.
+#[derive(Clone)]
+pub struct Snapshots {
+    seams: Seams,
+    state: Arc<Mutex<State>>,
+}
+
+#[derive(Default)]
+struct State {
+    /// With the time of the last question.
+    open: BTreeMap<SnapshotId, (Arc<GraphView>, Duration)>,
+    is_swept: bool,
+}
+
+impl Snapshots {
+    pub(super) fn new(seams: Seams) -> Self {
+        let state = Arc::default();
+        Self { seams, state }
+    }
+
+    /// Hands a snapshot to a query of this node.
+    #[must_use]
+    pub fn take(&self, id: SnapshotId) -> Option<Arc<GraphView>> {
+        self.state.lock().open.remove(&id).map(|(view, _)| view)
+    }
+
+    pub(super) async fn serve(
+        &self,
+        replica: &Partition,
+        request: SnapshotRequest,
+    ) -> Result<Answer, Refusal> {
+        let reply = match request {
+            SnapshotRequest::Open(scope) => self.open(replica.graph_view(scope))?,
+            SnapshotRequest::Ask(id, question) => match self.renewed(id) {
+                Some(view) => {
+                    let answer = self.seams.blocking(move || view.answer(&question)).await;
+                    SnapshotReply::Answer(answer.map_err(|it| Refusal::Storage(it.to_string()))?)
+                }
+                None => SnapshotReply::Gone,
+            },
+            SnapshotRequest::Release(id) => {
+                drop(self.take(id));
+                SnapshotReply::Gone
+            }
+        };
+        match encode_record(&reply) {
+            bytes if bytes.len() < MESSAGE_BYTES_MAX => Ok(Answer::Sync(bytes)),
+            _ => Err(Refusal::Invalid(REPLY_TOO_LARGE.into())),
+        }
+    }
+
+    fn open(&self, view: GraphView) -> Result<SnapshotReply, Refusal> {
+        let (id, summary) = (self.seams.random_id(), view.summary());
+        let mut state = self.state.lock();
+        if state.open.len() >= SNAPSHOTS_MAX {
+            let why = format!("it keeps {SNAPSHOTS_MAX} snapshots for queries");
+            return Err(Refusal::Overloaded(why));
+        }
+        let now = self.seams.clock.monotonic();
+        state.open.insert(id, (Arc::new(view), now));
+        if !std::mem::replace(&mut state.is_swept, true) {
+            let state = Arc::downgrade(&self.state);
+            (self.seams).spawn("snapshot-sweep", sweep(self.seams.clone(), state));
+        }
+        Ok(SnapshotReply::Opened(id, summary))
+    }
+
+    fn renewed(&self, id: SnapshotId) -> Option<Arc<GraphView>> {
+        let mut state = self.state.lock();
+        let (view, used) = state.open.get_mut(&id)?;
+        *used = self.seams.clock.monotonic();
+        Some(Arc::clone(view))
+    }
+}
+
+/// Ends when no snapshot is left, so that an idle node has no timer.
+async fn sweep(seams: Seams, state: std::sync::Weak<Mutex<State>>) {
+    loop {
+        seams.clock.sleep(SWEEP_EVERY).await;
+        let Some(state) = state.upgrade() else { return };
+        let (mut state, now) = (state.lock(), seams.clock.monotonic());
+        (state.open).retain(|_, (_, used)| now.saturating_sub(*used) < SNAPSHOT_IDLE_MAX);
+        if state.open.is_empty() {
+            state.is_swept = false;
+            return;
+        }
+    }
+}

@@ -1,0 +1,108 @@
+//! The memory of all statements and open transactions of one node.
+
+use std::cell::Cell;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use engram_cluster::memory::MemoryBudget;
+
+use super::QueryFailure;
+
+/// Statements may take this share of what the memory limit leaves for data, within these bounds.
+const POOL_SHARE: u64 = 2;
+const POOL_BYTES_MIN: usize = 32 << 20;
+const POOL_BYTES_MAX: usize = 4 << 30;
+/// A statement takes memory from the pool in such steps, and the first is free.
+const STEP_BYTES: usize = 1 << 20;
+
+pub struct Pool {
+    used: AtomicUsize,
+    max: usize,
+}
+
+impl Pool {
+    pub fn new(budget: MemoryBudget) -> Self {
+        let share = budget.data_bytes().map(|bytes| bytes / POOL_SHARE);
+        let share = share.and_then(|bytes| usize::try_from(bytes).ok());
+        Self {
+            used: AtomicUsize::new(0),
+            max: share.map_or(POOL_BYTES_MAX, |it| {
+                it.clamp(POOL_BYTES_MIN, POOL_BYTES_MAX)
+            }),
+        }
+    }
+
+    /// The most that one statement may hold, which leaves room for others.
+    pub fn statement_bytes_max(&self) -> usize {
+        (self.max / 2).min(engram_cypher::limits::MEMORY_BYTES_MAX)
+    }
+}
+
+/// Memory that returns to the pool when this is dropped.
+pub struct Grant {
+    pool: Arc<Pool>,
+    bytes: Cell<usize>,
+}
+
+impl Grant {
+    pub fn new(pool: &Arc<Pool>) -> Self {
+        Self {
+            pool: Arc::clone(pool),
+            bytes: Cell::new(0),
+        }
+    }
+
+    /// The most that a statement keeps of what it can read again.
+    #[inline]
+    pub fn cache_bytes_max(&self) -> usize {
+        self.pool.max / 4
+    }
+
+    /// Grows to cover so many bytes.
+    #[inline]
+    pub fn cover(&self, bytes: usize) -> Result<(), QueryFailure> {
+        let wanted = bytes / STEP_BYTES * STEP_BYTES;
+        let Some(more) = wanted.checked_sub(self.bytes.get()).filter(|it| *it > 0) else {
+            return Ok(());
+        };
+        let max = self.pool.max;
+        let take = |used: usize| used.checked_add(more).filter(|it| *it <= max);
+        let taken = (self.pool.used).fetch_update(Ordering::Relaxed, Ordering::Relaxed, take);
+        taken.map_err(|_| QueryFailure::MemoryFull { max })?;
+        self.bytes.set(wanted);
+        Ok(())
+    }
+
+    /// Gives back what it does not need to cover so many bytes.
+    pub fn shrink(&self, bytes: usize) {
+        let kept = self.bytes.get().min(bytes / STEP_BYTES * STEP_BYTES);
+        (self.pool.used).fetch_sub(self.bytes.replace(kept) - kept, Ordering::Relaxed);
+    }
+}
+
+impl Drop for Grant {
+    fn drop(&mut self) {
+        (self.pool.used).fetch_sub(self.bytes.get(), Ordering::Relaxed);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn statements_share_the_pool_and_give_back_what_they_took() {
+        let pool = Arc::new(Pool {
+            used: AtomicUsize::new(0),
+            max: 4 * STEP_BYTES,
+        });
+        let (first, second) = (Grant::new(&pool), Grant::new(&pool));
+        first.cover(3 * STEP_BYTES).unwrap();
+        assert!(second.cover(2 * STEP_BYTES).is_err());
+        second.cover(STEP_BYTES).unwrap();
+        first.shrink(2 * STEP_BYTES);
+        second.cover(2 * STEP_BYTES).unwrap();
+        drop(first);
+        second.cover(4 * STEP_BYTES).unwrap();
+    }
+}

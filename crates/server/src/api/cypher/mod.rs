@@ -1,0 +1,216 @@
+//! Cypher statements and transactions (ADR 0050).
+//!
+//! ```text
+//! statements   parse and check, or take from the cache
+//! snapshot     one pinned state of each partition, here or on another node
+//! running      the executor on a blocking thread: it reads through `store`, and buffers its writes
+//! commit       `changes` as one log command, which validates what was read
+//! ```
+//!
+//! What must hold: a caller without the role `write` runs no statement that can write; a statement that fails has
+//! changed nothing, unless its error says otherwise.
+
+mod changes;
+mod commit;
+mod documents;
+mod duplicates;
+mod failure;
+mod installed;
+mod link;
+mod memory;
+mod places;
+mod procedures;
+mod reply;
+mod running;
+mod schema;
+mod snapshot;
+mod statements;
+mod store;
+mod transactions;
+mod values;
+
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use engram_cluster::control::SpaceRecord;
+use engram_cluster::memory::MemoryBudget;
+use engram_cluster::routing::{Deadline, Pauses};
+use engram_core::types::Release;
+use engram_cypher::{Map, Prepared};
+use engram_proto::v1;
+use tokio::sync::RwLock;
+
+pub use self::failure::QueryFailure;
+pub use self::installed::install_procedures;
+use self::link::Link;
+use self::running::Running;
+use super::Services;
+use super::access::{Principal, rules};
+use super::failure::{Failure, InputError};
+use super::history::HistoryFailure;
+use super::token::Freshness;
+
+/// Partitions share so many turns, by their ids.
+const TURNS: usize = 64;
+/// How long a statement waits for its turn. Then it goes ahead, since the commit alone decides.
+const TURN_WAIT: Duration = Duration::from_millis(250);
+
+/// What the statements of one node share.
+pub(super) struct Queries {
+    prepared: statements::Cache,
+    warm: store::WarmCaches,
+    memory: Arc<memory::Pool>,
+    places: places::Places,
+    /// A statement that met a conflict runs again alone, so that it is not overtaken forever.
+    turns: [RwLock<()>; TURNS],
+    transactions: transactions::Registry,
+    /// Random. The tags of the parallel relationships that this node creates come from it.
+    tag_seed: OnceLock<u64>,
+}
+
+impl Queries {
+    pub fn new(memory: MemoryBudget) -> Self {
+        Self {
+            prepared: statements::Cache::default(),
+            warm: store::WarmCaches::default(),
+            memory: Arc::new(memory::Pool::new(memory)),
+            places: places::Places::default(),
+            turns: std::array::from_fn(|_| RwLock::default()),
+            transactions: transactions::Registry::default(),
+            tag_seed: OnceLock::new(),
+        }
+    }
+}
+
+/// A statement with its parameters.
+#[derive(Clone)]
+struct Statement {
+    prepared: Arc<Prepared>,
+    parameters: Map,
+}
+
+impl Services {
+    pub(crate) async fn query(
+        &self,
+        mut request: v1::QueryRequest,
+        deadline: Deadline,
+        caller: &Principal,
+    ) -> Result<v1::QueryResponse, Failure> {
+        self.require_nodes_of(Release::THIRD, "Cypher")?;
+        if !request.transaction.is_empty() {
+            return Box::pin(self.query_in_transaction(request, deadline, caller)).await;
+        }
+        let statement = self.statement(&mut request, caller).await?;
+        let freshness = match statement.prepared.writes() {
+            true => Freshness::Linearizable,
+            false => Freshness::of(request.consistency, request.token.take())?,
+        };
+        let (link, _cancel) = Link::new(self, (&request.space, &freshness), caller, deadline);
+        let attempt = || Box::pin(self.query_alone(&link, &statement));
+        match statement.prepared.writes() {
+            true => attempt().await,
+            false => self.across_splits(attempt).await,
+        }
+    }
+
+    /// The statement of a request, if the caller may run it.
+    async fn statement(
+        &self,
+        request: &mut v1::QueryRequest,
+        caller: &Principal,
+    ) -> Result<Statement, Failure> {
+        let prepared = self.prepared(std::mem::take(&mut request.text)).await?;
+        if prepared.writes() {
+            if request.read_only {
+                return Err(QueryFailure::ReadOnly.into());
+            }
+            self.permit(caller, &rules::may_write(&request.space))
+                .await?;
+            if self.router().map().release < Release::THIRD {
+                return Err(InputError::UpgradePending("a statement that writes").into());
+            }
+        }
+        let parameters = values::parameters(std::mem::take(&mut request.parameters))?;
+        Ok(Statement {
+            prepared,
+            parameters,
+        })
+    }
+
+    /// Runs a statement as a transaction of its own, again and again while its commit meets conflicts.
+    async fn query_alone(
+        &self,
+        link: &Link,
+        statement: &Statement,
+    ) -> Result<v1::QueryResponse, Failure> {
+        let (seams, deadline) = (self.router().seams(), link.deadline);
+        let (mut pauses, mut conflicts) = (Pauses::default(), 0);
+        loop {
+            let space = self.space_for(&link.space, &link.freshness, deadline);
+            let space = space.await?;
+            if !statement.prepared.writes() {
+                let running = Running::open(link, space, false).await?;
+                return running.execute_alone(statement).await.map(|it| it.0);
+            }
+            check_writable(&space, &link.space)?;
+            let turn = &self.inner.queries.turns[space.partitions[0].id.0 as usize % TURNS];
+            let wait = deadline.left(seams).min(TURN_WAIT);
+            let _turn = match conflicts {
+                0 => (seams.timeout(wait, turn.read()).await.ok(), None),
+                _ => (None, seams.timeout(wait, turn.write()).await.ok()),
+            };
+            match Box::pin(self.write_alone(link, space, statement)).await {
+                Err(failure) if link.has_committed() => {
+                    let what = "earlier batches of the statement were committed";
+                    let cause = failure.to_string();
+                    return Err(QueryFailure::PartlyCommitted { what, cause }.into());
+                }
+                Err(Failure::Query(QueryFailure::Conflict)) if !deadline.has_passed(seams) => {}
+                Err(Failure::Query(QueryFailure::Timeout)) if conflicts > 0 => {
+                    return Err(QueryFailure::Conflict.into());
+                }
+                result => return result,
+            }
+            metrics::counter!("engram_transaction_retries_total").increment(1);
+            drop(_turn);
+            conflicts += 1;
+            // The other writer is then on another node.
+            if conflicts > 1 {
+                pauses.pause(seams, deadline).await;
+            }
+        }
+    }
+
+    async fn write_alone(
+        &self,
+        link: &Link,
+        space: SpaceRecord,
+        statement: &Statement,
+    ) -> Result<v1::QueryResponse, Failure> {
+        let running = Running::open(link, space, true).await?;
+        let (mut response, draft) = running.execute_alone(statement).await?;
+        if let Some(draft) = draft {
+            response.token = Some(Box::pin(link.commit(draft)).await?.token());
+        }
+        Ok(response)
+    }
+}
+
+/// `name` is the space as the request names it.
+fn check_writable(space: &SpaceRecord, name: &str) -> Result<(), Failure> {
+    if space.as_of.is_some() {
+        return Err(HistoryFailure::PastIsReadOnly(name.to_owned()).into());
+    }
+    check_one_partition(space, name)
+}
+
+fn check_one_partition(space: &SpaceRecord, name: &str) -> Result<(), Failure> {
+    match space.partitions.len() {
+        1 => Ok(()),
+        partitions => Err(QueryFailure::SpansPartitions {
+            space: name.to_owned(),
+            partitions,
+        }
+        .into()),
+    }
+}

@@ -1,0 +1,62 @@
+//! Equality on what the attribute index cannot compare: times, lists, maps and fields. One scan serves all rows.
+
+use std::hash::BuildHasher as _;
+use std::sync::Arc;
+
+use engram_core::transaction::{Lookup, ValueTest};
+use engram_cypher::store::Token;
+use engram_cypher::{NodeId, Result, Store as _, Value};
+use rustc_hash::FxBuildHasher;
+
+use super::EngineStore;
+use super::caches::is_node_field;
+
+/// The nodes that have a value under one key, by its hash.
+pub type Table = Arc<[(u64, NodeId)]>;
+
+impl EngineStore {
+    /// At least the nodes with these labels that have one of the values, in the order of their hashes.
+    pub(super) fn nodes_by_value(
+        &self,
+        labels: &[Token],
+        key: Token,
+        values: &[Value],
+    ) -> Result<Vec<NodeId>> {
+        let (table, mut found) = (self.table(labels, key)?, Vec::new());
+        let mut hashes = Vec::from_iter(values.iter().map(|it| FxBuildHasher.hash_one(it)));
+        hashes.sort_unstable();
+        hashes.dedup();
+        for hash in hashes {
+            let rest = table[table.partition_point(|it| it.0 < hash)..].iter();
+            found.extend(rest.take_while(|it| it.0 == hash).map(|it| it.1));
+        }
+        found.sort_by_key(|node| self.place_of(*node).1);
+        Ok(found)
+    }
+
+    fn table(&self, labels: &[Token], key: Token) -> Result<Table> {
+        let name = (labels.to_vec(), key);
+        if let Some(table) = self.caches.borrow().tables.get(&name) {
+            return Ok(Arc::clone(table));
+        }
+        let has_key = (self.name(key)?.to_string(), ValueTest::Exists);
+        let lookup = Lookup {
+            property: (!is_node_field(key)).then_some(has_key),
+            ..self.lookup_of(labels)
+        };
+        let mut entries = Vec::new();
+        for node in self.scan(lookup, labels.to_vec()) {
+            self.link.check_interrupt()?;
+            let node = node?;
+            entries.push((FxBuildHasher.hash_one(self.property(node, key)?), node));
+        }
+        entries.sort_by_key(|it| it.0);
+        let table = Table::from(entries);
+        {
+            let mut caches = self.caches.borrow_mut();
+            caches.bytes += size_of_val(&*table);
+            caches.tables.insert(name, Arc::clone(&table));
+        }
+        self.account().map(|()| table)
+    }
+}

@@ -1,0 +1,231 @@
+//! From a selection of the planner to a lookup in the attribute index, and its nodes in the order of their hashes.
+
+use std::ops::Bound;
+
+use engram_core::partition::{GraphAnswer, GraphQuestion};
+use engram_core::transaction::{Lookup, Observation, ValueTest};
+use engram_core::types::{MemoryHash, Value as Stored};
+use engram_cypher::store::{Nodes, Predicate, Selection, Test, Token};
+use engram_cypher::{NodeId, Result, Store as _, Value};
+
+use super::EngineStore;
+use super::caches::{ID_TOKEN, is_node_field};
+use super::nodes::number_of;
+
+/// The first page is small, so that a `LIMIT` ends a scan early.
+const FIRST_PAGE_NODES: usize = 256;
+const PAGE_NODES: usize = 256 << 10;
+
+/// A value as the index holds it. Times have several spellings, so they are found by a scan of their key.
+fn index_key(value: &Value) -> Option<Stored> {
+    match value {
+        Value::Bool(boolean) => Some(Stored::Boolean(*boolean)),
+        Value::Int(integer) => Some(Stored::Integer((*integer).into())),
+        Value::Float(float) if float.is_finite() => Some(Stored::Float(*float)),
+        Value::String(text) => Some(Stored::Text(text.to_string())),
+        _ => None,
+    }
+}
+
+fn end_of(bound: &Bound<Value>) -> Option<Stored> {
+    match bound {
+        Bound::Included(value) | Bound::Excluded(value) => index_key(value),
+        Bound::Unbounded => None,
+    }
+}
+
+/// A text after all that begin with `prefix`.
+fn text_after(prefix: &str) -> Option<Stored> {
+    let prefix = prefix.trim_end_matches(char::MAX);
+    let last = prefix.chars().next_back()?;
+    let next = (last..=char::MAX).nth(1)?;
+    Some(Stored::Text(format!(
+        "{}{next}",
+        &prefix[..prefix.len() - last.len_utf8()]
+    )))
+}
+
+/// Passes at least the values that pass the test.
+fn value_test(test: &Test) -> ValueTest {
+    let keys = test.values().map(|values| values.iter().map(index_key));
+    match (keys.and_then(Iterator::collect), test) {
+        (Some(keys), _) => ValueTest::OneOf(keys),
+        (None, Test::Range(low, high)) => match (end_of(low), end_of(high)) {
+            (None, None) => ValueTest::Exists,
+            (low, high) => ValueTest::Between(low, high),
+        },
+        (None, Test::StartsWith(prefix)) => {
+            ValueTest::Between(Some(Stored::Text(prefix.to_string())), text_after(prefix))
+        }
+        (None, _) => ValueTest::Exists,
+    }
+}
+
+impl EngineStore {
+    pub(super) fn lookup_of(&self, labels: &[Token]) -> Lookup {
+        Lookup {
+            scope: self.scope(),
+            labels: self.handles.borrow().names(labels),
+            property: None,
+        }
+    }
+
+    /// With the predicate that leaves the fewest candidates. The executor checks the others.
+    pub(super) fn lookup(&self, selection: &Selection) -> Result<Lookup> {
+        let plain = self.lookup_of(&selection.labels);
+        let with = |it: &Predicate| Lookup {
+            property: Some((
+                self.handles.borrow().name(it.key).to_string(),
+                value_test(&it.test),
+            )),
+            ..plain.clone()
+        };
+        let indexed = (selection.predicates.iter()).filter(|it| !is_node_field(it.key));
+        let mut lookups = Vec::from_iter(indexed.map(with));
+        let rank = |it: &Lookup| match it.property {
+            Some((_, ValueTest::OneOf(_))) => 0,
+            Some((_, ValueTest::Between(..))) => 1,
+            _ => 2,
+        };
+        let best = lookups.iter().map(rank).min();
+        lookups.retain(|it| Some(rank(it)) == best);
+        if lookups.len() < 2 || best != Some(0) {
+            return Ok(lookups.into_iter().next().unwrap_or(plain));
+        }
+        let mut fewest = (u64::MAX, plain);
+        for lookup in lookups {
+            let entries = self.sum(&GraphQuestion::Entries(lookup.clone()))?;
+            if entries < fewest.0 {
+                fewest = (entries, lookup);
+            }
+        }
+        Ok(fewest.1)
+    }
+
+    pub(super) fn count(&self, lookup: Lookup) -> Result<u64> {
+        self.sum(&GraphQuestion::Count(lookup))
+    }
+
+    fn sum(&self, question: &GraphQuestion) -> Result<u64> {
+        let counts = self.ask_all(question)?.into_iter();
+        let counts = counts.map(|answer| match answer {
+            GraphAnswer::Count(count) => Ok(count),
+            _ => Err(self.unfit()),
+        });
+        counts.sum()
+    }
+
+    /// The values that a selection wants of `_id`.
+    pub(super) fn element_ids_of<'s>(&self, selection: &'s Selection) -> Option<&'s [Value]> {
+        let on_id = selection.predicates.iter().filter(|it| it.key == ID_TOKEN);
+        on_id.filter_map(|it| it.test.values()).next()
+    }
+
+    pub(super) fn select(&self, selection: &Selection) -> Result<Nodes<'_>> {
+        let Some(ids) = self.element_ids_of(selection) else {
+            return self.select_by_properties(selection);
+        };
+        let as_property = Lookup {
+            property: Some((
+                self.name(ID_TOKEN)?.to_string(),
+                value_test(&Test::In(ids.to_vec())),
+            )),
+            ..self.lookup_of(&[])
+        };
+        let mut found = self
+            .scan(as_property, Vec::new())
+            .collect::<Result<Vec<_>>>()?;
+        let stored = ids
+            .iter()
+            .filter_map(|it| self.plain_to_stored(it.as_str()?).ok());
+        let stored = Vec::from_iter(stored);
+        let stored = Vec::from_iter(stored.iter().map(|it| it.as_str()));
+        found.extend(self.nodes_by_stored_id(&stored)?.into_iter().flatten());
+        found.sort_unstable_by_key(|node| self.place_of(*node).1);
+        found.dedup();
+        Ok(Box::new(found.into_iter().map(Ok)))
+    }
+
+    fn select_by_properties(&self, selection: &Selection) -> Result<Nodes<'_>> {
+        let lookup = self.lookup(selection)?;
+        let is_scan = matches!(lookup.property, None | Some((_, ValueTest::Exists)));
+        let mut predicates = selection.predicates.iter();
+        match predicates.find_map(|it| Some((it.key, it.test.values()?))) {
+            Some((key, values)) if is_scan => {
+                let found = self.nodes_by_value(&selection.labels, key, values)?;
+                Ok(Box::new(found.into_iter().map(Ok)))
+            }
+            _ => Ok(self.scan(lookup, selection.labels.clone())),
+        }
+    }
+
+    /// `labels` are those of the lookup.
+    pub(super) fn scan(&self, lookup: Lookup, labels: Vec<Token>) -> Nodes<'_> {
+        self.observe(|| Observation::Lookup(lookup.clone()));
+        let (mut page, mut next) = (Vec::new().into_iter(), Some(None));
+        Box::new(std::iter::from_fn(move || {
+            while page.len() == 0 {
+                let after = next.take()?;
+                let limit = after.map_or(FIRST_PAGE_NODES, |_| PAGE_NODES);
+                let read = self.page(&lookup, after, limit);
+                let (found, last) = match read.and_then(|it| self.account().map(|()| it)) {
+                    Ok(read) => read,
+                    Err(error) => return Some(Err(error)),
+                };
+                (page, next) = (self.handles_of(found, &labels).into_iter(), last.map(Some));
+            }
+            page.next().map(Ok)
+        }))
+    }
+
+    fn handles_of(&self, found: Vec<(MemoryHash, usize)>, labels: &[Token]) -> Vec<NodeId> {
+        let mut handles = self.handles.borrow_mut();
+        let nodes = found.into_iter().map(|(hash, part)| {
+            let node = handles.node(part, hash);
+            (labels.iter()).for_each(|label| handles.note_label(node, *label, true));
+            node
+        });
+        nodes.collect()
+    }
+
+    /// Memories behind `after` with their parts, and where to go on if there may be more.
+    pub(super) fn page(
+        &self,
+        lookup: &Lookup,
+        after: Option<MemoryHash>,
+        limit: usize,
+    ) -> Result<Page> {
+        let question = GraphQuestion::Find {
+            lookup: lookup.clone(),
+            after,
+            limit,
+        };
+        let (mut all, mut end) = (Vec::new(), None);
+        for (part, answer) in self.ask_all(&question)?.into_iter().enumerate() {
+            let GraphAnswer::Found(found) = answer else {
+                return Err(self.unfit());
+            };
+            if let Some(last) = found.last().filter(|_| found.len() == limit) {
+                end = Some(end.map_or(*last, |end: MemoryHash| end.min(*last)));
+            }
+            all.extend(found.into_iter().map(|hash| (hash, part)));
+        }
+        all.retain(|(hash, _)| end.is_none_or(|end| *hash <= end));
+        all.sort();
+        Ok((all, end))
+    }
+
+    pub(super) fn node_by_number(&self, number: i64) -> Result<Option<NodeId>> {
+        let Ok(least) = u128::try_from(number).map(|it| it << 65) else {
+            return Ok(None);
+        };
+        let after = least.checked_sub(1).map(|it| MemoryHash(it.to_be_bytes()));
+        let lookup = self.lookup_of(&[]);
+        let first = self.page(&lookup, after, 1)?.0.into_iter().next();
+        let found = first.filter(|(hash, _)| number_of(*hash) == number);
+        self.observe(|| found.map_or(Observation::Lookup(lookup), |it| Observation::Exists(it.0)));
+        Ok(found.map(|(hash, part)| self.handles.borrow_mut().node(part, hash)))
+    }
+}
+
+type Page = (Vec<(MemoryHash, usize)>, Option<MemoryHash>);

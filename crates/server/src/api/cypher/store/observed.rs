@@ -1,0 +1,96 @@
+//! The reads of a transaction that may write, which its commit validates.
+
+use engram_core::keys::encode;
+use engram_core::partition::{GraphAnswer, GraphQuestion};
+use engram_core::transaction::{Lookup, Observation, Premises, ValueTest};
+use engram_cypher::Result;
+use rustc_hash::FxHashSet;
+
+use super::EngineStore;
+
+/// The reads that one commit lists, in bytes. A transaction that reads more conflicts with any change of its partition.
+const OBSERVED_BYTES_MAX: usize = 1 << 20;
+/// What the digest of a read takes.
+const DIGEST_BYTES: usize = 19;
+/// Each replica repeats the reads while its log waits, so their work counts too. That of an edge, which it reads from the
+/// store, and of a lookup that costs a bit for each memory.
+const EDGE_WORK_BYTES: usize = 8;
+const SCAN_WORK_BYTES: usize = 4 << 10;
+
+#[derive(Default)]
+pub struct Observed {
+    /// In the order in which they were made.
+    reads: Vec<Observation>,
+    known: FxHashSet<Vec<u8>>,
+    bytes: usize,
+}
+
+impl Observed {
+    fn is_full(&self) -> bool {
+        self.bytes > OBSERVED_BYTES_MAX
+    }
+
+    fn add(&mut self, observation: Observation) {
+        let encoded = encode(&observation);
+        if self.known.contains(&encoded) {
+            return;
+        }
+        let work = match &observation {
+            Observation::Lookup(Lookup {
+                property: Some((_, ValueTest::Between(..) | ValueTest::Exists)),
+                ..
+            }) => SCAN_WORK_BYTES,
+            _ => 0,
+        };
+        self.known.insert(encoded.as_slice().to_vec());
+        self.reads.push(observation);
+        self.grow(encoded.len() + DIGEST_BYTES + work);
+    }
+
+    fn grow(&mut self, bytes: usize) {
+        self.bytes += bytes;
+        if self.is_full() {
+            (self.reads, self.known) = Default::default();
+        }
+    }
+}
+
+impl EngineStore {
+    #[inline]
+    pub(super) fn observe(&self, observation: impl FnOnce() -> Observation) {
+        if let Some(observed) = self.observed.as_ref().filter(|it| !it.borrow().is_full()) {
+            let observation = observation();
+            observed.borrow_mut().add(observation);
+        }
+    }
+
+    /// To be called for the edges that an observation covers.
+    #[inline]
+    pub(super) fn count_observed_edges(&self, edges: usize) {
+        if let Some(observed) = &self.observed {
+            observed.borrow_mut().grow(edges * EDGE_WORK_BYTES);
+        }
+    }
+
+    /// Of the only partition.
+    pub fn premises(&self) -> Result<Premises> {
+        let observed = self.observed.as_ref().map(|it| it.take());
+        let observed = match observed.filter(|it| !it.is_full()) {
+            Some(Observed { reads, .. }) => {
+                match self.ask(0, GraphQuestion::Observe(reads.clone()))? {
+                    GraphAnswer::Digests(digests) if digests.len() == reads.len() => {
+                        Some(reads.into_iter().zip(digests).collect())
+                    }
+                    _ => return Err(self.unfit()),
+                }
+            }
+            None => None,
+        };
+        let summary = self.snapshot().parts[0].summary;
+        Ok(Premises {
+            state: summary.state,
+            now_millis: summary.now_millis,
+            observed,
+        })
+    }
+}

@@ -1,0 +1,481 @@
+//! Associations as relationships. An edge is stored with its source, so those into a node may be in any partition.
+
+use std::sync::Arc;
+
+use engram_core::limits::RELATION_BYTES_MAX;
+use engram_core::partition::{GraphAnswer, GraphEdge, GraphQuestion, GraphView};
+use engram_core::transaction::{Heading, Observation};
+use engram_core::types::{EdgeKey, MemoryHash, Relation, Values};
+use engram_cypher::store::{Direction, Identity, Neighbor, Selection, Token};
+use engram_cypher::{Error, ErrorKind, NodeId, RelationshipId, Result, Store as _, Value};
+use rustc_hash::FxHashMap;
+
+use super::caches::{ENTRY_BYTES, EdgeRecord, WEIGHT_TOKEN};
+use super::nodes::{gone, number_of};
+use super::{EngineStore, LISTS_AHEAD, RECORDS_AHEAD};
+
+/// The other end of an edge, with its part.
+pub type End = (MemoryHash, Relation, usize);
+
+fn headings(direction: Direction) -> &'static [Heading] {
+    match direction {
+        Direction::Outgoing => &[Heading::Out],
+        Direction::Incoming => &[Heading::In],
+        Direction::Both => &[Heading::Out, Heading::In],
+    }
+}
+
+/// The element id holds the key: the hashes of both ends, the ordinal if there is one, and the type.
+pub fn identity_of(key: &EdgeKey) -> Identity {
+    let (kind, ordinal) = (key.relation.type_name(), key.relation.ordinal());
+    let [from, to] = [key.from, key.to].map(|it| u128::from_be_bytes(it.0));
+    let element_id = format!("{from:032x}{to:032x}{ordinal}:{kind}");
+    Identity {
+        id: number_of(MemoryHash::of(&element_id)),
+        element_id: element_id.into(),
+    }
+}
+
+fn key_in(element_id: &str) -> Option<EdgeKey> {
+    let (head, kind) = element_id.split_once(':')?;
+    let hash = |at: usize| u128::from_str_radix(head.get(at..at + 32)?, 16).ok();
+    let (first, ordinal) = (Relation::new(kind)?, head.get(64..)?);
+    Some(EdgeKey {
+        from: MemoryHash(hash(0)?.to_be_bytes()),
+        to: MemoryHash(hash(32)?.to_be_bytes()),
+        relation: match ordinal {
+            "" => first,
+            _ => Relation::new(&(first.parallel_prefix() + ordinal))?,
+        },
+    })
+}
+
+impl EngineStore {
+    pub(super) fn neighbors(
+        &self,
+        node: NodeId,
+        direction: Direction,
+        types: &[Token],
+        found: &mut Vec<Neighbor>,
+    ) -> Result<()> {
+        for heading in headings(direction) {
+            let list = self.list(node, *heading, types)?;
+            match (direction, heading) {
+                (Direction::Both, Heading::In) => {
+                    found.extend(list.iter().filter(|it| it.node != node));
+                }
+                _ => found.extend_from_slice(&list),
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn neighbors_between(
+        &self,
+        (node, other): (NodeId, NodeId),
+        direction: Direction,
+        types: &[Token],
+        found: &mut Vec<Neighbor>,
+    ) -> Result<()> {
+        let headings = headings(direction);
+        for heading in &headings[..if node == other { 1 } else { headings.len() }] {
+            // A write reads the one pair, so that it neither costs nor conflicts with the other edges of a hub.
+            if self.observed.is_some() {
+                self.pair((node, *heading), other, types, found)?;
+                continue;
+            }
+            let list = self.list(node, *heading, types)?;
+            let handles = self.handles.borrow();
+            let wanted = handles.place(other).1;
+            let first = list.partition_point(|it| handles.place(it.node).1 < wanted);
+            found.extend(list[first..].iter().take_while(|it| it.node == other));
+        }
+        Ok(())
+    }
+
+    fn pair(
+        &self,
+        (node, heading): (NodeId, Heading),
+        other: NodeId,
+        types: &[Token],
+        found: &mut Vec<Neighbor>,
+    ) -> Result<()> {
+        let (from, to) = match heading {
+            Heading::Out => (self.place_of(node), self.place_of(other)),
+            Heading::In => (self.place_of(other), self.place_of(node)),
+        };
+        for relation in self.between(from, to.1)? {
+            let neighbor = (self.handles.borrow_mut()).neighbor((node, heading), other, &relation);
+            found.extend(Some(neighbor).filter(|it| types.is_empty() || types.contains(&it.kind)));
+        }
+        Ok(())
+    }
+
+    fn between(&self, (part, from): (usize, MemoryHash), to: MemoryHash) -> Result<Vec<Relation>> {
+        self.observe(|| Observation::Between(from, to));
+        match self.ask(part, GraphQuestion::Between(from, to))? {
+            GraphAnswer::Between(relations) => Ok(relations),
+            _ => Err(self.unfit()),
+        }
+    }
+
+    /// The number of a list of types in the caches.
+    #[inline]
+    fn type_list(&self, types: &[Token]) -> u32 {
+        let lists = &mut self.caches.borrow_mut().type_lists;
+        let known = lists.iter().position(|it| it.0 == types);
+        known.unwrap_or_else(|| {
+            lists.push((types.to_vec(), self.handles.borrow().names(types).into()));
+            lists.len() - 1
+        }) as u32
+    }
+
+    #[inline]
+    fn list(&self, node: NodeId, heading: Heading, types: &[Token]) -> Result<Arc<[Neighbor]>> {
+        let key = (node, heading, self.type_list(types));
+        if let Some(list) = self.caches.borrow().neighbors.get(&key) {
+            return Ok(Arc::clone(list));
+        }
+        let ahead = self.read_ahead(node.0, self.handles.borrow().node_count(), LISTS_AHEAD);
+        let mut nodes = Vec::from_iter(ahead.map(NodeId));
+        nodes.retain(|it| !(self.caches.borrow().neighbors).contains_key(&(*it, heading, key.2)));
+        let list = self.load_lists(&nodes, heading, key.2)?.swap_remove(0);
+        self.account().map(|()| list)
+    }
+
+    pub(super) fn load_neighbors(
+        &self,
+        nodes: &[NodeId],
+        direction: Direction,
+        types: &[Token],
+    ) -> Result<()> {
+        let types = self.type_list(types);
+        for heading in headings(direction) {
+            let mut missing = nodes.to_vec();
+            missing.retain(|it| {
+                !(self.caches.borrow().neighbors).contains_key(&(*it, *heading, types))
+            });
+            missing.sort_unstable();
+            missing.dedup();
+            self.load_lists(&missing, *heading, types)?;
+        }
+        self.account()
+    }
+
+    fn load_lists(
+        &self,
+        nodes: &[NodeId],
+        heading: Heading,
+        types: u32,
+    ) -> Result<Vec<Arc<[Neighbor]>>> {
+        let names = Arc::clone(&self.caches.borrow().type_lists[types as usize].1);
+        let snapshot = self.snapshot();
+        let lists: Vec<Arc<[Neighbor]>> = match (&snapshot.parts[..], snapshot.parts[0].view()) {
+            ([_], Some(view)) => {
+                let lists = nodes
+                    .iter()
+                    .map(|it| self.read_list(view, (*it, heading), &names));
+                lists.collect::<Result<_>>()?
+            }
+            _ => {
+                let places = Vec::from_iter(nodes.iter().map(|it| self.place_of(*it)));
+                let ends = self.ends_of(&places, heading, &names)?;
+                let mut handles = self.handles.borrow_mut();
+                let lists = nodes.iter().zip(ends).map(|(node, ends)| {
+                    let list = ends.into_iter().map(|(hash, relation, part)| {
+                        let other = handles.node(part, hash);
+                        handles.neighbor((*node, heading), other, &relation)
+                    });
+                    list.collect()
+                });
+                lists.collect()
+            }
+        };
+        for (node, list) in nodes.iter().zip(&lists) {
+            self.observe(|| Observation::Edges(self.place_of(*node).1, heading, names.to_vec()));
+            self.count_observed_edges(list.len());
+            let mut caches = self.caches.borrow_mut();
+            caches.bytes += ENTRY_BYTES + size_of_val(&**list);
+            (caches.neighbors).insert((*node, heading, types), Arc::clone(list));
+        }
+        Ok(lists)
+    }
+
+    /// From the only partition, which is here.
+    fn read_list(
+        &self,
+        view: &GraphView,
+        from: (NodeId, Heading),
+        types: &[String],
+    ) -> Result<Arc<[Neighbor]>> {
+        let (mut handles, mut list) = (self.handles.borrow_mut(), Vec::new());
+        let read = view.edges((handles.place(from.0).1, from.1), types, &mut |edge| {
+            let other = handles.node(0, edge.memory);
+            list.push(handles.neighbor(from, other, edge.relation));
+        });
+        read.map_err(|it| self.link.fail(self.snapshot().parts[0].unreadable(&it)))?;
+        Ok(list.into())
+    }
+
+    /// For each memory, the ends of its edges that exist, in the order of their hashes. This is not observed.
+    pub(super) fn ends_of(
+        &self,
+        places: &[(usize, MemoryHash)],
+        heading: Heading,
+        types: &[String],
+    ) -> Result<Vec<Vec<End>>> {
+        let parts = self.snapshot().parts.len();
+        let asked = places.iter().enumerate().flat_map(|(at, (part, hash))| {
+            let holders = match heading {
+                Heading::Out => *part..*part + 1,
+                Heading::In => 0..parts,
+            };
+            holders.map(move |part| (at, (part, *hash)))
+        });
+        let (owners, asked): (Vec<usize>, Vec<_>) = asked.unzip();
+        let question = |memories| GraphQuestion::Neighbors {
+            memories,
+            heading,
+            types: types.to_vec(),
+        };
+        let answers = self.ask_about(&asked, question, |answer| match answer {
+            GraphAnswer::Neighbors(lists) => Some(lists),
+            _ => None,
+        })?;
+        let (mut lists, mut unsure) = (vec![Vec::new(); places.len()], Vec::new());
+        for ((at, (part, _)), edges) in owners.into_iter().zip(asked).zip(answers) {
+            for (hash, elsewhere, relation) in edges {
+                let holder = elsewhere.map_or(part, |slot| self.snapshot().part_of(slot));
+                if holder != part && self.handles.borrow().known_node(hash).is_none() {
+                    unsure.push((holder, hash));
+                }
+                lists[at].push((hash, relation, holder));
+            }
+        }
+        unsure.sort_unstable();
+        unsure.dedup();
+        let found = self.existing(&unsure)?;
+        let missing = unsure.into_iter().zip(found).filter(|it| it.1.is_none());
+        let missing = Vec::from_iter(missing.map(|it| it.0));
+        for list in &mut lists {
+            list.retain(|(hash, _, part)| missing.binary_search(&(*part, *hash)).is_err());
+            list.sort();
+        }
+        Ok(lists)
+    }
+
+    pub(super) fn key_of(&self, relationship: RelationshipId) -> Result<(usize, EdgeKey)> {
+        let key = self.handles.borrow().edge_key(relationship);
+        key.ok_or_else(|| self.unfit())
+    }
+
+    pub fn edge_key(&self, identity: &Identity) -> Result<EdgeKey> {
+        key_in(&identity.element_id).ok_or_else(|| self.unfit())
+    }
+
+    fn fetch_edges(&self, keys: &[(usize, EdgeKey)]) -> Result<Vec<GraphEdge>> {
+        self.ask_about(keys, GraphQuestion::Edges, |answer| match answer {
+            GraphAnswer::Edges(edges) => Some(edges),
+            _ => None,
+        })
+    }
+
+    /// The stored properties of an edge of the only partition.
+    pub fn stored_edge(&self, identity: &Identity) -> Result<Values> {
+        let key = self.edge_key(identity)?;
+        self.observe(|| Observation::Edge(key.clone()));
+        // The statement may have found it in an earlier snapshot. Its batch would then conflict again and again.
+        if self.link.has_committed()
+            && !(self.between((0, key.from), key.to)?).contains(&key.relation)
+        {
+            return Err(gone("relationship"));
+        }
+        Ok(self.fetch_edges(&[(0, key)])?.swap_remove(0).properties)
+    }
+
+    pub(super) fn edge_record(&self, relationship: RelationshipId) -> Result<Arc<EdgeRecord>> {
+        if let Some(record) = self.caches.borrow().edges.get(&relationship) {
+            return Ok(Arc::clone(record));
+        }
+        let known = self.handles.borrow().relationship_count();
+        let ahead = self.read_ahead(relationship.0, known, RECORDS_AHEAD);
+        let mut wanted = Vec::from_iter(ahead.map(RelationshipId));
+        wanted.retain(|it| !self.caches.borrow().edges.contains_key(it));
+        let record = self.load_edges(&wanted)?.swap_remove(0);
+        self.account().map(|()| record)
+    }
+
+    pub(super) fn load_edges(
+        &self,
+        relationships: &[RelationshipId],
+    ) -> Result<Vec<Arc<EdgeRecord>>> {
+        let keys = relationships.iter().map(|it| self.key_of(*it));
+        let keys = keys.collect::<Result<Vec<_>>>()?;
+        (keys.iter()).for_each(|(_, key)| self.observe(|| Observation::Edge(key.clone())));
+        let stored = self.fetch_edges(&keys)?;
+        let (mut handles, mut caches) = (self.handles.borrow_mut(), self.caches.borrow_mut());
+        let records = relationships.iter().zip(stored).map(|(handle, edge)| {
+            let record = Arc::new(EdgeRecord {
+                weight: edge.weight.to_decimal(),
+                properties: handles.properties(edge.properties, |key| key == WEIGHT_TOKEN),
+            });
+            caches.bytes += 2 * ENTRY_BYTES + record.properties.bytes();
+            caches.edges.insert(*handle, Arc::clone(&record));
+            record
+        });
+        Ok(records.collect())
+    }
+
+    /// No index holds the properties of edges, so the first call of a transaction reads all of the type.
+    pub(super) fn relationships_by_value(
+        &self,
+        kind: Token,
+        key: Token,
+        value: &Value,
+    ) -> Result<Vec<RelationshipId>> {
+        if !self.caches.borrow().by_value.contains_key(&(kind, key)) {
+            let mut by_value = FxHashMap::<Value, Vec<RelationshipId>>::default();
+            for node in self.nodes(&Selection::default())? {
+                self.link.check_interrupt()?;
+                for it in self.list(node?, Heading::Out, &[kind])?.iter() {
+                    let value = self.relationship_property(it.relationship, key)?;
+                    by_value.entry(value).or_default().push(it.relationship);
+                }
+            }
+            self.caches
+                .borrow_mut()
+                .by_value
+                .insert((kind, key), by_value);
+        }
+        let caches = self.caches.borrow();
+        let found = caches
+            .by_value
+            .get(&(kind, key))
+            .and_then(|it| it.get(value));
+        Ok(found.cloned().unwrap_or_default())
+    }
+
+    pub(super) fn find_relationship(&self, element_id: &str) -> Result<Option<RelationshipId>> {
+        let Some(key) = key_in(element_id) else {
+            return Ok(None);
+        };
+        let node = |hash| {
+            self.observe(|| Observation::Exists(hash));
+            let places = Vec::from_iter((0..self.snapshot().parts.len()).map(|part| (part, hash)));
+            Ok::<_, Error>(self.existing(&places)?.into_iter().flatten().next())
+        };
+        let (Some(from), Some(to)) = (node(key.from)?, node(key.to)?) else {
+            return Ok(None);
+        };
+        let is_there = self
+            .between(self.place_of(from), key.to)?
+            .contains(&key.relation);
+        let mut handles = self.handles.borrow_mut();
+        Ok(is_there.then(|| {
+            handles
+                .neighbor((from, Heading::Out), to, &key.relation)
+                .relationship
+        }))
+    }
+
+    /// Takes the lowest position that is free. A branch or a device may be taking the same one, so only the first
+    /// relationship in the original space has the plain relation, and any other has the tag of its writer.
+    pub(super) fn name_relationship(&self, start: &str, kind: &str, end: &str) -> Result<Identity> {
+        let invalid = || {
+            let message = format!(
+                "a relationship type has 1 to {RELATION_BYTES_MAX} bytes, at most {} in a branch, on a device or \
+                 between nodes that it joins twice, and does not end in an ordinal",
+                Relation::PARALLEL_TYPE_BYTES_MAX
+            );
+            Error::new(ErrorKind::Argument, "InvalidArgumentValue", message)
+        };
+        let relation = Relation::new(kind).filter(|it| it.type_name() == kind);
+        let first = EdgeKey {
+            from: self.stored_id(start)?.hash(),
+            to: self.stored_id(end)?.hash(),
+            relation: relation.ok_or_else(invalid)?,
+        };
+        let known = self.caches.borrow_mut().positions.remove(&first);
+        let (taken, mut position) =
+            known.map_or_else(|| self.taken(&first).map(|it| (it, 0)), Ok)?;
+        while taken.binary_search(&position).is_ok() {
+            position += 1;
+        }
+        // No other copy has a node whose id this transaction has drawn.
+        let is_plain = position == 0 && (self.stored_ends(&first).len() < 2 || !self.is_copy()?);
+        let relation = match is_plain {
+            true => first.relation.clone(),
+            false => Relation::parallel(kind, position, self.writer_tag()).ok_or_else(invalid)?,
+        };
+        let identity = identity_of(&EdgeKey { relation, ..first });
+        (self.caches.borrow_mut().positions).insert(first, (taken, position + 1));
+        Ok(identity)
+    }
+
+    fn is_copy(&self) -> Result<bool> {
+        if let Some(known) = self.caches.borrow().is_copy {
+            return Ok(known);
+        }
+        let GraphAnswer::IsCopy(is_copy) = self.ask(0, GraphQuestion::IsCopy)? else {
+            return Err(self.unfit());
+        };
+        self.caches.borrow_mut().is_copy = Some(is_copy);
+        Ok(is_copy)
+    }
+
+    /// One for each run of a node and partition. With one for each transaction, the tables of relations in memory would
+    /// grow with every write.
+    fn writer_tag(&self) -> u64 {
+        let draw = || u128::from_le_bytes(self.link.seams().random_id()) as u64;
+        let seed = self.link.services.inner.queries.tag_seed.get_or_init(draw);
+        seed.wrapping_add(self.snapshot().space.partitions[0].id.0)
+    }
+
+    /// The ends of an edge whose ids the transaction has not drawn.
+    fn stored_ends(&self, key: &EdgeKey) -> Vec<MemoryHash> {
+        let mut stored = vec![key.from, key.to];
+        stored.retain(|end| !self.caches.borrow().drawn.contains(end));
+        stored
+    }
+
+    /// Ascending: the positions that the snapshot has for the ends and the type of a new edge. The ends must still exist
+    /// at the commit.
+    fn taken(&self, key: &EdgeKey) -> Result<Vec<u32>> {
+        let stored = self.stored_ends(key);
+        (stored.iter()).for_each(|end| self.observe(|| Observation::Exists(*end)));
+        if stored.len() < 2 {
+            return Ok(Vec::new());
+        }
+        let mut relations = self.between((0, key.from), key.to)?;
+        relations.retain(|it| it.is_of(&key.relation));
+        let position = |it: &Relation| Relation::position_of(it.as_str()).unwrap_or(0);
+        Ok(relations.iter().map(position).collect())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_element_id_gives_its_key_back() {
+        let kinds = [
+            ("KNOWS", None),
+            ("a:b", Some(12)),
+            ("R\u{1f}2", None),
+            ("é", Some(0)),
+        ];
+        for (kind, position) in kinds {
+            let parallel = position.and_then(|it| Relation::parallel(kind, it, u64::MAX));
+            let key = EdgeKey {
+                from: MemoryHash::of("a"),
+                to: MemoryHash([0; 16]),
+                relation: parallel.or(Relation::new(kind)).unwrap(),
+            };
+            assert_eq!(key.relation.type_name(), kind);
+            assert_eq!(Relation::position_of(key.relation.as_str()), position);
+            assert_eq!(key_in(&identity_of(&key).element_id), Some(key));
+        }
+        assert_eq!(key_in("é:é"), None);
+    }
+}

@@ -1,0 +1,74 @@
+//! A part of the graph as arrays, for algorithms. Where it can, it copies the engine's arrays and makes no handles for edges.
+
+use engram_core::transaction::{Heading, Observation};
+use engram_cypher::store::{Projection, Topology, gather_topology};
+use engram_cypher::{NodeId, Result};
+use rustc_hash::FxHashMap;
+
+use super::EngineStore;
+use super::caches::WEIGHT_TOKEN;
+
+/// A node's share of the arrays and of the table of numbers.
+const NODE_BYTES: usize = 56;
+const EDGE_BYTES: usize = 12;
+
+type Progress<'a> = &'a mut dyn FnMut(usize) -> Result<()>;
+
+impl EngineStore {
+    pub(super) fn gather_topology(
+        &self,
+        projection: &Projection,
+        progress: Progress<'_>,
+    ) -> Result<Topology> {
+        let reads_edges = projection.with_relationships
+            || projection.weight.is_some_and(|key| key != WEIGHT_TOKEN)
+            || projection.weight.is_some() && self.observed.is_some();
+        if reads_edges || !self.snapshot().is_local() {
+            return gather_topology(self, projection, progress);
+        }
+        let mut topology = Topology::default();
+        topology.nodes = self.projected_nodes(projection, progress)?;
+        let (handles, snapshot) = (self.handles.borrow(), self.snapshot());
+        let hashes = topology.nodes.iter().map(|it| handles.place(*it).1);
+        let numbers = FxHashMap::from_iter(hashes.map(|it| u128::from_le_bytes(it.0)).zip(0_u32..));
+        let types = handles.names(&projection.types);
+        topology.offsets.push(0);
+        for node in &topology.nodes {
+            let ((part, hash), before) = (handles.place(*node), topology.targets.len());
+            self.observe(|| Observation::Edges(hash, Heading::Out, types.clone()));
+            let part = &snapshot.parts[part];
+            let view = part.view().ok_or_else(|| self.unfit())?;
+            let read = view.edges((hash, Heading::Out), &types, &mut |edge| {
+                if let Some(target) = numbers.get(&u128::from_le_bytes(edge.memory.0)) {
+                    topology.targets.push(*target);
+                    (topology.weights).extend(projection.weight.map(|_| edge.weight.to_decimal()));
+                }
+            });
+            read.map_err(|it| self.link.fail(part.unreadable(&it)))?;
+            topology.offsets.push(topology.targets.len());
+            self.count_observed_edges(topology.targets.len() - before);
+            progress((topology.targets.len() - before) * EDGE_BYTES)?;
+        }
+        Ok(topology)
+    }
+
+    fn projected_nodes(
+        &self,
+        projection: &Projection,
+        progress: Progress<'_>,
+    ) -> Result<Vec<NodeId>> {
+        let mut nodes = Vec::new();
+        for at in 0..projection.labels.len().max(1) {
+            let label = Vec::from_iter(projection.labels.get(at).copied());
+            for node in self.scan(self.lookup_of(&label), label) {
+                progress(NODE_BYTES)?;
+                nodes.push(node?);
+            }
+        }
+        if projection.labels.len() > 1 {
+            nodes.sort_by_cached_key(|node| self.place_of(*node).1);
+            nodes.dedup();
+        }
+        Ok(nodes)
+    }
+}
