@@ -20,6 +20,8 @@ use crate::session::Session;
 
 /// Time that a call may take, retries included, unless the caller says otherwise.
 const DEADLINE_DEFAULT: Duration = Duration::from_secs(10);
+/// The same for a Cypher statement: as long as a node lets one run.
+const QUERY_DEADLINE_DEFAULT: Duration = Duration::from_secs(60);
 /// Time after which one attempt is given up in favour of another node.
 const ATTEMPT_DEFAULT: Duration = Duration::from_secs(5);
 
@@ -65,6 +67,7 @@ impl Default for ClientBuilder {
             tls: None,
             settings: Settings {
                 deadline: DEADLINE_DEFAULT,
+                query_deadline: QUERY_DEADLINE_DEFAULT,
                 attempt: ATTEMPT_DEFAULT,
                 routing: true,
                 pipelined: true,
@@ -108,9 +111,10 @@ impl ClientBuilder {
         self
     }
 
-    /// Time that a call may take, retries included. Default 10 s.
+    /// Time that a call may take, retries included. Default 10 s, and 60 s for a Cypher statement.
     pub fn deadline(mut self, deadline: Duration) -> Self {
         self.settings.deadline = deadline;
+        self.settings.query_deadline = deadline;
         self
     }
 

@@ -47,6 +47,8 @@ pub(crate) struct Inner {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Settings {
     pub(crate) deadline: Duration,
+    /// Of Cypher statements. It has a longer default.
+    pub(crate) query_deadline: Duration,
     pub(crate) attempt: Duration,
     pub(crate) routing: bool,
     pub(crate) pipelined: bool,
@@ -78,6 +80,7 @@ impl Client {
     pub fn with_deadline(&self, deadline: Duration) -> Self {
         let settings = Settings {
             deadline,
+            query_deadline: deadline,
             ..self.settings
         };
         Self {

@@ -27,6 +27,8 @@ mod call;
 mod client;
 mod consolidate;
 mod contact;
+mod conversations;
+mod cypher;
 mod disks;
 mod edge_edits;
 mod edits;
@@ -47,6 +49,7 @@ mod purges;
 mod recovery;
 mod reembed;
 mod requests;
+mod retrieval;
 mod retry;
 mod routing;
 mod scaling;
@@ -61,6 +64,7 @@ mod text;
 pub use builder::{ClientBuilder, TlsOptions};
 pub use client::Client;
 pub use contact::Contact;
+pub use cypher::{Query, Tagged, Transaction, plain_json};
 pub use ends::{Checked, Ends, EndsPolicy};
 pub use error::{Error, ErrorKind, Outcome};
 pub use history::{DiffStream, WatchStream};
@@ -76,6 +80,8 @@ pub use sync::{
     ConflictSide, DeviceSync, HubRecordsAfter, Registration, SyncConflict, SyncProgress,
     SyncReport, SyncStatus,
 };
+#[doc(hidden)]
+pub use text::is_embedder;
 
 /// The messages of the `engram.v1` API.
 pub mod types {

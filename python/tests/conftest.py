@@ -101,7 +101,18 @@ class AwaitableWatch:
         self.inner.__exit__(*error)
 
 
+class AwaitableTransaction(Awaitable):
+    async def __aenter__(self):
+        self.inner.__enter__()
+        return self
+
+    async def __aexit__(self, *error):
+        self.inner.__exit__(*error)
+
+
 def wrapped(value):
+    if isinstance(value, engram_graph.Transaction):
+        return AwaitableTransaction(value)
     if isinstance(value, engram_graph.Watch):
         return AwaitableWatch(value)
     return (

@@ -267,3 +267,29 @@ def test_subscribers_hear_of_changes(tmp_path):
             assert (await asyncio.wait_for(messages.get(), 30)).params.uri == GRAPH_URI
 
     asyncio.run(scenario())
+
+
+def test_conversations_versions_and_questions_without_an_answer(tmp_path):
+    async def scenario():
+        async with stdio(tmp_path, *NO_MODEL) as client:
+
+            async def found(query, **options):
+                answer = await call(client, "search", query=query, **options)
+                return [hit["id"] for hit in answer["hits"]]
+
+            turns = [{"role": "user", "content": "My kettle leaks"}, {"content": None}]
+            stored = await call(client, "remember", messages=turns, session="s")
+            assert stored["ids"] == [*await found("kettle"), ""]
+            assert (await call(client, "remember", messages=turns, session="s"))["unchanged"]
+            assert "two calls" in await refusal(client, "remember", messages=turns, text="a")
+
+            versions = []
+            for town in ("Lisbon", "Oslo", "Lisbon"):
+                links = [{"to": id, "relation": "supersedes"} for id in versions[-1:]]
+                said = await call(client, "remember", text=f"I live in {town}", links=links)
+                versions.append(said["id"])
+                assert await found("Where do I live?") == versions[-1:]
+            assert set(await found("live", valid_at="any")) == set(versions)
+            assert "Nothing" in (await call(client, "search", query="volcano"))["note"]
+
+    asyncio.run(scenario())

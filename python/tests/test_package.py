@@ -34,7 +34,7 @@ def test_the_two_clients_have_the_same_documented_methods():
     def methods(kind):
         return {name: getattr(kind, name).__doc__ for name in dir(kind) if name[0] != "_"}
 
-    for blocking in (eg.Space, eg.Database, eg.DeviceSync):
+    for blocking in (eg.Space, eg.Database, eg.DeviceSync, eg.Transaction):
         asynchronous = getattr(eg, f"Async{blocking.__name__}")
         assert methods(blocking) == methods(asynchronous)
         assert all(methods(blocking).values())

@@ -8,13 +8,17 @@ import time
 from collections.abc import Iterator
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
 
 import pytest
 
 import engram_graph
 from engram_graph._client import client
-from engram_graph._operations import importer, text
+from engram_graph._client.status import AttemptFailed
+from engram_graph._operations import batches, importer
 from mcp_support import call, stdio
+from nodes import PATIENCE, wait_until
 
 ALLOWANCE = 40
 TEXTS = [f"entry {number} " + "was checked and filed at the office " * 30 for number in range(60)]
@@ -69,23 +73,63 @@ def limited(directory: Path, pause: int) -> Iterator[Provider]:
             yield provider
         finally:
             provider.shutdown()
-    assert provider.opens is not None
     assert len(provider.billed) == len(set(provider.billed))
+
+
+def use_up_the_timeout_at_each_refusal(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The client's clock jumps, so no real timeout has to be shorter than the pause."""
+    skipped, create = 0.0, AttemptFailed.__init__
+
+    def fail(failure: AttemptFailed, error: engram_graph.EngramError, **more: Any) -> None:
+        nonlocal skipped
+        skipped += 10 * PATIENCE * (error.code == "EMBEDDER_BUSY")
+        create(failure, error, **more)
+
+    monkeypatch.setattr(AttemptFailed, "__init__", fail)
+    clock = SimpleNamespace(monotonic=lambda: time.monotonic() + skipped)
+    for module in (client, importer):
+        monkeypatch.setattr(module, "time", clock)
 
 
 @pytest.mark.parametrize("is_import", [False, True])
 def test_a_pause_may_be_longer_than_the_timeout(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_import: bool
 ) -> None:
-    monkeypatch.setattr(text, "ADD_SECONDS", 0)
-    monkeypatch.setattr(importer, "STALL_SECONDS", 0)
-    with limited(tmp_path, 6) as provider, engram_graph.connect(tmp_path, timeout=5) as database:
+    use_up_the_timeout_at_each_refusal(monkeypatch)
+    # A batch that is stored ahead of a refused one is sent again, and a slow node may miss its cached vectors.
+    monkeypatch.setattr(importer, "IN_FLIGHT_MAX", 1)
+    with (
+        limited(tmp_path, 6) as provider,
+        engram_graph.connect(tmp_path, timeout=PATIENCE) as database,
+    ):
         space = database.space("s", create=True, embedder="mock")
         if is_import:
             space.remember_many({"id": it[:9], "content": it} for it in TEXTS)
         else:
             space.add_many(TEXTS)
         assert space.count() == len(provider.billed) == len(TEXTS)
+        assert provider.opens is not None
+
+
+def test_a_batch_that_was_paid_for_is_stored_although_its_stream_ends(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def memories() -> Iterator[dict[str, Any]]:
+        # One batch, which takes several log entries.
+        for it in TEXTS[: batches.EMBEDDED_ITEMS_MAX]:
+            yield {"id": it[:9], "content": it, "properties": {"filler": "x" * 250_000}}
+        wait_until(space.count, "the first entry is stored")
+        raise InterruptedError
+
+    monkeypatch.setattr(batches, "BATCH_BYTES_MAX", 16 << 20)
+    with (
+        limited(tmp_path, 3600) as provider,
+        engram_graph.connect(tmp_path, timeout=PATIENCE) as database,
+    ):
+        space = database.space("s", create=True, embedder="mock")
+        with pytest.raises(InterruptedError):
+            space.remember_many(memories())
+        wait_until(lambda: space.count() == len(provider.billed), "the batch is stored")
 
 
 def test_a_pause_that_is_too_long_is_reported(tmp_path: Path) -> None:
@@ -103,7 +147,8 @@ def test_a_long_note_is_remembered_over_mcp(tmp_path: Path) -> None:
             remembered = await call(server, "remember", text="\n\n".join(TEXTS))
             assert remembered["chunks"] == len(TEXTS)
 
-    with limited(tmp_path, 6):
+    with limited(tmp_path, 6) as provider:
         with engram_graph.connect(tmp_path) as database:
             database.space("s", create=True, embedder="mock")
         asyncio.run(scenario())
+        assert provider.opens is not None

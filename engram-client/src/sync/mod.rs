@@ -68,6 +68,8 @@ pub struct SyncReport {
     /// The directory or the hub was copied or restored. The two were compared, and the directory now
     /// syncs as a new device.
     pub has_new_identity: bool,
+    /// The pairs that break a unique constraint now, as [`SpaceClient::duplicates`] describes them.
+    pub duplicates: Vec<String>,
 }
 
 /// A device's registration and its unsynced work.

@@ -489,9 +489,20 @@ impl<'a> Round<'a> {
         };
         self.linked.change(&self.sync.space, record).await?;
         self.report.conflicts = Linked::read_any(&self.sync.space).await?.stored.conflicts;
-        match self.incomplete.is_empty() {
-            true => Ok(self.report),
-            false => Err(documents::lacking_chunks(&self.incomplete)),
+        if !self.incomplete.is_empty() {
+            return Err(documents::lacking_chunks(&self.incomplete));
         }
+        self.report.duplicates = Box::pin(self.duplicates()).await?;
+        Ok(self.report)
+    }
+
+    /// Those of the device, and those of the hub if a push may have added some that the device does not have.
+    async fn duplicates(&self) -> Result<Vec<String>, Error> {
+        let mut found = BTreeSet::from_iter(self.sync.space.duplicates().await?);
+        let has_all = self.pulled.is_some() && self.linked.link.filter.is_empty();
+        if !has_all && self.report.pushed_memories + self.report.pushed_edges > 0 {
+            found.extend(self.hub.duplicates().await?);
+        }
+        Ok(found.into_iter().collect())
     }
 }

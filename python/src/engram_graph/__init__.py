@@ -1,9 +1,22 @@
 """The Python client of Engram, a memory graph for agents and retrieval."""
 
+from engram_graph._operations.cypher import AsyncTransaction
 from engram_graph._operations.devices import AsyncDeviceSync
 from engram_graph._operations.watch import AsyncWatch
 from engram_graph.aio import AsyncDatabase, AsyncSpace, connect_async
 from engram_graph.consolidation import Consolidated, ConsolidatedGroup, ConsolidationSchedule
+from engram_graph.conversations import AddedMessage, Message, Version
+from engram_graph.cypher import (
+    Duration,
+    GraphPath,
+    Node,
+    PlanOperator,
+    QueryResult,
+    Record,
+    Relationship,
+    SpatialPoint,
+    Temporal,
+)
 from engram_graph.devices import (
     ConflictSide,
     Device,
@@ -26,12 +39,13 @@ from engram_graph.errors import (
     Outcome,
     PermissionDeniedError,
     RejectedError,
+    TransactionConflictError,
     UnauthenticatedError,
     UnavailableError,
     UnsupportedError,
 )
 from engram_graph.files import FileReference, KnownClone
-from engram_graph.sync import Database, DeviceSync, Space, Watch, connect
+from engram_graph.sync import Database, DeviceSync, Space, Transaction, Watch, connect
 from engram_graph.tenancy import ApiKey, CreatedKey, Quota
 from engram_graph.types import (
     Activated,
@@ -73,11 +87,13 @@ __version__ = "0.3.0"
 __all__ = [
     "Activated",
     "Added",
+    "AddedMessage",
     "AlreadyExistsError",
     "ApiKey",
     "AsyncDatabase",
     "AsyncDeviceSync",
     "AsyncSpace",
+    "AsyncTransaction",
     "AsyncWatch",
     "Branch",
     "BulkReport",
@@ -96,12 +112,14 @@ __all__ = [
     "DeviceSync",
     "Difference",
     "Document",
+    "Duration",
     "Edge",
     "EngramError",
     "ExhaustedError",
     "Explanation",
     "FileReference",
     "Filter",
+    "GraphPath",
     "HistoryDescription",
     "Hit",
     "InternalError",
@@ -111,8 +129,10 @@ __all__ = [
     "MergeConflict",
     "MergeError",
     "MergeReport",
+    "Message",
     "Neighborhood",
     "Neighbors",
+    "Node",
     "NotFoundError",
     "OutEdge",
     "Outcome",
@@ -120,15 +140,20 @@ __all__ = [
     "Passage",
     "Path",
     "PermissionDeniedError",
+    "PlanOperator",
     "PowerLaw",
+    "QueryResult",
     "Quota",
+    "Record",
     "Reembedding",
     "RejectedError",
     "Rejection",
+    "Relationship",
     "Replaced",
     "Space",
     "SpaceDescription",
     "SpaceInfo",
+    "SpatialPoint",
     "Spread",
     "Step",
     "SyncConflict",
@@ -136,9 +161,13 @@ __all__ = [
     "SyncRetry",
     "SyncStatus",
     "Tag",
+    "Temporal",
+    "Transaction",
+    "TransactionConflictError",
     "UnauthenticatedError",
     "UnavailableError",
     "UnsupportedError",
+    "Version",
     "Watch",
     "Written",
     "connect",

@@ -19,6 +19,8 @@ from engram_graph._convert import enum_number, period_millis, put_decay, retenti
 from engram_graph._operations.base import DROP_SPACE, checked_timeout, space_info
 from engram_graph._operations.bulk import Bulk
 from engram_graph._operations.consolidation import Consolidation
+from engram_graph._operations.conversations import Conversations
+from engram_graph._operations.cypher import Cypher
 from engram_graph._operations.devices import Devices
 from engram_graph._operations.edges import Edges
 from engram_graph._operations.files import Files
@@ -39,11 +41,23 @@ MODEL_SECONDS = 1800
 
 _CREATE = Rpc("Spaces/CreateSpace", pb.Space, Safety.REPEATABLE)
 _CREATE_WITH_MODEL = Rpc("Spaces/CreateSpace", pb.Space, Safety.REPEATABLE, 1.0)
+_STATUS = Rpc("Cluster/Status", pb.StatusResponse, Safety.READ)
 _LIST = Rpc("Spaces/ListSpaces", pb.ListSpacesResponse, Safety.READ)
 
 
 class AsyncSpace(
-    Memories, Lookup, Edges, Queries, Text, Bulk, Purges, Merges, Devices, Consolidation
+    Memories,
+    Lookup,
+    Edges,
+    Queries,
+    Cypher,
+    Text,
+    Conversations,
+    Bulk,
+    Purges,
+    Merges,
+    Devices,
+    Consolidation,
 ):
     """A named set of memories and the associations between them."""
 
@@ -76,6 +90,8 @@ class AsyncDatabase(Files, Tenancy):
             return space
         for setting, wanted in settings.items():
             if (actual := getattr(existing, setting)) != wanted:
+                if (setting, wanted, actual) == ("embedder", "builtin", "builtin:int8"):
+                    continue  # `builtin` was the default, so it accepts today's.
                 has_more = setting == "partitions" and actual > settings["partitions"]
                 if has_more and await self._splits_automatically(name):
                     continue
@@ -92,11 +108,15 @@ class AsyncDatabase(Files, Tenancy):
 
     async def _create(self, name: str, settings: SpaceSettings) -> None:
         is_for_text = "dimension" not in settings
+        embedder = settings.get("embedder")
+        if is_for_text and "embedder" not in settings:
+            release = (await self._client.call(_STATUS, pb.StatusRequest(), self._timeout)).release
+            embedder = "builtin" if release in ("", "0.1", "0.2") else "builtin:int8"
         request = pb.CreateSpaceRequest(
             name=name,
             if_not_exists=True,
             dimension=settings.get("dimension"),
-            embedder=settings.get("embedder", "builtin" if is_for_text else None),
+            embedder=embedder,
             keywords=settings.get("keywords", is_for_text),
             metric=enum_number(pb.Metric, "METRIC", settings.get("metric", "cosine")),
             partitions=settings.get("partitions"),

@@ -1,6 +1,6 @@
 """The values of device sync."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from engram_graph.errors import EngramError
 from engram_graph.types import Memory
@@ -55,6 +55,8 @@ class SyncReport:
     """Conflicts that are open now."""
     has_new_identity: bool
     """The directory was copied or restored, and now syncs as a new device."""
+    duplicates: list[str] = field(default_factory=list)
+    """Describes the pairs that break a unique constraint now."""
 
 
 @dataclass(slots=True)

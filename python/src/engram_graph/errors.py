@@ -72,6 +72,10 @@ class ConflictError(EngramError):
     """The state is not what the request expected, for example another version."""
 
 
+class TransactionConflictError(ConflictError):
+    """A transaction lost to another one, or has expired. Nothing was applied: run it again."""
+
+
 class ExhaustedError(EngramError):
     """A limit was reached, or the node is too busy."""
 

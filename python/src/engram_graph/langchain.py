@@ -1,6 +1,7 @@
-"""A vector store and a retriever for LangChain. Needs `engram-graph[langchain]`."""
+"""A vector store, a retriever and a chat history for LangChain. Needs `engram-graph[langchain]`."""
 
 import asyncio
+import json
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from itertools import zip_longest
 from typing import Any, Self
@@ -10,14 +11,17 @@ from langchain_core.callbacks import (
     AsyncCallbackManagerForRetrieverRun,
     CallbackManagerForRetrieverRun,
 )
+from langchain_core.chat_history import BaseChatMessageHistory
 from langchain_core.documents import Document
 from langchain_core.embeddings import Embeddings
+from langchain_core.messages import BaseMessage, ChatMessage, message_to_dict, messages_from_dict
 from langchain_core.retrievers import BaseRetriever
 from langchain_core.vectorstores import VectorStore
 from langchain_core.vectorstores.utils import maximal_marginal_relevance
 
 from engram_graph._client.ids import new_memory_id
 from engram_graph._metadata import jsonable
+from engram_graph.conversations import Message
 from engram_graph.errors import NotFoundError, invalid
 from engram_graph.sync import Database, Space
 from engram_graph.types import Filter, Hit, Memory, SearchMode
@@ -216,3 +220,55 @@ class EngramRetriever(BaseRetriever):
         return await asyncio.to_thread(
             self._get_relevant_documents, query, run_manager=run_manager.get_sync(), **kwargs
         )
+
+
+class EngramChatMessageHistory(BaseChatMessageHistory):
+    """Keeps a session's messages in a space, where `search` and `context` find them.
+
+    Messages come back as they were added, with their tool calls and metadata.
+    """
+
+    def __init__(self, space: Space, session: str = "") -> None:
+        self.space, self.session = space, session
+
+    @property
+    def messages(self) -> list[BaseMessage]:  # type: ignore[override]
+        return [_chat_message(it) for it in self.space.messages(self.session)]
+
+    def add_messages(self, messages: Sequence[BaseMessage]) -> None:
+        self.space.add_messages(map(_turn, messages), session=self.session, append=True)
+
+    def clear(self) -> None:
+        # A filter would also match the sessions of this name in every scope.
+        for message in self.space.messages(self.session):
+            self.space.forget(message.id)
+
+
+def _turn(message: BaseMessage) -> dict[str, Any]:
+    """A content that is plain text is stored once. The rest of the message is a property."""
+    original, calls = message_to_dict(message), getattr(message, "tool_calls", [])
+    content: Any = message.content
+    if not calls and not (content.strip() if isinstance(content, str) else content):
+        # A turn without text would not be stored.
+        content = "[empty]"
+    elif not calls and isinstance(content, str) and "\r" not in content:
+        del original["data"]["content"]
+    return {
+        "role": getattr(message, "role", message.type.lower().removesuffix("messagechunk")),
+        "name": message.name,
+        "content": content,
+        "tool_calls": jsonable(calls),
+        "langchain": json.dumps(jsonable(original)),
+    }
+
+
+def _chat_message(message: Message) -> BaseMessage:
+    kinds = {"user": "human", "assistant": "ai", "system": "system"}
+    if "langchain" in message.properties:
+        original = json.loads(message.properties["langchain"])
+    elif message.role in kinds:
+        original = {"type": kinds[message.role], "data": {}}
+    else:
+        return ChatMessage(content=message.text, role=message.role or message.speaker)
+    original["data"].setdefault("content", message.text)
+    return messages_from_dict([original])[0]

@@ -9,6 +9,7 @@ from typing import Any, Concatenate, ParamSpec, Self, TypeVar, Unpack
 from engram_graph._client.blocking import BlockingTransport, iterate, run
 from engram_graph._client.opening import TIMEOUT_SECONDS, ConnectOptions, Target, open_client
 from engram_graph._operations.base import checked_timeout
+from engram_graph._operations.cypher import AsyncTransaction
 from engram_graph._operations.devices import AsyncDeviceSync
 from engram_graph._operations.watch import AsyncWatch
 from engram_graph.aio import AsyncDatabase, AsyncSpace
@@ -87,6 +88,33 @@ class DeviceSync:
     keep_in_sync = _iterating(AsyncDeviceSync.keep_in_sync)
 
 
+class Transaction:
+    """A serializable transaction. Its statements run one after another, at the node that began it.
+
+    A statement that fails or is interrupted rolls it back. The node ends it after 60 seconds without
+    a call, or after 10 minutes.
+    """
+
+    def __init__(self, inner: AsyncTransaction) -> None:
+        self._inner = inner
+
+    query = _blocking(AsyncTransaction.query)
+    commit = _blocking(AsyncTransaction.commit)
+    rollback = _blocking(AsyncTransaction.rollback)
+
+    def __enter__(self) -> Self:
+        run(self._inner.__aenter__())
+        return self
+
+    def __exit__(
+        self,
+        kind: type[BaseException] | None,
+        error: BaseException | None,
+        traceback: TracebackType | None,
+    ) -> None:
+        run(self._inner.__aexit__(kind, error, traceback))
+
+
 class Space:
     """A named set of memories and the associations between them."""
 
@@ -116,6 +144,9 @@ class Space:
     add_many = _blocking(AsyncSpace.add_many)
     search = _blocking(AsyncSpace.search)
     context = _blocking(AsyncSpace.context)
+    add_messages = _blocking(AsyncSpace.add_messages)
+    messages = _blocking(AsyncSpace.messages)
+    supersede = _blocking(AsyncSpace.supersede)
     index_keywords = _blocking(AsyncSpace.index_keywords)
     reembed = _blocking(AsyncSpace.reembed)
 
@@ -150,6 +181,8 @@ class Space:
     recall = _blocking(AsyncSpace.recall)
     spread = _blocking(AsyncSpace.spread)
 
+    query = _blocking(AsyncSpace.query)
+
     remember_many = _blocking(AsyncSpace.remember_many)
     associate_many = _blocking(AsyncSpace.associate_many)
     bulk_load = _blocking(AsyncSpace.bulk_load)
@@ -170,6 +203,26 @@ class Space:
 
     devices = _blocking(AsyncSpace.devices)
     retire_device = _blocking(AsyncSpace.retire_device)
+
+    def transaction(self) -> Transaction:
+        """Returns a transaction on a space of one partition, or on a scope.
+
+        As a context manager, it commits at the end of the block, or rolls back after an exception.
+        Inside the block, this space's `query` joins it, and its other writes raise an error.
+        """
+        return Transaction(self._inner.transaction())
+
+    def transact(self, work: Callable[[Transaction], T]) -> T:
+        """Calls `work` with a transaction, commits it, and returns what `work` returned.
+
+        After a conflict, or the loss of the node before the commit, all of it runs again, for as
+        long as one statement may take. So `work` should have no effect outside the transaction.
+        """
+
+        async def call(transaction: AsyncTransaction) -> T:
+            return work(Transaction(transaction))
+
+        return run(self._inner.transact(call))
 
     def sync(self, *, token: str | None = None) -> DeviceSync:
         """Returns the sync of this space of a directory. `token` is for the cluster."""

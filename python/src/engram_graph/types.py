@@ -144,6 +144,8 @@ class Explanation:
     """For a semantic memory: those of its episodes that still exist."""
     support: int = 0
     """For a semantic memory: the number of its episodes, forgotten ones included."""
+    signals: dict[str, float] = field(default_factory=dict)
+    """What each signal of a conversation added to a message's rank, and the factor `recency`."""
 
 
 @dataclass(slots=True)
@@ -155,6 +157,8 @@ class Hit:
     memory: Memory
     """Without its embedding. With `with_content=False` it has only the id."""
     explanation: Explanation | None = None
+    relevance: float | None = None
+    """Of a `search`: how well it matches the question, from 0 to 1, comparable across questions."""
 
 
 @dataclass(slots=True)
@@ -167,7 +171,7 @@ class Passage:
 @dataclass(slots=True)
 class Context:
     text: str
-    """The passages, best first, each under a line "[ID]"."""
+    """The passages, best first but messages as spoken, each under a line that begins "[ID]"."""
     tokens: int
     passages: list[Passage]
 

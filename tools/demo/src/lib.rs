@@ -6,6 +6,7 @@
 //!
 //! What must hold: the exit code is 0 only if each acknowledged write was found again and all replicas are equal.
 
+mod cypher;
 pub mod harness;
 mod question;
 mod sample;

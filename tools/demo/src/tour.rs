@@ -16,7 +16,7 @@ use engram_client::{Client, types as v1};
 use engram_seams::Seams;
 use engram_types::model::{MemoryId, Metric, SlotRange};
 
-use super::{question, sample};
+use super::{cypher, question, sample};
 use crate::harness::ledger::{Audit, Writers};
 use crate::harness::processes::LocalCluster;
 use crate::harness::wait::until;
@@ -72,6 +72,8 @@ impl Tour {
         self.load(&client, directory).await?;
         self.recall(&client).await?;
         self.spread(&client).await?;
+        self.heading("Cypher: which kinds of music have the most kinds below them?")?;
+        Box::pin(cypher::ask(&client.space(SPACE))).await?;
         self.heading("Search: a question in words, whose answer takes two passages")?;
         Box::pin(question::ask(&client.with_deadline(LIMIT))).await?;
         self.survive(&client, dimension).await?;

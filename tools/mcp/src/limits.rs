@@ -35,3 +35,7 @@ pub const HITS_MAX: usize = 100;
 pub const RELATED_MAX: usize = 10_000;
 /// Results in a page of `search` or `related`, ids of a `forget`, and links of a `remember`.
 pub const ITEMS_MAX: usize = 100;
+/// The nodes, and the relationships, that `cypher_schema` examines.
+pub const SCHEMA_ENTITIES_MAX: u64 = 1_000_000;
+/// Entries in each list of `cypher_schema`.
+pub const SCHEMA_ROWS_MAX: usize = 1_000;

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use engram_client::Client;
 use futures::FutureExt as _;
@@ -39,6 +40,10 @@ pub struct Options {
     pub code_space: Option<String>,
     /// The working tree of that code graph.
     pub code_path: PathBuf,
+    /// Also offer the tools that run Cypher and describe the graph. They only read.
+    pub cypher: bool,
+    /// The time that a Cypher statement may take, instead of the client's deadline.
+    pub query_deadline: Option<Duration>,
     /// Receives warnings for the operator. It must not write to standard output.
     pub warn: fn(&str),
 }
@@ -52,6 +57,8 @@ impl Default for Options {
             page_bytes: PAGE_BYTES_DEFAULT,
             code_space: None,
             code_path: PathBuf::from("."),
+            cypher: false,
+            query_deadline: None,
             warn: |_| {},
         }
     }

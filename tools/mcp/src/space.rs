@@ -11,7 +11,6 @@ use engram_client::{Client, ErrorKind, types};
 use crate::error::Error;
 use crate::server::Options;
 
-const DEFAULT_EMBEDDER: &str = "builtin";
 const MARKER_ID: &str = "mcp:embedder";
 const MARKER_PROPERTY: &str = "embedder";
 /// Long enough to download a model.
@@ -33,14 +32,17 @@ impl Setup {
             Some(space) => space,
             None if options.read_only => describe(client, name).await?,
             None => {
-                let embedder = options.embedder.as_deref().unwrap_or(DEFAULT_EMBEDDER);
+                let embedder = options
+                    .embedder
+                    .as_deref()
+                    .unwrap_or(client.default_embedder().await?);
                 create(client, name, embedder).await?
             }
         };
         let embedder = match (&options.embedder, space.embedder.as_str()) {
             (Some(wanted), "") => wanted.clone(),
             (None, "") => marked_embedder(client, name).await?,
-            (Some(wanted), actual) if wanted != actual => {
+            (Some(wanted), actual) if !engram_client::is_embedder(wanted, actual) => {
                 return Err(Error::Invalid(format!(
                     "space {name} exists, and its embedder is {actual}; leave out --embedder, or \
                      change it with engram space reembed"

@@ -79,6 +79,9 @@ class BlockingTransport:
         metadata = (*(self._settings.metadata or ()), *headers)
         return BlockingStream(address, functools.partial(bound, metadata=metadata))
 
+    def lock(self) -> "BlockingLock":
+        return BlockingLock()
+
     async def sleep(self, seconds: float) -> None:
         time.sleep(seconds)  # noqa: ASYNC251 (this transport blocks)
 
@@ -88,6 +91,17 @@ class BlockingTransport:
             self._methods.clear()
             while self._channels:
                 self._channels.popitem()[1].close()
+
+
+class BlockingLock:
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+
+    async def __aenter__(self) -> None:
+        self._lock.acquire()
+
+    async def __aexit__(self, *_: object) -> None:
+        self._lock.release()
 
 
 class BlockingStream:

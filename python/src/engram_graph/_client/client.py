@@ -13,6 +13,7 @@ from typing import Any, Generic, TypeVar
 
 from google.protobuf.message import Message
 
+from engram_graph._client import blocks
 from engram_graph._client.endpoints import Endpoints
 from engram_graph._client.ids import RequestIds
 from engram_graph._client.local import LocalNode
@@ -21,6 +22,7 @@ from engram_graph._client.routes import Routes
 from engram_graph._client.session import Session
 from engram_graph._client.status import AttemptFailed
 from engram_graph._client.transport import Transport
+from engram_graph._proto import cypher_pb2 as cypher
 from engram_graph._proto import engram_pb2 as pb
 from engram_graph._proto import scaling_pb2 as scaling
 from engram_graph.errors import EngramError, InvalidError, Outcome, UnavailableError
@@ -31,6 +33,8 @@ ATTEMPT_SECONDS = 5.0
 """Time after which an attempt is given up in favour of another node."""
 LEARN_SECONDS = 1.0
 """Longest wait for a layout; without it the call goes to any node."""
+QUERY_SECONDS = 60.0
+"""The default timeout of a Cypher statement: as long as a node lets one run."""
 BACKOFF_FIRST_SECONDS = 0.015
 BACKOFF_MAX_SECONDS = 0.4
 EMBEDDER_PAUSE_MAX_SECONDS = 120
@@ -65,12 +69,21 @@ class Rpc(Generic[R]):
 LAYOUT = Rpc("Scaling/GetLayout", scaling.Layout, Safety.READ)
 
 
+def backoff(attempt: int) -> float:
+    """Seconds to wait after a failed attempt, counted from 0."""
+    most = min(BACKOFF_FIRST_SECONDS * 2 ** min(attempt, 10), BACKOFF_MAX_SECONDS)
+    return _jitter.uniform(most / 2, most)
+
+
 def _id_in(request: Any) -> str | None:
     """The memory whose partition serves the request, if there is just one."""
     if isinstance(request, pb.GetRequest):
         return request.ids[0] if len(request.ids) == 1 else None
     if isinstance(request, pb.RememberRequest):
         return request.memory.id
+    if isinstance(request, cypher.BeginRequest | cypher.QueryRequest):
+        # Cypher writes to one partition, and any id leads to the only one.
+        return None if getattr(request, "read_only", False) else request.space
     id: str | None = getattr(getattr(request, "edge", None), "from", None)
     return id or getattr(request, "id", None)
 
@@ -83,6 +96,7 @@ class Client:
         self.ids = RequestIds()
         self.session = Session()
         self.routes = Routes()
+        self.query_timeout = QUERY_SECONDS
         self.is_closed = False
         self._process = os.getpid()
 
@@ -103,6 +117,14 @@ class Client:
         self, rpc: Rpc[R], request: Message, timeout: float, request_id: pb.RequestId | None = None
     ) -> R:
         """`request_id` is the field of `request` that gets the id of a write."""
+        return (await self.call_any(rpc, request, timeout, request_id))[1]
+
+    async def call_any(
+        self, rpc: Rpc[R], request: Message, timeout: float, request_id: pb.RequestId | None = None
+    ) -> tuple[str, R]:
+        """As `call`, and also returns the address of the node that answered."""
+        if rpc.safety is not Safety.READ:
+            blocks.refuse_write(self, getattr(request, "space", ""))
         address, left = self.address(), timeout
         deadline = time.monotonic() + timeout
         retries = None
@@ -135,6 +157,24 @@ class Client:
         finally:
             if request_id is not None:
                 self.ids.release(request_id)
+        return address, self._answer(rpc, raw)
+
+    async def call_at(self, address: str, rpc: Rpc[R], request: Message, timeout: float) -> R:
+        """Makes one attempt at one node."""
+        self.address()
+        try:
+            message = request.SerializeToString()
+            raw = await self.transport.call(address, rpc.name, message, timeout, rpc.is_streamed)
+        except AttemptFailed as failure:
+            if isinstance(failure.error, UnavailableError):
+                self.endpoints.failed(address)
+                self.routes.failed(line_of(getattr(request, "space", "")), address)
+            if rpc.safety is Safety.READ:
+                failure.error.outcome = Outcome.NOT_APPLIED
+            raise failure.error from None
+        return self._answer(rpc, raw)
+
+    def _answer(self, rpc: Rpc[R], raw: bytes) -> R:
         answer: Any = rpc.response.FromString(raw)
         if (token := getattr(answer, "token", None)) is not None:
             self.session.merge(token)
@@ -218,8 +258,7 @@ class Retries:
         hint = failure.leader_hint
         # Not twice in a row: two nodes may name each other.
         self._followed_hint = not self._followed_hint and hint in client.endpoints.addresses
-        backoff = min(BACKOFF_FIRST_SECONDS * 2 ** min(self._attempts, 10), BACKOFF_MAX_SECONDS)
-        wait = 0.0 if self._followed_hint else _jitter.uniform(backoff / 2, backoff)
+        wait = 0.0 if self._followed_hint else backoff(self._attempts)
         wait += error.retry_after
         # An attempt with hardly any time would replace the cause with a timeout.
         is_late = time.monotonic() + wait + BACKOFF_FIRST_SECONDS >= self._deadline

@@ -59,6 +59,9 @@ class AsyncTransport:
     ) -> "ThreadedStream":
         return ThreadedStream(self._streams.stream(address, method, headers))
 
+    def lock(self) -> asyncio.Lock:
+        return asyncio.Lock()
+
     async def sleep(self, seconds: float) -> None:
         await asyncio.sleep(seconds)
 

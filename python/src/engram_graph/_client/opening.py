@@ -84,6 +84,7 @@ async def open_client(
             # The loopback address of a remote node would lead to this machine.
             return not remote if endpoints.is_loopback(address) else not is_exposed
 
+    client.query_timeout = timeout or client.query_timeout
     try:
         if client.local is not None:
             await client.local.start(client.transport, options.get("create", True), timeout)

@@ -95,6 +95,8 @@ def failure_of(status: Any, address: str) -> AttemptFailed:
         outcome = _OUTCOMES.get(detail.outcome, Outcome.UNKNOWN)
         if detail.code in ("CURSOR_EXPIRED", "CURSOR_DIVERGED"):
             error_class = errors.CursorExpiredError
+        elif detail.code in ("TRANSACTION_CONFLICT", "UNKNOWN_TRANSACTION"):
+            error_class = errors.TransactionConflictError
         elif detail.code == "DIRECTORY_GONE" and not detail.retryable:
             error_class = errors.InvalidError
         # Parsing has kept the fields that ErrorDetail does not know.

@@ -4,6 +4,7 @@ The logic is written once, as coroutines. The blocking transport never suspends,
 client runs the same coroutines without an event loop.
 """
 
+from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass, field
 from typing import Any, Protocol
 
@@ -74,6 +75,8 @@ class Transport(Protocol):
     def stream(
         self, address: str, method: str, headers: tuple[tuple[str, str], ...] = ()
     ) -> Stream: ...
+
+    def lock(self) -> AbstractAsyncContextManager[None]: ...
 
     async def sleep(self, seconds: float) -> None: ...
 

@@ -52,6 +52,7 @@ class SpaceBase:
     def __init__(self, client: Client, name: str, timeout: float) -> None:
         self._client = client
         self._timeout = timeout
+        self._query_timeout = client.query_timeout
         self._consistency = pb.CONSISTENCY_UNSPECIFIED
         self.name = name
 
@@ -64,7 +65,7 @@ class SpaceBase:
         """Returns the same space with another timeout in seconds, or another consistency of reads."""
         other = copy.copy(self)
         if timeout is not None:
-            other._timeout = checked_timeout(timeout)
+            other._timeout = other._query_timeout = checked_timeout(timeout)
         if consistency is not None:
             other._consistency = enum_number(pb.Consistency, "CONSISTENCY", consistency)
         return other
@@ -90,13 +91,20 @@ class SpaceBase:
             settings, answer.memories, answer.edges, answer.index_bytes, is_purging
         )
 
-    async def _read(self, rpc: Rpc[R], request: Any, request_id: pb.RequestId | None = None) -> R:
+    async def _read(
+        self,
+        rpc: Rpc[R],
+        request: Any,
+        request_id: pb.RequestId | None = None,
+        *,
+        timeout: float | None = None,
+    ) -> R:
         request.space = self.name
         if self._consistency:
             request.consistency = self._consistency
             if self._consistency == pb.CONSISTENCY_SESSION:
                 self._client.session.fill(request.token)
-        return await self._client.call(rpc, request, self._timeout, request_id)
+        return await self._client.call(rpc, request, timeout or self._timeout, request_id)
 
     async def _write(self, rpc: Rpc[R], request: Any, *, least_timeout: float = 0) -> R:
         request.space = self.name

@@ -5,6 +5,7 @@ from collections.abc import AsyncGenerator, Callable, Iterable, Iterator
 from contextlib import aclosing
 from itertools import chain
 
+from engram_graph._client import blocks
 from engram_graph._client.client import Rpc, Safety
 from engram_graph._client.status import AttemptFailed, protocol_error
 from engram_graph._client.transport import Stream
@@ -74,6 +75,7 @@ class Bulk(SpaceBase):
             report.truncated += ack.truncated
             advance(items)
 
+        blocks.refuse_write(self._client, self.name)
         importer = Importer(self._client, self.name, self._timeout, acknowledged)
         begun = 0
         try:
@@ -126,6 +128,7 @@ class Bulk(SpaceBase):
         Memories need an id and have no embedding; edges have no properties. One bad item stores
         nothing. After an unknown outcome, send the same items with the same `load_id`.
         """
+        blocks.refuse_write(self._client, self.name)
         load_id = load_id or os.urandom(16)
         rejected: list[Rejection] = []
         batches = chain(

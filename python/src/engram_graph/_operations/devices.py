@@ -10,7 +10,7 @@ from collections.abc import AsyncGenerator, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, TypeVar
 
-from engram_graph._client import endpoints
+from engram_graph._client import blocks, endpoints
 from engram_graph._client.client import Client, Rpc, Safety
 from engram_graph._client.command import Command, Options, error_of
 from engram_graph._client.opening import checked_token
@@ -165,6 +165,8 @@ class AsyncDeviceSync:
     def _command(
         self, name: str, options: Options | None = None, ids: Sequence[str] = ()
     ) -> Command:
+        if name != "status":
+            blocks.refuse_write(self._client, self._space)
         options = {**self._options, **(options or {})}
         operands = [self._space, *ids]
         return Command(self._client, ("sync", name), operands, options, token=self._token)

@@ -5,6 +5,7 @@ from contextlib import aclosing
 from dataclasses import replace
 from typing import Any, Protocol
 
+from engram_graph._client import blocks
 from engram_graph._client.client import Rpc, Safety
 from engram_graph._client.names import split_scope
 from engram_graph._convert import edge_of, enum_name, enum_number, memory_of, point_text, text_of
@@ -91,6 +92,7 @@ class Merges(SpaceBase):
         client, timeout = self._client, max(self._timeout, CALL_SECONDS_MIN)
         if request.dry_run:
             return _report_of(await client.call(replace(rpc, safety=Safety.READ), request, timeout))
+        blocks.refuse_write(client, self.name)
         running: list[MergeReport] = []
         while True:
             try:

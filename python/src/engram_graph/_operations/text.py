@@ -1,14 +1,16 @@
 """Documents in, answers to questions in words out."""
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from datetime import date, datetime, timedelta
 from typing import Any, Literal
 
-from engram_graph._client.client import Rpc, Safety
+from engram_graph._client.client import R, Rpc, Safety
 from engram_graph._client.status import protocol_error
 from engram_graph._convert import (
     enum_name,
     enum_number,
     memory_of,
+    period_millis,
     positive,
     put_values,
     put_vector,
@@ -18,8 +20,10 @@ from engram_graph._convert import (
 )
 from engram_graph._operations.base import SpaceBase
 from engram_graph._operations.progress import progress_bar
+from engram_graph._proto import retrieval_pb2 as retrieval
 from engram_graph._proto import text_pb2 as pb
-from engram_graph.errors import EngramError, Outcome, UnavailableError, invalid
+from engram_graph.conversations import Time
+from engram_graph.errors import EngramError, Outcome, UnavailableError, UnsupportedError, invalid
 from engram_graph.filters import expression
 from engram_graph.types import (
     Added,
@@ -44,8 +48,11 @@ BATCH_BYTES_MAX = 512 << 10
 _POLL_SECONDS = 0.2
 
 _ADD = Rpc("Text/Add", pb.AddResponse, Safety.REPEATABLE, 1.0)
-_SEARCH = Rpc("Text/Search", pb.SearchResponse, Safety.READ, 0.5)
-_CONTEXT = Rpc("Text/Context", pb.ContextResponse, Safety.READ, 0.5)
+_SEARCH = Rpc("Retrieval/Search", retrieval.RetrievalResponse, Safety.READ, 0.5)
+_CONTEXT = Rpc("Retrieval/Context", retrieval.RetrievalContextResponse, Safety.READ, 0.5)
+# For a node of release 0.2. The fields that it knows have the same numbers in both services.
+_PLAIN_SEARCH = Rpc("Text/Search", retrieval.RetrievalResponse, Safety.READ, 0.5)
+_PLAIN_CONTEXT = Rpc("Text/Context", retrieval.RetrievalContextResponse, Safety.READ, 0.5)
 _INDEX_KEYWORDS = Rpc("Text/IndexKeywords", pb.IndexKeywordsResponse, Safety.REPEATABLE, 0.5)
 _REEMBED = Rpc("Text/Reembed", pb.ReembedResponse, Safety.REPEATABLE, 1.0)
 
@@ -64,8 +71,16 @@ class Text(SpaceBase):
         entities: Sequence[str] = (),
         triples: Sequence[tuple[str, str, str]] = (),
         links: bool = True,
+        valid_from: Time | None = None,
+        valid_to: Time | None = None,
     ) -> Added:
-        """Chunks, embeds, links and stores a text. Adding it again writes only what changed."""
+        """Chunks, embeds, links and stores a text. Adding it again writes only what changed.
+
+        A search finds it only for times from `valid_from` until just before `valid_to`.
+        """
+        ends = {"engram_valid_from": valid_from, "engram_valid_to": valid_to}
+        if validity := {key: time_text(it) for key, it in ends.items() if it is not None}:
+            properties = {**(properties or {}), **validity}
         if not isinstance(text, str):
             raise invalid(f"`add` takes one text, not a {type(text).__name__}; use `add_many`")
         document = Document(
@@ -140,16 +155,28 @@ class Text(SpaceBase):
         vector: Vector | None = None,
         explain: bool = False,
         with_content: bool = True,
+        valid_at: Time | None = None,
+        since: Time | None = None,
+        until: Time | None = None,
+        now: Time | None = None,
+        half_life: timedelta | None = None,
+        min_relevance: float = 0,
+        rerank: bool = False,
     ) -> list[Hit]:
         """Finds the memories that answer a question, by meaning, keywords and associations.
 
-        `vector` is the question's embedding, for a space that has no embedder.
+        `vector` is the question's embedding, for a space that has no embedder. `valid_at` is a
+        time or "any"; the default is the period that the question names, or else now. `now` is
+        when, and in which time zone, the question is asked.
         """
-        request = pb.SearchRequest(
+        request = retrieval.RetrievalRequest(
             limit=positive("limit", limit), explain=explain, with_content=with_content
         )
         _put_question(request, query, filter, mode, vector)
-        return [_hit_of(hit) for hit in (await self._read(_SEARCH, request)).hits]
+        _put_options(
+            request.options, (valid_at, since, until, now), half_life, min_relevance, rerank
+        )
+        return [_hit_of(hit) for hit in (await self._ask(_SEARCH, _PLAIN_SEARCH, request)).hits]
 
     async def context(
         self,
@@ -159,13 +186,40 @@ class Text(SpaceBase):
         filter: Filter = None,
         mode: SearchMode = "graph",
         vector: Vector | None = None,
+        valid_at: Time | None = None,
+        since: Time | None = None,
+        until: Time | None = None,
+        now: Time | None = None,
+        half_life: timedelta | None = None,
+        min_relevance: float = 0,
+        rerank: bool = False,
+        tokenizer: str = "",
     ) -> Context:
-        """Packs the results of a search into one text of at most `tokens` tokens."""
-        request = pb.ContextRequest(tokens=positive("tokens", tokens))
+        """Packs the results of a search into one text of at most `tokens` tokens.
+
+        `tokenizer` is a model of the Hugging Face hub that counts them. The default is o200k_base.
+        """
+        request = retrieval.RetrievalContextRequest(
+            tokens=positive("tokens", tokens), tokenizer=tokenizer
+        )
+        _put_options(
+            request.options, (valid_at, since, until, now), half_life, min_relevance, rerank
+        )
         _put_question(request, query, filter, mode, vector)
-        answer = await self._read(_CONTEXT, request)
+        answer = await self._ask(_CONTEXT, _PLAIN_CONTEXT, request)
         passages = [Passage(it.id, it.score, it.truncated) for it in answer.passages]
         return Context(answer.text, answer.tokens, passages)
+
+    async def _ask(self, rpc: Rpc[R], plain: Rpc[R], request: Any) -> R:
+        try:
+            return await self._read(rpc, request)
+        except EngramError as error:
+            # Release 0.2 asks for an admin's token for any method that it does not know.
+            is_old_node = isinstance(error, UnsupportedError) or error.code == "ROLE_TOO_LOW"
+            if not is_old_node or request.options.ByteSize() or getattr(request, "tokenizer", ""):
+                raise
+        request.ClearField("options")
+        return await self._read(plain, request)
 
     async def index_keywords(self) -> None:
         """Gives the space a keyword index, and waits until it is complete."""
@@ -199,6 +253,25 @@ class Text(SpaceBase):
         )
 
 
+def time_text(time: Time | None) -> str:
+    """A datetime without a zone is in this machine's, as everywhere in Python."""
+    if isinstance(time, datetime) and time.tzinfo is None:
+        time = time.astimezone()
+    return time.isoformat() if isinstance(time, date) else text_of("a time", time or "")
+
+
+def _put_options(
+    options: retrieval.SearchOptions,
+    times: Sequence[Time | None],
+    half_life: timedelta | None,
+    min_relevance: float,
+    rerank: bool,
+) -> None:
+    options.valid_at, options.since, options.until, options.now = map(time_text, times)
+    options.half_life_millis = period_millis("half_life", half_life)
+    options.min_relevance, options.rerank = min_relevance, rerank
+
+
 def _put_question(
     request: Any, query: str, filter: Filter, mode: SearchMode, vector: Vector | None
 ) -> None:
@@ -208,16 +281,18 @@ def _put_question(
         put_vector(request, "vector", vector)
 
 
-def _hit_of(hit: pb.SearchHit) -> Hit:
+def _hit_of(hit: retrieval.RetrievalHit) -> Hit:
+    relevance = hit.relevance if hit.HasField("relevance") else None
     memory = memory_of(hit.memory) if hit.HasField("memory") else Memory(hit.id)
     if not hit.HasField("explanation"):
-        return Hit(hit.id, hit.score, memory)
+        return Hit(hit.id, hit.score, memory, relevance=relevance)
     why = hit.explanation
     vector = why.vector if why.HasField("vector") else None
     keyword = why.keyword if why.HasField("keyword") else None
     explanation = Explanation(vector, keyword, why.relevance, why.activation, steps_of(why.path))
     explanation.episodes, explanation.support = why.episodes[:], why.support
-    return Hit(hit.id, hit.score, memory, explanation)
+    explanation.signals = {it.name: it.value for it in hit.signals}
+    return Hit(hit.id, hit.score, memory, explanation, relevance)
 
 
 def _encoded(given: str | Document | Mapping[str, Any]) -> pb.Document:

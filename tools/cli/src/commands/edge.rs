@@ -12,7 +12,7 @@ use crate::options::fields::{all_properties, parse_property};
 pub use crate::options::reads::DirectionArg;
 use crate::options::reads::consistency;
 use crate::terminal::failure::{Exit, Failure};
-use crate::terminal::output::{brief, decimal, edge_json, table};
+use crate::terminal::output::{brief, decimal, edge_json, relation_text, table};
 use crate::terminal::text::escape;
 
 #[derive(Clone, Debug, Args)]
@@ -288,7 +288,7 @@ fn neighbors_text(args: &NeighborsArgs, answer: &v1::NeighborsResponse) -> Strin
             decimal(edge.weight),
             decimal(edge.evidence),
             edge.from.clone(),
-            edge.relation.clone(),
+            relation_text(&edge.relation),
             edge.to.clone(),
         ];
         row.extend(has_properties.then(|| brief(&json!(edge.json_properties()).to_string())));

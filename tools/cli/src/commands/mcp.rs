@@ -4,8 +4,10 @@ use std::fs::File;
 use std::io::{IsTerminal as _, Read as _};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
-use clap::Args;
+use clap::parser::ValueSource;
+use clap::{ArgMatches, Args};
 use engram_mcp::limits::{FILE_BYTES_MAX, PAGE_BYTES_DEFAULT, PAGE_BYTES_MAX, PAGE_BYTES_MIN};
 use engram_mcp::{Error, HttpListener, HttpOptions, MemoryFile, Options, Server};
 use engram_seams::signals;
@@ -16,6 +18,9 @@ use super::space::embedder_name;
 use crate::context::{ClientArgs, DatabaseUse, Open};
 use crate::terminal::failure::{Exit, Failure};
 use crate::terminal::{output, text};
+
+/// Of a Cypher statement, unless `--deadline` is given.
+const QUERY_DEADLINE: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Debug, Args)]
 pub struct McpArgs {
@@ -30,9 +35,9 @@ pub struct McpArgs {
     /// It adds what is missing. A file whose records were imported before is skipped.
     #[arg(long, value_name = "FILE", conflicts_with = "read_only")]
     import: Vec<PathBuf>,
-    /// Embedder for a space that has none: builtin, none, or a name from the configuration
+    /// Embedder for a space that has none: builtin, builtin:int8, OWNER/MODEL, none, or a name from the configuration
     ///
-    /// A space that this command creates gets builtin by default. The model loads in the background.
+    /// A space that this command creates gets builtin:int8 by default. The model loads in the background.
     #[arg(long, value_name = "NAME", conflicts_with = "read_only")]
     embedder: Option<String>,
     /// Also offer the code tools, on a space of `engram code index`
@@ -41,6 +46,9 @@ pub struct McpArgs {
     /// The working tree of --code, for the impact of a diff [default: the current directory]
     #[arg(long, value_name = "DIR", requires = "code")]
     code_path: Option<PathBuf>,
+    /// Also offer the tools that read with Cypher and describe the graph
+    #[arg(long)]
+    cypher: bool,
     /// Size at which an answer continues on another page
     #[arg(long, value_name = "BYTES", default_value_t = PAGE_BYTES_DEFAULT,
           value_parser = clap::builder::RangedU64ValueParser::<usize>::new()
@@ -64,6 +72,7 @@ pub struct McpArgs {
 /// Serves until standard input ends, or until SIGTERM or SIGINT.
 pub(super) async fn run(
     args: &McpArgs,
+    matches: Option<&ArgMatches>,
     client: &ClientArgs,
     open: Option<Open>,
 ) -> Result<Exit, Failure> {
@@ -75,7 +84,7 @@ pub(super) async fn run(
         None => None,
     };
     let Some(open) = open else {
-        return Box::pin(serve(args, client, files, listener)).await;
+        return Box::pin(serve(args, matches, client, files, listener)).await;
     };
     let mut client = client.clone();
     client.local = client.local.as_deref().map(expand_home);
@@ -84,13 +93,14 @@ pub(super) async fn run(
         false => DatabaseUse::Create,
     };
     client.open_local(usage, open).await?;
-    let ended = Box::pin(serve(args, &client, files, listener)).await;
+    let ended = Box::pin(serve(args, matches, &client, files, listener)).await;
     client.close_local().await;
     ended
 }
 
 async fn serve(
     args: &McpArgs,
+    matches: Option<&ArgMatches>,
     client: &ClientArgs,
     files: Vec<MemoryFile>,
     listener: Option<HttpListener>,
@@ -104,6 +114,10 @@ async fn serve(
         .map(|it| embedder_name(it).to_owned());
     options.read_only = args.read_only;
     options.page_bytes = args.page_bytes;
+    options.cypher = args.cypher;
+    let deadline = matches.and_then(|it| it.value_source("deadline"));
+    options.query_deadline =
+        (deadline == Some(ValueSource::DefaultValue)).then_some(QUERY_DEADLINE);
     options.code_space.clone_from(&args.code);
     if let Some(path) = &args.code_path {
         options.code_path = expand_home(path);

@@ -17,6 +17,7 @@ mod key;
 mod list;
 mod mcp;
 pub mod memory;
+mod query;
 mod quota;
 mod reaches;
 pub mod recall;
@@ -25,6 +26,7 @@ mod replace_edges;
 pub mod search;
 pub mod space;
 pub mod spread;
+mod supersede;
 pub mod sync;
 mod update;
 pub mod walk;
@@ -115,6 +117,8 @@ commands! {
         /// A line of JSON Lines is {"id", "title", "text", "labels": [..], "properties": {..},
         /// "entities": [..], "triples": [[subject, predicate, object], ..]}. Only "text" is required; other
         /// keys become properties.
+        /// A line of --messages is {"id", "session", "time", "speaker", "role", "text"}. Only "text" or
+        /// "content" is required. Adding a longer transcript again adds only its new turns.
         #[command(arg = scope::arg())]
         Add(add::AddArgs) => add::run(args, client, seams),
             database: DatabaseUse::Create;
@@ -130,7 +134,7 @@ commands! {
         /// forget. It speaks on standard input and output unless --http is given, and creates its space if
         /// that is missing.
         #[command(arg = scope::arg())]
-        Mcp(mcp::McpArgs) => mcp::run(args, client, open),
+        Mcp(mcp::McpArgs) => mcp::run(args, matches, client, open),
             // It opens the directory itself, after it has checked its arguments.
             database: DatabaseUse::None, accepts_dot: true;
     }
@@ -144,6 +148,12 @@ commands! {
         /// Change the named fields of a memory and keep the rest
         #[command(arg = scope::arg())]
         Update(update::UpdateArgs) => update::run(args, client);
+        /// Make a memory a new version of the fact that another one states
+        ///
+        /// The earlier one is valid until the later one begins, so a search finds the one that holds at its time.
+        /// Nothing is deleted. Versions may arrive in any order.
+        #[command(arg = scope::arg())]
+        Supersede(supersede::SupersedeArgs) => supersede::run(args, client);
         /// List the memories that match a filter
         #[command(arg = scope::arg())]
         List(list::ListArgs) => list::list(args, client);
@@ -165,6 +175,14 @@ commands! {
         Consolidate(consolidate::ConsolidateArgs) => consolidate::run(args, client);
     }
     Graph {
+        /// Run Cypher: a statement, a file of statements, or an interactive shell
+        ///
+        /// Memories are nodes, and associations are relationships. Each statement is a transaction of its
+        /// own, except with --transaction or between the lines :begin and :commit. A file stops at its first
+        /// error, and what was committed before that stays. With --output json, each statement prints one
+        /// line: {"columns": [..], "rows": [[..]]}, with "changes" and "plan" if it has any.
+        #[command(arg = scope::arg(), mut_arg("output", query::with_csv), mut_arg("deadline", query::with_long_default))]
+        Query(query::QueryArgs) => query::run(args, matches, client);
         /// Associate one memory with another
         #[command(arg = scope::arg())]
         Associate(edge::AssociateArgs) => edge::associate(args, client);

@@ -3,11 +3,12 @@
 use clap::{Args, ValueEnum};
 use engram_client::types as v1;
 use engram_types::text::Excerpts;
-use engram_types::text::document::PROPERTY;
+use engram_types::text::document::{PAGE, PROPERTY};
 use serde_json::{Value, json};
 
 use super::walk::{step_json, steps_text};
 use crate::context::ClientArgs;
+use crate::options::period::parse_period;
 use crate::options::point::AsOfArgs;
 use crate::options::reads::consistency;
 use crate::options::vector::VectorFile;
@@ -64,6 +65,28 @@ struct QuestionArgs {
     /// of numbers, or a .npy file with one row
     #[arg(long, value_name = "FILE")]
     vector_file: Option<VectorFile>,
+    /// Find what was valid at this time, or with "any" also what is superseded [default: in the period
+    /// that the question names, or else now]
+    #[arg(long, value_name = "TIME")]
+    valid_at: Option<String>,
+    /// Only memories from this time on, such as 2026-05-01, 2026-05 or "last week"
+    #[arg(long, value_name = "TIME")]
+    since: Option<String>,
+    /// Only memories up to this time; a date counts to its end
+    #[arg(long, value_name = "TIME")]
+    until: Option<String>,
+    /// When the question is asked; the offset is the time zone of dates [default: the node's clock, in UTC]
+    #[arg(long, value_name = "TIME")]
+    now: Option<String>,
+    /// Prefer recent memories: a score is halved for each such period of age, for example 30d
+    #[arg(long, value_name = "DURATION", value_parser = parse_period)]
+    half_life: Option<u64>,
+    /// Leave out results with a lower relevance, from 0 to 1; 0.25 suits the built-in model
+    #[arg(long, value_name = "X")]
+    min_relevance: Option<f64>,
+    /// Order the best results with a cross-encoder, which is downloaded at first use
+    #[arg(long)]
+    rerank: bool,
     /// Read from any replica; the result may be out of date
     #[arg(long)]
     stale: bool,
@@ -87,12 +110,28 @@ pub struct SearchArgs {
 pub struct ContextArgs {
     #[command(flatten)]
     question: QuestionArgs,
-    /// Maximum number of tokens, counted with o200k_base
+    /// Maximum number of tokens
     #[arg(long, value_name = "N", default_value_t = 2_000, value_parser = clap::value_parser!(u32).range(1..))]
     tokens: u32,
+    /// Count tokens as this model of the Hugging Face hub does [default: o200k_base]
+    #[arg(long, value_name = "MODEL")]
+    tokenizer: Option<String>,
 }
 
 impl QuestionArgs {
+    fn options(&self) -> v1::SearchOptions {
+        let text = |option: &Option<String>| option.clone().unwrap_or_default();
+        v1::SearchOptions {
+            valid_at: text(&self.valid_at),
+            since: text(&self.since),
+            until: text(&self.until),
+            now: text(&self.now),
+            half_life_millis: self.half_life.unwrap_or_default(),
+            min_relevance: self.min_relevance.unwrap_or_default(),
+            rerank: self.rerank,
+        }
+    }
+
     fn vector(&self) -> Result<Vec<f32>, Failure> {
         let file = self.vector_file.as_ref();
         file.map_or(Ok(Vec::new()), VectorFile::read)
@@ -101,7 +140,8 @@ impl QuestionArgs {
 
 pub(crate) async fn search(args: &SearchArgs, client_args: &ClientArgs) -> Result<Exit, Failure> {
     let asked = &args.question;
-    let request = v1::SearchRequest {
+    let request = v1::RetrievalRequest {
+        options: Some(asked.options()),
         query: asked.question.clone(),
         mode: v1::SearchMode::from(asked.mode).into(),
         limit: args.limit,
@@ -113,7 +153,7 @@ pub(crate) async fn search(args: &SearchArgs, client_args: &ClientArgs) -> Resul
         ..Default::default()
     };
     let space = asked.past.space(&client_args.connect()?, &asked.space)?;
-    let answer = space.search(request).await?;
+    let answer = space.retrieve(request).await?;
     if answer.truncated {
         let message = "the question exceeds the model's limit; only its beginning was embedded";
         client_args.output.warn(message);
@@ -121,6 +161,7 @@ pub(crate) async fn search(args: &SearchArgs, client_args: &ClientArgs) -> Resul
     let value = json!({
         "hits": answer.hits.iter().map(hit_json).collect::<Vec<_>>(),
         "truncated": answer.truncated,
+        "nothing_relevant": answer.nothing_relevant,
     });
     client_args
         .output
@@ -130,7 +171,9 @@ pub(crate) async fn search(args: &SearchArgs, client_args: &ClientArgs) -> Resul
 
 pub(crate) async fn context(args: &ContextArgs, client_args: &ClientArgs) -> Result<Exit, Failure> {
     let asked = &args.question;
-    let request = v1::ContextRequest {
+    let request = v1::RetrievalContextRequest {
+        options: Some(asked.options()),
+        tokenizer: args.tokenizer.clone().unwrap_or_default(),
         query: asked.question.clone(),
         tokens: args.tokens,
         mode: v1::SearchMode::from(asked.mode).into(),
@@ -140,7 +183,7 @@ pub(crate) async fn context(args: &ContextArgs, client_args: &ClientArgs) -> Res
         ..Default::default()
     };
     let space = asked.past.space(&client_args.connect()?, &asked.space)?;
-    let answer = space.context(request).await?;
+    let answer = space.retrieve_context(request).await?;
     if answer.passages.is_empty() {
         client_args
             .output
@@ -150,6 +193,7 @@ pub(crate) async fn context(args: &ContextArgs, client_args: &ClientArgs) -> Res
     let value = json!({
         "text": answer.text,
         "tokens": answer.tokens,
+        "nothing_relevant": answer.nothing_relevant,
         "passages": answer.passages.iter().map(passage).collect::<Vec<_>>(),
     });
     match client_args.output {
@@ -160,9 +204,10 @@ pub(crate) async fn context(args: &ContextArgs, client_args: &ClientArgs) -> Res
     Ok(Exit::Ok)
 }
 
-fn hit_json(hit: &v1::SearchHit) -> Value {
+fn hit_json(hit: &v1::RetrievalHit) -> Value {
     let memory = hit.memory.as_ref().map(memory_json);
-    let mut value = json!({ "id": hit.id, "score": hit.score, "memory": memory });
+    let mut value =
+        json!({ "id": hit.id, "score": hit.score, "relevance": hit.relevance, "memory": memory });
     if let Some(why) = &hit.explanation {
         value["explanation"] = json!({
             "vector": why.vector,
@@ -171,6 +216,10 @@ fn hit_json(hit: &v1::SearchHit) -> Value {
             "activation": why.activation,
             "path": why.path.iter().map(step_json).collect::<Vec<_>>(),
         });
+        if !hit.signals.is_empty() {
+            let signals = hit.signals.iter().map(|it| (it.name.as_str(), it.value));
+            value["explanation"]["signals"] = Value::from_iter(signals);
+        }
         if why.support > 0 {
             value["explanation"]["episodes"] = json!(why.episodes);
             value["explanation"]["support"] = json!(why.support);
@@ -182,10 +231,10 @@ fn hit_json(hit: &v1::SearchHit) -> Value {
 /// Hits for people: rank, id and score, then an excerpt and the explanation.
 #[must_use]
 pub fn hits_text(hits: &[v1::SearchHit]) -> String {
-    matches_text(hits, "")
+    matches_text(&Vec::from_iter(hits.iter().cloned().map(Into::into)), "")
 }
 
-fn matches_text(hits: &[v1::SearchHit], question: &str) -> String {
+fn matches_text(hits: &[v1::RetrievalHit], question: &str) -> String {
     if hits.is_empty() {
         return "nothing found".to_owned();
     }
@@ -195,10 +244,15 @@ fn matches_text(hits: &[v1::SearchHit], question: &str) -> String {
     texts.collect::<Vec<_>>().join("\n\n")
 }
 
-fn hit_text(rank: usize, hit: &v1::SearchHit, question: &str) -> String {
+fn hit_text(rank: usize, hit: &v1::RetrievalHit, question: &str) -> String {
     let place = hit.memory.as_ref().map(place).unwrap_or_default();
     let (id, score) = (escape(&hit.id), decimal(hit.score));
-    let mut lines = vec![format!("{rank:>2}. {id}  (score {score}{place})")];
+    let relevance = hit.relevance.map(|it| format!(", relevance {it:.2}"));
+    let times = hit.memory.as_ref().map(times);
+    let (relevance, times) = (relevance.unwrap_or_default(), times.unwrap_or_default());
+    let mut lines = vec![format!(
+        "{rank:>2}. {id}  (score {score}{relevance}{place}{times})"
+    )];
     lines.extend(
         hit.memory
             .iter()
@@ -214,6 +268,12 @@ fn hit_text(rank: usize, hit: &v1::SearchHit, question: &str) -> String {
         let leg = |(name, score): (&str, Option<f64>)| Some(format!("{name} {}", decimal(score?)));
         let legs: Vec<String> = legs.into_iter().filter_map(leg).collect();
         lines.push(format!("scores: {}", legs.join(", ")));
+        let signals = Vec::from_iter(
+            hit.signals
+                .iter()
+                .map(|it| format!("{} {:.2}", escape(&it.name), it.value)),
+        );
+        lines.extend((!signals.is_empty()).then(|| format!("signals: {}", signals.join(", "))));
         lines.extend((!why.path.is_empty()).then(|| format!("path: {}", steps_text(&why.path))));
         lines.extend((why.support > 0).then(|| episodes_text(why)));
     }
@@ -231,16 +291,28 @@ fn episodes_text(why: &v1::SearchExplanation) -> String {
     format!("episodes: {}", parts.join(", "))
 }
 
-/// Where a chunk other than the first is in its document.
+/// Where a chunk is in its document. Of the first one, only a page is worth saying.
 fn place(memory: &v1::Memory) -> String {
     let properties = memory.json_properties();
-    let Some(marks) = properties.get(PROPERTY).filter(|marks| marks["chunk"] != 0) else {
+    let is_cited = |marks: &&Value| marks["chunk"] != 0 || marks[PAGE].is_u64();
+    let Some(marks) = properties.get(PROPERTY).filter(is_cited) else {
         return String::new();
     };
     let line = marks["line"].as_u64().map(|line| format!(", line {line}"));
+    let page = marks[PAGE].as_u64().map(|page| format!(", page {page}"));
     let heading = marks["heading"].as_str();
     let heading = heading.map(|heading| format!(", {}", shorten(heading, LINE_CHARACTERS / 2)));
-    line.into_iter().chain(heading).collect()
+    page.or(line).into_iter().chain(heading).collect()
+}
+
+/// When a message was said and in which role, and when a memory is valid.
+fn times(memory: &v1::Memory) -> String {
+    let notes = memory.time_notes();
+    String::from_iter(
+        notes
+            .iter()
+            .map(|note| format!(", {}", shorten(note, LINE_CHARACTERS / 2))),
+    )
 }
 
 fn on_one_line(text: &str) -> String {

@@ -15,7 +15,7 @@ use crate::options::point::AsOfArgs;
 use crate::options::reads::{DirectionArg, consistency};
 use crate::options::vector::VectorFile;
 use crate::terminal::failure::{Exit, Failure};
-use crate::terminal::output::{Output, brief, line, memory_json, quoted, table};
+use crate::terminal::output::{Output, brief, line, memory_json, quoted, relation_text, table};
 use crate::terminal::progress::thousands;
 use crate::terminal::text::escape;
 
@@ -520,9 +520,9 @@ fn path_text<'a>(steps: impl Iterator<Item = (&'a v1::PathStep, bool)>) -> Strin
         if step.relation.is_empty() {
             text.push_str(&step.id);
         } else if is_reversed {
-            let _ = write!(text, " <-{}- {}", step.relation, step.id);
+            let _ = write!(text, " <-{}- {}", relation_text(&step.relation), step.id);
         } else {
-            let _ = write!(text, " -{}-> {}", step.relation, step.id);
+            let _ = write!(text, " -{}-> {}", relation_text(&step.relation), step.id);
         }
     }
     escape(&text).into_owned()
@@ -544,7 +544,8 @@ fn dot(result: &v1::SpreadResult) -> String {
             };
             if drawn.insert((from, &step.relation, to)) {
                 let (from, to) = (quoted(from), quoted(to));
-                let _ = writeln!(text, "  {from} -> {to} [label={}];", quoted(&step.relation));
+                let label = quoted(&relation_text(&step.relation));
+                let _ = writeln!(text, "  {from} -> {to} [label={label}];");
             }
         }
     }

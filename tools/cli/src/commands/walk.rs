@@ -10,7 +10,7 @@ use crate::context::ClientArgs;
 use crate::options::point::AsOfArgs;
 use crate::options::reads::{DirectionArg, consistency};
 use crate::terminal::failure::{Exit, Failure};
-use crate::terminal::output::{Output, decimal, line, quoted, table};
+use crate::terminal::output::{Output, decimal, line, quoted, relation_text, table};
 use crate::terminal::progress::thousands;
 use crate::terminal::text::escape;
 
@@ -135,7 +135,7 @@ pub(crate) fn step_json(step: &v1::WalkStep) -> Value {
 pub(crate) fn steps_text(steps: &[v1::WalkStep]) -> String {
     let mut text = String::new();
     for step in steps {
-        let (relation, id) = (escape(&step.relation), escape(&step.id));
+        let (relation, id) = (relation_text(&step.relation), escape(&step.id));
         let _ = match (relation.is_empty(), step.reversed) {
             (true, _) => write!(text, "{id}"),
             (false, false) => write!(text, " -{relation}-> {id}"),
@@ -184,7 +184,7 @@ fn dot(answer: &v1::FindPathResponse) -> String {
             false => (&before.id, &step.id),
             true => (&step.id, &before.id),
         };
-        let label = format!("{} {}", step.relation, decimal(step.weight));
+        let label = format!("{} {}", relation_text(&step.relation), decimal(step.weight));
         let (from, to, label) = (quoted(from), quoted(to), quoted(&label));
         let _ = writeln!(text, "  {from} -> {to} [label={label}];");
     }

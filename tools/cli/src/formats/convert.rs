@@ -64,6 +64,7 @@ fn records(mapping: &Mapping, row: Row) -> Vec<Record<'static>> {
         }
     }
     draft.join_parts();
+    draft.relabel(mapping);
     let record = |text: String, problem| Record {
         number: row.line,
         text: text.into(),
@@ -103,6 +104,28 @@ impl Draft {
         }
     }
 
+    fn relabel(&mut self, mapping: &Mapping) {
+        for label in std::mem::take(&mut self.labels) {
+            match mapping.relabelled.get(&label) {
+                Some(labels) => self.labels.extend_from_slice(labels),
+                None => self.labels.push(label),
+            }
+        }
+    }
+
+    /// Stores the text of an id or a content as a property too, if the field asks for that.
+    fn keep(&mut self, field: &Field, text: &str) -> Result<(), String> {
+        let Some(name) = &field.property else {
+            return Ok(());
+        };
+        let value = match field.is_kept {
+            true => typed(text, field.of, field.decimal)?,
+            false => Some(text.into()),
+        };
+        self.properties.extend(value.map(|it| (name.clone(), it)));
+        Ok(())
+    }
+
     /// Swaps the ends; false for a loop, which has only one direction.
     fn reverse(&mut self) -> bool {
         let [from, to] = [Role::From, Role::To].map(|it| self.fields.remove(it.key()));
@@ -128,7 +151,7 @@ impl Draft {
         match role {
             Role::Id | Role::From | Role::To => {
                 let id = id(value)?;
-                (self.properties).extend(field.property.clone().map(|it| (it, id.clone().into())));
+                self.keep(field, &id)?;
                 let prefix = field.column.id_space.as_ref().map(|it| format!("{it}:"));
                 match field.part {
                     Some(place) => self.parts.push((place, role, id)),
@@ -136,7 +159,9 @@ impl Draft {
                 }
             }
             Role::Content | Role::EmbeddingModel | Role::Relation => {
-                self.set(role, Some(text(value)))
+                let text = text(value);
+                self.keep(field, &text)?;
+                self.set(role, Some(text));
             }
             Role::Labels => self.labels.extend(labels(value)),
             Role::Embedding => self.embedding = embedding(value)?,

@@ -68,7 +68,12 @@ pub(crate) fn gunzipped(source: Reader<'_>) -> io::Result<(Vec<u8>, Reader<'_>)>
 
 /// The bytes without gzip compression, unless they are of a format that is not streamed.
 pub(crate) fn decompressed(source: Reader<'_>) -> io::Result<Reader<'_>> {
-    let (head, source) = gunzipped(source)?;
+    uncompressed(gunzipped(source)?.1)
+}
+
+/// The same bytes, unless they are compressed or of a format that is not streamed.
+pub(crate) fn uncompressed(source: Reader<'_>) -> io::Result<Reader<'_>> {
+    let (head, source) = peek(source)?;
     match UNSUPPORTED
         .iter()
         .find(|(magic, _)| head.starts_with(magic))

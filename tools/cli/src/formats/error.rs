@@ -88,10 +88,13 @@ impl From<LoadError> for Failure {
                 }
                 failure
             }
-            LoadError::Interrupted { load, error } => Self {
-                next: again(&load),
-                ..Self::from(*error)
-            },
+            LoadError::Interrupted { load, error } => {
+                let mut failure = Self::from(*error);
+                if failure.outcome.is_some() {
+                    failure.next = again(&load);
+                }
+                failure
+            }
             LoadError::Partly { load, .. } => Self::new(Exit::Unavailable, message, again(&load)),
             LoadError::Stopped { .. } => Self::new(
                 Exit::Refused,

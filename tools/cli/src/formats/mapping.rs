@@ -1,6 +1,6 @@
 //! Decides what each column of a table becomes, from its heading, its cells and the command line.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::Path;
 
@@ -26,6 +26,8 @@ pub(super) struct Mapping {
     pub fields: Vec<Field>,
     /// As in [`Reading::name`].
     pub name: Option<String>,
+    /// The labels that stand for a label of the file.
+    pub relabelled: BTreeMap<String, Vec<String>>,
     pub is_undirected: bool,
     pub rows: u64,
     /// `None` if it has a column of embeddings, but no rows.
@@ -37,6 +39,8 @@ pub(super) struct Field {
     pub role: Role,
     /// The name under which it is stored as a property, if it is.
     pub property: Option<String>,
+    /// `--keep-as-property` names its role, so the property has the column's type.
+    pub is_kept: bool,
     pub of: Type,
     pub decimal: Decimal,
     /// Present if its cells are converted as dates.
@@ -315,7 +319,10 @@ impl Planner<'_> {
         let holders = self.columns.iter().filter(|it| it.role == Some(role));
         let is_part = role.is_id() && holders.count() > 1;
         let part = column.chosen_role().filter(|_| is_part).map(|it| it.0);
+        let is_kept = self.request.options.keep_as_property.contains(&role);
         let property = match role {
+            _ if is_kept && !column.name.is_empty() => Some(column.name.clone()),
+            _ if is_kept && !is_part => Some(role.key().to_owned()),
             // So that a filter can name one part.
             Role::Id if is_part => Some(column.name.clone()).filter(|name| !name.is_empty()),
             Role::Property if column.name.is_empty() => Some(format!("column{}", at + 1)),
@@ -337,7 +344,12 @@ impl Planner<'_> {
         };
         let of = column
             .declared
-            .unwrap_or_else(|| contents.inferred(decimal));
+            .unwrap_or_else(|| match contents.inferred(decimal) {
+                // The ids 1.1 and 1.10 differ, and a content is a text whatever it says.
+                Type::Integer if role == Role::Id => Type::Integer,
+                _ if is_kept => Type::Text,
+                inferred => inferred,
+            });
         let order = match column.notation.filter(|_| role == Role::Property) {
             Some(notation) => self.order_of(at, notation)?,
             None => None,
@@ -346,6 +358,7 @@ impl Planner<'_> {
             column,
             role,
             property,
+            is_kept,
             of,
             decimal,
             order,
@@ -470,7 +483,12 @@ impl Planner<'_> {
             Some(at) => Some(self.survey.columns[at].dimension.map_or(0, |it| it as u32)),
             None => Some(0),
         };
+        let mut relabelled = BTreeMap::<_, Vec<_>>::new();
+        for (old, new) in self.request.options.relabel.iter().cloned() {
+            relabelled.entry(old).or_default().extend(new);
+        }
         let mapping = Mapping {
+            relabelled,
             kind: self.kind,
             name,
             is_undirected,
@@ -495,6 +513,9 @@ impl Field {
             used_as += &format!(", dimension {dimension}");
         }
         match &self.property {
+            Some(name) if self.is_kept => {
+                used_as += &format!(", and property {name} ({})", self.of.name())
+            }
             Some(name) if self.role != Role::Property => {
                 used_as += &format!(", and property {name}")
             }

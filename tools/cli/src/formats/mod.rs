@@ -35,6 +35,7 @@ mod values;
 mod warnings;
 mod write;
 
+pub(crate) use delimited::csv_text;
 pub(crate) use detect::{Opened, Request, open};
 pub use options::ReadOptions;
 pub(crate) use reading::Reading;

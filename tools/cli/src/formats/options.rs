@@ -19,6 +19,14 @@ pub struct ReadOptions {
     /// to are joined with ":"
     #[arg(long = "column", value_name = "COLUMN=USE", value_parser = choice)]
     pub(super) columns: Vec<Choice>,
+    /// Store the id or the content of a table's memories as a property too, under the name of its
+    /// column. A column of integers gives integers
+    #[arg(long, value_name = "id,content", value_delimiter = ',', value_parser = kept_role)]
+    pub(super) keep_as_property: Vec<Role>,
+    /// Replace a label of a table's memories by one or several, as in city=City or
+    /// Post=Post,Message. Repeatable
+    #[arg(long, value_name = "LABEL=LABELS", value_parser = relabelling)]
+    pub(super) relabel: Vec<(String, Vec<String>)>,
     /// Character between cells, or "tab" or "space" [default: detected]
     #[arg(long, value_name = "CHARACTER", value_parser = separator)]
     pub(super) separator: Option<u8>,
@@ -39,6 +47,9 @@ pub struct ReadOptions {
     /// become name]
     #[arg(long)]
     pub(super) keep_case: bool,
+    /// Keep the spaces around the text of a cell, also without quotation marks
+    #[arg(long)]
+    pub(super) keep_spaces: bool,
     /// Read quotation marks as ordinary characters
     #[arg(long)]
     pub(super) no_quotes: bool,
@@ -87,7 +98,16 @@ impl ReadOptions {
         let has_text = layouts().any(|it| it != Layout::Parquet);
         let has_table = layouts().next().is_some();
         let has_edges = readings.iter().any(|it| it.kind == Kind::Edges);
+        let has_memory_table =
+            (readings.iter()).any(|it| it.kind == Kind::Memories && it.layout.is_some());
         let options = [
+            (
+                "--keep-as-property",
+                !self.keep_as_property.is_empty(),
+                has_memory_table,
+            ),
+            ("--relabel", !self.relabel.is_empty(), has_memory_table),
+            ("--keep-spaces", self.keep_spaces, has_cells),
             ("--separator", self.separator.is_some(), has_cells),
             ("--decimal", self.decimal.is_some(), has_table),
             ("--encoding", self.encoding.is_some(), has_text),
@@ -120,6 +140,20 @@ pub(super) fn choice(text: &str) -> Result<Choice, String> {
     })?;
     let column = column.trim().to_owned();
     Ok(Choice { column, chosen })
+}
+
+fn kept_role(text: &str) -> Result<Role, String> {
+    let role = Role::named(text.trim()).filter(|it| matches!(it, Role::Id | Role::Content));
+    role.ok_or_else(|| "expected id or content".to_owned())
+}
+
+fn relabelling(text: &str) -> Result<(String, Vec<String>), String> {
+    let (old, new) = text.split_once('=').unwrap_or_default();
+    let new = Vec::from_iter(new.split(',').map(|label| label.trim().to_owned()));
+    match old.trim().is_empty() || new.iter().any(String::is_empty) {
+        true => Err("expected LABEL=LABELS, for example Post=Post,Message".to_owned()),
+        false => Ok((old.trim().to_owned(), new)),
+    }
 }
 
 fn separator(text: &str) -> Result<u8, String> {

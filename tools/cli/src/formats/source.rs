@@ -243,6 +243,11 @@ impl Source {
         decompressed(self.data.into_raw()?)
     }
 
+    /// The bytes from the start.
+    pub(crate) fn into_raw(self) -> io::Result<Reader<'static>> {
+        self.data.into_raw()
+    }
+
     /// A file that holds exactly its bytes: its own, or else a temporary one.
     pub(crate) fn into_file(self) -> io::Result<File> {
         match self.data {

@@ -32,6 +32,7 @@ pub(super) fn unused_choice(field: &Field, at: usize, kind: Kind) -> Option<Stri
     let applies = |chosen: Chosen| match chosen {
         Chosen::Role(role) => role == field.role || field.column.is_marked,
         _ if field.role == Role::Property => true,
+        Chosen::Type(_) if field.is_kept => true,
         Chosen::Type(Type::Integer | Type::Float) => is_numeric,
         Chosen::Type(Type::Text) => !is_numeric,
         Chosen::Type(_) | Chosen::Notation(_) => false,

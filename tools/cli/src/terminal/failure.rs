@@ -124,11 +124,16 @@ impl From<Error> for Failure {
         } else {
             error.hint.clone()
         };
+        // The protocol has no outcome for a call that fails after all of it was applied.
+        let (exit, outcome) = match error.code.as_str() {
+            "CONSTRAINT_BROKEN" => (Exit::Negative, None),
+            _ => (exit_of(&error), Some(error.outcome)),
+        };
         Self {
-            exit: exit_of(&error),
+            exit,
             message: format!("{} ({})", error.message, error.code),
             code: error.code,
-            outcome: Some(error.outcome),
+            outcome,
             next,
         }
     }

@@ -5,6 +5,7 @@ use std::io::{self, IsTerminal, Write, stderr, stdout};
 use clap::ValueEnum;
 use comfy_table::{CellAlignment, Table};
 use engram_client::types as v1;
+use engram_types::model::Relation;
 use serde_json::{Value, json};
 
 use super::failure::Failure;
@@ -159,6 +160,15 @@ pub fn shorten(text: &str, characters: usize) -> String {
     escape(&short).into_owned()
 }
 
+/// A relation for people: the second `KNOWS` between two memories is `KNOWS #2`.
+pub(crate) fn relation_text(relation: &str) -> String {
+    let name = Relation::type_of(relation);
+    match Relation::position_of(relation) {
+        Some(position) => format!("{} #{}", escape(name), position + 1),
+        None => escape(relation).into_owned(),
+    }
+}
+
 /// A number with as many digits as a reader needs.
 #[must_use]
 pub fn decimal(value: f64) -> String {
@@ -305,6 +315,14 @@ mod tests {
         assert_eq!(shorten("héllo", 5), "héllo");
         assert_eq!(shorten("héllo!", 5), "héll…");
         assert_eq!(shorten("a\nb", 5), r"a\nb");
+    }
+
+    #[test]
+    fn a_parallel_association_is_numbered() {
+        let second = Relation::parallel("KNOWS", 1, 7).unwrap();
+        assert_eq!(relation_text(second.as_str()), "KNOWS #2");
+        assert_eq!(relation_text("KNOWS2"), "KNOWS2");
+        assert_eq!(relation_text("a\u{1f}1"), r"a\u{1f}1");
     }
 
     #[test]

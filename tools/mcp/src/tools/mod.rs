@@ -5,6 +5,7 @@
 
 mod arguments;
 mod code;
+mod cypher;
 mod reference;
 mod retrieve;
 mod store;
@@ -39,6 +40,9 @@ pub(crate) fn table(options: &Options) -> Vec<Tool> {
     let groups = [reference::tools(), retrieve::tools(), store::tools()];
     let mut tools = Vec::from_iter(groups.into_iter().flatten());
     tools.extend(options.code_space.iter().flat_map(|_| code::tools()));
+    if options.cypher {
+        tools.extend(cypher::tools());
+    }
     tools.retain(|tool| !(options.read_only && tool.writes()));
     if options.space.is_some() {
         for tool in &mut tools {
@@ -241,9 +245,10 @@ mod tests {
         tools.map(|it| it.definition.name.into_owned()).collect()
     }
 
-    fn with_code() -> Options {
+    fn with_all_tools() -> Options {
         Options {
             code_space: Some("repo".into()),
+            cypher: true,
             ..Options::default()
         }
     }
@@ -275,14 +280,14 @@ mod tests {
 
     #[test]
     fn names_are_unique() {
-        let names = names(&with_code());
+        let names = names(&with_all_tools());
         let distinct: std::collections::HashSet<_> = names.iter().collect();
         assert_eq!(distinct.len(), names.len());
     }
 
     #[test]
     fn schemas_are_plain_objects_whose_arguments_are_described() {
-        for Tool { definition, .. } in table(&with_code()) {
+        for Tool { definition, .. } in table(&with_all_tools()) {
             let (name, output) = (definition.name, definition.output_schema.unwrap());
             for schema in [&definition.input_schema, &output] {
                 assert_eq!(schema["type"], "object", "{name}");

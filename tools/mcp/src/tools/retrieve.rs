@@ -15,13 +15,16 @@ use crate::graph::{entity_id, get_many};
 use crate::limits::{HITS_MAX, RELATED_MAX};
 
 /// What a page needs besides its list: keys, the cursor and a warning.
-const PAGE_OVERHEAD: usize = 256;
+const PAGE_OVERHEAD: usize = 384;
 /// Converts the size of a page into the greatest token budget.
 const BYTES_PER_TOKEN: usize = 4;
 /// The greatest budget that the database accepts.
 const CONTEXT_TOKENS: usize = 1_000_000;
 const KEYWORDS_ONLY: &str = "The search by meaning failed, so only keywords were compared, and \
     entities that changed recently may be missing. search_nodes finds those.";
+
+const NOTHING_RELEVANT: &str = "Nothing in memory is relevant to this question.";
+const ONLY_NEAREST: &str = "What follows is only the nearest, and probably unrelated.";
 
 pub(super) fn tools() -> Vec<Tool> {
     vec![
@@ -61,13 +64,34 @@ async fn with_fallback<T, F: Future<Output = Result<T, engram_client::Error>>>(
     Ok((answer, Some(KEYWORDS_ONLY.to_owned())))
 }
 
+/// The options of a search, from the arguments that both tools have.
+macro_rules! options {
+    ($given:ident) => {
+        types::SearchOptions {
+            valid_at: $given.valid_at.clone(),
+            since: $given.since.clone(),
+            until: $given.until.clone(),
+            min_relevance: $given.min_relevance,
+            ..Default::default()
+        }
+    };
+}
+
+/// What to tell the model if nothing is relevant.
+fn irrelevance(is_empty: bool) -> String {
+    match is_empty {
+        true => NOTHING_RELEVANT.to_owned(),
+        false => format!("{NOTHING_RELEVANT} {ONLY_NEAREST}"),
+    }
+}
+
 const SEARCH: About = About {
     name: "search",
     title: "Search memory",
     effect: Effect::Reads,
     description: "Find the memories that best answer a question, among remembered texts, documents \
         and the entities of the knowledge graph. Ranks by meaning, keywords and associations, best \
-        first. The last hits may be unrelated, so judge each by its content.",
+        first. A hit with a relevance below 0.25 is probably unrelated. Dates in the question count.",
 };
 
 #[derive(Deserialize, JsonSchema)]
@@ -82,6 +106,19 @@ struct Search {
     /// Only memories that match, such as: label = "work" and property.year >= 2020
     #[serde(default)]
     filter: String,
+    /// Finds what held at this time, such as 2023-05-01, or with "any" also what is superseded. Default: now.
+    #[serde(default)]
+    valid_at: String,
+    /// Only memories from this time on, such as 2023-05-01 or "last week".
+    #[serde(default)]
+    since: String,
+    /// Only memories up to this time.
+    #[serde(default)]
+    until: String,
+    /// Leaves out what has a lower relevance. 0.25 leaves out most that is unrelated.
+    #[serde(default)]
+    #[schemars(range(min = 0, max = 1))]
+    min_relevance: f64,
     /// "vector" ranks by meaning, "keyword" by words, "fused" by both, "graph" adds associations.
     #[serde(default)]
     mode: Mode,
@@ -101,6 +138,9 @@ pub(super) fn default_hits() -> usize {
 #[serde(rename_all = "camelCase")]
 struct Hits {
     hits: Vec<Hit>,
+    /// Present if nothing is relevant.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    note: Option<String>,
     /// Present if there is more: pass it as cursor.
     #[serde(skip_serializing_if = "Option::is_none")]
     next_cursor: Option<String>,
@@ -114,6 +154,9 @@ struct Hit {
     memory: View,
     /// Greater is better. It is comparable only within one search.
     score: f64,
+    /// How well it matches the question, from 0 to 1. It is comparable between searches.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    relevance: Option<f64>,
 }
 
 impl Reply for Hits {}
@@ -122,7 +165,8 @@ async fn search(context: Arc<Context>, given: Search) -> Result<Hits, Error> {
     let window = Window::new(&given.cursor, given.limit)?;
     let space = context.space(&given.space).await?;
     let (answer, warning) = with_fallback(given.mode, |mode| {
-        space.search(types::SearchRequest {
+        space.retrieve(types::RetrievalRequest {
+            options: Some(options!(given)),
             query: given.query.clone(),
             filter: given.filter.clone(),
             mode: mode.into(),
@@ -142,10 +186,14 @@ async fn search(context: Arc<Context>, given: Search) -> Result<Hits, Error> {
             page_bytes,
         ),
         score: (hit.score * 1e4).round() / 1e4,
+        relevance: hit.relevance.map(|it| (it * 1e2).round() / 1e2),
     }));
     let next_cursor = window.fit(&mut hits, page_bytes - PAGE_OVERHEAD, answer.hits.len());
     Ok(Hits {
         hits,
+        note: answer
+            .nothing_relevant
+            .then(|| irrelevance(answer.hits.is_empty())),
         next_cursor,
         warning,
     })
@@ -172,6 +220,19 @@ struct Question {
     /// Only memories that match, such as: label = "work" and property.year >= 2020
     #[serde(default)]
     filter: String,
+    /// Finds what held at this time, such as 2023-05-01, or with "any" also what is superseded. Default: now.
+    #[serde(default)]
+    valid_at: String,
+    /// Only memories from this time on, such as 2023-05-01 or "last week".
+    #[serde(default)]
+    since: String,
+    /// Only memories up to this time.
+    #[serde(default)]
+    until: String,
+    /// Leaves out what has a lower relevance. 0.25 leaves out most that is unrelated.
+    #[serde(default)]
+    #[schemars(range(min = 0, max = 1))]
+    min_relevance: f64,
     /// Another space to use instead of the server's own.
     #[serde(default)]
     space: String,
@@ -186,8 +247,11 @@ struct Passages {
     text: String,
     /// The tokens that the text has.
     tokens: u32,
-    /// The ids of its passages, best first.
+    /// The ids of its passages, in its order.
     ids: Vec<String>,
+    /// Present if nothing is relevant.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    note: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     warning: Option<String>,
 }
@@ -198,10 +262,9 @@ impl Reply for Passages {
             "" => "No memory matches within this token budget.",
             text => text,
         };
-        match &self.warning {
-            Some(warning) => format!("{warning}\n\n{text}"),
-            None => text.to_owned(),
-        }
+        let note = self.note.as_ref().filter(|_| !self.text.is_empty());
+        let remarks = self.warning.iter().chain(note).map(String::as_str);
+        Vec::from_iter(remarks.chain([text])).join("\n\n")
     }
 }
 
@@ -209,7 +272,8 @@ async fn pack_context(context: Arc<Context>, given: Question) -> Result<Passages
     let space = context.space(&given.space).await?;
     let tokens_max = (context.options.page_bytes / BYTES_PER_TOKEN).min(CONTEXT_TOKENS);
     let (answer, warning) = with_fallback(Mode::Graph, |mode| {
-        space.context(types::ContextRequest {
+        space.retrieve_context(types::RetrievalContextRequest {
+            options: Some(options!(given)),
             query: given.query.clone(),
             filter: given.filter.clone(),
             mode: mode.into(),
@@ -219,6 +283,9 @@ async fn pack_context(context: Arc<Context>, given: Question) -> Result<Passages
     })
     .await?;
     Ok(Passages {
+        note: answer
+            .nothing_relevant
+            .then(|| irrelevance(answer.text.is_empty())),
         text: answer.text,
         tokens: answer.tokens,
         ids: answer.passages.into_iter().map(|it| it.id).collect(),

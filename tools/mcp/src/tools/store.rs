@@ -4,6 +4,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use engram_client::{SpaceClient, types};
+use engram_types::time::{SUPERSEDES, VALID_FROM, VALID_TO, version_id};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -26,13 +27,17 @@ const REMEMBER: About = About {
     description: "Store a fact, a decision, a note or a whole document, so that search and context \
         find it in later conversations. Write it to make sense alone, with names instead of \
         pronouns: texts that mention the same names are linked. Returns its id. Storing the same \
-        text again makes no second copy. To correct a memory, pass its id, which replaces it.",
+        text again makes no second copy. To correct a memory, pass its id, which replaces it. If a \
+        fact has changed, store the new one with a link \"supersedes\" to the old one: that is kept, \
+        and found only for the time when it held. To store a conversation word for word, pass \
+        messages instead of text.",
 };
 
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 struct Note {
-    /// What to remember, as plain text or Markdown.
+    /// What to remember, as plain text or Markdown. Required unless there are messages.
+    #[serde(default)]
     text: String,
     /// A short title.
     #[serde(default)]
@@ -46,9 +51,26 @@ struct Note {
     /// JSON values for filters, which test them as: property.year >= 2020
     #[serde(default)]
     properties: Map<String, Value>,
+    /// From when it holds, such as 2026-05-01. With a link "supersedes", the default is now.
+    #[serde(default)]
+    valid_from: String,
+    /// From when it no longer holds.
+    #[serde(default)]
+    valid_to: String,
     /// Associations from this memory to existing ones.
     #[serde(default)]
     links: Vec<Link>,
+    /// Turns in the order spoken, each with "content" and perhaps "role", "speaker", "time" and "id". Send a
+    /// transcript from its beginning: turns that are stored already are not stored again.
+    #[serde(default)]
+    #[schemars(length(max = 100))]
+    messages: Vec<Map<String, Value>>,
+    /// The name of the conversation of the messages.
+    #[serde(default)]
+    session: String,
+    /// The messages without an id are only the new turns. Repeating such a call stores them again.
+    #[serde(default)]
+    append: bool,
     /// Another space to use instead of the server's own.
     #[serde(default)]
     space: String,
@@ -65,8 +87,12 @@ struct Link {
 
 #[derive(Serialize, JsonSchema)]
 struct Remembered {
+    /// Of the text, or of the last message.
     id: String,
-    /// The number of passages into which the text was split.
+    /// The id of each message; empty for one without text.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    ids: Vec<String>,
+    /// The number of passages into which the text was split, or of messages.
     chunks: u32,
     /// The text was already stored like this.
     unchanged: bool,
@@ -74,12 +100,24 @@ struct Remembered {
 
 impl Reply for Remembered {}
 
-async fn remember(context: Arc<Context>, note: Note) -> Result<Remembered, Error> {
+async fn remember(context: Arc<Context>, mut note: Note) -> Result<Remembered, Error> {
     let space = context.space(&note.space).await?;
+    let ends = [(VALID_FROM, &note.valid_from), (VALID_TO, &note.valid_to)].into_iter();
+    let ends = ends.filter(|(_, time)| !time.is_empty());
+    (note.properties).extend(ends.map(|(key, it)| (key.to_owned(), it.as_str().into())));
+    if !note.messages.is_empty() {
+        return Box::pin(remember_messages(&space, note)).await;
+    }
     check(&space, &note).await?;
     let properties = note.properties.into_iter();
+    let id = match note.links.iter().find(|link| link.relation == SUPERSEDES) {
+        Some(earlier) if note.id.is_empty() => {
+            version_id(&format!("{}\n{}", note.title, note.text), &earlier.to)
+        }
+        _ => note.id,
+    };
     let document = types::Document {
-        id: note.id,
+        id,
         text: note.text,
         title: note.title,
         format: types::DocumentFormat::Markdown.into(),
@@ -94,7 +132,17 @@ async fn remember(context: Arc<Context>, note: Note) -> Result<Remembered, Error
     };
     let mut answer = Box::pin(space.add(request)).await?;
     let added = answer.documents.pop().unwrap_or_default();
-    let links = note.links.into_iter().map(|link| {
+    let is_version = |link: &Link| link.relation == SUPERSEDES && link.to != added.id;
+    let (versions, links): (Vec<_>, Vec<_>) = note.links.into_iter().partition(is_version);
+    for link in versions {
+        let request = types::SupersedeRequest {
+            id: added.id.clone(),
+            supersedes: link.to,
+            ..Default::default()
+        };
+        space.supersede(request).await.map_err(Error::incomplete)?;
+    }
+    let links = links.into_iter().map(|link| {
         let edge = types::EdgeWrite {
             from: added.id.clone(),
             to: link.to,
@@ -110,9 +158,21 @@ async fn remember(context: Arc<Context>, note: Note) -> Result<Remembered, Error
     concurrently(links).await.map_err(Error::incomplete)?;
     Ok(Remembered {
         id: added.id,
+        ids: Vec::new(),
         chunks: added.chunks,
         unchanged: added.unchanged,
     })
+}
+
+fn check_reserved(id: &str, labels: &[String]) -> Result<(), Error> {
+    if is_reserved(id) || labels.iter().any(|it| it.starts_with(RESERVED)) {
+        return Err(Error::Invalid(
+            "ids that start with \"entity:\" or \"mcp:\", and labels that start with \"mcp:\", \
+             belong to the knowledge graph; use add_observations, or another id or label"
+                .to_owned(),
+        ));
+    }
+    Ok(())
 }
 
 /// Finds what would damage the graph, or fail only after the text is stored.
@@ -121,12 +181,7 @@ async fn check(space: &SpaceClient, note: &Note) -> Result<(), Error> {
     if note.text.trim().is_empty() {
         return invalid("the text is empty; to remove a memory, use forget");
     }
-    if is_reserved(&note.id) || note.labels.iter().any(|it| it.starts_with(RESERVED)) {
-        return invalid(
-            "ids that start with \"entity:\" or \"mcp:\", and labels that start with \"mcp:\", \
-             belong to the knowledge graph; use add_observations, or another id or label",
-        );
-    }
+    check_reserved(&note.id, &note.labels)?;
     at_most("links", note.links.len(), ITEMS_MAX, "items")?;
     if !(note.links.iter()).all(|link| (1..=RELATION_NAME_BYTES).contains(&link.relation.len())) {
         return invalid(&format!(
@@ -143,6 +198,50 @@ async fn check(space: &SpaceClient, note: &Note) -> Result<(), Error> {
         )),
         None => Ok(()),
     }
+}
+
+async fn remember_messages(space: &SpaceClient, note: Note) -> Result<Remembered, Error> {
+    if [&note.text, &note.title, &note.id]
+        .iter()
+        .any(|it| !it.is_empty())
+        || !note.links.is_empty()
+    {
+        let message = "text, title, id and links do not apply to messages; make two calls";
+        return Err(Error::Invalid(message.to_owned()));
+    }
+    at_most("messages", note.messages.len(), ITEMS_MAX, "items")?;
+    let mut messages = Vec::new();
+    for (number, message) in (1..).zip(note.messages) {
+        let invalid = |why| Error::Invalid(format!("message {number}: {why}"));
+        let mut message = types::ChatMessage::from_json(message.into()).map_err(invalid)?;
+        message.labels.extend_from_slice(&note.labels);
+        (message.properties).extend(
+            note.properties
+                .iter()
+                .map(|(key, it)| (key.clone(), it.clone().into())),
+        );
+        check_reserved(&message.id, &message.labels)?;
+        messages.push(message.into_json().into());
+    }
+    let request = types::AddMessagesRequest {
+        messages,
+        session: note.session,
+        append: note.append,
+        ..Default::default()
+    };
+    let answers = space.add_messages(request).await?.messages;
+    let stored = Vec::from_iter(answers.iter().filter(|it| !it.id.is_empty()));
+    let last = stored
+        .last()
+        .ok_or_else(|| Error::Invalid("no message has a text".to_owned()))?;
+    Ok(Remembered {
+        id: last.id.clone(),
+        ids: answers.iter().map(|it| it.id.clone()).collect(),
+        chunks: stored.len() as u32,
+        unchanged: stored
+            .iter()
+            .all(|it| it.outcome() == types::MessageOutcome::Unchanged),
+    })
 }
 
 const FORGET: About = About {

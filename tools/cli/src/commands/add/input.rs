@@ -8,8 +8,8 @@ use engram_client::types as v1;
 use engram_code::encoding::{Mixed, decode};
 
 use super::markdown::Markdown;
-use super::record;
-use crate::formats::decode::{Reader, utf8};
+use super::{convert, record};
+use crate::formats::decode::{Reader, gunzipped, uncompressed, utf8};
 use crate::formats::error::LoadError;
 use crate::formats::lines::Lines;
 use crate::formats::source::{Source, name_of};
@@ -29,6 +29,18 @@ pub(super) enum Format {
     Markdown,
     /// One document per line of JSON
     Jsonl,
+    /// A PDF file with text
+    Pdf,
+    /// A Word document
+    Docx,
+    /// A web page, without its scripts, styles and navigation
+    Html,
+    /// A document in Rich Text Format
+    Rtf,
+    /// An EPUB book
+    Epub,
+    /// A Jupyter notebook
+    Ipynb,
 }
 
 impl Format {
@@ -38,7 +50,7 @@ impl Format {
             "txt" => Some(Self::Text),
             "md" | "markdown" | "mdx" => Some(Self::Markdown),
             "jsonl" | "ndjson" => Some(Self::Jsonl),
-            _ => None,
+            other => convert::format_of_extension(other),
         }
     }
 }
@@ -107,11 +119,14 @@ impl Input {
             None => self.detect_format()?,
         };
         self.format = Some(format);
+        let path = self.path.clone();
         let bytes = self.bytes(last)?;
-        Ok(match format {
-            Format::Jsonl => Documents::Records(lines(bytes)?),
-            Format::Text | Format::Markdown => {
-                Documents::One(Some(text_document(bytes, format)?.into()))
+        Ok(match (format, convert::needed_for(format)) {
+            (Format::Jsonl, _) => Documents::Records(lines(bytes)?),
+            (_, None) => Documents::One(Some(text_document(bytes, format)?.into())),
+            (_, Some(format)) => {
+                let (document, warning) = convert::read(&path, bytes, format)?;
+                Documents::Converted(Some(Box::new(document)), warning)
             }
         })
     }
@@ -121,35 +136,45 @@ impl Input {
             let first = lines.next_line().ok().flatten();
             first.is_some_and(|line| line.text.is_ok_and(record::is_record))
         };
-        Ok(
-            match lines(self.bytes(false)?).is_ok_and(starts_with_record) {
-                true => Format::Jsonl,
-                false => Format::Text,
-            },
-        )
+        if lines(self.bytes(false)?).is_ok_and(starts_with_record) {
+            return Ok(Format::Jsonl);
+        }
+        let path = self.path.clone();
+        convert::format_of_content(&path, self.bytes(false)?)
     }
 
+    /// Without gzip compression. Other archives pass, because Word and EPUB files are ZIP archives.
     fn bytes(&mut self, last: bool) -> Result<Reader<'_>, Problem> {
-        if let Some(pipe) = self.pipe.take_if(|_| last) {
-            return Ok(pipe.into_bytes()?);
-        }
-        Ok(match &mut self.pipe {
-            Some(pipe) => pipe.preview_bytes()?,
-            None => open(&self.path)?.into_bytes()?,
-        })
+        let raw = match (self.pipe.take_if(|_| last), &mut self.pipe) {
+            (Some(pipe), _) => pipe.into_raw()?,
+            (None, Some(pipe)) => pipe.preview_raw()?,
+            (None, None) => open(&self.path)?.into_raw()?,
+        };
+        Ok(gunzipped(raw)?.1)
     }
 }
 
 pub(super) enum Documents<'a> {
     One(Option<Box<v1::Document>>),
+    /// With a warning about what was left out.
+    Converted(Option<Box<v1::Document>>, Option<String>),
     Records(Lines<Mixed<Reader<'a>>>),
 }
 
 impl Documents<'_> {
+    pub fn take_warning(&mut self) -> Option<String> {
+        match self {
+            Self::Converted(_, warning) => warning.take(),
+            Self::One(_) | Self::Records(_) => None,
+        }
+    }
+
     /// The next document, and its line if it is a record.
     pub fn next(&mut self) -> Result<Option<(v1::Document, Option<u64>)>, Problem> {
         let line = match self {
-            Self::One(document) => return Ok(document.take().map(|document| (*document, None))),
+            Self::One(document) | Self::Converted(document, _) => {
+                return Ok(document.take().map(|document| (*document, None)));
+            }
             Self::Records(lines) => lines.next_line()?,
         };
         let Some(line) = line else { return Ok(None) };
@@ -162,16 +187,16 @@ impl Documents<'_> {
 }
 
 fn lines(bytes: Reader<'_>) -> io::Result<Lines<Mixed<Reader<'_>>>> {
-    Ok(Lines::new(Mixed::new(utf8(bytes)?)))
+    Ok(Lines::new(Mixed::new(utf8(uncompressed(bytes)?)?)))
 }
 
-fn text_document(source: Reader<'_>, format: Format) -> Result<v1::Document, Problem> {
+pub(super) fn text_document(source: Reader<'_>, format: Format) -> Result<v1::Document, Problem> {
     let too_large = || {
         let limit = TEXT_FILE_BYTES_MAX >> 20;
         Problem::new(None, format!("it is larger than {limit} MiB; split it"))
     };
     let mut bytes = Vec::new();
-    (source.take(TEXT_FILE_BYTES_MAX as u64 + 1)).read_to_end(&mut bytes)?;
+    (uncompressed(source)?.take(TEXT_FILE_BYTES_MAX as u64 + 1)).read_to_end(&mut bytes)?;
     if bytes.len() > TEXT_FILE_BYTES_MAX {
         return Err(too_large());
     }
@@ -182,7 +207,7 @@ fn text_document(source: Reader<'_>, format: Format) -> Result<v1::Document, Pro
     }
     Ok(match format {
         Format::Markdown => markdown_document(Markdown::parse(&text)),
-        Format::Text | Format::Jsonl => v1::Document {
+        _ => v1::Document {
             text,
             ..Default::default()
         },

@@ -3,9 +3,11 @@
 //! Removals come last and need proof, so a failed run or an unreadable file removes nothing.
 
 mod check;
+mod convert;
 mod find;
 mod input;
 mod markdown;
+mod messages;
 mod record;
 mod send;
 mod stored;
@@ -21,6 +23,7 @@ use clap::builder::NonEmptyStringValueParser;
 use engram_client::{Client, ErrorKind, SpaceClient, types as v1};
 use engram_seams::Seams;
 use engram_types::scope::split_space;
+use engram_types::time::{self, VALID_FROM, VALID_TO};
 use serde_json::Value;
 
 use self::check::{Checked, digest, is_blank};
@@ -37,7 +40,6 @@ use crate::terminal::output::hex;
 use crate::terminal::progress::{Progress, counted};
 use crate::terminal::text::shell_word;
 
-const DEFAULT_EMBEDDER: &str = "builtin";
 const BAR_TICK: Duration = Duration::from_millis(500);
 
 #[derive(Clone, Debug, Args)]
@@ -47,6 +49,25 @@ pub struct AddArgs {
     /// Files and directories; - reads standard input [default: standard input, if it is piped]
     #[arg(value_name = "PATH")]
     paths: Vec<PathBuf>,
+    /// File with the turns of conversations: JSON Lines, or the message lists of the OpenAI and Anthropic
+    /// APIs; - reads standard input. Repeatable
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["paths", "title", "id", "format", "no_links", "no_remove", "supersedes"])]
+    messages: Vec<PathBuf>,
+    /// Session of the messages that name none [default: the file's name]
+    #[arg(long, value_name = "NAME", requires = "messages")]
+    session: Option<String>,
+    /// The messages without an id are new turns, not a transcript from its beginning
+    #[arg(long, requires = "messages")]
+    append: bool,
+    /// From when the texts hold, such as 2026-05-01 or 2026-05-01T12:00:00Z
+    #[arg(long, value_name = "TIME", value_parser = time::parse)]
+    valid_from: Option<i64>,
+    /// From when the texts no longer hold
+    #[arg(long, value_name = "TIME", value_parser = time::parse)]
+    valid_to: Option<i64>,
+    /// Id of an earlier version of a single document; it stays stored, and is no longer found as valid
+    #[arg(long, value_name = "ID", value_parser = NonEmptyStringValueParser::new())]
+    supersedes: Option<String>,
     /// Label to attach to every document. Repeatable
     #[arg(long = "label", value_name = "LABEL")]
     labels: Vec<String>,
@@ -60,14 +81,14 @@ pub struct AddArgs {
     /// Property with a JSON value; the key is taken exactly as given. Repeatable
     #[arg(long, num_args = 2, value_names = ["KEY", "JSON"], allow_hyphen_values = true)]
     property_json: Vec<String>,
-    /// Title of a single document [default: that of a Markdown file]
+    /// Title of a single document [default: the title in the file]
     #[arg(long)]
     title: Option<String>,
     /// Id of a single document [default: the file's path, or a hash of standard input]
     #[arg(long, value_parser = NonEmptyStringValueParser::new())]
     id: Option<String>,
-    /// Embedder of a new space: builtin, one in the nodes' configuration, or none for a space that is
-    /// searched by keywords [default: builtin]
+    /// Embedder of a new space: builtin, builtin:int8, a model as OWNER/MODEL, one in the nodes'
+    /// configuration, or none for a space that is searched by keywords [default: builtin:int8]
     #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
     embedder: Option<String>,
     /// Do not link chunks to the names they mention or to each other
@@ -87,7 +108,14 @@ pub(crate) async fn run(
     seams: &Seams,
 ) -> Result<Exit, Failure> {
     let began = seams.clock.monotonic();
-    let properties = all_properties(&args.properties, &args.property_text, &args.property_json)?;
+    let mut properties =
+        all_properties(&args.properties, &args.property_text, &args.property_json)?;
+    for (key, millis) in [(VALID_FROM, args.valid_from), (VALID_TO, args.valid_to)] {
+        properties.extend(millis.map(|it| (key.to_owned(), it.into())));
+    }
+    if !args.messages.is_empty() {
+        return messages::run(args, &properties, client_args, seams).await;
+    }
     let mut summary = Summary::default();
     let finder = Finder::new(client_args.local.as_deref(), args.format, &mut summary)?;
     let mut found = finder.find(&args.paths_or_stdin()?)?;
@@ -97,6 +125,9 @@ pub(crate) async fn run(
     let client = client_args.connect()?;
     let space = client.space(&args.space);
     prepare_space(args, &client, seams, &mut summary).await?;
+    if let Some(id) = &args.supersedes {
+        check_superseded(&space, id, &checked).await?;
+    }
     let stored = compare(&space, &mut found, &checked, &mut summary).await?;
     let bar = Progress::Shown.bar("add", Some(checked.documents));
     bar.enable_steady_tick(BAR_TICK);
@@ -109,6 +140,15 @@ pub(crate) async fn run(
     };
     let ended = adding.all(found, &checked, &stored).await;
     ended.map_err(|failure| summary.interrupted(failure))?;
+    if let Some((supersedes, id)) = args.supersedes.clone().zip(summary.id.clone()) {
+        let request = v1::SupersedeRequest {
+            id,
+            supersedes,
+            ..Default::default()
+        };
+        let linked = space.supersede(request).await;
+        linked.map_err(|error| summary.interrupted(error.into()))?;
+    }
     if summary.documents() == 0 {
         summary.warnings.push("no documents were found".to_owned());
     }
@@ -118,6 +158,24 @@ pub(crate) async fn run(
         client_args.output,
     )?;
     Ok(Exit::Ok)
+}
+
+/// Finds what would fail only after the new version is stored.
+async fn check_superseded(space: &SpaceClient, id: &str, checked: &Checked) -> Result<(), Failure> {
+    if checked.documents != 1 {
+        return Err(Failure::usage(
+            "--supersedes applies to a single document",
+            "one command for each document",
+        ));
+    }
+    match space.get(id).await? {
+        Some(_) => Ok(()),
+        None => Err(Failure::new(
+            Exit::Refused,
+            format!("no memory has the id {id:?}"),
+            "engram search",
+        )),
+    }
 }
 
 fn unreadable(path: &Path, problem: &Problem) -> Failure {
@@ -174,7 +232,9 @@ async fn prepare_space(
         Err(error) if error.kind == ErrorKind::NotFound => {
             let request = v1::CreateSpaceRequest {
                 name: split_space(&args.space).0.to_owned(),
-                embedder: wanted.unwrap_or(DEFAULT_EMBEDDER).to_owned(),
+                embedder: wanted
+                    .unwrap_or(client.default_embedder().await?)
+                    .to_owned(),
                 keywords: true,
                 partitions: 1,
                 if_not_exists: true,
@@ -194,7 +254,7 @@ async fn prepare_space(
         )
     };
     match wanted {
-        Some(wanted) if wanted != embedder => {
+        Some(wanted) if !engram_client::is_embedder(wanted, embedder) => {
             let actual = if embedder.is_empty() { "none" } else { embedder };
             let message = format!("space {name} exists, and its embedder is {actual}");
             let next = match wanted {
@@ -205,7 +265,7 @@ async fn prepare_space(
         }
         None if embedder.is_empty() => summary.warnings.push(format!(
             "space {name} has no embedder, so these documents are found by keywords and links only; to change that: {}",
-            reembed(DEFAULT_EMBEDDER)
+            reembed(client.default_embedder().await?)
         )),
         _ => {}
     }
@@ -266,7 +326,7 @@ impl Adding<'_> {
         for (input, _) in inputs.filter(|(_, is_usable)| **is_usable) {
             self.add(input).await?;
         }
-        let gone = match self.args.no_remove {
+        let gone = match self.args.no_remove || self.args.supersedes.is_some() {
             true => Vec::new(),
             false => stored.gone(&found, &self.added, &self.read),
         };
@@ -285,6 +345,8 @@ impl Adding<'_> {
                 return Ok(());
             }
         };
+        let warning = documents.take_warning();
+        self.sender.summary.warnings.extend(warning);
         while let Some((mut document, line)) =
             documents.next().map_err(|it| unreadable(&path, &it))?
         {
@@ -294,8 +356,14 @@ impl Adding<'_> {
                 document.id = if has_id {
                     id.clone()
                 } else {
-                    hex(&digest(&document))
+                    let id = hex(&digest(&document));
+                    (self.args.supersedes.as_deref())
+                        .map_or(id.clone(), |earlier| time::version_id(&id, earlier))
                 };
+            }
+            if self.args.supersedes.as_ref() == Some(&document.id) {
+                let message = "the new version has the id of the earlier one, and would replace it";
+                return Err(Failure::usage(message, "the same command with --id"));
             }
             document.origin.clone_from(&origin);
             let directory = directory

@@ -40,7 +40,7 @@ pub(super) struct Summary {
     skips: Vec<Skip>,
     pub warnings: Vec<String>,
     /// The id of the document, if there was exactly one.
-    id: Option<String>,
+    pub id: Option<String>,
 }
 
 impl Summary {

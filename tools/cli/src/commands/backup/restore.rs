@@ -13,6 +13,7 @@ use super::system::{self, Parts, Selection};
 use super::{
     RepositoryArgs, backup_id, checked_chunk, encryption, manifests, session, with_credentials,
 };
+use crate::bulk::duplicates;
 use crate::commands::space::ensure;
 use crate::context::{ClientArgs, DatabaseUse};
 use crate::terminal::failure::{Exit, Failure};
@@ -195,9 +196,22 @@ async fn restore_from(
             "; the spaces are restored, but not all keys, quotas, schedules and devices";
         resumable(failure, manifest)
     })?;
-    report(repository, manifest, (&restored, &inventory), client_args)?;
+    let (warnings, is_broken) = duplicates_of(&client, &restored).await;
+    let result = (&restored[..], &inventory, &warnings[..]);
+    report(repository, manifest, result, client_args)?;
     let refused = restored.iter().any(|it| it.rejected + it.expired > 0);
-    Ok(Exit::answer(!refused))
+    Ok(Exit::answer(!refused && !is_broken))
+}
+
+/// As [`duplicates::warnings`], for all spaces.
+async fn duplicates_of(client: &Client, restored: &[Restored]) -> (Vec<String>, bool) {
+    let (mut all, mut is_any_broken) = (Vec::new(), false);
+    for Restored { name, .. } in restored {
+        let (warnings, is_broken) = duplicates::warnings(&client.space(name)).await;
+        all.extend(warnings.iter().map(|it| format!("space {name}: {it}")));
+        is_any_broken |= is_broken;
+    }
+    (all, is_any_broken)
 }
 
 fn not_created(mut failure: Failure, name: &str, before: &[Restored], of: &Manifest) -> Failure {
@@ -564,13 +578,15 @@ fn dry_run(
 fn report(
     repository: &dyn Repository,
     manifest: &Manifest,
-    (restored, inventory): (&[Restored], &Inventory),
+    (restored, inventory, warnings): (&[Restored], &Inventory, &[String]),
     client_args: &ClientArgs,
 ) -> Result<(), Failure> {
     let value = json!({
         "id": manifest.id.as_str(),
         "restored": restored.iter().map(Restored::json).collect::<Vec<_>>(),
+        "warnings": warnings,
     });
+    warnings.iter().for_each(|it| client_args.output.warn(it));
     let mut value = with_credentials(value, repository);
     inventory.add_to(&mut value);
     client_args.output.print(&value, || {

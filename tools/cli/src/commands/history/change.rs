@@ -6,7 +6,7 @@ use engram_client::types::{self as v1, change::Kind, change::Origin};
 use engram_seams::time::timestamp;
 use serde_json::{Value, json};
 
-use crate::terminal::output::{brief, decimal, edge_json, memory_json, shorten};
+use crate::terminal::output::{brief, decimal, edge_json, memory_json, relation_text, shorten};
 use crate::terminal::text::escape;
 
 /// A change of a newer node has the kind `kind_unspecified`.
@@ -74,7 +74,10 @@ pub(super) fn change_cells(change: &v1::Change) -> [String; 4] {
         Kind::MemoryPurged => ("purged", format!("id hash {}", change.id_hash)),
         Kind::EdgeChanged => ("associated", weighted(&edge)),
         Kind::EdgeRemoved => ("dissociated", arrow(&edge)),
-        Kind::EdgePurged => ("purged", format!("association {}", escape(&edge.relation))),
+        Kind::EdgePurged => (
+            "purged",
+            format!("association {}", relation_text(&edge.relation)),
+        ),
         Kind::MergeConflict => {
             let state = if change.resolved { "resolved" } else { "open" };
             let ours = short_writer(&change.ours_writer);
@@ -94,7 +97,13 @@ pub(super) fn change_cells(change: &v1::Change) -> [String; 4] {
 }
 
 pub(super) fn arrow(edge: &v1::Edge) -> String {
-    escape(&format!("{} -{}-> {}", edge.from, edge.relation, edge.to)).into_owned()
+    escape(&format!(
+        "{} -{}-> {}",
+        edge.from,
+        relation_text(&edge.relation),
+        edge.to
+    ))
+    .into_owned()
 }
 
 pub(super) fn weighted(edge: &v1::Edge) -> String {

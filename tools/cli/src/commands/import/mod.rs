@@ -18,6 +18,7 @@ use self::inputs::{Inputs, Named};
 use self::summary::{Counts, Warnings, report, warn_of_unsearched};
 use super::space::ShapeArgs;
 use crate::bulk::colocate::{Colocated, colocate_sources};
+use crate::bulk::duplicates;
 use crate::bulk::ends::EndsRule;
 use crate::bulk::fill::Filler;
 use crate::bulk::load::{Findings, IN_FLIGHT_DEFAULT, Input, Loaded, Loader, OnError, Rules};
@@ -194,6 +195,12 @@ pub async fn run(
     if space.keywords && (args.bulk || rules.keep_times || findings.ends_created > 0) {
         super::space::keywords::wait(&client.space(&args.space), seams).await?;
     }
+    // The cluster checks a bulk load itself.
+    let (duplicates, is_broken) = match args.bulk {
+        true => (Vec::new(), false),
+        false => duplicates::warnings(&client.space(&args.space)).await,
+    };
+    warnings.add(duplicates);
     let counts = counts.with_warnings(args, &findings, warnings);
     warn_of_unsearched(args, client_args, &findings);
     report(
@@ -204,7 +211,9 @@ pub async fn run(
         &rejects,
         colocated.as_ref(),
     )?;
-    Ok(Exit::answer(rejects.count() + findings.present == 0))
+    Ok(Exit::answer(
+        rejects.count() + findings.present == 0 && !is_broken,
+    ))
 }
 
 fn report_path(args: &ImportArgs) -> Result<PathBuf, Failure> {

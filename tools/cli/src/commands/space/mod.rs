@@ -157,7 +157,7 @@ pub struct CreateArgs {
     /// Number of components in an embedding [default: the space holds no embeddings]
     #[arg(long, default_value_t = 0, hide_default_value = true)]
     pub dimension: u32,
-    /// Embed the content of every memory with this embedder: builtin, or one in the nodes'
+    /// Embed the content of every memory with this embedder: builtin, builtin:int8, OWNER/MODEL, or one in the nodes'
     /// configuration. It decides the dimension, and implies --keywords
     #[arg(long, value_name = "NAME", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     pub embedder: Option<String>,

@@ -24,7 +24,7 @@ const FAILURES_MAX: u32 = 5;
 pub struct ReembedArgs {
     /// Name of the space
     pub name: String,
-    /// The embedder to change to: builtin, or one from the nodes' configuration
+    /// The embedder to change to: builtin, builtin:int8, OWNER/MODEL, or one from the nodes' configuration
     #[arg(long, value_name = "NAME", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     pub embedder: Option<String>,
     /// Let memories that have a vector but no content lose their vector

@@ -69,7 +69,9 @@ pub(super) async fn transfer(
     client.output.print(&report_json(&report), || {
         summary(&report, direction, space).join("\n")
     })?;
-    Ok(Exit::answer(report.conflicts == 0))
+    Ok(Exit::answer(
+        report.conflicts == 0 && report.duplicates.is_empty(),
+    ))
 }
 
 fn interrupted(error: Error) -> Failure {
@@ -96,6 +98,7 @@ fn report_json(report: &SyncReport) -> Value {
         "resolved": report.resolved,
         "conflicts": report.conflicts,
         "has_new_identity": report.has_new_identity,
+        "duplicates": report.duplicates,
     })
 }
 
@@ -155,6 +158,7 @@ fn summary(report: &SyncReport, direction: Direction, space: &str) -> Vec<String
     lines
         .into_iter()
         .filter_map(|(applies, line)| applies.then_some(line))
+        .chain(report.duplicates.iter().map(|it| escape(it).into_owned()))
         .collect()
 }
 
@@ -172,7 +176,9 @@ pub(super) async fn daemon(args: &DaemonArgs, client: &ClientArgs) -> Result<Exi
         let (value, text) = match round {
             Ok(report) if quiet.as_ref() == Some(&report) => return,
             Ok(report) => {
-                quiet.get_or_insert_default().conflicts = report.conflicts;
+                let lasting = quiet.get_or_insert_default();
+                lasting.conflicts = report.conflicts;
+                lasting.duplicates.clone_from(&report.duplicates);
                 (
                     report_json(&report),
                     summary(&report, Direction::Both, &args.space).join("; "),

@@ -22,6 +22,7 @@ const SAMPLE_LINES_MAX: usize = 50;
 pub(super) struct Dialect {
     pub separator: u8,
     pub has_quotes: bool,
+    pub keeps_spaces: bool,
     /// The line of the header, or of the first edge.
     pub first_line: u64,
     pub shape: Shape,
@@ -177,6 +178,7 @@ impl Sample<'_> {
     fn dialect(&self, separator: u8, first_line: u64, shape: Shape) -> Dialect {
         Dialect {
             separator,
+            keeps_spaces: self.options.keep_spaces,
             has_quotes: !self.options.no_quotes && shape != Shape::Dictionaries,
             first_line,
             shape,

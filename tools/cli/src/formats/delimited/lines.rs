@@ -172,6 +172,7 @@ impl Tap {
         let Dialect {
             separator,
             has_quotes,
+            keeps_spaces,
             first_line,
             shape,
         } = self.dialect;
@@ -194,7 +195,7 @@ impl Tap {
             }
             (State::Comment, _) => return None,
             (State::Dictionary, _) => State::Dictionary,
-            (State::CellStart, _) if is_padding => return None,
+            (State::CellStart, _) if is_padding && (is_separator || !keeps_spaces) => return None,
             (State::CellStart, b'#' | b'%') if self.cell == 0 && shape != Shape::Header => {
                 self.state = State::Comment;
                 return None;

@@ -9,4 +9,5 @@ mod write;
 
 pub(super) use dialect::has_rows;
 pub(super) use read::tables;
+pub(crate) use write::csv_text;
 pub(super) use write::{Headings, write};

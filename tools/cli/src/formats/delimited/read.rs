@@ -197,7 +197,7 @@ impl Reader {
     }
 
     fn cell(&self, text: &str, is_quoted: bool) -> Cell {
-        let text = match (self.is_exported, is_quoted) {
+        let text = match (self.is_exported, is_quoted || self.dialect.keeps_spaces) {
             (true, _) => unescape(text),
             (false, true) if !text.trim().is_empty() => text.to_owned(),
             (false, _) => unpadded(text).to_owned(),

@@ -15,6 +15,25 @@ pub(in crate::formats) enum Headings {
     Gremlin,
 }
 
+/// Rows of JSON values as CSV. Null is an empty cell, and lists and objects are written as JSON.
+pub(crate) fn csv_text(
+    headings: &[String],
+    rows: &mut dyn Iterator<Item = Vec<Value>>,
+) -> io::Result<String> {
+    let mut writer = csv::Writer::from_writer(Vec::new());
+    writer.write_record(headings.iter().map(|it| escape(it)))?;
+    for row in rows {
+        writer.write_record(row.iter().map(|value| match value {
+            Value::Null => String::new(),
+            Value::Number(number) => number.to_string(),
+            Value::String(text) => escape(text),
+            other => escape(&other.to_string()),
+        }))?;
+    }
+    let bytes = writer.into_inner().map_err(|error| error.into_error())?;
+    String::from_utf8(bytes).map_err(io::Error::other)
+}
+
 pub(in crate::formats) fn write(
     sheet: &mut Sheet,
     separator: u8,

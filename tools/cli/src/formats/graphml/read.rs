@@ -5,6 +5,7 @@ use std::io;
 
 use super::events::{Element, Events, Item};
 use super::scan::{Usage, may_repeat, names, scan};
+use super::{ORDINAL_MARK, ORDINAL_SYMBOL, with_mark};
 use crate::formats::decode::invalid;
 use crate::formats::header::{Column, Role, Type};
 use crate::formats::lines::LINE_BYTES_MAX;
@@ -283,6 +284,10 @@ impl Reader {
         };
         match self.keys.get(key) {
             _ if *bytes > LINE_BYTES_MAX => return Err(self.events.too_long()),
+            Some(&(at, of)) if self.columns[at].name == Role::Relation.key() => {
+                let text = text.map(|it| with_mark(it, ORDINAL_SYMBOL, ORDINAL_MARK));
+                row.cells[at] = cell(text, of);
+            }
             Some(&(at, of)) => row.cells[at] = cell(text, of),
             None => row.problem = Some("a <data> has no key".to_owned()),
         }

@@ -6,6 +6,7 @@ use quick_xml::Writer;
 use quick_xml::events::{BytesDecl, BytesEnd, BytesStart, BytesText, Event};
 use serde_json::Value;
 
+use super::{ORDINAL_MARK, ORDINAL_SYMBOL, with_mark};
 use crate::formats::decode::invalid;
 use crate::formats::header::Role;
 use crate::formats::sheet::{Sheet, SheetColumn, labels_text};
@@ -103,6 +104,7 @@ fn element(
 fn text(role: Role, value: Value) -> String {
     match (role, value) {
         (_, Value::Null) => String::new(),
+        (Role::Relation, Value::String(text)) => with_mark(text, ORDINAL_MARK, ORDINAL_SYMBOL),
         (_, Value::String(text)) => text,
         (Role::Labels, Value::Array(labels)) => labels_text(labels),
         (_, other) => other.to_string(),
