@@ -29,6 +29,8 @@ catch split-seal-ignored set split 15
 catch recall-without-filter recall none
 catch watch-page-skips-a-command watch kill 10
 catch merge-forgets-its-marks merge kill 10
+catch commit-ignores-versions transactions none 10
+catch commit-ignores-lookups transactions none 10
 catch scrub-result-ignored set corrupt 10 replicas
 
 ((missed == 0))

@@ -7,6 +7,7 @@
 
 mod allocation;
 mod backup;
+mod cypher;
 mod filter;
 mod log_record;
 mod npy;
@@ -25,7 +26,7 @@ pub struct Target {
     check: fn(&[u8]) -> bool,
 }
 
-pub const TARGETS: [Target; 6] = [
+pub const TARGETS: [Target; 7] = [
     Target {
         name: "npy",
         seeds: npy::seeds,
@@ -35,6 +36,11 @@ pub const TARGETS: [Target; 6] = [
         name: "filter",
         seeds: filter::seeds,
         check: filter::check,
+    },
+    Target {
+        name: "cypher",
+        seeds: cypher::seeds,
+        check: cypher::check,
     },
     Target {
         name: "snapshot",

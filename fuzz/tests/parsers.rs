@@ -99,6 +99,11 @@ fn mutated_filters_round_trip_or_are_refused() {
 }
 
 #[test]
+fn mutated_cypher_statements_are_prepared_or_refused() {
+    survives_mutations("cypher");
+}
+
+#[test]
 fn mutated_snapshots_round_trip_or_are_refused() {
     survives_mutations("snapshot");
 }

@@ -18,6 +18,8 @@ pub const NOTE: &str = "resources";
 const LONG_RUN_SECONDS: u64 = 600;
 /// The store's caches in such a run, so that they are full within its first quarter.
 pub const STORE_MEMORY_BYTES: &str = "16777216";
+/// Likewise, so that the logs reach their greatest length early.
+pub const SNAPSHOT_EVERY_ENTRIES: &str = "1000";
 const PERIOD: Duration = Duration::from_secs(5);
 /// The peak of the last quarter may be so many times that of the second, plus the slack of its resource.
 const GROWTH_MAX: f64 = 1.2;

@@ -42,6 +42,7 @@ pub mod swarm;
 pub mod sync;
 pub mod text;
 pub mod thread;
+pub mod transactions;
 mod wal;
 pub mod workload;
 pub mod world;

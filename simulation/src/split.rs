@@ -89,7 +89,7 @@ pub(crate) fn add_splits(rng: &mut StdRng, plan: &mut Plan) {
     plan.faults.sort_by_key(|event| event.at);
 }
 
-fn draw_ambush(rng: &mut StdRng) -> Ambush {
+pub(crate) fn draw_ambush(rng: &mut StdRng) -> Ambush {
     use Harm::{Crash, Cut, OldMap, Pause, SlowDisk};
     let stages = [SplitStage::Filling, SplitStage::Sealed, SplitStage::Retired];
     let harms = [Crash, Crash, Pause, SlowDisk, Cut, OldMap, OldMap];

@@ -54,6 +54,9 @@ enum Command {
     /// Serve a directory on its socket until standard input closes
     #[command(hide = true)]
     Hold(hold::HoldArgs),
+    /// Convert the file on standard input for `add`
+    #[command(name = engram_documents::SUBCOMMAND, hide = true)]
+    ConvertDocument,
     /// Create TLS certificates for a cluster
     #[command(display_order = Group::Access as usize)]
     Cert(cert::CertArgs),
@@ -96,6 +99,9 @@ pub fn exit_status() -> u8 {
         Ok(parsed) => parsed,
         Err(error) => return usage_error(error),
     };
+    if matches!(cli.command, Command::ConvertDocument) {
+        return engram_documents::serve();
+    }
     let mut runtime = tokio::runtime::Builder::new_multi_thread();
     if matches!(cli.command, Command::Start(_)) {
         runtime.worker_threads(os::async_threads());
@@ -152,6 +158,7 @@ async fn run(command: Command, matches: &ArgMatches, seams: &Seams) -> Result<Ex
         Command::Start(args) => start::run(args, seams).await,
         Command::Repair(args) => repair::run(&args, seams),
         Command::Hold(args) => Box::pin(hold::run(&args, seams)).await,
+        Command::ConvertDocument => unreachable!("it runs before the runtime starts"),
         Command::Client(mut command) => {
             let matches = matches.subcommand().map_or(matches, |(_, it)| it);
             command.run_parsed(matches, seams, local::open).await

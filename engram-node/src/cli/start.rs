@@ -29,6 +29,7 @@ pub async fn run(args: StartArgs, seams: &Seams) -> Result<Exit, Failure> {
     super::pages::fit_to(config.memory.memory_limit_bytes);
     let seams = Seams {
         disk: os::seams_with(store).disk,
+        tasks: os::server_tasks(),
         ..seams.clone()
     };
     // Installed first: a signal during a long start ends it in order, too.

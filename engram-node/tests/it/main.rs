@@ -14,6 +14,7 @@ mod conformance;
 mod contract;
 #[macro_use]
 mod db;
+mod cypher;
 mod directions;
 mod edges;
 mod faults;

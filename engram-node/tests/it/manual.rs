@@ -256,6 +256,9 @@ fn the_sessions_in_local_mode_run() {
         ("docs/tutorials/data-model.md", "Write the report"),
         ("docs/guides/local-mode.md", "tea at four"),
         ("docs/guides/scopes.md", "Ann drinks tea"),
+        ("docs/guides/cypher.md", "parse_config"),
+        ("docs/guides/transactions.md", "Bob"),
+        ("docs/guides/conversations.md", "superseded on 2024-03-01"),
         ("docs/guides/code-queries.md", "api.py:order"),
     ] {
         let output = run_session(page, 32_000..32_500);

@@ -177,6 +177,10 @@ impl Cluster {
         }
         if crate::resources::is_long(&self.settings) {
             command.args(["--store-memory-bytes", crate::resources::STORE_MEMORY_BYTES]);
+            command.args([
+                "--snapshot-every-entries",
+                crate::resources::SNAPSHOT_EVERY_ENTRIES,
+            ]);
         }
         let corrupt = crate::nemesis::CORRUPT.name;
         if self.settings.nemeses.iter().any(|name| name == corrupt) {

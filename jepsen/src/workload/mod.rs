@@ -9,6 +9,7 @@ mod replicas;
 mod session;
 mod set;
 mod spread;
+mod transactions;
 mod watch;
 
 use anyhow::{Context as _, Result};
@@ -30,6 +31,7 @@ pub const ALL: &[&dyn Workload] = &[
     &spread::Spread,
     &watch::Watch,
     &merge::Merge,
+    &transactions::Transactions,
     &replicas::Replicas,
 ];
 

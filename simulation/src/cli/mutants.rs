@@ -272,6 +272,7 @@ enum Where {
     Bootstrap,
     Keys,
     Scopes,
+    Transactions,
     Cluster,
 }
 
@@ -287,7 +288,9 @@ struct Ran {
 #[cfg(feature = "planted")]
 fn ran(world: Where, seed: u64, planted: Option<&'static str>) -> Ran {
     use engram_simulation::thread::on_own_thread;
-    use engram_simulation::{bootstrap, keys, logs, overlays, pushes, replicas, scopes};
+    use engram_simulation::{
+        bootstrap, keys, logs, overlays, pushes, replicas, scopes, transactions,
+    };
 
     match world {
         Where::Logs => small(planted, "one log", || {
@@ -315,6 +318,14 @@ fn ran(world: Where, seed: u64, planted: Option<&'static str>) -> Ran {
             engram_simulation::run::warm_up();
             on_own_thread(seed, move || {
                 small(planted, "scopes", || scopes::run(seed).violations)
+            })
+        }
+        Where::Transactions => {
+            engram_simulation::run::warm_up();
+            on_own_thread(seed, move || {
+                small(planted, "transactions", || {
+                    transactions::run(seed).violations
+                })
             })
         }
         Where::Cluster => cluster(seed, planted),
@@ -383,12 +394,14 @@ fn attempt(name: &'static str, seed: u64, clean: &Clean) -> Tried {
         Where::Bootstrap,
         Where::Keys,
         Where::Scopes,
+        Where::Transactions,
         Where::Cluster,
     ] {
         // These are whole clusters, too, and would double the time of every other hunt.
         let is_of_scopes = name.starts_with("scope-") || name.starts_with("confirmation-shared");
         if world == Where::Keys && name != "revocation-by-old-map"
             || world == Where::Scopes && !is_of_scopes
+            || world == Where::Transactions && !name.starts_with("commit-ignores-")
         {
             continue;
         }

@@ -1,18 +1,22 @@
 //! What a small spread sends follows the nodes that it reaches, not the size of the cluster (ADR 0045).
 
+use std::time::Duration;
+
 use engram_client::{Client, Error, SpaceClient, types as v1};
 
-use super::{SEED, idle_traffic, plan, prepare, traffic_of};
+use super::{PAUSE, SEED, finish, plan, prepare, wait};
 use crate::world::World;
 use crate::{run, thread};
 
 const HOPS: u32 = 3;
 /// Of each kind. Each has one memory more than hops, so a spread reaches as many nodes at most.
 const CHAINS: u64 = 20;
+/// Heartbeats come in bursts, so messages are counted over whole multiples of all their periods.
+const PERIOD: Duration = Duration::from_secs(1);
 /// Subtracting the idle traffic leaves an error of less than this.
-const ERROR_MAX: f64 = 1.9;
+const ERROR_MAX: f64 = 0.5;
 
-/// Messages per spread, beyond those of a `get` that the client sends to its partition's primary.
+/// Messages between nodes per spread.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct Messages {
@@ -33,7 +37,6 @@ impl Messages {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Call {
-    Get,
     InScope,
     Crossing(v1::SpreadMode),
 }
@@ -81,10 +84,6 @@ async fn make(space: SpaceClient, call: Call, count: u64) -> Result<(), Error> {
     for chain in (0..count).map(|it| it % CHAINS) {
         let space = place(&space, !matches!(call, Call::Crossing(_)), chain);
         let (id, activation) = (format!("{chain}-0"), None);
-        if call == Call::Get {
-            space.get(&id).await?;
-            continue;
-        }
         let mut request = v1::SpreadRequest {
             seeds: vec![v1::Seed { id, activation }],
             hops: HOPS,
@@ -109,20 +108,44 @@ pub fn measure(nodes: usize, calls: u64) -> Result<Messages, String> {
         let mut world = World::new(&plan(nodes));
         world.start().map_err(|error| error.to_string())?;
         let space = prepare(&mut world, nodes, move |it| create(it, nodes as u32))?;
-        let idle = idle_traffic(&mut world);
+        // The first calls learn the layout, and open connections and streams.
+        let kinds = [
+            Call::InScope,
+            Call::Crossing(v1::SpreadMode::Exact),
+            Call::Crossing(v1::SpreadMode::Async),
+        ];
+        wait(&mut world, PAUSE);
+        for call in kinds {
+            finish(&mut world, make(space.clone(), call, 2 * CHAINS))?;
+        }
+        wait(&mut world, PAUSE);
+        let (idle, periods) = count(&mut world, |world| {
+            wait(world, PAUSE);
+            Ok(())
+        })?;
+        let idle = idle / periods;
         let mut messages = |call| -> Result<f64, String> {
-            // The first calls open connections and streams.
-            traffic_of(&mut world, idle, make(space.clone(), call, calls))?;
-            let traffic = traffic_of(&mut world, idle, make(space.clone(), call, calls))?;
-            Ok(traffic.messages / calls as f64)
+            let work = make(space.clone(), call, calls);
+            let (sent, periods) = count(&mut world, |world| finish(world, work))?;
+            Ok((sent - idle * periods) / calls as f64)
         };
-        let own = messages(Call::Get)?;
         Ok(Messages {
-            in_one_partition: messages(Call::InScope)? - own,
-            crossing: [
-                messages(Call::Crossing(v1::SpreadMode::Exact))? - own,
-                messages(Call::Crossing(v1::SpreadMode::Async))? - own,
-            ],
+            in_one_partition: messages(kinds[0])?,
+            crossing: [messages(kinds[1])?, messages(kinds[2])?],
         })
     })
+}
+
+/// The messages between nodes during the work and until the end of its last period, and the number of periods.
+fn count(
+    world: &mut World,
+    work: impl FnOnce(&mut World) -> Result<(), String>,
+) -> Result<(f64, f64), String> {
+    let sent = |world: &World| world.coverage().get("messages between nodes");
+    let (before, began) = (sent(world), world.now());
+    work(world)?;
+    let taken = world.now() - began;
+    let periods = taken.div_duration_f64(PERIOD).ceil();
+    wait(world, PERIOD.mul_f64(periods).saturating_sub(taken));
+    Ok(((sent(world) - before) as f64, periods))
 }

@@ -213,6 +213,10 @@ impl Tasks for SimTasks {
         });
     }
 
+    fn work_can_wait(&self) -> bool {
+        false
+    }
+
     /// The same on every machine.
     fn cores(&self) -> usize {
         2

@@ -12,23 +12,28 @@ const CLIENT: &str = "types proto client seams";
 const CRATES: &[(&str, &[&str])] = &[
     ("crates/types", &[]),
     ("crates/embed", &[]),
+    ("crates/cypher", &[]),
     ("crates/seams", &["types"]),
     ("engram-core", &["types"]),
     ("engram-proto", &["types"]),
     ("engram-client", &["types proto"]),
     ("crates/cluster", &["types proto seams core"]),
-    ("crates/server", &[CLIENT, "core cluster embed"]),
+    ("crates/server", &[CLIENT, "core cluster cypher embed"]),
     ("tools/backup", &[CLIENT]),
     ("tools/code", &[CLIENT]),
+    ("tools/documents", &[]),
     ("tools/mcp", &[CLIENT, "code"]),
-    ("tools/cli", &[CLIENT, "backup code mcp"]),
+    ("tools/cli", &[CLIENT, "backup code documents mcp"]),
     ("tools/demo", &[CLIENT, "cli"]),
     (
         "engram-node",
-        &[CLIENT, "core cluster server backup cli demo"],
+        &[CLIENT, "core cluster server backup cli demo documents"],
     ),
     // It pulls backups with the code of production, under faults.
-    ("simulation", &[CLIENT, "core cluster server backup"]),
+    (
+        "simulation",
+        &[CLIENT, "core cluster server backup serializability"],
+    ),
 ];
 
 fn manifest(directory: &str) -> toml::Table {

@@ -14,7 +14,8 @@ const LAYERS: &[(&str, &str)] = &[
     ),
     (
         "crates/types",
-        "planted state storage vector limits record model scope edges filter neighbors split text derivation history device_sync command",
+        "planted state storage vector limits record model scope time edges filter neighbors split text conversation derivation \
+         history+device_sync+command+transaction",
     ),
     (
         "engram-core",

@@ -121,8 +121,9 @@ fn the_core_is_sans_io() {
         &words,
         &["engram-core/src", "crates/types/src"],
         &[
-            // Its maps are only looked up, so their order shows nowhere.
+            // Their maps are only looked up, so their order shows nowhere.
             "crates/types/src/text/excerpt.rs",
+            "crates/types/src/text/languages.rs",
             "engram-core/src/by_hash.rs",
             "engram-core/src/index/tests",
             "engram-core/src/kernel/tests.rs",

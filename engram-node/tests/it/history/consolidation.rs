@@ -432,3 +432,33 @@ pub fn a_memory_fires_once_in_its_refractory_period(db: &Db) {
         assert!(answers.any(|it| it == free), "{period}");
     }
 }
+
+#[test]
+fn a_semantic_memory_ends_with_the_episode_whose_text_it_has() {
+    let db = Db::local();
+    fill_small(&db, "s");
+    db.run(
+        "consolidate s --within user
+         remember s \"Ann gave up coffee\" --id later",
+    );
+    let found = |options: &str| {
+        let answer = db.json(&format!("search s zyxqwvut --mode keyword {options}"));
+        column(&answer["hits"], "id").len()
+    };
+    db.run("supersede s later a --valid-from 2024");
+    assert_eq!(found(""), 2);
+    db.run("supersede s later b");
+    assert_eq!((found(""), found("--valid-at 2023")), (0, 2));
+
+    // It takes no further episode, and stands for none that could be forgotten.
+    let later = json!({"id": "g", "content": "Ann's tea", "embedding": [1, 0, 0], "properties": {"user": "ann"}});
+    db.write("later.jsonl", later.to_string());
+    db.run(
+        "import s --memories later.jsonl
+         consolidate s --within user --forget-older-than 0s",
+    );
+    assert_eq!(members(&semantics(&db, "s")[0]), &json!(["a", "b", "c"]));
+    assert_eq!(db.memory("s", "c")["id"], "c");
+    db.run("forget s a --purge");
+    assert_eq!((found(""), found("--valid-at 2023")), (0, 2));
+}

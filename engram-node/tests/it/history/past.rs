@@ -65,6 +65,12 @@ pub fn vectors_and_walks_answer_as_they_did(db: &Db) {
     ];
     let cursor = db.json("list past")["cursor"].take();
     let ids = db.ids("past");
+    // Not the time of the tag, which is the wall clock's: the times of changes do not follow a jump of that clock.
+    let listed = db.json("list past --all")["memories"].take();
+    let memories = listed.as_array().expect("a list").iter();
+    let written = memories
+        .filter_map(|it| it["updated_millis"].as_u64())
+        .max();
     check(db, "past", &reads, || {
         import(4..32, 0.25);
         db.run(
@@ -75,9 +81,8 @@ pub fn vectors_and_walks_answer_as_they_did(db: &Db) {
     });
     let cursor = cursor.as_str().expect("a cursor");
     assert_eq!(db.ids(&format!("past --as-of {cursor}")), ids);
-    let tagged = db.json("tag list past")["tags"][0]["millis"].as_u64();
     // The same instant on a clock that is one hour ahead.
-    let ahead = std::time::Duration::from_millis(tagged.expect("a time") + 3_600_000);
+    let ahead = std::time::Duration::from_millis(written.expect("a time") + 3_600_000);
     let time = humantime::format_rfc3339_millis(std::time::UNIX_EPOCH + ahead).to_string();
     let time = time.replace('Z', "+01:00");
     assert_eq!(db.ids(&format!("past --as-of {time}")), ids);

@@ -2,6 +2,8 @@
 
 mod changing;
 mod context;
+mod conversations;
+mod converted;
 mod copies;
 mod documents;
 mod files;
@@ -11,6 +13,7 @@ mod model;
 pub mod provider;
 mod rate_limits;
 mod searching;
+mod time;
 
 use std::fs;
 use std::io::Write as _;

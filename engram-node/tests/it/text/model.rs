@@ -88,3 +88,17 @@ fn other_writes_are_embedded_and_report_truncation() {
     let found = ids(&project.hits("s", "cat", &["--mode", "vector", "--limit", "100"]));
     assert_eq!((&*found[0], found.len()), ("changed", 72));
 }
+
+#[test]
+fn a_date_that_a_memory_answers_by_its_time_does_not_lower_its_relevance() {
+    let project = Project::new();
+    project.json_with(&["add", "s", "--valid-from", "2020"], "I live in Lisbon");
+    let answer = |question| project.json(&["search", "s", question]);
+    let relevance = |question| answer(question)["hits"][0]["relevance"].as_f64().unwrap();
+    assert_eq!(
+        relevance("Where did I live in May 2023?"),
+        relevance("Where did I live?")
+    );
+    assert!(relevance("Where did I live in May 2023?") > 0.25);
+    assert!(relevance("Which compiler crashed in May 2023?") < 0.25);
+}

@@ -466,6 +466,9 @@ impl State {
                 ));
                 ledger.count("messages", 1);
                 ledger.count("message bytes", length as u64);
+                if places.0.max(places.1) < Place::CLIENTS {
+                    ledger.count("messages between nodes", 1);
+                }
                 flow.inbox.push_back(bytes);
             }
             Piece::Finish => {

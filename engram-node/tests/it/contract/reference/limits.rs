@@ -17,6 +17,8 @@ const TOPICS: &[(&str, &[&str])] = &[
     ("Backups", &["tools/backup/"]),
     ("MCP server", &["tools/mcp/"]),
     ("Code graph", &["tools/code/"]),
+    ("Converting documents", &["tools/documents/"]),
+    ("Cypher", &["cypher/"]),
     ("Rust client", &["engram-client/"]),
     ("Embedding", &["embed/", "/embedding", "/reembed"]),
     (

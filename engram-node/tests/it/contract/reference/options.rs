@@ -101,8 +101,9 @@ pub fn configuration(old: &str) -> Page {
             meaning,
         ]);
     }
-    // These tables have no flag; docs/guides/embedders.md describes them.
+    // These have no flag; docs/guides/embedders.md describes them.
     keys.remove("embedders");
+    keys.remove("allowed_models");
     for key in keys {
         page.problems.push(format!(
             "The file key `{key}` needs a field of that name in `StartArgs`."

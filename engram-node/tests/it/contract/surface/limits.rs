@@ -136,6 +136,9 @@ impl<'a> Scope<'a> {
                 _ => Some(left),
             };
         }
+        if let Some(name) = text.strip_suffix(".len()") {
+            return self.bytes_of_text(name);
+        }
         if let Some((function, arguments)) =
             text.strip_suffix(')').and_then(|it| it.split_once('('))
         {
@@ -158,6 +161,19 @@ impl<'a> Scope<'a> {
             (_, Some(hex)) => u64::from_str_radix(hex, 16).ok(),
             (_, None) => digits.parse().ok().or_else(|| self.look_up(text)),
         }
+    }
+
+    /// Of a string constant in this file. Its only escapes may be `\u{..}`.
+    fn bytes_of_text(&self, name: &str) -> Option<u64> {
+        let is_it = |it: &&Constant| it.file == self.file && it.name == name;
+        let literal = &self.constants.iter().find(is_it)?.expression;
+        let mut parts = literal.strip_prefix('"')?.strip_suffix('"')?.split('\\');
+        let mut bytes = parts.next()?.len();
+        for part in parts {
+            let (hex, rest) = part.strip_prefix("u{")?.split_once('}')?;
+            bytes += char::from_u32(u32::from_str_radix(hex, 16).ok()?)?.len_utf8() + rest.len();
+        }
+        bytes.try_into().ok()
     }
 
     /// In this file, then among the shared limits, then anywhere. Namesakes there must agree.
@@ -232,6 +248,10 @@ fn a_limit_is_evaluated_and_has_its_unit() {
         ("A_KIB_MAX: u32 = 64 << 10", Some("64 MiB")),
         ("A_MAX: usize = size_of::<u64>()", None),
         ("A_MAX: usize = TWICE", None),
+        (
+            r#"A_MAX: usize = 10 - B.len(); const B: &str = "a\u{e9}b""#,
+            Some("6"),
+        ),
     ] {
         let limits = all(&[
             file(SHARED_FILE, "pub const BASE: usize = 512;"),

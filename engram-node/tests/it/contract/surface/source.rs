@@ -18,6 +18,12 @@ const CRATES: [&str; 12] = [
     "crates/embed",
 ];
 
+/// The files of the language that hold its limits. Its keywords elsewhere would pass for error codes.
+const CYPHER_FILES: [&str; 2] = [
+    "crates/cypher/src/syntax/mod.rs",
+    "crates/cypher/src/plan/pattern/mod.rs",
+];
+
 pub struct SourceFile {
     /// Relative to the workspace.
     pub path: String,
@@ -36,6 +42,10 @@ pub fn files() -> Vec<SourceFile> {
             }
         }
     }
+    files.extend(CYPHER_FILES.map(|path| SourceFile {
+        path: path.to_owned(),
+        text: product_code(&read(&workspace().join(path))),
+    }));
     files
 }
 

@@ -14,6 +14,7 @@ mod nodes;
 mod oracle;
 mod sequence;
 mod state;
+mod statements;
 mod steps;
 
 use std::collections::BTreeSet;

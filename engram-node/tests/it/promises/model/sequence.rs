@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use engram_client::types::{self as v1, MergeChoice};
-use engram_client::{Registration, SpaceClient};
+use engram_client::{Error, Query, Registration, SpaceClient};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
@@ -12,10 +12,13 @@ use super::Checked;
 use super::nodes::Nodes;
 use super::oracle::{Change, HubCopy, Oracle, Place};
 use super::state::{Edge, Markers, RELATION, State, draw_marker, markers_in, word};
+use super::statements;
 use super::steps::{Drawing, Step};
 use crate::rig::LIMIT;
 
+const MESSAGES: [&str; 2] = ["n2", "n3"];
 const STEPS_PER_PHASE: usize = 9;
+const CYPHER_SEED_MIN: u64 = 1_600;
 /// Syncs after which a device must have nothing left to push. A pulled purge gives it changes of its own.
 const SYNCS_MAX: usize = 3;
 /// Makes a section longer than half a chunk, so that each is a chunk of its own.
@@ -184,6 +187,24 @@ impl Sequence {
         }
     }
 
+    /// Below the first seed for Cypher only one in four, so that the seeds of past failures keep their steps.
+    fn speaks_cypher(&self) -> bool {
+        self.seed >= CYPHER_SEED_MIN || matches!(self.seed % 8, 2 | 3)
+    }
+
+    /// Carries out most steps of such a sequence by a statement, where the space allows one. Says whether it did.
+    async fn by_cypher(&mut self, nodes: &Nodes, at: Place, query: Query) -> Result<bool, Error> {
+        if !self.speaks_cypher() || self.random.random_ratio(1, 4) {
+            return Ok(false);
+        }
+        match Box::pin(self.space(nodes, at).query(query)).await {
+            Err(error) if error.code == "WRITE_SPANS_PARTITIONS" => return Ok(false),
+            answer => drop(answer?),
+        }
+        self.log.push("  by Cypher".into());
+        Ok(true)
+    }
+
     /// Gives the hub and both devices the same notes, document and association.
     async fn begin(&mut self, nodes: &Nodes) -> Checked {
         let hub = nodes.client(Place::Hub);
@@ -283,6 +304,9 @@ impl Sequence {
                 .extend(records.iter().map(|it| (self.log.len(), line(it))));
         }
         self.oracle.check(place, &state)?;
+        if self.speaks_cypher() {
+            Box::pin(statements::check(&self.space(nodes, place), &state)).await?;
+        }
         self.states.insert(place, state);
         Ok(())
     }
@@ -305,14 +329,88 @@ impl Sequence {
         self.observe(nodes, at).await
     }
 
+    /// In one sequence of four, two notes are turns of a conversation, and the second supersedes the first.
+    fn is_message(&self, id: &str) -> bool {
+        self.seed % 4 == 1 && MESSAGES.contains(&id)
+    }
+
+    async fn say(&mut self, nodes: &Nodes, at: Place, id: &str, marker: String) -> Checked {
+        let space = self.space(nodes, at);
+        let time = format!("202{}", &id[1..]);
+        let message = serde_json::json!({"id": id, "time": time, "text": format!("a note on {}", word(&marker))});
+        let request = v1::AddMessagesRequest {
+            messages: vec![message.into()],
+            ..Default::default()
+        };
+        space.add_messages(request).await?;
+        let request = v1::UpdateRequest {
+            id: id.into(),
+            embedding: embedding(id),
+            ..Default::default()
+        };
+        space.update(request).await?;
+        self.acknowledged(nodes, at, id, Change::Version([marker].into()))
+            .await?;
+        let [old, new] = MESSAGES;
+        if id == new && self.states[&at].has(old) && !self.oracle.is_retired(old) {
+            let was_valid = space
+                .get(old)
+                .await?
+                .is_some_and(|it| it.validity().to.is_none());
+            let request = v1::SupersedeRequest {
+                id: new.into(),
+                supersedes: old.into(),
+                ..Default::default()
+            };
+            space.supersede(request).await?;
+            if was_valid {
+                self.oracle
+                    .record(at, old, Change::Version(self.states[&at].markers_of(old)));
+            }
+            self.observe(nodes, at).await?;
+        }
+        Ok(())
+    }
+
+    /// A session lists the messages that the records have, and a search finds those that are valid.
+    async fn check_messages(&self, nodes: &Nodes, place: Place) -> Checked {
+        let space = self.space(nodes, place);
+        let listed = space.list_messages(Default::default()).await?.messages;
+        let request = v1::RetrievalRequest {
+            query: "a note".into(),
+            limit: 100,
+            ..Default::default()
+        };
+        let hits = space.retrieve(request).await?.hits;
+        for id in MESSAGES.into_iter().filter(|id| self.is_message(id)) {
+            let message = listed.iter().find(|it| it.id == id);
+            let is_valid =
+                message.is_some_and(|it| !it.properties.contains_key(engram_core::time::VALID_TO));
+            if message.is_some() != self.states[&place].has(id)
+                || hits.iter().any(|it| it.id == id) != is_valid
+            {
+                fail!(
+                    "messages: {place:?} disagrees with its records about {id}: {listed:?}, {hits:?}"
+                );
+            }
+        }
+        Ok(())
+    }
+
     async fn write(&mut self, nodes: &Nodes, at: Place, id: &str, marker: String) -> Checked {
+        if self.is_message(id) {
+            return Box::pin(self.say(nodes, at, id, marker)).await;
+        }
         let memory = v1::Memory {
             id: id.into(),
             content: format!("a note on {}", word(&marker)),
             embedding: embedding(id),
             ..Default::default()
         };
-        self.space(nodes, at).remember(memory).await?;
+        let statement = statements::write(id, &memory.content, embedding(id));
+        if !self.by_cypher(nodes, at, statement).await? {
+            self.space(nodes, at).remember(memory).await?;
+        }
         let version = Change::Version([marker].into());
         self.acknowledged(nodes, at, id, version).await
     }
@@ -339,7 +437,15 @@ impl Sequence {
     }
 
     async fn forget(&mut self, nodes: &Nodes, at: Place, id: &str) -> Checked {
-        self.space(nodes, at).forget(id).await?;
+        if self.by_cypher(nodes, at, statements::delete(id)).await? {
+            let state = &self.states[&at];
+            let is_detached = |it: &&Edge| it.to == id && it.relation == RELATION;
+            for edge in state.edges.keys().filter(is_detached) {
+                (self.oracle).record(at, &edge.from, Change::Dissociate(id.to_owned()));
+            }
+        } else {
+            self.space(nodes, at).forget(id).await?;
+        }
         let version = Change::Version(Markers::new());
         self.acknowledged(nodes, at, id, version).await
     }
@@ -383,7 +489,9 @@ impl Sequence {
             edge: reference(&edge),
             ..Default::default()
         };
-        self.space(nodes, at).associate(request).await?;
+        if !self.by_cypher(nodes, at, statements::relate(&edge)).await? {
+            self.space(nodes, at).associate(request).await?;
+        }
         let change = Change::Associate(edge.to);
         self.acknowledged(nodes, at, &edge.from, change).await
     }
@@ -393,7 +501,15 @@ impl Sequence {
             edge: reference(&edge),
             ..Default::default()
         };
-        self.space(nodes, at).dissociate(request).await?;
+        let state = &self.states[&at];
+        let is_matched = edge.relation == RELATION && state.has(&edge.from) && state.has(&edge.to);
+        if !(is_matched
+            && self
+                .by_cypher(nodes, at, statements::unrelate(&edge))
+                .await?)
+        {
+            self.space(nodes, at).dissociate(request).await?;
+        }
         if edge.relation != RELATION {
             self.dissociated.insert(edge.from.clone());
         }
@@ -550,6 +666,9 @@ impl Sequence {
             self.observe(nodes, place).await?;
             Box::pin(self.look_for_purged(nodes, place)).await?;
             Box::pin(self.check_recall(nodes, place)).await?;
+            Box::pin(self.check_messages(nodes, place)).await?;
+            let (space, state) = (self.space(nodes, place), &self.states[&place]);
+            Box::pin(statements::check(&space, state)).await?;
         }
         let hub = self.space(nodes, Place::Hub);
         for cursor in &self.foreign_cursors {

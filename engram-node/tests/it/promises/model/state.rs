@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use engram_client::{Error, SpaceClient, types as v1};
+use engram_core::types::Relation;
 use rand::RngExt as _;
 use rand::rngs::StdRng;
 
@@ -45,8 +46,10 @@ pub struct Edge {
 pub struct State {
     /// The markers in the content of each memory, also of chunks, names and semantic memories.
     pub memories: BTreeMap<String, Markers>,
-    /// The evidence of each association.
+    /// The evidence of each association, together with those that are parallel to it.
     pub edges: BTreeMap<Edge, f64>,
+    /// The stored relation and the properties of each of those.
+    pub parallels: BTreeMap<Edge, BTreeSet<String>>,
     /// The markers in any field of any record.
     pub mentioned: Markers,
 }
@@ -66,8 +69,12 @@ impl State {
                 state.memories.insert(memory.id, markers);
             }
             for it in batch.edges {
-                let (from, to, relation) = (it.from, it.to, it.relation);
-                state.edges.insert(Edge { from, to, relation }, it.evidence);
+                let (from, to, relation) = (it.from, it.to, Relation::type_of(&it.relation).into());
+                let edge = Edge { from, to, relation };
+                let properties = BTreeMap::from_iter(it.properties);
+                let parallels = state.parallels.entry(edge.clone()).or_default();
+                parallels.insert(format!("{:?} {properties:?}", it.relation));
+                *state.edges.entry(edge).or_default() += it.evidence;
             }
         }
         Ok(state)
@@ -94,7 +101,10 @@ impl State {
         let memories = self.memories.iter();
         let memories = memories.filter(|(id, it)| other.memories.get(*id) != Some(*it));
         let edges = self.edges.iter();
-        let edges = edges.filter(|(edge, it)| other.edges.get(*edge) != Some(*it));
+        let edges = edges.filter(|(edge, it)| {
+            other.edges.get(*edge) != Some(*it)
+                || other.parallels.get(*edge) != self.parallels.get(*edge)
+        });
         let memories = memories.map(|it| format!("{it:?}"));
         memories.chain(edges.map(|it| format!("{it:?}"))).collect()
     }

@@ -1,0 +1,297 @@
+//! Three nodes with keys and little memory: layouts, replicas, scopes, access and HTTP.
+
+use std::path::Path;
+
+use engram_client::{Client, Query, SpaceClient, types as v1};
+use engram_core::storage::RocksOptions;
+use engram_node::harness::processes::{Fate, LocalCluster};
+use engram_node::harness::wait::until;
+use engram_node::os;
+use engram_node::security::{Role, tokens};
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use serde_json::{Value, json};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+
+use super::support::{Ask as _, create};
+use super::{layouts, transactions};
+use crate::rig::LIMIT;
+
+const ROOT_TOKEN: &str = "dummy-root-token";
+const NODES: usize = 3;
+
+struct Cluster {
+    nodes: LocalCluster,
+    root: Client,
+    _directory: tempfile::TempDir,
+}
+
+impl Cluster {
+    async fn start() -> Self {
+        let directory = tempfile::tempdir().expect("a directory");
+        let file = directory.path().join("tokens");
+        std::fs::write(&file, tokens::line("root", Role::Admin, ROOT_TOKEN)).expect("written");
+        let file = file.to_str().expect("UTF-8");
+        let clock = os::seams(RocksOptions::default()).clock;
+        let binary = Path::new(env!("CARGO_BIN_EXE_engram"));
+        let memory = (128 << 20).to_string();
+        let options = [
+            "--insecure",
+            "--token-file",
+            file,
+            "--memory-limit-bytes",
+            &memory,
+        ];
+        let nodes = LocalCluster::new(binary, directory.path(), NODES, Fate::Bound, clock.clone());
+        let mut nodes = nodes.with_options(&options);
+        nodes.start().await.expect("the nodes start");
+        let root = Client::builder().endpoints(nodes.endpoints());
+        let root = root.token(ROOT_TOKEN).deadline(LIMIT).build().unwrap();
+        let alive = async || (root.status().await.ok()?.nodes_alive == NODES as u32).then_some(());
+        until(&*clock, LIMIT, "not all nodes were alive", alive)
+            .await
+            .unwrap();
+        Self {
+            nodes,
+            root,
+            _directory: directory,
+        }
+    }
+
+    /// The space through each node.
+    fn doors(&self, space: &str, token: &str) -> Vec<SpaceClient> {
+        let door = |endpoint| {
+            let client = Client::builder().endpoint(endpoint).routing(false);
+            client
+                .token(token)
+                .deadline(LIMIT)
+                .build()
+                .unwrap()
+                .space(space)
+        };
+        self.nodes.endpoints().into_iter().map(door).collect()
+    }
+
+    async fn key(&self, name: &str, role: v1::KeyRole, space: &str) -> String {
+        let request = v1::CreateKeyRequest {
+            name: name.into(),
+            role: role.into(),
+            spaces: vec![space.into()],
+            ..Default::default()
+        };
+        self.root.create_key(request).await.expect("a key").secret
+    }
+
+    async fn post(&self, node: usize, token: &str, method: &str, request: Value) -> Value {
+        let address = &self.nodes.addresses(node).expect("it has started").client;
+        let body = request.to_string();
+        let request = format!(
+            "POST /engram.v1.Cypher/{method} HTTP/1.0\r\nhost: {address}\r\nauthorization: Bearer {token}\r\n\
+             content-type: application/json\r\ncontent-length: {}\r\n\r\n{body}",
+            body.len()
+        );
+        let mut stream = tokio::net::TcpStream::connect(address).await.unwrap();
+        stream.write_all(request.as_bytes()).await.unwrap();
+        let mut reply = String::new();
+        stream.read_to_string(&mut reply).await.unwrap();
+        serde_json::from_str(reply.split_once("\r\n\r\n").expect("a body").1).expect(&reply)
+    }
+}
+
+async fn every_layout_gives_the_same_rows(cluster: &Cluster) {
+    layouts::fill(&create(&cluster.root, "one", 1, 1).await).await;
+    layouts::fill(&create(&cluster.root, "four", 4, 1).await).await;
+    let spaces = [
+        cluster.doors("one", ROOT_TOKEN),
+        cluster.doors("four", ROOT_TOKEN),
+    ];
+    // Of two nodes, at least one reads the single partition from another.
+    layouts::compare(&[&spaces[0][..2], &spaces[1][..2]].concat()).await;
+}
+
+async fn replicas_decide_commits_alike(cluster: &Cluster) {
+    create(&cluster.root, "three", 1, 3).await;
+    transactions::racing_writers_lose_nothing(&cluster.doors("three", ROOT_TOKEN)).await;
+    let clock = os::seams(RocksOptions::default()).clock;
+    let equal = async || {
+        cluster
+            .root
+            .verify("three", true)
+            .await
+            .ok()?
+            .equal
+            .then_some(())
+    };
+    until(&*clock, LIMIT, "the replicas differ", equal)
+        .await
+        .unwrap();
+}
+
+async fn a_write_needs_one_partition(cluster: &Cluster) {
+    let whole = create(&cluster.root, "users", 4, 1).await;
+    assert_eq!(
+        whole.error("CREATE ()").await.code,
+        "WRITE_SPANS_PARTITIONS"
+    );
+    let refused = whole.begin().await.expect_err("refused");
+    assert_eq!(refused.code, "WRITE_SPANS_PARTITIONS");
+    // Two of the nodes read and commit through another.
+    transactions::racing_writers_lose_nothing(&cluster.doors("users{bank}", ROOT_TOKEN)).await;
+}
+
+async fn a_key_stays_in_its_scope_and_its_role(cluster: &Cluster) {
+    let whole = create(&cluster.root, "shared", 1, 1).await;
+    let create = "CREATE (a:P {_id: '{ann}a', k: 1, _content: 'a plan', _embedding: [1, 0]})-[:R]->(:P {_id: '{ann}b'}),
+                         (s:P:Secret {_id: '{bob}a', k: 1, hidden: 1, _content: 'a secret plan', _embedding: [1, 0]}),
+                         (a)-[r:LEAKS]->(s), (s)-[:LEAKS]->(a) RETURN id(s), elementId(r)";
+    let foreign = whole.rows(create).await[0].take();
+    let before = whole.scope("bob").graph().await;
+    let writer = cluster.key("ann", v1::KeyRole::Write, "shared{ann}").await;
+    for ann in cluster.doors("shared{ann}", &writer) {
+        for (text, expected) in [
+            ("MATCH (n:P) RETURN count(n)", json!([2])),
+            ("MATCH (n {k: 1}) RETURN n._id", json!(["a"])),
+            ("MATCH (n) WHERE n.k > 0 RETURN n._id", json!(["a"])),
+            ("MATCH ({_id: 'a'})-[*]-(n) RETURN n._id", json!(["b"])),
+            ("MATCH (n {_id: '{bob}a'}) RETURN n", json!([])),
+            (
+                &*format!("MATCH (n) WHERE id(n) = {} RETURN n", foreign[0]),
+                json!([]),
+            ),
+            (
+                &*format!(
+                    "MATCH ()-[r]->() WHERE elementId(r) = {} RETURN r",
+                    foreign[1]
+                ),
+                json!([]),
+            ),
+            ("CALL db.labels()", json!(["P"])),
+            ("CALL db.relationshipTypes()", json!(["R"])),
+            ("CALL db.propertyKeys()", json!(["k"])),
+            (
+                "CALL engram.search('plan', {mode: 'keyword'}) YIELD node RETURN node._id",
+                json!(["a"]),
+            ),
+            (
+                "CALL engram.recall([1, 0]) YIELD node RETURN node._id",
+                json!(["a"]),
+            ),
+            (
+                "CALL engram.spread('a') YIELD node WHERE node._id <> 'a' RETURN node._id",
+                json!(["b"]),
+            ),
+            (
+                "CALL engram.pageRank() YIELD node RETURN count(node)",
+                json!([2]),
+            ),
+        ] {
+            assert_eq!(ann.column(text).await, expected, "{text}");
+        }
+    }
+    for name in ["shared", "shared{bob}"] {
+        let other = &cluster.doors(name, &writer)[0];
+        assert!(other.query("MATCH (n) RETURN n").await.is_err(), "{name}");
+        assert!(other.begin().await.is_err(), "{name}");
+    }
+
+    let reader = cluster.key("reader", v1::KeyRole::Read, "shared").await;
+    let reader = &cluster.doors("shared", &reader)[1];
+    for write in [
+        "CREATE ()",
+        "MATCH (n) CALL (n) { DETACH DELETE n } IN TRANSACTIONS",
+        "MATCH (n) FOREACH (it IN [1] | SET n.x = it)",
+        "CREATE INDEX FOR (n:P) ON (n.k)",
+    ] {
+        assert_eq!(reader.error(write).await.code, "ROLE_TOO_LOW", "{write}");
+        let transaction = reader.begin().await.unwrap();
+        assert_eq!(transaction.one("MATCH (n) RETURN count(n)").await, 3);
+        assert_eq!(
+            transaction.error(write).await.code,
+            "ROLE_TOO_LOW",
+            "{write}"
+        );
+    }
+    let ann = &cluster.doors("shared{ann}", &writer)[2];
+    ann.run("MATCH (n) DETACH DELETE n").await;
+    ann.run("CREATE ({_id: '{bob}a'})").await;
+    assert_eq!(whole.scope("bob").graph().await, before);
+}
+
+async fn a_key_leaves_transactions_to_others(cluster: &Cluster) {
+    create(&cluster.root, "busy", 1, 3).await;
+    let key = cluster.key("busy", v1::KeyRole::Read, "busy").await;
+    let space = &cluster.doors("busy", &key)[2];
+    let open = stream::iter(0..512).map(|_| space.begin()).buffered(16);
+    let open: Vec<_> = open.try_collect().await.unwrap();
+    let refused = cluster
+        .post(2, &key, "Begin", json!({"space": "busy"}))
+        .await;
+    let message = refused["error"]["message"].as_str().unwrap_or_default();
+    assert!(message.contains("transactions of one key"), "{refused}");
+    let other = cluster.doors("busy", ROOT_TOKEN)[2].begin().await;
+    other.expect("a transaction").rollback().await.unwrap();
+    drop(open);
+}
+
+async fn a_transaction_over_http_lives_on_one_node(cluster: &Cluster) {
+    let space = create(&cluster.root, "web", 1, 1).await;
+    let id = cluster
+        .post(0, ROOT_TOKEN, "Begin", json!({"space": "web"}))
+        .await["transaction"]
+        .take();
+    let named = json!({"space": "web", "transaction": id});
+    let query = json!({
+        "space": "web", "transaction": id, "text": "CREATE (n {day: $day}) RETURN n.day.year AS year",
+        "parameters": {"day": {"$date": "2024-02-29"}},
+    });
+    let answer = cluster.post(0, ROOT_TOKEN, "Query", query).await;
+    assert_eq!(answer["rows"], json!([{"values": [2024]}]), "{answer}");
+    let elsewhere = cluster.post(1, ROOT_TOKEN, "Commit", named.clone()).await;
+    assert_eq!(elsewhere["error"]["code"], "TRANSACTION_ELSEWHERE");
+    let other_scope = json!({"space": "web{ann}", "transaction": id});
+    let refused = cluster.post(0, ROOT_TOKEN, "Commit", other_scope).await;
+    assert_eq!(refused["error"]["code"], "UNKNOWN_TRANSACTION");
+    assert_eq!(
+        cluster.post(0, ROOT_TOKEN, "Commit", named.clone()).await["error"],
+        Value::Null
+    );
+    let again = cluster.post(0, ROOT_TOKEN, "Commit", named).await;
+    assert_eq!(again["error"]["code"], "UNKNOWN_TRANSACTION");
+    assert_eq!(space.one("MATCH (n) RETURN n.day").await, "2024-02-29");
+}
+
+/// The statements of each node have 32 MiB.
+async fn a_scan_needs_no_memory_for_what_it_has_read(cluster: &Cluster) {
+    let space = create(&cluster.root, "large", 1, 1).await;
+    let fill =
+        "WITH reduce(text = 'x', n IN range(1, 17) | text + text) AS text UNWIND range(1, 300) AS n
+                CALL (text, n) { CREATE ({x: text + n}) } IN TRANSACTIONS OF 20 ROWS";
+    space.run(fill).await;
+    for door in cluster.doors("large", ROOT_TOKEN) {
+        assert_eq!(door.one("MATCH (n) RETURN count(left(n.x, 1))").await, 300);
+    }
+    // Each needs a third of that memory while its statement runs.
+    let mut open = Vec::new();
+    for _ in 0..4 {
+        let transaction = space.begin().await.unwrap();
+        let sum = "UNWIND range(1, 80) AS n RETURN size(collect($text + n))";
+        let sum = Query::new(sum).parameter("text", "x".repeat(128 << 10));
+        transaction.query(sum).await.unwrap();
+        open.push(transaction);
+    }
+    let held = space.error("MATCH (n) RETURN size(collect(n.x))").await;
+    assert_eq!(held.code, "QUERY_LIMIT");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn on_three_nodes() {
+    let cluster = &Cluster::start().await;
+    tokio::join!(
+        Box::pin(every_layout_gives_the_same_rows(cluster)),
+        Box::pin(replicas_decide_commits_alike(cluster)),
+        Box::pin(a_write_needs_one_partition(cluster)),
+        Box::pin(a_key_stays_in_its_scope_and_its_role(cluster)),
+        Box::pin(a_transaction_over_http_lives_on_one_node(cluster)),
+    );
+    Box::pin(a_key_leaves_transactions_to_others(cluster)).await;
+    Box::pin(a_scan_needs_no_memory_for_what_it_has_read(cluster)).await;
+}

@@ -1,0 +1,37 @@
+//! Cypher on real nodes, through the command line, its shell and the Rust client.
+
+mod both_sides;
+mod client;
+mod cluster;
+mod commands;
+mod constraints;
+mod copies;
+mod documents;
+mod duplicates;
+mod import;
+mod layouts;
+mod limits;
+mod older_names;
+mod reading;
+mod shell;
+mod support;
+mod tck;
+mod transactions;
+mod writing;
+
+use serde_json::Value;
+
+use crate::shell::Shell;
+
+/// A shell whose directory has the empty space `s`, of one partition.
+fn with_space() -> Shell {
+    let shell = Shell::offline();
+    shell.json(0, "engram space create s --partitions 1");
+    shell
+}
+
+/// The rows of a statement on `s`, which has no single quotes.
+#[track_caller]
+fn rows(shell: &Shell, text: &str) -> Value {
+    shell.json(0, &format!("engram query s '{text}'"))["rows"].take()
+}

@@ -1,0 +1,84 @@
+//! The steps of a sequence as Cypher statements, and the graph that Cypher must show.
+
+use std::collections::BTreeMap;
+
+use engram_client::{Query, SpaceClient, plain_json};
+use serde_json::Value;
+
+use super::Checked;
+use super::state::{Edge, RELATION, State, markers_in};
+
+/// Creates the note, or sets its fields.
+pub fn write(id: &str, content: &str, embedding: Vec<f32>) -> Query {
+    Query::new("MERGE (n {_id: $id}) SET n._content = $content, n._embedding = $embedding, n.said = $content")
+        .parameter("id", id)
+        .parameter("content", content)
+        .parameter("embedding", embedding)
+}
+
+pub fn delete(id: &str) -> Query {
+    Query::new("MATCH (n {_id: $id}) DETACH DELETE n").parameter("id", id)
+}
+
+/// One more observation, which is a parallel relationship if there is one already.
+pub fn relate(edge: &Edge) -> Query {
+    let merge = format!("MERGE (a)-[:{RELATION} {{nonce: rand(), at: datetime()}}]->(b)");
+    let touch = format!("OPTIONAL MATCH (a)-[r:{RELATION}]->(b) SET r.at = datetime()");
+    between(edge, &format!("{touch} WITH DISTINCT a, b {merge}"))
+}
+
+pub fn unrelate(edge: &Edge) -> Query {
+    between(edge, &format!("MATCH (a)-[r:{RELATION}]->(b) DELETE r"))
+}
+
+fn between(edge: &Edge, clauses: &str) -> Query {
+    Query::new(format!(
+        "MATCH (a {{_id: $from}}), (b {{_id: $to}}) {clauses}"
+    ))
+    .parameter("from", edge.from.as_str())
+    .parameter("to", edge.to.as_str())
+}
+
+/// Cypher shows the memories of an export, and its associations from both of their ends.
+pub async fn check(space: &SpaceClient, state: &State) -> Checked {
+    let rows = async |text: &str| {
+        let text_of = |it| match plain_json(it) {
+            Value::String(text) => text,
+            _ => String::new(),
+        };
+        let rows = Box::pin(space.query(text)).await?.rows;
+        let rows = rows
+            .iter()
+            .map(|it| Vec::from_iter(it.values.iter().map(text_of)));
+        Ok::<_, engram_client::Error>(Vec::from_iter(rows))
+    };
+    let nodes = rows("MATCH (n) RETURN n._id, n._content").await?;
+    let nodes = BTreeMap::from_iter(nodes.iter().map(|it| (it[0].clone(), markers_in(&it[1]))));
+    if nodes != state.memories {
+        fail!(
+            "cypher: {} shows {nodes:?}, not {:?}",
+            space.name(),
+            state.memories
+        );
+    }
+    let counts = state.parallels.iter();
+    let mut expected = BTreeMap::from_iter(counts.map(|(edge, it)| (edge.clone(), it.len())));
+    expected.retain(|it, _| state.has(&it.from) && state.has(&it.to));
+    for start in ["a", "b"] {
+        let text = format!(
+            "MATCH ({start}) WITH {start} SKIP 0 MATCH (a)-[r]->(b) RETURN a._id, b._id, type(r)"
+        );
+        let mut shown = BTreeMap::<Edge, usize>::new();
+        for row in rows(&text).await? {
+            let [from, to, relation] = <[String; 3]>::try_from(row).expect("three columns");
+            *shown.entry(Edge { from, to, relation }).or_default() += 1;
+        }
+        if shown != expected {
+            fail!(
+                "cypher: {} shows {shown:?} from {start}, not {expected:?}",
+                space.name()
+            );
+        }
+    }
+    Ok(())
+}

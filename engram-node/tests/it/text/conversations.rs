@@ -1,0 +1,161 @@
+//! `add --messages`, and what search and context do with messages.
+
+use serde_json::{Value, json};
+
+use super::{Project, ids, list, scores};
+
+/// Two sessions of Ann and Bob. The answer to Bob's question shares no word with it.
+fn chat() -> Vec<Value> {
+    let sessions = [
+        (
+            "2023-05-08T13:56:00Z",
+            [
+                "Did you adopt a pet?",
+                "Yes, a tortoise named Bruno",
+                "Lovely!",
+                "We hiked too",
+            ],
+        ),
+        (
+            "2023-09-01",
+            [
+                "Any news?",
+                "We hiked again",
+                "My pet project is a boat",
+                "Good luck",
+            ],
+        ),
+    ];
+    let mut turns = Vec::new();
+    for (session, (time, texts)) in sessions.into_iter().enumerate() {
+        for (at, text) in texts.into_iter().enumerate() {
+            let (id, speaker) = (format!("{session}:{at}"), ["Bob", "Ann"][at % 2]);
+            turns.push(json!({"id": id, "session": session, "time": time, "speaker": speaker, "text": text}));
+        }
+    }
+    turns
+}
+
+impl Project {
+    fn add_messages(&self, space: &str, turns: &[Value], options: &[&str]) -> [u64; 3] {
+        let lines = String::from_iter(turns.iter().map(|turn| format!("{turn}\n")));
+        let words = [
+            &["add", space, "--embedder", "none", "--messages", "-"],
+            options,
+        ]
+        .concat();
+        let summary = self.json_with(&words, &lines);
+        ["added", "changed", "unchanged"].map(|key| summary[key].as_u64().expect("a count"))
+    }
+
+    fn position(&self, id: &str) -> Value {
+        self.json(&["get", "s", id])["memories"][0]["properties"]["engram"]["position"].take()
+    }
+}
+
+#[test]
+fn turns_are_found_by_neighbours_speakers_and_dates_on_any_layout_and_in_a_scope() {
+    let project = Project::new();
+    project.json(&["space", "create", "wide", "--keywords", "--partitions", "3"]);
+    let places = [
+        ("s", &[][..]),
+        ("wide", &[]),
+        ("shared", &["--scope", "ann"]),
+    ];
+    for (space, scope) in places {
+        assert_eq!(project.add_messages(space, &chat(), scope), [8, 0, 0]);
+    }
+    let others = [json!({"id": "0:1", "session": 0, "speaker": "Eve", "text": "A pet? I hiked"})];
+    project.add_messages("shared", &others, &["--scope", "eve"]);
+    for (question, first) in [
+        ("Which pet did Ann adopt?", "0:1"),
+        ("Where did Ann hike in May 2023?", "0:3"),
+        ("Where did Ann hike in September 2023?", "1:1"),
+    ] {
+        let answers = places.map(|(space, scope)| scores(&project.hits(space, question, scope)));
+        assert_eq!(answers[0][0].0, first, "{question}");
+        assert!(answers.iter().all(|it| *it == answers[0]), "{answers:?}");
+    }
+    let explained = project.hits("s", "Which pet did Ann adopt?", &["--explain"]);
+    assert_eq!(explained[0]["explanation"]["signals"]["speaker"], 2.3);
+    let later = ids(&project.hits("s", "hike", &["--since", "2023-06"]));
+    assert!(
+        !later.is_empty() && later.iter().all(|id| id.starts_with("1:")),
+        "{later:?}"
+    );
+
+    let context = project.json(&["context", "wide", "Which pet did Ann adopt?"]);
+    assert!(ids(&context["passages"]).is_sorted(), "{context}");
+    let text = context["text"].as_str().expect("a text");
+    assert!(
+        text.contains("[0:1] 2023-05-08 13:56 UTC\nAnn: Yes, a tortoise"),
+        "{text}"
+    );
+}
+
+#[test]
+fn a_transcript_can_be_added_again_after_it_has_grown_changed_or_lost_a_turn() {
+    let (project, mut turns) = (Project::new(), chat());
+    project.add_messages("s", &turns[..6], &[]);
+    project.json(&["forget", "s", "0:1"]);
+    assert_eq!(project.add_messages("s", &turns[..2], &[]), [1, 0, 1]);
+    assert_eq!(project.position("0:1"), 1);
+    project.json(&["forget", "s", "0:1"]);
+    turns[2]["text"] = "How lovely!".into();
+    assert_eq!(project.add_messages("s", &turns, &[]), [3, 1, 4]);
+    assert_eq!([project.position("0:1"), project.position("1:3")], [1, 3]);
+    let path = project.json(&["path", "s", "0:0", "0:3"]);
+    assert_eq!(list(&path["steps"]).len(), 4, "{path}");
+
+    let again = [json!({"role": "user", "content": "yes", "session": 1})];
+    assert_eq!(project.add_messages("s", &again, &["--append"]), [1, 0, 0]);
+    assert_eq!(project.add_messages("s", &again, &["--append"]), [1, 0, 0]);
+    assert_eq!(project.list("property.engram.position >= 4").len(), 2);
+
+    project.write("other.jsonl", r#"{"id": "0:1", "text": "Another chat"}"#);
+    let refusal = project.error(&["add", "s", "--messages", "other.jsonl"], 4);
+    assert!(
+        refusal.contains("a message of the session \"0\" has its id"),
+        "{refusal}"
+    );
+    project.write(
+        "bad.jsonl",
+        "{\"text\": \"a\"}\n{\"text\": \"b\", \"time\": \"noon\"}",
+    );
+    let refusal = project.error(&["add", "s", "--messages", "bad.jsonl"], 2);
+    assert!(
+        refusal.contains("line 2") && project.list("").len() == 10,
+        "{refusal}"
+    );
+}
+
+#[test]
+fn an_exported_conversation_goes_on_in_a_scope_beside_documents() {
+    let project = Project::new();
+    project.add_messages("s", &chat(), &[]);
+    project.json(&["export", "s", "--output-dir", "out"]);
+    project.json(&["space", "create", "copy", "--keywords"]);
+    project.json(&["import", "copy", "--from", "out", "--scope", "u"]);
+    let scope = ["--scope", "u"];
+    let question = "Which pet did Ann adopt?";
+    assert_eq!(
+        scores(&project.hits("copy", question, &scope)),
+        scores(&project.hits("s", question, &[]))
+    );
+    project.add_messages(
+        "copy",
+        &[json!({"id": "new", "session": 1, "text": "Thanks"})],
+        &scope,
+    );
+    let new = project.json(&["get", "copy", "new", "--scope", "u"]);
+    assert_eq!(new["memories"][0]["properties"]["engram"]["position"], 4);
+
+    project.json_with(
+        &["add", "s", "--id", "care"],
+        "A tortoise needs a heat lamp",
+    );
+    assert_eq!(
+        ids(&project.hits("s", "heat lamp for a tortoise", &[]))[..2],
+        ["care", "0:1"]
+    );
+}
