@@ -65,7 +65,7 @@ test-cluster: bootstrap ## of those, only the tests of the whole product, most w
 	@$(CARGO) test $(SELECT) --test it -- --test-threads=1 $(ARGS)
 
 .PHONY: test-all test-planted test-install
-ALL := test-compat test-planted test-long test-model test-neon test-s3 test-http test-console test-helm test-monitoring \
+ALL := test-tck test-compat test-planted test-long test-model test-models test-neon test-s3 test-http test-console test-helm test-monitoring \
   test-promises test-promises-planted test-large-sync jepsen jepsen-planted test-install
 # These run the binary that was installed, which saves a second release build.
 ON_INSTALLED := test-split compose-test
@@ -80,6 +80,10 @@ test-planted: bootstrap ## the small simulations must find their planted bugs, a
 
 test-install: bootstrap ## `cargo install --git` of the last commit gives a binary that adds and searches a text
 	@CARGO=$(CARGO) scripts/with-source-rocksdb.sh scripts/test-install.sh
+
+.PHONY: test-tck
+test-tck: bootstrap ## openCypher's conformance suite (ARGS="Match1 Create2" selects scenarios by name)
+	@CARGO=$(CARGO) ENGRAM_TCK_FILTERS="$(ARGS)" scripts/test-tck.sh $(CARGO) test $(SELECT) --test it -- --ignored --nocapture cypher::tck::
 
 .PHONY: test-python python-stubs dist bench-python
 test-python: build ## the Python package and the MCP server against real nodes (ARGS="-k NAME")
@@ -112,6 +116,7 @@ check-api: bootstrap ## the public Rust API against that of each release since 0
 
 references: bootstrap ## regenerate docs/reference from the code
 	@ENGRAM_WRITE_REFERENCES=1 $(CARGO) test $(SELECT) --test it -- contract::reference::the_
+	@ENGRAM_WRITE_REFERENCES=1 $(CARGO) test --locked -p engram-cypher --lib -- functions::tests::reference
 
 test-compat: build ## each release against this version: its command line, its libraries, a rolling upgrade, its Python package
 	@CARGO=$(CARGO) scripts/test-compat.sh $(CARGO) test $(SELECT) --test it -- \
@@ -142,6 +147,10 @@ test-helm: build ## the Helm chart: lint, schemas, and its rendered pods as real
 
 test-neon: ## distance kernels and index topology on emulated aarch64; skipped where the tools are missing
 	@scripts/test-neon.sh
+
+.PHONY: test-models
+test-models: bootstrap ## published embedders, the reranker and a tokenizer against a reference; downloads about 800 MB
+	@$(CARGO) test $(SELECT) --lib -- --ignored tests::published:: $(ARGS)
 
 test-model: bootstrap ## writer, workers and a reader of an index in orders that shuttle chooses
 	@$(LONG) -p engram-core --no-default-features --features model -- index::tests::model
@@ -237,7 +246,7 @@ simulate-mutants: bootstrap ## planted bugs, each of which the simulation must f
 	@$(SIMULATE) mutants --seeds $(SEEDS) --jobs $(JOBS) $(ARGS)
 
 .PHONY: fuzz
-fuzz: TARGETS ?= npy filter snapshot backup log-record wal
+fuzz: TARGETS ?= npy filter cypher snapshot backup log-record wal
 fuzz: FUZZ_SECONDS ?= 300
 fuzz: bootstrap ## coverage-guided fuzzing of the parsers: fuzz/README.md (TARGETS=snapshot FUZZ_SECONDS=300)
 	@RUSTC_WORKSPACE_WRAPPER=$(CURDIR)/fuzz/instrument.sh $(CARGO) build $(SELECT) --example fuzz \
@@ -322,16 +331,29 @@ check-code-precision: bootstrap ## resolved calls against jedi, and against rust
 	@$(BUILD_RELEASE) --example resolved_calls
 	@benches/code/precision.sh $(RELEASE)/examples/resolved_calls $(ARGS)
 
-.PHONY: bench-embed
+.PHONY: bench-embed bench-embed-quality
 bench-embed: bootstrap ## the built-in embedding model beside Python's onnxruntime (ENGRAM_DATA=directory that holds retrieval/)
 	@$(BUILD_RELEASE) --example embed_texts
 	@benches/embed/run.sh throughput.py $(RELEASE)/examples/embed_texts $(ARGS)
 
-bench-quality: release ## retrieval quality of every search mode, and BM25 beside bm25s (ENGRAM_DATA=directory that holds retrieval/, ARGS="--keep DIR")
+bench-embed-quality: bootstrap ## what the built-in model loses in retrieval with int8 weights (ENGRAM_DATA=directory that holds retrieval/)
+	@$(BUILD_RELEASE) --example embed_texts
+	@benches/embed/run.sh int8_loss.py $(RELEASE)/examples/embed_texts $(ARGS)
+
+bench-quality: release ## retrieval quality of every search mode and in conversations, and BM25 beside bm25s (ENGRAM_DATA=directory that holds retrieval/ and conversations/, ARGS="--keep DIR")
 	@$(BUILD_RELEASE) --bin analyse
 	@scripts/bench-text.sh quality $(RELEASE) $(ARGS)
 
-bench-search: release ## search beside plain recall on 100,000 passages, and adding a directory again (ENGRAM_DATA=directory that holds retrieval/ and wordnet/)
+.PHONY: bench-query test-query
+bench-query: $(if $(BINARY),,release) ## Cypher beside Ladybug, `remember` and igraph: target/benchmarks/query.md (ENGRAM_DATA=directory that holds cypher/ and graphs/, BINARY=prebuilt, ARGS="reads --copies 1")
+	@$(if $(BINARY),:,$(CARGO) build --locked --release -p engram-cypher --example algorithms)
+	@benches/query/run.sh $(or $(BINARY),$(RELEASE)/engram --algorithms $(RELEASE)/examples/algorithms) \
+	  --output target/benchmarks/query.md $(ARGS)
+
+test-query: $(if $(BINARY),,build) ## Cypher's answers to queries derived from LDBC's workloads, on one node and on three (ENGRAM_DATA=directory that holds cypher/ and graphs/, BINARY=prebuilt)
+	@benches/query/run.sh $(or $(BINARY),$(TARGET_DIR)/debug/engram) answers $(ARGS)
+
+bench-search: release ## search beside plain recall on 100,000 passages, and adding a directory again (ENGRAM_DATA=directory that holds retrieval/, conversations/ and wordnet/)
 	@scripts/bench-text.sh speed $(RELEASE) $(ARGS)
 
 bench-python: release ## the Python client beside a bare stub and the command line

@@ -1,7 +1,7 @@
 # A container image of Engram: one binary on a slim Debian, run by an ordinary user.
 #
-# The build context holds the binary `engram` and healthcheck.sh (deploy/build-image.sh puts them
-# there). The binary needs glibc and libstdc++ no older than those it was built with.
+# The build context holds the binary `engram`, healthcheck.sh and licences/ (deploy/build-image.sh puts
+# them there). The binary needs glibc and libstdc++ no older than those it was built with.
 ARG BASE=debian:bookworm-slim
 FROM ${BASE}
 
@@ -17,6 +17,7 @@ RUN groupadd --system --gid 10001 engram \
     && install -d -o engram -g engram -m 0750 /var/lib/engram
 
 COPY engram healthcheck.sh /usr/local/bin/
+COPY licences /usr/share/licenses/engram
 
 USER engram
 WORKDIR /var/lib/engram

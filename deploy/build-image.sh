@@ -31,6 +31,7 @@ fi
 context="$(mktemp -d)"
 trap 'rm -rf "$context"' EXIT
 install -m 0755 "$here/healthcheck.sh" "$context/healthcheck.sh"
+"$here/../scripts/copy-licences.sh" "$context/licences"
 # Line tables of a development build would be most of the image.
 strip --strip-debug -o "$context/engram" "$binary"
 chmod 0755 "$context/engram"

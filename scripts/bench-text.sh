@@ -3,10 +3,10 @@
 #
 #   scripts/bench-text.sh quality|speed BINARIES [OPTION...]
 #
-# ENGRAM_DATA: directory that holds retrieval/ and wordnet/.
+# ENGRAM_DATA: directory that holds retrieval/, conversations/ and wordnet/.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-: "${ENGRAM_DATA:?set it to the directory that holds retrieval/ and wordnet/}"
+: "${ENGRAM_DATA:?set it to the directory that holds retrieval/, conversations/ and wordnet/}"
 
 venv=${XDG_CACHE_HOME:-$HOME/.cache}/engram/bench-text-venv
 [ -d "$venv" ] || python3 -m venv "$venv"

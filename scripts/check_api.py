@@ -21,7 +21,14 @@ from typing import Any, NamedTuple
 
 ROOT = Path(__file__).resolve().parent.parent
 RELEASED = "engram-node/tests/golden/*/interfaces/rust.txt.xz"
-NOT_PRODUCT = ("engram_benches", "engram_fuzz", "engram_jepsen", "engram_simulation")
+NOT_PRODUCT = (
+    "engram_benches",
+    "engram_fuzz",
+    "engram_jepsen",
+    "engram_serializability",
+    "engram_simulation",
+    "engram_tck",
+)
 # As in the Makefile: with an example, cargo chooses the features of tests and lints.
 TARGETS = ("--locked", "--lib", "--example", "folded_edges")
 # The compiler's own traits, which a program cannot name.

@@ -35,3 +35,6 @@ offer a_disk_that_the_node_fills_is_freed_by_a_drop "the right to mount a file s
 offer forgets_into_history_leave_room_for_a_drop "the right to mount a file system" may_mount
 offer every_node_knows_whose_disk_is_full "the right to mount a file system" may_mount
 offer a_browser_shows_the_report_of_a_violation "chromium" installed chromium
+offer text2cypher_queries_parse_and_pass_the_checks "ENGRAM_DATA" test -d "${ENGRAM_DATA:-}/cypher/text2cypher"
+offer snb_cases_have_their_expected_rows "ENGRAM_DATA" test -d "${ENGRAM_DATA:-}/cypher/snb"
+offer lsqb_queries_have_their_expected_counts "ENGRAM_DATA" test -d "${ENGRAM_DATA:-}/cypher/lsqb"

@@ -18,11 +18,7 @@ trap 'rm -rf "$work"' EXIT
 name="engram-$version-$(uname -m)-$(uname -s | tr '[:upper:]' '[:lower:]')"
 mkdir -p "$2" "$work/$name" "$work/out"
 strip -o "$work/$name/engram" "$1"
-cp "$root/LICENSE" "$work/$name/"
-# The demo's sample data is compiled in.
-cp "$root/tools/demo/assets/wordnet/LICENSE" "$work/$name/LICENSE-WORDNET"
-# So is the console's layout library.
-cp "$root/tools/console/vendor/LICENSE" "$work/$name/LICENSE-D3"
+"$root/scripts/copy-licences.sh" "$work/$name"
 tar -C "$work" -czf "$work/out/$name.tar.gz" "$name"
 
 for project in python python/server; do

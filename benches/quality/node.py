@@ -29,6 +29,15 @@ class Node:
         path.write_text("".join(json.dumps(record) + "\n" for record in records))
         return self.run("add", space, path, *options)
 
+    def add_messages(self, space: str, turns: list[dict[str, Any]], *options: str) -> Any:
+        path = self.scratch / f"{space}.jsonl"
+        path.write_text("".join(json.dumps(turn) + "\n" for turn in turns))
+        return self.run("add", space, "--messages", path, *options)
+
+    def retrieve(self, space: str, query: str, more: dict[str, Any]) -> Any:
+        request = {"space": space, "query": query} | more
+        return json.loads(self.post("Retrieval/Search", json.dumps(request).encode()))["hits"]
+
     def post(self, method: str, body: bytes) -> bytes:
         headers = {"content-type": "application/json"}
         self.connection.request("POST", f"/engram.v1.{method}", body, headers)

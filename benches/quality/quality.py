@@ -7,6 +7,7 @@ from statistics import fmean
 from typing import Any
 
 from bm25_agreement import compare
+from conversations import SETS, report_recall, report_relevance
 from corpora import MULTI_HOP, print_header, print_row, read, with_triples
 from node import MODES, Node, running
 
@@ -59,6 +60,8 @@ def main() -> None:
             if collection == "musique":
                 report(node, "musique-triples", collection, with_triples(collection))
         compare(node, options.binaries / "analyse", options.collections[0])
+        report_recall(node)
+        report_relevance(node, [*SETS, *options.collections], [*SETS, "hotpotqa", "scifact"])
 
 
 if __name__ == "__main__":

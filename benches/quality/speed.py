@@ -1,4 +1,4 @@
-"""Latency of search beside a plain recall, and the cost of adding a directory again."""
+"""Latency of search beside a plain recall and in a conversation, and the cost of adding a directory again."""
 
 import argparse
 import json
@@ -9,6 +9,7 @@ from statistics import median, quantiles
 from typing import Any
 
 import numpy as np
+from conversations import SETS, lines, questions
 from corpora import MULTI_HOP, data_directory, print_header, print_row, read
 from node import MODES, Node, running
 from passages import passages, provider, real_passages
@@ -17,6 +18,7 @@ LIMIT = 10
 QUERIES_PER_TURN = 20
 # Fewer unlinked vectors than this make no further window of the index.
 WINDOW = 256
+TURNS = 10_000
 FILES = 400
 PASSAGES_PER_FILE = 5
 CHANGED_FILES = FILES // 20
@@ -27,6 +29,10 @@ Call = tuple[str, bytes]
 def load(node: Node, size: int) -> None:
     space = f"passages-{size}"
     node.add(space, passages(size), "--embedder=mixed")
+    wait_for_index(node, space)
+
+
+def wait_for_index(node: Node, space: str) -> None:
     describe = ("space", "describe", space)
     while node.run(*describe)["partitions"][0]["replicas"][0]["index_tail"] >= WINDOW:
         time.sleep(0.5)
@@ -80,6 +86,55 @@ def latency(node: Node, sizes: list[int]) -> None:
         print_row(str(size), *cells, f"{median(row['graph']) / median(row['recall']):.2f}")
 
 
+def conversation(node: Node) -> None:
+    """The turns of all conversations as one, repeated up to the size, and the same texts as passages."""
+    turns = [turn for name in SETS for turn in lines(name, "turns")]
+    turns = [
+        turns[at % len(turns)]
+        | {"id": str(at), "session": f"{at // len(turns)}/{turns[at % len(turns)]['session']}"}
+        for at in range(TURNS)
+    ]
+    for turn in turns:
+        turn["text"] = f"{turn['id']} {turn['text']}"
+    node.add_messages("turns", turns, "--embedder=mixed")
+    node.add(f"passages-{TURNS}", passages(TURNS), "--embedder=mixed")
+    for space in ("turns", f"passages-{TURNS}"):
+        wait_for_index(node, space)
+    asked = [json.loads(body) for _, body in calls(TURNS, "graph")]
+    texts = [query["text"] for name in SETS for query in questions(name)]
+    times: dict[str, list[float]] = {"passages": [], "turns": [], "turns, own questions": []}
+    for request, text in 2 * list(zip(asked, texts, strict=False)):
+        changes: tuple[dict[str, str], ...] = (
+            {},
+            {"space": "turns"},
+            {"space": "turns", "query": text},
+        )
+        for taken, change in zip(times.values(), changes, strict=True):
+            taken.append(milliseconds(node, ("Text/Search", json.dumps(request | change).encode())))
+    medians = [median(it[len(it) // 2 :]) for it in times.values()]
+    print_header(*(f"{case}, p50 ms (ratio)" for case in times))
+    print_row(*(f"{it:.2f} ({it / medians[0]:.2f})" for it in medians))
+
+    print_header("turns in the session", "p50 of appending one, ms")
+    appended: dict[int, list[float]] = {size: [] for size in (10, TURNS)}
+    for size in appended:
+        turns = [{"text": f"turn {at} of {size}"} for at in range(size)]
+        node.add_messages(f"session-{size}", turns, "--embedder=none", "--session=s")
+    for _ in range(200):
+        for size, taken in appended.items():
+            request = {
+                "space": f"session-{size}",
+                "session": "s",
+                "append": True,
+                "messages": [{"text": "yes"}],
+            }
+            start = time.perf_counter()
+            node.post("Conversations/AddMessages", json.dumps(request).encode())
+            taken.append(1_000 * (time.perf_counter() - start))
+    for size, taken in appended.items():
+        print_row(str(size), f"{median(taken):.2f}")
+
+
 def write_file(directory: Path, number: int, records: list[dict[str, Any]]) -> None:
     # The mark keeps an earlier run's vectors from answering.
     mark = uuid.uuid4().hex[:8]
@@ -120,14 +175,16 @@ def main() -> None:
     parser.add_argument("binaries", type=Path, help="directory with engram")
     parser.add_argument("--keep", type=Path, help="directory that keeps the spaces for another run")
     parser.add_argument("--sizes", nargs="+", type=int, default=[10_000, 100_000])
-    parser.add_argument("--only", choices=("latency", "add"))
+    parser.add_argument("--only", choices=("latency", "conversation", "add"))
     options = parser.parse_args()
     with provider() as url:
         config = f'[embedders.mixed]\nurl = "{url}"\nmodel = "mixed"\n'
         with running(options.binaries / "engram", options.keep, config) as node:
-            if options.only != "add":
+            if options.only in (None, "latency"):
                 latency(node, options.sizes)
-            if options.only != "latency":
+            if options.only in (None, "conversation"):
+                conversation(node)
+            if options.only in (None, "add"):
                 adding_again(node)
 
 
