@@ -70,7 +70,7 @@ fn describe(duplicate: &Duplicate) -> String {
 }
 
 /// `None` if there are none.
-fn describe_first(found: Vec<Vec<Duplicate>>) -> Option<String> {
+fn describe_first(found: &[Vec<Duplicate>]) -> Option<String> {
     let mut all = found.iter().flatten().map(describe);
     let mut named = Vec::from_iter(all.by_ref().take(NAMED_MAX));
     named.extend(all.next().map(|_| "and more".to_owned()));
@@ -107,7 +107,7 @@ impl Services {
             let answer = self.ask_history(reading, *place, (&question, None)).await;
             answer.map(|(found, _)| found)
         });
-        let Some(found) = describe_first(try_join_all(asked).await?) else {
+        let Some(found) = describe_first(&try_join_all(asked).await?) else {
             return Ok(());
         };
         let message = format!(
@@ -135,6 +135,6 @@ impl Services {
             what: "the changes were applied, but the unique constraints were not checked",
             cause: cause.to_string(),
         })?;
-        describe_first(found).map_or(Ok(()), |it| Err(QueryFailure::ConstraintBroken(it).into()))
+        describe_first(&found).map_or(Ok(()), |it| Err(QueryFailure::ConstraintBroken(it).into()))
     }
 }
