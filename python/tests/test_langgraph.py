@@ -78,7 +78,7 @@ def operations(generator):
 
 
 class Reference(InMemoryStore):
-    """InMemoryStore without two leftovers that docs/guides/python.md names as differences."""
+    """InMemoryStore without two leftovers that docs/guides/langchain.md names as differences."""
 
     def _prepare_ops(self, ops):
         # Reading a namespace creates it.

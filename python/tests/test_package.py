@@ -54,7 +54,8 @@ print(space.recall([1, 2])[0].id)
 
 
 def test_the_examples_of_the_guide_run(tmp_path):
-    guide = (PYTHON.parent / "docs" / "guides" / "python.md").read_text()
+    guides = PYTHON.parent / "docs" / "guides"
+    guide = (guides / "python.md").read_text() + (guides / "langchain.md").read_text()
     blocks = re.findall(r"(?<!-->\n)^```python\n(.*?)^```", guide, re.DOTALL | re.MULTILINE)
     command = [sys.executable, "-c", "\n".join([*blocks, "db.close()"])]
     output = subprocess.check_output(command, cwd=tmp_path, text=True)
