@@ -40,6 +40,8 @@ pub const EDGES_PER_REMEMBER_MAX: usize = 1024;
 pub const EDGE_PROPERTIES_MAX: usize = 64;
 /// All property keys and values of one association, in bytes.
 pub const EDGE_PROPERTIES_BYTES_MAX: usize = 16 << 10;
+/// The packed vectors among the properties of one association, in bytes. They do not count towards the other limit.
+pub const EDGE_VECTORS_BYTES_MAX: usize = 64 << 10;
 /// Out-edges that one replacement by source may carry.
 pub const EDGES_PER_REPLACE_MAX: usize = 4096;
 /// Incoming edges that one log entry removes when memories are detached.
@@ -134,6 +136,8 @@ pub const CONSOLIDATION_BYTES_MAX: usize = 1 << 30;
 pub const FIRINGS_MAX: usize = 500_000;
 /// Warnings start this many milliseconds before a certificate expires: 30 days.
 pub const CERTIFICATE_WARNING_MILLIS: u64 = 30 * 24 * 60 * 60 * 1_000;
+/// Recent changes that a replica lists for declared indexes. An index that is further behind reads the partition again.
+pub const CHANGES_FOLLOWED_MAX: usize = 65_536;
 /// Records that a split reads for one page, in bytes.
 pub const SPLIT_PAGE_BYTES: usize = crate::planted::bound(1 << 20, 512);
 /// Records that can change during one round of a split's copy. With more, the copy starts again.

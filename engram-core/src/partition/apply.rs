@@ -380,7 +380,7 @@ impl Partition {
         Ok(shown.collect())
     }
 
-    /// Tells the next checkpoint and the journal about a run, which `published` does not show yet.
+    /// Tells the declared indexes, the next checkpoint and the journal about a run, which `published` does not show yet.
     fn note_changes(
         &self,
         run: &[Done],
@@ -388,6 +388,9 @@ impl Partition {
         batch: &mut Batch,
     ) {
         let Some(last) = run.last() else { return };
+        let memories = (last.load.is_none()).then(|| run.iter().flat_map(|it| &it.changes));
+        let sequences = [published.state.sequence, last.state.sequence];
+        (self.change_ring).note((self.id, sequences), memories, batch);
         if last.load.is_some() {
             // It names no memory, so it leaves a gap.
             applier.journal.pending = None;

@@ -161,6 +161,7 @@ pub struct Partition {
     /// See [`Partition::prepare_text`].
     is_text_prepared: AtomicBool,
     change_tracker: split::ChangeTracker,
+    change_ring: Arc<transaction::ChangeRing>,
     usage: usage::UsageCounter,
     /// What only the applier needs; held for the length of a command.
     applier: Mutex<Applier>,

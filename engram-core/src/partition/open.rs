@@ -547,6 +547,7 @@ impl Parts {
             health: self.health,
             is_text_prepared: AtomicBool::new(inherited.is_empty()),
             change_tracker: Default::default(),
+            change_ring: Default::default(),
             usage: Default::default(),
             inherited,
             heirs: Default::default(),

@@ -55,6 +55,11 @@ impl Attributes {
         rows_of(&self.labels, label)
     }
 
+    pub fn label_names(&self) -> Vec<String> {
+        let labels = self.labels.distinct_keys();
+        labels.iter().map(ToString::to_string).collect()
+    }
+
     pub fn count_labelled(&self, label: &str) -> usize {
         len(&runs_of(&self.labels, label))
     }

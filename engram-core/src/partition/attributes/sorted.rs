@@ -159,6 +159,21 @@ impl<K: Key> Sorted<K> {
             .cloned()
     }
 
+    pub fn distinct_keys(&self) -> Vec<K> {
+        let mut keys: Vec<K> = Vec::new();
+        for chunk in &self.chunks {
+            if keys.last() != Some(&chunk.last_key) {
+                let mut chunk = chunk.clone();
+                for key in chunk.pairs_mut().keys.drain(..) {
+                    if keys.last() != Some(&key) {
+                        keys.push(key);
+                    }
+                }
+            }
+        }
+        keys
+    }
+
     /// Adds the rows whose key no other row has.
     pub fn lone_rows(&self, found: &mut Vec<Row>) {
         let mut last: Option<(K, Option<Row>)> = None;

@@ -1,5 +1,6 @@
 //! Transactions (ADR 0050): a partition as a query reads it, and the commit that validates those reads.
 
+mod changed;
 mod commit;
 mod duplicates;
 mod edges;
@@ -9,6 +10,7 @@ mod question;
 mod unique;
 mod view;
 
+pub(super) use changed::ChangeRing;
 pub use duplicates::Duplicate;
 pub use edges::Neighbor;
 pub use question::{GraphAnswer, GraphEdge, GraphNode, GraphQuestion, GraphSummary};

@@ -10,7 +10,8 @@ use crate::partition::device_sync::is_device;
 use crate::storage::StorageError;
 use crate::transaction::{Heading, Lookup, Observation, schema_hash};
 use crate::types::{
-    Decay, EdgeKey, HashSlot, MemoryHash, MemoryId, Relation, Unit, Value, Values, values_bytes,
+    Decay, EdgeKey, HashSlot, MemoryHash, MemoryId, Relation, Sequence, Unit, Value, Values,
+    values_bytes,
 };
 
 /// An answer to a list of memories or edges ends with the one that brings it to this size.
@@ -47,6 +48,19 @@ pub enum GraphQuestion {
     /// Whether it is a branch or a device, whose writes meet those of its origin later.
     IsCopy,
     Duplicates,
+    Ids(Vec<MemoryHash>),
+    /// At least the labels that the snapshot shows.
+    Labels,
+    /// What differs between the snapshot and the state after this command.
+    ChangedMemories(Sequence),
+    ChangedEdges(Sequence),
+    /// At most `limit` edges behind `after` that have properties.
+    EdgesWithProperties {
+        after: Option<EdgeKey>,
+        limit: usize,
+    },
+    /// For each edge that has evidence and a source, the slot of its target. Whether that exists is not looked at.
+    Targets(Vec<EdgeKey>),
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -61,6 +75,14 @@ pub enum GraphAnswer {
     Digests(Vec<u128>),
     IsCopy(bool),
     Duplicates(Vec<Duplicate>),
+    Ids(Vec<Option<MemoryId>>),
+    Labels(Vec<String>),
+    /// `None` if the replica does not know.
+    ChangedMemories(Option<Vec<MemoryHash>>),
+    /// An edge with `false` is not in the snapshot.
+    ChangedEdges(Option<Vec<(EdgeKey, bool)>>),
+    EdgeKeys(Vec<EdgeKey>),
+    Targets(Vec<Option<HashSlot>>),
 }
 
 /// What a snapshot is.
@@ -68,6 +90,7 @@ pub enum GraphAnswer {
 pub struct GraphSummary {
     /// See [`Premises::state`](crate::transaction::Premises::state).
     pub state: [u128; 2],
+    pub sequence: Sequence,
     pub now_millis: u64,
     /// Two snapshots with the same one show the same. `None` where weights decay, and in a branch, which a purge in
     /// its parent changes.
@@ -130,6 +153,7 @@ impl GraphView {
         let shown = (view.partition, state, view.overlay.seen(), expired);
         GraphSummary {
             state,
+            sequence: view.sequence(),
             now_millis: view.now_millis,
             fingerprint: is_steady.then(|| digest_of(&shown)),
         }
@@ -187,6 +211,26 @@ impl GraphView {
                 GraphAnswer::IsCopy(is_branch || is_device(&*view.reader, view.partition)?)
             }
             GraphQuestion::Duplicates => GraphAnswer::Duplicates(self.duplicates(None)?),
+            GraphQuestion::Ids(memories) => {
+                GraphAnswer::Ids(memories.iter().map(|it| self.attributes.id(*it)).collect())
+            }
+            GraphQuestion::Labels => GraphAnswer::Labels(self.attributes.label_names()),
+            GraphQuestion::ChangedMemories(other) => {
+                GraphAnswer::ChangedMemories(self.changed_memories(*other))
+            }
+            GraphQuestion::ChangedEdges(other) => {
+                GraphAnswer::ChangedEdges(self.changed_edges(*other)?)
+            }
+            GraphQuestion::EdgesWithProperties { after, limit } => {
+                GraphAnswer::EdgeKeys(self.edges_with_properties(after.as_ref(), *limit)?)
+            }
+            GraphQuestion::Targets(keys) => {
+                let target = |key: &EdgeKey| {
+                    let live = self.live_edge(key)?.filter(|_| self.exists(key.from));
+                    Ok(live.map(|(slot, _)| slot))
+                };
+                GraphAnswer::Targets(page(keys, |_| 0, target)?)
+            }
             GraphQuestion::Observe(observations) => {
                 let logged = self.logged(self.view.now_millis);
                 let digests = observations.iter().map(|it| logged.observe(it));

@@ -3,6 +3,7 @@
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, LazyLock, OnceLock};
 
+use super::ChangeRing;
 use super::hidden::Hidden;
 use crate::checkpoint::Health;
 use crate::partition::attributes::{Attributes, Row};
@@ -23,6 +24,7 @@ pub struct GraphView {
     pub(super) graph: GraphVersion,
     pub(super) health: Health,
     pub(super) scope: Option<String>,
+    pub(super) changes: Arc<ChangeRing>,
     hidden: OnceLock<Hidden>,
 }
 
@@ -46,6 +48,7 @@ impl Partition {
             graph: published.graph.clone(),
             health: published.health.clone(),
             scope,
+            changes: Arc::clone(&self.change_ring),
             hidden: OnceLock::new(),
         }
     }
@@ -64,6 +67,7 @@ impl GraphView {
             graph: GraphVersion::default(),
             health: self.health.clone(),
             scope: None,
+            changes: Arc::clone(&self.changes),
             hidden: OnceLock::new(),
         }
     }
