@@ -6,6 +6,9 @@ use crate::procedures::Procedures;
 use crate::transaction::Changes;
 use crate::value::Map;
 
+/// The code of an error of [`Options::commit_batch`] after which the batch runs again in halves.
+pub const COMMIT_TOO_LARGE: &str = "CommitTooLarge";
+
 #[derive(Clone)]
 #[non_exhaustive]
 pub struct Options<'a> {

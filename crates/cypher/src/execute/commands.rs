@@ -4,12 +4,11 @@ use std::sync::Arc;
 
 use super::{Executor, type_error};
 use crate::error::{Error, ErrorKind, Result};
-use crate::limits::DEFINITIONS_MAX;
 use crate::options::Options;
 use crate::outcome::Outcome;
 use crate::plan::Program;
 use crate::procedures::required_databases;
-use crate::schema::{Definition, DefinitionKind, EntityKind, Schema, SchemaChange};
+use crate::schema::{Definition, DefinitionKind, EntityKind};
 use crate::store::Store;
 use crate::syntax::ast::{self, CommandKind, ObjectName};
 use crate::transaction::Graph;
@@ -53,14 +52,6 @@ fn schema_error(code: &'static str, message: String) -> Result<()> {
     Err(Error::new(ErrorKind::Schema, code, message))
 }
 
-fn noun(definition: &Definition) -> &'static str {
-    if definition.is_constraint() {
-        "constraint"
-    } else {
-        "index"
-    }
-}
-
 impl Executor<'_> {
     fn object_name(&self, name: &ObjectName) -> Result<Arc<str>> {
         let value = match name {
@@ -99,67 +90,48 @@ impl Executor<'_> {
         );
         new.name = match &source.name {
             Some(name) => self.object_name(name)?,
-            None => free_name(&schema, &new),
+            None => schema.free_name(&new),
         };
         if !settings.is_null() {
             new.options = self.as_map(settings)?.iter().cloned().collect();
         }
-        let is_equivalent = |it: &Definition| {
-            (it.kind, it.entity, &it.labels, &it.properties)
-                == (kind, entity, &new.labels, &new.properties)
-        };
         if let Some(old) = schema
             .definitions
             .iter()
-            .find(|it| it.name == new.name || is_equivalent(it))
+            .find(|it| it.name == new.name || it.is_equivalent(&new))
         {
-            let (code, reason) = match is_equivalent(old) {
+            let (code, reason) = match old.is_equivalent(&new) {
                 _ if source.if_not_exists => return Ok(()),
                 true => ("EquivalentSchemaRuleAlreadyExists", "an equivalent"),
                 false => ("SchemaNameTaken", "another"),
             };
             let message = format!(
                 "{reason} {} `{}` already exists; drop it, or add IF NOT EXISTS",
-                noun(old),
+                old.noun(),
                 old.name
             );
             return schema_error(code, message);
         }
-        if schema.definitions.len() >= DEFINITIONS_MAX {
-            let message =
-                format!("there are already {DEFINITIONS_MAX} indexes and constraints; drop some");
-            return Err(Error::new(ErrorKind::Limit, "TooManyDefinitions", message));
-        }
-        if new.is_constraint() {
-            self.graph.check_new_constraint(&new)?;
-            self.graph.counters.constraints_added += 1;
-        } else {
-            self.graph.counters.indexes_added += 1;
-        }
-        self.graph.change_schema(SchemaChange::Create(new))
+        self.graph.define(new)
     }
 
     fn undefine(&mut self, name: &ObjectName, if_exists: bool, wanted: &str) -> Result<()> {
         let name = self.object_name(name)?;
         match self.graph.schema()?.get(&name) {
-            Some(it) if noun(it) != wanted => {
+            Some(it) if it.noun() != wanted => {
                 let message = format!(
                     "`{name}` is no {wanted}; use DROP {}",
-                    noun(it).to_uppercase()
+                    it.noun().to_uppercase()
                 );
-                return schema_error("SchemaKindMismatch", message);
+                schema_error("SchemaKindMismatch", message)
             }
-            Some(it) if it.is_constraint() => self.graph.counters.constraints_removed += 1,
-            Some(_) => self.graph.counters.indexes_removed += 1,
-            None if if_exists => return Ok(()),
-            None => {
-                return schema_error(
-                    "SchemaRuleNotFound",
-                    format!("there is no {wanted} `{name}`; add IF EXISTS"),
-                );
-            }
+            Some(it) => self.graph.undefine(it),
+            None if if_exists => Ok(()),
+            None => schema_error(
+                "SchemaRuleNotFound",
+                format!("there is no {wanted} `{name}`; add IF EXISTS"),
+            ),
         }
-        self.graph.change_schema(SchemaChange::Drop(name))
     }
 
     fn create_database(
@@ -198,20 +170,4 @@ impl Executor<'_> {
             ),
         }
     }
-}
-
-/// A name such as `index_Person_name`, with a number if that is taken.
-fn free_name(schema: &Schema, definition: &Definition) -> Arc<str> {
-    let parts = definition
-        .labels
-        .iter()
-        .chain(&definition.properties)
-        .map(|it| &**it);
-    let stem = Vec::from_iter([noun(definition)].into_iter().chain(parts)).join("_");
-    let (mut name, mut number) = (stem.clone(), 1);
-    while schema.get(&name).is_some() {
-        number += 1;
-        name = format!("{stem}_{number}");
-    }
-    name.into()
 }

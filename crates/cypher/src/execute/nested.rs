@@ -1,8 +1,11 @@
 //! Operators that run plans of their own, or gather rows into batches.
 
+use std::ops::Range;
+
 use super::table::{Groups, Table};
 use super::{Executor, Flow, Input, Sink, proceed};
 use crate::error::{Error, ErrorKind, Result};
+use crate::options::COMMIT_TOO_LARGE;
 use crate::plan::expression::{Expr, Slot, Subquery, SubqueryResult};
 use crate::plan::operator::{Batches, HashJoin, Operator, Plan, Prefetch};
 use crate::store::Store;
@@ -193,10 +196,20 @@ impl<'a> Executor<'a> {
         let slots = input.source.map_or(&[][..], |it| it.1);
         let mut batch = Table::new(self.budget, slots.len());
         let mut table = Table::new(self.budget, batches.saved.len());
+        let mut rows_max = batch_rows;
         let mut flush = |it: &mut Self, batch: &mut Table<'a>| -> Result<()> {
-            let rows = it.batch(batches, (&*batch, slots), commit)?;
+            let mut start = 0;
+            while start < batch.len() {
+                let part = start..batch.len().min(start.saturating_add(rows_max));
+                let Some(rows) = it.batch(batches, (&*batch, part.clone(), slots), commit)? else {
+                    rows_max = part.len().div_ceil(2);
+                    continue;
+                };
+                (0..rows.len()).try_for_each(|at| table.push(rows.row(at).iter()))?;
+                start = part.end;
+            }
             batch.clear();
-            (0..rows.len()).try_for_each(|at| table.push(rows.row(at).iter()))
+            Ok(())
         };
         self.consume(input, |it| {
             let _ = batch.save(&it.row, slots)?;
@@ -209,27 +222,34 @@ impl<'a> Executor<'a> {
         self.replay(&table, &batches.saved, sink)
     }
 
-    /// Runs the subquery for some rows until it commits, and returns the rows of that attempt.
+    /// Runs the subquery for some rows until it commits, and returns the rows of that attempt. `None` if they write more
+    /// than one commit holds.
     fn batch(
         &mut self,
         batches: &Batches,
-        (input, slots): (&Table<'_>, &[Slot]),
+        (input, part, slots): (&Table<'_>, Range<usize>, &[Slot]),
         commit: &dyn Fn(Changes) -> Result<()>,
-    ) -> Result<Table<'a>> {
+    ) -> Result<Option<Table<'a>>> {
         let counters = self.graph.counters;
         loop {
             let mut rows = Table::new(self.budget, batches.saved.len());
-            let _ = self.replay(input, slots, &mut |it| {
-                let ran = it.run(&batches.body, &mut |it| rows.save(&it.row, &batches.saved));
-                ran.map(|_| Flow::Continue)
-            })?;
-            match self.graph.commit_batch(commit, rows.values_mut()) {
-                Err(error) if error.kind() == ErrorKind::Conflict => {
-                    self.budget.check_interrupt()?;
-                    self.graph.discard_writes();
-                    self.graph.counters = counters;
-                }
-                result => return result.map(|()| rows),
+            for at in part.clone() {
+                self.budget.work(1)?;
+                self.load(input.row(at), slots);
+                let _ = self.run(&batches.body, &mut |it| rows.save(&it.row, &batches.saved))?;
+            }
+            let Err(error) = self.graph.commit_batch(commit, rows.values_mut()) else {
+                return Ok(Some(rows));
+            };
+            let is_too_large = error.code() == COMMIT_TOO_LARGE && part.len() > 1;
+            if !is_too_large && error.kind() != ErrorKind::Conflict {
+                return Err(error);
+            }
+            self.budget.check_interrupt()?;
+            self.graph.discard_writes();
+            self.graph.counters = counters;
+            if is_too_large {
+                return Ok(None);
             }
         }
     }

@@ -1,6 +1,7 @@
 //! Functions of points and vectors.
 
 use super::{Call, Function, Parameter, required, scalar};
+use crate::schema::Similarity;
 use crate::value::{Point, Types};
 use crate::{Result, Value};
 
@@ -49,14 +50,14 @@ pub(super) const FUNCTIONS: &[Function] = &[
         VECTORS,
         Types::FLOAT,
         "(1 + cosine) / 2 of two lists of numbers, from 0 to 1.",
-        cosine,
+        |call| similarity(call, Similarity::Cosine),
     ),
     scalar(
         "vector.similarity.euclidean",
         VECTORS,
         Types::FLOAT,
         "1 / (1 + squared distance) of two lists of numbers, from 0 to 1.",
-        euclidean,
+        |call| similarity(call, Similarity::Euclidean),
     ),
 ];
 
@@ -71,7 +72,7 @@ fn distance(call: &Call) -> Result<Value> {
     Ok(point(call, 0).distance(point(call, 1)).into())
 }
 
-fn for_each_dimension(call: &Call, mut visit: impl FnMut(f64, f64)) -> Result<()> {
+fn similarity(call: &Call, similarity: Similarity) -> Result<Value> {
     let (a, b) = (call.list(0), call.list(1));
     if a.len() != b.len() || a.is_empty() {
         let (a, b) = (a.len(), b.len());
@@ -79,35 +80,15 @@ fn for_each_dimension(call: &Call, mut visit: impl FnMut(f64, f64)) -> Result<()
             "the vectors have {a} and {b} dimensions; they need the same, and at least 1"
         )));
     }
-    let number = |item: &Value| match item.as_number() {
-        Some(number) if number.is_finite() => Ok(number),
-        Some(_) => Err(call.invalid("a vector must not hold NaN or an infinity")),
-        None => Err(call.wrong_item("numbers", item)),
-    };
-    for (a, b) in a.iter().zip(b) {
-        visit(number(a)?, number(b)?);
+    for item in a.iter().chain(b.iter()) {
+        match item.as_number() {
+            Some(number) if number.is_finite() => {}
+            Some(_) => return Err(call.invalid("a vector must not hold NaN or an infinity")),
+            None => return Err(call.wrong_item("numbers", item)),
+        }
     }
-    Ok(())
-}
-
-fn cosine(call: &Call) -> Result<Value> {
-    let (mut dot, mut squares_a, mut squares_b) = (0.0, 0.0, 0.0_f64);
-    for_each_dimension(call, |a, b| {
-        dot += a * b;
-        squares_a += a * a;
-        squares_b += b * b;
-    })?;
-    let lengths = (squares_a * squares_b).sqrt();
-    if !lengths.is_normal() {
-        return Err(
-            call.invalid("the length of a vector is zero, or too small or large to compute")
-        );
-    }
-    Ok(1.0_f64.midpoint(dot / lengths).clamp(0.0, 1.0).into())
-}
-
-fn euclidean(call: &Call) -> Result<Value> {
-    let mut squares = 0.0;
-    for_each_dimension(call, |a, b| squares += (a - b) * (a - b))?;
-    Ok(Value::Float(1.0 / (1.0 + squares)))
+    let pairs = a.iter().zip(b.iter());
+    let score = similarity.of(pairs.filter_map(|(a, b)| a.as_number().zip(b.as_number())));
+    let flat = || call.invalid("the length of a vector is zero, or too small or large to compute");
+    score.map(Value::Float).ok_or_else(flat)
 }

@@ -3,7 +3,7 @@
 use super::{BuiltIn, Context, FieldType, Rows, Signature};
 use crate::error::{Error, ErrorKind, Result};
 use crate::store::NameKind;
-use crate::value::Value;
+use crate::value::{List, Value};
 
 /// The version of Neo4j whose dialect this crate speaks. Clients choose their statements by it.
 const DIALECT_VERSION: &str = "5.26.0";
@@ -13,11 +13,14 @@ pub(super) fn procedures() -> Vec<BuiltIn> {
         Signature::new(name, description).output(column, FieldType::String)
     };
     let vector_setter = |name, entity, kind| {
-        Signature::new(name, "Stores a list of numbers as a property of floats.")
-            .input(entity, kind)
-            .input("key", FieldType::String)
-            .input("vector", FieldType::List)
-            .writing()
+        Signature::new(
+            name,
+            "Stores a list of numbers as a packed vector of 32-bit floats.",
+        )
+        .input(entity, kind)
+        .input("key", FieldType::String)
+        .input("vector", FieldType::List)
+        .writing()
     };
     vec![
         BuiltIn {
@@ -81,10 +84,9 @@ fn set_vector(arguments: &[Value], context: &mut Context<'_, '_>) -> Result<Rows
     let [entity, Value::String(key), Value::List(items)] = arguments else {
         return Err(invalid());
     };
-    let floats = items
-        .iter()
-        .map(|it| it.as_number().filter(|it| it.is_finite()));
-    let vector = Value::List(floats.collect::<Option<_>>().ok_or_else(invalid)?);
+    let rounded = |it: &Value| Some(f64::from(it.as_number()? as f32)).filter(|it| it.is_finite());
+    let floats: Option<_> = items.iter().map(rounded).collect();
+    let vector = List::packed(floats.ok_or_else(invalid)?).into();
     context.set_property(entity, context.graph().token(key)?, vector)?;
     Ok(Rows::new())
 }

@@ -2,9 +2,19 @@
 
 use crate::budget::Reservation;
 use crate::error::{Error, ErrorKind, Result};
+use crate::schema::EntityKind;
 use crate::store::{Ends, NameKind, Projection, Store, Token, Topology};
 use crate::transaction::{Entity, Graph};
 use crate::value::{NodeId, RelationshipId, Value};
+
+/// A node or a relationship that the transaction has created, changed or deleted.
+#[non_exhaustive]
+pub struct Written {
+    pub entity: Value,
+    pub is_created: bool,
+    /// Whether it has one of the labels or types that were asked for. A deleted one has none.
+    pub has_label: bool,
+}
 
 pub struct Context<'c, 'a> {
     graph: &'c mut Graph<'a>,
@@ -35,6 +45,21 @@ impl<'c, 'a> Context<'c, 'a> {
     /// Whether the transaction deleted this node or relationship.
     pub fn is_deleted(&self, entity: &Value) -> bool {
         Entity::of(entity).is_some_and(|it| self.graph.is_deleted(it))
+    }
+
+    pub fn is_written(&self, entity: &Value) -> bool {
+        Entity::of(entity).is_some_and(|it| self.graph.is_written(it))
+    }
+
+    /// All nodes, or all relationships, that the transaction has written.
+    pub fn written(&self, kind: EntityKind, labels: &[Token]) -> Result<Vec<Written>> {
+        let written = self.graph.written(kind, labels);
+        self.work(written.len()).map(|()| written)
+    }
+
+    /// A property or a field of a node or a relationship.
+    pub fn property(&self, entity: &Value, key: Token) -> Result<Value> {
+        self.graph.get(entity_of(entity)?, key)
     }
 
     /// Asks the caller whether to go on.
@@ -84,22 +109,25 @@ impl<'c, 'a> Context<'c, 'a> {
 
     /// Sets a property of a node or a relationship. Null removes it.
     pub fn set_property(&mut self, entity: &Value, key: Token, value: Value) -> Result<()> {
-        let entity = Entity::of(entity).ok_or_else(|| {
-            let message = format!(
-                "expected a node or a relationship, not {}",
-                entity.type_name()
-            );
-            Error::new(ErrorKind::Type, "InvalidArgumentType", message)
-        })?;
-        self.writer()?.set_property(entity, key, value)
+        self.writer()?.set_property(entity_of(entity)?, key, value)
     }
 
     /// Callers grant access by [`Signature::writes`](super::Signature::writes), so the flag is enforced.
-    fn writer(&mut self) -> Result<&mut Graph<'a>> {
+    pub(super) fn writer(&mut self) -> Result<&mut Graph<'a>> {
         if !self.writes {
             let message = "a procedure that is declared to read tried to write";
             return Err(Error::new(ErrorKind::Procedure, "ProcedureWrites", message));
         }
         Ok(self.graph)
     }
+}
+
+fn entity_of(value: &Value) -> Result<Entity> {
+    Entity::of(value).ok_or_else(|| {
+        let message = format!(
+            "expected a node or a relationship, not {}",
+            value.type_name()
+        );
+        Error::new(ErrorKind::Type, "InvalidArgumentType", message)
+    })
 }

@@ -97,7 +97,7 @@ impl From<IndexKind> for DefinitionKind {
 }
 
 /// A constraint is also listed as the range index that serves it.
-fn index_type(kind: DefinitionKind) -> &'static str {
+pub(super) fn index_type(kind: DefinitionKind) -> &'static str {
     match kind {
         DefinitionKind::RangeIndex | DefinitionKind::UniqueConstraint => "RANGE",
         DefinitionKind::TextIndex => "TEXT",
@@ -133,10 +133,7 @@ fn definitions(
             ("entityType", entity.into()),
             ("labelsOrTypes", names(&definition.labels)),
             ("properties", names(&definition.properties)),
-            (
-                "options",
-                Value::Map(definition.options.clone().into_iter().collect()),
-            ),
+            ("options", definition.shown_options().into()),
         ];
         shared.into_iter().chain(own_columns(definition)).collect()
     });

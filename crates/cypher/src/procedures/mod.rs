@@ -1,6 +1,7 @@
 //! Procedures: those built in, and the trait for the caller's own.
 
 mod algorithms;
+mod apoc;
 mod catalog;
 mod context;
 mod listing;
@@ -8,7 +9,7 @@ mod signature;
 
 use std::sync::LazyLock;
 
-pub use context::Context;
+pub use context::{Context, Written};
 pub(crate) use listing::{listing_columns, listing_rows, required_databases};
 pub use signature::{Field, FieldType, Signature};
 
@@ -37,7 +38,11 @@ pub(crate) struct BuiltIn {
 
 pub(crate) fn built_ins() -> &'static [BuiltIn] {
     static ALL: LazyLock<Vec<BuiltIn>> = LazyLock::new(|| {
-        let groups = [catalog::procedures(), algorithms::procedures()];
+        let groups = [
+            catalog::procedures(),
+            algorithms::procedures(),
+            apoc::procedures(),
+        ];
         groups.into_iter().flatten().collect()
     });
     &ALL

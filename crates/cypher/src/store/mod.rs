@@ -10,8 +10,7 @@ mod topology;
 use std::sync::Arc;
 
 pub use selection::{Predicate, Selection, Test};
-pub(crate) use topology::scan_names;
-pub use topology::{Projection, Topology, gather_topology};
+pub use topology::{Projection, Topology, gather_topology, scan_names};
 
 use crate::error::Result;
 use crate::schema::Schema;

@@ -116,7 +116,8 @@ fn as_weight(value: &Value) -> Result<f64> {
     }
 }
 
-pub(crate) fn scan_names<S: Store + ?Sized>(
+/// The default of [`Store::names_in_use`].
+pub fn scan_names<S: Store + ?Sized>(
     store: &S,
     kind: NameKind,
     progress: Progress<'_>,

@@ -9,7 +9,8 @@ use crate::budget::Budget;
 use crate::error::{Error, ErrorKind, Result};
 use crate::limits::Limits;
 use crate::outcome::Counters;
-use crate::schema::{Schema, SchemaChange};
+use crate::procedures::Written;
+use crate::schema::{EntityKind, Schema, SchemaChange};
 use crate::store::{Direction, Identity, Neighbor, Nodes, Selection, Store, Test, Token};
 use crate::value::{NodeId, RelationshipId, Value};
 
@@ -128,6 +129,26 @@ impl<'a> Graph<'a> {
     #[inline]
     pub fn is_deleted(&self, entity: Entity) -> bool {
         self.records(entity).is_deleted(entity.handle())
+    }
+
+    pub fn is_written(&self, entity: Entity) -> bool {
+        self.record(entity).is_some()
+    }
+
+    pub fn written(&self, kind: EntityKind, labels: &[Token]) -> Vec<Written> {
+        let records = match kind {
+            EntityKind::Node => &self.buffer.nodes,
+            EntityKind::Relationship => &self.buffer.relationships,
+        };
+        let written = records.all().iter().map(|it| Written {
+            entity: match kind {
+                EntityKind::Node => NodeId(it.handle).into(),
+                EntityKind::Relationship => RelationshipId(it.handle).into(),
+            },
+            is_created: is_created(it.handle),
+            has_label: labels.iter().any(|label| it.labels.contains(label)),
+        });
+        written.collect()
     }
 
     pub(super) fn is_field(&self, entity: Entity, key: Token) -> bool {

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use super::graph::{Entity, Graph, deleted_error};
 use super::records::{Record, Records};
 use crate::error::{Error, ErrorKind, Result};
-use crate::schema::SchemaChange;
+use crate::limits::DEFINITIONS_MAX;
+use crate::schema::{Definition, SchemaChange};
 use crate::store::{
     Direction, Ends, ID_FIELD, Identity, NODE_FIELDS, Neighbor, RELATIONSHIP_FIELDS, Store, Token,
 };
@@ -283,7 +284,32 @@ impl Graph<'_> {
             .try_for_each(|it| self.delete(Entity::Relationship(it.relationship)))
     }
 
-    pub fn change_schema(&mut self, change: SchemaChange) -> Result<()> {
+    /// Its name must be free.
+    pub fn define(&mut self, new: Definition) -> Result<()> {
+        if self.schema()?.definitions.len() >= DEFINITIONS_MAX {
+            let message =
+                format!("there are already {DEFINITIONS_MAX} indexes and constraints; drop some");
+            return Err(Error::new(ErrorKind::Limit, "TooManyDefinitions", message));
+        }
+        new.check_settings()?;
+        if new.is_constraint() {
+            self.check_new_constraint(&new)?;
+            self.counters.constraints_added += 1;
+        } else {
+            self.counters.indexes_added += 1;
+        }
+        self.change_schema(SchemaChange::Create(new))
+    }
+
+    pub fn undefine(&mut self, old: &Definition) -> Result<()> {
+        match old.is_constraint() {
+            true => self.counters.constraints_removed += 1,
+            false => self.counters.indexes_removed += 1,
+        }
+        self.change_schema(SchemaChange::Drop(Arc::clone(&old.name)))
+    }
+
+    fn change_schema(&mut self, change: SchemaChange) -> Result<()> {
         let mut schema = Arc::unwrap_or_clone(self.schema()?);
         schema.apply(&change);
         self.buffer.schema = Some(Arc::new(schema));

@@ -11,6 +11,8 @@ struct Measured<T> {
     items: Vec<T>,
     heap_bytes: usize,
     depth: usize,
+    /// Of a list: it asks to be stored as a packed vector.
+    is_packed: bool,
 }
 
 impl<T> Measured<T> {
@@ -19,6 +21,7 @@ impl<T> Measured<T> {
             items,
             heap_bytes: ARC_BYTES + size_of::<Self>(),
             depth: 1,
+            is_packed: false,
         }
     }
 }
@@ -28,9 +31,22 @@ impl<T> Measured<T> {
 pub struct List(Arc<Measured<Value>>);
 
 impl List {
+    /// Floats that are stored as a packed vector. In a statement it is a list like any other.
+    pub fn packed(components: Vec<f64>) -> Self {
+        let mut list = Measured::unmeasured(components.into_iter().map(Value::Float).collect());
+        list.heap_bytes += size_of_val(&*list.items);
+        list.is_packed = true;
+        Self(Arc::new(list))
+    }
+
+    pub fn is_packed(&self) -> bool {
+        self.0.is_packed
+    }
+
     /// Appends in place if the list is not shared, and to a copy otherwise.
     pub fn append(&mut self, items: impl IntoIterator<Item = Value>) {
         let list = Arc::make_mut(&mut self.0);
+        list.is_packed = false;
         for item in items {
             list.heap_bytes = list.heap_bytes.saturating_add(item.size_bytes());
             list.depth = list.depth.max(item.depth() + 1);

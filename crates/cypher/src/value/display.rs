@@ -6,7 +6,7 @@ use std::sync::Arc;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 
-use super::Value;
+use super::{List, VECTOR_TAG, Value};
 use crate::temporal::DateTime;
 use crate::{Error, ErrorKind, Result};
 
@@ -151,7 +151,7 @@ impl Value {
         })
     }
 
-    /// The inverse of [`Value::to_tagged_text`].
+    /// The inverse of [`Value::to_tagged_text`] and [`List::to_packed_text`].
     pub fn from_tagged_text(tag: &str, text: &str) -> Result<Self> {
         let invalid =
             |message: String| Error::new(ErrorKind::Argument, "InvalidArgumentValue", message);
@@ -164,6 +164,9 @@ impl Value {
                     .decode(text)
                     .map_err(|_| unreadable("base64"))?
                     .into(),
+            ),
+            VECTOR_TAG => Self::List(
+                List::from_packed_text(text).ok_or_else(|| unreadable("a packed vector"))?,
             ),
             "date" => Self::Date(text.parse()?),
             "localtime" => Self::LocalTime(text.parse()?),

@@ -14,6 +14,7 @@ mod regexes;
 #[cfg(test)]
 pub(crate) mod tests;
 mod types;
+mod vector;
 
 use std::sync::Arc;
 
@@ -23,6 +24,7 @@ pub(crate) use display::excerpt;
 pub use point::{Crs, Point};
 pub use regexes::Regexes;
 pub use types::Types;
+pub use vector::VECTOR_TAG;
 
 use crate::temporal::{Date, DateTime, Duration, LocalDateTime, LocalTime, Time};
 use crate::{Error, ErrorKind, Result};

@@ -662,6 +662,11 @@ fn judge_query(failure: &QueryFailure) -> Verdict {
             "QUERY_LIMIT",
             "try again when fewer statements run, or let this one read less",
         ),
+        QueryFailure::IndexMemoryFull { .. } => refused(
+            Code::ResourceExhausted,
+            "QUERY_LIMIT",
+            "raise the node's --memory-limit-bytes, or drop the index",
+        ),
         QueryFailure::Spread(_) => refused(
             Code::FailedPrecondition,
             "SPREAD_FAILED",

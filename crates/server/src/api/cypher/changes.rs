@@ -7,7 +7,7 @@ use engram_cluster::control::SpaceRecord;
 use engram_core::command::{Expected, Op, OutEdge, PutEdge, Remember, Update};
 use engram_core::derivation::is_name_id;
 use engram_core::edges::check_properties;
-use engram_core::limits::COMMAND_BYTES_MAX;
+use engram_core::limits::{COMMAND_BYTES_MAX, INDEXED_VALUES_MAX};
 use engram_core::text::document::PROPERTY;
 use engram_core::transaction::{EdgeEdit, Premises, SCHEMA_ID, SCHEMA_LABEL};
 use engram_core::types::{
@@ -21,7 +21,7 @@ use engram_cypher::{Changes, Error, ErrorKind, Store as _, Value};
 
 use super::documents::Chunks;
 use super::store::{CONFIDENCE, CONTENT, EMBEDDING, EXPIRES_AT, EngineStore, WEIGHT};
-use super::values::{from_stored, to_stored};
+use super::values::{from_stored, packed, to_stored};
 use super::{QueryFailure, schema};
 use crate::api::failure::InputError;
 use crate::api::input;
@@ -374,7 +374,13 @@ impl Builder<'_> {
         is_new: bool,
     ) -> Result<(), Error> {
         let key = self.store.edge_key(&it.key.identity)?;
-        let properties = merged(&it.properties, before, &RELATIONSHIP_FIELDS)?;
+        let mut properties = merged(&it.properties, before, &RELATIONSHIP_FIELDS)?;
+        if check_properties(&properties).is_err() {
+            // Packed vectors have room of their own.
+            let lists = (it.properties.iter()).filter_map(|(key, it)| Some((key, it.as_list()?)));
+            let lists = lists.filter(|it| it.1.len() > INDEXED_VALUES_MAX);
+            properties.extend(lists.filter_map(|(key, it)| Some((key.to_string(), packed(it)?))));
+        }
         self.checked(input::check_values(&properties))?;
         self.checked(check_properties(&properties).map_err(|_| InputError::EdgeOverLimit))?;
         let weight = it

@@ -43,6 +43,10 @@ pub enum QueryFailure {
         "the statements on this node need more than the {max} bytes of memory that it has for them"
     )]
     MemoryFull { max: usize },
+    #[error(
+        "the index needs more than the {max} bytes of memory that this node has for declared indexes"
+    )]
+    IndexMemoryFull { max: usize },
     #[error("the changes were applied, but {0}")]
     ConstraintBroken(String),
     #[error("engram.spread failed: {0}")]

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use engram_cluster::routing::Deadline;
 use engram_cluster::seams::Seams;
-use engram_cypher::{Error, ErrorKind};
+use engram_cypher::{COMMIT_TOO_LARGE, Error, ErrorKind};
 use parking_lot::Mutex;
 
 use super::QueryFailure;
@@ -91,11 +91,12 @@ impl Link {
     /// The error that ends the statement with this failure.
     pub fn fail(&self, failure: impl Into<Failure>) -> Error {
         let failure = failure.into();
-        let kind = match failure {
-            Failure::Query(QueryFailure::Timeout) => ErrorKind::Interrupted,
-            _ => ErrorKind::Store,
+        let (kind, code) = match failure {
+            Failure::Query(QueryFailure::Timeout) => (ErrorKind::Interrupted, "Failure"),
+            Failure::Query(QueryFailure::TooLarge { .. }) => (ErrorKind::Store, COMMIT_TOO_LARGE),
+            _ => (ErrorKind::Store, "Failure"),
         };
-        let error = Error::new(kind, "Failure", failure.to_string());
+        let error = Error::new(kind, code, failure.to_string());
         *self.failure.lock() = Some(failure);
         error
     }

@@ -15,6 +15,7 @@ mod commit;
 mod documents;
 mod duplicates;
 mod failure;
+mod indexes;
 mod installed;
 mod link;
 mod memory;
@@ -59,6 +60,7 @@ const TURN_WAIT: Duration = Duration::from_millis(250);
 pub(super) struct Queries {
     prepared: statements::Cache,
     warm: store::WarmCaches,
+    indexes: indexes::Indexes,
     memory: Arc<memory::Pool>,
     places: places::Places,
     /// A statement that met a conflict runs again alone, so that it is not overtaken forever.
@@ -73,6 +75,7 @@ impl Queries {
         Self {
             prepared: statements::Cache::default(),
             warm: store::WarmCaches::default(),
+            indexes: indexes::Indexes::new(memory),
             memory: Arc::new(memory::Pool::new(memory)),
             places: places::Places::default(),
             turns: std::array::from_fn(|_| RwLock::default()),

@@ -12,6 +12,7 @@ use futures::TryStreamExt as _;
 
 use super::changes::vector_of;
 use super::duplicates;
+use super::indexes;
 use super::link::Link;
 use super::store::EngineStore;
 use crate::api::access::rules;
@@ -23,7 +24,7 @@ const RECALL: &str = "engram.recall";
 const SPREAD: &str = "engram.spread";
 
 pub fn signatures() -> &'static [Signature] {
-    static ALL: LazyLock<[Signature; 4]> = LazyLock::new(|| {
+    static ALL: LazyLock<Vec<Signature>> = LazyLock::new(|| {
         let of = |name, description, (input, kind)| {
             Signature::new(name, description)
                 .input(input, kind)
@@ -36,15 +37,16 @@ pub fn signatures() -> &'static [Signature] {
         let recall = "The memories nearest to a vector, a node's embedding or a text. Options: limit, filter, effort.";
         let spread = "Spreads activation from nodes or ids, or from a map of ids to activations. Options: limit, hops, \
                       decay, threshold, relationshipTypes, direction, filter.";
-        [
+        let own = [
             of(SEARCH, search, ("question", FieldType::String))
                 .output("relevance", FieldType::Float),
             of(RECALL, recall, ("near", FieldType::Any)),
             of(SPREAD, spread, ("seeds", FieldType::Any)),
             duplicates::signature(),
-        ]
+        ];
+        own.into_iter().chain(indexes::signatures()).collect()
     });
-    &*ALL
+    &ALL
 }
 
 pub struct Retrieval<'a>(pub &'a EngineStore);
@@ -62,16 +64,16 @@ impl Procedures for Retrieval<'_> {
         if signature.name == duplicates::PROCEDURE {
             return duplicates::rows(self.0);
         }
+        if let Some(rows) = indexes::call(self.0, &signature.name, arguments, context) {
+            return rows;
+        }
         let ([subject, options], link) = (arguments, &self.0.link) else {
             unreachable!("each of these procedures has two inputs");
         };
         if subject.is_null() {
             return Ok(Vec::new());
         }
-        let options = Settings {
-            procedure: &signature.name,
-            given: options.as_map().cloned().unwrap_or_default(),
-        };
+        let options = Settings::new(&signature.name, options);
         let hits = match (signature.name.as_str(), subject) {
             (SEARCH, _) => search(link, question(subject, &options)?)?,
             (RECALL, Value::String(_)) => {
@@ -94,18 +96,24 @@ impl Procedures for Retrieval<'_> {
     }
 }
 
-struct Settings<'a> {
+/// The map of options of a call.
+pub struct Settings<'a> {
     procedure: &'a str,
     given: Map,
 }
 
-impl Settings<'_> {
+impl<'a> Settings<'a> {
+    pub fn new(procedure: &'a str, options: &Value) -> Self {
+        let given = options.as_map().cloned().unwrap_or_default();
+        Self { procedure, given }
+    }
+
     fn invalid(&self, why: &str) -> Error {
         let message = format!("{}: {why}", self.procedure);
         Error::new(ErrorKind::Argument, "InvalidArgumentValue", message)
     }
 
-    fn allow(&self, known: &[&str]) -> Result<(), Error> {
+    pub fn allow(&self, known: &[&str]) -> Result<(), Error> {
         match self.given.keys().find(|key| !known.contains(&&***key)) {
             Some(key) => {
                 Err(self.invalid(&format!("no option {key:?}; it has {}", known.join(", "))))
@@ -114,7 +122,7 @@ impl Settings<'_> {
         }
     }
 
-    fn get<T>(
+    pub fn get<T>(
         &self,
         key: &str,
         expected: &str,

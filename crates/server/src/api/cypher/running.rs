@@ -141,7 +141,11 @@ impl Running {
             covered.map_err(|it| link.fail(it))
         };
         let pauses = RefCell::new(Pauses::default());
-        let commit_batch = |changes| commit_batch(store, &changes, &mut pauses.borrow_mut());
+        let commit_batch = |changes| {
+            // A batch that was too large runs again in halves, and their commits must validate their reads.
+            let committed = commit_batch(store, &changes, &mut pauses.borrow_mut());
+            committed.inspect_err(|_| store.forget_reads())
+        };
         let (own, installed) = (Retrieval(store), installed());
         let mut options = Options::new(now_nanos, &random);
         options.parameters = statement.parameters.clone();

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use engram_core::limits::VALUE_DEPTH_MAX;
 use engram_core::types::{Value as Stored, Values};
-use engram_cypher::{Error, ErrorKind, Map, Value};
+use engram_cypher::value::VECTOR_TAG;
+use engram_cypher::{Error, ErrorKind, List, Map, Value};
 use engram_proto::v1;
 
 use crate::api::failure::Failure;
@@ -68,10 +69,22 @@ pub fn to_stored(value: &Value) -> Result<Stored, Error> {
     stored_within(value, VALUE_DEPTH_MAX)
 }
 
+/// `None` unless it is a list of floats.
+pub fn packed(list: &List) -> Option<Stored> {
+    let text = Stored::Text(list.to_packed_text()?);
+    Some(Stored::Object(Values::from([(
+        format!("{TAG_MARK}{VECTOR_TAG}"),
+        text,
+    )])))
+}
+
 fn stored_within(value: &Value, levels: usize) -> Result<Stored, Error> {
     let object = |key: String, value| Stored::Object(Values::from([(key, value)]));
     if let Some((tag, text)) = value.to_tagged_text() {
         return Ok(object(format!("{TAG_MARK}{tag}"), Stored::Text(text)));
+    }
+    if let Some(vector) = value.as_list().filter(|it| it.is_packed()).and_then(packed) {
+        return Ok(vector);
     }
     let inner = |value| stored_within(value, levels - 1);
     Ok(match value {

@@ -319,10 +319,13 @@ pub struct Caches {
     pub type_lists: Vec<(Vec<Token>, Arc<[String]>)>,
     /// By type and key.
     pub by_value: FxHashMap<(Token, Token), FxHashMap<Value, Vec<RelationshipId>>>,
+    /// By type: whether its relationships are looked up in an index.
+    pub is_large: FxHashMap<Token, bool>,
     pub samples: FxHashMap<(Option<Token>, Heading), Arc<Sample>>,
     pub schema: Option<Arc<Schema>>,
     /// The memories whose ids the transaction has drawn.
     pub drawn: FxHashSet<MemoryHash>,
+    pub last_drawn: u128,
     /// For two memories and a type, the positions that the snapshot has and the next one to try.
     pub positions: FxHashMap<EdgeKey, (Vec<u32>, u32)>,
     /// Whether the space is a branch or a device.

@@ -1,5 +1,7 @@
 //! From a selection of the planner to a lookup in the attribute index, and its nodes in the order of their hashes.
+//! The few nodes of a short scan are in the order of their ids instead. For drawn ids that is the order of creation.
 
+use std::collections::BTreeSet;
 use std::ops::Bound;
 
 use engram_core::partition::{GraphAnswer, GraphQuestion};
@@ -167,7 +169,10 @@ impl EngineStore {
             while page.len() == 0 {
                 let after = next.take()?;
                 let limit = after.map_or(FIRST_PAGE_NODES, |_| PAGE_NODES);
-                let read = self.page(&lookup, after, limit);
+                let mut read = self.page(&lookup, after, limit);
+                if after.is_none() && !matches!(lookup.property, Some((_, ValueTest::OneOf(_)))) {
+                    read = read.and_then(|it| self.by_id_if_short(it));
+                }
                 let (found, last) = match read.and_then(|it| self.account().map(|()| it)) {
                     Ok(read) => read,
                     Err(error) => return Some(Err(error)),
@@ -176,6 +181,40 @@ impl EngineStore {
             }
             page.next().map(Ok)
         }))
+    }
+
+    fn by_id_if_short(&self, (found, last): Page) -> Result<Page> {
+        if last.is_some() || !(2..FIRST_PAGE_NODES).contains(&found.len()) {
+            return Ok((found, last));
+        }
+        let places = Vec::from_iter(found.iter().map(|(hash, part)| (*part, *hash)));
+        let ids = self.ask_about(&places, GraphQuestion::Ids, |answer| match answer {
+            GraphAnswer::Ids(ids) => Some(ids),
+            _ => None,
+        })?;
+        let mut named = Vec::from_iter(ids.into_iter().zip(found));
+        named.sort_unstable();
+        Ok((named.into_iter().map(|it| it.1).collect(), None))
+    }
+
+    pub(super) fn labels_in_use(
+        &self,
+        progress: &mut dyn FnMut(usize) -> Result<()>,
+    ) -> Result<Vec<Token>> {
+        self.observe_everything();
+        let (mut names, mut labels) = (BTreeSet::new(), Vec::new());
+        for answer in self.ask_all(&GraphQuestion::Labels)? {
+            let GraphAnswer::Labels(found) = answer else {
+                return Err(self.unfit());
+            };
+            names.extend(found);
+        }
+        for name in names {
+            progress(0)?;
+            let label = self.token(&name)?;
+            labels.extend((self.count(self.lookup_of(&[label]))? > 0).then_some(label));
+        }
+        Ok(labels)
     }
 
     fn handles_of(&self, found: Vec<(MemoryHash, usize)>, labels: &[Token]) -> Vec<NodeId> {

@@ -9,6 +9,7 @@ mod lookups;
 mod nodes;
 mod observed;
 mod relationships;
+mod subjects;
 mod topology;
 mod warm;
 
@@ -19,7 +20,8 @@ use engram_core::partition::{GraphAnswer, GraphQuestion};
 use engram_core::transaction::{Observation, schema_hash};
 use engram_cypher::schema::Schema;
 use engram_cypher::store::{
-    Direction, Ends, Identity, Neighbor, Nodes, Projection, Selection, Token, Topology,
+    Direction, Ends, Identity, NameKind, Neighbor, Nodes, Projection, Selection, Token, Topology,
+    scan_names,
 };
 use engram_cypher::{Error, NodeId, RelationshipId, Result, Store, Value};
 
@@ -109,17 +111,21 @@ impl EngineStore {
     /// Goes on with a later state, as a new transaction. Handles keep their meaning.
     pub fn move_to(&self, snapshot: Snapshot) {
         self.snapshot.replace(snapshot);
+        self.forget_reads();
+    }
+
+    pub fn forget_reads(&self) {
         self.caches.take();
         self.handles.borrow_mut().forget_labels();
         self.observed.iter().for_each(|it| drop(it.take()));
     }
 
-    fn scope(&self) -> Option<String> {
+    pub fn scope(&self) -> Option<String> {
         let snapshot = self.snapshot();
         snapshot.space.scope().map(|it| it.name().to_owned())
     }
 
-    fn ask(&self, part: usize, question: GraphQuestion) -> Result<GraphAnswer> {
+    pub fn ask(&self, part: usize, question: GraphQuestion) -> Result<GraphAnswer> {
         self.snapshot().ask(&self.link, part, question)
     }
 
@@ -128,7 +134,7 @@ impl EngineStore {
     }
 
     /// Asks each part about its items, until it has answered for all. The answers are in the order of the items.
-    fn ask_about<I: Clone, T>(
+    pub fn ask_about<I: Clone, T>(
         &self,
         items: &[(usize, I)],
         question: impl Fn(Vec<I>) -> GraphQuestion,
@@ -378,6 +384,17 @@ impl Store for EngineStore {
         let schema = Arc::new(schema::decode(properties.unwrap_or_default()));
         self.caches.borrow_mut().schema = Some(Arc::clone(&schema));
         Ok(schema)
+    }
+
+    fn names_in_use(
+        &self,
+        kind: NameKind,
+        progress: &mut dyn FnMut(usize) -> Result<()>,
+    ) -> Result<Vec<Token>> {
+        match kind {
+            NameKind::Label if self.scope().is_none() => self.labels_in_use(progress),
+            _ => scan_names(self, kind, progress),
+        }
     }
 
     fn topology(

@@ -221,10 +221,14 @@ impl EngineStore {
         Ok(Identity { element_id, id })
     }
 
+    /// They ascend within a millisecond too.
     fn draw_id(&self) -> String {
         let (seams, mut random) = (self.link.seams(), [0; 10]);
         seams.entropy.fill(&mut random);
         let builder = uuid::Builder::from_unix_timestamp_millis(seams.clock.wall_millis(), &random);
-        builder.into_uuid().to_string()
+        let drawn = builder.into_uuid().as_u128();
+        let last = &mut self.caches.borrow_mut().last_drawn;
+        *last = drawn.max(*last + 1 + u128::from(drawn as u32));
+        uuid::Uuid::from_u128(*last).to_string()
     }
 }

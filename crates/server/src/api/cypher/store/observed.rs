@@ -64,6 +64,13 @@ impl EngineStore {
         }
     }
 
+    /// For a read that no observation describes. Any change of the partition then conflicts with the commit.
+    pub(super) fn observe_everything(&self) {
+        if let Some(observed) = self.observed.as_ref().filter(|it| !it.borrow().is_full()) {
+            observed.borrow_mut().grow(OBSERVED_BYTES_MAX + 1);
+        }
+    }
+
     /// To be called for the edges that an observation covers.
     #[inline]
     pub(super) fn count_observed_edges(&self, edges: usize) {

@@ -14,6 +14,9 @@ use super::caches::{ENTRY_BYTES, EdgeRecord, WEIGHT_TOKEN};
 use super::nodes::{gone, number_of};
 use super::{EngineStore, LISTS_AHEAD, RECORDS_AHEAD};
 
+/// From so many nodes, or relationships of the type, on, a lookup by a relationship's property uses an index.
+const INDEXED_FROM: u64 = 1_024;
+
 /// The other end of an edge, with its part.
 pub type End = (MemoryHash, Relation, usize);
 
@@ -273,7 +276,7 @@ impl EngineStore {
         key_in(&identity.element_id).ok_or_else(|| self.unfit())
     }
 
-    fn fetch_edges(&self, keys: &[(usize, EdgeKey)]) -> Result<Vec<GraphEdge>> {
+    pub fn fetch_edges(&self, keys: &[(usize, EdgeKey)]) -> Result<Vec<GraphEdge>> {
         self.ask_about(keys, GraphQuestion::Edges, |answer| match answer {
             GraphAnswer::Edges(edges) => Some(edges),
             _ => None,
@@ -326,13 +329,17 @@ impl EngineStore {
         Ok(records.collect())
     }
 
-    /// No index holds the properties of edges, so the first call of a transaction reads all of the type.
+    /// In a small graph the first call of a transaction reads all of the type, which conflicts with fewer writes.
     pub(super) fn relationships_by_value(
         &self,
         kind: Token,
         key: Token,
         value: &Value,
     ) -> Result<Vec<RelationshipId>> {
+        if key != WEIGHT_TOKEN && self.is_large(kind)? {
+            self.observe_everything();
+            return self.indexed_relationships((kind, key), value);
+        }
         if !self.caches.borrow().by_value.contains_key(&(kind, key)) {
             let mut by_value = FxHashMap::<Value, Vec<RelationshipId>>::default();
             for node in self.nodes(&Selection::default())? {
@@ -353,6 +360,16 @@ impl EngineStore {
             .get(&(kind, key))
             .and_then(|it| it.get(value));
         Ok(found.cloned().unwrap_or_default())
+    }
+
+    fn is_large(&self, kind: Token) -> Result<bool> {
+        if let Some(known) = self.caches.borrow().is_large.get(&kind) {
+            return Ok(*known);
+        }
+        let is_large = self.count(self.lookup_of(&[]))? >= INDEXED_FROM
+            || self.estimate_all(Some(kind))? >= INDEXED_FROM;
+        self.caches.borrow_mut().is_large.insert(kind, is_large);
+        Ok(is_large)
     }
 
     pub(super) fn find_relationship(&self, element_id: &str) -> Result<Option<RelationshipId>> {

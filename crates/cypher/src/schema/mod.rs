@@ -1,7 +1,11 @@
 //! Declared indexes and constraints.
 
+mod settings;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
+
+pub use settings::{Similarity, VECTOR_DIMENSION_MAX, VectorSettings};
 
 use crate::value::Value;
 
@@ -66,6 +70,19 @@ impl Definition {
     pub fn is_constraint(&self) -> bool {
         self.kind == DefinitionKind::UniqueConstraint
     }
+
+    pub(crate) fn noun(&self) -> &'static str {
+        match self.is_constraint() {
+            true => "constraint",
+            false => "index",
+        }
+    }
+
+    /// Whether the two differ only in their names and options.
+    pub(crate) fn is_equivalent(&self, other: &Self) -> bool {
+        (self.kind, self.entity, &self.labels, &self.properties)
+            == (other.kind, other.entity, &other.labels, &other.properties)
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -83,6 +100,19 @@ impl Schema {
 
     pub fn get(&self, name: &str) -> Option<&Definition> {
         self.definitions.iter().find(|it| &*it.name == name)
+    }
+
+    /// A name such as `index_Person_name`, with a number if that is taken.
+    pub(crate) fn free_name(&self, definition: &Definition) -> Arc<str> {
+        let parts = definition.labels.iter().chain(&definition.properties);
+        let parts = [definition.noun()].into_iter().chain(parts.map(|it| &**it));
+        let stem = Vec::from_iter(parts).join("_");
+        let (mut name, mut number) = (stem.clone(), 1);
+        while self.get(&name).is_some() {
+            number += 1;
+            name = format!("{stem}_{number}");
+        }
+        name.into()
     }
 
     pub fn apply(&mut self, change: &SchemaChange) {
