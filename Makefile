@@ -59,13 +59,14 @@ test: bootstrap ## unit, property, model and cluster tests
 	fi
 	@$(if $(ARGS),:,$(call conditional_tests,$(TESTS)))
 	@$(if $(ARGS),:,$(MAKE) --no-print-directory test-python)
+	@$(if $(ARGS),:,$(MAKE) --no-print-directory test-clients ARGS=--short)
 
 .PHONY: test-cluster
 test-cluster: bootstrap ## of those, only the tests of the whole product, most with real processes
 	@$(CARGO) test $(SELECT) --test it -- --test-threads=1 $(ARGS)
 
 .PHONY: test-all test-planted test-install
-ALL := test-tck test-compat test-planted test-long test-model test-models test-neon test-s3 test-http test-console test-helm test-monitoring \
+ALL := test-tck test-clients test-compat test-planted test-long test-model test-models test-neon test-s3 test-http test-console test-helm test-monitoring \
   test-promises test-promises-planted test-large-sync jepsen jepsen-planted test-install
 # These run the binary that was installed, which saves a second release build.
 ON_INSTALLED := test-split compose-test
@@ -88,6 +89,10 @@ test-tck: bootstrap ## openCypher's conformance suite (ARGS="Match1 Create2" sel
 .PHONY: test-python python-stubs dist bench-python
 test-python: build ## the Python package and the MCP server against real nodes (ARGS="-k NAME")
 	@scripts/test-python.sh $(TARGET_DIR)/debug/engram $(ARGS)
+
+.PHONY: test-clients
+test-clients: build ## Neo4j's drivers and the frameworks on them, over Bolt against real nodes (ARGS="driver-6 -k NAME")
+	@scripts/test-clients.sh $(TARGET_DIR)/debug/engram $(ARGS)
 
 python-stubs: ## regenerate the Python package's messages after a change of engram.v1
 	@"$$(scripts/python-venv.sh)/bin/python" python/generate_stubs.py

@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
-# Prints the directory of a cached virtual environment that has python/requirements-dev.txt.
+# Usage: python-venv.sh [REQUIREMENTS NAME]
+# Prints the directory of a cached virtual environment that has those requirements, by default python/requirements-dev.txt.
 set -euo pipefail
 
-requirements="$(cd "$(dirname "$0")/.." && pwd)/python/requirements-dev.txt"
-venv="${XDG_CACHE_HOME:-$HOME/.cache}/engram/python-venv"
+requirements="${1:-$(cd "$(dirname "$0")/.." && pwd)/python/requirements-dev.txt}"
+venv="${XDG_CACHE_HOME:-$HOME/.cache}/engram/${2:-python}-venv"
 if ! cmp -s "$requirements" "$venv/requirements.txt"; then
   python3 -m venv "$venv" >&2
   "$venv/bin/pip" install --quiet --disable-pip-version-check --no-compile -r "$requirements" >&2

@@ -64,6 +64,17 @@ impl Prepared {
             && !self.changes_databases()
     }
 
+    /// Whether it creates or drops an index. It then reads and writes nothing but the schema.
+    pub fn changes_index(&self) -> bool {
+        let Body::Command(command) = &self.statement.body else {
+            return false;
+        };
+        matches!(
+            command.kind,
+            CommandKind::CreateIndex { .. } | CommandKind::DropIndex { .. }
+        )
+    }
+
     /// Whether it creates or drops a database.
     pub fn changes_databases(&self) -> bool {
         let Body::Command(command) = &self.statement.body else {
@@ -74,6 +85,13 @@ impl Prepared {
                 command.kind,
                 CommandKind::CreateDatabase { .. } | CommandKind::DropDatabase { .. }
             )
+    }
+
+    /// Whether it lists, creates or drops databases, and so needs no graph.
+    pub fn concerns_databases(&self) -> bool {
+        let lists =
+            |it: &_| matches!(it, ClauseKind::Show(it) if it.listing == ast::Listing::Databases);
+        self.changes_databases() || clauses(&self.statement).any(lists)
     }
 
     /// Whether it has `CALL { .. } IN TRANSACTIONS`. Such a statement may fail after some batches have committed, so

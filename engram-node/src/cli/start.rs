@@ -16,7 +16,7 @@ use super::failure::{Exit, Failure};
 /// Runs a node until SIGTERM or SIGINT.
 pub async fn run(args: StartArgs, seams: &Seams) -> Result<Exit, Failure> {
     let usage = |error: ConfigError| Failure::usage(error.to_string(), "engram start --help");
-    let (mut config, allowed_keys) = args.resolve_with_allowed_keys().map_err(usage)?;
+    let (mut config, allowed_keys, bolt) = args.resolve_with_bolt().map_err(usage)?;
     logging::install(&config);
     // These variables are often set for every process of a host, so they must not keep a node from starting.
     if let Err(error) = config
@@ -42,7 +42,7 @@ pub async fn run(args: StartArgs, seams: &Seams) -> Result<Exit, Failure> {
         let starting = Box::pin(server::start_attached_with_embedders(
             config.clone(),
             seams.clone(),
-            attached,
+            attached.with_bolt(bolt.clone()),
             Arc::<Configured>::clone(&embedders),
         ));
         let server = tokio::select! {

@@ -29,6 +29,10 @@ pub struct ConnectionArgs {
     /// [default: 75000]
     #[arg(long, env = "ENGRAM_IDLE_TIMEOUT_MILLIS", value_name = "MILLIS")]
     pub idle_timeout_millis: Option<u64>,
+    // Here because `StartArgs` cannot gain a field. In the file it is a table of its own.
+    #[command(flatten)]
+    #[serde(skip)]
+    pub bolt: super::BoltArgs,
 }
 
 /// The bounds that a node runs with.
@@ -38,6 +42,8 @@ pub struct ConnectionLimits {
     pub client_max: usize,
     pub peer_max: usize,
     pub http_max: usize,
+    /// 0 while Bolt is off.
+    pub bolt_max: usize,
     pub handshake_timeout: Duration,
     pub idle_timeout: Duration,
 }
@@ -48,6 +54,7 @@ impl Default for ConnectionLimits {
             client_max: 10_000,
             peer_max: 1_024,
             http_max: 256,
+            bolt_max: 0,
             handshake_timeout: Duration::from_secs(10),
             // Proxies and scrapers often reuse a connection for 60 s: they should close it first.
             idle_timeout: Duration::from_secs(75),
@@ -83,6 +90,7 @@ impl ConnectionArgs {
                 self.http_connections_max.or(file.http_connections_max),
                 default.http_max,
             )?,
+            bolt_max: default.bolt_max,
             handshake_timeout: time(
                 "--handshake-timeout-millis",
                 self.handshake_timeout_millis
@@ -99,29 +107,36 @@ impl ConnectionArgs {
 }
 
 impl ConnectionLimits {
-    /// Lowers the bounds until all three ports together need at most `descriptors`. Each port keeps a share
+    /// Lowers the bounds until all ports together need at most `descriptors`. Each port keeps a share
     /// of its own, so that clients cannot crowd out peers or probes.
     #[must_use]
     pub fn within(self, descriptors: usize) -> Self {
         let bounds = [self.client_max, self.peer_max, self.http_max];
-        if bounds.map(descriptors_for).iter().sum::<usize>() <= descriptors {
+        let for_bolt = |max| if max > 0 { descriptors_for(max) } else { 0 };
+        if bounds.map(descriptors_for).iter().sum::<usize>() + for_bolt(self.bolt_max)
+            <= descriptors
+        {
             return self;
         }
+        let bolt_max = self.bolt_max.min(connections_within(descriptors / 3));
         let peer_max = self.peer_max.min(connections_within(descriptors / 6));
         let http_max = self.http_max.min(connections_within(descriptors / 12));
-        let left =
-            descriptors.saturating_sub(descriptors_for(peer_max) + descriptors_for(http_max));
+        let left = descriptors.saturating_sub(
+            descriptors_for(peer_max) + descriptors_for(http_max) + for_bolt(bolt_max),
+        );
         let client_max = self.client_max.min(connections_within(left));
         tracing::warn!(
             client_max,
             peer_max,
             http_max,
+            bolt_max,
             "the open-file limit lowers the connection limits; raise it with 'ulimit -Hn' or LimitNOFILE"
         );
         Self {
             client_max,
             peer_max,
             http_max,
+            bolt_max,
             ..self
         }
     }
@@ -141,5 +156,15 @@ mod tests {
             assert!(!bounds.contains(&0));
         }
         assert_eq!(wanted.within(13_000), wanted);
+        let with_bolt = ConnectionLimits {
+            bolt_max: 1_024,
+            ..wanted
+        };
+        for descriptors in 48..15_000 {
+            let it = with_bolt.within(descriptors);
+            let bounds = [it.client_max, it.peer_max, it.http_max, it.bolt_max];
+            assert!(bounds.map(descriptors_for).iter().sum::<usize>() <= descriptors);
+            assert!(!bounds.contains(&0));
+        }
     }
 }

@@ -46,6 +46,7 @@ pub(super) struct FileConfig {
     pub verification: super::VerificationArgs,
     pub telemetry: super::TelemetryArgs,
     pub audit: super::AuditArgs,
+    pub bolt: super::BoltArgs,
 }
 
 pub(super) fn read<T: DeserializeOwned>(path: &Path) -> Result<T, ConfigError> {

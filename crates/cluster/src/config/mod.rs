@@ -6,6 +6,7 @@
 
 mod allowed_keys;
 mod audit;
+mod bolt;
 mod connections;
 mod embedding;
 mod file;
@@ -23,6 +24,7 @@ use crate::seams::routes::Routes;
 
 pub use allowed_keys::AllowedKeys;
 pub use audit::{AuditArgs, AuditConfig, AuditLevel};
+pub use bolt::{BoltArgs, BoltConfig};
 pub use connections::{ConnectionArgs, ConnectionLimits};
 pub use embedding::{
     BUILTIN_EMBEDDER, EmbedderConfig, EmbeddingArgs, EmbeddingConfig, LOCAL_CONFIG_FILE, Pooling,
@@ -355,14 +357,35 @@ impl StartArgs {
     /// As [`Self::resolve`], for a caller that passes the `allowed_keys` on to the node's embedders.
     ///
     /// # Errors
-    /// When the file is unreadable or something is missing or out of range.
+    /// When the file is unreadable or something is missing or out of range. Also when Bolt is asked for, whose settings a
+    /// [`Config`] cannot hold.
     pub fn resolve_with_allowed_keys(self) -> Result<(Config, AllowedKeys), ConfigError> {
+        match self.resolve_with_bolt()? {
+            (config, keys, None) => Ok((config, keys)),
+            (.., Some(bolt)) => Err(invalid(
+                "--bolt-listen",
+                bolt.listen,
+                "this program does not serve Bolt; use engram start",
+            )),
+        }
+    }
+
+    /// As [`Self::resolve_with_allowed_keys`], for a caller that also passes on the settings of Bolt, if it is on.
+    ///
+    /// # Errors
+    /// When the file is unreadable or something is missing or out of range.
+    pub fn resolve_with_bolt(
+        self,
+    ) -> Result<(Config, AllowedKeys, Option<BoltConfig>), ConfigError> {
         let file = match &self.config {
             Some(path) => file::read(path)?,
             None => file::FileConfig::default(),
         };
         let keys = AllowedKeys::of(&file.embedders);
-        Ok((self.over(file)?, keys))
+        let bolt = self.connections.bolt.clone().over(file.bolt.clone())?;
+        let mut config = self.over(file)?;
+        config.connections.bolt_max = bolt.as_ref().map_or(0, |it| it.connections_max);
+        Ok((config, keys, bolt))
     }
 
     fn over(self, file: file::FileConfig) -> Result<Config, ConfigError> {

@@ -70,9 +70,14 @@ impl Call<'_> {
 
     /// Ends the call, which is counted, timed and audited.
     pub fn finish<T: Ids>(self, result: Result<T, Failure>) -> Result<T, Status> {
+        let result = result.map(|reply| scopes::leave(self.scope.1.as_ref(), reply));
+        self.end(result)
+    }
+
+    /// As [`Self::finish`], for a reply whose ids need no translation.
+    pub fn end<T>(self, result: Result<T, Failure>) -> Result<T, Status> {
         match result {
             Ok(reply) => {
-                let reply = scopes::leave(self.scope.1.as_ref(), reply);
                 self.succeed();
                 Ok(reply)
             }

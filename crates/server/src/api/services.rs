@@ -1,7 +1,7 @@
 //! What the operations work with, and the tasks that run beside them.
 
-use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use engram_cluster::config::BackupCuts;
@@ -61,6 +61,8 @@ pub(super) struct Inner {
     pub telemetry: Telemetry,
     pub stops: CancellationToken,
     pub is_removed: AtomicBool,
+    /// Set once the node serves Bolt.
+    pub bolt_address: OnceLock<String>,
 }
 
 /// The parts of a node that the services are made of.
@@ -160,6 +162,7 @@ impl Services {
                 telemetry,
                 stops,
                 is_removed: AtomicBool::new(false),
+                bolt_address: OnceLock::new(),
             }),
         }
     }

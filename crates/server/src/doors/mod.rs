@@ -1,5 +1,6 @@
 //! The ways into the operations of [`crate::api`]. A door decodes, calls and encodes, and nothing else.
 
+pub(crate) mod bolt;
 pub(crate) mod direct;
 pub mod grpc;
 #[cfg(feature = "rocksdb")]

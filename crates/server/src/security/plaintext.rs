@@ -28,6 +28,11 @@ pub(super) async fn refuse(stream: Box<dyn Stream>) -> io::Result<Box<dyn Stream
     if first.first().is_none_or(|byte| *byte == HANDSHAKE_RECORD) {
         return Ok(Box::new(stream));
     }
+    // Bolt has no way to say it before the client has sent its password.
+    if engram_bolt::handshake::MAGIC.starts_with(first) {
+        let why = "a Bolt client does not use TLS; give it a bolt+s:// or neo4j+s:// URL";
+        return Err(io::Error::new(io::ErrorKind::InvalidData, why));
+    }
     // A client that hangs up has been told all that it can be told.
     if HTTP2_PREFACE.starts_with(first) {
         drop(refuse_grpc(Box::new(stream)).await);

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use engram_cluster::config::{Config, LogMarks};
+use engram_cluster::config::{BoltConfig, Config, LogMarks};
 use engram_cluster::consensus::{
     Consensus, ConsensusConfig, GroupSpec, MachineFactory, RepairError,
 };
@@ -42,7 +42,7 @@ use super::entry::{Entry, enter, others, settle};
 use super::grpc::Stops;
 use super::identity::{ClusterMember, NodeIdentity};
 use super::machines::Machines;
-use super::ports::{Advertised, Ports};
+use super::ports::{Advertised, BoltPort, Ports};
 use super::scope::scoped;
 use super::waiting::Waiting;
 use super::watchers::{self, NodeHealth};
@@ -68,7 +68,8 @@ pub(super) async fn assemble(
     if !config.peer_routes.is_empty() {
         seams.net = Arc::new(Routed::new(seams.net, config.peer_routes.clone()));
     }
-    let mut security = load_security(&config, &seams)?;
+    let bolt = attached.as_mut().and_then(|it| it.bolt.take());
+    let mut security = load_security(&config, bolt.as_ref(), &seams)?;
     let tls = security.take_tls(&seams)?;
     let local_store = attached.as_mut().and_then(|it| it.local_store.take());
     let is_local = local_store.is_some();
@@ -80,9 +81,17 @@ pub(super) async fn assemble(
     }
     let (storage, identity) = open_store(&config, &seams, local_store).await?;
     let mut ports = Ports::bind(seams.net.as_ref(), &config).await?;
+    let mut bolt = match bolt {
+        Some(bolt) => Some(BoltPort::bind(seams.net.as_ref(), &config, bolt).await?),
+        None => None,
+    };
     let gossip_address = gossip_address(&seams, &*ports.datagrams, &ports.advertised.peer).await?;
     if let Some(tls) = &tls {
         ports.client = tls.client_port(ports.client);
+        bolt = bolt.map(|port| BoltPort {
+            listener: tls.client_port(port.listener),
+            ..port
+        });
         ports.peer = tls.peer_port(ports.peer);
         seams.net = tls.peer_net(seams.net);
     }
@@ -132,10 +141,14 @@ pub(super) async fn assemble(
         entry,
         end: end.drop_guard(),
     };
-    tracing::Instrument::instrument(Box::pin(parts.run(ports)), span).await
+    tracing::Instrument::instrument(Box::pin(parts.run(ports, bolt)), span).await
 }
 
-fn load_security(config: &Config, seams: &Seams) -> Result<Security, ServerError> {
+fn load_security(
+    config: &Config,
+    bolt: Option<&BoltConfig>,
+    seams: &Seams,
+) -> Result<Security, ServerError> {
     let options = SecurityOptions {
         tls_dir: config.tls_dir.clone(),
         token_file: config.token_file.clone(),
@@ -145,7 +158,11 @@ fn load_security(config: &Config, seams: &Seams) -> Result<Security, ServerError
     let security = Security::load(&options, seams.disk.as_ref())?;
     check_tokens(security.protection())?;
     let addresses = [&config.listen, &config.peer_listen, &config.http_listen];
-    check_exposure(&addresses.map(String::as_str), security.protection())?;
+    let addresses = addresses.into_iter().chain(bolt.map(|it| &it.listen));
+    check_exposure(
+        &Vec::from_iter(addresses.map(String::as_str)),
+        security.protection(),
+    )?;
     Ok(security)
 }
 
@@ -248,7 +265,7 @@ impl LocalPartitions for Local {
 }
 
 impl Parts {
-    async fn run(self, ports: Ports) -> Result<Server, ServerError> {
+    async fn run(self, ports: Ports, bolt: Option<BoltPort>) -> Result<Server, ServerError> {
         let core = self.core().await?;
         let background = CancellationToken::new();
         let health = Arc::new(NodeHealth {
@@ -316,15 +333,23 @@ impl Parts {
                 .run_until_cancelled_owned(Box::pin(catch_up.run()));
             self.seams.spawn("catch-up", until_stopped.map(drop));
         }
-        let (direct, client_done) =
-            self.serve_clients(ports.client, &services, &health, &stops, &background)?;
+        let bolt_address = bolt.as_ref().map(|it| it.address.clone());
+        let (direct, client_done) = self.serve_clients(
+            (ports.client, bolt),
+            &services,
+            &health,
+            &stops,
+            &background,
+        )?;
         if !self.is_local {
-            self.write_addresses(&ports.advertised).await?;
+            self.write_addresses(&ports.advertised, bolt_address.clone())
+                .await?;
         }
         tracing::info!(
             client = ports.advertised.client,
             peer = ports.advertised.peer,
             http = ports.advertised.http,
+            bolt = bolt_address,
             cluster = %self.member().cluster,
             "the node serves"
         );
@@ -616,12 +641,18 @@ impl Parts {
         seams.spawn("leaders", leaders.run_avoiding(full_nodes, stop()));
     }
 
-    async fn write_addresses(&self, advertised: &Advertised) -> Result<(), ServerError> {
+    async fn write_addresses(
+        &self,
+        advertised: &Advertised,
+        bolt: Option<String>,
+    ) -> Result<(), ServerError> {
         let (seams, advertised) = (self.seams.clone(), advertised.clone());
         let (directory, node) = (self.config.data_dir.clone(), self.member().node);
         let written = self
             .seams
-            .blocking(move || advertised.write(seams.disk.as_ref(), &directory, node))
+            .blocking(move || {
+                advertised.write_with_bolt(seams.disk.as_ref(), &directory, node, bolt)
+            })
             .await;
         written.map_err(|source| ServerError::Write {
             what: "addresses.json",

@@ -7,6 +7,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use engram_cluster::config::BoltConfig;
 use engram_cluster::seams::{Listener, Stream};
 use engram_core::storage::Storage;
 use tokio::sync::mpsc;
@@ -32,6 +33,7 @@ pub struct Attached {
     streams: mpsc::Receiver<Box<dyn Stream>>,
     /// The open store of a node in local mode.
     pub(super) local_store: Option<Arc<dyn Storage>>,
+    pub(super) bolt: Option<BoltConfig>,
 }
 
 impl Attached {
@@ -47,11 +49,18 @@ impl Attached {
         Self::with(Some(store))
     }
 
+    /// The node also serves Bolt, with the settings that were resolved together with its `Config`.
+    #[must_use]
+    pub fn with_bolt(self, bolt: Option<BoltConfig>) -> Self {
+        Self { bolt, ..self }
+    }
+
     fn with(local_store: Option<Arc<dyn Storage>>) -> (Connections, Self) {
         let (sender, streams) = mpsc::channel(QUEUED_MAX);
         let attached = Self {
             streams,
             local_store,
+            bolt: None,
         };
         (Connections(sender), attached)
     }

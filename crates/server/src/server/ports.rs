@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 
-use engram_cluster::config::Config;
+use engram_cluster::config::{BoltConfig, Config};
 use engram_cluster::seams::{Datagrams, Disk, Listener, Net};
 use engram_core::types::NodeId;
 use serde::{Deserialize, Serialize};
@@ -79,6 +79,31 @@ impl Ports {
             http,
             datagrams,
             advertised,
+        })
+    }
+}
+
+/// The Bolt port, bound.
+pub(super) struct BoltPort {
+    pub listener: Box<dyn Listener>,
+    /// As clients reach it.
+    pub address: String,
+    pub config: BoltConfig,
+}
+
+impl BoltPort {
+    pub async fn bind(net: &dyn Net, node: &Config, config: BoltConfig) -> Result<Self, PortError> {
+        const OPTION: &str = "--bolt-listen";
+        let listener = listen(net, OPTION, &config.listen).await?;
+        let host = node.advertise_host.as_deref();
+        let address = match &config.advertise {
+            Some(address) => address.clone(),
+            None => advertised(OPTION, &config.listen, listener.as_ref(), host)?,
+        };
+        Ok(Self {
+            listener,
+            address,
+            config,
         })
     }
 }
@@ -160,6 +185,24 @@ impl Advertised {
     /// # Errors
     /// When the file cannot be written.
     pub fn write(&self, disk: &dyn Disk, data_dir: &Path, node: NodeId) -> std::io::Result<()> {
+        self.write_with_bolt(disk, data_dir, node, None)
+    }
+
+    /// The file has the key `bolt` if the node serves Bolt.
+    pub(super) fn write_with_bolt(
+        &self,
+        disk: &dyn Disk,
+        data_dir: &Path,
+        node: NodeId,
+        bolt: Option<String>,
+    ) -> std::io::Result<()> {
+        #[derive(Serialize)]
+        struct WithBolt {
+            #[serde(flatten)]
+            file: AddressesFile,
+            #[serde(skip_serializing_if = "Option::is_none")]
+            bolt: Option<String>,
+        }
         let Self { client, peer, http } = self.clone();
         let file = AddressesFile {
             client,
@@ -167,7 +210,7 @@ impl Advertised {
             http,
             node: node.0,
         };
-        let text = serde_json::to_vec_pretty(&file)?;
+        let text = serde_json::to_vec_pretty(&WithBolt { file, bolt })?;
         disk.write_file(&data_dir.join(ADDRESSES_FILE), &text)
     }
 }

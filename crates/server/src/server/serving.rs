@@ -1,4 +1,4 @@
-//! What the node's two gRPC ports offer.
+//! What the node's two gRPC ports and its Bolt port offer.
 
 use std::sync::{Arc, OnceLock};
 
@@ -16,8 +16,10 @@ use tonic::service::Routes;
 use super::ServerError;
 use super::assembly::{Core, Parts};
 use super::grpc::{self, Stops};
+use super::ports::BoltPort;
 use super::watchers::{self, NodeHealth};
 use crate::api::{Services, peer_services};
+use crate::doors::bolt::BoltDoor;
 use crate::doors::direct::DirectDoor;
 use crate::doors::grpc::{API_SERVICES, client_services};
 
@@ -56,7 +58,7 @@ impl Parts {
 
     pub(super) fn serve_clients(
         &self,
-        listener: Box<dyn Listener>,
+        (listener, bolt): (Box<dyn Listener>, Option<BoltPort>),
         services: &Services,
         health: &Arc<NodeHealth>,
         stops: &Stops,
@@ -78,6 +80,15 @@ impl Parts {
         let (running, done) = mpsc::channel(1);
         let direct = DirectDoor::new(services, config, stops.serving.clone(), running.downgrade());
         let port = grpc::client_port(seams, gate, routes, services, config, stops);
+        if let Some(bolt) = bolt {
+            let mut limits = config.connections;
+            limits.idle_timeout = bolt.config.idle_timeout;
+            let gate = Gate::new(seams, bolt.listener, Port::Bolt, limits);
+            let door = BoltDoor::new(services, bolt.config, config.limits.request_timeout);
+            let served = door.serve(gate, stops.serving.clone());
+            self.spawn_port("bolt-port", served, running.clone());
+            services.advertise_bolt(bolt.address);
+        }
         self.spawn_port("client-port", port, running);
         Ok((Arc::new(direct), done))
     }

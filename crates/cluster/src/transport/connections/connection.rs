@@ -122,7 +122,7 @@ impl Connection {
         let is_reply = match self.0.port {
             Port::Http => true,
             // A large reply is still being written after its call has ended.
-            Port::Client | Port::Peer => {
+            Port::Client | Port::Peer | Port::Bolt => {
                 bytes > PING_BYTES_MAX && self.usage().stage == Stage::Used
             }
         };

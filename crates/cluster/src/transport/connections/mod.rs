@@ -43,6 +43,7 @@ pub enum Port {
     Client,
     Peer,
     Http,
+    Bolt,
 }
 
 impl Port {
@@ -52,6 +53,7 @@ impl Port {
             Self::Client => "client",
             Self::Peer => "peer",
             Self::Http => "http",
+            Self::Bolt => "bolt",
         }
     }
 
@@ -120,6 +122,7 @@ impl Gate {
             Port::Client => limits.client_max,
             Port::Peer => limits.peer_max,
             Port::Http => limits.http_max,
+            Port::Bolt => limits.bolt_max,
         };
         metrics::gauge!("engram_connections_max", "port" => port.name()).set(max as f64);
         metrics::gauge!("engram_connections", "port" => port.name()).set(0.0);

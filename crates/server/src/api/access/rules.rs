@@ -320,6 +320,11 @@ pub(crate) fn cluster_status(_: &StatusRequest) -> Need<'_> {
     lists().named("cluster_status")
 }
 
+/// For a call over Bolt, which reads a space or lists what its caller sees. What it changes is authorized again.
+pub(crate) fn in_session<'a>(operation: &'static str, space: Option<&'a str>) -> Need<'a> {
+    space.map_or(lists(), reads).named(operation)
+}
+
 /// For a statement that can write, before it runs.
 pub(crate) fn may_write(space: &str) -> Need<'_> {
     changes(space).named("query")

@@ -108,6 +108,22 @@ impl Link {
         kept.unwrap_or_else(|| error.into())
     }
 
+    /// Runs a statement's work on a blocking thread, once it has a place.
+    pub async fn off_thread<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> Result<T, Error> + Send + 'static,
+    ) -> Result<T, Failure> {
+        let (seams, places) = (self.seams(), &self.services.inner.queries.places);
+        let key = self.caller.key().map(|it| it.name.as_str());
+        let place = seams.timeout(self.deadline.left(seams), places.take(key));
+        let place = place.await.map_err(|_| QueryFailure::Timeout)?;
+        let done = seams.blocking(move || {
+            let _place = place;
+            work()
+        });
+        done.await.map_err(|error| self.cause_of(error))
+    }
+
     /// Blocks until a task has done the work. The work must end by the deadline.
     pub fn wait<T, F>(&self, work: impl FnOnce(Self) -> F) -> Result<T, Error>
     where

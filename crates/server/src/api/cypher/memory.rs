@@ -5,8 +5,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use engram_cluster::memory::MemoryBudget;
+use engram_cypher::{Error, ErrorKind};
 
 use super::QueryFailure;
+use crate::api::Services;
 
 /// Statements may take this share of what the memory limit leaves for data, within these bounds.
 const POOL_SHARE: u64 = 2;
@@ -83,6 +85,42 @@ impl Grant {
 impl Drop for Grant {
     fn drop(&mut self) {
         (self.pool.used).fetch_sub(self.bytes.get(), Ordering::Relaxed);
+    }
+}
+
+/// What a door holds of the pool, for a message or a result.
+pub(crate) struct Memory {
+    services: Services,
+    grant: Grant,
+}
+
+impl Memory {
+    pub fn new(services: &Services) -> Self {
+        Self {
+            services: services.clone(),
+            grant: Grant::new(&services.inner.queries.memory),
+        }
+    }
+
+    /// Grows to cover so many bytes, if need be at the cost of the caches.
+    pub fn cover(&self, bytes: usize) -> Result<(), Error> {
+        let covered = self.grant.cover(bytes).or_else(|_| {
+            self.services.inner.queries.warm.clear();
+            self.grant.cover(bytes)
+        });
+        covered.map_err(|full| {
+            let message = format!("{full}; try again when fewer statements run");
+            Error::new(ErrorKind::Limit, "MemoryLimit", message)
+        })
+    }
+
+    /// The same without a free first step, for what one client can have many of.
+    pub fn cover_all(&self, bytes: usize) -> Result<(), Error> {
+        self.cover(bytes.next_multiple_of(STEP_BYTES))
+    }
+
+    pub fn shrink(&self, bytes: usize) {
+        self.grant.shrink(bytes);
     }
 }
 

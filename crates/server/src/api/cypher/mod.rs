@@ -12,6 +12,7 @@
 
 mod changes;
 mod commit;
+mod databases;
 mod documents;
 mod duplicates;
 mod failure;
@@ -24,10 +25,12 @@ mod procedures;
 mod reply;
 mod running;
 mod schema;
+mod session;
 mod snapshot;
 mod statements;
 mod store;
 mod transactions;
+mod turns;
 mod values;
 
 use std::sync::{Arc, OnceLock};
@@ -36,15 +39,20 @@ use std::time::Duration;
 use engram_cluster::control::SpaceRecord;
 use engram_cluster::memory::MemoryBudget;
 use engram_cluster::routing::{Deadline, Pauses};
-use engram_core::types::Release;
+use engram_core::transaction::SCHEMA_ID;
+use engram_core::types::{HashSlot, Release};
 use engram_cypher::{Map, Prepared};
 use engram_proto::v1;
 use tokio::sync::RwLock;
 
+pub(crate) use self::databases::{SYSTEM_DATABASE, new_database};
 pub use self::failure::QueryFailure;
 pub use self::installed::install_procedures;
 use self::link::Link;
+pub(crate) use self::memory::Memory;
+pub(crate) use self::reply::Reply;
 use self::running::Running;
+pub(crate) use self::session::{Ran, SessionStatement, SessionTransaction, Target};
 use super::Services;
 use super::access::{Principal, rules};
 use super::failure::{Failure, InputError};
@@ -64,7 +72,8 @@ pub(super) struct Queries {
     memory: Arc<memory::Pool>,
     places: places::Places,
     /// A statement that met a conflict runs again alone, so that it is not overtaken forever.
-    turns: [RwLock<()>; TURNS],
+    turns: [Arc<RwLock<()>>; TURNS],
+    contended: turns::Contended,
     transactions: transactions::Registry,
     /// Random. The tags of the parallel relationships that this node creates come from it.
     tag_seed: OnceLock<u64>,
@@ -78,7 +87,8 @@ impl Queries {
             indexes: indexes::Indexes::new(memory),
             memory: Arc::new(memory::Pool::new(memory)),
             places: places::Places::default(),
-            turns: std::array::from_fn(|_| RwLock::default()),
+            turns: std::array::from_fn(|_| Arc::default()),
+            contended: turns::Contended::default(),
             transactions: transactions::Registry::default(),
             tag_seed: OnceLock::new(),
         }
@@ -109,7 +119,11 @@ impl Services {
             false => Freshness::of(request.consistency, request.token.take())?,
         };
         let (link, _cancel) = Link::new(self, (&request.space, &freshness), caller, deadline);
-        let attempt = || Box::pin(self.query_alone(&link, &statement));
+        self.run_alone(&link, &statement).await
+    }
+
+    async fn run_alone<R: Reply>(&self, link: &Link, statement: &Statement) -> Result<R, Failure> {
+        let attempt = || Box::pin(self.query_alone(link, statement));
         match statement.prepared.writes() {
             true => attempt().await,
             false => self.across_splits(attempt).await,
@@ -127,11 +141,7 @@ impl Services {
             if request.read_only {
                 return Err(QueryFailure::ReadOnly.into());
             }
-            self.permit(caller, &rules::may_write(&request.space))
-                .await?;
-            if self.router().map().release < Release::THIRD {
-                return Err(InputError::UpgradePending("a statement that writes").into());
-            }
+            self.permit_writing(&request.space, caller).await?;
         }
         let parameters = values::parameters(std::mem::take(&mut request.parameters))?;
         Ok(Statement {
@@ -140,20 +150,31 @@ impl Services {
         })
     }
 
+    async fn permit_writing(&self, space: &str, caller: &Principal) -> Result<(), Failure> {
+        self.permit(caller, &rules::may_write(space)).await?;
+        match self.router().map().release < Release::THIRD {
+            true => Err(InputError::UpgradePending("a statement that writes").into()),
+            false => Ok(()),
+        }
+    }
+
     /// Runs a statement as a transaction of its own, again and again while its commit meets conflicts.
-    async fn query_alone(
+    async fn query_alone<R: Reply>(
         &self,
         link: &Link,
         statement: &Statement,
-    ) -> Result<v1::QueryResponse, Failure> {
+    ) -> Result<R, Failure> {
         let (seams, deadline) = (self.router().seams(), link.deadline);
         let (mut pauses, mut conflicts) = (Pauses::default(), 0);
         loop {
             let space = self.space_for(&link.space, &link.freshness, deadline);
-            let space = space.await?;
+            let mut space = space.await?;
             if !statement.prepared.writes() {
                 let running = Running::open(link, space, false).await?;
                 return running.execute_alone(statement).await.map(|it| it.0);
+            }
+            if statement.prepared.changes_index() && space.partitions.len() > 1 {
+                space.partitions = vec![space.partition_of(HashSlot::of(SCHEMA_ID))];
             }
             check_writable(&space, &link.space)?;
             let turn = &self.inner.queries.turns[space.partitions[0].id.0 as usize % TURNS];
@@ -184,16 +205,16 @@ impl Services {
         }
     }
 
-    async fn write_alone(
+    async fn write_alone<R: Reply>(
         &self,
         link: &Link,
         space: SpaceRecord,
         statement: &Statement,
-    ) -> Result<v1::QueryResponse, Failure> {
+    ) -> Result<R, Failure> {
         let running = Running::open(link, space, true).await?;
-        let (mut response, draft) = running.execute_alone(statement).await?;
+        let (mut response, draft) = running.execute_alone::<R>(statement).await?;
         if let Some(draft) = draft {
-            response.token = Some(Box::pin(link.commit(draft)).await?.token());
+            response.set_token(Box::pin(link.commit(draft)).await?.token());
         }
         Ok(response)
     }

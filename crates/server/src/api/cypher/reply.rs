@@ -5,18 +5,37 @@ use std::sync::Arc;
 
 use engram_cluster::routing::MESSAGE_BYTES_MAX;
 use engram_cypher::outcome::{Counters, Node, Plan, Relationship};
-use engram_cypher::{Error, ErrorKind, Outcome, Output, Value};
+use engram_cypher::{Error, ErrorKind, Outcome, Output, Prepared, Value};
 use engram_proto::v1::{self, value::Kind};
 use prost::Message as _;
 
 use super::values::{MAP_TAG, TAG_MARK, looks_tagged};
+use crate::api::Services;
 
 /// Levels of lists and maps in a result. Protobuf's decoders stop at 100 messages, of which a map takes three.
 const RESULT_DEPTH_MAX: usize = 26;
 /// Of a message, the rows may take all but this.
 const RESERVED_BYTES: usize = 256 << 10;
 
-pub fn response(outcome: Outcome) -> Result<v1::QueryResponse, Error> {
+/// The form in which a door wants a result.
+pub(crate) trait Reply: Send + Sized + 'static {
+    /// May block. It runs before the commit, so a result that is too large changes nothing.
+    fn of(outcome: Outcome, statement: &Prepared, on: &Services) -> Result<Self, Error>;
+
+    fn set_token(&mut self, token: v1::SessionToken);
+}
+
+impl Reply for v1::QueryResponse {
+    fn of(outcome: Outcome, _: &Prepared, _: &Services) -> Result<Self, Error> {
+        response(outcome)
+    }
+
+    fn set_token(&mut self, token: v1::SessionToken) {
+        self.token = Some(token);
+    }
+}
+
+fn response(outcome: Outcome) -> Result<v1::QueryResponse, Error> {
     let mut response = v1::QueryResponse {
         columns: outcome.columns,
         changes: changes(&outcome.counters),

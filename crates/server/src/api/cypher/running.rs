@@ -14,7 +14,7 @@ use super::memory::Grant;
 use super::procedures::Retrieval;
 use super::snapshot::Snapshot;
 use super::store::EngineStore;
-use super::{QueryFailure, Statement, reply};
+use super::{QueryFailure, Reply, Statement};
 use crate::api::failure::Failure;
 
 /// Nodes and relationships that one transaction creates, changes or deletes.
@@ -25,6 +25,7 @@ pub struct Running {
     transaction: Transaction,
     /// For the executor's buffers and the transaction's writes.
     memory: Grant,
+    may_write: bool,
 }
 
 /// Whether a statement may commit in batches.
@@ -46,6 +47,7 @@ impl Running {
             store: EngineStore::new(link.clone(), snapshot, may_write),
             transaction: Transaction::new(),
             memory: Grant::new(&link.services.inner.queries.memory),
+            may_write,
         }))
     }
 
@@ -58,10 +60,10 @@ impl Running {
     }
 
     /// Runs the only statement, and returns its result with what is left to commit.
-    pub async fn execute_alone(
+    pub async fn execute_alone<R: Reply>(
         self: Box<Self>,
         statement: &Statement,
-    ) -> Result<(v1::QueryResponse, Option<Draft>), Failure> {
+    ) -> Result<(R, Option<Draft>), Failure> {
         let statement = statement.clone();
         self.off_thread(move |mut running| {
             let response = running.execute_here(&statement, Batches::Allowed)?;
@@ -71,11 +73,11 @@ impl Running {
     }
 
     /// Runs one statement of several, for the call of `link`.
-    pub async fn execute(
+    pub async fn execute<R: Reply>(
         mut self: Box<Self>,
         link: &Link,
         statement: Statement,
-    ) -> Result<(v1::QueryResponse, Box<Self>), Failure> {
+    ) -> Result<(R, Box<Self>), Failure> {
         self.store.link = link.clone();
         self.off_thread(move |mut running| {
             let response = running.execute_here(&statement, Batches::Refused)?;
@@ -92,7 +94,8 @@ impl Running {
     /// Lets go of the snapshot, and returns what is left to commit.
     pub async fn finish(mut self: Box<Self>, link: &Link) -> Result<Option<Draft>, Failure> {
         self.store.link = link.clone();
-        match self.transaction.has_writes() {
+        // One that cannot write leaves what it has read to later statements.
+        match self.transaction.has_writes() || !self.may_write {
             true => self.off_thread(|running| running.finish_here()).await,
             false => Ok(None),
         }
@@ -103,22 +106,14 @@ impl Running {
         work: impl FnOnce(Box<Self>) -> Result<T, Error> + Send + 'static,
     ) -> Result<T, Failure> {
         let link = self.store.link.clone();
-        let (seams, places) = (link.seams(), &link.services.inner.queries.places);
-        let key = link.caller.key().map(|it| it.name.as_str());
-        let place = seams.timeout(link.deadline.left(seams), places.take(key));
-        let place = place.await.map_err(|_| QueryFailure::Timeout)?;
-        let done = seams.blocking(move || {
-            let _place = place;
-            work(self)
-        });
-        done.await.map_err(|error| link.cause_of(error))
+        link.off_thread(move || work(self)).await
     }
 
-    fn execute_here(
+    fn execute_here<R: Reply>(
         &mut self,
         statement: &Statement,
         batches: Batches,
-    ) -> Result<v1::QueryResponse, Error> {
+    ) -> Result<R, Error> {
         let (store, link) = (&self.store, &self.store.link);
         let entropy = RefCell::new(None);
         let random = || {
@@ -161,8 +156,8 @@ impl Running {
         let outcome = (self.transaction).execute(store, &statement.prepared, &options);
         // A damaged index may be the cause of an error, too.
         store.snapshot().check().map_err(|it| link.fail(it))?;
-        let mut response = reply::response(outcome?)?;
-        response.token = Some(self.token());
+        let mut response = R::of(outcome?, &statement.prepared, &link.services)?;
+        response.set_token(self.token());
         Ok(response)
     }
 
@@ -176,7 +171,7 @@ impl Running {
     }
 }
 
-fn limits(link: &Link) -> Limits {
+pub fn limits(link: &Link) -> Limits {
     let mut limits = Limits::default();
     limits.memory_bytes_max = link.services.inner.queries.memory.statement_bytes_max();
     limits.entities_written_max = ENTITIES_WRITTEN_MAX;

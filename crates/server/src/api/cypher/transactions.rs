@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 
 use super::link::Link;
 use super::running::Running;
-use super::{QueryFailure, check_one_partition, check_writable};
+use super::{QueryFailure, Reply, Statement, check_one_partition, check_writable};
 use crate::api::Services;
 use crate::api::access::Principal;
 use crate::api::failure::Failure;
@@ -49,8 +49,19 @@ struct Entry {
     used: Duration,
 }
 
+/// What a transaction is opened for.
+#[derive(Clone, Copy)]
+pub enum Purpose {
+    /// Its space must have one partition.
+    Writes,
+    /// On several partitions, and in the past, it can only read.
+    WritesIfPossible,
+    /// The caller gives it no statement that writes.
+    Reads,
+}
+
 /// A transaction while a call has it. Unless it is given back, it has ended.
-struct Borrowed<'a> {
+pub struct Borrowed<'a> {
     registry: &'a Registry,
     id: Option<&'a str>,
 }
@@ -81,13 +92,31 @@ impl Services {
         deadline: Deadline,
         caller: &Principal,
     ) -> Result<v1::BeginResponse, Failure> {
+        let id = self.open_transaction(request.space, Purpose::Writes, deadline, caller);
+        Ok(v1::BeginResponse {
+            transaction: id.await?,
+        })
+    }
+
+    /// Returns its id.
+    pub(super) async fn open_transaction(
+        &self,
+        name: String,
+        purpose: Purpose,
+        deadline: Deadline,
+        caller: &Principal,
+    ) -> Result<String, Failure> {
         self.require_nodes_of(Release::THIRD, "a transaction")?;
         let freshness = &Freshness::Linearizable;
-        let (link, _cancel) = Link::new(self, (&request.space, freshness), caller, deadline);
+        let (link, _cancel) = Link::new(self, (&name, freshness), caller, deadline);
         let running = self.across_splits(|| async {
-            let space = self.space_for(&request.space, freshness, deadline).await?;
-            check_one_partition(&space, &request.space)?;
-            Running::open(&link, space, true).await
+            let space = self.space_for(&name, freshness, deadline).await?;
+            let may_write = match purpose {
+                Purpose::Writes => check_one_partition(&space, &name).map(|()| true)?,
+                Purpose::WritesIfPossible => check_writable(&space, &name).is_ok(),
+                Purpose::Reads => false,
+            };
+            Running::open(&link, space, may_write).await
         });
         let running = Some(Box::pin(running).await?);
         let seams = self.router().seams();
@@ -106,7 +135,7 @@ impl Services {
         }
         let now = seams.clock.monotonic();
         let entry = Entry {
-            space: request.space,
+            space: name,
             key,
             running,
             begun: now,
@@ -116,7 +145,7 @@ impl Services {
         if !std::mem::replace(&mut state.is_swept, true) {
             seams.spawn("transaction-sweep", self.clone().sweep_transactions());
         }
-        Ok(v1::BeginResponse { transaction: id })
+        Ok(id)
     }
 
     pub(super) async fn query_in_transaction(
@@ -126,12 +155,23 @@ impl Services {
         caller: &Principal,
     ) -> Result<v1::QueryResponse, Failure> {
         let id = std::mem::take(&mut request.transaction);
-        let (running, borrowed) = self.borrow_transaction(&id, &request.space)?;
+        let borrowed = self.borrow_transaction(&id, &request.space)?;
         let statement = self.statement(&mut request, caller).await?;
+        (self.execute_borrowed(borrowed, &request.space, statement, deadline, caller)).await
+    }
+
+    pub(super) async fn execute_borrowed<R: Reply>(
+        &self,
+        (running, borrowed): (Box<Running>, Borrowed<'_>),
+        space: &str,
+        statement: Statement,
+        deadline: Deadline,
+        caller: &Principal,
+    ) -> Result<R, Failure> {
         if statement.prepared.writes() {
-            check_writable(&running.space(), &request.space)?;
+            check_writable(&running.space(), space)?;
         }
-        let named = (request.space.as_str(), &Freshness::Linearizable);
+        let named = (space, &Freshness::Linearizable);
         let (link, _cancel) = Link::new(self, named, caller, deadline);
         let (response, running) = running.execute(&link, statement).await?;
         borrowed.give_back(running, self.router().seams().clock.monotonic())?;
@@ -168,6 +208,18 @@ impl Services {
         Ok(v1::RollbackResponse {})
     }
 
+    pub(super) fn discard_transaction(&self, id: &str) {
+        let entry = self.inner.queries.transactions.0.lock().open.remove(id);
+        drop(entry);
+    }
+
+    /// Starts its idle time again.
+    pub(super) fn keep_transaction(&self, id: &str) {
+        if let Some(entry) = self.inner.queries.transactions.0.lock().open.get_mut(id) {
+            entry.used = self.router().seams().clock.monotonic();
+        }
+    }
+
     fn check_holder(&self, id: &str) -> Result<(), QueryFailure> {
         let holder = id.split_once('-').and_then(|(node, _)| node.parse().ok());
         match holder.map(NodeId) {
@@ -176,7 +228,7 @@ impl Services {
         }
     }
 
-    fn borrow_transaction<'a>(
+    pub(super) fn borrow_transaction<'a>(
         &'a self,
         id: &'a str,
         space: &str,

@@ -65,10 +65,10 @@ impl EngineStore {
                 nodes.push(node?);
             }
         }
-        if projection.labels.len() > 1 {
+        if !nodes.is_sorted_by_key(|node| self.place_of(*node).1) {
             nodes.sort_by_cached_key(|node| self.place_of(*node).1);
-            nodes.dedup();
         }
+        nodes.dedup();
         Ok(nodes)
     }
 }

@@ -1,0 +1,188 @@
+//! The result of a statement, encoded once, from which `PULL` takes records.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use engram_cypher::outcome::{Counters, Plan, PlanNode};
+use engram_cypher::{Error, ErrorKind, Outcome, Prepared, Result};
+
+use crate::chunks::{begin_message, end_message, length_of_messages};
+use crate::limits::BOLT_RESULT_BYTES_MAX;
+use crate::packstream::{Encoder, Write as _};
+
+const RECORD: u8 = 0x71;
+
+/// The memory for the records of one result. It is dropped when the last of them has been written.
+pub trait Room: Send + 'static {
+    /// Grows to so many bytes.
+    fn cover(&self, bytes: usize) -> Result<()>;
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum StatementKind {
+    Read,
+    Write,
+    /// It changes indexes, constraints or databases.
+    Schema,
+}
+
+impl StatementKind {
+    pub fn of(statement: &Prepared) -> Self {
+        match statement.writes() {
+            false => Self::Read,
+            true if statement.changes_schema() || statement.changes_databases() => Self::Schema,
+            true => Self::Write,
+        }
+    }
+}
+
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Cursor {
+    pub database: String,
+    /// Of a statement that has committed.
+    pub bookmark: Option<String>,
+    /// Databases created and dropped.
+    pub system_updates: u64,
+    pub took: Duration,
+    pub(crate) columns: Vec<String>,
+    records: Bytes,
+    left: usize,
+    kind: StatementKind,
+    counters: Counters,
+    plan: Option<Plan>,
+}
+
+struct Records<R> {
+    bytes: Vec<u8>,
+    _room: R,
+}
+
+impl<R> AsRef<[u8]> for Records<R> {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+impl Cursor {
+    /// Takes time in proportion to the result.
+    pub fn new(outcome: Outcome, kind: StatementKind, room: impl Room) -> Result<Self> {
+        let allow = |bytes| match bytes > BOLT_RESULT_BYTES_MAX {
+            true => Err(too_large()),
+            false => room.cover(bytes),
+        };
+        let (mut encoder, left) = (Encoder::new(&allow), outcome.rows.len());
+        for row in outcome.rows {
+            let start = begin_message(encoder.room_for(0)?);
+            encoder.out.structure(RECORD, 1).list(row.len());
+            row.iter().try_for_each(|it| encoder.output(it))?;
+            end_message(&mut encoder.out, start);
+        }
+        let bytes = encoder.out;
+        Ok(Self {
+            database: String::new(),
+            bookmark: None,
+            system_updates: 0,
+            took: Duration::ZERO,
+            columns: outcome.columns,
+            records: Bytes::from_owner(Records { bytes, _room: room }),
+            left,
+            kind,
+            counters: outcome.counters,
+            plan: outcome.plan,
+        })
+    }
+
+    pub(crate) fn has_more(&self) -> bool {
+        self.left > 0
+    }
+
+    /// The next records, as messages.
+    pub(crate) fn take(&mut self, count: usize) -> Bytes {
+        let length = match count < self.left {
+            true => length_of_messages(&self.records, count),
+            false => self.records.len(),
+        };
+        self.left = self.left.saturating_sub(count);
+        self.records.split_to(length)
+    }
+
+    /// The metadata that follows the last record.
+    pub(crate) fn write_summary(&self, out: &mut Vec<u8>) {
+        let plan = self.plan.as_ref().filter(|it| !it.is_empty());
+        out.map(4 + usize::from(self.bookmark.is_some()) + usize::from(plan.is_some()));
+        out.string("db").string(&self.database);
+        // The records were ready when `RUN` was answered.
+        out.string("t_last").int(0);
+        out.string("type").string(match self.kind {
+            StatementKind::Read => "r",
+            StatementKind::Write if self.columns.is_empty() => "w",
+            StatementKind::Write => "rw",
+            StatementKind::Schema => "s",
+        });
+        self.write_stats(out.string("stats"));
+        if let Some(bookmark) = &self.bookmark {
+            out.string("bookmark").string(bookmark);
+        }
+        if let Some(plan) = plan {
+            let was_run = plan.iter().any(|it| it.rows.is_some());
+            write_plan(out.string(if was_run { "profile" } else { "plan" }), plan);
+        }
+    }
+
+    fn write_stats(&self, out: &mut Vec<u8>) {
+        let it = &self.counters;
+        let counts = [
+            ("nodes-created", it.nodes_created),
+            ("nodes-deleted", it.nodes_deleted),
+            ("relationships-created", it.relationships_created),
+            ("relationships-deleted", it.relationships_deleted),
+            ("properties-set", it.properties_set),
+            ("labels-added", it.labels_added),
+            ("labels-removed", it.labels_removed),
+            ("indexes-added", it.indexes_added),
+            ("indexes-removed", it.indexes_removed),
+            ("constraints-added", it.constraints_added),
+            ("constraints-removed", it.constraints_removed),
+            ("system-updates", self.system_updates),
+        ];
+        let counts = counts.iter().filter(|(_, count)| *count > 0);
+        out.map(counts.clone().count());
+        for (name, count) in counts {
+            out.string(name).int(count.cast_signed());
+        }
+    }
+}
+
+fn too_large() -> Error {
+    let message = format!(
+        "the result has more than {BOLT_RESULT_BYTES_MAX} bytes; return fewer columns, or page with ORDER BY and LIMIT"
+    );
+    Error::new(ErrorKind::Limit, "ResultTooLarge", message)
+}
+
+fn own_plans(operator: &PlanNode) -> impl Iterator<Item = &Plan> {
+    operator.children.iter().filter(|it| !it.is_empty())
+}
+
+/// A tree whose root is the last operator. The first child of each is the operator before it, and the others are the plans
+/// that it runs. Only those cost recursion.
+fn write_plan(out: &mut Vec<u8>, plan: &Plan) {
+    for (place, operator) in plan.iter().enumerate().rev() {
+        out.map(4 + usize::from(operator.rows.is_some()));
+        out.string("operatorType").string(operator.operator);
+        out.string("identifiers").list(0);
+        out.string("args").map(2);
+        out.string("Details").string(&operator.details);
+        out.string("EstimatedRows").float(operator.estimated_rows);
+        if let Some(rows) = operator.rows {
+            out.string("rows").int(rows.cast_signed());
+        }
+        let children = usize::from(place > 0) + own_plans(operator).count();
+        out.string("children").list(children);
+    }
+    for own in plan.iter().flat_map(own_plans) {
+        write_plan(out, own);
+    }
+}

@@ -1,0 +1,85 @@
+//! Turns for explicit transactions. The node cannot repeat one that conflicts, and a client waits a second or more before it
+//! does. So those that begin like one that has just conflicted run one at a time.
+//!
+//! What must hold: turns only make conflicts rarer. Nobody waits for one, or keeps one, beyond a fixed time.
+
+use std::collections::BTreeMap;
+use std::hash::BuildHasher as _;
+use std::sync::Arc;
+use std::time::Duration;
+
+use engram_cluster::control::SpaceRecord;
+use engram_cluster::routing::Deadline;
+use parking_lot::Mutex;
+use tokio::sync::oneshot;
+
+use super::{TURN_WAIT, TURNS};
+use crate::api::Services;
+
+/// How long a conflict is remembered.
+const CONTENDED_FOR: Duration = Duration::from_secs(30);
+/// The conflicts that are remembered.
+const CONTENDED_MAX: usize = 1_024;
+/// How long a transaction waits to run alone.
+const TRANSACTION_TURN_WAIT_MAX: Duration = Duration::from_secs(2);
+/// How long it keeps its turn. Its client may have vanished.
+const TRANSACTION_TURN_MAX: Duration = Duration::from_millis(500);
+
+/// Stands for the transactions that begin with one text in one space.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Opening(u64);
+
+impl Opening {
+    pub fn of(space: &str, text: &str) -> Self {
+        Self(rustc_hash::FxBuildHasher.hash_one((space, text)))
+    }
+}
+
+/// The times of the latest conflicts.
+#[derive(Default)]
+pub struct Contended(Mutex<BTreeMap<Opening, Duration>>);
+
+/// Ends when it is dropped, at the latest.
+pub struct Turn {
+    _ends: oneshot::Sender<()>,
+}
+
+impl Services {
+    pub(super) fn note_conflict(&self, opening: Opening) {
+        let now = self.router().seams().clock.monotonic();
+        let mut contended = self.inner.queries.contended.0.lock();
+        contended.retain(|_, at| now.saturating_sub(*at) < CONTENDED_FOR);
+        if contended.len() < CONTENDED_MAX {
+            contended.insert(opening, now);
+        }
+    }
+
+    /// `writes`: the first statement does. Such transactions share a turn, so that they overtake none that runs alone.
+    pub(super) async fn take_turn(
+        &self,
+        space: &SpaceRecord,
+        (opening, writes): (Opening, bool),
+        deadline: Deadline,
+    ) -> Option<Turn> {
+        let (queries, seams) = (&self.inner.queries, self.router().seams());
+        let conflict = queries.contended.0.lock().get(&opening).copied();
+        let age = conflict.map(|at| seams.clock.monotonic().saturating_sub(at));
+        let turn = Arc::clone(&queries.turns[space.partitions.first()?.id.0 as usize % TURNS]);
+        let wait = |most| (deadline.left(seams) / 2).min(most);
+        let guard: Box<dyn Send> = if age.is_some_and(|it| it < CONTENDED_FOR) {
+            let alone = seams.timeout(wait(TRANSACTION_TURN_WAIT_MAX), turn.write_owned());
+            Box::new(alone.await.ok()?)
+        } else if writes {
+            let shared = seams.timeout(wait(TURN_WAIT), turn.read_owned());
+            Box::new(shared.await.ok()?)
+        } else {
+            return None;
+        };
+        let ((ends, ended), timer) = (oneshot::channel(), seams.clone());
+        seams.spawn("transaction-turn", async move {
+            drop(timer.timeout(TRANSACTION_TURN_MAX, ended).await);
+            drop(guard);
+        });
+        Some(Turn { _ends: ends })
+    }
+}

@@ -1,0 +1,348 @@
+//! The calls of one connection. Each is authenticated anew, so it counts against its key's rate, and fails once the key is revoked.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use engram_bolt::{
+    Answer, Call, Cursor, Failure, Room, RoutingTable, Secret, Session, Settings, Statement,
+    StatementKind,
+};
+use engram_cluster::control::tenancy::root_space;
+use engram_cluster::routing::Deadline;
+use engram_cluster::telemetry::Observation;
+use engram_core::scope::split_space;
+use engram_cypher::{Outcome, Prepared};
+use engram_proto::v1;
+use futures::FutureExt as _;
+use futures::future::BoxFuture;
+use http::header::AUTHORIZATION;
+use http::{HeaderMap, HeaderValue};
+
+use super::BoltDoor;
+use super::errors::{self, Circumstances};
+use crate::api::access::Principal;
+use crate::api::access::rules::{self, Need};
+use crate::api::cypher::{
+    Memory, QueryFailure, Ran, Reply, SYSTEM_DATABASE, SessionStatement, SessionTransaction,
+    Target, new_database,
+};
+use crate::api::{Services, WAIT_DEFAULT, failure};
+
+/// The methods whose roles and names the calls have.
+const QUERY: &str = "/engram.v1.Cypher/Query";
+const BEGIN: &str = "/engram.v1.Cypher/Begin";
+const COMMIT: &str = "/engram.v1.Cypher/Commit";
+const ROUTE: &str = "/engram.v1.Cluster/ListNodes";
+const CREATE: &str = "/engram.v1.Spaces/CreateSpace";
+
+/// How long a driver keeps a routing table. It asks earlier when a node fails.
+const TABLE_LIFETIME: Duration = Duration::from_secs(30);
+
+pub struct Client {
+    caller: Caller,
+    /// With the end of the time that the client gave it.
+    transaction: Option<(SessionTransaction, Option<Deadline>)>,
+    /// Whether the key was valid at some time since the connection last waited for its client.
+    pub is_confirmed: bool,
+}
+
+struct Caller {
+    door: Arc<BoltDoor>,
+    address: SocketAddr,
+    /// The password, as the other doors get it.
+    headers: HeaderMap,
+    /// Since authentication.
+    principal: Option<Principal>,
+}
+
+/// How long a call may take.
+#[derive(Clone, Copy)]
+struct Allowance {
+    most: Duration,
+    clients: Option<Deadline>,
+}
+
+impl Room for Memory {
+    fn cover(&self, bytes: usize) -> engram_cypher::Result<()> {
+        self.cover_all(bytes)
+    }
+}
+
+impl Reply for Box<Cursor> {
+    fn of(outcome: Outcome, statement: &Prepared, on: &Services) -> engram_cypher::Result<Self> {
+        Cursor::new(outcome, StatementKind::of(statement), Memory::new(on)).map(Box::new)
+    }
+
+    fn set_token(&mut self, token: v1::SessionToken) {
+        self.bookmark = Some(bookmark(&token));
+    }
+}
+
+/// The log positions. No node needs to be shown them, since every read is linearizable.
+fn bookmark(token: &v1::SessionToken) -> String {
+    let positions = token.positions.iter();
+    positions.fold("engram".to_owned(), |text, it| {
+        format!("{text}:{}-{}", it.partition, it.sequence)
+    })
+}
+
+fn need<'a>(operation: &'static str, database: &'a str) -> Need<'a> {
+    rules::in_session(
+        operation,
+        Some(database).filter(|it| *it != SYSTEM_DATABASE),
+    )
+}
+
+impl Client {
+    pub fn new(door: Arc<BoltDoor>, address: SocketAddr) -> Self {
+        Self {
+            caller: Caller {
+                door,
+                address,
+                headers: HeaderMap::new(),
+                principal: None,
+            },
+            transaction: None,
+            is_confirmed: false,
+        }
+    }
+
+    /// Lets go of what the session has ended.
+    pub fn follow(&mut self, session: &Session) {
+        if !session.is_in_transaction() {
+            self.transaction = None;
+        }
+        if !session.is_authenticated() {
+            self.caller.headers.clear();
+            self.caller.principal = None;
+        }
+    }
+
+    pub fn call(&mut self, call: Call) -> BoxFuture<'_, Result<Answer, Failure>> {
+        let was_confirmed = std::mem::replace(&mut self.is_confirmed, true);
+        let stops = self.caller.door.services.stops().is_cancelled();
+        match call {
+            Call::Confirm if was_confirmed => async { Ok(Answer::Done) }.boxed(),
+            Call::Confirm => self.confirm().boxed(),
+            Call::Commit => self.commit().boxed(),
+            _ if stops => async { Err(errors::unavailable("the node is shutting down")) }.boxed(),
+            Call::Authenticate(secret) => self.caller.log_on(secret).boxed(),
+            Call::Route { database, dialled } => self.caller.route(database, dialled).boxed(),
+            Call::Run(statement, settings) => self.caller.run(statement, settings).boxed(),
+            Call::Begin(settings) => self.begin(settings).boxed(),
+            Call::RunInTransaction(statement) => self.run_in_transaction(statement).boxed(),
+        }
+    }
+
+    async fn confirm(&mut self) -> Result<Answer, Failure> {
+        let services = &self.caller.door.services;
+        let principal = self.caller.principal.as_ref().expect("it is authenticated");
+        if principal.key().is_some() {
+            services.wait_for_lease().await;
+        }
+        if let Err(why) = services.recheck(principal) {
+            return Err(errors::interruption(&services.end_stream(principal, why)));
+        }
+        self.transaction.iter().for_each(|(it, _)| it.keep());
+        Ok(Answer::Done)
+    }
+
+    async fn begin(&mut self, settings: Settings) -> Result<Answer, Failure> {
+        let (caller, services) = (&self.caller, &self.caller.door.services);
+        let (target, ends) = caller.prepare(settings).await?;
+        let name = target.database.clone();
+        let begun = caller.call(
+            (BEGIN, need("begin_transaction", &name)),
+            caller.allowance(WAIT_DEFAULT, ends),
+            |deadline, _| services.begin_session_transaction(target, deadline).boxed(),
+        );
+        self.transaction = Some((begun.await?, ends));
+        Ok(Answer::Done)
+    }
+
+    async fn run_in_transaction(&mut self, statement: Statement) -> Result<Answer, Failure> {
+        let caller = &self.caller;
+        let (transaction, ends) = self.transaction.as_mut().expect("it has begun");
+        let name = transaction.target().database.clone();
+        let began = caller.door.seams().clock.monotonic();
+        let asked = caller.asked(statement);
+        let ran = caller.call(
+            (QUERY, need("query", &name)),
+            caller.allowance(Duration::MAX, *ends),
+            |deadline, who| async move { transaction.run(asked, deadline, &who).await }.boxed(),
+        );
+        let mut cursor = caller.cursor(ran.await?, name, began);
+        cursor.bookmark = None;
+        Ok(Answer::Result(cursor))
+    }
+
+    async fn commit(&mut self) -> Result<Answer, Failure> {
+        let caller = &self.caller;
+        let (transaction, ends) = self.transaction.take().expect("it has begun");
+        if ends.is_some_and(|it| it.has_passed(caller.door.seams())) {
+            return Err(errors::timed_out());
+        }
+        let name = transaction.target().database.clone();
+        // The client's timeout does not cut a commit short, which would make its outcome unknown.
+        let token = caller.call(
+            (COMMIT, need("commit_transaction", &name)),
+            caller.allowance(Duration::MAX, None),
+            |deadline, who| async move { transaction.commit(deadline, &who).await }.boxed(),
+        );
+        let bookmark = token.await?.as_ref().map(bookmark);
+        Ok(Answer::Committed { bookmark })
+    }
+}
+
+impl Caller {
+    async fn log_on(&mut self, secret: Secret) -> Result<Answer, Failure> {
+        // No key or token has the bytes that a header cannot hold.
+        if let Ok(mut value) = HeaderValue::try_from(format!("Bearer {}", secret.0)) {
+            value.set_sensitive(true);
+            self.headers.insert(AUTHORIZATION, value);
+        }
+        self.principal = Some(self.authenticate(QUERY).await?);
+        Ok(Answer::Done)
+    }
+
+    async fn authenticate(&self, path: &str) -> Result<Principal, Failure> {
+        let found = (self.door.services).authenticate(path, &self.headers, Some(self.address));
+        (found.await).map_err(|status| errors::failure(&status, Circumstances::default()))
+    }
+
+    fn allowance(&self, most: Duration, clients: Option<Deadline>) -> Allowance {
+        let most = most.min(self.door.request_timeout);
+        Allowance { most, clients }
+    }
+
+    /// Takes an operation through authentication, authorization, admission and telemetry.
+    async fn call<'a, T>(
+        &self,
+        (path, need): (&'static str, Need<'_>),
+        allowance: Allowance,
+        work: impl FnOnce(Deadline, Principal) -> BoxFuture<'a, Result<T, failure::Failure>>,
+    ) -> Result<T, Failure> {
+        let (services, seams) = (&self.door.services, self.door.seams());
+        let principal = self.authenticate(path).await?;
+        let left = allowance.clients.map(|it| it.left(seams));
+        if left == Some(Duration::ZERO) {
+            return Err(errors::timed_out());
+        }
+        let wait = left.map_or(allowance.most, |it| it.min(allowance.most));
+        let mut circumstances = Circumstances::default();
+        let mut observation = services.telemetry().observe_client(&path[1..], None);
+        let answering = async {
+            let operation = need.operation;
+            let receipt = services.authorize(&principal, need).await?;
+            let call = services.begin_authorized((operation, None), receipt, Some(wait))?;
+            let result = work(call.deadline(), principal).await;
+            if let Err(failure::Failure::Query(QueryFailure::Statement(error))) = &result {
+                circumstances.cause = error.code();
+            }
+            circumstances.is_overdue = left == Some(wait) && call.deadline().has_passed(seams);
+            call.end(result)
+        };
+        let answer = Observation::scope(observation.as_ref(), answering).await;
+        if let Some(observation) = &mut observation {
+            observation.status = (answer.as_ref()).map_or_else(|it| it.code(), |_| tonic::Code::Ok);
+        }
+        answer.map_err(|status| errors::failure(&status, circumstances))
+    }
+
+    /// The target of a transaction, and the end of its time.
+    async fn prepare(&self, settings: Settings) -> Result<(Target, Option<Deadline>), Failure> {
+        let default = &self.door.config.database;
+        let target = Target {
+            database: settings.database.unwrap_or_else(|| default.clone()),
+            is_read_only: settings.is_read_only,
+        };
+        let [space, default] = [&target.database, default].map(|it| root_space(split_space(it).0));
+        let router = self.door.services.router();
+        if space == default && space != SYSTEM_DATABASE && router.map().space(space).is_none() {
+            Box::pin(self.create_default(space)).await?;
+        }
+        Ok((target, settings.timeout.map(|it| router.deadline(it))))
+    }
+
+    /// A caller that may not create it is told by its statement that it does not exist.
+    async fn create_default(&self, space: &str) -> Result<(), Failure> {
+        let (services, request) = (&self.door.services, new_database(space.to_owned()));
+        let created = self.call(
+            (CREATE, rules::create_space(&request)),
+            self.allowance(WAIT_DEFAULT, None),
+            |deadline, _| services.create_space(request.clone(), deadline).boxed(),
+        );
+        match created.await {
+            Err(why) if !why.code.starts_with("Neo.ClientError.") => {
+                Err(errors::unavailable(&format!(
+                    "the default database cannot be created now: {}",
+                    why.message
+                )))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn asked(&self, statement: Statement) -> SessionStatement<'_> {
+        SessionStatement {
+            text: statement.text,
+            parameters: statement.parameters,
+            default_database: &self.door.config.database,
+        }
+    }
+
+    fn cursor(&self, ran: Ran<Box<Cursor>>, database: String, began: Duration) -> Box<Cursor> {
+        let mut cursor = ran.reply;
+        (cursor.database, cursor.system_updates) = (database, ran.database_changes as u64);
+        cursor.took = self.door.seams().clock.monotonic().saturating_sub(began);
+        cursor
+    }
+
+    async fn run(&self, statement: Statement, settings: Settings) -> Result<Answer, Failure> {
+        let (services, began) = (&self.door.services, self.door.seams().clock.monotonic());
+        let (target, ends) = self.prepare(settings).await?;
+        let (asked, on) = (self.asked(statement), &target);
+        let ran = self.call(
+            (QUERY, need("query", &target.database)),
+            self.allowance(Duration::MAX, ends),
+            |deadline, who| {
+                async move { (services.run_session_statement(on, asked, deadline, &who)).await }
+                    .boxed()
+            },
+        );
+        let ran = ran.await?;
+        Ok(Answer::Result(self.cursor(ran, target.database, began)))
+    }
+
+    async fn route(
+        &self,
+        database: Option<String>,
+        dialled: Option<String>,
+    ) -> Result<Answer, Failure> {
+        let (services, config) = (&self.door.services, &self.door.config);
+        let database = database.unwrap_or_else(|| config.database.clone());
+        let name = &*database;
+        let routes = self.call(
+            (ROUTE, rules::in_session("route", None)),
+            self.allowance(WAIT_DEFAULT, None),
+            |_, who| async move { Ok(services.bolt_routes(name, &who).await) }.boxed(),
+        );
+        let routes = routes.await?;
+        let mut table = RoutingTable {
+            database,
+            lifetime: TABLE_LIFETIME,
+            routers: routes.routers,
+            readers: routes.readers,
+            writers: Vec::from_iter(routes.writer),
+        };
+        // A single node is where the client has reached it, also behind a mapped port or a tunnel.
+        let is_alone = config.advertise.is_none() && services.router().map().nodes.len() == 1;
+        if let Some(dialled) = dialled.filter(|_| is_alone) {
+            for addresses in [&mut table.routers, &mut table.readers, &mut table.writers] {
+                *addresses = vec![dialled.clone()];
+            }
+        }
+        Ok(Answer::Table(table))
+    }
+}

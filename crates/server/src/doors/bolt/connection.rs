@@ -1,0 +1,236 @@
+//! The I/O of one connection. All requests that have arrived are answered with one write.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use engram_bolt::handshake::{MAGIC, NO_VERSION, Version};
+use engram_bolt::limits::BOLT_SILENCE_MAX;
+use engram_bolt::{Answer, Call, Failure, Inbox, Outbox, Request, Session, Step};
+use engram_cluster::transport::connections::{InUse, Socket};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+
+use super::BoltDoor;
+use super::client::Client;
+use crate::api::cypher::Memory;
+
+const READ_BYTES: usize = 16 << 10;
+/// While a call runs, so much is read in search of a `RESET` or of the end of the connection.
+const BOLT_READ_AHEAD_BYTES_MAX: usize = 256 << 10;
+/// Larger messages are decoded off the async threads.
+const INLINE_BYTES: usize = 64 << 10;
+/// How long a closing connection waits for the next request of an open transaction, and for the client to hang up.
+const LINGER: Duration = Duration::from_secs(1);
+
+struct Connection {
+    door: Arc<BoltDoor>,
+    socket: Socket,
+    inbox: Inbox,
+    outbox: Outbox,
+    session: Session,
+    client: Client,
+    /// For the inbox and the parameters of the current request.
+    memory: Memory,
+    /// Held while the client has a request, a transaction or a result, so that the connection is not evicted.
+    in_use: Option<InUse>,
+}
+
+pub async fn serve(
+    door: Arc<BoltDoor>,
+    mut socket: Socket,
+    remote: SocketAddr,
+    number: u64,
+) -> io::Result<()> {
+    let agreed = (door.services.stops()).run_until_cancelled(handshake(&mut socket));
+    let Some(version) = agreed.await.transpose()? else {
+        return Ok(());
+    };
+    let mut connection = Connection {
+        socket,
+        inbox: Inbox::default(),
+        outbox: Outbox::default(),
+        session: Session::new(version, door.config.agent.clone(), format!("bolt-{number}")),
+        client: Client::new(Arc::clone(&door), remote),
+        memory: Memory::new(&door.services),
+        in_use: None,
+        door,
+    };
+    while connection.wait().await? && connection.answer().await? {}
+    connection.close().await
+}
+
+async fn handshake(socket: &mut Socket) -> io::Result<Version> {
+    let refused = |why| io::Error::new(io::ErrorKind::InvalidData, why);
+    let (mut magic, mut offers) = ([0; 4], [0; 16]);
+    socket.read_exact(&mut magic).await?;
+    if magic != MAGIC {
+        return Err(refused("the client does not speak Bolt in the clear"));
+    }
+    socket.read_exact(&mut offers).await?;
+    let version = Version::negotiate(&offers);
+    let answer = version.map_or(NO_VERSION, Version::to_bytes);
+    socket.write_all(&answer).await?;
+    socket.flush().await?;
+    version.ok_or_else(|| refused("the client speaks no version from 5.0 to 5.4"))
+}
+
+async fn read(socket: &mut Socket, inbox: &mut Inbox) -> io::Result<()> {
+    let buffer = inbox.buffer();
+    buffer.reserve(READ_BYTES);
+    match socket.read_buf(buffer).await? {
+        0 => Err(io::ErrorKind::UnexpectedEof.into()),
+        _ => Ok(()),
+    }
+}
+
+/// Returns when a `RESET` has arrived, and fails when the client has gone.
+async fn until_reset(socket: &mut Socket, inbox: &mut Inbox) -> io::Result<()> {
+    while !inbox.has_reset() {
+        if inbox.bytes() >= BOLT_READ_AHEAD_BYTES_MAX {
+            return std::future::pending().await;
+        }
+        read(socket, inbox).await?;
+    }
+    Ok(())
+}
+
+fn short_of_memory(error: &engram_cypher::Error) -> Failure {
+    Failure::new("Neo.ClientError.Engram.QueryLimit", error.to_string())
+}
+
+impl Connection {
+    /// Waits for more bytes. False if the connection is to end instead.
+    async fn wait(&mut self) -> io::Result<bool> {
+        let (seams, stops) = (self.door.seams(), self.door.services.stops());
+        let closing = self.socket.connection().closing().clone();
+        let has_work = self.session.has_open_work();
+        if !has_work {
+            self.in_use = None;
+        }
+        self.client.is_confirmed = false;
+        let mut holds_memory = has_work || self.inbox.bytes() > 0;
+        loop {
+            let ends = async {
+                closing.run_until_cancelled(stops.cancelled()).await;
+                if has_work {
+                    seams.clock.sleep(LINGER).await;
+                }
+            };
+            tokio::select! {
+                biased;
+                () = ends => return Ok(false),
+                read = read(&mut self.socket, &mut self.inbox) => return read.map(|()| true),
+                () = seams.clock.sleep(BOLT_SILENCE_MAX), if holds_memory => {}
+            }
+            if self.inbox.bytes() > 0 {
+                return Ok(false);
+            }
+            self.session.drop_results();
+            (self.in_use, holds_memory) = (None, false);
+        }
+    }
+
+    /// Answers the requests that have arrived. False if the connection is to end.
+    async fn answer(&mut self) -> io::Result<bool> {
+        while let Some(message) = self.inbox.next(self.session.is_authenticated()) {
+            self.note_use();
+            let request = self.decode(message).await;
+            let is_overtaken = self.session.is_authenticated() && self.inbox.has_reset();
+            let mut step = self.session.step(request, is_overtaken, &mut self.outbox);
+            if let Step::Call(call) = step {
+                let result = self.call(call).await?;
+                step = self.session.finish(result, &mut self.outbox);
+            }
+            self.client.follow(&self.session);
+            self.note_use();
+            if step == Step::Close {
+                return Ok(false);
+            }
+            if self.outbox.is_full() {
+                self.flush().await?;
+            }
+        }
+        if let Err(error) = self.memory.cover(self.inbox.bytes()) {
+            self.inbox.refuse_partial(short_of_memory(&error));
+        }
+        self.memory.shrink(self.inbox.bytes());
+        self.flush().await.map(|()| true)
+    }
+
+    /// Until the client has authenticated, the handshake timeout runs.
+    fn note_use(&mut self) {
+        if self.in_use.is_none() && self.session.is_authenticated() {
+            self.in_use = Some(self.socket.connection().call());
+        }
+    }
+
+    async fn decode(&mut self, message: Result<Vec<u8>, Failure>) -> Result<Request, Failure> {
+        let message = message?;
+        let request = if message.len() <= INLINE_BYTES {
+            Request::decode(&message)?
+        } else {
+            let _place = self.door.decoders.acquire().await;
+            let decode = move || Request::decode(&message);
+            self.door.seams().blocking(decode).await?
+        };
+        let covered = self.memory.cover(self.inbox.bytes() + request.bytes());
+        covered.map_err(|error| short_of_memory(&error))?;
+        Ok(request)
+    }
+
+    /// A statement ends early with a `RESET` or with its connection. A commit always runs to its end.
+    async fn call(&mut self, call: Call) -> io::Result<Result<Answer, Failure>> {
+        let consequence = match call {
+            Call::Run(..) => "if it writes, it may have committed",
+            Call::RunInTransaction(_) => "its transaction was rolled back",
+            _ => return Ok(self.client.call(call).await),
+        };
+        tokio::select! {
+            biased;
+            result = self.client.call(call) => Ok(result),
+            reset = until_reset(&mut self.socket, &mut self.inbox) => reset.map(|()| {
+                let message = format!("a RESET has ended the statement; {consequence}");
+                Err(Failure::new("Neo.ClientError.Transaction.Terminated", message))
+            }),
+        }
+    }
+
+    /// Fails if the client takes no bytes for too long.
+    async fn flush(&mut self) -> io::Result<()> {
+        let (seams, limit) = (self.door.seams(), self.door.request_timeout);
+        let stalled = |late| io::Error::new(io::ErrorKind::TimedOut, late);
+        for mut part in self.outbox.take() {
+            while !part.is_empty() {
+                let write = seams.timeout(limit, self.socket.write_buf(&mut part));
+                if write.await.map_err(stalled)?? == 0 {
+                    return Err(io::ErrorKind::WriteZero.into());
+                }
+            }
+        }
+        let flushed = seams.timeout(limit, self.socket.flush());
+        flushed.await.map_err(stalled)?
+    }
+
+    /// Closing a socket with unread bytes resets the connection, and the client may then never see why.
+    async fn close(mut self) -> io::Result<()> {
+        let has_news = !self.outbox.is_empty();
+        self.flush().await?;
+        let Self {
+            door,
+            mut socket,
+            client,
+            ..
+        } = self;
+        drop(client);
+        let hang_up = async {
+            socket.shutdown().await?;
+            if has_news {
+                tokio::io::copy(&mut socket, &mut tokio::io::sink()).await?;
+            }
+            Ok(())
+        };
+        let ended = door.seams().timeout(LINGER, hang_up).await;
+        ended.unwrap_or(Ok(()))
+    }
+}
