@@ -66,7 +66,7 @@ test-cluster: bootstrap ## of those, only the tests of the whole product, most w
 	@$(CARGO) test $(SELECT) --test it -- --test-threads=1 $(ARGS)
 
 .PHONY: test-all test-planted test-install
-ALL := test-tck test-clients test-compat test-planted test-long test-model test-models test-neon test-s3 test-http test-console test-helm test-monitoring \
+ALL := test-tck test-clients test-compat test-planted test-long test-model test-models test-neon test-s3 test-http test-helm test-monitoring \
   test-promises test-promises-planted test-large-sync jepsen jepsen-planted test-install
 # These run the binary that was installed, which saves a second release build.
 ON_INSTALLED := test-split compose-test

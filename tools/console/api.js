@@ -1,20 +1,34 @@
 // Calls to the node's public HTTP API, with the user's key.
 
+import { Literal, json } from "./format.js";
+
 const KEY_ITEM = "engram.key";
+const WRITES_ITEM = "engram.writes";
+/** The replies in which `3.0` must not become `3`, because the user may copy or edit it. */
+const EXACT_REPLIES = ["Cypher/Query", "Memories/Get"];
 
 /** A failed call, as docs/guides/http.md describes it. Status 0 means that no reply arrived. */
 export class ApiError extends Error {
   /**
    * @param {number} status
-   * @param {{code: string, message: string, hint?: string}} error
+   * @param {{code: string, message: string, hint?: string, outcome?: string, retryable?: boolean}} error
    */
   constructor(status, error) {
     super(error.message);
     this.status = status;
     this.code = error.code;
     this.hint = error.hint ?? "";
+    /** Of a write: `not_applied`, `applied` or `unknown`. Only the node can rule the last out. */
+    this.outcome = error.outcome ?? "unknown";
+    this.isRetryable = error.retryable ?? true;
   }
 }
+
+/**
+ * @param {unknown} error
+ * @param {string} code
+ */
+export const hasCode = (error, code) => error instanceof ApiError && error.code === code;
 
 /** The key lives as long as the tab. `refused` is called when the node asks for another. */
 export const session = {
@@ -24,10 +38,25 @@ export const session = {
     return sessionStorage.getItem(KEY_ITEM) ?? "";
   },
   set key(key) {
+    sessionStorage.removeItem(WRITES_ITEM);
     if (key) sessionStorage.setItem(KEY_ITEM, key);
     else sessionStorage.removeItem(KEY_ITEM);
   },
 };
+
+/**
+ * Whether the key has the role `write`. No call names a key's role, but a node checks it before it reads the body.
+ * So this sends a write whose body is no request. The answer is kept, because a refusal goes to the audit log.
+ * @param {AbortSignal} signal
+ */
+export async function keyMayWrite(signal) {
+  if (sessionStorage.getItem(WRITES_ITEM) === null) {
+    const refusal = await post("Edits/Update", [], signal).catch((error) => error);
+    const mayWrite = hasCode(refusal, "INVALID_JSON");
+    if (mayWrite || refusal.status === 403) sessionStorage.setItem(WRITES_ITEM, String(mayWrite));
+  }
+  return sessionStorage.getItem(WRITES_ITEM) === "true";
+}
 
 /**
  * @template {keyof Replies} M
@@ -38,7 +67,7 @@ export const session = {
  */
 export async function call(method, request, signal) {
   const response = await post(method, request, signal);
-  return parse(await received(response.text(), signal));
+  return parse(await received(response.text(), signal), EXACT_REPLIES.includes(method));
 }
 
 /**
@@ -80,7 +109,7 @@ export async function* stream(method, request, signal) {
 async function post(method, request, signal) {
   const headers = new Headers({ "content-type": "application/json" });
   if (session.key) headers.set("authorization", `Bearer ${session.key}`);
-  const body = JSON.stringify(request);
+  const body = json(request);
   const sent = fetch(`../engram.v1.${method}`, { method: "POST", headers, body, signal });
   const response = await received(sent, signal);
   if (response.ok) return response;
@@ -111,16 +140,16 @@ async function received(pending, signal) {
 
 /**
  * Keeps all digits of large integers, in browsers that show a reviver the source text.
- * @param {string} json
+ * @param {string} text
+ * @param {boolean} keepsFloats Whether a float without a fraction becomes a `Literal`.
  */
-function parse(json) {
-  if (!/\d{16}/.test(json)) return JSON.parse(json);
+function parse(text, keepsFloats = false) {
+  if (!/\d{16}/.test(text) && !(keepsFloats && /\.0\b/.test(text))) return JSON.parse(text);
   /** @type {(key: string, value: unknown, context?: {source?: string}) => unknown} */
   const revive = (_, value, context) => {
-    const source = context?.source ?? "";
-    return typeof value === "number" && !Number.isSafeInteger(value) && /^-?\d+$/.test(source)
-      ? BigInt(source)
-      : value;
+    if (!Number.isInteger(value) || !context?.source) return value;
+    if (/^-?\d+$/.test(context.source)) return Number.isSafeInteger(value) ? value : BigInt(context.source);
+    return keepsFloats ? new Literal(context.source) : value;
   };
-  return JSON.parse(json, revive);
+  return JSON.parse(text, revive);
 }

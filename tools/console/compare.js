@@ -1,7 +1,7 @@
 // Shows what differs between two versions of a memory or an association.
 
 import { h } from "./dom.js";
-import { json, time } from "./format.js";
+import { json, marksOf, time } from "./format.js";
 
 /** Characters of unchanged text that are shown on each side of a change. */
 const CONTEXT_CHARS = 120;
@@ -10,27 +10,29 @@ const CONTEXT_CHARS = 120;
  * @param {Memory | Edge | undefined} record
  * @returns {Map<string, string>}
  */
-function fields(record) {
+export function fields(record) {
   const found = new Map();
   if (!record) return found;
   if ("content" in record) {
     if (record.content) found.set("content", record.content);
     if (record.labels.length) found.set("labels", json(record.labels));
-    if ((record.confidence ?? 1) !== 1) found.set("confidence", String(record.confidence));
+    if (Number(record.confidence ?? 1) !== 1) found.set("confidence", String(record.confidence));
     if (record.expires_at_millis !== undefined) found.set("expires", time(record.expires_at_millis));
   } else {
     found.set("weight", String(record.weight)).set("evidence", String(record.evidence));
   }
   for (const [key, value] of Object.entries(record.properties)) found.set(`property.${key}`, json(value));
+  // Digests and positions of a chunk change with its text, and say nothing more.
+  if (marksOf(record).document) found.delete("property.engram");
   return found;
 }
 
 /**
- * Marks the words between the common beginning and the common end.
+ * The words between the common beginning and the common end of two texts, and those two.
  * @param {string} before
  * @param {string} after
  */
-function changedWords(before, after) {
+export function difference(before, after) {
   const [old, now] = [before, after].map((text) => text.split(/(\s+)/));
   const shorter = Math.min(old.length, now.length);
   let [start, end] = [0, 0];
@@ -38,6 +40,15 @@ function changedWords(before, after) {
   while (start + end < shorter && old.at(-1 - end) === now.at(-1 - end)) end++;
   const [head, tail] = [old.slice(0, start).join(""), old.slice(old.length - end).join("")];
   const [removed, added] = [old, now].map((words) => words.slice(start, words.length - end).join(""));
+  return { head, removed, added, tail };
+}
+
+/**
+ * @param {string} before
+ * @param {string} after
+ */
+function changedWords(before, after) {
+  const { head, removed, added, tail } = difference(before, after);
   return [
     head.length > CONTEXT_CHARS ? `…${head.slice(-CONTEXT_CHARS)}` : head,
     removed && h("del", {}, removed),

@@ -64,9 +64,14 @@ export function form(attributes, submit, ...children) {
  * @param {Parameters<typeof h>[1]} attributes
  */
 export function textField(label, name, value, attributes = {}) {
-  const input = h("input", { id: name, name, value: value ?? "", spellcheck: "false", ...attributes });
-  return h("div", { class: "field wide" }, h("label", { for: name }, label), input);
+  return field(label, h("input", { id: name, name, value: value ?? "", spellcheck: "false", ...attributes }));
 }
+
+/**
+ * @param {string} label
+ * @param {HTMLElement} control It needs an id.
+ */
+export const field = (label, control) => h("div", { class: "field wide" }, h("label", { for: control.id }, label), control);
 
 /**
  * @param {string} label
@@ -86,3 +91,23 @@ export function selectField(label, name, value, choices) {
  * @param {string} fallback
  */
 export const chosen = (value, choices, fallback) => choices.find(([it]) => it === value)?.[0] ?? fallback;
+
+/**
+ * Calls `action` with the value of the control in `field` when the user has changed it.
+ * @param {HTMLElement} field
+ * @param {(value: string) => void} action
+ */
+export function onChange(field, action) {
+  field.addEventListener("change", ({ target }) => action(/** @type {HTMLInputElement} */ (target).value));
+  return field;
+}
+
+/** @param {string} outline A path on a grid of 20 by 20. */
+export function icon(outline) {
+  const [svg, path] = ["svg", "path"].map((tag) => document.createElementNS("http://www.w3.org/2000/svg", tag));
+  svg.setAttribute("viewBox", "0 0 20 20");
+  svg.setAttribute("aria-hidden", "true");
+  path.setAttribute("d", outline);
+  svg.append(path);
+  return svg;
+}

@@ -63,15 +63,65 @@ export function excerpt(text, length) {
 }
 
 /**
- * Every chunk of a document begins with the document's title. This separates the two.
- * @param {Memory | undefined} memory
+ * The property in which Engram describes a chunk or a message. A user's own value there need not have this shape.
+ * @param {Pick<Memory, "properties"> | undefined} memory
+ * @returns {Record<string, unknown>}
+ */
+export const marksOf = (memory) => Object(memory?.properties.engram);
+
+/**
+ * A chunk begins with its document's title: as a line, as a heading, or both. This separates the two.
+ * @param {Pick<Memory, "content" | "properties"> | undefined} memory
  */
 export function passage(memory) {
-  const content = memory?.content ?? "";
-  const title = /** @type {{title?: unknown} | null | undefined} */ (memory?.properties.engram)?.title;
-  if (typeof title !== "string") return { title: "", text: content };
-  const text = content.startsWith(`${title}\n`) ? content.slice(title.length) : content;
-  return { title, text: text.replace(/^\s*(#+ )?/, "") };
+  let text = memory?.content ?? "";
+  const { title } = marksOf(memory);
+  if (typeof title !== "string") return { title: "", text };
+  for (let lines = 0; lines < 2; lines++) {
+    const [whole = "", line = ""] = /^\s*(?:#+[ \t]+)?(.*)(?:\n=+)?(?:\n+|$)/.exec(text) ?? [];
+    if (line.replace(/ #+$/, "").trim() === title.trim()) text = text.slice(whole.length);
+  }
+  return { title, text };
+}
+
+/**
+ * The beginning of a Markdown text on one line, without the commonest markup.
+ * @param {string} text
+ * @param {number} length
+ */
+export function plainExcerpt(text, length) {
+  return excerpt(withoutMarkup(text.slice(0, 8 * length)), length);
+}
+
+/** @param {string} text */
+export const withoutMarkup = (text) => text
+  .replace(/^ *(#+ |> |[-*] |```.*|\|[-:| ]+$)|\*\*|`/gm, "")
+  .replace(/^\|(.*)\|$/gm, (_, cells) => cells.replaceAll("|", "·"))
+  .replace(/(?<!\S)\*(\w[^*\n]*)\*/g, "$1")
+  .replace(/!?\[([^[\]]*)\]\([^()]*\)/g, "$1");
+
+/**
+ * The type of an association. Parallel ones have a suffix after it.
+ * @param {string} relation
+ */
+export const relationName = (relation) => relation.replace(/\x1fengram#[0-9a-f]{16}$/, "");
+
+/**
+ * One word for a POSIX shell.
+ * @param {string} text
+ */
+export const shellWord = (text) => (/^[\w@./:-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`);
+
+/** JSON that is kept as it was written, because JavaScript's numbers would change it. */
+export class Literal {
+  /** @param {string} source */
+  constructor(source) {
+    this.source = source;
+  }
+
+  toString() {
+    return this.source;
+  }
 }
 
 /**
@@ -80,8 +130,9 @@ export function passage(memory) {
  * @returns {string}
  */
 export function json(value) {
-  if (typeof value === "bigint") return String(value);
+  if (typeof value === "bigint" || value instanceof Literal) return String(value);
   if (Array.isArray(value)) return `[${value.map(json).join(", ")}]`;
   if (value === null || typeof value !== "object") return JSON.stringify(value);
-  return `{${Object.entries(value).map(([key, member]) => `${json(key)}: ${json(member)}`).join(", ")}}`;
+  const members = Object.entries(value).filter(([, member]) => member !== undefined);
+  return `{${members.map(([key, member]) => `${json(key)}: ${json(member)}`).join(", ")}}`;
 }

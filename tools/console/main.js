@@ -1,31 +1,42 @@
 // The frame around the views: navigation, the choice of space and theme, and signing in.
 
-import { call, session } from "./api.js";
-import { button, fill, h, selectField } from "./dom.js";
-import { currentRoute, href, navigate, rootOf } from "./route.js";
+import { call, keyMayWrite, session } from "./api.js";
+import { button, fill, h, icon, onChange, selectField, textField } from "./dom.js";
+import { currentRoute, href, inScope, navigate, partsOf, withoutPoint } from "./route.js";
+import { activityView } from "./views/activity.js";
+import { addView } from "./views/add.js";
 import { clusterView } from "./views/cluster.js";
+import { conflictsView } from "./views/conflicts.js";
 import { graphView } from "./views/graph.js";
 import { historyView } from "./views/history.js";
 import { memoriesView } from "./views/memories.js";
+import { overviewView } from "./views/overview.js";
+import { queryView } from "./views/query.js";
 import { searchView } from "./views/search.js";
 import { signInView } from "./views/sign-in.js";
-import { emptyState, errorState } from "./widgets.js";
+import { badge, emptyState, errorState } from "./widgets.js";
+import { messages } from "./writing.js";
 
 const THEME_ITEM = "engram.theme";
 const THEMES = [["system", "System"], ["light", "Light"], ["dark", "Dark"]];
 
-/** @type {{name: string, title: string, open: (context: Context) => Child}[]} */
+/** @type {{name: string, title: string, open: (context: Context) => Child, writes?: boolean, outline: string}[]} */
 const VIEWS = [
-  { name: "search", title: "Search", open: searchView },
-  { name: "graph", title: "Graph", open: graphView },
-  { name: "memories", title: "Memories", open: memoriesView },
-  { name: "history", title: "History", open: historyView },
-  { name: "cluster", title: "Cluster", open: clusterView },
+  { name: "overview", title: "Overview", open: overviewView, outline: "M3 3h6v6H3zM12 3h5v6h-5zM3 12h6v5H3zM12 12h5v5h-5z" },
+  { name: "search", title: "Search", open: searchView, outline: "M14 9A5 5 0 1 1 4 9a5 5 0 0 1 10 0M13 13l4 4" },
+  { name: "query", title: "Query", open: queryView, outline: "M4 5l5 5-5 5M11 15h6" },
+  { name: "graph", title: "Graph", open: graphView, outline: "M3 8h4v4H3zM13 3h4v4h-4zM13 13h4v4h-4zM7 9l6-3M7 11l6 3" },
+  { name: "memories", title: "Memories", open: memoriesView, outline: "M5 3h10v14H5zM8 7h4M8 10h4M8 13h2" },
+  { name: "add", title: "Add", open: addView, writes: true, outline: "M10 4v12M4 10h12" },
+  { name: "activity", title: "Activity", open: activityView, outline: "M2 10h4l2-6 4 12 2-6h4" },
+  { name: "history", title: "History", open: historyView, outline: "M17 10a7 7 0 1 1-14 0 7 7 0 0 1 14 0M10 6v4l3 2" },
+  { name: "conflicts", title: "Conflicts", open: conflictsView, writes: true, outline: "M5 3v2c0 4 5 3 5 7v5M15 3v2c0 4-5 3-5 7M7 14l3 3 3-3" },
+  { name: "cluster", title: "Cluster", open: clusterView, outline: "M3 4h14v5H3zM3 11h14v5H3zM6 6.5h1M6 13.5h1" },
 ];
 
 const main = h("main", { tabindex: -1 });
 const links = h("nav", { "aria-label": "Views" });
-const spacePicker = h("div");
+const spacePicker = h("div", { class: "place" });
 const account = h("div");
 const prefersDark = matchMedia("(prefers-color-scheme: dark)");
 
@@ -45,18 +56,23 @@ async function open() {
       return fill(main, errorState(error, open));
     }
   }
+  const isWriter = await keyMayWrite(signal);
+  if (signal.aborted) return;
   const { view: name, params } = currentRoute();
   const view = VIEWS.find((it) => it.name === name) ?? VIEWS[0];
   const space = params.get("space") ?? spaces[0]?.name ?? "";
-  const settings = spaces.find((it) => it.name === rootOf(space));
+  const { root, point } = partsOf(space);
+  const settings = spaces.find((it) => it.name === root);
+  const context = { space, settings, params, signal, mayWrite: isWriter && !point };
   const focused = document.activeElement?.id;
   if (view.name !== name) history.replaceState(null, "", href(view.name, { space }));
-  showFrame(view.name, space, spaces);
+  showFrame(view.name, context, spaces);
   document.title = [view.title, view.name !== "cluster" && space, "Engram"].filter(Boolean).join(" · ");
   main.className = view.name;
-  fill(main, space || view.name === "cluster" ? view.open({ space, settings, params, signal }) : noSpaces());
+  if (!space && view.name !== "cluster") fill(main, noSpaces());
+  else fill(main, view.writes && !context.mayWrite ? readOnly(space) : view.open(context));
   main.scrollTop = 0;
-  const question = view.name === "search" && main.querySelector("input");
+  const question = ["search", "query"].includes(view.name) && firstField();
   const target = (focused && document.getElementById(focused)) || question || main;
   target.focus({ preventScroll: true });
   if (target instanceof HTMLInputElement && target.type === "text") target.setSelectionRange(target.value.length, target.value.length);
@@ -77,19 +93,37 @@ function takeSecret() {
   history.replaceState(null, "", location.pathname);
 }
 
+/** @returns {HTMLInputElement | null} */
+const firstField = () => main.querySelector("input:not([type=file], [type=radio], [type=range]), textarea");
+
 /**
  * @param {string} view
- * @param {string} space
+ * @param {Context} context
  * @param {Space[]} listed
  */
-function showFrame(view, space, listed) {
-  fill(links, VIEWS.map(({ name, title }) => {
+function showFrame(view, { space, mayWrite }, listed) {
+  fill(links, VIEWS.filter((it) => mayWrite || !it.writes).map(({ name, title, outline }) => {
     const attributes = { id: `view-${name}`, href: href(name, { space }), "aria-current": name === view && "page" };
-    return h("a", attributes, title);
+    return h("a", attributes, icon(outline), title);
   }));
-  const names = [...new Set([...listed.map((it) => it.name), space])].filter(Boolean);
-  fill(spacePicker, names.length > 0 && selectField("Space", "space", space, names.map((it) => [it, it])));
+  const { branch, revision, scope } = partsOf(space);
+  const names = [...new Set([...listed.map((it) => it.name), branch, revision])].filter(Boolean);
+  /** @param {string} space */
+  const choose = (space) => navigate(view, { space });
+  const scopeField = textField("Scope", "scope", scope, { placeholder: "All", pattern: "[^\\{\\}]*", title: "A name without braces" });
+  fill(spacePicker, names.length > 0 && [
+    onChange(selectField("Space", "space", revision, names.map((it) => [it, it])), choose),
+    onChange(scopeField, (name) => scopeField.querySelector("input")?.reportValidity() && choose(inScope(revision, name))),
+    !mayWrite && h("p", {}, badge(branch === revision ? "Read only" : "The past · read only", "warn")),
+  ]);
   fill(account, session.key && button("Sign out", signOut));
+}
+
+/** @param {string} space */
+function readOnly(space) {
+  if (!partsOf(space).point) return emptyState("This key may only read", "To change this space, sign in with a key of the role write.");
+  const present = h("a", { href: href(currentRoute().view, { space: withoutPoint(space) }) }, "Go to the present");
+  return emptyState("The past cannot be changed", [present, "."]);
 }
 
 function noSpaces() {
@@ -128,28 +162,24 @@ function applyTheme() {
   dispatchEvent(new Event("themechange"));
 }
 
-/**
- * @param {HTMLElement} field
- * @param {(value: string) => void} action
- */
-function onChoice(field, action) {
-  field.addEventListener("change", ({ target }) => target instanceof HTMLSelectElement && action(target.value));
-}
-
 const themePicker = selectField("Theme", "theme", localStorage.getItem(THEME_ITEM) ?? "system", THEMES);
-onChoice(themePicker, (theme) => {
+onChange(themePicker, (theme) => {
   localStorage.setItem(THEME_ITEM, theme);
   applyTheme();
 });
-onChoice(spacePicker, (space) => navigate(currentRoute().view, { space }));
 prefersDark.addEventListener("change", applyTheme);
 addEventListener("hashchange", open);
 addEventListener("keydown", (event) => {
-  const isTyping = event.target instanceof HTMLInputElement || event.target instanceof HTMLSelectElement;
+  const isTyping = event.target instanceof Element && event.target.matches("input, select, textarea");
   if (event.key !== "/" || isTyping || event.ctrlKey || event.metaKey) return;
   event.preventDefault();
-  main.querySelector("input")?.select();
+  firstField()?.focus();
+  firstField()?.select();
 });
+// A file that misses its target would replace the page.
+for (const name of /** @type {const} */ (["dragover", "drop"])) {
+  addEventListener(name, (event) => event.dataTransfer?.types.includes("Files") && event.preventDefault());
+}
 
 applyTheme();
 fill(
@@ -164,5 +194,6 @@ fill(
     h("div", { class: "settings" }, themePicker, account),
   ),
   main,
+  messages,
 );
 open();

@@ -1,14 +1,17 @@
 // One memory: its record, its associations and its history.
 
-import { ApiError, call } from "./api.js";
+import { call, hasCode } from "./api.js";
 import { comparison } from "./compare.js";
-import { button, h } from "./dom.js";
-import { decimal, enumName, json, sentence, time } from "./format.js";
+import { button, fill, h } from "./dom.js";
+import { decimal, enumName, json, marksOf, passage, relationName, sentence, time } from "./format.js";
+import { markdown, plain } from "./markdown.js";
 import { href, withoutPoint } from "./route.js";
-import { badge, load, loaded, section } from "./widgets.js";
+import { badge, load, loaded, section, switcher } from "./widgets.js";
 
 const ASSOCIATIONS_SHOWN = 50;
 const VERSIONS_PER_PAGE = 20;
+/** Extensions of files that are Markdown, or that `engram add` converts to it. */
+const MARKDOWN_SOURCES = "md markdown mdx pdf docx docm dotx doc html htm xhtml rtf epub ipynb".split(" ");
 
 /**
  * @param {string} space
@@ -24,7 +27,7 @@ export const labels = (memory) => memory?.labels.map((label) => badge(label));
  * @param {boolean} [isReversed]
  */
 export function arrow(relation, isReversed) {
-  const name = h("bdi", {}, relation);
+  const name = h("bdi", {}, relationName(relation));
   return h("span", { class: "arrow" }, isReversed ? ["← ", name] : [name, " →"]);
 }
 
@@ -41,28 +44,99 @@ export function pathOf(space, steps) {
  * @param {string} space
  * @param {string} id
  * @param {AbortSignal} signal
- * @returns {Promise<Child>}
+ * @returns {Promise<Memory | undefined>}
  */
-export async function record(space, id, signal) {
-  const [memory] = (await call("Memories/Get", { space, ids: [id] }, signal)).memories;
+export const readMemory = async (space, id, signal) => (await call("Memories/Get", { space, ids: [id] }, signal)).memories[0];
+
+/**
+ * The id of the document that a memory is a chunk of, or else its own.
+ * @param {Memory} memory
+ */
+export function documentOf(memory) {
+  const { document } = marksOf(memory);
+  return typeof document === "string" && memory.id.startsWith(`${document}#`) ? document : memory.id;
+}
+
+/**
+ * Whether a memory is one of several chunks of a document.
+ * @param {Memory} memory
+ */
+export const isOfLongDocument = (memory) => documentOf(memory) !== memory.id || Number(marksOf(memory).chunks) > 1;
+
+/**
+ * A text of a memory, formatted unless it comes from a file that is not Markdown.
+ * @param {Memory | undefined} memory
+ * @param {string} text
+ */
+export function formatted(memory, text) {
+  const { document, heading, format } = marksOf(memory);
+  const extension = /\.([a-z]\w{0,5})$/i.exec(String(document))?.[1].toLowerCase();
+  const isPlain = extension && !heading && !format && !MARKDOWN_SOURCES.includes(extension);
+  return isPlain ? plain(text) : markdown(text, !extension);
+}
+
+/**
+ * Where a chunk or a message stands, for a reader.
+ * @param {Memory | undefined} memory
+ * @returns {[string, string][]}
+ */
+export function provenance(memory) {
+  const { title, heading, page, session, role, time: said, origin } = marksOf(memory);
+  const section = typeof heading === "string" && heading.split(" > ").filter((it, n) => n > 0 || it !== title).join(" › ");
+  const facts = { Section: section, Page: page, File: origin, Session: session, Role: role, Said: typeof said === "number" && time(said) };
+  return Object.entries(facts).flatMap(([name, value]) => (value && typeof value !== "object" ? [[name, String(value)]] : []));
+}
+
+/**
+ * The properties of a memory without Engram's own notes on a chunk or a message.
+ * @param {Memory} memory
+ */
+export function ownProperties(memory) {
+  const { document, session } = marksOf(memory);
+  return Object.entries(memory.properties).filter(([key]) => key !== "engram" || !(document || session));
+}
+
+/**
+ * @param {string} space
+ * @param {Memory | undefined} memory
+ * @returns {Child}
+ */
+export function record(space, memory) {
   if (!memory) return h("p", { class: "muted" }, "No memory has this id. It may have been forgotten.");
-  /** @type {(name: string, value: string) => Child} */
+  /** @type {(name: string, value: Child) => Child} */
   const fact = (name, value) => [h("dt", { class: "stored" }, name), h("dd", { class: "stored" }, value)];
-  const properties = Object.entries(memory.properties).map(([key, value]) => fact(key, json(value)));
+  const properties = ownProperties(memory).map(([key, value]) => fact(key, json(value)));
+  const document = documentOf(memory);
   return [
-    memory.content ? h("p", { class: "content stored" }, memory.content) : h("p", { class: "muted" }, "No content."),
+    memory.content ? content(memory) : h("p", { class: "muted" }, "No content."),
     memory.labels.length > 0 && h("p", { class: "row" }, labels(memory)),
+    properties.length > 0 && section("Properties", h("dl", { class: "facts code" }, properties)),
     h(
       "dl",
       { class: "facts" },
+      document !== memory.id && fact("Document", memoryLink(space, document)),
+      provenance(memory).map(([name, value]) => fact(name, value)),
       fact("Created", time(memory.created_millis)),
       fact("Updated", time(memory.updated_millis)),
       memory.expires_at_millis !== undefined && fact("Expires", time(memory.expires_at_millis)),
-      fact("Confidence", String(memory.confidence ?? 1)),
+      fact("Confidence", String(Number(memory.confidence ?? 1))),
       fact("Version", String(memory.version)),
     ),
-    properties.length > 0 && section("Properties", h("dl", { class: "facts code" }, properties)),
   ];
+}
+
+/**
+ * The title and the text, with a switch to the source if formatting has changed it.
+ * @param {Memory} memory
+ */
+function content(memory) {
+  const { title, text } = passage(memory);
+  const body = formatted(memory, text);
+  const reading = [title && h("h3", { class: "title stored" }, title), body];
+  const shown = h("div", { class: "stack tight" }, reading);
+  if (!title && body.textContent === text) return shown;
+  const toggle = switcher("Content", ["Formatted", "Source"], (it) => fill(shown, it === "Source" ? plain(memory.content) : reading));
+  return [shown, h("div", { class: "row small" }, toggle)];
 }
 
 /**
@@ -104,7 +178,7 @@ export function versions(revision, id, signal) {
       changes.push(...page.changes);
       until = String(page.next_until);
     } catch (error) {
-      if (!(error instanceof ApiError && error.code === "NO_HISTORY")) throw error;
+      if (!hasCode(error, "NO_HISTORY")) throw error;
       return h("p", { class: "muted" }, "This space keeps no history.");
     }
     return [

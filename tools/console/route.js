@@ -38,13 +38,26 @@ export function amendRoute(changes) {
 }
 
 /**
- * `notes` for `notes@idea:v1`.
- * @param {string} revision
+ * The parts of `notes@idea:v1{ann}`. `branch` is `notes@idea`, or the root itself, and `revision` is all but the scope.
+ * @param {string} space
  */
-export const rootOf = (revision) => revision.split(/[@:]/)[0];
+export function partsOf(space) {
+  const [, revision, scope = ""] = /^([^{]*)(?:\{(.*)\})?/s.exec(space) ?? ["", ""];
+  const [branch] = revision.split(":");
+  return { root: branch.split("@")[0], branch, point: revision.slice(branch.length + 1), revision, scope };
+}
 
 /**
- * `notes@idea` for `notes@idea:v1`.
  * @param {string} revision
+ * @param {string} scope
  */
-export const withoutPoint = (revision) => revision.split(":")[0];
+export const inScope = (revision, scope) => (scope ? `${revision}{${scope}}` : revision);
+
+/**
+ * `notes@idea{ann}` for `notes@idea:v1{ann}`.
+ * @param {string} space
+ */
+export function withoutPoint(space) {
+  const { branch, scope } = partsOf(space);
+  return inScope(branch, scope);
+}

@@ -8,6 +8,9 @@ interface Space {
   embedder: string;
   keywords: boolean;
   refractory_millis: number;
+  dimension: number;
+  partitions: number;
+  replicas: number;
 }
 
 interface Memory {
@@ -65,8 +68,53 @@ interface SpreadResult {
 interface Change {
   kind: string;
   origin: string;
+  id: string;
+  id_hash: string;
+  to_hash: string;
   memory?: Memory;
+  edge?: Edge;
   millis: number;
+  resolved: boolean;
+}
+
+interface MergeResult {
+  state: string;
+  memories: number;
+  edges: number;
+  open_conflict_count: number;
+  conflicts: { id: string; fields: string[]; resolved: boolean; base?: Memory; ours?: Memory; theirs?: Memory }[];
+  dropped_edge_count: number;
+}
+
+interface QueryResult {
+  columns: string[];
+  rows: { values: unknown[] }[];
+  changes: Record<string, number>;
+  plan: { depth: number; name: string; details: string; estimated_rows: unknown; rows?: Wide }[];
+}
+
+interface QueryNode {
+  id: string;
+  labels: string[];
+  properties: Record<string, unknown>;
+  content?: string;
+}
+
+interface QueryRelationship {
+  type: string;
+  start: string;
+  end: string;
+  properties: Record<string, unknown>;
+}
+
+/** What `Text/Add` takes. */
+interface TextDocument {
+  id: string;
+  text: string;
+  title?: string;
+  format?: string;
+  labels?: string[];
+  properties?: Record<string, unknown>;
 }
 
 interface Difference {
@@ -83,6 +131,7 @@ interface HistoryDescription {
   oldest_millis: number;
   tags: { name: string; millis: number }[];
   branches: { name: string; parent: string; cursor: string; millis: number }[];
+  branch?: HistoryDescription["branches"][0];
 }
 
 interface ClusterStatus {
@@ -140,9 +189,22 @@ interface Move {
 /** The reply of each call, or one line of it for a stream. */
 interface Replies {
   "Spaces/ListSpaces": { spaces: Space[] };
+  "Spaces/DescribeSpace": { edges: number };
+  "Usage/GetUsage": { parts: { name: string; bytes: number }[] };
+  "Cypher/Query": QueryResult;
+  "Text/Add": { documents: { id: string; done: boolean; unchanged: boolean; chunks: number }[] };
+  "Memories/Remember": { id: string };
+  "Memories/Forget": { existed: boolean };
+  "Edits/Update": { truncated: boolean };
+  "History/GetCursor": { cursor: string };
+  "History/Watch": { changes: Change[]; cursor: string };
+  "History/Merge": MergeResult;
+  "Sync/ReadDevice": { record: string };
+  "Sync/WriteDevice": { record: string };
   "Text/Search": { hits: SearchHit[]; truncated: boolean };
   "Lookup/List": { memories: Memory[]; next_page_token: string };
   "Lookup/Count": { count: number };
+  "Lookup/Missing": { missing: string[] };
   "Memories/Get": { memories: Memory[] };
   "Memories/Neighbors": { edges: Edge[]; truncated: boolean };
   "Memories/Spread": { result?: SpreadResult };
@@ -169,11 +231,31 @@ interface Context {
   params: URLSearchParams;
   /** Aborted when the user leaves the view. */
   signal: AbortSignal;
+  /** The key may write, and `space` is not of the past. */
+  mayWrite: boolean;
 }
+
+/** A memory that two sides have changed. A side that lacks it is undefined. */
+interface Conflict {
+  id: string;
+  /** As the rules of a merge name them. */
+  fields: string[];
+  /** Null if it is not known. */
+  base?: Memory | null;
+  ours?: Memory;
+  theirs?: Memory;
+}
+
+type Choice = "ours" | "theirs";
 
 interface Vertex {
   id: string;
   caption: string;
+  labels: string[];
+  /** The number of its label's colour, or -1. */
+  colour: number;
+  /** The relations of its associations to itself. */
+  loops: string[];
   index: number;
   x: number;
   y: number;
@@ -191,6 +273,9 @@ interface Link {
   target: Vertex;
   /** The first hop in which a strongest path runs from `source` to `target`, or Infinity. */
   hop: number;
+  /** The ends to which an association points. */
+  heads: Vertex[];
+  relations: string[];
 }
 
 /** What the layout's worker gets: x and y of each vertex, and both ends of each link. */
@@ -200,5 +285,7 @@ interface LayoutRequest {
   animate: boolean;
 }
 
-/** The global of the files in vendor/. */
+declare module "*/vendor/marked.js";
+
+/** The global of the D3 files in vendor/. */
 declare const d3: any;

@@ -98,18 +98,51 @@ export const badge = (text, tone = "") => h("span", { class: `badge stored ${ton
 /** @param {Child[]} children */
 export const notice = (...children) => h("p", { class: "notice" }, children);
 
+/**
+ * Buttons of which one is pressed. It calls `action` for the first choice at once.
+ * @template {string} T
+ * @param {string} label
+ * @param {T[]} choices
+ * @param {(choice: T) => void} action
+ */
+export function switcher(label, choices, action) {
+  /** @param {T} choice */
+  const choose = (choice) => {
+    buttons.forEach((it, n) => it.setAttribute("aria-pressed", String(choices[n] === choice)));
+    action(choice);
+  };
+  const buttons = choices.map((choice) => button(choice, () => choose(choice)));
+  choose(choices[0]);
+  return h("div", { class: "switcher", role: "group", "aria-label": label }, buttons);
+}
+
+/**
+ * A function that aborts the signal it returned before, and returns a new one. All end with `parent`.
+ * @param {AbortSignal} parent
+ */
+export function signals(parent) {
+  let latest = new AbortController();
+  parent.addEventListener("abort", () => latest.abort());
+  return () => {
+    latest.abort();
+    latest = new AbortController();
+    if (parent.aborted) latest.abort();
+    return latest.signal;
+  };
+}
+
 /** @param {[string, Child][]} figures */
 export function tiles(figures) {
   return h("dl", { class: "tiles" }, figures.map(([name, value]) => h("div", {}, h("dt", {}, name), h("dd", {}, value))));
 }
 
 /**
- * @param {string[]} headings One that begins with `#` is that of a column of numbers.
+ * @param {(string | Node)[]} headings A string that begins with `#` is that of a column of numbers.
  * @param {Child[][]} rows
  */
 export function table(headings, rows) {
-  const classes = headings.map((text) => text.startsWith("#") && "number");
-  const head = headings.map((text, n) => h("th", { scope: "col", class: classes[n] }, text.replace("#", "")));
+  const classes = headings.map((it) => typeof it === "string" && it.startsWith("#") && "number");
+  const head = headings.map((it, n) => h("th", { scope: "col", class: classes[n] }, classes[n] ? String(it).slice(1) : it));
   const body = rows.map((cells) => h("tr", {}, cells.map((cell, n) => h("td", { class: classes[n] }, cell))));
   return h("div", { class: "card table" }, h("table", {}, h("thead", {}, h("tr", {}, head)), h("tbody", {}, body)));
 }

@@ -36,7 +36,8 @@ export class GraphCanvas {
     const camera = { x: 0, y: 0, scale: 1 };
     /** @type {import("./paint.js").Scene} */
     this.scene = {
-      graph, ranked: [], camera, width: 0, height: 0, progress: 0, isMoving: false, selected: undefined, hovered: undefined,
+      graph, ranked: [], camera, width: 0, height: 0, progress: 0, isMoving: false, showsHeat: false,
+      selected: undefined, hovered: undefined,
     };
     const resized = new ResizeObserver(([{ contentRect }]) => {
       this.scene.width = contentRect.width;

@@ -3,9 +3,10 @@
 import { call } from "../api.js";
 import { button, fill, h } from "../dom.js";
 import { count, decimal, integer, memories } from "../format.js";
-import { memoryLink, pathOf, record } from "../memory.js";
-import { Listbox, bar, load, loaded } from "../widgets.js";
+import { memoryLink, pathOf, readMemory, record } from "../memory.js";
+import { Listbox, bar, load, loaded, signals, switcher } from "../widgets.js";
 import { GraphCanvas, ZOOM_STEP } from "./canvas.js";
+import { colourByLabel, dot } from "./colours.js";
 import { prefersStill, startLayout } from "./layout.js";
 
 const HOP_MILLIS = 900;
@@ -24,14 +25,15 @@ export function explorer(graph, space, signal, spreadFrom) {
     "Select a memory to read it. Enter or a double click adds its neighbours."));
   const outcome = h("div", { role: "status", class: "muted" });
   const size = h("h2");
-  let selection = new AbortController();
-  signal.addEventListener("abort", () => selection.abort());
+  const legend = h("ul", { class: "overlay labels", "aria-label": "Colours of the labels" });
+  /** @type {Map<string, number>} */
+  const colours = new Map();
+  const nextSelection = signals(signal);
+  let selection = nextSelection();
 
   /** @param {Vertex} vertex */
   const select = (vertex) => {
-    selection.abort();
-    selection = new AbortController();
-    const { signal } = selection;
+    const signal = (selection = nextSelection());
     canvas.select(vertex);
     list.select(vertex.id);
     fill(outcome);
@@ -41,17 +43,17 @@ export function explorer(graph, space, signal, spreadFrom) {
       h("p", { class: "row" }, button("Add neighbours", () => expand(vertex)), button("Spread from here", () => spreadFrom(vertex.id))),
       outcome,
       vertex.path.length > 1 && pathOf(space, vertex.path),
-      loaded(signal, () => record(space, vertex.id, signal), "stack tight"),
+      loaded(signal, async () => record(space, await readMemory(space, vertex.id, signal)), "stack tight"),
     );
   };
 
   /** @param {Vertex} vertex */
-  const expand = (vertex) => load(outcome, selection.signal, async () => {
+  const expand = (vertex) => load(outcome, selection, async () => {
     if (graph.vertices.length >= VERTICES_MAX) return `The graph is limited to ${memories(VERTICES_MAX)}. Spread from here to start again.`;
     const request = { space, id: vertex.id, direction: "both", limit: NEIGHBOURS_ADDED };
     const { edges, truncated } = await call("Memories/Neighbors", request, signal);
     const before = graph.vertices.length;
-    for (const edge of edges) graph.link(graph.vertex(edge.from, vertex), graph.vertex(edge.to, vertex));
+    for (const edge of edges) graph.link(graph.vertex(edge.from, vertex), graph.vertex(edge.to, vertex), edge.relation);
     update();
     await describe(graph, graph.vertices.slice(before), space, signal);
     showList();
@@ -66,6 +68,8 @@ export function explorer(graph, space, signal, spreadFrom) {
     canvas.animate();
   });
   const showList = () => {
+    fill(legend, colourByLabel(graph.vertices, colours).map(({ name, colour, count }) =>
+      h("li", {}, dot(colour), h("span", { class: "line stored", title: name }, name), h("span", { class: "figure" }, integer(count)))));
     canvas.scene.ranked = graph.ranked();
     canvas.redraw();
     list.set(canvas.scene.ranked.map(listItem));
@@ -85,8 +89,14 @@ export function explorer(graph, space, signal, spreadFrom) {
     button("−", () => canvas.zoom(1 / ZOOM_STEP), { "aria-label": "Zoom out" }),
     button("Fit", () => canvas.fit()),
   );
+  const isSpread = graph.vertices.some((it) => it.hop >= 0);
+  const colouring = isSpread && switcher("Colour by", ["Activation", "Label"], (choice) => {
+    legend.hidden = canvas.scene.showsHeat = choice === "Activation";
+    canvas.redraw();
+  });
+  zoom.prepend(colouring || "");
   return [
-    h("div", { class: "card stage" }, canvas.element, zoom, graph.hops > 0 && player(graph.hops, canvas, signal)),
+    h("div", { class: "card stage" }, canvas.element, legend, zoom, graph.hops > 0 && player(graph.hops, canvas, signal)),
     h("aside", { class: "card column" }, size, list.element, detail),
   ];
 }
@@ -110,11 +120,11 @@ export async function describe(graph, vertices, space, signal) {
 }
 
 /** @param {Vertex} vertex */
-function listItem({ id, caption, hop, heat, activation, degree }) {
+function listItem({ id, caption, colour, hop, heat, activation, degree }) {
   const figure = hop >= 0
     ? [bar(heat, "activation"), h("span", { class: "figure" }, decimal(activation))]
     : h("span", { class: "figure" }, count(degree, "link"));
-  return { key: id, content: [h("span", { class: "line stored", title: id }, caption), figure] };
+  return { key: id, content: [dot(colour), h("span", { class: "line stored", title: id }, caption), figure] };
 }
 
 /**

@@ -1,6 +1,6 @@
 // The memories and associations on screen, and the spread that is shown on them.
 
-import { excerpt, passage } from "../format.js";
+import { excerpt, marksOf, passage, relationName, withoutMarkup } from "../format.js";
 
 const CAPTION_CHARS = 28;
 /** A shorter first clause, such as "Dr." or "Q:", says too little to be the caption. */
@@ -32,33 +32,48 @@ export class Graph {
     const [x, y] = [(near?.x ?? 0) + distance * Math.cos(angle), (near?.y ?? 0) + distance * Math.sin(angle)];
     const caption = excerpt(id, CAPTION_CHARS);
     /** @type {Vertex} */
-    const vertex = { id, caption, index, x, y, degree: 0, activation: 0, heat: 0, hop: -1, path: [] };
+    const vertex = { id, caption, labels: [], colour: -1, loops: [], index, x, y, degree: 0, activation: 0, heat: 0, hop: -1, path: [] };
     this.vertices.push(vertex);
     this.byId.set(id, vertex);
     return vertex;
   }
 
-  /** @param {Memory} memory */
+  /** @param {Pick<Memory, "id" | "content" | "labels" | "properties">} memory */
   describe(memory) {
     const vertex = this.vertex(memory.id);
-    const { text } = passage(memory);
-    const [clause] = text.trimStart().split(/[:;.]\s|\n/, 1);
-    vertex.caption = excerpt(clause.length < CLAUSE_CHARS_MIN ? text : clause, CAPTION_CHARS) || vertex.caption;
+    const { title, text: whole } = passage(memory);
+    const text = withoutMarkup(whole.slice(0, 8 * CAPTION_CHARS));
+    const name = [memory.properties.name, memory.properties.title, marksOf(memory).chunk === 0 && (title || null)].find((it) => typeof it === "string");
+    // A message begins with its speaker, which alone would not tell two apart.
+    const [clause] = text.trimStart().split(memory.labels.includes("engram:message") ? "\n" : /[:;.]\s|\n/, 1);
+    const caption = String(name ?? (clause.length < CLAUSE_CHARS_MIN ? text || title : clause));
+    vertex.caption = excerpt(caption, CAPTION_CHARS) || vertex.caption;
+    vertex.labels = memory.labels;
   }
 
   /**
+   * Records an association from `source` to `target`.
    * @param {Vertex} source
    * @param {Vertex} target
+   * @param {string} relation
    */
-  link(source, target) {
+  link(source, target, relation) {
+    const name = relationName(relation);
+    if (source === target) {
+      if (!source.loops.includes(name)) source.loops.push(name);
+      return undefined;
+    }
     const pair = `${Math.min(source.index, target.index)} ${Math.max(source.index, target.index)}`;
-    const known = this.#pairs.get(pair);
-    if (known || source === target) return known;
-    const link = { source, target, hop: Infinity };
-    this.#pairs.set(pair, link);
-    this.links.push(link);
-    source.degree++;
-    target.degree++;
+    let link = this.#pairs.get(pair);
+    if (!link) {
+      link = { source, target, hop: Infinity, heads: [], relations: [] };
+      this.#pairs.set(pair, link);
+      this.links.push(link);
+      source.degree++;
+      target.degree++;
+    }
+    if (!link.heads.includes(target)) link.heads.push(target);
+    if (!link.relations.includes(name)) link.relations.push(name);
     return link;
   }
 
@@ -74,7 +89,7 @@ export class Graph {
       let source;
       for (const [hop, step] of path.entries()) {
         const target = this.vertex(step.id, source);
-        const link = source && this.link(source, target);
+        const link = source && (path_reversed[hop] ? this.link(target, source, step.relation) : this.link(source, target, step.relation));
         if (link && hop < link.hop) Object.assign(link, { source, target, hop });
         source = target;
       }

@@ -8,6 +8,7 @@ import "../vendor/d3-force.js";
 
 const STEPS = 160;
 const STEP_MILLIS = 16;
+const SMALL_VERTICES_MAX = 80;
 
 let timer = 0;
 
@@ -16,12 +17,14 @@ addEventListener("message", (/** @type {MessageEvent<LayoutRequest>} */ { data }
   const { positions, links, animate } = data;
   const nodes = Array.from({ length: positions.length / 2 }, (_, n) => ({ x: positions[2 * n], y: positions[2 * n + 1] }));
   const pairs = Array.from({ length: links.length / 2 }, (_, n) => ({ source: links[2 * n], target: links[2 * n + 1] }));
+  // A small graph has room for names along its links.
+  const spacing = nodes.length <= SMALL_VERTICES_MAX ? 1.6 : 1;
   const simulation = d3
     .forceSimulation(nodes)
     .stop()
     .alphaDecay(1 - 0.005 ** (1 / STEPS))
-    .force("links", d3.forceLink(pairs).distance(34))
-    .force("charge", d3.forceManyBody().strength(-70).theta(1.2))
+    .force("links", d3.forceLink(pairs).distance(34 * spacing))
+    .force("charge", d3.forceManyBody().strength(-70 * spacing ** 3).theta(1.2))
     .force("x", d3.forceX().strength(0.04))
     .force("y", d3.forceY().strength(0.06));
   /** @param {number} left */

@@ -1,5 +1,6 @@
 """Chromium on the console, and calls to the node behind it."""
 
+import contextlib
 import json
 import os
 import urllib.error
@@ -7,8 +8,10 @@ import urllib.parse
 import urllib.request
 
 from selenium import webdriver
+from selenium.common import exceptions
 from selenium.webdriver.chrome.service import Service
 from selenium.webdriver.common.by import By
+from selenium.webdriver.support.expected_conditions import staleness_of
 
 from nodes import wait_until
 
@@ -26,6 +29,33 @@ FLAGS = [
     "--no-proxy-server",
     "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
 ]
+NOT_YET = (
+    exceptions.ElementClickInterceptedException,
+    exceptions.ElementNotInteractableException,
+    exceptions.StaleElementReferenceException,
+)
+# The old view goes at once, so that no test takes it for the new one.
+REOPEN = """
+history.pushState(null, "", arguments[0]);
+dispatchEvent(new HashChangeEvent("hashchange"));
+document.querySelector("main").replaceChildren();
+"""
+RECORD_FRAME = """
+const pen = document.querySelector("canvas").getContext("2d");
+let frame, path;
+const spy = (name, note) => (pen[name] = (...given) => {
+  note(...given);
+  CanvasRenderingContext2D.prototype[name].apply(pen, given);
+});
+spy("setTransform", () => (frame = {texts: [], circles: [], tips: []}));
+spy("beginPath", () => (path = {}));
+spy("moveTo", (x, y) => (path.tip = [x, y]));
+spy("arc", (x, y) => (path.centre = [x, y]));
+spy("fill", () => path.tip ? frame.tips.push(path.tip) : frame.circles.push([pen.fillStyle, path.centre]));
+spy("fillText", (text) => frame.texts.push(text));
+dispatchEvent(new Event("themechange"));
+requestAnimationFrame(() => requestAnimationFrame(() => arguments[0](frame)));
+"""
 
 
 def post(address, method, request, headers=()):
@@ -48,6 +78,11 @@ def call(node, method, **request):
     return reply
 
 
+def stored(node, space, id):
+    """The memory, or None."""
+    return next(iter(call(node, "Memories/Get", space=space, ids=[id])["memories"]), None)
+
+
 def start_chromium():
     options = webdriver.ChromeOptions()
     options.binary_location = "/usr/bin/chromium"
@@ -62,14 +97,22 @@ class Page:
     def __init__(self, driver):
         self.driver = driver
         self.origins = set()
+        self.node = None
 
     def visit(self, url):
+        self.node = None
         self.origins.add(urllib.parse.urlsplit(url).netloc)
         self.driver.get("about:blank")
         self.driver.get(url)
 
     def open(self, node, view, **params):
-        self.visit(f"http://{node.address}/console/#/{view}?{urllib.parse.urlencode(params)}")
+        """Loads the console only if the tab does not have it yet, which takes most of the time."""
+        fragment = f"#/{view}?{urllib.parse.urlencode(params)}"
+        if self.node is node:
+            self.run(REOPEN, fragment)
+        else:
+            self.visit(f"http://{node.address}/console/{fragment}")
+            self.node = node
 
     def run(self, script, *arguments):
         return self.driver.execute_script(script, *arguments)
@@ -89,7 +132,55 @@ class Page:
 
     def click(self, text):
         path = f"//*[self::a or self::button][normalize-space() = '{text}']"
-        wait_until(lambda: self.driver.find_elements(By.XPATH, path), text)[0].click()
+        self.click_found(By.XPATH, path)
+
+    def click_on(self, selector):
+        self.click_found(By.CSS_SELECTOR, selector)
+
+    def click_found(self, by, what):
+        """Waits until the element is there, enabled and not covered."""
+
+        def clicked():
+            with contextlib.suppress(*NOT_YET):
+                found = [it for it in self.driver.find_elements(by, what) if it.is_enabled()]
+                if found:
+                    self.run("arguments[0].scrollIntoView({block: 'nearest'})", found[0])
+                    found[0].click()
+                return found
+
+        wait_until(clicked, f"{what} is clicked")
+
+    def answer(self, text):
+        """Clicks a button of the dialog, and waits until that is gone."""
+        dialog = self.find("dialog")
+        self.click_found(By.XPATH, f"//dialog//button[. = '{text}']")
+        wait_until(lambda: staleness_of(dialog)(self.driver), "the dialog closes")
+
+    def enter(self, target, text):
+        """Sets a field as pasting does. Typing is slow, and cannot give every character."""
+        script = """
+            const [field, text] = arguments;
+            field.value = text;
+            for (const name of ["input", "change"]) field.dispatchEvent(new Event(name, {bubbles: true}));
+        """
+        self.run(script, self.find(target) if isinstance(target, str) else target, text)
+
+    def lose_replies(self, method):
+        """From now on the node gets these calls, and the page gets no answer."""
+        script = """
+            const [original, method] = [fetch, arguments[0]];
+            window.fetch = async (url, options) => {
+              const reply = await original(url, options);
+              if (url.endsWith(method) && reply.ok) throw new TypeError("lost");
+              return reply;
+            };
+        """
+        self.run(script, method)
+
+    def drawn(self):
+        """The texts and the fill colours of one frame of the settled canvas, and its triangles."""
+        self.settled_canvas()
+        return self.driver.execute_async_script(RECORD_FRAME)
 
     def press(self, *keys):
         webdriver.ActionChains(self.driver).send_keys(*keys).perform()

@@ -1,16 +1,20 @@
+import itertools
 import urllib.parse
 
 import pytest
-from browser import Page, start_chromium
-from samples import create_notes, create_wordnet
+from browser import Page, call, start_chromium
+from samples import create_notes, create_team, create_wordnet
 
 from nodes import Node
+
+NUMBERS = itertools.count()
 
 
 @pytest.fixture(scope="session")
 def node(tmp_path_factory):
     with Node(tmp_path_factory.mktemp("shared") / "data") as node:
         create_notes(node)
+        create_team(node)
         yield node
 
 
@@ -18,6 +22,14 @@ def node(tmp_path_factory):
 def wordnet(node):
     create_wordnet(node)
     return node
+
+
+@pytest.fixture
+def space(node):
+    """A new space of one partition, with a keyword index."""
+    name = f"test{next(NUMBERS)}"
+    call(node, "Spaces/CreateSpace", name=name, keywords=True, replicas=1)
+    return name
 
 
 @pytest.fixture(scope="session")
@@ -38,6 +50,8 @@ def page(chromium):
     chromium.close()
     chromium.switch_to.window(first)
     assert complaints == []
-    addresses = [urllib.parse.urlsplit(it) for it in requests if not it.startswith("file:")]
+    addresses = [
+        urllib.parse.urlsplit(it) for it in requests if not it.startswith(("file:", "blob:"))
+    ]
     assert {it.netloc for it in addresses} <= page.origins
     assert not any(it.query for it in addresses)

@@ -37,6 +37,16 @@ def create_notes(node):
     call(node, "Memories/Remember", space=branch, memory=scones, edges=edges)
 
 
+def create_team(node):
+    call(node, "Spaces/CreateSpace", name="team", keywords=True, replicas=1)
+    text = """
+        CREATE (ann:Person {_id: 'ann', name: 'Ann', age: 41}), (bob:Person {_id: 'bob', name: 'Bob'}),
+               (file:File {_id: 'main', name: 'main.py'}), (ann)-[:WROTE]->(file),
+               (bob)-[:REVIEWED]->(file), (bob)-[:REVIEWED]->(file)
+    """
+    call(node, "Cypher/Query", space="team", text=text)
+
+
 def create_wordnet(node):
     """The demo's 4,000 word senses, without embeddings."""
     call(node, "Spaces/CreateSpace", name="wordnet", keywords=True, partitions=2, replicas=1)

@@ -81,6 +81,61 @@ def test_a_key_signs_in_sees_only_its_spaces_and_is_revoked(page, tmp_path):
         assert "team-a" not in page.texts("body")[0]
 
 
+def test_only_a_key_that_may_write_gets_controls_that_write(page, tmp_path):
+    with protected_node(tmp_path) as (node, admin):
+        space = "team-a/notes"
+        engram("remember", space, "tea at four", "--id=tea", *admin)
+        engram("tag", "create", space, "v1", *admin)
+        engram("branch", "create", space, "idea", *admin)
+
+        def sign_in(role, name=None, reach=space):
+            key = engram(
+                "key", "create", name or role, f"--role={role}", f"--space={reach}", *admin
+            )
+            page.find("#key").send_keys(key.strip(), Keys.ENTER)
+            page.shows("Memories", "nav")
+
+        def writing_controls(space):
+            found = set()
+            for view, text in [("memories", "Version"), ("history", "Since the fork")]:
+                page.open(node, view, space=space, id="tea")
+                page.shows(text)
+                found.update(page.texts("a, button"))
+            return found & {"Add", "Conflicts", "Edit", "Forget", "Merge…"}
+
+        page.open(node, "memories")
+        sign_in("read")
+        assert writing_controls(space) == set()
+        page.shows("Read only", ".sidebar")
+        page.open(node, "add", space=space)
+        page.shows("This key may only read")
+        page.open(node, "query", space=space, q="MATCH (n) DETACH DELETE n")
+        page.shows("Here you can only read")
+        refusals = node.directory / "audit" / "refusals.jsonl"
+        wait_until(
+            lambda: refusals.exists() and '"key:read"' in refusals.read_text(), "it is logged"
+        )
+        assert refusals.read_text().count('"key:read"') == 1
+
+        page.click("Sign out")
+        sign_in("write")
+        assert len(writing_controls(space)) == 5
+        assert writing_controls(f"{space}:v1") == set()
+        page.open(node, "add", space=f"{space}:v1")
+        page.shows("The past cannot be changed")
+        page.open(node, "conflicts", space=space)
+        page.shows("a key of the role admin")
+
+        page.click("Sign out")
+        sign_in("write", "ann", space + "{ann}")
+        page.shows("This key may not do that")
+        page.find("#scope").send_keys("ann", Keys.ENTER)
+        page.click("Add a text or files")
+        page.enter("#text", "for Ann alone")
+        page.click("Add text")
+        page.shows("Stored as")
+
+
 def test_a_node_with_tls_serves_it_over_http2(page, tmp_path):
     certificates = tmp_path / "certs"
     engram("cert", "create-ca", f"--dir={certificates}")

@@ -1,10 +1,11 @@
 import contextlib
+import math
 
 import pytest
 from browser import call
 from selenium.webdriver import ActionChains, Keys
 
-from nodes import Node, engram, start_cluster, wait_until
+from nodes import Node, engram, free_addresses, start_cluster, wait_until
 
 
 def test_search_shows_why_each_hit_is_there(page, node):
@@ -31,7 +32,8 @@ def test_the_chunks_of_a_document_are_told_apart(page, node):
     document = {"id": "d", "title": "The canal", "text": text, "format": "markdown"}
     assert call(node, "Text/Add", space="papers", documents=[document])["complete"]
     page.open(node, "search", space="papers", q="weirs")
-    page.shows("The canal · Weirs", ".hit")
+    page.shows("Weirs need care", ".hit")
+    assert page.texts(".hit .source")[0] == "The canalWeirs"
     page.click("Graph")
     page.settled_canvas()
     assert {"Locks", "Weirs"} <= set(page.texts("[role=option] .line"))
@@ -78,6 +80,124 @@ def test_a_branch_is_compared_and_a_tag_is_browsed(page, node):
     assert page.find("#space").get_property("value") == "notes:v1"
 
 
+def test_the_overview_counts_a_space_a_branch_and_the_past(page, node):
+    page.open(node, "overview", space="team")
+    page.shows("Person2File1", "[aria-label=Labels]")
+    assert page.texts("[aria-label=Relations] li") == ["REVIEWED2", "WROTE1"]
+    assert page.texts("[aria-label=Properties] li") == ["name3", "age1"]
+    assert page.texts(".tiles dd")[:4] == ["3", "3", "2", "2"]
+    size = sum(it["bytes"] for it in call(node, "Usage/GetUsage", space="team")["parts"])
+    assert page.texts(".tiles dd")[4] == f"{size / 1024:.3g} KiB"
+    page.click("Person")
+    page.shows("2 rows")
+    for space, relations in [("notes@idea", "3"), ("notes:v1", "2")]:
+        page.open(node, "overview", space=space)
+        page.shows(f"Memories4Associations{relations}", ".tiles")
+
+
+def test_the_overview_of_a_large_space_says_that_it_counts_a_sample(page, node, space):
+    for start in (0, 7000, 14_000):
+        text = f"UNWIND range({start}, {start} + 6999) AS n CREATE (:Row {{_id: toString(n)}})"
+        call(node, "Cypher/Query", space=space, text=text)
+    page.open(node, "overview", space=space)
+    page.shows("only the first 20,000 memories")
+    assert page.texts(".tiles dd")[0] == "21,000"
+    page.click("Count all")
+    page.shows("Row21,000", "[aria-label=Labels]")
+
+
+def test_a_scope_confines_every_view_and_shows_its_conversation(page, node, space):
+    scoped = space + "{ann: @home}"
+    messages = [{"id": "1", "speaker": "Ann", "role": "user", "text": "I adopted a tortoise"}]
+    call(node, "Conversations/AddMessages", space=scoped, session="pets", messages=messages)
+    call(node, "Memories/Remember", space=space, memory={"id": "x", "content": "a stray tortoise"})
+    call(node, "History/CreateTag", revision=space, name="v1")
+    page.open(node, "overview", space=space)
+    page.shows("Memories2", ".tiles")
+    page.find("#scope").send_keys("ann: @home", Keys.ENTER)
+    page.shows("Memories1", ".tiles")
+    page.click("Search")
+    page.find("#q").send_keys("tortoise", Keys.ENTER)
+    page.shows("pets · user", ".hit")
+    page.click("1")
+    page.shows("Sessionpets", "article")
+    page.shows("Created", ".timeline")
+    page.click("Activity")
+    page.shows("Ann: I adopted", ".feed")
+    assert "stray" not in page.texts("main")[0]
+    page.click("History")
+    page.click("v1")
+    page.shows("1 of 1 memory")
+
+
+def test_the_graph_has_colours_a_legend_arrows_and_names(page, node):
+    page.emulate(prefers_reduced_motion="reduce")
+    page.open(node, "graph", space="team")
+    frame = page.drawn()
+    assert page.texts(".labels li") == ["Person2", "File1"]
+    assert sorted(frame["texts"]) == ["Ann", "Bob", "REVIEWED", "WROTE", "main.py"]
+    script = """return [...document.querySelectorAll(".labels .dot")].map(it => "#" +
+        getComputedStyle(it).backgroundColor.match(/\\d+/g).map(it => (+it).toString(16).padStart(2, 0)).join(""))"""
+    person, file = page.run(script)
+    assert person != file
+    assert sorted(it for it, _ in frame["circles"]) == sorted([person, person, file])
+
+    def pointed_at(frame):
+        nearest = [
+            min(frame["circles"], key=lambda it: math.dist(it[1], tip)) for tip in frame["tips"]
+        ]
+        return [colour for colour, _ in nearest]
+
+    assert pointed_at(frame) == [file, file]
+
+    # This spread runs against the associations.
+    page.open(node, "graph", space="team", seed="main")
+    page.click("Label")
+    assert pointed_at(page.drawn()) == [file, file]
+
+
+def test_the_feed_follows_changes_and_drops_what_is_purged(page, node):
+    call(node, "Spaces/CreateSpace", name="feed", partitions=3, replicas=1)
+
+    def remember(id, content):
+        call(node, "Memories/Remember", space="feed", memory={"id": id, "content": content})
+
+    remember("early", "a secret")
+    page.open(node, "activity", space="feed")
+    page.shows("Createdearlya secret", ".feed")
+    remember("late", "news")
+    edge = {"from": "late", "to": "early", "relation": "after"}
+    call(node, "Edits/PutEdge", space="feed", edge=edge)
+    page.shows("Associatedlateafter →early", ".feed")
+    page.click("Pause")
+    page.shows("Paused")
+    remember("late", "more news")
+    page.click("Resume")
+    page.shows("Updatedlatemore news", ".feed")
+    assert len(page.texts(".feed > li")) == 4
+    call(node, "Memories/Forget", space="feed", id="early", purge=True)
+    page.shows("Purged", ".feed")
+    assert "early" not in page.texts(".feed")[0] and "secret" not in page.texts(".feed")[0]
+    call(node, "Memories/Import", space="feed", memories=[{"id": f"m{n}"} for n in range(2000)])
+    page.shows("The newest 200 of 2,00")
+    assert len(page.texts(".feed > li")) == 200
+
+
+def test_the_feed_resumes_after_a_restart_without_gap_or_duplicate(page, tmp_path):
+    with Node(tmp_path / "data", listen=free_addresses(3)) as node:
+        options = [f"--endpoint={node.address}", "--deadline=60s"]
+        engram("space", "create", "notes", *options)
+        engram("remember", "notes", "before", *options)
+        page.open(node, "activity", space="notes")
+        page.shows("before", ".feed")
+        node.kill()
+        page.shows("Reconnecting")
+        node.start()
+        engram("remember", "notes", "after", *options)
+        page.shows("after", ".feed")
+        assert page.texts(".feed .line") == ["after", "before"]
+
+
 def test_activation_spreads_hop_by_hop(page, node):
     page.open(node, "graph", space="notes", seed="budget", direction="out")
     page.shows("Activation reached 3 memories")
@@ -104,6 +224,7 @@ def test_the_canvas_follows_the_pointer(page, node):
 
 
 def test_a_large_space_is_explored_from_one_memory(page, wordnet):
+    page.emulate(prefers_reduced_motion="reduce")
     page.open(wordnet, "graph", space="wordnet")
     page.shows("Choose where to start")
     seed = "breathe.v.00001740"
@@ -168,6 +289,7 @@ def test_every_view_works_by_keyboard(page, node):
     page.shows("1 difference")
     page.tab_to("#view-cluster")
     page.press(Keys.ENTER)
+    page.shows("Nodes alive")
     page.tab_to("main button")
     page.press(Keys.SPACE)
     page.shows("Resume")
@@ -201,7 +323,9 @@ def test_empty_states_say_what_to_do(page, node):
         ("memories", {"space": "notes", "id": "nothing"}, "No memory has this id"),
         ("memories", {"space": "notes", "filter": 'label = "x"'}, "No memory passes"),
         ("history", {"space": "notes", "base": "notes", "target": "notes"}, "No differences"),
-        ("unknown", {"space": "notes"}, "Ask a question"),
+        ("overview", {"space": "void"}, "This space is empty"),
+        ("activity", {"space": "void"}, "engram space alter void --history"),
+        ("unknown", {"space": "notes"}, "Overview"),
     ]:
         page.open(node, view, **params)
         page.shows(text)

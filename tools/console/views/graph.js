@@ -2,7 +2,7 @@
 
 import { call, stream } from "../api.js";
 import { button, chosen, fill, form, h, selectField, textField } from "../dom.js";
-import { count, duration, excerpt, integer, memories } from "../format.js";
+import { count, duration, excerpt, integer, memories, shellWord } from "../format.js";
 import { describe, explorer } from "../graph/explorer.js";
 import { Graph } from "../graph/model.js";
 import { href, navigate } from "../route.js";
@@ -43,7 +43,7 @@ export function graphView({ space, settings, params, signal }) {
     } else if (!whole) {
       return suggestions(space, signal);
     } else if (graph.vertices.length === 0) {
-      return emptyState("This space is empty", "Store a first memory:", `engram remember ${space} "tea at four"`);
+      return emptyState("This space is empty", "Store a first memory:", `engram remember ${shellWord(space)} "tea at four"`);
     }
     return explorer(graph, space, signal, (seed) => navigate("graph", { space, seed, ...options }));
   };
@@ -90,7 +90,7 @@ async function wholeSpace(space, signal) {
   }
   for (const edge of edges) {
     const [source, target] = [graph.byId.get(edge.from), graph.byId.get(edge.to)];
-    if (source && target) graph.link(source, target);
+    if (source && target) graph.link(source, target, edge.relation);
   }
   return graph;
 }

@@ -5,20 +5,21 @@ import { comparison } from "../compare.js";
 import { form, h, textField } from "../dom.js";
 import { bytes, count, duration, integer, time } from "../format.js";
 import { arrow, memoryLink } from "../memory.js";
-import { href, navigate, rootOf, withoutPoint } from "../route.js";
+import { href, inScope, navigate, partsOf, withoutPoint } from "../route.js";
 import { badge, emptyState, heading, loaded, notice, section, table, tiles } from "../widgets.js";
 
 const DIFFERENCES_SHOWN = 500;
 
 /** @param {Context} context */
-export function historyView({ space: revision, params, signal }) {
+export function historyView({ space: revision, params, signal, mayWrite }) {
   const space = withoutPoint(revision);
+  const { branch, scope } = partsOf(space);
   const [base, target] = [params.get("base"), params.get("target")];
   const overview = loaded(signal, async () => {
     const history = await call("History/DescribeHistory", { space }, signal);
     if (history.retention_millis === 0) {
       const text = "With a history you can read the past, branch and compare. To turn it on:";
-      return emptyState("This space keeps no history", text, `engram space alter ${rootOf(space)} --history 24h`);
+      return emptyState("This space keeps no history", text, `engram space alter ${partsOf(space).root} --history 24h`);
     }
     return [
       tiles([
@@ -27,14 +28,14 @@ export function historyView({ space: revision, params, signal }) {
         ["Size", bytes(history.bytes)],
         ["Readable since", history.oldest_millis ? time(history.oldest_millis) : "–"],
       ]),
-      section("Branches", branches(space, history)),
+      section("Branches", branches(space, history, mayWrite && !scope)),
       section("Tags", tags(space, history)),
     ];
   }, "stack loose");
   const controls = form(
     { class: "toolbar" },
     (values) => navigate("history", { space, ...values }),
-    textField("From", "base", base, { class: "code", required: true, placeholder: `${space}:TAG or ${space}:2026-05-01T12:00:00Z` }),
+    textField("From", "base", base, { class: "code", required: true, placeholder: `${inScope(`${branch}:TAG`, scope)} or ${inScope(`${branch}:2026-05-01T12:00:00Z`, scope)}` }),
     textField("To", "target", target ?? space, { class: "code", required: true }),
     h("button", { id: "submit", class: "primary" }, "Compare"),
   );
@@ -46,18 +47,21 @@ export function historyView({ space: revision, params, signal }) {
 /**
  * @param {string} space
  * @param {HistoryDescription} history
+ * @param {boolean} mayMerge
  */
-function branches(space, history) {
-  if (history.branches.length === 0) return none(`engram branch create ${space} NAME`);
+function branches(space, history, mayMerge) {
+  const { branch, scope } = partsOf(space);
+  if (history.branches.length === 0) return none(`engram branch create ${branch} NAME`);
   return table(["Branch", "Parent", "Forked", "Compare"], history.branches.map(({ name, parent, cursor, millis }) => [
-    h("a", { class: "id", href: href("memories", { space: name }) }, name),
+    h("a", { class: "id", href: href("memories", { space: inScope(name, scope) }) }, name),
     h("span", { class: "id" }, parent),
     time(millis),
     h(
       "span",
       { class: "row wide-gaps" },
-      h("a", { href: href("history", { space, base: `${parent}:${cursor}`, target: name }) }, "Since the fork"),
-      h("a", { href: href("history", { space, base: parent, target: name }) }, "With the parent"),
+      h("a", { href: href("history", { space, base: inScope(`${parent}:${cursor}`, scope), target: inScope(name, scope) }) }, "Since the fork"),
+      h("a", { href: href("history", { space, base: inScope(parent, scope), target: inScope(name, scope) }) }, "With the parent"),
+      mayMerge && h("a", { href: href("conflicts", { space, source: name, target: parent }) }, "Merge…"),
     ),
   ]));
 }
@@ -67,11 +71,12 @@ function branches(space, history) {
  * @param {HistoryDescription} history
  */
 function tags(space, history) {
-  if (history.tags.length === 0) return none(`engram tag create ${space} NAME`);
+  const { branch, scope } = partsOf(space);
+  if (history.tags.length === 0) return none(`engram tag create ${branch} NAME`);
   return table(["Tag", "Time", "Compare"], history.tags.map(({ name, millis }) => [
-    h("a", { class: "id", href: href("memories", { space: `${space}:${name}` }) }, name),
+    h("a", { class: "id", href: href("memories", { space: inScope(`${branch}:${name}`, scope) }) }, name),
     time(millis),
-    h("a", { href: href("history", { space, base: `${space}:${name}`, target: space }) }, "Since the tag"),
+    h("a", { href: href("history", { space, base: inScope(`${branch}:${name}`, scope), target: space }) }, "Since the tag"),
   ]));
 }
 

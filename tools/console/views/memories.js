@@ -2,31 +2,51 @@
 
 import { call } from "../api.js";
 import { button, fill, form, h, textField } from "../dom.js";
-import { excerpt, integer, memories, passage } from "../format.js";
-import { associations, labels, record, versions } from "../memory.js";
+import { editForm, forget } from "../edit.js";
+import { integer, memories, passage, plainExcerpt, shellWord } from "../format.js";
+import { associations, isOfLongDocument, labels, readMemory, record, versions } from "../memory.js";
 import { amendRoute, href, navigate } from "../route.js";
-import { Listbox, emptyState, heading, load, loaded, section } from "../widgets.js";
+import { Listbox, emptyState, heading, load, loaded, section, signals } from "../widgets.js";
 
 const PAGE_MEMORIES = 100;
 const EXCERPT_CHARS = 140;
 
 /** @param {Context} context */
-export function memoriesView({ space, params, signal }) {
+export function memoriesView({ space, params, signal, mayWrite }) {
   const filter = params.get("filter") ?? "";
   const detail = h("article", { class: "card padded stack detail", "aria-label": "Memory" });
-  let selection = new AbortController();
-  signal.addEventListener("abort", () => selection.abort());
+  const nextSelection = signals(signal);
 
   /** @param {string} id */
   const show = (id) => {
-    selection.abort();
-    selection = new AbortController();
-    const { signal } = selection;
-    const spread = h("a", { class: "button end", href: href("graph", { space, seed: id }) }, "Spread from here");
+    const signal = nextSelection();
+    const actions = h("div", { class: "row" }, h("a", { class: "button", href: href("graph", { space, seed: id }) }, "Spread from here"));
+    const body = loaded(signal, async () => {
+      const memory = await readMemory(space, id, signal);
+      const listed = items.findIndex((it) => it.key === id);
+      if (memory && listed >= 0 && items[listed].version !== memory.version) {
+        items[listed] = listItem(memory);
+        list.set(items);
+      }
+      if (memory && mayWrite) actions.append(...writeControls(memory));
+      return record(space, memory);
+    });
+    /** @param {Memory} memory */
+    const writeControls = (memory) => {
+      const edit = () => {
+        actions.hidden = true;
+        fill(body, editForm(space, memory, () => signal.aborted || show(id)));
+        body.querySelector("textarea")?.focus();
+      };
+      const forgotten = () => signal.aborted || navigate("memories", { space, filter });
+      const remove = button("Forget", () => forget(space, memory, signal, forgotten), { class: "danger" });
+      const why = "A document of several chunks changes by adding it again";
+      return [button("Edit", edit, isOfLongDocument(memory) ? { disabled: true, title: why } : {}), remove];
+    };
     fill(
       detail,
-      h("div", { class: "row" }, h("h2", { class: "id stored" }, id), spread),
-      loaded(signal, () => record(space, id, signal)),
+      h("div", { class: "row" }, h("h2", { class: "id stored" }, id), actions),
+      body,
       section("Associations", loaded(signal, () => associations(space, id, signal))),
       section("History", versions(space, id, signal)),
     );
@@ -36,7 +56,7 @@ export function memoriesView({ space, params, signal }) {
     show(id);
   });
 
-  /** @type {{key: string, content: Child}[]} */
+  /** @type {ReturnType<typeof listItem>[]} */
   const items = [];
   const footer = h("div", { class: "footer row" });
   let pageToken = "";
@@ -53,7 +73,7 @@ export function memoriesView({ space, params, signal }) {
     if (items.length === 0 && !pageToken) {
       return filter
         ? emptyState("No memory passes this filter", "Labels and texts are compared exactly, including their case.")
-        : emptyState("This space is empty", "Store a first memory:", `engram remember ${space} "tea at four"`);
+        : emptyState("This space is empty", "Store a first memory:", `engram remember ${shellWord(space)} "tea at four"`);
     }
     return [
       h("span", { class: "muted", role: "status" }, `${integer(items.length)} of ${memories(count)}`),
@@ -81,6 +101,8 @@ export function memoriesView({ space, params, signal }) {
 /** @param {Memory} memory */
 function listItem(memory) {
   const title = h("p", { class: "row" }, h("span", { class: "id stored" }, memory.id), labels(memory));
-  const text = h("p", { class: "muted line stored" }, excerpt(passage(memory).text, EXCERPT_CHARS));
-  return { key: memory.id, content: [title, text] };
+  const chunk = passage(memory);
+  const name = memory.properties.name ?? memory.properties.title;
+  const summary = plainExcerpt(chunk.text || chunk.title || (typeof name === "string" ? name : ""), EXCERPT_CHARS);
+  return { key: memory.id, version: memory.version, content: [title, h("p", { class: "muted line stored" }, summary)] };
 }

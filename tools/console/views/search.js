@@ -2,9 +2,10 @@
 
 import { call } from "../api.js";
 import { chosen, form, h, selectField, textField } from "../dom.js";
-import { count, decimal, excerpt, passage } from "../format.js";
-import { labels, memoryLink, pathOf } from "../memory.js";
-import { href, navigate, rootOf } from "../route.js";
+import { count, decimal, passage } from "../format.js";
+import { clipToMatch, highlight, matcher } from "../matches.js";
+import { formatted, labels, memoryLink, pathOf, provenance } from "../memory.js";
+import { href, navigate, partsOf } from "../route.js";
 import { bar, emptyState, heading, loaded, notice } from "../widgets.js";
 
 const MODES = [
@@ -15,6 +16,8 @@ const MODES = [
 ];
 const LIMITS = ["10", "50", "200"].map((it) => [it, it]);
 const EXCERPT_CHARS = 420;
+/** Of a longer content, only this much around its first match is formatted. */
+const FORMATTED_CHARS = 4000;
 
 /** @type {{name: string, title: string, field: "vector" | "keyword" | "activation"}[]} */
 const SIGNALS = [
@@ -29,7 +32,7 @@ export function searchView({ space, settings, params, signal }) {
   if (settings && !settings.keywords) {
     const browse = h("a", { href: href("memories", { space }) }, "browse its memories");
     const text = ["You can ", browse, " now. To search them in words, build the index:"];
-    return [title, emptyState("This space has no keyword index", text, `engram space alter ${rootOf(space)} --keywords`)];
+    return [title, emptyState("This space has no keyword index", text, `engram space alter ${partsOf(space).root} --keywords`)];
   }
   const modes = MODES.filter(([it]) => settings?.embedder !== "" || it === "graph" || it === "keyword");
   const [query, filter] = [params.get("q") ?? "", params.get("filter") ?? ""];
@@ -61,11 +64,12 @@ export function searchView({ space, settings, params, signal }) {
     if (hits.length === 0) {
       return emptyState("Nothing found", filter ? "Try other words, or remove the filter." : "Try other words.");
     }
+    const matches = matcher(query);
     const greatest = SIGNALS.map(({ field }) => Math.max(...hits.map((hit) => hit.explanation?.[field] ?? 0)));
     return [
       truncated && notice("The question is longer than the model's limit. Only its beginning was compared by meaning."),
       h("p", { class: "muted", role: "status" }, `${count(hits.length, "hit")}. Each bar is relative to the best of its kind.`),
-      h("ol", { class: "stack tight hits" }, hits.map((hit) => hitCard(space, hit, greatest))),
+      h("ol", { class: "stack tight hits" }, hits.map((hit) => hitCard(space, hit, greatest, matches))),
     ];
   });
   return [title, controls, results];
@@ -75,14 +79,22 @@ export function searchView({ space, settings, params, signal }) {
  * @param {string} space
  * @param {SearchHit} hit
  * @param {number[]} greatest The best value of each signal in the answer.
+ * @param {import("../matches.js").Matcher} matches
  */
-function hitCard(space, { id, score, memory, explanation }, greatest) {
+function hitCard(space, { id, score, memory, explanation }, greatest, matches) {
   const signals = SIGNALS.map(({ name, title, field }, n) => {
     const value = explanation?.[field] ?? 0;
     const figure = h("dd", {}, bar(value / greatest[n], field), h("span", {}, decimal(value)));
     return greatest[n] > 0 && [h("dt", { title }, name), figure];
   });
-  const chunk = passage(memory);
+  const { title, text } = passage(memory);
+  const [first] = text.length > FORMATTED_CHARS ? matches(text) : [];
+  const start = Math.max((first?.start ?? 0) - FORMATTED_CHARS / 2, 0);
+  const body = formatted(memory, text.slice(start, start + FORMATTED_CHARS));
+  clipToMatch(highlight(body, matches), EXCERPT_CHARS);
+  const place = provenance(memory).flatMap(([name, value]) => (name === "File" ? [] : name === "Page" ? `page ${value}` : value));
+  // A chunk that opens a section begins with its heading.
+  if (body.firstElementChild?.matches("h4") && place[0]?.endsWith(body.firstElementChild.textContent ?? "")) body.firstElementChild.remove();
   const path = explanation?.path ?? [];
   return h(
     "li",
@@ -91,7 +103,13 @@ function hitCard(space, { id, score, memory, explanation }, greatest) {
       "div",
       { class: "stack tight" },
       h("p", { class: "row" }, memoryLink(space, memory?.id ?? id), labels(memory)),
-      h("p", { class: "stored" }, chunk.title && h("strong", {}, `${chunk.title} · `), excerpt(chunk.text, EXCERPT_CHARS)),
+      (title || place.length > 0) && highlight(h(
+        "p",
+        { class: "row source" },
+        title && h("strong", { class: "title stored" }, title),
+        place.length > 0 && h("span", { class: "muted stored" }, place.join(" · ")),
+      ), matches),
+      body,
       path.length > 1 && h("div", { class: "reason" }, h("span", { class: "muted" }, "Reached by"), pathOf(space, path)),
       explanation?.support ? h("p", { class: "muted" }, `Summarises ${count(explanation.support, "episode")}.`) : null,
     ),
