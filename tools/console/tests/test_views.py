@@ -36,7 +36,7 @@ def test_the_chunks_of_a_document_are_told_apart(page, node):
     assert page.texts(".hit .source")[0] == "The canalWeirs"
     page.click("Graph")
     page.settled_canvas()
-    assert {"Locks", "Weirs"} <= set(page.texts("[role=option] .line"))
+    assert {"The canal", "Weirs"} <= set(page.texts("[role=option] .line"))
 
 
 def test_a_memory_shows_exact_properties_associations_and_history(page, node):
