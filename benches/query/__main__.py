@@ -10,11 +10,11 @@ import tempfile
 from dataclasses import replace
 from pathlib import Path
 
-from . import algorithms, answers, procedures, reads, workloads, writes
+from . import algorithms, answers, indexes, procedures, reads, workloads, writes
 from .report import Report
 from .workloads import Workload
 
-PARTS = ("answers", "reads", "writes", "algorithms")
+PARTS = ("answers", "reads", "writes", "indexes", "algorithms")
 
 
 def parse_arguments() -> argparse.Namespace:
@@ -26,6 +26,7 @@ def parse_arguments() -> argparse.Namespace:
     add("--copies", type=int, default=10, help="size of the generated graphs; 1 skips the large")
     add("--seconds", type=float, default=1, help="of turns for each read; a write gets five times")
     add("--limit", type=float, default=5, help="seconds that one timed read may take")
+    add("--nodes", type=int, default=10_000, help="in the smaller of the two vector indexes")
     add("--cores", type=int, help="keep both engines and the client on this many (default: all)")
     add("--algorithms", type=Path, metavar="PROGRAM", help="the example of engram-cypher")
     add("--output", type=Path, help="a file for the report")
@@ -34,10 +35,13 @@ def parse_arguments() -> argparse.Namespace:
         parser.error(f"no part is named {min(unknown)}; use {', '.join(PARTS)}")
     if (
         options.copies < 1
+        or options.nodes < 100
         or options.limit <= 0
         or (options.cores is not None and options.cores < 1)
     ):
-        parser.error("--copies, --limit and --cores must be positive")
+        parser.error("--copies, --limit and --cores must be positive, and --nodes at least 100")
+    if "ENGRAM_DATA" not in os.environ and set(options.parts or PARTS) - {"writes", "indexes"}:
+        parser.error("set ENGRAM_DATA to the directory that holds cypher/ and graphs/")
     return options
 
 
@@ -62,6 +66,8 @@ def run(part: str, options: argparse.Namespace, data: Path, report: Report) -> N
             reads.run(binary, timed, Path(scratch), settings, report)
     elif part == "writes":
         writes.run(binary, 5 * options.seconds, report)
+    elif part == "indexes":
+        indexes.run(binary, options.nodes, report)
     else:
         graphs = algorithms.graphs(data, options.copies)
         algorithms.run(options.algorithms, graphs, report)
@@ -69,7 +75,7 @@ def run(part: str, options: argparse.Namespace, data: Path, report: Report) -> N
 
 
 def main() -> int:
-    options, data = parse_arguments(), Path(os.environ["ENGRAM_DATA"]).resolve()
+    options, data = parse_arguments(), Path(os.environ.get("ENGRAM_DATA", "")).resolve()
     # The user's settings could make a node join a real cluster, or export traces.
     for name in [it for it in os.environ if it.startswith(("ENGRAM_", "OTEL_"))]:
         del os.environ[name]

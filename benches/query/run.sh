@@ -1,8 +1,7 @@
 #!/usr/bin/env bash
-# Usage: run.sh ENGRAM_BINARY [answers|reads|writes|algorithms]... [OPTION...]
+# Usage: run.sh ENGRAM_BINARY [answers|reads|writes|indexes|algorithms]... [OPTION...]
 # Called by `make bench-query` and `make test-query`. ENGRAM_DATA: directory that holds cypher/ and graphs/.
 set -euo pipefail
-: "${ENGRAM_DATA:?set it to the directory that holds cypher/ and graphs/}"
 
 root="$(cd "$(dirname "$0")/../.." && pwd)"
 venv=${XDG_CACHE_HOME:-$HOME/.cache}/engram/bench-query-venv

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod apoc;
 mod clauses;
 mod limits;
 mod patterns;

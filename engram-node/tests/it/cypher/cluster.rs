@@ -12,7 +12,7 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-use super::support::{Ask as _, create};
+use super::support::{Ask as _, create, memory};
 use super::{layouts, transactions};
 use crate::rig::LIMIT;
 
@@ -105,7 +105,21 @@ async fn every_layout_gives_the_same_rows(cluster: &Cluster) {
         cluster.doors("four", ROOT_TOKEN),
     ];
     // Of two nodes, at least one reads the single partition from another.
-    layouts::compare(&[&spaces[0][..2], &spaces[1][..2]].concat()).await;
+    let spaces = [&spaces[0][..2], &spaces[1][..2]].concat();
+    layouts::compare(&spaces).await;
+    // The indexes that the nodes now hold follow a write of another call.
+    for space in [&spaces[0], &spaces[2]] {
+        space.forget("m299").await.unwrap();
+        let new = v1::Memory {
+            content: "word299".into(),
+            ..memory("new", &["Odd"], json!({}))
+        };
+        space.remember(new).await.unwrap();
+    }
+    let search = "CALL db.index.fulltext.queryNodes('words', 'word299') YIELD node RETURN node._id";
+    for space in &spaces {
+        assert_eq!(space.one(search).await, "new");
+    }
 }
 
 async fn replicas_decide_commits_alike(cluster: &Cluster) {
@@ -280,6 +294,19 @@ async fn a_scan_needs_no_memory_for_what_it_has_read(cluster: &Cluster) {
     }
     let held = space.error("MATCH (n) RETURN size(collect(n.x))").await;
     assert_eq!(held.code, "QUERY_LIMIT");
+    // The same holds for declared indexes.
+    drop(open);
+    space
+        .run("MATCH (n) CALL (n) { SET n:Large } IN TRANSACTIONS OF 20 ROWS")
+        .await;
+    let index = "CREATE FULLTEXT INDEX whole FOR (n:Large) ON EACH [n.x]
+                 OPTIONS {indexConfig: {`fulltext.analyzer`: 'keyword'}}";
+    space.run(index).await;
+    let refused = space.error("CALL db.awaitIndexes()").await;
+    assert!(
+        refused.message.contains("for declared indexes"),
+        "{refused:?}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

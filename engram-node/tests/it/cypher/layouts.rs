@@ -23,6 +23,13 @@ const STATEMENTS: &[&str] = &[
     "MATCH (n) RETURN COUNT { (n)<--() } AS degree, collect(n.n)[..3]",
     "MATCH (a:Even)-[:NEXT]->(b)-[:JUMP]->(c:Odd) RETURN a.n, c.n LIMIT 9",
     "CALL db.relationshipTypes()",
+    "CALL db.labels()",
+    "CALL apoc.meta.data({sample: 20})",
+    "MATCH (n:Odd) RETURN n._id",
+    "CALL db.index.vector.queryNodes('near', 9, [0, 1]) YIELD node, score RETURN node.n, score",
+    "CALL db.index.fulltext.queryNodes('words', 'word2* word7') YIELD node, score RETURN node.n, score",
+    "CALL db.index.fulltext.queryRelationships('notes', 'jump AND 2*', {limit: 9}) YIELD relationship AS r, score
+     RETURN r, score",
     "CALL engram.pageRank() YIELD node, score RETURN node.n, score",
     "CALL engram.strongComponents({relationshipTypes: 'JUMP'}) YIELD node, component RETURN node.n, component",
     "CALL engram.weakComponents({labels: 'Even'}) YIELD node, component RETURN node.n, component",
@@ -32,7 +39,12 @@ const STATEMENTS: &[&str] = &[
 ];
 
 /// Each with its only answer.
-const JOINS: [(&str, &[usize]); 4] = [
+const JOINS: [(&str, &[usize]); 5] = [
+    (
+        "CALL db.index.fulltext.queryRelationships('notes', '\"next 299\" \"next 300\"') YIELD relationship
+         RETURN endNode(relationship).n",
+        &[299],
+    ),
     (
         "CALL engram.search('word7', {mode: 'keyword'}) YIELD node MATCH (node)-[:NEXT]->(n) RETURN DISTINCT n.n",
         &[8],
@@ -82,7 +94,11 @@ pub async fn fill(space: &SpaceClient) {
             } else {
                 1.0
             }),
-            properties: [("cost".to_owned(), json!(1 + n % 3).into())].into(),
+            properties: [
+                ("cost".to_owned(), json!(1 + n % 3).into()),
+                ("note".to_owned(), json!(format!("{relation} {to}")).into()),
+            ]
+            .into(),
             ..Default::default()
         })
     });
@@ -91,6 +107,13 @@ pub async fn fill(space: &SpaceClient) {
         ..Default::default()
     };
     space.import_edges(request).await.unwrap();
+    for index in [
+        "CREATE VECTOR INDEX near FOR (n:Even) ON n._embedding",
+        "CREATE FULLTEXT INDEX words FOR (n:Even|Odd) ON EACH [n._content]",
+        "CREATE FULLTEXT INDEX notes FOR ()-[r:NEXT|JUMP]-() ON EACH [r.note]",
+    ] {
+        space.run(index).await;
+    }
 }
 
 pub async fn compare(spaces: &[SpaceClient]) {

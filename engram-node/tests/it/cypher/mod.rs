@@ -9,6 +9,7 @@ mod copies;
 mod documents;
 mod duplicates;
 mod import;
+mod indexes;
 mod layouts;
 mod limits;
 mod older_names;

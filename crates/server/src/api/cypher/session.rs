@@ -75,7 +75,6 @@ impl SessionTransaction {
         let (name, default) = (&*target.database, asked.default_database);
         let opening = Opening::of(name, &asked.text);
         let statement = services.session_statement(target, asked, caller).await?;
-        let writes = statement.prepared.writes();
         if !self.database_changes.is_empty()
             || self.open.is_some() && statement.prepared.changes_databases()
         {
@@ -100,7 +99,7 @@ impl SessionTransaction {
                 } else {
                     let space = services.space_for(name, &Freshness::Linearizable, deadline);
                     let space = Box::pin(space).await?;
-                    let turn = services.take_turn(&space, (opening, writes), deadline);
+                    let turn = services.take_turn(&space, (opening, &statement.prepared), deadline);
                     (Purpose::WritesIfPossible, turn.await)
                 };
                 let id = services.open_transaction(name.to_owned(), purpose, deadline, caller);

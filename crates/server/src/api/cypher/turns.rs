@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use engram_cluster::control::SpaceRecord;
 use engram_cluster::routing::Deadline;
+use engram_cypher::Prepared;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
@@ -54,11 +55,12 @@ impl Services {
         }
     }
 
-    /// `writes`: the first statement does. Such transactions share a turn, so that they overtake none that runs alone.
+    /// Transactions whose first statement writes share a turn, so that they overtake none that runs alone. Changes of
+    /// the schema all conflict with each other, and clients send many at once, so each runs alone.
     pub(super) async fn take_turn(
         &self,
         space: &SpaceRecord,
-        (opening, writes): (Opening, bool),
+        (opening, first): (Opening, &Prepared),
         deadline: Deadline,
     ) -> Option<Turn> {
         let (queries, seams) = (&self.inner.queries, self.router().seams());
@@ -66,15 +68,16 @@ impl Services {
         let age = conflict.map(|at| seams.clock.monotonic().saturating_sub(at));
         let turn = Arc::clone(&queries.turns[space.partitions.first()?.id.0 as usize % TURNS]);
         let wait = |most| (deadline.left(seams) / 2).min(most);
-        let guard: Box<dyn Send> = if age.is_some_and(|it| it < CONTENDED_FOR) {
-            let alone = seams.timeout(wait(TRANSACTION_TURN_WAIT_MAX), turn.write_owned());
-            Box::new(alone.await.ok()?)
-        } else if writes {
-            let shared = seams.timeout(wait(TURN_WAIT), turn.read_owned());
-            Box::new(shared.await.ok()?)
-        } else {
-            return None;
-        };
+        let guard: Box<dyn Send> =
+            if first.changes_schema() || age.is_some_and(|it| it < CONTENDED_FOR) {
+                let alone = seams.timeout(wait(TRANSACTION_TURN_WAIT_MAX), turn.write_owned());
+                Box::new(alone.await.ok()?)
+            } else if first.writes() {
+                let shared = seams.timeout(wait(TURN_WAIT), turn.read_owned());
+                Box::new(shared.await.ok()?)
+            } else {
+                return None;
+            };
         let ((ends, ended), timer) = (oneshot::channel(), seams.clone());
         seams.spawn("transaction-turn", async move {
             drop(timer.timeout(TRANSACTION_TURN_MAX, ended).await);

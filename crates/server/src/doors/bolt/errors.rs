@@ -43,7 +43,8 @@ pub fn failure(status: &Status, circumstances: Circumstances) -> Failure {
         (_, "") => text.into_owned(),
         (_, hint) => format!("{text}; next: {hint}"),
     };
-    if detail.outcome() != Outcome::NotApplied {
+    // An answer that makes no sense may be that to a commit.
+    if detail.outcome() != Outcome::NotApplied || code == "INTERNAL" {
         return Failure::outcome_unknown(message);
     }
     if circumstances.is_overdue && (detail.retryable || code == "QUERY_TIMEOUT") {
@@ -76,7 +77,8 @@ fn by_cause(cause: &str) -> Option<&'static str> {
             "Neo.ClientError.Schema.EquivalentSchemaRuleAlreadyExists"
         }
         "SchemaNameTaken" => "Neo.ClientError.Schema.IndexWithNameAlreadyExists",
-        "SchemaRuleNotFound" => "Neo.ClientError.Schema.IndexNotFound",
+        // LangChain drops its index without IF EXISTS, and ignores only this class.
+        "SchemaRuleNotFound" => "Neo.DatabaseError.Schema.IndexDropFailed",
         "ExistingDatabaseFound" => "Neo.ClientError.Database.ExistingDatabaseFound",
         "DatabaseNotFound" => "Neo.ClientError.Database.DatabaseNotFound",
         _ => return None,

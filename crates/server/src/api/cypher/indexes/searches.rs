@@ -1,5 +1,6 @@
 //! What statements ask of declared indexes: `db.index.*`, and relationships by the value of a property.
 
+use std::cmp::Reverse;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -198,16 +199,11 @@ fn indexed_hits(store: &EngineStore, index: &Derived, numbers: &[u32]) -> Result
     hits(store, &Vec::from_iter(subjects))
 }
 
-/// The best first.
-fn ranked(mut scored: Vec<(Hit, f64)>, skip: usize, limit: usize) -> Rows {
-    scored.sort_by(|a, b| {
-        b.1.total_cmp(&a.1)
-            .then_with(|| a.0.subject.cmp(&b.0.subject))
-    });
+/// The best first, and equal scores in the order of their keys.
+fn ranked<K: Ord>(mut scored: Vec<(f64, K, Value)>, skip: usize, limit: usize) -> Rows {
+    scored.sort_by(|a, b| b.0.total_cmp(&a.0).then_with(|| a.1.cmp(&b.1)));
     let scored = scored.into_iter().skip(skip).take(limit);
-    scored
-        .map(|(hit, score)| vec![hit.entity, score.into()])
-        .collect()
+    scored.map(|it| vec![it.2, it.0.into()]).collect()
 }
 
 fn nearest(
@@ -284,7 +280,16 @@ fn nearest(
             context.work(dimension)?;
             scored.extend(score(&values[0]).map(|it| (hit, it)));
         }
-        Ok(ranked(scored, 0, limit))
+        // Of equal vectors the newest comes first, as far as ids tell.
+        let named = scored.into_iter().map(|(Hit { entity, .. }, score)| {
+            let id = match entity {
+                Value::Node(node) => context.graph().element_id(node),
+                Value::Relationship(it) => context.graph().relationship_element_id(it),
+                _ => Err(store.unfit()),
+            };
+            Ok((score, Reverse(id?), entity))
+        });
+        Ok(ranked(named.collect::<Result<_>>()?, 0, limit))
     })
 }
 
@@ -340,7 +345,8 @@ fn matching(
         }
         let wanted = skip.saturating_add(limit);
         scored.extend(best_shown(store, (index, indexed), wanted, context)?);
-        Ok(ranked(scored, skip, limit))
+        let scored = (scored.into_iter()).map(|(hit, score)| (score, hit.subject, hit.entity));
+        Ok(ranked(scored.collect(), skip, limit))
     })
 }
 
