@@ -251,7 +251,7 @@ simulate-mutants: bootstrap ## planted bugs, each of which the simulation must f
 	@$(SIMULATE) mutants --seeds $(SEEDS) --jobs $(JOBS) $(ARGS)
 
 .PHONY: fuzz
-fuzz: TARGETS ?= npy filter cypher snapshot backup log-record wal
+fuzz: TARGETS ?= npy filter cypher packstream snapshot backup log-record wal
 fuzz: FUZZ_SECONDS ?= 300
 fuzz: bootstrap ## coverage-guided fuzzing of the parsers: fuzz/README.md (TARGETS=snapshot FUZZ_SECONDS=300)
 	@RUSTC_WORKSPACE_WRAPPER=$(CURDIR)/fuzz/instrument.sh $(CARGO) build $(SELECT) --example fuzz \
@@ -363,6 +363,10 @@ bench-search: release ## search beside plain recall on 100,000 passages, and add
 
 bench-python: release ## the Python client beside a bare stub and the command line
 	@benches/python/run.sh $(RELEASE)/engram $(ARGS)
+
+.PHONY: bench-bolt
+bench-bolt: $(if $(BINARY),,release) ## a short read over Bolt beside the same over gRPC, from Python (BINARY=prebuilt)
+	@benches/bolt/run.sh $(or $(BINARY),$(RELEASE)/engram) $(ARGS)
 
 bench-edges: bootstrap ## bytes of an association after many observations of it were folded
 	@$(CARGO) run --locked --release -p engram-benches --no-default-features --bin edges -- $(ARGS)

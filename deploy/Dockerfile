@@ -27,7 +27,7 @@ ENV ENGRAM_DATA_DIR=/var/lib/engram
 ENV XDG_CACHE_HOME=/var/lib/engram/.cache
 
 # Clients; other nodes (TCP and UDP); /livez, /readyz and /metrics.
-EXPOSE 7400 7401 7401/udp 7402
+EXPOSE 7400 7401 7401/udp 7402 7687
 
 HEALTHCHECK --interval=5s --timeout=3s --start-period=60s --retries=6 CMD ["healthcheck.sh"]
 # A node hands over its leaderships when it is asked to stop.

@@ -10,10 +10,12 @@ cd "$(dirname "$0")"
 export TAG="${TAG:-latest}"
 # A project of its own, so that a cluster someone is using is left alone.
 project="engram-try-$$"
-override="$(mktemp --suffix=.yaml)"
-trap 'rm -f "$override"' EXIT
+override="$(mktemp --suffix=.yaml)" bolt="$(mktemp --suffix=.yaml)"
+trap 'rm -f "$override" "$bolt"' EXIT
 # A trial needs no port on the host.
-sed '/^    ports:$/,/^$/{/^$/!d}' compose.yaml >"$override"
+without_ports() { sed '/^    ports:$/,/^$/{/^$/!d}' "$1"; }
+without_ports compose.yaml >"$override"
+without_ports compose.bolt.yaml >"$bolt"
 
 if docker compose version >/dev/null 2>&1; then
   compose=(docker compose)
@@ -23,7 +25,7 @@ else
   echo "try-compose: neither 'docker compose' nor docker-compose is here" >&2
   exit 1
 fi
-compose+=(-p "$project" --project-directory . -f "$override")
+compose+=(-p "$project" --project-directory . -f "$override" -f "$bolt")
 
 docker image inspect "engram:$TAG" >/dev/null 2>&1 || {
   echo "try-compose: there is no image engram:$TAG: run 'make image TAG=$TAG'" >&2
@@ -40,7 +42,7 @@ take_down() {
     "${compose[@]}" logs --no-color --tail=40 || true
   fi
   "${compose[@]}" down --volumes --timeout 10 >/dev/null 2>&1 || true
-  rm -f "$override"
+  rm -f "$override" "$bolt"
   exit "$status"
 }
 trap take_down EXIT
@@ -93,6 +95,12 @@ until_true 60 "all three nodes are members" three_members
 say "The image has CA certificates, and nodes may open enough files"
 "${compose[@]}" exec -T node1 test -s /etc/ssl/certs/ca-certificates.crt
 "${compose[@]}" exec -T node1 bash -c '(($(ulimit -n) == 16384))'
+
+say "Each node listens for Bolt, and advertises its port on the host"
+for n in 1 2 3; do
+  "${compose[@]}" exec -T node1 bash -c ": </dev/tcp/node$n/7687"
+  "${compose[@]}" exec -T "node$n" grep "localhost:$((7686 + n))" /var/lib/engram/addresses.json
+done
 
 say "Without a token nothing is answered"
 if "${compose[@]}" exec -T node1 engram cluster status --endpoint node1:7400; then

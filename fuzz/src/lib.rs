@@ -11,6 +11,7 @@ mod cypher;
 mod filter;
 mod log_record;
 mod npy;
+mod packstream;
 mod samples;
 pub mod snapshot;
 mod wal;
@@ -26,7 +27,7 @@ pub struct Target {
     check: fn(&[u8]) -> bool,
 }
 
-pub const TARGETS: [Target; 7] = [
+pub const TARGETS: [Target; 8] = [
     Target {
         name: "npy",
         seeds: npy::seeds,
@@ -41,6 +42,11 @@ pub const TARGETS: [Target; 7] = [
         name: "cypher",
         seeds: cypher::seeds,
         check: cypher::check,
+    },
+    Target {
+        name: "packstream",
+        seeds: packstream::seeds,
+        check: packstream::check,
     },
     Target {
         name: "snapshot",

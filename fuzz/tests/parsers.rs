@@ -104,6 +104,11 @@ fn mutated_cypher_statements_are_prepared_or_refused() {
 }
 
 #[test]
+fn mutated_bolt_messages_round_trip_or_are_refused() {
+    survives_mutations("packstream");
+}
+
+#[test]
 fn mutated_snapshots_round_trip_or_are_refused() {
     survives_mutations("snapshot");
 }

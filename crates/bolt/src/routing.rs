@@ -16,8 +16,11 @@ pub struct RoutingTable {
 }
 
 impl RoutingTable {
-    pub(crate) fn write(&self, out: &mut Vec<u8>) {
-        out.map(3).string("db").string(&self.database);
+    pub(crate) fn write(&self, out: &mut Vec<u8>, with_database: bool) {
+        out.map(2 + usize::from(with_database));
+        if with_database {
+            out.string("db").string(&self.database);
+        }
         out.string("ttl").int(self.lifetime.as_secs() as i64);
         out.string("servers").list(3);
         for (role, addresses) in [

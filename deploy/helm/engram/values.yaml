@@ -56,6 +56,10 @@ service:
   type: ClusterIP
   annotations: {}
 
+# Port 7687, for Neo4j's drivers (docs/guides/bolt.md). From outside Kubernetes, use a bolt+s:// URL: routing names the pods.
+bolt:
+  enabled: false
+
 disruptionBudget:
   enabled: true
   maxUnavailable: 1

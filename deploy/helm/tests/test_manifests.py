@@ -8,6 +8,7 @@ PROMETHEUS = [{"namespaceSelector": {"matchLabels": {"team": "monitoring"}}}]
 VALUES: dict[str, Manifest] = {
     "secure": SECURE,
     "trial": {"insecure": True, "replicas": 1, "disruptionBudget": {"enabled": False}},
+    "bolt": {**SECURE, "bolt": {"enabled": True}, "networkPolicy": {"enabled": True}},
     "everything": {
         "replicas": 5,
         "image": {"repository": "example.org/engram", "tag": "1", "pullSecrets": [{"name": "a"}]},
@@ -92,6 +93,20 @@ def test_selectors_and_ports_lead_to_the_pods() -> None:
     wanted = monitor["selector"]["matchLabels"].items()
     assert [wanted <= s["metadata"]["labels"].items() for s in [peers, clients]] == [True, False]
     assert ports[monitor["endpoints"][0]["port"]] == 7402
+
+
+def test_the_bolt_port_is_opened_only_on_request() -> None:
+    # `--reuse-values` from 0.2 leaves the value out, as None does.
+    for off in [None, {"enabled": False}]:
+        assert "7687" not in str(render({**VALUES["bolt"], "bolt": off}))
+    manifests = render(VALUES["bolt"])
+    container = find(manifests, "StatefulSet")["spec"]["template"]["spec"]["containers"][0]
+    assert "--bolt-listen=0.0.0.0:7687" in container["args"]
+    assert {"name": "bolt", "containerPort": 7687} in container["ports"]
+    for name in ["engram", "engram-peers"]:
+        ports = find(manifests, "Service", name)["spec"]["ports"]
+        assert {"name": "bolt", "port": 7687, "targetPort": "bolt"} in ports
+    assert {"port": 7687} in find(manifests, "NetworkPolicy")["spec"]["ingress"][1]["ports"]
 
 
 def test_scaling_restarts_no_pod_but_a_new_configuration_does() -> None:

@@ -6,6 +6,7 @@
 
 mod architecture;
 mod backup;
+mod bolt;
 mod cli;
 mod closing;
 mod cluster;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use engram_cypher::outcome::{Node, Path, Relationship};
 use engram_cypher::{Output, Result, Value};
 
-use super::{NANOS_PER_SECOND, Write as _, marker, tag};
+use super::{NANOS_PER_SECOND, Write as _, tag};
 
 /// The property under which a node shows the text of its memory.
 const CONTENT: &str = "_content";
@@ -181,6 +181,6 @@ fn scalar(out: &mut Vec<u8>, value: &Value) {
             coordinates.fold(out.int(it.crs().srid()), |out, it| out.float(*it))
         }
         // An `Output` holds no handles.
-        _ => return out.push(marker::NULL),
+        _ => out.null(),
     };
 }

@@ -4,6 +4,7 @@ use super::marker;
 
 /// A list, map or structure is a header, which its items follow.
 pub(crate) trait Write {
+    fn null(&mut self) -> &mut Self;
     fn boolean(&mut self, value: bool) -> &mut Self;
     fn int(&mut self, value: i64) -> &mut Self;
     fn float(&mut self, value: f64) -> &mut Self;
@@ -41,15 +42,20 @@ fn header(out: &mut Vec<u8>, tiny: Option<u8>, marker: u8, size: usize) -> &mut 
 }
 
 impl Write for Vec<u8> {
+    fn null(&mut self) -> &mut Self {
+        put(self, marker::NULL, &[])
+    }
+
     fn boolean(&mut self, value: bool) -> &mut Self {
         put(self, if value { marker::TRUE } else { marker::FALSE }, &[])
     }
 
+    #[allow(clippy::match_overlapping_arm, reason = "the first form that fits")]
     fn int(&mut self, value: i64) -> &mut Self {
         let bytes = value.to_be_bytes();
         match value {
             -0x10..0x80 => put(self, bytes[7], &[]),
-            -0x80..0 => put(self, marker::INT_8, &bytes[7..]),
+            -0x80..0x80 => put(self, marker::INT_8, &bytes[7..]),
             -0x8000..0x8000 => put(self, marker::INT_16, &bytes[6..]),
             -0x8000_0000..0x8000_0000 => put(self, marker::INT_32, &bytes[4..]),
             _ => put(self, marker::INT_64, &bytes),

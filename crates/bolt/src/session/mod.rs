@@ -26,8 +26,8 @@ const SUCCESS: u8 = 0x70;
 const IGNORED: u8 = 0x7E;
 const FAILURE: u8 = 0x7F;
 
-/// This driver reports a connection that ends during `COMMIT` as an unknown outcome. Others may repeat the transaction.
-const KNOWS_INCOMPLETE_COMMITS: &str = "neo4j-python/";
+/// Two answers are fitted to this driver.
+const PYTHON_DRIVER: &str = "neo4j-python/";
 
 /// What the caller does next.
 #[derive(Debug, PartialEq)]
@@ -86,6 +86,8 @@ enum Pending {
     Logon,
     Begin,
     Commit,
+    /// A `ROUTE` that names no database.
+    HomeRoute,
     Pull(Portion),
 }
 
@@ -93,7 +95,7 @@ pub struct Session {
     version: Version,
     agent: String,
     connection_id: String,
-    knows_incomplete_commits: bool,
+    is_python: bool,
     state: State,
     pending: Option<Pending>,
     /// By their ids, which count the statements of the transaction.
@@ -108,7 +110,7 @@ impl Session {
             version,
             agent,
             connection_id,
-            knows_incomplete_commits: false,
+            is_python: false,
             state: State::Connected,
             pending: None,
             results: BTreeMap::new(),
@@ -152,7 +154,7 @@ impl Session {
         };
         match (self.state, request) {
             (Connected, Request::Hello { driver, secret }) => {
-                self.knows_incomplete_commits = driver.starts_with(KNOWS_INCOMPLETE_COMMITS);
+                self.is_python = driver.starts_with(PYTHON_DRIVER);
                 match self.version.has_logon() {
                     true => self.greet(Anonymous, out),
                     false => self.call(Pending::Hello, Call::Authenticate(secret)),
@@ -164,6 +166,7 @@ impl Session {
                 self.succeed(Ready, out)
             }
             (Ready, Request::Route { database, dialled }) => {
+                self.pending = database.is_none().then_some(Pending::HomeRoute);
                 Step::Call(Call::Route { database, dialled })
             }
             (Ready, Request::Run(it, settings)) => Step::Call(Call::Run(it, settings)),
@@ -193,8 +196,9 @@ impl Session {
     /// Answers the request whose [`Call`] had this result.
     pub fn finish(&mut self, result: Result<Answer, Failure>, out: &mut Outbox) -> Step {
         match (result, self.pending.take()) {
+            // It then raises `IncompleteCommit`. Other drivers might take a lost connection for a reason to retry.
             (Err(failure), Some(Pending::Commit))
-                if failure.is_outcome_unknown() && self.knows_incomplete_commits =>
+                if failure.is_outcome_unknown() && self.is_python =>
             {
                 self.enter(State::Failed);
                 Step::Close
@@ -207,7 +211,12 @@ impl Session {
                 self.advance(portion, out, Outbox::framed)
             }
             (Ok(Answer::Done), _) => unreachable!("the call has an answer of its own"),
-            (Ok(Answer::Table(table)), _) => success(out, |it| table.write(it.map(1).string("rt"))),
+            (Ok(Answer::Table(table)), pending) => {
+                // It files a table under the name in it. Without one under no name, sessions that name no database
+                // would ask only the node in the URL, and fail for as long as that is down.
+                let is_unnamed = self.is_python && matches!(pending, Some(Pending::HomeRoute));
+                success(out, |it| table.write(it.map(1).string("rt"), !is_unnamed))
+            }
             (Ok(Answer::Result(cursor)), _) => self.open(cursor, out),
             (Ok(Answer::Committed { bookmark }), _) => {
                 self.enter(State::Ready);

@@ -18,6 +18,9 @@ spec:
               {{- include "engram.selector" . | nindent 14 }}
     - ports:
         - {port: 7400}
+        {{- if (.Values.bolt).enabled }}
+        - {port: 7687}
+        {{- end }}
       {{- with .Values.networkPolicy.clientsFrom }}
       from:
         {{- toYaml . | nindent 8 }}

@@ -14,6 +14,9 @@ spec:
     {{- include "engram.selector" . | nindent 4 }}
   ports:
     - {name: client, port: 7400, targetPort: client}
+    {{- if (.Values.bolt).enabled }}
+    - {name: bolt, port: 7687, targetPort: bolt}
+    {{- end }}
     - {name: peer, port: 7401, targetPort: peer}
     - {name: gossip, port: 7401, targetPort: gossip, protocol: UDP}
     - {name: http, port: 7402, targetPort: http}
@@ -35,3 +38,6 @@ spec:
     {{- include "engram.selector" . | nindent 4 }}
   ports:
     - {name: client, port: 7400, targetPort: client}
+    {{- if (.Values.bolt).enabled }}
+    - {name: bolt, port: 7687, targetPort: bolt}
+    {{- end }}

@@ -65,6 +65,9 @@ spec:
             - --listen={{ .Values.listenHost }}:7400
             - --peer-listen={{ .Values.listenHost }}:7401
             - --http-listen={{ .Values.listenHost }}:7402
+            {{- if (.Values.bolt).enabled }}
+            - --bolt-listen={{ .Values.listenHost }}:7687
+            {{- end }}
             - --advertise-host=$(POD_NAME).{{ include "engram.domain" . }}
             - --log-format={{ .Values.logFormat }}
             {{- if .Values.insecure }}
@@ -102,6 +105,9 @@ spec:
             - {name: peer, containerPort: 7401}
             - {name: gossip, containerPort: 7401, protocol: UDP}
             - {name: http, containerPort: 7402}
+            {{- if (.Values.bolt).enabled }}
+            - {name: bolt, containerPort: 7687}
+            {{- end }}
           # /livez also answers while a node waits for the others, so waiting restarts no pod.
           startupProbe:
             httpGet: {path: /livez, port: http}
