@@ -1,14 +1,16 @@
-"""A plug-in of pytest for Graphiti's tests.
+"""A plug-in of pytest for Graphiti's `test_add_triplet.py`, whose mocks are behind its code.
 
-Their mock embedder answers `create` but not `create_batch`, which `add_triplet` calls. Without
-this, eight more of them fail on any database.
+The embedder has no `create_batch`, and the model's one answer has no `entity_resolutions`.
+Without these, eight more of the tests fail on any database.
 """
 
 import pytest
 
 
 @pytest.fixture(autouse=True)
-def embed_batches(request):
-    if request.path.name == "test_add_triplet.py" and "mock_embedder" in request.fixturenames:
-        embedder = request.getfixturevalue("mock_embedder")
-        embedder.create_batch.side_effect = lambda texts: [*map(embedder.create.side_effect, texts)]
+def complete_mocks(request):
+    if request.path.name != "test_add_triplet.py":
+        return
+    embedder, model = map(request.getfixturevalue, ("mock_embedder", "mock_llm_client"))
+    embedder.create_batch.side_effect = lambda texts: [*map(embedder.create.side_effect, texts)]
+    model.generate_response.return_value["entity_resolutions"] = []

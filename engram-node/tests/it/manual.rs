@@ -257,6 +257,7 @@ fn the_sessions_in_local_mode_run() {
         ("docs/guides/local-mode.md", "tea at four"),
         ("docs/guides/scopes.md", "Ann drinks tea"),
         ("docs/guides/cypher.md", "parse_config"),
+        ("docs/guides/coming-from-neo4j.md", "Night Train"),
         ("docs/guides/transactions.md", "Bob"),
         ("docs/guides/conversations.md", "superseded on 2024-03-01"),
         ("docs/guides/code-queries.md", "api.py:order"),
