@@ -1,7 +1,7 @@
 """A plug-in of pytest for Graphiti's `test_add_triplet.py`, whose mocks are behind its code.
 
 The embedder has no `create_batch`, and the model's one answer has no `entity_resolutions`.
-Without these, eight more of the tests fail on any database.
+Without these, seven more of the tests fail on any database.
 """
 
 import pytest
