@@ -3,7 +3,7 @@
 
 use crate::contract::{files_below, read, workspace};
 
-const CRATES: [&str; 12] = [
+const CRATES: [&str; 13] = [
     "crates/types",
     "engram-core",
     "engram-proto",
@@ -16,10 +16,12 @@ const CRATES: [&str; 12] = [
     "tools/cli",
     "tools/demo",
     "crates/embed",
+    "crates/bolt",
 ];
 
 /// The files of the language that hold its limits. Its keywords elsewhere would pass for error codes.
-const CYPHER_FILES: [&str; 2] = [
+const CYPHER_FILES: [&str; 3] = [
+    "crates/cypher/src/fulltext/query.rs",
     "crates/cypher/src/syntax/mod.rs",
     "crates/cypher/src/plan/pattern/mod.rs",
 ];
