@@ -32,7 +32,7 @@ const TOPICS: &[(&str, &[&str])] = &[
     ("Security", &["/security/", "/access/"]),
     (
         "Client connections",
-        &["/doors/", "/src/server/", "/local/"],
+        &["/doors/", "/src/server/", "/local/", "crates/bolt/"],
     ),
     ("Requests", &["/api/"]),
     ("Routing", &["/routing/"]),

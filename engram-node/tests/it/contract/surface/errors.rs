@@ -6,6 +6,8 @@ use super::source::{SourceFile, quoted_words};
 
 /// The engine's errors get their codes in the server.
 const ENGINE: [&str; 2] = ["engram-core/", "crates/types/"];
+/// Bolt only translates codes.
+const BOLT: [&str; 2] = ["crates/bolt/", "crates/server/src/doors/bolt/"];
 const SERVER: [&str; 3] = ["crates/cluster/", "crates/server/", "engram-node/"];
 const COMMANDS: [&str; 2] = ["crates/server/src/commands/", "engram-node/src/cli/"];
 /// Elsewhere an upper-case word without an underscore is a table heading or a placeholder.
@@ -33,7 +35,8 @@ pub struct Reported {
 
 pub fn codes(sources: &[SourceFile]) -> BTreeMap<String, Reported> {
     let mut codes: BTreeMap<String, Reported> = BTreeMap::new();
-    for file in sources.iter().filter(|it| !is_below(it, &ENGINE)) {
+    let has_codes = |it: &&SourceFile| !is_below(it, &ENGINE) && !is_below(it, &BOLT);
+    for file in sources.iter().filter(has_codes) {
         let is_server = is_below(file, &SERVER) && !is_below(file, &COMMANDS);
         for (at, word) in quoted_words(&file.text).filter(|(at, word)| is_code(file, *at, word)) {
             let reported = codes.entry(word.to_owned()).or_default();
