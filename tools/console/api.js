@@ -6,6 +6,8 @@ const KEY_ITEM = "engram.key";
 const WRITES_ITEM = "engram.writes";
 /** The replies in which `3.0` must not become `3`, because the user may copy or edit it. */
 const EXACT_REPLIES = ["Cypher/Query", "Memories/Get"];
+/** The longest that a node allows. Without a deadline it ends a statement after 10 seconds. */
+const STATEMENT_MILLIS = 60_000;
 
 /** A failed call, as docs/guides/http.md describes it. Status 0 means that no reply arrived. */
 export class ApiError extends Error {
@@ -109,6 +111,7 @@ export async function* stream(method, request, signal) {
 async function post(method, request, signal) {
   const headers = new Headers({ "content-type": "application/json" });
   if (session.key) headers.set("authorization", `Bearer ${session.key}`);
+  if (method === "Cypher/Query") headers.set("engram-timeout-millis", String(STATEMENT_MILLIS));
   const body = json(request);
   const sent = fetch(`../engram.v1.${method}`, { method: "POST", headers, body, signal });
   const response = await received(sent, signal);

@@ -32,6 +32,20 @@ def test_a_table_has_exact_values_and_the_address_has_the_statement(page, node):
         page.driver.refresh()
 
 
+def test_a_statement_gets_the_longest_deadline(page, node):
+    page.open(node, "query", space="team")
+    page.run("""
+        const original = fetch;
+        window.fetch = (url, options) => {
+          window.deadline = options.headers.get("engram-timeout-millis");
+          return original(url, options);
+        };
+    """)
+    run(page, "RETURN 1")
+    page.shows("1 row ·")
+    assert page.run("return deadline") == "60000"
+
+
 def test_an_error_is_marked_in_place(page, node):
     page.open(node, "query", space="team")
     for button in ("Run", "Explain"):

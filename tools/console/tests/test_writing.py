@@ -106,6 +106,34 @@ def test_a_text_is_added_to_a_branch_and_to_a_space_without_an_index(page, node,
     assert chunks(node, space) == {}
 
 
+def add_text(page, text, outcome):
+    page.enter("#text", text)
+    page.click("Add text")
+    page.find("#submit:enabled")
+    page.shows(outcome)
+
+
+def contents(node, space):
+    return sorted(it["content"] for it in call(node, "Lookup/List", space=space)["memories"])
+
+
+def test_a_text_that_is_added_again_spares_its_edited_copy(page, node, space):
+    page.open(node, "add", space=space)
+    add_text(page, "buy jam", "Stored as")
+    call(node, "Edits/Update", space=space, id=page.texts(".notice a")[0], content="buy plum jam")
+    add_text(page, "buy jam", "Stored as")
+    assert contents(node, space) == ["buy jam", "buy plum jam"]
+
+
+def test_after_a_lost_answer_only_the_same_text_has_the_same_id(page, node):
+    call(node, "Spaces/CreateSpace", name="unanswered", replicas=1)
+    page.open(node, "add", space="unanswered")
+    page.lose_replies("Memories/Remember")
+    for text in ("tea", "tea", "cake"):
+        add_text(page, text, "The outcome is unknown")
+    assert contents(node, "unanswered") == ["cake", "tea"]
+
+
 def edit(page, node, space, **memory):
     call(node, "Memories/Remember", space=space, memory={"id": "m", **memory})
     page.open(node, "memories", space=space, id="m")

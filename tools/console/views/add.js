@@ -32,18 +32,20 @@ export function addView(context) {
 function textForm({ space, signal }, hasIndex) {
   const outcome = h("div", { role: "status" });
   const submit = h("button", { id: "submit", class: "primary" }, "Add text");
-  // Sending the same text again after an unknown outcome must not store it twice. `Text/Add` derives an id itself.
-  let spareId = randomId();
+  // Only a text that is sent again after a failure keeps its id. One that `Text/Add` derives from the text could be
+  // that of a memory which has been edited since.
+  let unconfirmed = { text: "", id: "" };
   /** @param {Record<string, string>} values */
   const store = async ({ id, text, labels: listed }) => {
     const labels = listed.split(",").map((it) => it.trim()).filter(Boolean);
     const stored = id ? await readMemory(space, id, signal).catch((error) => Promise.reject(beforeWrite(error))) : undefined;
     if (stored && !(await mayReplace([id], signal))) return;
-    const memory = { id: id || spareId, content: text, labels };
+    if (unconfirmed.text !== text) unconfirmed = { text, id: randomId() };
+    const memory = { id: id || unconfirmed.id, content: text, labels };
     const added = hasIndex
-      ? await addDocument(space, { id, labels, ...markdownDocument(text) })
+      ? await addDocument(space, { id: memory.id, labels, ...markdownDocument(text) })
       : await call("Memories/Remember", { space, memory, expected_version: id ? stored?.version ?? 0 : undefined }, UNTIL_ANSWERED);
-    spareId = randomId();
+    unconfirmed = { text: "", id: "" };
     element.reset();
     fill(outcome, h("p", { class: "notice good" }, "Stored as ", memoryLink(space, added.id)));
     if (signal.aborted) announce("The text is stored.");
