@@ -211,8 +211,10 @@ impl<'a> Searcher<'a> {
     /// A single term is a phrase too.
     fn phrase(&self, field: usize, terms: &[(u32, String)], slop: u32) -> Result<Scores> {
         let scorer = self.scorer(field);
-        let mut lists = BTreeMap::new();
-        for (_, term) in terms {
+        let (mut lists, mut last) = (BTreeMap::new(), BTreeMap::new());
+        let mut twins = Vec::new();
+        for (at, (_, term)) in terms.iter().enumerate() {
+            twins.push(last.insert(term, at));
             if !lists.contains_key(term) {
                 lists.insert(term, self.occurrences(field, term)?);
             }
@@ -230,7 +232,7 @@ impl<'a> Searcher<'a> {
                         Some((i64::from(*offset), list[at].1))
                     });
                     let places: Vec<_> = places.collect::<Option<_>>().unwrap_or_default();
-                    self.count_phrases(&places, slop)?
+                    self.count_phrases(&places, &twins, slop)?
                 }
             };
             if count > 0 {
@@ -240,17 +242,25 @@ impl<'a> Searcher<'a> {
         Ok(scores)
     }
 
-    /// `places` has each term's offset in the phrase and its positions in a document.
-    fn count_phrases(&self, places: &[(i64, &[u32])], slop: u32) -> Result<usize> {
+    /// `places` has each term's offset in the phrase and its positions in a document. For a term that the phrase
+    /// repeats, `twins` has the index of its previous use, whose position it cannot share.
+    fn count_phrases(
+        &self,
+        places: &[(i64, &[u32])],
+        twins: &[Option<usize>],
+        slop: u32,
+    ) -> Result<usize> {
         let anchors = if slop == 0 { 1 } else { places.len() };
         let starts = (places.iter().take(anchors))
             .flat_map(|(offset, all)| all.iter().map(move |it| i64::from(*it) - offset));
-        let mut count = 0;
+        let (mut count, mut taken) = (0, vec![0_i64; places.len()]);
         for start in BTreeSet::from_iter(starts) {
             (self.work)(places.len())?;
-            count += usize::from(places.iter().all(|(offset, all)| {
-                let next = all.get(all.partition_point(|it| i64::from(*it) < start + offset));
-                next.is_some_and(|it| i64::from(*it) <= start + offset + i64::from(slop))
+            count += usize::from(places.iter().enumerate().all(|(at, (offset, all))| {
+                let first = (start + offset).max(twins[at].map_or(0, |it| taken[it] + 1));
+                let next = all.get(all.partition_point(|it| i64::from(*it) < first));
+                taken[at] = next.map_or(i64::MAX, |it| i64::from(*it));
+                taken[at] <= start + offset + i64::from(slop)
             }));
         }
         Ok(count)

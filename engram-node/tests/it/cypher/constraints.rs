@@ -106,3 +106,31 @@ async fn a_space_is_split_only_without_constraints_outside_its_scopes() {
     assert_eq!(space.one("MATCH (n) RETURN count(n)").await, 4);
     node.close().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn after_a_merge_of_two_schemas_the_listed_constraints_are_those_that_hold() {
+    let node = Node::open().await;
+    let space = node.create("s").await;
+    space.run("CREATE INDEX FOR (n:P) ON n.first").await;
+    for (branch, change, holds) in [("a", UNIQUE, true), ("b", "DROP CONSTRAINT one", false)] {
+        space.create_branch(branch).await.unwrap();
+        space.run(change).await;
+        let source = format!("s@{branch}");
+        let index = format!("CREATE INDEX FOR (n:P) ON n.{branch}");
+        node.space(&source).run(&index).await;
+        let (field, choice) = ("*".into(), v1::MergeChoice::Theirs.into());
+        let request = v1::MergeRequest {
+            source,
+            target: "s".into(),
+            rules: vec![v1::MergeRule { field, choice }],
+            ..Default::default()
+        };
+        node.merge(request).await.unwrap();
+        let names = space.column("SHOW CONSTRAINTS YIELD name").await;
+        assert_eq!(names, json!(Vec::from_iter(holds.then_some("one"))));
+        let remember = |id| space.remember(memory(id, &["P"], json!({"k": 1})));
+        remember("p").await.unwrap();
+        assert_eq!(remember("q").await.is_err(), holds);
+    }
+    node.close().await;
+}

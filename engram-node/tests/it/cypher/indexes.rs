@@ -259,3 +259,26 @@ async fn a_wrong_call_says_what_to_change() {
     assert_eq!(space.one(page).await, 2);
     node.close().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn stored_nodes_are_found_by_their_id_and_by_a_phrase_that_repeats_a_word() {
+    let node = Node::open().await;
+    let whole = node.create("s").await;
+    for space in [whole.clone(), whole.scope("ann")] {
+        let index = "CREATE FULLTEXT INDEX texts FOR (n:Doc) ON EACH [n._id, n._content]";
+        space.run(index).await;
+        let fill = "CREATE (:Doc {_id: 'walrus', _content: 'a fox'}), (:Doc {_id: 'seal', _content: 'fox or fox'})";
+        space.run(fill).await;
+        for (query, expected) in [
+            ("walrus", json!(["walrus"])),
+            ("ann", json!([])),
+            ("\"fox fox\"~1", json!(["seal"])),
+        ] {
+            let search = format!(
+                "CALL db.index.fulltext.queryNodes('texts', '{query}') YIELD node RETURN node._id"
+            );
+            assert_eq!(space.column(&search).await, expected, "{query}");
+        }
+    }
+    node.close().await;
+}

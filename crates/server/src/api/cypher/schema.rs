@@ -45,9 +45,34 @@ fn named<T: Copy>(table: &[(T, &str)], name: Option<&Value>) -> Option<T> {
 
 /// An entry of another form is no definition.
 pub fn decode(mut properties: Values) -> Schema {
-    let entries = properties.remove(DEFINITIONS_PROPERTY).map(from_stored);
-    let entries = entries.iter().filter_map(Value::as_list).flatten();
-    Schema::new(entries.filter_map(definition).collect())
+    let mut list = |key: &str, read: fn(&Value) -> Option<Definition>| {
+        let entries = properties.remove(key).map(from_stored);
+        let entries = entries.iter().filter_map(Value::as_list).flatten();
+        Vec::from_iter(entries.filter_map(read))
+    };
+    let mut definitions = list(DEFINITIONS_PROPERTY, definition);
+    // A merge or a sync can take the two lists from different sides. This is the one that the partitions enforce.
+    let mut enforced = list(UNIQUE_PROPERTY, constraint);
+    let is_same = |a: &Definition, b: &Definition| {
+        (&a.name, a.kind, a.entity, &a.labels, &a.properties)
+            == (&b.name, b.kind, b.entity, &b.labels, &b.properties)
+    };
+    definitions.retain(|a| !a.is_constraint() || enforced.iter().any(|b| is_same(a, b)));
+    enforced.retain(|a| !definitions.iter().any(|b| is_same(a, b)));
+    definitions.extend(enforced);
+    Schema::new(definitions)
+}
+
+/// The reverse of [`UniqueKey::to_entry`].
+fn constraint(entry: &Value) -> Option<Definition> {
+    let items: &[Value] = entry.as_list()?;
+    let ([name, entity, label], keys) = items.split_first_chunk()?;
+    let text = |it: &Value| it.as_str().map(Arc::from);
+    let keys: Vec<_> = keys.iter().map(text).collect::<Option<_>>()?;
+    let (name, labels) = (text(name)?, vec![text(label)?]);
+    let entity = named(&ENTITIES, Some(entity))?;
+    let kind = DefinitionKind::UniqueConstraint;
+    (!keys.is_empty()).then(|| Definition::new(name, kind, entity, labels, keys))
 }
 
 fn definition(entry: &Value) -> Option<Definition> {

@@ -6,10 +6,12 @@ use std::time::Duration;
 
 use engram_core::history::Subject;
 use engram_core::partition::{GraphAnswer, GraphNode, GraphQuestion};
+use engram_core::scope::Scope;
 use engram_core::transaction::Lookup;
 use engram_core::types::{EdgeKey, MemoryHash, Sequence, Value as Stored, Values};
 use engram_cypher::Result;
 use engram_cypher::schema::EntityKind;
+use engram_cypher::store::ID_FIELD;
 use parking_lot::{RwLockReadGuard, RwLockWriteGuard};
 
 use super::derived::{Contents, Covered, Cursor, Derived, Located, Progress, Shape};
@@ -262,8 +264,9 @@ impl EngineStore {
             GraphAnswer::Nodes(nodes) => Some(nodes),
             _ => None,
         })?;
+        let snapshot = self.snapshot();
         for ((_, hash), node) in memories.into_iter().zip(nodes) {
-            let values = node.and_then(|it| values_of_node(shape, &it));
+            let values = node.and_then(|it| values_of_node(shape, &it, snapshot.space.scope()));
             found.push(((part, Subject::Memory(hash)), values));
         }
         Ok(found)
@@ -293,8 +296,13 @@ fn edges(shape: &Shape, keys: impl Iterator<Item = (EdgeKey, bool)>) -> Subjects
     keys.map(|(key, it)| (Subject::Edge(key), it)).collect()
 }
 
-fn values_of_node(shape: &Shape, node: &GraphNode) -> Covered {
+fn values_of_node(shape: &Shape, node: &GraphNode, scope: Option<&Scope>) -> Covered {
     let field = |key: &str| match key {
+        ID_FIELD => {
+            let id = node.id.as_str();
+            let plain_id = scope.and_then(|it| it.plain_id(id));
+            Some(Stored::Text(plain_id.unwrap_or(id).to_owned()))
+        }
         CONTENT => Some(Stored::Text(node.content.clone())),
         EMBEDDING => {
             let components = node.embedding.as_ref()?.iter();

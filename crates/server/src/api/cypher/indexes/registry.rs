@@ -69,11 +69,11 @@ impl Indexes {
         }
     }
 
-    /// Notes what an index takes now, and drops others to make room. One that does not fit alone is dropped itself.
+    /// Notes what an index takes now, and drops others to make room. If that is not enough, it is dropped itself.
     pub(super) fn account(&self, index: &Shared, bytes: usize) -> Result<(), QueryFailure> {
-        if bytes > self.bytes_max {
+        let max = self.bytes_max;
+        if bytes > max {
             self.forget(index);
-            let max = self.bytes_max;
             return Err(QueryFailure::IndexMemoryFull { max });
         }
         let is_other = |it: &Held| !Arc::ptr_eq(&it.index, index);
@@ -83,10 +83,14 @@ impl Indexes {
         if let Some(own) = held.iter_mut().rev().find(|it| !is_other(it)) {
             own.bytes = bytes;
         }
-        let mut total: usize = held.iter().map(|it| it.bytes).sum();
-        while total > self.bytes_max
-            && let Some(oldest) = held.iter().position(is_other)
-        {
+        let others = held.iter().filter(|it| is_other(it));
+        let mut total = bytes + others.map(|it| it.bytes).sum::<usize>();
+        while total > max {
+            // Dropping one that a statement still uses would free nothing.
+            let Some(oldest) = held.iter().position(|it| !it.is_in_use()) else {
+                held.retain(is_other);
+                return Err(QueryFailure::MemoryFull { max });
+            };
             total -= held[oldest].bytes;
             displaced.push(held.remove(oldest));
         }
@@ -197,6 +201,56 @@ impl Held {
             Some(_) => SWEEP_EVERY,
             None => DECLARED_INDEX_IDLE_MAX,
         };
-        now.saturating_sub(self.used) >= idle_max && Arc::strong_count(&self.index) == 1
+        now.saturating_sub(self.used) >= idle_max && !self.is_in_use()
+    }
+
+    fn is_in_use(&self) -> bool {
+        Arc::strong_count(&self.index) > 1
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use engram_cypher::schema::EntityKind;
+
+    use super::super::derived::Method;
+    use super::*;
+
+    fn add(indexes: &Indexes) -> Shared {
+        let held = Held::new(Key {
+            partitions: Vec::new(),
+            scope: None,
+            pinned: None,
+            shape: Shape {
+                entity: EntityKind::Relationship,
+                labels: Vec::new(),
+                keys: Vec::new(),
+                method: Method::Equality,
+            },
+        });
+        let index = Arc::clone(&held.index);
+        indexes.state.lock().held.push(held);
+        index
+    }
+
+    #[test]
+    fn only_an_index_that_no_statement_uses_makes_room() {
+        let (state, max) = (Mutex::default(), 100);
+        let indexes = Indexes {
+            state,
+            bytes_max: max,
+        };
+        let sizes = || Vec::from_iter(indexes.state.lock().held.iter().map(|it| it.bytes));
+        let (first, second) = (add(&indexes), add(&indexes));
+        assert_eq!(indexes.account(&first, 60), Ok(()));
+        // The second time, it is a statement that has waited for the dropped index.
+        for _ in 0..2 {
+            let refused = indexes.account(&second, 50);
+            assert_eq!(refused, Err(QueryFailure::MemoryFull { max }));
+            assert_eq!(sizes(), [60]);
+        }
+        drop(first);
+        assert_eq!(indexes.account(&add(&indexes), 50), Ok(()));
+        assert_eq!(sizes(), [50]);
     }
 }
