@@ -1,6 +1,7 @@
 """Databases are spaces, with their branches, scopes, quotas and partitions."""
 
 import json
+import subprocess
 
 import pytest
 from neo4j.exceptions import ClientError
@@ -104,3 +105,37 @@ def test_after_a_split_transactions_read_everywhere_and_write_in_a_scope(
     assert values(driver, database, NAMES) == list(range(1, 21))
     assert "SPACE{SCOPE}" in refusal(driver, database, "CREATE ()").message
     assert values(driver, f"{database}{{ann}}", "CREATE (n {x: 1}) RETURN n.x") == [1]
+
+
+def test_a_transaction_changes_indexes_on_several_partitions(node, driver, new_name):
+    node.engram("space", "create", new_name, "--partitions=4")
+    create, listed = "CREATE INDEX named FOR (n:Person) ON (n.name)", "SHOW INDEXES YIELD name"
+    with driver.session(database=new_name) as session, pytest.raises(ClientError, match="no other"):
+        session.execute_write(lambda tx: [tx.run(create), tx.run(NAMES)])
+    values(driver, new_name, create)
+    assert "named" in values(driver, new_name, listed)
+    values(driver, new_name, "DROP INDEX named")
+    assert "named" not in values(driver, new_name, listed)
+    unique = "CREATE CONSTRAINT FOR (n:Person) REQUIRE n.name IS UNIQUE"
+    assert refusal(driver, new_name, unique).code.endswith("WriteSpansPartitions")
+
+
+def test_a_constraint_that_cannot_hold_is_reported(node, driver, database, tmp_path, capfd):
+    values(driver, database, "CREATE CONSTRAINT one FOR (n:Person) REQUIRE n.name IS UNIQUE")
+    node.engram("backup", "create", tmp_path, "--space", database)
+    copy = f"{database}-copy"
+    with pytest.raises(subprocess.CalledProcessError) as raised:
+        node.engram("restore", tmp_path, "--space", database, "--as", copy, "--partitions=4")
+    assert raised.value.returncode == 1
+    assert "one is neither enforced nor checked" in raised.value.stdout + capfd.readouterr().err
+    listed = "CALL engram.duplicates() YIELD constraint, first RETURN [constraint, first]"
+    assert (values(driver, copy, listed), values(driver, database, listed)) == ([["one", None]], [])
+    values(driver, copy, "DROP CONSTRAINT one")
+    assert values(driver, copy, listed) == []
+
+    node.engram("branch", "create", database, "draft")
+    for side in (database, f"{database}@draft"):
+        values(driver, side, "CREATE (:Person {name: 'Ann'})")
+    with pytest.raises(subprocess.CalledProcessError):
+        node.engram("merge", f"{database}@draft", "--into", database)
+    assert "SHOW CONSTRAINTS" in capfd.readouterr().err

@@ -127,6 +127,17 @@ def test_a_key_expires_and_has_a_rate(secured):
     assert raised.value.code == "Neo.ClientError.Security.TokenExpired"
 
 
+def test_a_transaction_waits_for_the_rate_of_its_key(secured):
+    secret = secured.key("paced", "--role=write", "--space=b/*", "--rate=8")
+    with secured.log_on(secret) as driver, driver.session(database="b/notes") as session:
+        tx = session.begin_transaction()
+        for _ in range(24):
+            tx.run("CREATE (:Paced)").consume()
+        tx.commit()
+    with secured.log_on(secured.root) as driver:
+        assert run(driver, "MATCH (n:Paced) RETURN count(n)", "b/notes") == [24]
+
+
 def test_calls_are_audited_and_counted(secured):
     secret = secured.key("audited", "--role=admin", "--space=d/*")
     with secured.log_on(secret) as driver:

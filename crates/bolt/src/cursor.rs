@@ -8,7 +8,7 @@ use engram_cypher::{Error, ErrorKind, Outcome, Prepared, Result};
 
 use crate::chunks::{begin_message, end_message, length_of_messages};
 use crate::limits::BOLT_RESULT_BYTES_MAX;
-use crate::packstream::{Encoder, Write as _};
+use crate::packstream::{Encoder, STEP_BYTES, Write as _};
 
 const RECORD: u8 = 0x71;
 
@@ -68,10 +68,16 @@ impl<R> AsRef<[u8]> for Records<R> {
 impl Cursor {
     /// Takes time in proportion to the result.
     pub fn new(outcome: Outcome, kind: StatementKind, room: impl Room) -> Result<Self> {
+        // A column without an alias is named by its text, and a plan repeats that, so they can be as long as the statement.
+        let columns: usize = outcome.columns.iter().map(String::len).sum();
+        let kept = columns + outcome.plan.as_ref().map_or(0, plan_bytes);
         let allow = |bytes| match bytes > BOLT_RESULT_BYTES_MAX {
             true => Err(too_large()),
-            false => room.cover(bytes),
+            false => room.cover(kept + bytes),
         };
+        if kept > STEP_BYTES {
+            allow(0)?;
+        }
         let (mut encoder, left) = (Encoder::new(&allow), outcome.rows.len());
         for row in outcome.rows {
             let start = begin_message(encoder.room_for(0)?);
@@ -162,6 +168,13 @@ fn too_large() -> Error {
     Error::new(ErrorKind::Limit, "ResultTooLarge", message)
 }
 
+fn plan_bytes(plan: &Plan) -> usize {
+    let bytes = |it: &PlanNode| {
+        size_of::<PlanNode>() + it.details.len() + own_plans(it).map(plan_bytes).sum::<usize>()
+    };
+    plan.iter().map(bytes).sum()
+}
+
 fn own_plans(operator: &PlanNode) -> impl Iterator<Item = &Plan> {
     operator.children.iter().filter(|it| !it.is_empty())
 }
@@ -184,5 +197,33 @@ fn write_plan(out: &mut Vec<u8>, plan: &Plan) {
     }
     for own in plan.iter().flat_map(own_plans) {
         write_plan(out, own);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use engram_cypher::{MemoryStore, Options, prepare};
+
+    use super::*;
+
+    struct Full;
+
+    impl Room for Full {
+        fn cover(&self, _: usize) -> Result<()> {
+            Err(too_large())
+        }
+    }
+
+    #[test]
+    fn long_names_of_columns_and_plans_need_room() {
+        let fits = |text: &str| {
+            let prepared = prepare(text, &[]).unwrap();
+            let outcome = MemoryStore::new().run(&prepared, &Options::new(0, &|| 0));
+            Cursor::new(outcome.unwrap(), StatementKind::Read, Full).is_ok()
+        };
+        let long = "x".repeat(2 * STEP_BYTES);
+        assert!(fits(&format!("RETURN size('{long}') AS n")));
+        assert!(!fits(&format!("RETURN size('{long}')")));
+        assert!(!fits(&format!("EXPLAIN MATCH (a:{long}) RETURN 1")));
     }
 }

@@ -64,14 +64,16 @@ impl Prepared {
             && !self.changes_databases()
     }
 
-    /// Whether it creates or drops an index. It then reads and writes nothing but the schema.
+    /// Whether it creates or drops an index, or drops a constraint. It then reads and writes nothing but the schema.
     pub fn changes_index(&self) -> bool {
         let Body::Command(command) = &self.statement.body else {
             return false;
         };
         matches!(
             command.kind,
-            CommandKind::CreateIndex { .. } | CommandKind::DropIndex { .. }
+            CommandKind::CreateIndex { .. }
+                | CommandKind::DropIndex { .. }
+                | CommandKind::DropConstraint { .. }
         )
     }
 

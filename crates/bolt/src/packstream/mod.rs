@@ -7,8 +7,8 @@ mod values;
 mod write;
 
 pub use read::Reader;
-pub(crate) use values::Encoder;
 pub use values::encode;
+pub(crate) use values::{Encoder, STEP_BYTES};
 pub(crate) use write::Write;
 
 /// The first byte of a value. A tiny one has its size in the low four bits, and the other sizes follow in 1, 2 or 4 bytes.

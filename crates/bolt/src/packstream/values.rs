@@ -11,7 +11,7 @@ use super::{NANOS_PER_SECOND, Write as _, tag};
 /// The property under which a node shows the text of its memory.
 const CONTENT: &str = "_content";
 /// Room is asked for in such steps.
-const STEP_BYTES: usize = 64 << 10;
+pub(crate) const STEP_BYTES: usize = 64 << 10;
 
 /// A value without nodes, relationships and paths, as PackStream.
 pub fn encode(value: &Value) -> Vec<u8> {

@@ -188,6 +188,9 @@ fn next_step(error: &Error) -> String {
             "--token or --token-file (create a token with engram token create)"
         }
         ErrorKind::PermissionDenied => "a token with a higher role",
+        ErrorKind::Conflict if error.code == "CONSTRAINT_VIOLATED" => {
+            "engram query SPACE 'SHOW CONSTRAINTS'"
+        }
         ErrorKind::Conflict => {
             "read the memory again (engram get) and retry with its current version"
         }

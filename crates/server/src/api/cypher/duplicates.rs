@@ -6,7 +6,7 @@ use engram_core::history::MergeSpec;
 use engram_core::partition::{Duplicate, GraphAnswer, GraphQuestion};
 use engram_core::types::{Release, Value as Stored};
 use engram_cypher::procedures::{FieldType, Rows, Signature};
-use engram_cypher::{Error, ErrorKind, Value};
+use engram_cypher::{Error, ErrorKind, Store as _, Value};
 use futures::future::try_join_all;
 
 use super::QueryFailure;
@@ -34,7 +34,7 @@ pub fn signature() -> Signature {
 }
 
 pub fn rows(store: &EngineStore) -> Result<Rows, Error> {
-    let mut rows = Rows::new();
+    let mut rows = unenforced(store)?;
     for answer in store.ask_all(&GraphQuestion::Duplicates)? {
         let GraphAnswer::Duplicates(found) = answer else {
             return Err(store.unfit());
@@ -51,6 +51,27 @@ pub fn rows(store: &EngineStore) -> Result<Rows, Error> {
         }));
     }
     Ok(rows)
+}
+
+/// An import, a restore or a sync can bring a constraint into a space of several partitions. Only the partition with the
+/// schema knows of it, so finding no pair there does not show that it holds.
+fn unenforced(store: &EngineStore) -> Result<Rows, Error> {
+    let partitions = store.snapshot().parts.len();
+    if partitions == 1 {
+        return Ok(Rows::new());
+    }
+    let schema = store.schema()?;
+    let constraints = schema.definitions.iter().filter(|it| it.is_constraint());
+    Ok(Rows::from_iter(constraints.map(|it| {
+        let description = format!(
+            "the constraint {} is neither enforced nor checked, because the space has {partitions} partitions; drop it, or use a space of one",
+            it.name
+        );
+        let mut row = vec![Value::from(&*it.name)];
+        row.extend([const { Value::Null }; 4]);
+        row.push(description.as_str().into());
+        row
+    })))
 }
 
 fn describe(duplicate: &Duplicate) -> String {

@@ -173,8 +173,8 @@ impl Services {
                 let running = Running::open(link, space, false).await?;
                 return running.execute_alone(statement).await.map(|it| it.0);
             }
-            if statement.prepared.changes_index() && space.partitions.len() > 1 {
-                space.partitions = vec![space.partition_of(HashSlot::of(SCHEMA_ID))];
+            if statement.prepared.changes_index() {
+                narrow_to_schema(&mut space);
             }
             check_writable(&space, &link.space)?;
             let turn = &self.inner.queries.turns[space.partitions[0].id.0 as usize % TURNS];
@@ -217,6 +217,13 @@ impl Services {
             response.set_token(Box::pin(link.commit(draft)).await?.token());
         }
         Ok(response)
+    }
+}
+
+/// Leaves the one partition that a change of an index reads and writes.
+fn narrow_to_schema(space: &mut SpaceRecord) {
+    if space.partitions.len() > 1 {
+        space.partitions = vec![space.partition_of(HashSlot::of(SCHEMA_ID))];
     }
 }
 

@@ -49,6 +49,7 @@ pub(crate) struct SessionTransaction {
 
 struct Open {
     id: String,
+    purpose: Purpose,
     opening: Opening,
     _turn: Option<Turn>,
 }
@@ -100,16 +101,24 @@ impl SessionTransaction {
                     let space = services.space_for(name, &Freshness::Linearizable, deadline);
                     let space = Box::pin(space).await?;
                     let turn = services.take_turn(&space, (opening, &statement.prepared), deadline);
-                    (Purpose::WritesIfPossible, turn.await)
+                    match statement.prepared.changes_index() && space.partitions.len() > 1 {
+                        true => (Purpose::Indexes, turn.await),
+                        false => (Purpose::WritesIfPossible, turn.await),
+                    }
                 };
                 let id = services.open_transaction(name.to_owned(), purpose, deadline, caller);
                 none.insert(Open {
                     id: Box::pin(id).await?,
+                    purpose,
                     opening,
                     _turn: turn,
                 })
             }
         };
+        if open.purpose == Purpose::Indexes && !statement.prepared.changes_index() {
+            let why = "on several partitions, a transaction that creates or drops indexes can have no other statement";
+            return Err(InputError::Invalid(why.into()).into());
+        }
         let borrowed = services.borrow_transaction(&open.id, name)?;
         let reply = services.execute_borrowed(borrowed, name, statement, deadline, caller);
         Ok(Ran {

@@ -11,7 +11,9 @@ use parking_lot::Mutex;
 
 use super::link::Link;
 use super::running::Running;
-use super::{QueryFailure, Reply, Statement, check_one_partition, check_writable};
+use super::{
+    QueryFailure, Reply, Statement, check_one_partition, check_writable, narrow_to_schema,
+};
 use crate::api::Services;
 use crate::api::access::Principal;
 use crate::api::failure::Failure;
@@ -50,7 +52,7 @@ struct Entry {
 }
 
 /// What a transaction is opened for.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Purpose {
     /// Its space must have one partition.
     Writes,
@@ -58,6 +60,8 @@ pub enum Purpose {
     WritesIfPossible,
     /// The caller gives it no statement that writes.
     Reads,
+    /// The caller gives it only statements that change indexes, since it sees only the partition with the schema.
+    Indexes,
 }
 
 /// A transaction while a call has it. Unless it is given back, it has ended.
@@ -110,11 +114,15 @@ impl Services {
         let freshness = &Freshness::Linearizable;
         let (link, _cancel) = Link::new(self, (&name, freshness), caller, deadline);
         let running = self.across_splits(|| async {
-            let space = self.space_for(&name, freshness, deadline).await?;
+            let mut space = self.space_for(&name, freshness, deadline).await?;
             let may_write = match purpose {
                 Purpose::Writes => check_one_partition(&space, &name).map(|()| true)?,
                 Purpose::WritesIfPossible => check_writable(&space, &name).is_ok(),
                 Purpose::Reads => false,
+                Purpose::Indexes => {
+                    narrow_to_schema(&mut space);
+                    check_writable(&space, &name).map(|()| true)?
+                }
             };
             Running::open(&link, space, may_write).await
         });

@@ -61,6 +61,17 @@ struct Caller {
 struct Allowance {
     most: Duration,
     clients: Option<Deadline>,
+    /// A refusal would end an open transaction. One with more statements than its key's burst could then never commit.
+    waits_for_rate: bool,
+}
+
+impl Allowance {
+    fn in_transaction(self) -> Self {
+        Self {
+            waits_for_rate: true,
+            ..self
+        }
+    }
 }
 
 impl Room for Memory {
@@ -169,7 +180,7 @@ impl Client {
         let asked = caller.asked(statement);
         let ran = caller.call(
             (QUERY, need("query", &name)),
-            caller.allowance(Duration::MAX, *ends),
+            caller.allowance(Duration::MAX, *ends).in_transaction(),
             |deadline, who| async move { transaction.run(asked, deadline, &who).await }.boxed(),
         );
         let mut cursor = caller.cursor(ran.await?, name, began);
@@ -187,7 +198,7 @@ impl Client {
         // The client's timeout does not cut a commit short, which would make its outcome unknown.
         let token = caller.call(
             (COMMIT, need("commit_transaction", &name)),
-            caller.allowance(Duration::MAX, None),
+            caller.allowance(Duration::MAX, None).in_transaction(),
             |deadline, who| async move { transaction.commit(deadline, &who).await }.boxed(),
         );
         let bookmark = token.await?.as_ref().map(bookmark);
@@ -202,18 +213,33 @@ impl Caller {
             value.set_sensitive(true);
             self.headers.insert(AUTHORIZATION, value);
         }
-        self.principal = Some(self.authenticate(QUERY).await?);
+        self.principal = Some(self.authenticate(QUERY, false).await?);
         Ok(Answer::Done)
     }
 
-    async fn authenticate(&self, path: &str) -> Result<Principal, Failure> {
-        let found = (self.door.services).authenticate(path, &self.headers, Some(self.address));
-        (found.await).map_err(|status| errors::failure(&status, Circumstances::default()))
+    async fn authenticate(&self, path: &str, waits_for_rate: bool) -> Result<Principal, Failure> {
+        let (services, seams) = (&self.door.services, self.door.seams());
+        let patience = Deadline::after(seams, WAIT_DEFAULT);
+        loop {
+            let found = services.authenticate(path, &self.headers, Some(self.address));
+            let status = match found.await {
+                Ok(principal) => return Ok(principal),
+                Err(status) => status,
+            };
+            let pause = engram_proto::errors::retry_after(&status);
+            if !waits_for_rate || pause.is_zero() || pause > patience.left(seams) {
+                return Err(errors::failure(&status, Circumstances::default()));
+            }
+            seams.clock.sleep(pause).await;
+        }
     }
 
     fn allowance(&self, most: Duration, clients: Option<Deadline>) -> Allowance {
-        let most = most.min(self.door.request_timeout);
-        Allowance { most, clients }
+        Allowance {
+            most: most.min(self.door.request_timeout),
+            clients,
+            waits_for_rate: false,
+        }
     }
 
     /// Takes an operation through authentication, authorization, admission and telemetry.
@@ -224,7 +250,7 @@ impl Caller {
         work: impl FnOnce(Deadline, Principal) -> BoxFuture<'a, Result<T, failure::Failure>>,
     ) -> Result<T, Failure> {
         let (services, seams) = (&self.door.services, self.door.seams());
-        let principal = self.authenticate(path).await?;
+        let principal = self.authenticate(path, allowance.waits_for_rate).await?;
         let left = allowance.clients.map(|it| it.left(seams));
         if left == Some(Duration::ZERO) {
             return Err(errors::timed_out());
