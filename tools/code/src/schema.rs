@@ -119,6 +119,8 @@ pub mod relation {
     pub const IMPLEMENTS: &str = "IMPLEMENTS";
     /// From a document to what it links to.
     pub const DESCRIBES: &str = "DESCRIBES";
+    /// From a file or symbol to a function, type or constant that it names without calling it.
+    pub const REFERENCES: &str = "REFERENCES";
 }
 
 /// The derived properties of an association. `DEFINES` and `CONTAINS` have only `source`.

@@ -14,6 +14,9 @@ pub struct Resolved {
     pub references: Vec<Reference>,
     /// The calls that have no known target, one for each place in the text.
     pub unresolved: Vec<Unresolved>,
+    /// The imports, and the uses other than calls, that may name something of the project but have
+    /// no known target. An import is listed under the name that it has in the module that it names.
+    pub unresolved_references: Vec<Unresolved>,
     /// Every lookup that the result depends on, including failed ones. Sorted and distinct.
     pub keys: Vec<Key>,
 }
@@ -43,7 +46,7 @@ pub struct Target {
     pub symbol: Option<String>,
 }
 
-/// A call without a known target.
+/// A call or another use without a known target.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Unresolved {
@@ -66,6 +69,8 @@ pub enum Relation {
     /// Extends or implements a type, or overrides a method.
     Implements,
     Describes,
+    /// Names a function, type or constant without calling it.
+    References,
 }
 
 impl Relation {
@@ -76,6 +81,7 @@ impl Relation {
             Self::Calls => "CALLS",
             Self::Implements => "IMPLEMENTS",
             Self::Describes => "DESCRIBES",
+            Self::References => "REFERENCES",
         }
     }
 }
@@ -100,6 +106,8 @@ pub enum How {
     InferredType,
     /// The only definition of that name in the project.
     UniqueName,
+    /// Taken from a compiler's index. It replaces a whole resolution, so its rank is never compared.
+    Compiler,
 }
 
 impl How {
@@ -114,13 +122,14 @@ impl How {
             Self::DeclaredType => "declared_type",
             Self::InferredType => "inferred_type",
             Self::UniqueName => "unique_name",
+            Self::Compiler => "compiler",
         }
     }
 
     /// A fixed rank of the evidence, not a measured probability.
     pub fn confidence(self) -> f32 {
         match self {
-            Self::Scope | Self::Import | Self::Link => 1.0,
+            Self::Scope | Self::Import | Self::Link | Self::Compiler => 1.0,
             Self::GlobImport | Self::Receiver => 0.95,
             Self::DeclaredType => 0.9,
             Self::InferredType => 0.8,
