@@ -40,9 +40,18 @@ pub(super) fn value_of(memory: &Memory, key: &str) -> Option<Value> {
 
 /// One part of a [`Claim`].
 pub(super) fn claim_part(value: &Value) -> Vec<u8> {
-    match Scalar::of(value) {
-        Some(Scalar::Number(number)) => [&[0][..], &number.to_bytes()].concat(),
-        _ => keys::encode(value),
+    let tagged = |tag: u8, bytes: &[u8]| [&[tag], bytes].concat();
+    match (value, Scalar::of(value)) {
+        (_, Some(Scalar::Number(number))) => tagged(0, &number.to_bytes()),
+        (Value::List(items), _) => {
+            let items = Vec::from_iter(items.iter().map(claim_part));
+            tagged(1, &keys::encode(&items))
+        }
+        (Value::Object(fields), _) => {
+            let fields = Vec::from_iter(fields.iter().map(|(key, it)| (key, claim_part(it))));
+            tagged(2, &keys::encode(&fields))
+        }
+        _ => tagged(3, &keys::encode(value)),
     }
 }
 
