@@ -21,6 +21,7 @@ fn check_seeds(seeds: std::ops::Range<u64>) -> BTreeMap<String, usize> {
             "seed {seed}: {:#?}",
             report.violations
         );
+        println!("seed {seed}: {} transactions", report.history.len());
         for record in &report.history {
             match &record.outcome {
                 Outcome::Committed(..) => count("committed", 1),
