@@ -4,6 +4,7 @@
 //! users.
 
 use std::collections::HashMap;
+use std::path::Path;
 
 use engram_client::types::{Edge, Memory, Value, value::Kind};
 use engram_client::{Error, SpaceClient};
@@ -15,6 +16,8 @@ pub const ID_BYTES_MAX: usize = 512;
 const FILE_ID_BYTES_MAX: usize = 400;
 const BRANCH_NAME_BYTES_MAX: usize = 64;
 const HASH_DIGITS: usize = 16;
+/// Paths of each list of the [`IndexState`].
+const SAMPLE_PATHS_MAX: usize = 5;
 
 /// The property `source` of every derived association. Any other association is authored.
 pub const SOURCE: &str = "engram-code";
@@ -83,7 +86,40 @@ pub mod property {
     /// The properties that change when a definition only moves.
     pub const LINES: [&str; 2] = [START_LINE, END_LINE];
 
-    /// Any other property is authored.
+    /// As [`UNRESOLVED`], for imports and for the uses that are not calls.
+    pub const UNRESOLVED_USES: &str = "code:unresolved_uses";
+    /// Where the names of [`UNRESOLVED`] are called, as lines counted from 0 at `start_line`: `0,3 5`
+    /// for two names. A long one lacks the last names.
+    pub const CALL_LINES: &str = "code:call_lines";
+    /// As [`CALL_LINES`], for [`UNRESOLVED_USES`].
+    pub const USE_LINES: &str = "code:use_lines";
+    /// Symbols only: a list of [`mark`](super::mark)s.
+    pub const MARKS: &str = "code:marks";
+    /// Functions and methods only: a fingerprint of the text, by which copies are found.
+    pub const SHAPE: &str = "code:shape";
+    /// With [`CLIPPED`]: the words that only the rest of the text has, separated by spaces.
+    pub const MORE_WORDS: &str = "code:more_words";
+
+    /// The derived properties whose names have a prefix, so that they take no name that a person uses.
+    pub const PREFIXED: &[&str] = &[
+        UNRESOLVED_USES,
+        CALL_LINES,
+        USE_LINES,
+        MARKS,
+        SHAPE,
+        MORE_WORDS,
+    ];
+
+    /// The names of all derived properties. Any other property is authored.
+    pub fn derived() -> impl Iterator<Item = &'static str> {
+        DERIVED.into_iter().chain(PREFIXED.iter().copied())
+    }
+
+    pub fn is_derived(key: &str) -> bool {
+        DERIVED.contains(&key) || PREFIXED.contains(&key)
+    }
+
+    /// The derived properties besides [`PREFIXED`].
     pub const DERIVED: [&str; 18] = [
         REMOVED,
         NAME,
@@ -104,6 +140,16 @@ pub mod property {
         TITLE,
         TAGS,
     ];
+}
+
+/// Signs that a symbol is used although no code names it.
+pub mod mark {
+    /// It has a decorator or an attribute that may register it somewhere.
+    pub const DECORATED: &str = "decorated";
+    /// An attribute makes it a test or a benchmark.
+    pub const TEST: &str = "test";
+    /// A class with a base, or a Rust item of a trait, that is not in the tree.
+    pub const OUTSIDE_BASE: &str = "outside_base";
 }
 
 /// Relations. An association's weight is its confidence.
@@ -183,6 +229,12 @@ pub fn branch_name(git_branch: &str) -> String {
     shortened(&readable, '-', git_branch, BRANCH_NAME_BYTES_MAX)
 }
 
+/// The name of the Engram branch of the worktree with this git directory, while its `HEAD` is detached.
+pub fn detached_branch_name(git_dir: &Path) -> String {
+    let hash = seahash::hash(git_dir.as_os_str().as_encoded_bytes());
+    format!("detached-{:08x}", hash as u32)
+}
+
 /// The space that holds a git branch: `space` itself for the default branch, which is the
 /// [`IndexState::git_branch`] of `space`, and otherwise `space@BRANCH`.
 pub fn space_of_branch(space: &str, default_branch: Option<&str>, git_branch: &str) -> String {
@@ -241,6 +293,16 @@ pub struct IndexState {
     pub symbols: u64,
     /// Files that could not be indexed.
     pub skipped: u64,
+    /// Source files that were not read, such as those of another language.
+    pub unread: u64,
+    /// Files with the property [`partial`](property::PARTIAL).
+    pub partial: u64,
+    /// A [`sample`](Self::sample) of each of these three.
+    pub skipped_paths: Vec<String>,
+    pub unread_paths: Vec<String>,
+    pub partial_paths: Vec<String>,
+    /// The [`FORMAT`](Self::FORMAT) of the indexer. 0: it stored no uses other than calls.
+    pub format: u32,
     /// Changes with every run that writes. A local cache is valid for one value.
     pub run: String,
     /// While incomplete: the server's time of the first run that did not finish, if that is not
@@ -250,6 +312,15 @@ pub struct IndexState {
 
 impl IndexState {
     pub const ID: &str = "engram:code-index";
+    /// Rises when the indexer stores something new that answers rely on.
+    pub const FORMAT: u32 = 1;
+
+    /// The first few paths, cut to a bounded length.
+    pub fn sample(paths: impl IntoIterator<Item = impl AsRef<str>>) -> Vec<String> {
+        let cut = |path: &str| path[..path.floor_char_boundary(FILE_ID_BYTES_MAX)].to_owned();
+        let paths = paths.into_iter().take(SAMPLE_PATHS_MAX);
+        paths.map(|path| cut(path.as_ref())).collect()
+    }
 
     /// The state of a space, a branch or a past state. `None`: it was never indexed.
     ///
@@ -312,6 +383,7 @@ mod tests {
             commit: Some("abc".into()),
             indexed_millis: 7,
             complete: true,
+            partial_paths: IndexState::sample(["a.py"]),
             ..IndexState::default()
         };
         assert_eq!(IndexState::from_memory(&state.to_memory()), state);

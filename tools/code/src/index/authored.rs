@@ -92,7 +92,7 @@ pub(super) fn fields(memory: &Memory, to: &str) -> Option<UpdateRequest> {
     let properties = memory
         .json_properties()
         .into_iter()
-        .filter(|(key, _)| !property::DERIVED.contains(&key.as_str()));
+        .filter(|(key, _)| !property::is_derived(key));
     let nothing = UpdateRequest {
         id: to.to_owned(),
         ..Default::default()

@@ -313,7 +313,7 @@ impl Digests {
         let derived = memory
             .json_properties()
             .into_iter()
-            .filter(|(key, _)| property::DERIVED.contains(&key.as_str()));
+            .filter(|(key, _)| property::is_derived(key));
         let derived = Vec::from_iter(derived.map(|(key, json)| (key, Value::from(json))));
         (self.properties, self.lines) =
             property_digests(derived.iter().map(|(key, value)| (key.as_str(), value)));

@@ -197,7 +197,7 @@ impl Writer {
             unset_embedding: self.has_embedder,
             remove_labels: label::LIVE.map(str::to_owned).into(),
             add_labels: vec![label::REMOVED.to_owned()],
-            unset_properties: property::DERIVED.map(str::to_owned).into(),
+            unset_properties: property::derived().map(str::to_owned).collect(),
             set_properties: HashMap::from([(property::REMOVED.to_owned(), identity.into())]),
             ..Default::default()
         };

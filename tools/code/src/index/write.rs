@@ -234,8 +234,7 @@ impl Writer {
             content,
             remove_labels: vec![label::REMOVED.to_owned()],
             add_labels: vec![record.label.to_owned()],
-            unset_properties: property::DERIVED
-                .into_iter()
+            unset_properties: property::derived()
                 .filter(is_absent)
                 .map(str::to_owned)
                 .collect(),
