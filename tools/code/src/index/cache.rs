@@ -17,7 +17,7 @@ use crate::git::Repository;
 use crate::languages;
 
 /// Changes with the layout of this file, and with the records that the same facts give.
-const FORMAT: u32 = 3;
+const FORMAT: u32 = 4;
 /// The files are encoded and decoded in this many parts at once.
 const PARTS_MAX: usize = 8;
 const CACHE_BYTES_MAX: u64 = 8 << 30;

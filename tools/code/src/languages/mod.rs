@@ -24,10 +24,11 @@ use builder::Builder;
 pub use facts::{FileFacts, Symbol, SymbolKind};
 pub use language::Language;
 use syntax::{Node, Tree};
+pub(crate) use syntax::{grammar, syntax_tree};
 
 /// Changes whenever extraction or resolution gives another result for the same files, or the
 /// serialised form of [`FileFacts`] changes. Caches of either are valid for one version.
-pub const VERSION: u32 = 3;
+pub const VERSION: u32 = 4;
 
 /// A longer text is not parsed. Its facts are empty and marked as truncated.
 pub const MAX_TEXT_BYTES: usize = 32 << 20;

@@ -130,6 +130,15 @@ fn errors_of(tree: &tree_sitter::Tree) -> Vec<Range<usize>> {
     errors
 }
 
+pub(crate) fn grammar(language: Language) -> Option<tree_sitter::Language> {
+    Grammar::of(language).map(|it| it.language.clone())
+}
+
+/// The parser's own tree, for queries.
+pub(crate) fn syntax_tree(language: Language, text: &str) -> Option<tree_sitter::Tree> {
+    Grammar::of(language)?.parse_masked(language, text)
+}
+
 pub(super) fn parse_only(language: Language, text: &str) {
     if let Some(grammar) = Grammar::of(language) {
         grammar.parse(text.as_bytes());
