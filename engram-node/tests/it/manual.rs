@@ -1,4 +1,4 @@
-//! Tests of the manual: its shell sessions run, and its links resolve.
+//! Tests of the manual: each shell block runs or says why not, and the links resolve.
 //!
 //! The Rust examples of the guides are documentation tests of `engram-client` and `engram-node`.
 
@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process_group};
 
-/// A comment that starts like this excludes the next code block from its page's session.
+/// A comment that starts like this and gives a reason excludes the next code block from its page's session.
 const NOT_RUN: &str = "<!-- not run:";
 /// The ports that the manual uses.
 const DOCUMENTED_PORTS: [u16; 9] = [7400, 7401, 7402, 7410, 7411, 7412, 7420, 7421, 7422];
@@ -34,6 +34,8 @@ struct Page {
     prose: Vec<String>,
     /// The `sh` blocks in order, except those marked with [`NOT_RUN`].
     session: String,
+    /// The shell commands in unmarked blocks of other languages, which no session runs.
+    stray_commands: Vec<String>,
 }
 
 impl Page {
@@ -49,10 +51,18 @@ impl Page {
                 page.prose.push(line.to_owned());
                 continue;
             };
-            let excluded = page.prose.last().is_some_and(|l| l.starts_with(NOT_RUN));
+            let excluded = page.prose.last().is_some_and(|line| {
+                let reason = line.trim_start().strip_prefix(NOT_RUN);
+                reason.is_some_and(|reason| reason.trim() != "-->")
+            });
             for code in lines.by_ref().take_while(|line| line.trim() != "```") {
-                if language == "sh" && !excluded {
+                if excluded {
+                    continue;
+                }
+                if language == "sh" {
                     page.session.extend([code, "\n"]);
+                } else if is_command(language, code) {
+                    page.stray_commands.push(code.to_owned());
                 }
             }
             page.prose.push(String::new());
@@ -86,6 +96,15 @@ impl Page {
             links.extend(targets.filter(|t| !t.contains("://")).map(str::to_owned));
         }
         links
+    }
+}
+
+/// Whether a line of a code block that is not labelled `sh` is a shell command all the same.
+fn is_command(language: &str, line: &str) -> bool {
+    match language {
+        "bash" | "console" | "shell" | "zsh" => true,
+        "" | "text" => ["engram ", "$ "].iter().any(|it| line.starts_with(it)),
+        _ => false,
     }
 }
 
@@ -228,81 +247,113 @@ fn run_session(page: &str, port_range: Range<u16>) -> String {
     stdout
 }
 
-#[test]
-fn the_first_session_of_the_readme_runs() {
-    let output = run_session("README.md", 21_000..23_000);
-    assert!(output.contains("tea with Grace"), "{output}");
-}
-
-#[test]
-fn the_quickstart_runs() {
-    let output = run_session("docs/tutorials/quickstart.md", 23_000..25_000);
-    for content in ["coffee with Ada", "written while a node was down"] {
-        assert!(output.contains(content), "{content} is not in {output}");
-    }
-}
-
-#[test]
-fn the_text_session_runs() {
-    let output = run_session("docs/guides/text.md", 29_000..30_000);
-    for part in ["3 added", "path: ", "[meeting.md]"] {
+fn check_session(page: &str, ports: Range<u16>, parts: &[&str]) {
+    let output = run_session(page, ports);
+    for part in parts {
         assert!(output.contains(part), "{part} is not in {output}");
     }
-}
-
-#[test]
-fn the_sessions_in_local_mode_run() {
-    for (page, part) in [
-        ("docs/tutorials/data-model.md", "Write the report"),
-        ("docs/guides/local-mode.md", "tea at four"),
-        ("docs/guides/scopes.md", "Ann drinks tea"),
-        ("docs/guides/cypher.md", "parse_config"),
-        ("docs/guides/coming-from-neo4j.md", "Night Train"),
-        ("docs/guides/transactions.md", "Bob"),
-        ("docs/guides/conversations.md", "superseded on 2024-03-01"),
-        ("docs/guides/code-queries.md", "api.py:order"),
-    ] {
-        let output = run_session(page, 32_000..32_500);
-        assert!(output.contains(part), "{page}: {part} is not in {output}");
-    }
-}
-
-#[test]
-fn the_indexing_session_runs() {
-    let output = run_session("docs/guides/code.md", 31_000..31_500);
-    for part in ["2 files, 2 symbols", "CALLS", "code:symbol, reviewed"] {
-        assert!(output.contains(part), "{part} is not in {output}");
-    }
-}
-
-#[test]
-fn the_consolidation_session_runs() {
-    let output = run_session("docs/guides/consolidation.md", 31_500..32_000);
-    for part in ["3 of 4 episodes consolidated", "episodes: mon, tue, wed"] {
-        assert!(output.contains(part), "{part} is not in {output}");
-    }
-}
-
-#[test]
-fn the_history_session_runs() {
-    let output = run_session("docs/guides/history.md", 30_000..31_000);
-    for part in [
-        "conflict in tea (open)",
-        "1 conflict resolved",
-        "reverted notes to v1",
-    ] {
-        assert!(output.contains(part), "{part} is not in {output}");
-    }
-}
-
-#[test]
-fn the_http_session_runs() {
-    let output = run_session("docs/guides/http.md", 27_000..29_000);
-    assert!(
-        output.contains(r#""owner":1300000000000000001"#),
-        "{output}"
-    );
+    // curl succeeds whatever the status.
     assert!(!output.contains(r#"{"error""#), "{output}");
+}
+
+/// Defines a test of each page's session, and `PAGES_WITH_SESSIONS`, so that the two cannot differ.
+macro_rules! sessions {
+    ($($test:ident: $page:literal, $ports:expr, $parts:expr;)*) => {
+        const PAGES_WITH_SESSIONS: &[&str] = &[$($page),*];
+        $(
+            #[test]
+            fn $test() {
+                check_session($page, $ports, &$parts);
+            }
+        )*
+    };
+}
+
+/// The ports of the sessions that start no server, and so can share them.
+const NO_SERVER: Range<u16> = 32_000..32_500;
+
+// Each row has the test, its page, its ports, and parts of the output.
+sessions! {
+    the_first_session_of_the_readme_runs: "README.md", NO_SERVER, ["tea with Grace"];
+    the_quickstart_runs: "docs/tutorials/quickstart.md", 23_000..25_000,
+        ["coffee with Ada", "written while a node was down"];
+    the_data_model_session_runs: "docs/tutorials/data-model.md", NO_SERVER, ["Write the report"];
+    the_backup_session_runs: "docs/guides/operations/backup.md", NO_SERVER, ["tea at four"];
+    the_code_query_session_runs: "docs/guides/code-queries.md", NO_SERVER, ["api.py:order"];
+    the_command_line_session_runs: "docs/guides/command-line.md", NO_SERVER, ["<-calls- main"];
+    the_consolidation_session_runs: "docs/guides/consolidation.md", NO_SERVER,
+        ["3 of 4 episodes consolidated", "episodes: mon, tue, wed"];
+    the_conversation_session_runs: "docs/guides/conversations.md", NO_SERVER,
+        ["superseded on 2024-03-01"];
+    the_cypher_session_runs: "docs/guides/cypher.md", NO_SERVER, ["parse_config"];
+    the_document_session_runs: "docs/guides/documents.md", NO_SERVER, ["rebuilt in 1932"];
+    the_history_session_runs: "docs/guides/history.md", NO_SERVER,
+        ["conflict in tea (open)", "1 conflict resolved", "reverted notes to v1"];
+    the_http_session_runs: "docs/guides/http.md", 27_000..29_000,
+        [r#""owner":1300000000000000001"#];
+    the_import_session_runs: "docs/guides/files.md", NO_SERVER, ["2 memories"];
+    the_indexing_session_runs: "docs/guides/code.md", 31_000..31_500,
+        ["2 files, 2 symbols", "CALLS", "code:symbol, reviewed"];
+    the_local_mode_session_runs: "docs/guides/local-mode.md", NO_SERVER, ["tea at four"];
+    the_neo4j_session_runs: "docs/guides/coming-from-neo4j.md", NO_SERVER, ["Night Train"];
+    the_scope_session_runs: "docs/guides/scopes.md", NO_SERVER, ["Ann drinks tea"];
+    the_security_session_runs: "docs/guides/operations/security.md", NO_SERVER, ["node1"];
+    the_text_session_runs: "docs/guides/text.md", NO_SERVER, ["3 added", "path: ", "[meeting.md]"];
+    the_transaction_session_runs: "docs/guides/transactions.md", NO_SERVER, ["Bob"];
+}
+
+/// Shell commands of the README, the tutorials and the guides that are neither run nor marked.
+fn untested_commands(root: &Path, pages_with_sessions: &[&str]) -> Vec<String> {
+    let readme = root.join("README.md");
+    let mut pages = BTreeMap::from([(readme.clone(), Page::read(&readme))]);
+    for part in ["docs/tutorials", "docs/guides"] {
+        collect_pages(&root.join(part), &mut pages);
+    }
+    let mut untested = Vec::new();
+    for (path, page) in &pages {
+        let name = path.strip_prefix(root).expect("in the root");
+        let runs = pages_with_sessions.iter().any(|it| Path::new(it) == name);
+        let session = page.session.lines().filter(|_| !runs);
+        let commands = session.chain(page.stray_commands.iter().map(String::as_str));
+        untested.extend(commands.map(|command| format!("{}: {command}", name.display())));
+    }
+    untested
+}
+
+#[test]
+fn every_shell_block_runs_or_says_why_not() {
+    let untested = untested_commands(workspace(), PAGES_WITH_SESSIONS);
+    assert!(
+        untested.is_empty(),
+        "run these in an `sh` block of a page in `sessions!`, or put `{NOT_RUN} REASON -->` above:\n{}",
+        untested.join("\n")
+    );
+}
+
+#[test]
+fn commands_that_are_neither_run_nor_marked_are_reported() {
+    let root = tempfile::tempdir().unwrap();
+    let write = |name, text| fs::write(root.path().join(name), text).unwrap();
+    for part in ["docs/tutorials", "docs/guides"] {
+        fs::create_dir_all(root.path().join(part)).unwrap();
+    }
+    write(
+        "README.md",
+        "```sh\nengram a\n```\n```text\nengram b\noutput\n```",
+    );
+    write("docs/guides/c.md", "```sh\nengram c\n```");
+    write(
+        "docs/tutorials/d.md",
+        "<!-- not run: slow -->\n```sh\nengram d\n```\n<!-- not run: -->\n```bash\nls\n```",
+    );
+    assert_eq!(
+        untested_commands(root.path(), &["README.md"]),
+        [
+            "README.md: engram b",
+            "docs/guides/c.md: engram c",
+            "docs/tutorials/d.md: ls",
+        ]
+    );
 }
 
 #[test]
