@@ -3,7 +3,7 @@
 //! The indexer writes this layout and the queries read it. docs/guides/code.md describes it for
 //! users.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::path::Path;
 
 use engram_client::types::{Edge, Memory, Value, value::Kind};
@@ -22,6 +22,9 @@ const SAMPLE_PATHS_MAX: usize = 5;
 /// The property `source` of every derived association. Any other association is authored.
 pub const SOURCE: &str = "engram-code";
 
+/// The file, in the indexed directory, that holds authored labels and links.
+pub const AUTHORED_FILE: &str = ".engram-authored";
+
 /// Labels. Each derived memory has exactly one of them.
 pub mod label {
     /// A source file.
@@ -34,6 +37,8 @@ pub mod label {
     pub const REMOVED: &str = "code:removed";
     /// The [`IndexState`](super::IndexState).
     pub const INDEX: &str = "code:index";
+    /// What the other repositories of a space need to know of one.
+    pub const FACTS: &str = "code:facts";
 
     /// The labels of what exists in the tree.
     pub const LIVE: [&str; 3] = [FILE, DOCUMENT, SYMBOL];
@@ -99,6 +104,10 @@ pub mod property {
     pub const SHAPE: &str = "code:shape";
     /// With [`CLIPPED`]: the words that only the rest of the text has, separated by spaces.
     pub const MORE_WORDS: &str = "code:more_words";
+
+    /// What the [`AUTHORED_FILE`](super::AUTHORED_FILE) said of this memory when it was last read or
+    /// written. It counts as authored, and so follows a rename.
+    pub const FILED: &str = "code:authored";
 
     /// The derived properties whose names have a prefix, so that they take no name that a person uses.
     pub const PREFIXED: &[&str] = &[
@@ -167,6 +176,9 @@ pub mod relation {
     pub const DESCRIBES: &str = "DESCRIBES";
     /// From a file or symbol to a function, type or constant that it names without calling it.
     pub const REFERENCES: &str = "REFERENCES";
+
+    /// Those by which code depends on other code.
+    pub const USES: &[&str] = &[CALLS, REFERENCES, IMPORTS, IMPLEMENTS];
 }
 
 /// The derived properties of an association. `DEFINES` and `CONTAINS` have only `source`.
@@ -303,6 +315,12 @@ pub struct IndexState {
     pub partial_paths: Vec<String>,
     /// The [`FORMAT`](Self::FORMAT) of the indexer. 0: it stored no uses other than calls.
     pub format: u32,
+    /// In a space of several repositories: the state of each. The counts above are then sums.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub repositories: BTreeMap<String, Self>,
+    /// The one of them that was indexed last, and that the commit and the branch above belong to.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub repository: Option<String>,
     /// Changes with every run that writes. A local cache is valid for one value.
     pub run: String,
     /// While incomplete: the server's time of the first run that did not finish, if that is not

@@ -11,6 +11,9 @@
 mod absent;
 mod authored;
 mod cache;
+mod filed;
+mod links;
+mod outline;
 mod plan;
 mod record;
 mod relink;
@@ -24,6 +27,7 @@ mod state;
 mod stored;
 mod target;
 mod tree;
+mod uses;
 mod watch;
 mod write;
 
@@ -35,6 +39,8 @@ use engram_seams::Seams;
 use futures::{Stream, StreamExt as _, stream};
 
 use self::cache::Cache;
+pub(crate) use self::filed::{AuthoredFile, Mode as SaveMode, save as save_authored};
+pub(crate) use self::outline::{BANDS, Shape, words};
 pub use self::report::{IndexError, Progress, Report, Skipped, Stage};
 pub(crate) use self::scan::ignore_rules;
 use self::scan::{Scanner, Scope};

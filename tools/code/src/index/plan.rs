@@ -42,7 +42,7 @@ impl Plan {
             let Some(file) = tree.files.get(&path) else {
                 continue;
             };
-            let resolved = tree.project.resolve(&path);
+            let resolved = tree.resolve(&path);
             let before = stored.files.get(&schema::file_id(&path));
             let after = plan.compare(records(&path, file, &resolved), before);
             let gone = before

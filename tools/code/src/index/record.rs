@@ -1,6 +1,6 @@
 //! The memories and associations that a file should have, and digests to compare them by.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::HashMap;
 use std::hash::Hasher as _;
 
 use engram_client::types::value::Kind;
@@ -9,12 +9,13 @@ use seahash::SeaHasher;
 use serde::{Deserialize, Serialize};
 
 use super::source::{SourceFile, Text};
+use super::uses;
 use crate::languages::{Language, Symbol};
 use crate::resolve::{Reference, Resolved};
-use crate::schema::{self, edge_property, label, property, relation};
+use crate::schema::{self, edge_property, label, mark, property, relation};
 
 /// As many as one `ReplaceEdges` takes.
-const LINKS_MAX: usize = 4_096;
+pub(super) const LINKS_MAX: usize = 4_096;
 /// A name, a signature or a title in a property.
 const TEXT_BYTES_MAX: usize = 1_024;
 /// A list in a property, with [`LIST_ITEM_BYTES`] for each member.
@@ -30,6 +31,8 @@ pub(super) struct Record {
     /// `None` unless the file was parsed in this run.
     pub content: Option<String>,
     content_digest: u64,
+    /// Until they become a property.
+    marks: Vec<&'static str>,
     pub links: Vec<Link>,
 }
 
@@ -113,23 +116,16 @@ pub(super) fn records(path: &str, file: &SourceFile, resolved: &Resolved) -> Vec
             place: None,
         });
     }
-    let mut calls: BTreeMap<(usize, &str), BTreeSet<&str>> = BTreeMap::new();
-    for call in &resolved.unresolved {
-        let key = if call.reason.may_be_internal() {
-            property::UNRESOLVED
-        } else {
-            property::EXTERNAL
-        };
-        calls
-            .entry((position(&call.from), key))
-            .or_default()
-            .insert(&call.name);
+    for at in uses::with_outside_base(language, &file.facts, resolved, position) {
+        records[at].marks.push(mark::OUTSIDE_BASE);
     }
     let mut is_partial = file.facts.has_syntax_errors || file.facts.is_truncated;
-    for ((at, key), names) in calls {
-        is_partial |= !records[at].set_list(key, names);
+    for ((at, key), names) in uses::open_names(resolved, position) {
+        is_partial |= !records[at].set_names(key, &names, start_line(at));
     }
     for record in &mut records {
+        let marks = std::mem::take(&mut record.marks);
+        record.set_list(property::MARKS, marks);
         is_partial |= record.links.len() > LINKS_MAX;
         record.links.truncate(LINKS_MAX);
     }
@@ -158,12 +154,18 @@ impl Record {
             properties: Vec::with_capacity(12),
             content: text.content.clone(),
             content_digest: text.content_digest,
+            marks: Vec::new(),
             links: Vec::new(),
         };
         record.properties.push((property::PATH, text_value(path)));
         record.set_text(property::LANGUAGE, language.name());
         record.set_text(property::BODY_HASH, &text.body_hash);
         record.set_flag(property::CLIPPED, text.is_clipped);
+        let outline = &text.outline;
+        record.set_whole(property::SHAPE, &outline.shape);
+        record.set_whole(property::MORE_WORDS, &outline.more_words);
+        (record.marks).extend(outline.is_decorated.then_some(mark::DECORATED));
+        record.marks.extend(outline.is_test.then_some(mark::TEST));
         record
     }
 
@@ -208,6 +210,24 @@ impl Record {
 
     fn set_text(&mut self, key: &'static str, text: &str) {
         self.properties.push((key, text_value(clipped(text))));
+    }
+
+    /// For a text that has its own limit.
+    fn set_whole(&mut self, key: &'static str, text: &str) {
+        (self.properties).extend((!text.is_empty()).then(|| (key, text_value(text))));
+    }
+
+    /// False if not all names fit.
+    fn set_names(&mut self, key: &'static str, names: &uses::Names, start_line: u32) -> bool {
+        let lines_key = match key {
+            property::UNRESOLVED => Some(property::CALL_LINES),
+            property::UNRESOLVED_USES => Some(property::USE_LINES),
+            _ => None,
+        };
+        if let Some(lines_key) = lines_key {
+            self.set_whole(lines_key, &uses::lines(names, start_line));
+        }
+        self.set_list(key, names.keys().copied())
     }
 
     fn set_flag(&mut self, key: &'static str, is_set: bool) {

@@ -64,7 +64,9 @@ impl Writer {
         }
         self.written.lock().report.associations_written += writes.len() as u64;
         let obsolete = unlisted.into_values().filter(|it| schema::is_derived(it));
-        let removals = Vec::from_iter(obsolete.map(|edge| self.remove_edge(edge).boxed()));
+        let removals = Vec::from_iter(
+            obsolete.map(|edge| self.remove_edge(id, &edge.relation, &edge.to).boxed()),
+        );
         let (refused, _) = futures::try_join!(self.import_edges(writes), concurrently(removals))?;
         if let Some((_, reason)) = refused.first() {
             self.refuse(id, reason);
@@ -72,12 +74,17 @@ impl Writer {
         Ok(())
     }
 
-    async fn remove_edge(&self, edge: &Edge) -> Result<(), IndexError> {
+    pub async fn remove_edge(
+        &self,
+        from: &str,
+        relation: &str,
+        to: &str,
+    ) -> Result<(), IndexError> {
         let request = v1::DissociateRequest {
             edge: Some(v1::EdgeRef {
-                from: edge.from.clone(),
-                to: edge.to.clone(),
-                relation: edge.relation.clone(),
+                from: from.to_owned(),
+                to: to.to_owned(),
+                relation: relation.to_owned(),
             }),
             ..Default::default()
         };

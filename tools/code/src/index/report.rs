@@ -92,6 +92,9 @@ pub enum IndexError {
     BranchChanged,
     #[error("cannot watch the tree: {0}")]
     Watch(String),
+    /// The text names the file, the line and the cause.
+    #[error("{0}")]
+    AuthoredFile(String),
     #[error(transparent)]
     Client(#[from] engram_client::Error),
 }

@@ -93,6 +93,7 @@ impl Indexer {
         target: &Target,
         mut scope: Scope,
     ) -> Result<Option<Report>, IndexError> {
+        let authored = self.read_authored().await?;
         let (writer, baseline) = self.prepare(target).await?;
         if baseline.is_exported {
             scope = Scope::All;
@@ -107,6 +108,7 @@ impl Indexer {
         if writer.is_stale.load(Ordering::Relaxed) {
             return Ok(None);
         }
+        Box::pin(self.apply_authored(&authored, (&writer, &stored), changes.is_whole)).await?;
         let Written {
             mut report,
             refused,
@@ -114,6 +116,7 @@ impl Indexer {
             ..
         } = std::mem::take(&mut *writer.written.lock());
         report.warnings.extend(absent::warning(&changes.kept));
+        (report.warnings).extend(self.tree.dead_links(&self.options.root, &changes));
         // A run that looks at a few files tries the refused ones only if they are among them.
         stored
             .refused
@@ -140,22 +143,15 @@ impl Indexer {
             || changes.has_new_stamps;
         stored.run.clone_from(&state.run);
         self.stored = Some(stored);
-        let is_partial =
-            |facts: &crate::languages::FileFacts| facts.has_syntax_errors || facts.is_truncated;
         let skipped = |(path, reason): (&String, &String)| Skipped {
             path: path.clone(),
             reason: reason.clone(),
         };
         Ok(Some(Report {
             compared_all,
+            files_partial: state.partial,
             state,
             files_parsed: changes.parsed.len() as u64,
-            files_partial: self
-                .tree
-                .files
-                .values()
-                .filter(|file| is_partial(&file.facts))
-                .count() as u64,
             skipped: self.tree.skipped.iter().map(skipped).collect(),
             ..report
         }))
@@ -382,7 +378,13 @@ impl Indexer {
             .filter(|(id, file)| file.contains_key(*id))
             .count();
         let records: usize = stored.files.values().map(StoredFile::len).sum();
+        let partial = self.tree.files.iter();
+        let partial = partial.filter(|(_, it)| it.facts.has_syntax_errors || it.facts.is_truncated);
         Ok(IndexState {
+            format: IndexState::FORMAT,
+            partial: partial.clone().count() as u64,
+            partial_paths: IndexState::sample(partial.map(|(path, _)| path)),
+            skipped_paths: IndexState::sample(self.tree.skipped.keys()),
             commit,
             git_branch: target.git_branch.clone(),
             dirty,

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::outline::Outline;
 use super::scan::Stamp;
 use crate::encoding::decode;
 use crate::languages::{FileFacts, Language, Symbol, extract};
@@ -43,6 +44,7 @@ pub(crate) struct Text {
     pub body_hash: String,
     pub content_digest: u64,
     pub is_clipped: bool,
+    pub outline: Outline,
     /// Kept only from parsing to the end of that run.
     #[serde(skip)]
     pub content: Option<String>,
@@ -94,7 +96,7 @@ impl SourceFile {
             stamp: None,
             hash,
             lines: lines as u32,
-            texts: texts(text, &facts.symbols, limit),
+            texts: texts(language, text, &facts.symbols, limit),
             facts: Arc::new(facts),
             keys: Vec::new(),
         })
@@ -102,7 +104,7 @@ impl SourceFile {
 }
 
 /// No content names the path, so a renamed file finds its embeddings in the cache.
-fn texts(text: &str, symbols: &[Symbol], limit: usize) -> Vec<Text> {
+fn texts(language: Option<Language>, text: &str, symbols: &[Symbol], limit: usize) -> Vec<Text> {
     let ranges: Vec<Range<usize>> = std::iter::once(0..text.len())
         .chain(
             symbols
@@ -115,7 +117,7 @@ fn texts(text: &str, symbols: &[Symbol], limit: usize) -> Vec<Text> {
         let body_hash = hash_text(&body);
         let mut content = match symbol {
             Some(symbol) => with_heading(symbol, &body),
-            None => body,
+            None => body.clone(),
         };
         let is_clipped = content.len() > limit;
         content.truncate(content.floor_char_boundary(limit));
@@ -125,6 +127,7 @@ fn texts(text: &str, symbols: &[Symbol], limit: usize) -> Vec<Text> {
             body_hash,
             content_digest,
             is_clipped,
+            outline: Outline::of((language, text), symbol, &body, &content),
             content: Some(content),
         }
     };

@@ -1,7 +1,5 @@
 //! Chooses the space or branch for a git branch, and creates it.
 
-use std::os::unix::ffi::OsStrExt as _;
-
 use engram_client::types::{CreateSpaceRequest, Space};
 use engram_client::{ErrorKind, SpaceClient};
 
@@ -74,12 +72,7 @@ impl Indexer {
     ) -> Result<Option<String>, IndexError> {
         let Some(git_branch) = git_branch else {
             // One branch for each detached worktree: a rebase or a bisection passes many commits.
-            let name = |it: &Repository| {
-                format!(
-                    "detached-{:08x}",
-                    seahash::hash(it.git_dir().as_os_str().as_bytes()) as u32
-                )
-            };
+            let name = |it: &Repository| schema::detached_branch_name(it.git_dir());
             return Ok(self.repository.as_ref().map(name));
         };
         let mut default = self.options.default_branch.clone();

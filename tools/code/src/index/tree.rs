@@ -122,7 +122,7 @@ impl Tree {
             Scope::Files(paths) => self.skipped.retain(|path, _| !paths.contains(path)),
         }
         self.skipped.extend(scan.skipped);
-        let mut keys = HashSet::new();
+        let (mut keys, mut came_or_went) = (HashSet::new(), BTreeSet::new());
         for (Candidate { path, stamp, .. }, reading) in readings {
             let stamp = stamp.is_settled(now_millis).then_some(stamp);
             match reading {
@@ -133,6 +133,7 @@ impl Tree {
                     }
                 }
                 Reading::Parsed(file) => {
+                    came_or_went.extend((!self.files.contains_key(&path)).then(|| path.clone()));
                     keys.extend(self.project.insert(&path, Arc::clone(&file.facts)));
                     self.files
                         .insert(path.clone(), SourceFile { stamp, ..file });
@@ -150,7 +151,10 @@ impl Tree {
             self.files.remove(path);
             keys.extend(self.project.remove(path));
         }
-        changes.affected = self.dependents(&keys);
+        came_or_went.extend(changes.removed.iter().cloned());
+        let mut affected = BTreeSet::from_iter(self.dependents(&keys));
+        affected.extend(self.documents_above(&came_or_went));
+        changes.affected = affected.difference(&changes.parsed).cloned().collect();
         changes
     }
 

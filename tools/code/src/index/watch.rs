@@ -260,7 +260,9 @@ impl Pending {
             }
             let relative = path.strip_prefix(root).ok().and_then(Path::to_str);
             let source = relative.filter(|it| Language::of_path(it).is_some());
-            let is_rules = path.ends_with(".gitignore") || path.ends_with(".ignore");
+            let is_rules = path.ends_with(".gitignore")
+                || path.ends_with(".ignore")
+                || path.ends_with(crate::schema::AUTHORED_FILE);
             self.all |= is_rules || self.files.len() + self.entries.len() >= PATHS_MAX;
             matters |= self.all || source.is_some() || is_entry;
             if !self.all {

@@ -281,6 +281,13 @@ impl Writer {
         Ok(self.update_memories(vec![request], 1).await? == 1)
     }
 
+    /// Makes the next run write the memory and its associations, whatever the cache says.
+    pub fn write_again(&self, id: &str) {
+        let mut written = self.written.lock();
+        written.unwritten.push(id.to_owned());
+        written.refused.insert(schema::file_id_of(id).to_owned());
+    }
+
     pub fn refuse(&self, id: &str, reason: &str) {
         let mut written = self.written.lock();
         written.unwritten.push(id.to_owned());

@@ -1,5 +1,8 @@
 //! The direct callers and callees of a symbol.
 
+use std::cmp::Ordering;
+use std::collections::HashSet;
+
 use engram_client::types::Edge;
 use engram_client::types::neighbors_request::Direction;
 use futures::future::BoxFuture;
@@ -9,7 +12,7 @@ use serde::Serialize;
 use super::error::within;
 use super::limits::{CALLS_MAX, CANDIDATES_MAX, OVERRIDES_MAX};
 use super::reach::{DISPATCH_CONFIDENCE, rounded};
-use super::{CodeGraph, Error, Index, Item, Unresolved};
+use super::{Caveat, CodeGraph, Error, Index, Item, Unresolved};
 use crate::languages::SymbolKind;
 use crate::schema::{self, relation};
 
@@ -26,6 +29,14 @@ pub struct Callers {
     /// Places that call something of this name, but are not resolved. They may be callers too.
     pub unresolved: Vec<Unresolved>,
     pub unresolved_truncated: bool,
+    /// What uses it without a call, the most confident first.
+    pub references: Vec<Reference>,
+    pub references_truncated: bool,
+    /// As `unresolved`, for imports and for the uses that are not calls.
+    pub unresolved_references: Vec<Unresolved>,
+    pub unresolved_references_truncated: bool,
+    /// If nothing else calls it: why it may be in use nevertheless.
+    pub caveats: Vec<Caveat>,
 }
 
 /// The answer of [`CodeGraph::callees`].
@@ -61,6 +72,16 @@ pub struct Call {
     pub via: Option<String>,
 }
 
+/// A use that is not a call.
+#[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
+#[non_exhaustive]
+pub struct Reference {
+    #[serde(flatten)]
+    pub place: Call,
+    /// REFERENCES, IMPLEMENTS, or IMPORTS for a file that has no other use.
+    pub relation: String,
+}
+
 impl Call {
     fn new(item: Item, edge: &Edge, caller_line: u32) -> Self {
         Self {
@@ -77,16 +98,20 @@ pub(super) fn how(edge: &Edge) -> &str {
     schema::edge_how(edge).unwrap_or("authored")
 }
 
-fn rank(calls: &mut [Call]) {
-    calls.sort_by(|a, b| {
-        let by_place =
-            || (&a.item.path, a.line, &a.item.id).cmp(&(&b.item.path, b.line, &b.item.id));
-        b.confidence.total_cmp(&a.confidence).then_with(by_place)
-    });
+fn rank(a: &Call, b: &Call) -> Ordering {
+    let by_place = || (&a.item.path, a.line, &a.item.id).cmp(&(&b.item.path, b.line, &b.item.id));
+    b.confidence.total_cmp(&a.confidence).then_with(by_place)
+}
+
+/// Keeps the first `limit`, and returns whether there were more.
+fn cut<T>(list: &mut Vec<T>, limit: usize) -> bool {
+    let is_cut = list.len() > limit;
+    list.truncate(limit);
+    is_cut
 }
 
 impl CodeGraph {
-    /// What calls a symbol. `symbol` is an id, a qualified name, a name or `PATH:LINE`.
+    /// What calls a symbol, and what uses it otherwise. `symbol` is an id, a qualified name, a name or `PATH:LINE`.
     ///
     /// # Errors
     /// See [`Error`].
@@ -98,16 +123,43 @@ impl CodeGraph {
         Box::pin(async move {
             within("the limit", limit, 1, CALLS_MAX)?;
             let (index, symbol) = self.lookup(symbol).await?;
-            let possible = self.possible_callers(std::slice::from_ref(&symbol), limit);
-            let ((callers, truncated), (unresolved, unresolved_truncated)) =
-                futures::try_join!(self.calls_to(&symbol, limit), possible)?;
+            let targets = self.call_targets(&symbol).await?;
+            let ((callers, truncated), (mut references, is_cut), imports, (calls, uses)) = futures::try_join!(
+                self.uses_of(&targets, &[relation::CALLS], limit),
+                self.uses_of(
+                    &targets,
+                    &[relation::REFERENCES, relation::IMPLEMENTS],
+                    limit
+                ),
+                self.uses_of(&targets[..1], &[relation::IMPORTS], limit),
+                self.possible_users(std::slice::from_ref(&symbol), limit)
+            )?;
+            // Beyond a limit, an import may belong to a use that is not listed.
+            if !truncated && !is_cut {
+                let users = callers.iter().chain(&references);
+                let files: HashSet<String> = users.map(|it| it.place.item.path.clone()).collect();
+                let others = imports.0.into_iter();
+                references.extend(others.filter(|it| !files.contains(&it.place.item.path)));
+            }
+            let references_truncated =
+                cut(&mut references, limit) || is_cut || !truncated && imports.1;
+            let mut caveats = Vec::new();
+            if !truncated && callers.iter().all(|it| it.place.item.id == symbol.id) {
+                let has_places = references.len() + calls.0.len() + uses.0.len() > 0;
+                caveats = Box::pin(self.caveats(&index, &symbol, has_places)).await?;
+            }
             Ok(Callers {
                 index,
                 symbol,
-                callers,
+                callers: callers.into_iter().map(|it| it.place).collect(),
                 truncated,
-                unresolved,
-                unresolved_truncated,
+                unresolved: calls.0,
+                unresolved_truncated: calls.1,
+                references,
+                references_truncated,
+                unresolved_references: uses.0,
+                unresolved_references_truncated: uses.1,
+                caveats,
             })
         })
     }
@@ -126,7 +178,7 @@ impl CodeGraph {
             let (index, symbol) = self.lookup(symbol).await?;
             let (callees, truncated) = self.calls_from(&symbol, limit).await?;
             let (unresolved, external) = (
-                symbol.details.unresolved.clone(),
+                symbol.details.calls.names.clone(),
                 symbol.details.external.clone(),
             );
             Ok(Callees {
@@ -166,38 +218,50 @@ impl CodeGraph {
         callee: &Item,
         limit: usize,
     ) -> Result<(Vec<Call>, bool), Error> {
-        let (mut edges, mut is_cut) = (Vec::new(), false);
-        for (target, factor) in self.call_targets(callee).await? {
-            let found = self
-                .edges(&target, Direction::In, &[relation::CALLS], limit)
-                .await?;
+        let targets = self.call_targets(callee).await?;
+        let (calls, is_cut) = self.uses_of(&targets, &[relation::CALLS], limit).await?;
+        Ok((calls.into_iter().map(|it| it.place).collect(), is_cut))
+    }
+
+    /// `targets` are those of [`Self::call_targets`].
+    async fn uses_of(
+        &self,
+        targets: &[(String, f64)],
+        relations: &[&str],
+        limit: usize,
+    ) -> Result<(Vec<Reference>, bool), Error> {
+        let (mut edges, mut is_cut, own) = (Vec::new(), false, &targets[0].0);
+        for (target, factor) in targets {
+            // Another override of the same method does not use this one.
+            let mut relations = relations.to_vec();
+            relations.retain(|it| target == own || *it != relation::IMPLEMENTS);
+            let found = self.edges(target, Direction::In, &relations, limit).await?;
             is_cut |= found.truncated;
             edges.extend(found.edges.into_iter().map(|edge| Edge {
                 weight: edge.weight * factor,
                 ..edge
             }));
         }
-        // A caller is listed once, by its most confident call.
+        // A place is listed once, by its most confident use.
         edges.sort_by(|a, b| b.weight.total_cmp(&a.weight));
         let mut items = self
             .items(edges.iter().map(|it| it.from.clone()).collect())
             .await?;
-        let mut calls = Vec::from_iter(edges.iter().filter_map(|edge| {
-            let caller = items.remove(&edge.from)?;
-            let (line, via) = (
-                caller.start_line,
-                (edge.to != callee.id).then(|| edge.to.clone()),
-            );
+        let mut uses = Vec::from_iter(edges.iter().filter_map(|edge| {
+            let user = items.remove(&edge.from)?;
+            let (line, via) = (user.start_line, (edge.to != *own).then(|| edge.to.clone()));
             // An override that calls its base does not call itself by that.
-            (via.is_none() || caller.id != callee.id).then(|| Call {
-                via,
-                ..Call::new(caller, edge, line)
+            (via.is_none() || user.id != *own).then(|| Reference {
+                place: Call {
+                    via,
+                    ..Call::new(user, edge, line)
+                },
+                relation: edge.relation.clone(),
             })
         }));
-        rank(&mut calls);
-        is_cut |= calls.len() > limit;
-        calls.truncate(limit);
-        Ok((calls, is_cut))
+        uses.sort_by(|a, b| rank(&a.place, &b.place));
+        is_cut |= cut(&mut uses, limit);
+        Ok((uses, is_cut))
     }
 
     /// What a call can name in order to run `callee`, each with the confidence that it does.

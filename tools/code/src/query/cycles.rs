@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use engram_client::types::{Edge, ExportRequest};
+use engram_client::types::Edge;
 use futures::future::BoxFuture;
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -241,27 +241,22 @@ impl CodeGraph {
         relation: &str,
         options: &CycleOptions,
     ) -> Result<References, Error> {
-        let request = ExportRequest {
-            edges: true,
-            ..Default::default()
-        };
-        let mut export = Box::pin(self.space.export(request)).await?;
         let mut references = References::default();
-        while let Some(batch) = export.next().await? {
-            let is_wanted = |edge: &&Edge| {
-                edge.relation == relation
-                    && rounded(edge.weight) >= options.min_confidence
-                    && (options.calls || !is_inside_module(&edge.from, &edge.to))
-            };
-            for edge in batch.edges.iter().filter(is_wanted) {
-                references.add(edge, !options.calls);
+        let add = |edge: Edge| {
+            if edge.relation == relation
+                && rounded(edge.weight) >= options.min_confidence
+                && (options.calls || !is_inside_module(&edge.from, &edge.to))
+            {
+                references.add(&edge, !options.calls);
             }
-            if references.links.len() > CYCLE_EDGES_MAX {
-                return Err(Error::Invalid(format!(
+            match references.links.len() <= CYCLE_EDGES_MAX {
+                true => Ok(()),
+                false => Err(Error::Invalid(format!(
                     "the graph has more than {CYCLE_EDGES_MAX} {relation} associations; index a part of the tree"
-                )));
+                ))),
             }
-        }
+        };
+        self.each_edge(add).await?;
         Ok(references)
     }
 }

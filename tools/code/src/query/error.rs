@@ -11,6 +11,9 @@ use crate::git::GitError;
 pub enum Error {
     #[error("space {space} holds no code index")]
     NotIndexed { space: String },
+    /// The question needs what the indexer did not store then.
+    #[error("an older version indexed {space}, and stored too little for this question")]
+    Outdated { space: String },
     #[error(
         "no file or symbol is named {name:?}{}",
         listed("; similar names", similar)

@@ -8,25 +8,26 @@ use futures::future::BoxFuture;
 use schemars::JsonSchema;
 use serde::Serialize;
 
+use super::caveats::Lineage;
+use super::checkout::blocking;
 use super::error::within;
-use super::limits::{DEPENDENTS_MAX, DEPTH_MAX, SEEDS_MAX, UNRESOLVED_MAX};
+use super::limits::{CANDIDATES_MAX, DEPENDENTS_MAX, DEPTH_MAX, SEEDS_MAX};
 use super::reach::{Arrival, Rules};
-use super::reads::{equals, quoted};
+use super::reads::{below, equals};
 use super::worktree::{self, TreeChanges};
-use super::{Change, ChangeKind, CodeGraph, Error, Index, Item, Step, Unresolved};
+use super::{Caveat, Change, ChangeKind, CodeGraph, Error, Index, Item, Step, Unresolved};
 use crate::languages::SymbolKind;
 use crate::schema::{self, property, relation};
 
-const RELATIONS: [&str; 4] = [
+const RELATIONS: [&str; 5] = [
     relation::CALLS,
+    relation::REFERENCES,
     relation::IMPORTS,
     relation::IMPLEMENTS,
     relation::DESCRIBES,
 ];
 /// The relation and the confidence of an unresolved call that has the name of a removed symbol.
 const MAY_CALL: (&str, f64) = ("MAY_CALL", 0.25);
-/// Indexed files by which the indexed directory is recognised.
-const SAMPLE_FILES: usize = 32;
 
 /// The bounds of [`CodeGraph::impact`].
 #[derive(Clone, Debug)]
@@ -77,6 +78,11 @@ pub struct Impact {
     /// Places with unresolved calls of a changed symbol's name. They may depend on it too.
     pub unresolved: Vec<Unresolved>,
     pub unresolved_truncated: bool,
+    /// As `unresolved`, for imports and for the uses that are not calls.
+    pub unresolved_references: Vec<Unresolved>,
+    pub unresolved_references_truncated: bool,
+    /// If no code depends on it: why some may nevertheless.
+    pub caveats: Vec<Caveat>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
@@ -109,6 +115,31 @@ pub struct WorktreeDiff {
     pub unreadable_files: Vec<String>,
 }
 
+impl Impact {
+    fn reaches_no_code(&self) -> bool {
+        let mut steps = self
+            .dependents
+            .iter()
+            .filter_map(|it| it.path_to_change.first());
+        !self.truncated && steps.all(|step| step.relation == relation::DESCRIBES)
+    }
+}
+
+/// Those that follow from the definitions of the changed symbols, and from the index.
+fn caveats_of_changes(index: &Index, changes: &[Change]) -> Vec<Caveat> {
+    let symbols = changes
+        .iter()
+        .filter(|it| it.item.is_symbol() && it.change != ChangeKind::Added);
+    let first = symbols.filter_map(|Change { item, .. }| {
+        let caveat = item
+            .caveats(Lineage::default())
+            .into_iter()
+            .min_by_key(|it| it.kind)?;
+        Some(caveat.kind.because(format!("{}: {}", item.id, caveat.text)))
+    });
+    first.take(CANDIDATES_MAX).chain(index.caveats()).collect()
+}
+
 impl CodeGraph {
     /// What depends on a symbol or a file. `symbol` is as for [`Self::callers`].
     ///
@@ -123,7 +154,11 @@ impl CodeGraph {
             options.check()?;
             let (index, symbol) = self.lookup(symbol).await?;
             let seeds = self.with_members(&symbol).await?;
-            let impact = self.impact_from(index, &seeds, Vec::new(), options).await?;
+            let mut impact = self.impact_from(index, &seeds, Vec::new(), options).await?;
+            if impact.reaches_no_code() {
+                let has_places = impact.unresolved.len() + impact.unresolved_references.len() > 0;
+                impact.caveats = Box::pin(self.caveats(&impact.index, &symbol, has_places)).await?;
+            }
             Ok(Impact {
                 symbol: Some(symbol),
                 ..impact
@@ -137,10 +172,6 @@ impl CodeGraph {
     ///
     /// # Errors
     /// See [`Error`].
-    #[allow(
-        clippy::disallowed_methods,
-        reason = "git and the parser block, and no simulation runs them"
-    )]
     pub fn impact_of_diff<'a>(
         &'a self,
         directory: &'a Path,
@@ -149,30 +180,10 @@ impl CodeGraph {
     ) -> BoxFuture<'a, Result<Impact, Error>> {
         Box::pin(async move {
             options.check()?;
-            let mut index = self.index().await?;
-            let is_file = format!("exists(property.{})", property::FILE_HASH);
-            let (sample, _) = self.list(&is_file, SAMPLE_FILES).await?;
-            let sample = Vec::from_iter(sample.iter().map(|memory| Item::new(memory).path));
+            let graph = self.checked_out(directory).await?;
+            let (index, sample) = (graph.index().await?, graph.sample_paths("").await?);
             let (directory, against) = (directory.to_owned(), against.to_owned());
-            let tree = tokio::task::spawn_blocking(move || {
-                worktree::changes(&directory, &against, &sample)
-            });
-            let tree = tree.await.map_err(|error| {
-                Error::Invalid(format!("cannot read the working tree: {error}"))
-            })??;
-
-            let mut graph = self.clone();
-            if let Some(branch) = tree
-                .branch
-                .as_deref()
-                .filter(|_| !self.space.name().contains(['@', ':']))
-            {
-                match self.branch(branch).await {
-                    Ok(own) => (index, graph) = (own.index().await?, own),
-                    Err(Error::UnknownBranch { .. }) => {}
-                    Err(error) => return Err(error),
-                }
-            }
+            let tree = blocking(move || worktree::changes(&directory, &against, &sample)).await??;
             Box::pin(graph.impact_of_changes(index, tree, options)).await
         })
     }
@@ -188,13 +199,7 @@ impl CodeGraph {
             .unreadable
             .iter()
             .map(|path| match path.strip_suffix('/') {
-                // `0` follows `/`.
-                Some(directory) => format!(
-                    "(property.{key} > {} and property.{key} < {})",
-                    quoted(path),
-                    quoted(&format!("{directory}0")),
-                    key = property::PATH
-                ),
+                Some(directory) => below(directory),
                 None => equals(property::PATH, path),
             });
         let (inside, has_more) = self.list_any(unreadable.collect(), SEEDS_MAX).await?;
@@ -205,7 +210,10 @@ impl CodeGraph {
         let stale_files = self.stale_files(&tree).await?;
         let broken = self.calls_of_removed(&tree.changes).await?;
         let stale = !stale_files.is_empty() || index.commit.as_ref() != Some(&tree.head);
-        let impact = self.impact_from(index, &seeds, broken, options).await?;
+        let mut impact = self.impact_from(index, &seeds, broken, options).await?;
+        if impact.reaches_no_code() && !seeds.is_empty() {
+            impact.caveats = caveats_of_changes(&impact.index, &tree.changes);
+        }
         let diff = WorktreeDiff {
             merge_base: tree.merge_base,
             head: tree.head,
@@ -301,14 +309,15 @@ impl CodeGraph {
             min_confidence: options.min_confidence,
         };
         let ids = Vec::from_iter(seeds.iter().map(|seed| seed.id.clone()));
-        let possible = self.possible_callers(seeds, options.limit.min(UNRESOLVED_MAX));
-        let (reach, (mut unresolved, unresolved_truncated)) =
+        let possible = self.possible_users(seeds, options.limit);
+        let (reach, (mut calls, mut uses)) =
             futures::try_join!(Box::pin(self.reach(&ids, known, &rules)), possible)?;
         let mut items = self
             .items(reach.routes.iter().map(|(id, _)| id.clone()).collect())
             .await?;
-        unresolved
-            .retain(|place| !items.contains_key(&place.item.id) && !ids.contains(&place.item.id));
+        for places in [&mut calls.0, &mut uses.0] {
+            places.retain(|it| !items.contains_key(&it.item.id) && !ids.contains(&it.item.id));
+        }
         let dependents = reach.routes.into_iter().filter_map(|(id, route)| {
             Some(Dependent {
                 item: items.remove(&id)?,
@@ -324,8 +333,11 @@ impl CodeGraph {
             dependents: dependents.collect(),
             truncated: reach.is_cut,
             depth_reached: reach.is_depth_reached,
-            unresolved,
-            unresolved_truncated,
+            unresolved: calls.0,
+            unresolved_truncated: calls.1,
+            unresolved_references: uses.0,
+            unresolved_references_truncated: uses.1,
+            caveats: Vec::new(),
         })
     }
 }

@@ -1,45 +1,13 @@
 //! What the answers share.
 
+use std::collections::BTreeSet;
+
 use engram_client::types::Memory;
 use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::Value;
 
-use super::error::Error;
-use crate::schema::{IndexState, label, property};
-
-/// What an answer is from.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
-#[non_exhaustive]
-pub struct Index {
-    pub space: String,
-    /// Null without git.
-    pub commit: Option<String>,
-    pub git_branch: Option<String>,
-    /// The indexed tree had uncommitted changes.
-    pub dirty: bool,
-    /// When the tree was read, in milliseconds since the Unix epoch.
-    pub indexed_millis: u64,
-    /// False while the indexer writes, or after it was interrupted. The answer may then be wrong.
-    pub complete: bool,
-}
-
-impl Index {
-    pub(super) fn new(space: &str, state: Option<IndexState>) -> Result<Self, Error> {
-        let space = space.to_owned();
-        let Some(state) = state else {
-            return Err(Error::NotIndexed { space });
-        };
-        Ok(Self {
-            space,
-            commit: state.commit,
-            git_branch: state.git_branch,
-            dirty: state.dirty,
-            indexed_millis: state.indexed_millis,
-            complete: state.complete,
-        })
-    }
-}
+use crate::schema::{label, property};
 
 /// A file, a document or a symbol.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
@@ -69,9 +37,27 @@ pub(super) struct Details {
     pub signature_hash: String,
     pub body_hash: String,
     pub file_hash: String,
-    pub unresolved: Vec<String>,
+    pub calls: OpenNames,
+    pub uses: OpenNames,
     pub external: Vec<String>,
+    pub marks: Vec<String>,
     pub is_clipped: bool,
+}
+
+/// The names without a known target that a file or symbol calls, or uses otherwise.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct OpenNames {
+    pub names: Vec<String>,
+    /// In the form of [`property::CALL_LINES`].
+    pub lines: String,
+}
+
+/// Empty if the memory has no such text.
+pub(super) fn text_property(memory: &Memory, key: &str) -> String {
+    match memory.json_properties().remove(key) {
+        Some(Value::String(text)) => text,
+        _ => String::new(),
+    }
 }
 
 impl Item {
@@ -111,7 +97,15 @@ impl Item {
                 signature_hash: text(property::SIGNATURE_HASH),
                 body_hash: text(property::BODY_HASH),
                 file_hash: text(property::FILE_HASH),
-                unresolved: texts(property::UNRESOLVED),
+                calls: OpenNames {
+                    names: texts(property::UNRESOLVED),
+                    lines: text(property::CALL_LINES),
+                },
+                uses: OpenNames {
+                    names: texts(property::UNRESOLVED_USES),
+                    lines: text(property::USE_LINES),
+                },
+                marks: texts(property::MARKS),
                 external: texts(property::EXTERNAL),
                 is_clipped: get(property::CLIPPED) == true,
             }),
@@ -125,6 +119,13 @@ impl Item {
 
     pub(super) fn is_symbol(&self) -> bool {
         !self.details.qualified.is_empty()
+    }
+
+    /// Whether it is in a file, or below a directory. All is below the empty path.
+    pub(super) fn is_under(&self, path: &str) -> bool {
+        let path = normal_path(path);
+        let rest = self.path.strip_prefix(path);
+        path.is_empty() || rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
     }
 
     /// Where to cite it: `src/auth.ts:10-24`.
@@ -145,14 +146,38 @@ impl Item {
     }
 }
 
-/// A place with calls whose targets are not known.
+/// `src` for `./src/`.
+pub(super) fn normal_path(path: &str) -> &str {
+    let path = path.trim_start_matches("./").trim_end_matches('/');
+    if path == "." { "" } else { path }
+}
+
+/// A place with calls, or other uses, whose targets are not known.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
 #[non_exhaustive]
 pub struct Unresolved {
     #[serde(flatten)]
     pub item: Item,
-    /// The names in question that it calls.
+    /// The names in question that it calls or uses.
     pub names: Vec<String>,
+    /// Where it does so. Empty if the index does not say.
+    pub lines: Vec<u32>,
+}
+
+impl Unresolved {
+    pub(super) fn new(item: Item, open: &OpenNames, wanted: &BTreeSet<&str>) -> Self {
+        let (mut names, mut lines) = (Vec::new(), BTreeSet::new());
+        let line = |offset: &str| item.start_line.checked_add_signed(offset.parse().ok()?);
+        let groups = open.lines.split(' ').chain(std::iter::repeat(""));
+        for (name, group) in open.names.iter().zip(groups) {
+            if wanted.contains(name.as_str()) {
+                names.push(name.clone());
+                lines.extend(group.split(',').filter_map(line));
+            }
+        }
+        let lines = lines.into_iter().collect();
+        Self { item, names, lines }
+    }
 }
 
 /// How a definition changed.

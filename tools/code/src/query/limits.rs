@@ -21,7 +21,17 @@ pub const SEEDS_MAX: usize = 10_000;
 /// Levels of overridden methods through which a call is followed.
 pub const OVERRIDES_MAX: usize = 4;
 /// Places with unresolved calls that one answer lists.
-pub const UNRESOLVED_MAX: usize = 50;
+pub const UNRESOLVED_MAX: usize = CALLS_MAX;
+/// Bases of a class among which one from outside the tree is looked for.
+pub const BASES_MAX: usize = 64;
+/// Symbols that `unused` or `duplicates` holds while it reads a space.
+pub const SCANNED_MAX: usize = 20_000_000;
+/// Symbols of one answer of `unused`, and groups of one of `duplicates`.
+pub const LISTED_MAX: usize = 10_000;
+/// Copies of a function that an answer names.
+pub const COPIES_MAX: usize = 20;
+/// Functions with which `duplicates` compares one, for each band of its sketch.
+pub const NEIGHBOURS_MAX: usize = 16;
 /// Changed source files of a working tree.
 pub const DIFF_FILES_MAX: usize = 5_000;
 /// Associations in which `cycles` searches.

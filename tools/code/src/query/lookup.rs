@@ -37,7 +37,7 @@ impl CodeGraph {
         ids.extend((text.len() <= ID_BYTES_MAX).then(|| text.to_owned()));
         let memories = self.get(ids).await?;
         let state = memories.iter().find(|it| it.id == IndexState::ID);
-        let index = Index::new(self.space.name(), state.map(IndexState::from_memory))?;
+        let index = self.index_of(state.map(IndexState::from_memory))?;
         if let Some(item) = memories.iter().find_map(Item::live) {
             return Ok((index, item));
         }

@@ -14,33 +14,44 @@
 //! Answers serialise to the JSON of the command line and of the MCP tools. An answer takes several
 //! reads, which are one snapshot only if the space names a point, as `repo:v1` does.
 
+mod authored;
 mod calls;
+mod caveats;
 mod changed_files;
+mod checkout;
 mod components;
 mod conflicts;
 mod context;
 mod cycles;
+mod duplicates;
 mod error;
 mod find;
 mod impact;
 mod item;
 pub mod limits;
 mod lookup;
+mod provenance;
 mod reach;
 mod reads;
+mod unused;
 mod worktree;
 
 use engram_client::{Client, SpaceClient};
 
-pub use calls::{Call, Callees, Callers};
+pub use authored::Authored;
+pub use calls::{Call, Callees, Callers, Reference};
+pub use caveats::{Caveat, CaveatKind};
 pub use conflicts::{Conflict, ConflictKind, ConflictOptions, Conflicts, Side, Sides, Tier};
 pub use context::{Context, Passage};
 pub use cycles::{Cycle, CycleOptions, CycleStep, Cycles};
+pub use duplicates::{Duplicate, DuplicateGroup, DuplicateOptions, Duplicates, Likeness};
 pub use error::Error;
 pub use find::{Found, Hit};
 pub use impact::{Dependent, Impact, ImpactOptions, WorktreeDiff};
-pub use item::{Change, ChangeKind, Index, Item, Unresolved};
+pub use item::{Change, ChangeKind, Item, Unresolved};
+pub use provenance::{Checkout, Files, Index};
 pub use reach::Step;
+pub use unused::{Unused, UnusedOptions, UnusedSymbol};
 
 use crate::schema::{self, IndexState};
 
@@ -49,6 +60,9 @@ use crate::schema::{self, IndexState};
 pub struct CodeGraph {
     client: Client,
     space: SpaceClient,
+    /// Its branch was chosen, although the name of the default one does not show that.
+    is_chosen: bool,
+    checkout: Option<Checkout>,
 }
 
 impl CodeGraph {
@@ -57,7 +71,14 @@ impl CodeGraph {
         Self {
             client: client.clone(),
             space: client.space(space),
+            is_chosen: false,
+            checkout: None,
         }
+    }
+
+    /// The space, branch or past state that it reads.
+    pub fn space(&self) -> &str {
+        self.space.name()
     }
 
     /// The commit and time that the graph is from.
@@ -65,8 +86,11 @@ impl CodeGraph {
     /// # Errors
     /// [`Error::NotIndexed`], or a failed read.
     pub async fn index(&self) -> Result<Index, Error> {
-        let state = IndexState::read(&self.space).await?;
-        Index::new(self.space.name(), state)
+        self.index_of(IndexState::read(&self.space).await?)
+    }
+
+    fn index_of(&self, state: Option<IndexState>) -> Result<Index, Error> {
+        Index::new(self.space.name(), state, self.checkout.clone())
     }
 
     /// The graph of another branch of the same space, at the same point if this one names one.
@@ -76,7 +100,16 @@ impl CodeGraph {
     /// [`Error::UnknownBranch`], or a failed read.
     pub async fn branch(&self, name: &str) -> Result<Self, Error> {
         let space = self.family().await?.space_of(name)?;
-        Ok(self.at_same_point(&space))
+        Ok(Self {
+            is_chosen: true,
+            ..self.at_same_point(&space)
+        })
+    }
+
+    /// The present state of the space that this graph is, or is a branch of.
+    fn root(&self) -> Self {
+        let root = self.space.name().split(['@', ':']).next();
+        Self::new(&self.client, root.unwrap_or_default())
     }
 
     fn at_same_point(&self, space: &str) -> Self {
@@ -87,8 +120,7 @@ impl CodeGraph {
     }
 
     async fn family(&self) -> Result<Family, Error> {
-        let root = self.space.name().split(['@', ':']).next();
-        let root = Self::new(&self.client, root.unwrap_or_default());
+        let root = self.root();
         let history = async { Ok(root.space.describe_history().await?) };
         let (index, history) = futures::try_join!(root.index(), history)?;
         Ok(Family {

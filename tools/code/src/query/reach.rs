@@ -31,7 +31,7 @@ static SPREADS: Semaphore = Semaphore::const_new(SPREADS_MAX);
 #[non_exhaustive]
 pub struct Step {
     pub from: String,
-    /// CALLS, IMPORTS, IMPLEMENTS, DESCRIBES, or MAY_CALL for an unresolved call of a removed name.
+    /// CALLS, REFERENCES, IMPORTS, IMPLEMENTS, DESCRIBES, or MAY_CALL for an unresolved call of a removed name.
     pub relation: String,
     pub to: String,
     /// The call names this instead: a method that `to` overrides.
@@ -146,7 +146,7 @@ impl CodeGraph {
         Ok((arrivals, is_cut || is_indirect_cut))
     }
 
-    /// The calls that name an overridden method.
+    /// The uses that name an overridden method.
     async fn indirect_callers(
         &self,
         frontier: &BTreeMap<String, f64>,
@@ -158,7 +158,7 @@ impl CodeGraph {
             .collect();
         let calls = Hop {
             direction: Direction::In,
-            relations: &[relation::CALLS],
+            relations: &[relation::CALLS, relation::REFERENCES],
             filter: String::new(),
             limit: CALLS_MAX,
             min_confidence: 0.0,

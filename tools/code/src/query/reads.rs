@@ -3,11 +3,14 @@
 use std::collections::{BTreeSet, HashMap};
 
 use engram_client::types::neighbors_request::Direction;
-use engram_client::types::{GetRequest, ListRequest, Memory, NeighborsRequest, NeighborsResponse};
+use engram_client::types::{
+    Edge, ExportRequest, GetRequest, ListRequest, Memory, NeighborsRequest, NeighborsResponse,
+};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 
+use super::item::{Details, OpenNames, normal_path};
 use super::limits::UNRESOLVED_MAX;
-use super::{CodeGraph, Error, Item, Unresolved};
+use super::{CodeGraph, Error, Index, Item, Unresolved};
 use crate::schema::{label, property};
 
 /// Reads of one question that are in flight together.
@@ -17,6 +20,12 @@ const IDS_PER_GET: usize = 256;
 const MEMORIES_PER_PAGE: usize = 1_000;
 /// Of a filter's 4,096 bytes, those for the alternatives of [`CodeGraph::list_any`].
 const ALTERNATIVES_BYTES: usize = 3_900;
+
+/// Indexed files by which the indexed directory is recognised.
+const SAMPLE_FILES: usize = 32;
+
+/// Some places, and whether there are more.
+pub(super) type Places = (Vec<Unresolved>, bool);
 
 /// A text as a literal of a filter.
 pub(super) fn quoted(text: &str) -> String {
@@ -33,6 +42,21 @@ pub(super) fn quoted(text: &str) -> String {
 /// The test `property.KEY = "TEXT"`.
 pub(super) fn equals(key: &str, text: &str) -> String {
     format!("property.{key} = {}", quoted(text))
+}
+
+/// The test that a list has a text.
+pub(super) fn has(key: &str, text: &str) -> String {
+    format!("property.{} has {}", quoted(key), quoted(text))
+}
+
+/// The test that a path is below a directory.
+pub(super) fn below(directory: &str) -> String {
+    // `0` follows `/`.
+    let [from, to] = ["/", "0"].map(|end| quoted(&format!("{directory}{end}")));
+    format!(
+        "(property.{key} > {from} and property.{key} < {to})",
+        key = property::PATH
+    )
 }
 
 /// Runs the reads, some at a time, and returns their answers in order.
@@ -148,31 +172,95 @@ impl CodeGraph {
         &self,
         names: &BTreeSet<&str>,
         limit: usize,
-    ) -> Result<(Vec<Unresolved>, bool), Error> {
-        let test = |name: &&str| format!("property.{} has {}", property::UNRESOLVED, quoted(name));
-        let tests = names.iter().map(test).collect();
+    ) -> Result<Places, Error> {
+        self.places((property::UNRESOLVED, |it| &it.calls), names, limit)
+            .await
+    }
+
+    async fn places(
+        &self,
+        (key, open): (&str, fn(&Details) -> &OpenNames),
+        names: &BTreeSet<&str>,
+        limit: usize,
+    ) -> Result<Places, Error> {
+        let tests = names.iter().map(|name| has(key, name)).collect();
         let (items, has_more) = self.list_any(tests, limit).await?;
         let place = |item: Item| {
-            let mut called = item.details.unresolved.clone();
-            called.retain(|name| names.contains(name.as_str()));
-            Unresolved {
-                item,
-                names: called,
-            }
+            let open = open(&item.details).clone();
+            Unresolved::new(item, &open, names)
         };
         Ok((items.into_iter().map(place).collect(), has_more))
     }
 
-    /// The unresolved calls that may reach one of the items.
-    pub(super) async fn possible_callers(
+    /// The unresolved calls that may reach one of the items, and the other unresolved uses.
+    pub(super) async fn possible_users(
         &self,
         items: &[Item],
         limit: usize,
-    ) -> Result<(Vec<Unresolved>, bool), Error> {
+    ) -> Result<(Places, Places), Error> {
         let symbols = items.iter().filter(|item| item.is_symbol());
         let names = symbols.map(|item| item.details.name.as_str()).collect();
-        self.unresolved_calls(&names, limit.min(UNRESOLVED_MAX))
-            .await
+        let limit = limit.min(UNRESOLVED_MAX);
+        let uses = self.places((property::UNRESOLVED_USES, |it| &it.uses), &names, limit);
+        futures::try_join!(self.unresolved_calls(&names, limit), uses)
+    }
+
+    /// The paths of some indexed files that begin with `prefix`, without it.
+    pub(super) async fn sample_paths(&self, prefix: &str) -> Result<Vec<String>, Error> {
+        let mut test = format!("exists(property.{})", property::FILE_HASH);
+        test.extend(
+            prefix
+                .strip_suffix('/')
+                .map(|it| format!(" and {}", below(it))),
+        );
+        let (sample, _) = self.list(&test, SAMPLE_FILES).await?;
+        let path = |memory: &Memory| Some(Item::new(memory).path.strip_prefix(prefix)?.to_owned());
+        Ok(sample.iter().filter_map(path).collect())
+    }
+
+    /// For a question that needs what older versions did not store, about a file or directory.
+    pub(super) async fn current_index(&self, under: &str) -> Result<Index, Error> {
+        let (index, under) = (self.index().await?, normal_path(under));
+        if !index.has_references {
+            return Err(Error::Outdated { space: index.space });
+        }
+        let tests = vec![equals(property::PATH, under), below(under)];
+        if !under.is_empty() && self.list_any(tests, 1).await?.0.is_empty() {
+            return Err(Error::Invalid(format!(
+                "no indexed file is under {under:?}; a path starts at the indexed directory"
+            )));
+        }
+        Ok(index)
+    }
+
+    pub(super) async fn each_edge(
+        &self,
+        mut visit: impl FnMut(Edge) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        let request = ExportRequest {
+            edges: true,
+            ..Default::default()
+        };
+        let mut export = Box::pin(self.space.export(request)).await?;
+        while let Some(batch) = export.next().await? {
+            batch.edges.into_iter().try_for_each(&mut visit)?;
+        }
+        Ok(())
+    }
+
+    pub(super) async fn each_memory(
+        &self,
+        mut visit: impl FnMut(&Memory) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        let request = ExportRequest {
+            memories: true,
+            ..Default::default()
+        };
+        let mut export = Box::pin(self.space.export(request)).await?;
+        while let Some(batch) = export.next().await? {
+            batch.memories.iter().try_for_each(&mut visit)?;
+        }
+        Ok(())
     }
 }
 

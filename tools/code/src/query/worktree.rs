@@ -19,7 +19,6 @@ use crate::schema;
 pub(super) struct TreeChanges {
     pub merge_base: String,
     pub head: String,
-    pub branch: Option<String>,
     pub changes: Vec<Change>,
     /// The path of each changed file, and the hash of its text unless it was deleted or cannot be indexed.
     pub hashes: Vec<(String, Option<String>)>,
@@ -66,7 +65,6 @@ pub(super) fn changes(
     let mut tree = TreeChanges {
         merge_base: String::from_utf8_lossy(base.trim_ascii_end()).into_owned(),
         head,
-        branch: repository.branch()?,
         ..TreeChanges::default()
     };
     let changed = ChangedFiles::since(&root, &repository, &tree.merge_base)?;
@@ -99,7 +97,7 @@ impl TreeChanges {
 
 /// Paths in the index start at the indexed directory: this one, or one above it in the repository or in
 /// one around that.
-fn indexed_root(directory: &Path, indexed: &[String]) -> Result<PathBuf, Error> {
+pub(super) fn indexed_root(directory: &Path, indexed: &[String]) -> Result<PathBuf, Error> {
     let invalid =
         |why: &dyn std::fmt::Display| Error::Invalid(format!("{}: {why}", directory.display()));
     let start = directory.canonicalize().map_err(|error| invalid(&error))?;

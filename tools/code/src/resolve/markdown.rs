@@ -3,17 +3,63 @@
 use super::evaluate::Resolver;
 use super::file::Namespace;
 use super::value::{Def, Found, Value};
-use super::{File, How, paths};
-use crate::languages::ir::{Name, SymbolId};
+use super::{File, How, Project, paths};
+use crate::languages::ir::{Expr, Locator, Name, SymbolId, Use};
+
+/// A link, or an item of `relates_to`, that names no file or symbol of the project.
+#[derive(Debug)]
+pub(crate) struct OpenLink {
+    pub text: String,
+    /// The paths from the root that it may mean, in the order in which they are tried.
+    pub paths: Vec<String>,
+    pub line: u32,
+    /// It is in `relates_to`.
+    pub is_mention: bool,
+}
+
+impl Project {
+    pub(crate) fn open_links(&self, path: &str) -> Vec<OpenLink> {
+        let Some(document) = self.files.get(path) else {
+            return Vec::new();
+        };
+        let (mut resolver, program) = (Resolver::new(self, document), &document.facts.program);
+        let open = |used: &Use| {
+            let Expr::Locate(locator, text) = program.exprs[used.target as usize] else {
+                return None;
+            };
+            let text = &program.strings[text as usize];
+            let (is_mention, found) = match locator {
+                Locator::Mention => (true, resolver.mention(document, text)),
+                Locator::Link => (false, resolver.link(document, text)),
+                _ => return None,
+            };
+            found.is_none().then(|| OpenLink {
+                text: text.clone(),
+                paths: meanings(document, text, is_mention),
+                line: used.line,
+                is_mention,
+            })
+        };
+        program.uses.iter().filter_map(open).collect()
+    }
+}
+
+/// A link starts at the document, unless it begins with `/`. A mention may also start at the root.
+fn meanings(document: &File, path: &str, is_mention: bool) -> Vec<String> {
+    let is_absolute = path.starts_with('/');
+    let is_relative = path == "." || path.starts_with("./");
+    let from_root = (is_absolute || is_mention && !is_relative).then_some("");
+    let from_document = (!is_absolute).then(|| paths::directory(&document.path));
+    let starts = from_root.into_iter().chain(from_document);
+    starts
+        .filter_map(|start| paths::join(start, path))
+        .collect()
+}
 
 impl<'p> Resolver<'p> {
     fn linked_file(&mut self, document: &File, path: &str) -> Option<&'p File> {
-        let directory = if path.starts_with('/') {
-            ""
-        } else {
-            paths::directory(&document.path)
-        };
-        self.file_in(directory, path)
+        let paths = meanings(document, path, false);
+        paths.iter().find_map(|path| self.file(path))
     }
 
     pub(super) fn link(&mut self, document: &'p File, path: &str) -> Option<Found<'p>> {
@@ -52,11 +98,7 @@ impl<'p> Resolver<'p> {
     }
 
     fn mentioned_file(&mut self, document: &File, path: &str) -> Option<&'p File> {
-        let from_root = if path.starts_with("./") {
-            None
-        } else {
-            self.file_in("", path)
-        };
-        from_root.or_else(|| self.linked_file(document, path))
+        let paths = meanings(document, path, true);
+        paths.iter().find_map(|path| self.file(path))
     }
 }

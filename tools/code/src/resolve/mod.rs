@@ -25,6 +25,7 @@ use std::collections::hash_map::Entry;
 use std::sync::Arc;
 
 use file::{Home, Item};
+pub(crate) use markdown::OpenLink;
 pub use output::{How, Key, Reason, Reference, Relation, Resolved, Target, Unresolved};
 use rustc_hash::FxHashMap;
 

@@ -1,0 +1,171 @@
+//! What a space knows of the authored file: the facts on which the two last agreed.
+//!
+//! Each memory that the file names lists, in [`property::FILED`], the id that the file has for it and
+//! the lines that begin with it. The list is authored data, so it follows a rename and forks with a
+//! branch like any other.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+
+use engram_client::types::{ListRequest, Memory, UpdateManyRequest, UpdateRequest};
+use engram_client::{Error, SpaceClient};
+use prost::Message as _;
+
+use super::format::{Document, Fact, Facts, Line, Weight};
+use crate::schema::property;
+
+const MEMORIES_PER_CALL: usize = 256;
+const BYTES_PER_CALL: usize = 1 << 20;
+/// Begins an entry that is an id. No line begins with it.
+const ID_ENTRY: char = '=';
+
+/// The entries of each memory.
+pub(super) type Entries = BTreeMap<String, BTreeSet<String>>;
+
+#[derive(Debug, Default)]
+pub(super) struct Base {
+    /// What the ids of the space have before those of the file.
+    prefix: String,
+    entries: Entries,
+    /// The id in the space of each id of the file. They differ after a rename.
+    holders: HashMap<String, String>,
+}
+
+impl Base {
+    pub async fn read(space: &SpaceClient, prefix: &str) -> Result<Self, Error> {
+        let mut request = ListRequest {
+            filter: format!("exists(property.{:?})", property::FILED),
+            limit: MEMORIES_PER_CALL as u32,
+            ..Default::default()
+        };
+        let mut base = Self {
+            prefix: prefix.to_owned(),
+            ..Self::default()
+        };
+        loop {
+            let page = Box::pin(space.list(request.clone())).await?;
+            page.memories.iter().for_each(|memory| base.add(memory));
+            if page.next_page_token.is_empty() {
+                return Ok(base);
+            }
+            request.page_token = page.next_page_token;
+        }
+    }
+
+    fn add(&mut self, memory: &Memory) {
+        let Some(own) = memory.id.strip_prefix(&self.prefix) else {
+            return;
+        };
+        let list = memory.json_properties().remove(property::FILED);
+        let entries: BTreeSet<String> = list
+            .and_then(|list| serde_json::from_value(list).ok())
+            .unwrap_or_default();
+        for name in entries.iter().filter_map(|it| it.strip_prefix(ID_ENTRY)) {
+            if name == own || !self.holders.contains_key(name) {
+                self.holders.insert(name.to_owned(), memory.id.clone());
+            }
+        }
+        self.entries.insert(memory.id.clone(), entries);
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.entries.is_empty()
+    }
+
+    pub fn has(&self, id: &str) -> bool {
+        self.entries.contains_key(id)
+    }
+
+    fn id_of(&self, name: &str) -> String {
+        let holder = self.holders.get(name).cloned();
+        holder.unwrap_or_else(|| format!("{}{name}", self.prefix))
+    }
+
+    /// With the ids of the space.
+    pub fn facts(&self) -> Facts {
+        let mut facts = Facts::new();
+        for (id, entries) in &self.entries {
+            let lines = entries.iter().filter(|it| !it.starts_with(ID_ENTRY));
+            for (fact, weight, _) in lines.filter_map(|line| Fact::parse(line).ok()) {
+                let claim = fact.map_ids(|name| self.id_of(name)).claim;
+                let id = id.clone();
+                facts.insert(Fact { id, claim }, weight);
+            }
+        }
+        facts
+    }
+
+    /// The lines of a file by their facts with the ids of the space, each with the fact as written.
+    pub fn resolve<'a>(
+        &self,
+        document: &'a Document,
+        is_live: impl Fn(&str) -> bool,
+    ) -> BTreeMap<Fact, (&'a Fact, &'a Line)> {
+        let names = document.lines.keys().flat_map(Fact::ids);
+        let names: HashSet<&str> = names.map(String::as_str).collect();
+        let id_of = |name: &str| {
+            let (holder, plain) = (self.id_of(name), format!("{}{name}", self.prefix));
+            // A file that knows the new id means something new by the old one.
+            let is_reused = names.contains(&holder[self.prefix.len()..]) && is_live(&plain);
+            if is_reused { plain } else { holder }
+        };
+        let lines = document.lines.iter();
+        lines.map(|it| (it.0.map_ids(id_of), it)).collect()
+    }
+
+    /// The updates that make `entries` the base, by id.
+    pub fn updates_to(&self, entries: &Entries) -> BTreeMap<String, UpdateRequest> {
+        let ids = self.entries.keys().chain(entries.keys());
+        let changed = ids.filter(|id| self.entries.get(*id) != entries.get(*id));
+        let update = |id: &String| {
+            let (mut update, key) = (update_of(id), property::FILED.to_owned());
+            match entries.get(id) {
+                Some(list) => {
+                    let list = serde_json::Value::from_iter(list.iter().cloned());
+                    update.set_properties.insert(key, list.into());
+                }
+                None => update.unset_properties.push(key),
+            }
+            (id.clone(), update)
+        };
+        changed.map(update).collect()
+    }
+}
+
+/// Notes that the space has `fact`, and that the file has it as `written`.
+pub(super) fn note(entries: &mut Entries, fact: &Fact, written: &Fact, weight: Weight) {
+    for (id, name) in fact.ids().zip(written.ids()) {
+        let own = entries.entry(id.clone()).or_default();
+        own.insert(format!("{ID_ENTRY}{name}"));
+    }
+    let own = entries.entry(fact.id.clone()).or_default();
+    own.insert(written.to_line(weight));
+}
+
+pub(super) fn update_of(id: &str) -> UpdateRequest {
+    UpdateRequest {
+        id: id.to_owned(),
+        ..Default::default()
+    }
+}
+
+/// Returns a warning for each update that was refused.
+pub(super) async fn send(
+    space: &SpaceClient,
+    updates: BTreeMap<String, UpdateRequest>,
+) -> Result<Vec<String>, Error> {
+    let mut refused = Vec::new();
+    let weight =
+        |it: &UpdateRequest| it.encoded_len().max(BYTES_PER_CALL / MEMORIES_PER_CALL) as u64;
+    for updates in crate::index::jobs_of(updates.into_values(), BYTES_PER_CALL as u64, weight) {
+        let ids = Vec::from_iter(updates.iter().map(|it| it.id.clone()));
+        let request = UpdateManyRequest {
+            updates,
+            ..Default::default()
+        };
+        for reject in Box::pin(space.update_many(request)).await?.rejected {
+            let id = ids.get(reject.position as usize);
+            refused.extend(id.map(|id| format!("{id} was not updated: {}", reject.reason)));
+        }
+    }
+    Ok(refused)
+}
