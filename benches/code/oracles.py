@@ -1,111 +1,174 @@
-"""Asks independent tools where a called name is defined."""
+"""Asks independent tools where each called name of a repository is defined.
 
+Each oracle finds the calls by itself. It may leave out those that cannot reach the repository.
+"""
+
+import ast
 import json
 import os
-import shutil
+import re
 import subprocess
-from dataclasses import dataclass
+from collections.abc import Iterator
+from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any, Self
+from typing import Any
 from urllib.parse import unquote, urlparse
 
 import jedi
+import tomllib
+from graph import SKIPPED_DIRECTORIES, Place, Site
 
 
 @dataclass
-class Call:
-    """A line of the example resolved_calls. The column counts bytes."""
-
-    path: str
-    line: int
-    column: int
-    how: str
-    to_path: str
-    to_name: str
-    to_kind: str
-    to_lines: list[int]
+class Answers:
+    # A call, the definitions of its name, and those of its value: they differ for an alias.
+    calls: list[tuple[Site, list[Place], list[Place]]] = field(default_factory=list)
+    # A method, and one that it overrides.
+    overrides: list[tuple[Place, Place]] = field(default_factory=list)
 
 
-@dataclass
-class Place:
-    path: Path | None
-    line: int
-    name: str
+def sources(root: Path, *suffixes: str) -> list[str]:
+    paths = (path.relative_to(root) for path in root.rglob("*") if path.suffix in suffixes)
+    return sorted(str(path) for path in paths if not set(path.parts) & set(SKIPPED_DIRECTORIES))
 
 
-def source_line(path: Path, line: int) -> bytes:
-    return path.read_bytes().split(b"\n")[line - 1]
+def ask_typescript(root: Path, tools: Path) -> Answers:
+    compiler = tools / "lib/node_modules/typescript"
+    output = subprocess.run(
+        ["node", str(Path(__file__).with_name("typescript.js")), str(compiler), str(root)],
+        input=json.dumps(sources(root, ".ts", ".tsx", ".mts")).encode(),
+        check=True,
+        stdout=subprocess.PIPE,
+    )
+    return Answers(**json.loads(output.stdout))
 
 
 class Jedi:
     def __init__(self, root: Path) -> None:
         self.root = root
-        self.project = jedi.Project(root, sys_path=[str(root)], smart_sys_path=False)
-
-    def find(self, call: Call) -> list[Place]:
-        """The definitions of the name, and those of its value: they differ for an alias."""
-        path = self.root / call.path
-        column = len(source_line(path, call.line)[: call.column].decode()) + 1
-        script = jedi.Script(
-            path=path, project=self.project, environment=jedi.InterpreterEnvironment()
+        # The repository hides a copy of itself that is installed.
+        environment = jedi.InterpreterEnvironment()
+        search_path = [str(root), str(root / "src"), *environment.get_sys_path()]
+        project = jedi.Project(root, sys_path=search_path)
+        self.trees = {path: ast.parse((root / path).read_bytes()) for path in sources(root, ".py")}
+        self.open = lambda path: jedi.Script(
+            path=root / path, project=project, environment=environment
         )
+
+    def places(self, names: list[Any]) -> list[Place]:
+        return [
+            (os.path.relpath(it.module_path or "/", self.root), it.line or 0, it.name)
+            for it in names
+        ]
+
+    def find(self, path: str, script: Any, node: ast.expr) -> tuple[Site, list[Place], list[Place]]:
+        line, end = node.end_lineno or 0, node.end_col_offset or 0
+        site = (path, line, end - len(last_name(node).encode()))
+        text = (self.root / path).read_bytes().splitlines()[line - 1]
+        column = len(text[:end].decode()) - 1
         try:
-            names = script.goto(call.line, column, follow_imports=True)
-            names += script.infer(call.line, column)
+            named = script.goto(line, column, follow_imports=True)
+            is_variable = any(it.type in ("statement", "param") for it in named)
+            values = script.infer(line, column) if is_variable else []
         except Exception as error:  # noqa: BLE001 (jedi has failures of its own)
-            print(f"  jedi failed: {call.path}:{call.line}: {error!r}")
-            return []
-        return [Place(name.module_path, name.line or 0, name.name) for name in names]
+            print(f"  jedi failed: {path}:{line}: {error!r}")
+            return site, [], []
+        return site, self.places(named), self.places(values)
+
+    def ask(self) -> Answers:
+        answers = Answers()
+        nodes = [node for tree in self.trees.values() for node in ast.walk(tree)]
+        defined = {it.name for it in nodes if isinstance(it, DEFINITIONS)}
+        defined |= {it.asname for it in nodes if isinstance(it, ast.alias) and it.asname}
+        methods: dict[Place, dict[str, Place]] = {}
+        bases: dict[Place, list[Place]] = {}
+        for path, tree in self.trees.items():
+            script = self.open(path)
+            for node in ast.walk(tree):
+                for callee in callees(node):
+                    if last_name(callee) in defined:
+                        answers.calls.append(self.find(path, script, callee))
+                if isinstance(node, ast.ClassDef):
+                    place = (path, node.lineno, node.name)
+                    members = (it for it in node.body if isinstance(it, DEFINITIONS))
+                    methods[place] = {it.name: (path, it.lineno, it.name) for it in members}
+                    plain = (it.value if isinstance(it, ast.Subscript) else it for it in node.bases)
+                    found = (self.find(path, script, it) for it in plain if last_name(it))
+                    bases[place] = [it for _, named, values in found for it in named + values]
+        for place, own in methods.items():
+            ancestors = list(bases[place])
+            for base in ancestors:
+                ancestors += [it for it in bases.get(base, []) if it not in ancestors]
+                inherited = methods.get(base, {})
+                answers.overrides += [(own[it], inherited[it]) for it in own if it in inherited]
+        return answers
 
 
-def copy_crates(root: Path, names: list[str]) -> list[dict[str, Any]]:
-    """Copies crates from cargo's registry, and describes them without their dependencies."""
-    command = ["cargo", "metadata", "--locked", "--format-version", "1"]
-    metadata = json.loads(subprocess.run(command, check=True, stdout=subprocess.PIPE).stdout)
-    packages = {package["name"]: package for package in metadata["packages"]}
-    features = {node["id"]: node["features"] for node in metadata["resolve"]["nodes"]}
-    crates = []
-    for package in (packages[name] for name in names):
-        source = Path(package["manifest_path"]).parent
-        shutil.copytree(source, root / source.name)
-        crates.append(
-            {
-                "root_module": str(root / source.name / "src/lib.rs"),
-                "edition": package["edition"],
-                "deps": [],
-                "cfg": ["test", "unix", "debug_assertions"]
-                + [f'feature="{feature}"' for feature in features[package["id"]]],
-            }
-        )
-    return crates
+DEFINITIONS = (ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef)
+
+
+def last_name(node: ast.expr) -> str:
+    if isinstance(node, ast.Attribute):
+        return node.attr
+    return node.id if isinstance(node, ast.Name) else ""
+
+
+def callees(node: ast.AST) -> list[ast.expr]:
+    if isinstance(node, ast.Call):
+        return [node.func]
+    return node.decorator_list if isinstance(node, DEFINITIONS) else []
+
+
+def ask_python(root: Path, _: Path) -> Answers:
+    return Jedi(root).ask()
+
+
+RUST_CALL = re.compile(rb"(?<![\w$])(fn )?(\w+)(?:\(|::<[^;{]*?>\(|! ?[(\[{])")
+RUST_DEFINITION = re.compile(rb"(?:\bfn|\bas|macro_rules!) (\w+)")
+
+
+def rust_crates(root: Path) -> list[dict[str, Any]]:
+    """The library with all features but without its dependencies, and its tests and examples."""
+    manifest = tomllib.loads((root / "Cargo.toml").read_text())
+    common = {
+        "edition": manifest["package"].get("edition", "2015"),
+        "cfg": ["test", "unix", "debug_assertions", 'target_os="linux"']
+        + [f'feature="{feature}"' for feature in manifest.get("features", [])],
+    }
+    library = [{"crate": 0, "name": manifest["package"]["name"].replace("-", "_")}]
+    users = [it for name in ("tests", "examples", "benches") for it in root.glob(f"{name}/*.rs")]
+    return [{"root_module": str(root / "src/lib.rs"), "deps": [], **common}] + [
+        {"root_module": str(it), "deps": library, **common} for it in sorted(users)
+    ]
 
 
 class RustAnalyzer:
-    """A client of the language server. RUST_SRC_PATH may name the standard library's source."""
+    """A client of the language server."""
 
-    def __init__(self, program: Path, root: Path, crates: list[str]) -> None:
+    def __init__(self, root: Path, tools: Path) -> None:
         self.root = root
-        sysroot = subprocess.check_output(["rustc", "--print", "sysroot"], text=True).strip()
-        library = os.environ.get("RUST_SRC_PATH", f"{sysroot}/lib/rustlib/src/rust/library")
-        project = {"sysroot": sysroot, "sysroot_src": library, "crates": copy_crates(root, crates)}
-        (root / "rust-project.json").write_text(json.dumps(project))
+        self.requests = 0
         self.server = subprocess.Popen(
-            [program],
+            [tools / "bin/rust-analyzer"],
             cwd=root,
             env={**os.environ, "CARGO_NET_OFFLINE": "true"},
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             stderr=subprocess.DEVNULL,
         )
-        self.requests = 0
+        self.project = {
+            "sysroot": str(tools),
+            "sysroot_src": str(tools / "lib/rustlib/src/rust/library"),
+            "crates": rust_crates(root),
+        }
 
-    def __enter__(self) -> Self:
+    def start(self) -> None:
         capabilities = {
             "general": {"positionEncodings": ["utf-8"]},
             "experimental": {"serverStatusNotification": True},
         }
         settings = {
-            "linkedProjects": [str(self.root / "rust-project.json")],
+            "linkedProjects": [self.project],
             "checkOnSave": False,
             "cachePriming": {"enable": False},
             "procMacro": {"enable": False},
@@ -121,11 +184,6 @@ class RustAnalyzer:
         self.send({"method": "initialized", "params": {}})
         while not self.receive().get("params", {}).get("quiescent"):
             pass
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        self.server.kill()
-        self.server.wait()
 
     def send(self, message: dict[str, Any]) -> None:
         assert self.server.stdin
@@ -149,15 +207,41 @@ class RustAnalyzer:
             if message.get("id") == self.requests and "method" not in message:
                 return message.get("result")
 
-    def find(self, call: Call) -> list[Place]:
+    def find(self, method: str, site: Site) -> Iterator[Place]:
         position = {
-            "textDocument": {"uri": (self.root / call.path).as_uri()},
-            "position": {"line": call.line - 1, "character": call.column},
+            "textDocument": {"uri": (self.root / site[0]).as_uri()},
+            "position": {"line": site[1] - 1, "character": site[2]},
         }
-        places = []
-        for location in self.request("textDocument/definition", position) or []:
+        for location in self.request(f"textDocument/{method}", position) or []:
             path = Path(unquote(urlparse(location["uri"]).path))
             start, end = location["range"]["start"], location["range"]["end"]
-            name = source_line(path, start["line"] + 1)[start["character"] : end["character"]]
-            places.append(Place(path, start["line"] + 1, name.decode(errors="replace")))
-        return places
+            text = path.read_bytes().split(b"\n")[start["line"]]
+            name = text[start["character"] : end["character"]].decode(errors="replace")
+            yield os.path.relpath(path, self.root), start["line"] + 1, name
+
+    def ask(self) -> Answers:
+        answers = Answers()
+        texts = {path: (self.root / path).read_bytes() for path in sources(self.root, ".rs")}
+        defined = {name for text in texts.values() for name in RUST_DEFINITION.findall(text)}
+        for path, text in texts.items():
+            for number, line in enumerate(text.split(b"\n"), 1):
+                code = b"" if line.lstrip().startswith(b"//") else line
+                for match in RUST_CALL.finditer(code):
+                    site = (path, number, match.start(2))
+                    if not match[1] and match[2] in defined:
+                        answers.calls.append((site, list(self.find("definition", site)), []))
+                for match in re.finditer(rb"^\s+(?:async |unsafe )*fn (\w+)", code):
+                    own = (path, number, match[1].decode())
+                    declared = self.find("declaration", (path, number, match.start(1)))
+                    answers.overrides += [(own, it) for it in declared if it != own]
+        return answers
+
+
+def ask_rust(root: Path, tools: Path) -> Answers:
+    analyzer = RustAnalyzer(root, tools)
+    try:
+        analyzer.start()
+        return analyzer.ask()
+    finally:
+        analyzer.server.kill()
+        analyzer.server.wait()

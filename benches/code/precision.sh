@@ -1,9 +1,17 @@
 #!/usr/bin/env bash
-# Installs jedi into the cache directory, and runs precision.py with it.
+# Installs jedi, the TypeScript compiler and rust-analyzer into the cache directory, and runs precision.py with them.
 set -euo pipefail
 
-venv=${XDG_CACHE_HOME:-$HOME/.cache}/engram/code-precision-venv
-[ -x "$venv/bin/pip" ] || python3 -m venv "$venv"
-"$venv/bin/pip" install --quiet --disable-pip-version-check 'jedi==0.20.*'
+cache=${XDG_CACHE_HOME:-$HOME/.cache}/engram/code-precision
+[ -x "$cache/venv/bin/pip" ] || python3 -m venv "$cache/venv"
+"$cache/venv/bin/pip" install --quiet --disable-pip-version-check 'jedi==0.20.*'
 
-exec "$venv/bin/python" -B "$(dirname "$0")/precision.py" "$@"
+if [ ! -d "$cache/tools" ]; then
+  for program in micromamba node; do
+    command -v "$program" >/dev/null || { echo "this check needs $program: install it, and run the check again" >&2; exit 2; }
+  done
+  micromamba create --quiet --yes --prefix "$cache/tools" --channel conda-forge --no-deps \
+    typescript=5.9.3 rust=1.95.0 rust-src=1.95.0
+fi
+
+exec "$cache/venv/bin/python" -B "$(dirname "$0")/precision.py" --cache "$cache" --tools "$cache/tools" "$@"

@@ -1,7 +1,7 @@
 //! Resolves the calls below a directory, without a server, for `benches/code/precision.py`.
 //!
 //! `resolved_calls DIRECTORY [NAME...]` skips the directories of each NAME. It prints one line of
-//! JSON for each call, and to standard error the time of each phase on one thread.
+//! JSON for each file, and to standard error the time of each phase on one thread.
 
 #![allow(
     clippy::disallowed_methods,
@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use engram_code::languages::{self, Language};
-use engram_code::resolve::{Project, Relation, Resolved};
+use engram_code::resolve::Project;
 use serde_json::json;
 
 fn main() -> Result<(), Box<dyn Error>> {
@@ -25,11 +25,6 @@ fn main() -> Result<(), Box<dyn Error>> {
         .ok_or("usage: resolved_calls DIRECTORY [NAME...]")?;
     let files = read(Path::new(&root), arguments.collect())?;
 
-    timed("parsing alone", || {
-        files
-            .iter()
-            .for_each(|(path, text)| languages::parse_only(path, text))
-    });
     let facts: Vec<_> = timed("parsing and extraction", || {
         files
             .iter()
@@ -52,7 +47,16 @@ fn main() -> Result<(), Box<dyn Error>> {
 
     let mut out = BufWriter::new(std::io::stdout().lock());
     for ((path, _), resolved) in files.iter().zip(&resolved) {
-        print(&mut out, &project, path, resolved)?;
+        let facts = project.facts(path).ok_or("a file has no facts")?;
+        let line = json!({
+            "path": path,
+            "partial": facts.has_syntax_errors || facts.is_truncated,
+            "symbols": facts.symbols,
+            "references": resolved.references,
+            "unresolved": resolved.unresolved,
+            "unresolved_references": resolved.unresolved_references,
+        });
+        writeln!(out, "{line}")?;
     }
     Ok(out.flush()?)
 }
@@ -88,40 +92,4 @@ fn read(root: &Path, skipped: Vec<String>) -> Result<Vec<(String, String)>, Box<
         }
     }
     Ok(files)
-}
-
-fn print(
-    out: &mut impl Write,
-    project: &Project,
-    path: &str,
-    resolved: &Resolved,
-) -> Result<(), Box<dyn Error>> {
-    let mut calls: Vec<_> = resolved
-        .references
-        .iter()
-        .filter(|at| at.relation == Relation::Calls)
-        .collect();
-    // A call of a class has a second reference, to its constructor.
-    calls.dedup_by_key(|call| (call.line, call.column));
-    for call in calls {
-        let symbols = &project
-            .facts(&call.to.path)
-            .ok_or("a target has no facts")?
-            .symbols;
-        let symbol = symbols
-            .iter()
-            .find(|at| Some(&at.qualified) == call.to.symbol.as_ref());
-        let symbol = symbol.ok_or("a target is no symbol")?;
-        let line = json!({
-            "path": path, "line": call.line, "column": call.column, "how": call.how.name(),
-            "to_path": call.to.path, "to_name": symbol.name, "to_kind": symbol.kind.name(),
-            "to_lines": [symbol.start_line, symbol.end_line],
-        });
-        writeln!(out, "{line}")?;
-    }
-    for call in &resolved.unresolved {
-        let line = json!({ "path": path, "line": call.line, "name": call.name, "reason": call.reason.name() });
-        writeln!(out, "{line}")?;
-    }
-    Ok(())
 }

@@ -39,9 +39,11 @@ impl<'t> Walker<'t> for Go<'_, 't> {
             Kind::QualifiedType => self.select(node.get(Field::Package)?, node.get(Field::Name)?),
             Kind::CallExpression => self.call(node)?,
             Kind::CompositeLiteral => {
-                self.value(node.get(Field::Body));
                 let literal = node.get(Field::Type)?;
-                let Some((class, name)) = self.named_type(literal) else {
+                self.visit(literal);
+                let named = self.named_type(literal);
+                self.elements(node.get(Field::Body)?, named.is_none());
+                let Some((class, name)) = named else {
                     return self.instance(literal);
                 };
                 self.b.call(class, name);
@@ -75,6 +77,7 @@ impl<'t> Go<'_, 't> {
                 self.b.set_package(node.first()?.text());
                 self.b.facts.doc = prose::comments_above(node);
             }
+            Kind::LiteralValue => self.elements(node, false),
             Kind::ImportSpec => self.import(node)?,
             Kind::FunctionDeclaration | Kind::MethodDeclaration => self.function(node)?,
             Kind::FuncLiteral => self.signature_and_body(node, None),
@@ -120,7 +123,23 @@ impl<'t> Go<'_, 't> {
     }
 
     fn name(&mut self, node: Node) -> ExprId {
-        self.b.lookup(Name::of(node.text()), node.start())
+        let value = self.b.lookup(Name::of(node.text()), node.start());
+        self.b.mention(value, node)
+    }
+
+    /// Unless the literal is that of a collection, a key that is one name is taken for a field.
+    fn elements(&mut self, literal: Node<'t>, is_collection: bool) {
+        for element in literal.children() {
+            let has_field = !is_collection
+                && element.kind() == Kind::KeyedElement
+                && element
+                    .first()
+                    .and_then(Node::first)
+                    .is_some_and(Node::is_leaf);
+            for part in element.children().skip(has_field.into()) {
+                self.visit(part);
+            }
+        }
     }
 
     /// A package has no single file, so the import edges lead to the symbols that are used.
@@ -137,12 +156,13 @@ impl<'t> Go<'_, 't> {
             self.b.refer(UseKind::Import, imported, member.start());
             self.b.leave(outer);
         }
-        self.b.add(Expr::Member(base, name))
+        self.b.member(base, member)
     }
 
     fn call(&mut self, node: Node<'t>) -> Option<ExprId> {
         let function = node.get(Field::Function)?;
         let callee = self.visit(function);
+        self.value(node.get(Field::TypeArguments));
         let mut arguments = node.inside(Field::Arguments);
         // `new` takes a type, or a value that it points to.
         let pointee = arguments.next().filter(|it| {
@@ -228,9 +248,6 @@ impl<'t> Go<'_, 't> {
         } else {
             SymbolKind::Variable
         };
-        let declared = node
-            .get(Field::Type)
-            .map(|declared| self.declared(Some(declared)));
         let body = node.get(Field::Value);
         let mut values = node.inside(Field::Value);
         for name in node.all(Field::Name) {
@@ -241,8 +258,9 @@ impl<'t> Go<'_, 't> {
             });
             let outer = self.b.enter_symbol(symbol);
             let assigned = self.value(values.next());
+            let declared = node.get(Field::Type);
+            let value = declared.map_or(assigned, |_| self.declared(declared));
             self.b.leave(outer);
-            let value = declared.unwrap_or(assigned);
             match symbol {
                 Some(symbol) => self.b.entry(Owner::Symbol(symbol), Name::VALUE, value),
                 None if self.b.is_top_level() => {}
@@ -315,6 +333,8 @@ impl<'t> Go<'_, 't> {
         } else if item.kind() == Kind::TypeElem && item.children().count() == 1 {
             let (embedded, name) = self.named_type(item.first()?)?;
             self.b.extends(owner, embedded, name.start());
+        } else {
+            self.walk(item);
         }
         Some(())
     }
@@ -323,6 +343,9 @@ impl<'t> Go<'_, 't> {
         let name = node.get(Field::Name)?.text();
         let receiver = node.inside(Field::Receiver).next();
         let class = receiver.and_then(|receiver| self.named_type(receiver.get(Field::Type)?));
+        if let Some((_, name)) = class {
+            self.b.retract(name);
+        }
         let kind = if class.is_some() {
             SymbolKind::Method
         } else {
@@ -348,7 +371,8 @@ impl<'t> Go<'_, 't> {
         Some(())
     }
 
-    fn type_parameters(&mut self, node: Node) {
+    fn type_parameters(&mut self, node: Node<'t>) {
+        self.value(node.get(Field::TypeParameters));
         for name in node
             .inside(Field::TypeParameters)
             .flat_map(|group| group.all(Field::Name))
@@ -380,8 +404,8 @@ impl<'t> Go<'_, 't> {
         let first = results.map_or(node.get(Field::Result), |list| {
             list.first()?.get(Field::Type)
         });
-        if let (Some(symbol), Some(first)) = (symbol, first) {
-            let result = self.declared(Some(first));
+        let result = self.declared(first);
+        if let (Some(symbol), Some(_)) = (symbol, first) {
             self.b.returns(symbol, result, false);
         }
         self.value(body);
@@ -403,6 +427,7 @@ impl<'t> Go<'_, 't> {
     }
 
     fn declared(&mut self, node: Option<Node<'t>>) -> ExprId {
+        self.value(node);
         node.and_then(|node| self.instance(node))
             .map_or(UNKNOWN, |value| self.b.declared(value))
     }

@@ -59,6 +59,10 @@ impl Name {
     /// The path mappings of a `tsconfig.json`: pattern and target, separated by a line break.
     pub const PATHS: Self = Self::of("<paths>");
 
+    /// Roles for [`Self::role`]: the methods that run when a property is read and written.
+    pub const GETTER: Self = Self::of("<getter>");
+    pub const SETTER: Self = Self::of("<setter>");
+
     /// FNV-1a, which can run at compile time.
     pub const fn of(text: &str) -> Self {
         let bytes = text.as_bytes();
@@ -84,6 +88,11 @@ impl Name {
 
     pub const fn to(self, space: Space) -> Self {
         Self((self.0 & !3) | space as u64)
+    }
+
+    /// A second name that belongs to this one, and that no identifier has.
+    pub const fn role(self, role: Self) -> Self {
+        Self(mix(self.0, role.0) & !7)
     }
 
     pub fn is_in(self, space: Space) -> bool {
@@ -223,6 +232,8 @@ pub(crate) enum Owner {
     Symbol(SymbolId),
     /// The top-level symbol of this name, which in Go may be in another file.
     Named(Name),
+    /// The names of all methods of the project.
+    Methods,
     /// The exports of a script.
     Exports,
     /// The `impl` blocks of the crate for types of this name.
@@ -253,7 +264,14 @@ pub(crate) struct Entry {
 pub(crate) enum UseKind {
     /// With the last name of the callee.
     Call(TextId),
+    /// A name that is not called, with its text.
+    Reference(TextId),
+    /// A member that is assigned to, with its name.
+    Write(TextId),
+    /// An import of a module.
     Import,
+    /// An import of an item, with the name that it has in its module.
+    ImportItem(TextId),
     Implements,
     Describes,
 }
@@ -264,6 +282,8 @@ pub(crate) struct Use {
     pub kind: UseKind,
     pub from: Option<SymbolId>,
     pub target: ExprId,
+    /// If the name is the alias of an import, the name that was imported.
+    pub original: Option<TextId>,
     pub line: u32,
     pub column: u32,
 }

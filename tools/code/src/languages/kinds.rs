@@ -39,7 +39,7 @@ grammar_names! { Kind:
     ScopedUseList SelfParameter StaticItem StringLiteral StructExpression StructItem StructPattern
     Super TokenTree TraitItem TryExpression TupleStructPattern TypeCastExpression TypeItem
     UnionItem UseAsClause UseDeclaration UseList UseWildcard VisibilityModifier WhereClause
-    WhileExpression
+    WhileExpression Label Metavariable TokenRepetition TypeArguments
     // Python
     AliasedImport AsPattern Assignment Attribute AugmentedAssignment Await BinaryOperator
     BooleanOperator Call CasePattern ClassDefinition ConcatenatedString ConditionalExpression
@@ -48,13 +48,15 @@ grammar_names! { Kind:
     KeywordArgument KeywordPattern Lambda List ListComprehension NamedExpression None
     NonlocalStatement RelativeImport Set SetComprehension Slice StringContent Subscript Tuple Type
     TypedDefaultParameter TypedParameter WildcardImport WithItem ClassPattern
+    FutureImportStatement
     // Go
     CommunicationCase CompositeLiteral ConstSpec DefaultCase ExpressionCase
     ExpressionSwitchStatement FuncLiteral ImportSpec InterfaceType InterpretedStringLiteral MapType
     MethodDeclaration MethodElem PackageClause QualifiedType RangeClause ReceiveStatement
     SelectorExpression ShortVarDeclaration SliceExpression SliceType StructType TypeAlias
     TypeAssertionExpression TypeCase TypeElem TypeSpec TypeSwitchStatement VarSpec
-    VariadicParameterDeclaration ConstDeclaration VarDeclaration TypeDeclaration
+    VariadicParameterDeclaration ConstDeclaration VarDeclaration TypeDeclaration KeyedElement
+    LiteralValue
     // TypeScript and JavaScript
     AbstractClassDeclaration AbstractMethodSignature AccessibilityModifier AmbientDeclaration Array
     ArrowFunction AsExpression AssignmentPattern BinaryExpression CatchClause Class
@@ -69,12 +71,12 @@ grammar_names! { Kind:
     ReadonlyType Regex RequiredParameter SatisfiesExpression ShorthandPropertyIdentifier
     ShorthandPropertyIdentifierPattern StatementBlock SubscriptExpression SwitchBody TemplateString
     TernaryExpression This ThisType TypeAliasDeclaration TypeAnnotation Undefined
-    VariableDeclaration
+    VariableDeclaration JsxClosingElement TypeQuery
 }
 
 grammar_names! { Field:
     Alias Alternative Argument Arguments Attribute Body Bounds Condition Consequence Constraint
-    Constructor Declaration Definition Element Field Function Key Left List Macro Module ModuleName
+    Constructor Declaration Decorator Definition Element Field Function Key Left Length List Macro Module ModuleName
     Name Object Operand Package Parameter Parameters Path Pattern Property Receiver Result
     ReturnType Right Source Subscript Superclasses Trait Type TypeArguments TypeParameters Value
 }

@@ -36,6 +36,25 @@ struct Bindings {
     ordered: Vec<(u32, ExprId)>,
 }
 
+impl Bindings {
+    /// The ordered binding that is valid at byte `at`.
+    fn latest(&self, at: u32) -> Option<ExprId> {
+        let visible = self.ordered.partition_point(|&(from, _)| from <= at);
+        self.ordered[..visible].last().map(|&(_, value)| value)
+    }
+}
+
+/// Whether a name that is bound to `id` is that of a definition or an import.
+fn is_item(exprs: &[Expr], mut id: ExprId) -> bool {
+    loop {
+        id = match exprs[id as usize] {
+            Expr::Def(_) | Expr::Locate(..) | Expr::Via(How::Import, _) => return true,
+            Expr::Member(base, _) | Expr::Path(base, _) | Expr::Require(base) => base,
+            _ => return false,
+        };
+    }
+}
+
 #[derive(Clone, Copy)]
 struct Mention {
     scope: ScopeId,
@@ -118,6 +137,28 @@ impl Scopes {
 
     pub fn reassign(&mut self, scope: ScopeId, name: Name, value: ExprId) {
         self.reassignments.push((scope, name, value));
+    }
+
+    /// Whether `id` is the name of a parameter or a local variable.
+    pub fn is_local(&self, exprs: &[Expr], id: ExprId) -> bool {
+        let Expr::Unlinked(mention) = exprs[id as usize] else {
+            return false;
+        };
+        let Mention { scope, name, at } = self.mentions[mention as usize];
+        let mut sees_classes = true;
+        for scope in self.outwards(scope) {
+            let bindings = match self.kind(scope) {
+                ScopeKind::Module(_) => break,
+                ScopeKind::Class(_) if !sees_classes => None,
+                _ => self.bindings.get(&(scope, name)),
+            };
+            let value = bindings.and_then(|it| it.latest(at).or(it.hoisted.first().copied()));
+            if let Some(value) = value {
+                return !is_item(exprs, value);
+            }
+            sees_classes &= self.kind(scope) == ScopeKind::Block;
+        }
+        false
     }
 
     /// Keeps only the expressions that entries and uses need, once each and without local names.
@@ -235,10 +276,7 @@ impl Linker<'_> {
 
     fn local(&mut self, scope: ScopeId, mention: Mention, depth: usize) -> Option<ExprId> {
         let bindings = self.scopes.bindings.get(&(scope, mention.name))?;
-        let visible = bindings
-            .ordered
-            .partition_point(|&(from, _)| from <= mention.at);
-        if let Some(&(_, value)) = bindings.ordered[..visible].last() {
+        if let Some(value) = bindings.latest(mention.at) {
             return Some(self.link(value, depth));
         }
         let values = &bindings.hoisted;

@@ -2,6 +2,7 @@
 
 use super::builder::UNKNOWN;
 use super::ir::ExprId;
+use super::kinds::Field;
 use super::syntax::Node;
 
 pub(super) trait Walker<'t> {
@@ -9,7 +10,12 @@ pub(super) trait Walker<'t> {
     fn expression(&mut self, node: Node<'t>) -> Option<ExprId>;
 
     fn walk(&mut self, node: Node<'t>) {
-        for child in node.children().filter(|child| !child.is_leaf()) {
+        // Such a name labels something, as that of a keyword argument does.
+        let is_label = |child: Node| {
+            child.is_leaf()
+                && matches!(child.field(), Field::Name | Field::Alias | Field::Attribute)
+        };
+        for child in node.children().filter(|&child| !is_label(child)) {
             self.visit(child);
         }
     }

@@ -19,6 +19,7 @@ impl Namespace {
     pub const FILES: Self = Self::of("<files>");
     /// Each symbol, by its qualified name.
     pub const SYMBOLS: Self = Self::of("<symbols>");
+    pub const METHODS: Self = Self::of("<methods>");
 
     pub const fn of(text: &str) -> Self {
         Self(Name::of(text).0)
@@ -112,6 +113,7 @@ pub(super) fn published(path: &str, facts: &FileFacts) -> Vec<(Key, Item)> {
             Owner::File => home.file,
             Owner::Symbol(symbol) => symbols[symbol as usize],
             Owner::Named(name) => home.module.child(name),
+            Owner::Methods => Namespace::METHODS,
             Owner::Exports => home.exports(),
             Owner::Impls(name) => home.group.child(name),
             Owner::Crate => home.group,

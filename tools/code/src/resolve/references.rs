@@ -1,9 +1,10 @@
 //! Turns the uses of a file into references.
 
 use super::evaluate::Resolver;
+use super::file::Namespace;
 use super::value::{Found, Value};
 use super::{File, How, Project, Reason, Reference, Relation, Resolved, Target, Unresolved};
-use crate::languages::ir::{Use, UseKind};
+use crate::languages::ir::{Expr, Name, TextId, Use, UseKind};
 use crate::languages::{Language, SymbolKind};
 
 pub(super) fn resolve(project: &Project, file: &File) -> Resolved {
@@ -12,11 +13,20 @@ pub(super) fn resolve(project: &Project, file: &File) -> Resolved {
         file,
         resolved: Resolved::default(),
     };
-    for used in &file.facts.program.uses {
+    // An import is looked up as a type and as a value, and need be only one of them.
+    let is_same_import = |a: &Use, b: &Use| {
+        matches!(a.kind, UseKind::ImportItem(_))
+            && (a.kind, a.line, a.column) == (b.kind, b.line, b.column)
+    };
+    for uses in file.facts.program.uses.chunk_by(is_same_import) {
+        let used = &uses[0];
         let found = pass.resolver.target(used.target);
         match used.kind {
-            UseKind::Call(name) => pass.call(used, file.string(name), found),
-            UseKind::Import => pass.import(used, found),
+            UseKind::Call(name) => pass.call(used, name, found),
+            UseKind::Reference(name) => pass.reference(used, name, Name::GETTER, found),
+            UseKind::Write(name) => pass.reference(used, name, Name::SETTER, found),
+            UseKind::Import => pass.add(used, Relation::Imports, found.via(How::Import)),
+            UseKind::ImportItem(name) => pass.import(uses, name),
             UseKind::Implements => pass.implementation(used, found),
             UseKind::Describes => pass.add(used, Relation::Describes, found),
         }
@@ -69,8 +79,58 @@ impl<'p> Pass<'p> {
         }
     }
 
-    fn import(&mut self, used: &Use, found: Found<'p>) {
-        self.add(used, Relation::Imports, found.via(How::Import));
+    fn unresolved(&self, used: &Use, name: TextId, reason: Reason) -> Unresolved {
+        let original = used.original.filter(|_| reason.may_be_internal());
+        Unresolved {
+            from: self.source(used),
+            name: self.file.string(original.unwrap_or(name)).to_owned(),
+            reason,
+            line: used.line,
+        }
+    }
+
+    fn unresolved_reference(&mut self, used: &Use, name: TextId, reason: Reason) {
+        let unresolved = self.unresolved(used, name, reason);
+        self.resolved.unresolved_references.push(unresolved);
+    }
+
+    /// `uses` has one lookup for each meaning that the name can have.
+    fn import(&mut self, uses: &[Use], name: TextId) {
+        let mut reasons = Vec::new();
+        for used in uses {
+            let found = self.resolver.target(used.target);
+            self.add(used, Relation::Imports, found.via(How::Import));
+            reasons.push(open_reason(found));
+        }
+        if let Some(&[reason, ..]) = Option::<Vec<_>>::from_iter(reasons).as_deref() {
+            self.unresolved_reference(&uses[0], name, reason);
+        }
+    }
+
+    /// `accessor` is the role of the method that runs if the name is that of a property.
+    fn reference(&mut self, used: &Use, name: TextId, accessor: Name, mut found: Found<'p>) {
+        let mut may_be_symbol = true;
+        if let Expr::Member(base, member) = self.file.expr(used.target) {
+            let base = self.resolver.target(base);
+            // Most members are fields, which are no symbols.
+            let is_method = self.resolver.has(Namespace::METHODS.key(member));
+            may_be_symbol = is_method && !found.is(Reason::NotFound)
+                || base.is(Reason::NotFound)
+                || matches!(base.value, Value::Module(_));
+            if is_method {
+                let method = self.resolver.member(base, member.role(accessor));
+                if let Value::Def(_) = method.value {
+                    found = method;
+                }
+            }
+        }
+        match (found.value, open_reason(found)) {
+            (Value::Def(def), _) if def.file != self.file || Some(def.id) != used.from => {
+                self.add(used, Relation::References, found);
+            }
+            (_, Some(reason)) if may_be_symbol => self.unresolved_reference(used, name, reason),
+            _ => {}
+        }
     }
 
     fn implementation(&mut self, used: &Use, found: Found<'p>) {
@@ -86,7 +146,7 @@ impl<'p> Pass<'p> {
         }
     }
 
-    fn call(&mut self, used: &Use, name: &str, found: Found<'p>) {
+    fn call(&mut self, used: &Use, name: TextId, found: Found<'p>) {
         let content = self.resolver.content(found);
         let callee = match (found.value, content.value) {
             (_, Value::Def(_) | Value::Missing(Reason::External)) => content,
@@ -106,12 +166,17 @@ impl<'p> Pass<'p> {
             Value::Missing(reason) => reason,
             _ => Reason::Dynamic,
         };
-        let call = Unresolved {
-            from: self.source(used),
-            name: name.to_owned(),
-            reason,
-            line: used.line,
-        };
+        let call = self.unresolved(used, name, reason);
         self.resolved.unresolved.push(call);
+    }
+}
+
+/// Why a name that may be a symbol of the project has no target.
+fn open_reason(found: Found) -> Option<Reason> {
+    match found.value {
+        Value::Missing(reason) if !matches!(reason, Reason::External | Reason::Dynamic) => {
+            Some(reason)
+        }
+        _ => None,
     }
 }

@@ -2,7 +2,7 @@
 
 use super::{Method, Python, last_name};
 use crate::languages::builder::{Definition, NOTHING, UNKNOWN};
-use crate::languages::ir::{Expr, ExprId, Name, SymbolId, Wrapper};
+use crate::languages::ir::{Expr, ExprId, Name, Owner, SymbolId, Wrapper};
 use crate::languages::kinds::{Field, Kind};
 use crate::languages::scopes::ScopeKind;
 use crate::languages::syntax::Node;
@@ -74,7 +74,10 @@ impl<'t> Python<'_, 't> {
         self.bind(name.text(), value, node.end());
         let outer = self.b.enter_symbol(Some(class));
         self.apply_decorators(whole);
+        self.value(node.get(Field::TypeParameters));
         for base in node.inside(Field::Superclasses) {
+            base.all(Field::Subscript)
+                .for_each(|argument| self.mention_types(argument));
             let base = base
                 .get(Field::Value)
                 .filter(|_| base.kind() == Kind::Subscript)
@@ -109,12 +112,16 @@ impl<'t> Python<'_, 't> {
         if has_decorator(whole, &["property", "cached_property"]) {
             let result = self.b.add(Expr::Call(value));
             self.bind(name.text(), result, node.end());
-        } else if !has_decorator(whole, &["setter", "deleter"]) {
+            self.accessor(class, name, Name::GETTER, value);
+        } else if has_decorator(whole, &["setter"]) {
+            self.accessor(class, name, Name::SETTER, value);
+        } else if !has_decorator(whole, &["deleter"]) {
             self.bind(name.text(), value, node.end());
         }
 
         let (outer, outer_method) = (self.b.enter_symbol(Some(symbol)), self.method);
         self.apply_decorators(whole);
+        self.value(node.get(Field::TypeParameters));
         let mut parameters = self.parameters(node);
         if let Some(class) = class {
             self.method(class, name, whole, parameters.first_mut());
@@ -128,6 +135,13 @@ impl<'t> Python<'_, 't> {
         self.b.leave(outer);
         self.method = outer_method;
         Some(())
+    }
+
+    fn accessor(&mut self, class: Option<SymbolId>, name: Node, role: Name, method: ExprId) {
+        if let Some(class) = class {
+            let name = Name::of(name.text()).role(role);
+            self.b.entry(Owner::Symbol(class), name, method);
+        }
     }
 
     fn method(
@@ -185,7 +199,10 @@ impl<'t> Python<'_, 't> {
                     let instance = self.annotation(annotation);
                     self.b.declared(instance)
                 }
-                _ => UNKNOWN,
+                annotation => {
+                    annotation.inspect(|&it| self.mention_types(it));
+                    UNKNOWN
+                }
             };
             parameters.push((name.text().trim_start_matches('*'), value));
         }
@@ -194,7 +211,35 @@ impl<'t> Python<'_, 't> {
 
     /// An instance of the annotated type.
     pub(super) fn annotation(&mut self, node: Node<'t>) -> ExprId {
+        self.mention_types(node);
         self.instance(node).unwrap_or(UNKNOWN)
+    }
+
+    /// Records the names in an annotation, also those in quotes.
+    fn mention_types(&mut self, node: Node<'t>) {
+        match node.kind() {
+            Kind::Identifier | Kind::Attribute | Kind::Call => _ = self.visit(node),
+            Kind::StringContent => {
+                let mut at = node.start();
+                let is_separator = |c: char| c.is_ascii() && !c.is_alphanumeric() && c != '_';
+                let mut base = None;
+                for part in node.text().split_inclusive(is_separator) {
+                    let word = part.trim_end_matches(is_separator);
+                    let value = (!word.is_empty()).then(|| match base {
+                        Some(base) => self.b.add(Expr::Member(base, Name::of(word))),
+                        None => self.b.lookup(Name::of(word), at),
+                    });
+                    base = value
+                        .map(|value| self.b.mention_at(value, word, at))
+                        .filter(|_| part.ends_with('.'));
+                    at += part.len() as u32;
+                }
+            }
+            _ if node.first().and_then(last_name).map(Node::text) == Some("Literal") => {
+                self.walk(node);
+            }
+            _ => node.children().for_each(|part| self.mention_types(part)),
+        }
     }
 
     fn instance(&mut self, node: Node<'t>) -> Option<ExprId> {

@@ -63,7 +63,7 @@ impl<'t> Walker<'t> for Python<'_, 't> {
             Kind::ParenthesizedExpression => return Some(self.value(node.first())),
             Kind::Attribute => {
                 let object = self.value(node.get(Field::Object));
-                Expr::Member(object, Name::of(node.get(Field::Attribute)?.text()))
+                return Some(self.b.member(object, node.get(Field::Attribute)?));
             }
             Kind::Await => Expr::Unwrap(Wrapper::Future, self.value(node.first())),
             Kind::Subscript => {
@@ -150,6 +150,7 @@ impl<'t> Python<'_, 't> {
                 }
                 self.walk(node);
             }
+            Kind::FutureImportStatement => {}
             Kind::CasePattern => self.case_pattern(node),
             _ => self.walk(node),
         }
@@ -157,7 +158,8 @@ impl<'t> Python<'_, 't> {
     }
 
     fn name(&mut self, node: Node) -> ExprId {
-        self.b.lookup(Name::of(node.text()), node.start())
+        let value = self.b.lookup(Name::of(node.text()), node.start());
+        self.b.mention(value, node)
     }
 
     fn call(&mut self, node: Node<'t>) -> Option<ExprId> {
@@ -189,7 +191,6 @@ impl<'t> Python<'_, 't> {
             .flatten();
         let outer = self.b.enter_symbol(symbol);
         let mut value = self.value(right);
-        self.b.leave(outer);
         if let Some(annotation) = node
             .get(Field::Type)
             .filter(|node| !is_qualifier(node.text()))
@@ -197,6 +198,7 @@ impl<'t> Python<'_, 't> {
             let instance = self.annotation(annotation);
             value = self.b.declared(instance);
         }
+        self.b.leave(outer);
         match symbol {
             Some(symbol) => self.b.entry(Owner::Symbol(symbol), Name::VALUE, value),
             None if self.b.scope_kind() == ScopeKind::Function => self.assign(left, value),
@@ -247,13 +249,18 @@ impl<'t> Python<'_, 't> {
         match target.kind() {
             Kind::Identifier => self.bind(target.text(), value, target.end()),
             Kind::Attribute => {
-                let object = target.get(Field::Object).map(Node::text);
-                match (self.method, target.get(Field::Attribute)) {
-                    (Some(method), Some(name)) if object == Some(method.receiver) => {
-                        self.b
-                            .entry(Owner::Symbol(method.class), Name::of(name.text()), value);
-                    }
-                    _ => self.walk(target),
+                let (object, Some(name)) =
+                    (target.get(Field::Object), target.get(Field::Attribute))
+                else {
+                    return;
+                };
+                let base = self.value(object);
+                self.b.written_member(base, name);
+                if let Some(method) = self.method
+                    && object.map(Node::text) == Some(method.receiver)
+                {
+                    self.b
+                        .entry(Owner::Symbol(method.class), Name::of(name.text()), value);
                 }
             }
             Kind::Subscript => self.walk(target),
@@ -277,15 +284,25 @@ impl<'t> Python<'_, 't> {
 
     /// Binds the names that a `case` captures.
     fn case_pattern(&mut self, node: Node<'t>) {
-        let is_label = matches!(node.kind(), Kind::ClassPattern | Kind::KeywordPattern);
         match node.kind() {
-            Kind::DottedName if node.children().count() > 1 => {}
+            Kind::DottedName if node.children().count() > 1 => _ = self.dotted(node),
             Kind::Identifier => self.bind(node.text(), UNKNOWN, node.end()),
-            _ => node
-                .children()
-                .skip(is_label.into())
-                .for_each(|part| self.case_pattern(part)),
+            kind => {
+                let is_label = matches!(kind, Kind::ClassPattern | Kind::KeywordPattern);
+                if let (Kind::ClassPattern, Some(class)) = (kind, node.first()) {
+                    self.dotted(class);
+                }
+                node.children()
+                    .skip(is_label.into())
+                    .for_each(|part| self.case_pattern(part));
+            }
         }
+    }
+
+    fn dotted(&mut self, path: Node) -> Option<ExprId> {
+        let first = self.name(path.first()?);
+        let rest = path.children().skip(1);
+        Some(rest.fold(first, |base, name| self.b.member(base, name)))
     }
 
     /// The module that the names in `path` reach from `module`, or from the top level.
@@ -337,12 +354,9 @@ impl<'t> Python<'_, 't> {
         for item in node.all(Field::Name) {
             let name = item.get(Field::Name).unwrap_or(item);
             let value = self.b.add(Expr::Member(module, Name::of(name.text())));
-            self.b.refer(UseKind::Import, value, name.start());
-            self.bind(
-                item.get(Field::Alias).unwrap_or(name).text(),
-                value,
-                node.end(),
-            );
+            let local = item.get(Field::Alias).unwrap_or(name).text();
+            self.b.import(value, name.text(), local, name.start());
+            self.bind(local, value, node.end());
         }
         Some(())
     }

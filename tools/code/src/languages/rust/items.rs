@@ -53,10 +53,11 @@ impl<'t> Rust<'_, 't> {
                 let name = node.get(Field::Name)?;
                 let signature = node.source(node.start()..name.end());
                 let definition = Definition::new(name.text(), SymbolKind::Macro, node, None);
-                let (_, value) = self.b.define(Definition {
+                let (symbol, value) = self.b.define(Definition {
                     signature,
                     ..definition
                 });
+                self.rules(node, symbol);
                 let name = Name::of(name.text()).to(Space::Macro);
                 self.b.bind(name, value);
                 if self.b.is_top_level() {
@@ -91,6 +92,9 @@ impl<'t> Rust<'_, 't> {
             .filter(|at| at.kind() == Kind::TypeParameter);
         let predicates = node.find(Kind::WhereClause).filter(|_| with_bounds);
         for parameter in parameters.chain(predicates.into_iter().flat_map(Node::children)) {
+            if with_bounds {
+                self.walk(parameter);
+            }
             let Some(name) = parameter
                 .first()
                 .filter(|at| at.kind() == Kind::TypeIdentifier)
@@ -138,6 +142,7 @@ impl<'t> Rust<'_, 't> {
     fn typed_item(&mut self, node: Node<'t>, symbol: SymbolId) {
         let outer = self.b.enter_symbol(Some(symbol));
         self.generics(node, false);
+        self.value(node.get(Field::TypeParameters));
         let value = self.declared(node.get(Field::Type));
         self.b.entry(Owner::Symbol(symbol), Name::VALUE, value);
         self.value(node.get(Field::Value));
@@ -168,6 +173,7 @@ impl<'t> Rust<'_, 't> {
                 self.b
                     .entry(Owner::Symbol(symbol), Name::of(name).to(space), value);
             }
+            self.value(variant.get(Field::Value));
             self.fields(symbol, variant.get(Field::Body), &format!("{name}."));
         }
         self.b.leave(outer);
@@ -175,6 +181,10 @@ impl<'t> Rust<'_, 't> {
     }
 
     fn fields(&mut self, owner: SymbolId, list: Option<Node<'t>>, prefix: &str) {
+        let attributes = list.into_iter().flat_map(Node::children);
+        for attribute in attributes.filter(|at| at.kind() == Kind::AttributeItem) {
+            self.attribute(attribute);
+        }
         let is_field = |at: &Node| at.kind() == Kind::FieldDeclaration || at.field() == Field::Type;
         for (index, field) in list
             .into_iter()
@@ -205,7 +215,11 @@ impl<'t> Rust<'_, 't> {
             let base = self.path(bound, Space::Type);
             self.b.extends(symbol, base, bound.start());
         }
-        for item in node.inside(Field::Body).filter(|&item| is_function(item)) {
+        for item in node.inside(Field::Body) {
+            if !is_function(item) {
+                self.walk_member(item);
+                continue;
+            }
             let Some(definition) = definition(item, SymbolKind::Method) else {
                 continue;
             };
@@ -222,10 +236,11 @@ impl<'t> Rust<'_, 't> {
     fn implementation(&mut self, node: Node<'t>) -> Option<()> {
         let target = node.get(Field::Type)?;
         let label = last_name(target).map_or("impl", Node::text);
-        let original = self.aliases.get(label).copied().unwrap_or(label);
+        let original = self.b.original(label);
         let outer = self.b.enter(ScopeKind::Block);
         self.generics(node, true);
         let class = self.path(target, Space::Type);
+        last_name(target).inspect(|&name| self.b.retract(name));
         let interface = node
             .get(Field::Trait)
             .map(|path| (self.path(path, Space::Type), path));
@@ -250,12 +265,24 @@ impl<'t> Rust<'_, 't> {
         Some(())
     }
 
+    /// Records the uses of an item of a trait or an `impl` that is no symbol.
+    fn walk_member(&mut self, item: Node<'t>) {
+        if item.get(Field::Name).is_some() {
+            self.walk(item);
+        } else {
+            self.visit(item);
+        }
+    }
+
     fn impl_entry(&mut self, header: Impl, name: Name, item: ExprId) {
         let value = self.b.add(Expr::Impl(header.class, item));
         self.b.entry(header.owner, name, value);
     }
 
     fn impl_item(&mut self, header: Impl<'t>, item: Node<'t>) -> Option<()> {
+        if item.kind() != Kind::ConstItem && !is_function(item) {
+            self.walk_member(item);
+        }
         let name = item.get(Field::Name)?;
         if item.kind() == Kind::TypeItem && name.text() == "Target" {
             let target = self.declared(item.get(Field::Type));

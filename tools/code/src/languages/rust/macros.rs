@@ -1,4 +1,4 @@
-//! Rust: macro invocations, and the calls in their arguments.
+//! Rust: the calls and names in macro invocations, macro definitions and attributes.
 //!
 //! The grammar leaves arguments as tokens. Chains such as `a::b(c).d()` are read from the names
 //! and groups among them, and from the punctuation between those.
@@ -7,7 +7,7 @@ use super::Rust;
 use super::field_name;
 use super::paths::last_name;
 use crate::languages::builder::{FOREIGN, UNKNOWN};
-use crate::languages::ir::{Expr, ExprId, Name, Space, Wrapper};
+use crate::languages::ir::{Expr, ExprId, Name, Space, SymbolId, Wrapper};
 use crate::languages::kinds::{Field, Kind};
 use crate::languages::scopes::ScopeKind;
 use crate::languages::syntax::Node;
@@ -22,6 +22,20 @@ const QUOTING: [&str; 6] = [
     "macro_rules",
 ];
 
+/// Attributes whose arguments name no item.
+const OF_COMPILER: [&str; 10] = [
+    "allow",
+    "cfg",
+    "deny",
+    "deprecated",
+    "doc",
+    "expect",
+    "forbid",
+    "inline",
+    "repr",
+    "warn",
+];
+
 /// A name or a group, with the punctuation and keywords on both sides.
 struct Token<'t> {
     node: Node<'t>,
@@ -34,6 +48,30 @@ struct Token<'t> {
 impl Token<'_> {
     fn is_called(&self) -> bool {
         self.after.is_empty() && self.precedes_parenthesis
+    }
+
+    fn is_macro(&self) -> bool {
+        self.after == "!"
+    }
+
+    /// Where the name is looked up. One in camel case that is not called is taken for a type.
+    fn space(&self) -> Space {
+        let text = self.node.text();
+        let is_type = text.starts_with(char::is_uppercase)
+            && text.contains(char::is_lowercase)
+            && !self.is_called();
+        if self.is_macro() {
+            Space::Macro
+        } else if is_type || self.after.starts_with("::") {
+            Space::Type
+        } else {
+            Space::Value
+        }
+    }
+
+    /// The name of a field or a parameter, or of a named argument.
+    fn is_label(&self) -> bool {
+        self.after.starts_with(':') && !self.after.starts_with("::") || self.before.ends_with('\'')
     }
 
     fn follows_keyword(&self, keywords: &[&str]) -> bool {
@@ -80,24 +118,100 @@ impl<'t> Rust<'_, 't> {
         let path = node.get(Field::Macro)?;
         let (callee, name) = (self.path(path, Space::Macro), last_name(path)?);
         self.b.call(callee, name);
-        // Outside a function, the tokens are items whose scopes we do not know.
-        if !self.b.is_top_level() && !QUOTING.contains(&name.text()) {
-            let outer = self.b.enter(ScopeKind::Block);
-            node.find(Kind::TokenTree)
-                .into_iter()
-                .for_each(|group| self.group(group));
-            self.b.leave(outer);
+        if !QUOTING.contains(&name.text()) {
+            self.scoped_group(node.find(Kind::TokenTree));
         }
         matches!(name.text(), "format" | "vec").then_some(FOREIGN)
     }
 
+    /// Reads what the rules of a `macro_rules!` expand to.
+    pub(super) fn rules(&mut self, node: Node<'t>, symbol: SymbolId) {
+        let outer = self.b.enter_symbol(Some(symbol));
+        self.is_in_rules = true;
+        for rule in node.children() {
+            self.scoped_group(rule.get(Field::Right));
+        }
+        self.is_in_rules = false;
+        self.b.leave(outer);
+    }
+
+    /// Derive macros take items as `key = path` or `key = "path"`.
+    pub(super) fn attribute(&mut self, item: Node<'t>) -> Option<()> {
+        let attribute = item.first()?;
+        if OF_COMPILER.contains(&attribute.first()?.text()) {
+            return None;
+        }
+        let mut value = None;
+        for token in tokens(attribute.get(Field::Arguments)?) {
+            let node = token.node;
+            value = match (
+                node.kind(),
+                token.before.trim_start_matches(|c| c != '=' && c != ':'),
+            ) {
+                (Kind::StringLiteral, "=") => self.quoted_path(node).and(None),
+                (Kind::Identifier | Kind::Crate | Kind::Super, "=") => {
+                    Some(self.segment(None, node, token.space()))
+                }
+                (Kind::Identifier, "::") if value.is_some() => {
+                    Some(self.segment(value, node, token.space()))
+                }
+                _ => None,
+            };
+        }
+        Some(())
+    }
+
+    fn quoted_path(&mut self, string: Node<'t>) -> Option<ExprId> {
+        let text = string.text().trim_matches('"');
+        let is_name =
+            |part: &str| !part.is_empty() && part.chars().all(|c| c.is_alphanumeric() || c == '_');
+        text.split("::").all(is_name).then_some(())?;
+        let (mut value, mut at) = (None, string.start() + 1);
+        let mut parts = text.split("::").peekable();
+        while let Some(part) = parts.next() {
+            let space = parts.peek().map_or(Space::Value, |_| Space::Type);
+            value = Some(self.named_segment(value, part, at, space));
+            at += part.len() as u32 + 2;
+        }
+        value
+    }
+
+    /// The constants that a format string captures, as in `{LIMIT}`.
+    fn captures(&mut self, string: Node<'t>) {
+        let text = string.text();
+        for (at, _) in text.match_indices('{') {
+            let rest = &text[at + 1..];
+            let length = rest.find(|c: char| !c.is_alphanumeric() && c != '_');
+            let (name, rest) = rest.split_at(length.unwrap_or(0));
+            if name.starts_with(char::is_uppercase)
+                && rest.starts_with(['}', ':'])
+                && !text[..at].ends_with('{')
+            {
+                self.named_segment(None, name, string.start() + at as u32 + 1, Space::Value);
+            }
+        }
+    }
+
+    fn scoped_group(&mut self, group: Option<Node<'t>>) {
+        let outer = self.b.enter(ScopeKind::Block);
+        group.inspect(|&group| self.group(group));
+        self.b.leave(outer);
+    }
+
     fn group(&mut self, group: Node<'t>) {
         let mut chain = UNKNOWN;
-        let mut is_arguments = false;
+        let (mut is_arguments, mut is_quoted) = (false, false);
         for token in tokens(group) {
             chain = match token.node.kind() {
-                Kind::TokenTree => {
-                    if !token.before.ends_with('#') {
+                Kind::StringLiteral => {
+                    self.captures(token.node);
+                    FOREIGN
+                }
+                Kind::Metavariable if token.node.text() == "$crate" => {
+                    self.chain_link(chain, &token)
+                }
+                Kind::TokenTree | Kind::TokenRepetition => {
+                    if !token.before.ends_with('#') && !is_quoted {
                         self.group(token.node);
                     }
                     if is_arguments { chain } else { UNKNOWN }
@@ -107,6 +221,7 @@ impl<'t> Rust<'_, 't> {
                 }
                 _ => UNKNOWN,
             };
+            is_quoted = token.is_macro() && QUOTING.contains(&token.node.text());
             is_arguments = token.is_called() && token.node.kind() != Kind::TokenTree;
         }
     }
@@ -114,11 +229,7 @@ impl<'t> Rust<'_, 't> {
     /// Continues `chain` with a name, or starts another chain.
     fn chain_link(&mut self, chain: ExprId, token: &Token<'t>) -> ExprId {
         let node = token.node;
-        let space = if token.after.starts_with("::") {
-            Space::Type
-        } else {
-            Space::Value
-        };
+        let space = token.space();
         let value = if token.before.ends_with('.') && !token.before.ends_with("..") {
             let base = match token.before {
                 "." => chain,
@@ -140,11 +251,16 @@ impl<'t> Rust<'_, 't> {
         } else if token.follows_keyword(&["fn"]) || token.is_binding() {
             self.b.bind_from(Name::of(node.text()), UNKNOWN, node.end());
             return UNKNOWN;
+        } else if token.is_label() {
+            return UNKNOWN;
+        } else if self.is_in_rules && token.is_called() {
+            let here = self.segment(None, node, space);
+            self.b.add(Expr::Or(here, UNKNOWN))
         } else {
             self.segment(None, node, space)
         };
         // A name in upper case before parentheses may be a pattern.
-        if token.is_called() && !node.text().starts_with(char::is_uppercase) {
+        if token.is_macro() || token.is_called() && !node.text().starts_with(char::is_uppercase) {
             return self.b.call(value, node);
         }
         if token.is_called() { UNKNOWN } else { value }

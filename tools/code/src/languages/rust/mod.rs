@@ -4,8 +4,6 @@ mod items;
 mod macros;
 mod paths;
 
-use rustc_hash::FxHashMap;
-
 use super::builder::{Builder, FOREIGN, UNKNOWN};
 use super::ir::{Expr, ExprId, Name, Space, SymbolId, Wrapper};
 use super::kinds::{Field, Kind};
@@ -25,7 +23,7 @@ pub(super) fn extract<'t>(b: &mut Builder<'t>, root: Node<'t>) {
         b,
         module: None,
         module_path: String::new(),
-        aliases: FxHashMap::default(),
+        is_in_rules: false,
     }
     .walk(root);
 }
@@ -36,8 +34,8 @@ struct Rust<'b, 't> {
     module: Option<SymbolId>,
     /// The names of the inline modules around it, each followed by `/`.
     module_path: String,
-    /// The original name of each `use … as`.
-    aliases: FxHashMap<&'t str, &'t str>,
+    /// In the body of a `macro_rules!`, whose names are looked up where it is used.
+    is_in_rules: bool,
 }
 
 impl<'t> Walker<'t> for Rust<'_, 't> {
@@ -45,6 +43,9 @@ impl<'t> Walker<'t> for Rust<'_, 't> {
         let expr = match node.kind() {
             Kind::Identifier | Kind::ScopedIdentifier => {
                 return Some(self.path(node, Space::Value));
+            }
+            Kind::TypeIdentifier | Kind::ScopedTypeIdentifier => {
+                return Some(self.path(node, Space::Type));
             }
             Kind::StringLiteral => return Some(FOREIGN),
             Kind::CallExpression => return self.call(node),
@@ -126,10 +127,12 @@ impl<'t> Rust<'_, 't> {
             Kind::ClosureExpression => {
                 let outer = self.b.enter(ScopeKind::Block);
                 self.parameters(node);
+                self.value(node.get(Field::ReturnType));
                 self.value(node.get(Field::Body));
                 self.b.leave(outer);
             }
-            Kind::AttributeItem | Kind::InnerAttributeItem => {}
+            Kind::AttributeItem => self.attribute(node)?,
+            Kind::InnerAttributeItem | Kind::Lifetime | Kind::Label => {}
             _ => self.item(node)?,
         }
         Some(())
@@ -175,6 +178,7 @@ impl<'t> Rust<'_, 't> {
     fn call(&mut self, node: Node<'t>) -> Option<ExprId> {
         let mut function = node.get(Field::Function)?;
         if function.kind() == Kind::GenericFunction {
+            self.value(function.get(Field::TypeArguments));
             function = function.get(Field::Function)?;
         }
         let (callee, name) = if function.kind() == Kind::FieldExpression {
@@ -212,9 +216,9 @@ impl<'t> Rust<'_, 't> {
     fn pattern(&mut self, node: Node<'t>, value: ExprId, from: u32) -> Option<()> {
         match node.kind() {
             // A name in upper case is a constant or a variant.
-            Kind::Identifier if node.text().starts_with(char::is_uppercase) => {}
+            Kind::Identifier if node.text().starts_with(char::is_uppercase) => _ = self.visit(node),
             Kind::Identifier => self.b.bind_from(Name::of(node.text()), value, from),
-            Kind::ScopedIdentifier | Kind::MacroInvocation => {}
+            Kind::ScopedIdentifier | Kind::MacroInvocation => _ = self.visit(node),
             Kind::MutPattern | Kind::RefPattern | Kind::ReferencePattern => {
                 self.pattern(node.children().last()?, value, from);
             }
@@ -224,6 +228,7 @@ impl<'t> Rust<'_, 't> {
             }
             Kind::TupleStructPattern => {
                 let path = node.first()?;
+                self.visit(path);
                 // `_` and `..` have no node that would keep the count.
                 let is_counted = node.children().count() == 2 && !node.text().contains(',');
                 for part in node.children().skip(1) {
@@ -234,6 +239,7 @@ impl<'t> Rust<'_, 't> {
                 }
             }
             Kind::StructPattern => {
+                self.value(node.first());
                 for field in node
                     .children()
                     .filter(|child| child.kind() == Kind::FieldPattern)

@@ -5,6 +5,7 @@ use crate::languages::builder::{FOREIGN, UNKNOWN};
 use crate::languages::ir::{Expr, ExprId, Locator, Name, Space, UseKind, Wrapper};
 use crate::languages::kinds::{Field, Kind};
 use crate::languages::syntax::Node;
+use crate::languages::walker::Walker as _;
 use crate::resolve::How;
 
 pub(super) const SELF_TYPE: Name = Name::of("Self").to(Space::Type);
@@ -59,6 +60,7 @@ impl<'t> Rust<'_, 't> {
                 Some(self.segment(base, node.get(Field::Name)?, space))
             }
             Kind::GenericType | Kind::GenericTypeWithTurbofish | Kind::ReferenceType => {
+                self.value(node.get(Field::TypeArguments));
                 self.path_from(base, node.get(Field::Type)?, space)
             }
             Kind::DynamicType => self.path_from(base, node.get(Field::Trait)?, space),
@@ -67,25 +69,44 @@ impl<'t> Rust<'_, 't> {
             | Kind::PrimitiveType
             | Kind::Crate
             | Kind::Super => Some(self.segment(base, node, space)),
-            _ => None,
+            _ => {
+                self.walk(node);
+                None
+            }
         }
     }
 
     pub(super) fn segment(&mut self, base: Option<ExprId>, node: Node, space: Space) -> ExprId {
-        match (base, node.text()) {
+        self.named_segment(base, node.text(), node.start(), space)
+    }
+
+    pub(super) fn named_segment(
+        &mut self,
+        base: Option<ExprId>,
+        text: &str,
+        at: u32,
+        space: Space,
+    ) -> ExprId {
+        match (base, text) {
             (Some(base), "self") => base,
             (None, "self") if space == Space::Type => self.b.add(Expr::Module(self.module)),
-            (None, "crate") => self.b.locate(Locator::RustCrate, ""),
+            (None, "crate" | "$crate") => self.b.locate(Locator::RustCrate, ""),
             (None, "Self") => {
-                let class = self.b.lookup(SELF_TYPE, node.start());
+                let class = self.b.lookup(SELF_TYPE, at);
                 self.b.via(How::Receiver, class)
             }
             (_, "super") => {
                 let base = base.unwrap_or_else(|| self.b.add(Expr::Module(self.module)));
                 self.b.add(Expr::Path(base, Name::PARENT))
             }
-            (Some(base), name) => self.b.add(Expr::Path(base, Name::of(name).to(space))),
-            (None, name) => self.b.lookup(Name::of(name).to(space), node.start()),
+            _ => {
+                let name = Name::of(text).to(space);
+                let value = match base {
+                    Some(base) => self.b.add(Expr::Path(base, name)),
+                    None => self.b.lookup(name, at),
+                };
+                self.b.mention_at(value, text, at)
+            }
         }
     }
 
@@ -101,8 +122,12 @@ impl<'t> Rust<'_, 't> {
             Kind::DynamicType | Kind::AbstractType => {
                 return self.instance(node.get(Field::Trait)?);
             }
-            Kind::BoundedType => return self.instance(node.first()?),
+            Kind::BoundedType => {
+                node.children().skip(1).for_each(|it| _ = self.visit(it));
+                return self.instance(node.first()?);
+            }
             Kind::ArrayType => {
+                self.value(node.get(Field::Length));
                 Expr::Wrap(Wrapper::Sequence, self.declared(node.get(Field::Element)))
             }
             _ => {
@@ -160,9 +185,6 @@ impl<'t> Rust<'_, 't> {
                 let is_self = last.text() == "self";
                 let original = prefix.filter(|_| is_self).map_or(last, |(_, name)| name);
                 let local = tree.get(Field::Alias).unwrap_or(original).text();
-                if local != original.text() {
-                    self.aliases.insert(local, original.text());
-                }
                 let spaces = [Space::Type, Space::Value, Space::Macro];
                 let count = if is_self {
                     1
@@ -171,10 +193,12 @@ impl<'t> Rust<'_, 't> {
                 } else {
                     3
                 };
-                for &space in &spaces[..count] {
-                    let value = self.path_from(base, path, space)?;
+                let values = spaces[..count]
+                    .iter()
+                    .map(|&space| Some((space, self.path_from(base, path, space)?)));
+                for (space, value) in values.collect::<Option<Vec<_>>>()? {
                     let value = self.b.via(How::Import, value);
-                    self.b.refer(UseKind::Import, value, last.start());
+                    self.b.import(value, original.text(), local, last.start());
                     self.bind_item(item, Name::of(local).to(space), value);
                 }
             }

@@ -137,6 +137,7 @@ impl<'t> Script<'_, 't> {
             self.b.leave(inner);
         }
         self.type_parameters(node, true);
+        self.value(node.get(Field::ReturnType));
         for parameter in node
             .inside(Field::Parameters)
             .chain(node.get(Field::Parameter))
@@ -158,6 +159,7 @@ impl<'t> Script<'_, 't> {
             return Some(());
         }
         let pattern = node.get(Field::Pattern)?;
+        node.all(Field::Decorator).for_each(|it| _ = self.visit(it));
         let value = node
             .get(Field::Type)
             .map_or(UNKNOWN, |annotation| self.declared(annotation));
@@ -221,6 +223,7 @@ impl<'t> Script<'_, 't> {
             Kind::ImplementsClause | Kind::ExtendsTypeClause
         ) {
             for base in clause.children() {
+                self.mention_types(base);
                 let value = self.type_name(base).unwrap_or(UNKNOWN);
                 self.b.extends(class, value, base.start());
             }
@@ -230,15 +233,25 @@ impl<'t> Script<'_, 't> {
                 .filter(|_| clause.kind() == Kind::ExtendsClause)
                 .unwrap_or(clause);
             let value = self.visit(base);
+            self.value(clause.get(Field::TypeArguments));
             self.b.extends(class, value, base.start());
         }
     }
 
     fn member(&mut self, class: SymbolId, node: Node<'t>, this: ExprId) -> Option<()> {
         let Some(name) = node.get(Field::Name).or(node.get(Field::Property)) else {
-            self.walk(node);
+            if node.get(Field::Parameters).is_some() {
+                self.function(node, None, None);
+            } else {
+                self.walk(node);
+            }
             return None;
         };
+        node.all(Field::Decorator).for_each(|it| _ = self.visit(it));
+        if !name.is_leaf() {
+            self.walk(name);
+        }
+        self.value(node.get(Field::Type));
         let initial = node.get(Field::Value);
         let function = match node.kind() {
             Kind::MethodSignature | Kind::AbstractMethodSignature if is_overload(node, node) => {
@@ -291,10 +304,18 @@ impl<'t> Script<'_, 't> {
             self.b.leave(outer);
         }
         self.function(function, Some(symbol), Some(this));
-        if node.has_keyword("get", name) {
-            return Some(self.b.add(Expr::Call(value)));
+        let is_getter = node.has_keyword("get", name);
+        if !is_getter && !node.has_keyword("set", name) {
+            return Some(value);
         }
-        (!node.has_keyword("set", name)).then_some(value)
+        let role = if is_getter {
+            Name::GETTER
+        } else {
+            Name::SETTER
+        };
+        let accessor = Name::of(unquoted(name)).role(role);
+        self.b.entry(Owner::Symbol(class), accessor, value);
+        is_getter.then(|| self.b.add(Expr::Call(value)))
     }
 
     /// Makes the properties of an object literal members of `owner`.

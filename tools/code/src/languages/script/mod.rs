@@ -62,8 +62,14 @@ fn last_name(node: Node) -> Option<Node> {
 impl<'t> Walker<'t> for Script<'_, 't> {
     fn expression(&mut self, node: Node<'t>) -> Option<ExprId> {
         let expr = match node.kind() {
-            Kind::Identifier | Kind::This | Kind::Super | Kind::ShorthandPropertyIdentifier => {
-                return Some(self.name(node));
+            Kind::This | Kind::Super => return Some(self.name(node)),
+            Kind::Identifier | Kind::ShorthandPropertyIdentifier => {
+                let value = self.name(node);
+                return Some(self.b.mention(value, node));
+            }
+            Kind::TypeAnnotation | Kind::TypeArguments => {
+                self.mention_types(node);
+                return None;
             }
             Kind::Null | Kind::Undefined => return Some(NOTHING),
             Kind::CallExpression => return self.call(node),
@@ -77,6 +83,8 @@ impl<'t> Walker<'t> for Script<'_, 't> {
                 );
             }
             Kind::ParenthesizedExpression | Kind::NonNullExpression | Kind::SatisfiesExpression => {
+                let checked = node.children().nth(1);
+                checked.inspect(|&checked| self.mention_types(checked));
                 return Some(self.value(node.first()));
             }
             Kind::AsExpression => {
@@ -93,7 +101,7 @@ impl<'t> Walker<'t> for Script<'_, 't> {
             }
             Kind::MemberExpression | Kind::NestedIdentifier => {
                 let object = self.value(node.get(Field::Object));
-                Expr::Member(object, Name::of(node.get(Field::Property)?.text()))
+                return Some(self.b.member(object, node.get(Field::Property)?));
             }
             Kind::AwaitExpression => Expr::Unwrap(Wrapper::Future, self.value(node.first())),
             Kind::SubscriptExpression => {
@@ -143,6 +151,7 @@ impl<'t> Script<'_, 't> {
                 self.b.leave(outer);
             }
             Kind::ForInStatement | Kind::CatchClause => self.binding_block(node),
+            Kind::JsxClosingElement => {}
             Kind::JsxOpeningElement | Kind::JsxSelfClosingElement => {
                 self.walk(node);
                 let component = node.get(Field::Name)?;
@@ -186,6 +195,7 @@ impl<'t> Script<'_, 't> {
         if function.kind() == Kind::Super {
             callee = self.b.add(Expr::Member(callee, Name::of("constructor")));
         }
+        self.value(node.get(Field::TypeArguments));
         self.value(node.get(Field::Arguments));
         Some(self.b.call(callee, last_name(function)?))
     }
@@ -193,6 +203,7 @@ impl<'t> Script<'_, 't> {
     fn construct(&mut self, node: Node<'t>) -> Option<ExprId> {
         let constructor = node.get(Field::Constructor)?;
         let class = self.visit(constructor);
+        self.value(node.get(Field::TypeArguments));
         self.value(node.get(Field::Arguments));
         self.b.call(class, last_name(constructor)?);
         Some(self.b.constructed(class))
@@ -204,6 +215,7 @@ impl<'t> Script<'_, 't> {
         let is_on_this = left
             .get(Field::Object)
             .is_some_and(|object| object.kind() == Kind::This);
+        self.pattern(left, value, None);
         match (self.class, left.get(Field::Property)) {
             (Some(class), Some(property)) if is_on_this => {
                 // `this.f = this.f.bind(this)` leaves `f` the method that it was.
@@ -212,7 +224,7 @@ impl<'t> Script<'_, 't> {
                         .entry(Owner::Symbol(class), Name::of(property.text()), value);
                 }
             }
-            _ => self.pattern(left, value, None),
+            _ => {}
         }
         Some(value)
     }
@@ -252,6 +264,9 @@ impl<'t> Script<'_, 't> {
                 initial.and_then(|initial| self.named_value(pattern.text(), initial, whole))
         {
             self.bind_value_and_type(scope, pattern.text(), value);
+            let outer = self.b.enter_symbol(self.b.defined(value));
+            self.value(node.get(Field::Type));
+            self.b.leave(outer);
             return Some(());
         }
         let is_import = initial.is_some_and(|initial| initial.text().starts_with("require("));
@@ -272,10 +287,10 @@ impl<'t> Script<'_, 't> {
             (_, Some(initial)) => self.visit(initial),
             (_, None) => NOTHING,
         };
-        self.b.leave(outer);
         if let Some(annotation) = node.get(Field::Type) {
             value = self.declared(annotation);
         }
+        self.b.leave(outer);
         match symbol {
             Some(symbol) => self.b.entry(Owner::Symbol(symbol), Name::VALUE, value),
             None => self.pattern(pattern, value, Some(scope)),
@@ -288,9 +303,19 @@ impl<'t> Script<'_, 't> {
         match node.kind() {
             Kind::Identifier | Kind::ShorthandPropertyIdentifierPattern => match scope {
                 Some(scope) => self.b.bind_in(scope, Name::of(node.text()), value, 0),
-                None => self.b.reassign(Name::of(node.text()), value),
+                None => {
+                    let variable = self.name(node);
+                    self.b.mention(variable, node);
+                    self.b.reassign(Name::of(node.text()), value);
+                }
             },
-            Kind::MemberExpression | Kind::SubscriptExpression => self.walk(node),
+            Kind::MemberExpression => {
+                let object = self.value(node.get(Field::Object));
+                if let Some(name) = node.get(Field::Property) {
+                    self.b.written_member(object, name);
+                }
+            }
+            Kind::SubscriptExpression => self.walk(node),
             Kind::AssignmentPattern | Kind::ObjectAssignmentPattern => {
                 self.value(node.get(Field::Right));
                 node.get(Field::Left)
@@ -304,6 +329,9 @@ impl<'t> Script<'_, 't> {
                         .or(part.get(Field::Left))
                         .unwrap_or(part);
                     let member = self.b.add(Expr::Member(value, Name::of(unquoted(key))));
+                    if key.is_leaf() {
+                        self.b.mention(member, key);
+                    }
                     let target = part
                         .get(Field::Value)
                         .filter(|_| part.kind() == Kind::PairPattern);

@@ -59,10 +59,15 @@ impl<'t> Script<'_, 't> {
         Some(())
     }
 
-    fn import_name(&mut self, module: ExprId, name: &str, local: Node) {
+    fn import_name(&mut self, module: ExprId, name: &'t str, local: Node<'t>) {
         for space in SPACES {
             let mut value = self.b.add(Expr::Path(module, Name::of(name).to(space)));
-            self.b.refer(UseKind::Import, value, local.start());
+            let original = if name == "default" {
+                local.text()
+            } else {
+                name
+            };
+            self.b.import(value, original, local.text(), local.start());
             if name == "default" && space == Space::Value {
                 let whole = self.b.add(Expr::Require(module));
                 value = self.b.add(Expr::Or(value, whole));
@@ -72,11 +77,16 @@ impl<'t> Script<'_, 't> {
     }
 
     /// Exports `name` of `module`, or of the current scope, as `public`.
-    fn export_name(&mut self, module: Option<ExprId>, name: Node, public: &str) {
+    fn export_name(&mut self, module: Option<ExprId>, name: Node<'t>, public: &str) {
         for space in SPACES {
             let local = Name::of(unquoted(name)).to(space);
             let value = match module {
-                Some(module) => self.b.add(Expr::Path(module, local)),
+                Some(module) => {
+                    let value = self.b.add(Expr::Path(module, local));
+                    self.b
+                        .import(value, unquoted(name), unquoted(name), name.start());
+                    value
+                }
                 None => self.b.lookup(local, name.start()),
             };
             self.b

@@ -11,6 +11,10 @@ impl<'t> Script<'_, 't> {
     /// Binds each type parameter, to its constraint if `with_constraints`.
     pub(super) fn type_parameters(&mut self, node: Node<'t>, with_constraints: bool) {
         for parameter in node.inside(Field::TypeParameters) {
+            parameter
+                .children()
+                .skip(1)
+                .for_each(|bound| self.mention_types(bound));
             let constraint = parameter
                 .inside(Field::Constraint)
                 .next()
@@ -39,7 +43,21 @@ impl<'t> Script<'_, 't> {
         }
     }
 
+    /// Records the names in a type.
+    pub(super) fn mention_types(&mut self, node: Node<'t>) {
+        match node.kind() {
+            Kind::TypeIdentifier | Kind::NestedTypeIdentifier => {
+                if let Some(value) = self.type_name(node) {
+                    self.b.mention(value, node.get(Field::Name).unwrap_or(node));
+                }
+            }
+            Kind::TypeQuery => self.walk(node),
+            _ => node.children().for_each(|part| self.mention_types(part)),
+        }
+    }
+
     pub(super) fn declared(&mut self, node: Node<'t>) -> ExprId {
+        self.mention_types(node);
         let instance = self.instance(node).unwrap_or(UNKNOWN);
         self.b.declared(instance)
     }

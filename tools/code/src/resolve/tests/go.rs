@@ -114,3 +114,27 @@ fn symbols_have_signatures_and_docs() {
         ("type Store struct", "Store keeps.")
     );
 }
+
+#[test]
+fn uses_that_are_not_calls_are_references() {
+    let text = "package a
+const Limit = 1
+type Shape interface{}
+type Name string
+type Item struct{ Name Name }
+func (i *Item) Size() {}
+func weight() {}
+func order[T Shape](xs []Item, Limit int) { sort(Item{Name: Limit}, weight, xs[0].Size) }
+var sizes = map[int]int{Limit: 1}
+";
+    let project = super::project(&[("a.go", text)]);
+    let expected = [
+        "Item -> a.go:Name",
+        "order -> a.go:Shape",
+        "order -> a.go:Item",
+        "order -> a.go:weight",
+        "order -> a.go:Item.Size",
+        "sizes -> a.go:Limit",
+    ];
+    assert_eq!(edges(&project, "a.go", Relation::References), expected);
+}

@@ -188,3 +188,42 @@ fn symbols_have_ranges_signatures_and_docs() {
         ("def f(self) -> int", "Counts.")
     );
 }
+
+#[test]
+fn uses_that_are_not_calls_are_references() {
+    let text = "
+from pkg.a import run
+from .gone import lost as found
+LIMIT = 1
+class Item:
+    @property
+    def size(self): pass
+    def weight(self): pass
+def weight(): pass
+def key(): pass
+def order(xs: 'list[Item]', item: Item, other):
+    sorted(xs, key=weight)
+    local = LIMIT
+    found(run, local, len, item.size, other.weight, other.field)
+def bounded[T: Item](weight): return weight
+";
+    let project = project(&[A, PACKAGE, ("m.py", text)]);
+    let expected = [
+        "order -> m.py:Item",
+        "order -> m.py:Item",
+        "order -> m.py:weight",
+        "order -> m.py:LIMIT",
+        "order -> pkg/a.py:run",
+        "order -> m.py:Item.size",
+        "bounded -> m.py:Item",
+    ];
+    assert_eq!(edges(&project, "m.py", Relation::References), expected);
+    let resolved = project.resolve("m.py");
+    let open = resolved.unresolved_references.iter();
+    assert_eq!(
+        Vec::from_iter(open.map(|at| (at.name.as_str(), at.line))),
+        [("lost", 3), ("weight", 14)]
+    );
+    let call = resolved.unresolved.last().unwrap();
+    assert!(call.name == "lost" && call.reason.may_be_internal());
+}

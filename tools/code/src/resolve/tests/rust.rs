@@ -178,3 +178,57 @@ fn run() {
         ("src/other.rs", "macro_rules! assert_eq { () => {} }"),
     ]);
 }
+
+#[test]
+fn uses_that_are_not_calls_are_references() {
+    let text = r#"
+use crate::gone::lost as found;
+const LIMIT: u8 = 1;
+trait Shape {}
+trait Other {}
+struct Item { #[serde(default = "weight")] size: u8 }
+impl Item { fn new() {} }
+fn weight() {}
+fn helper() {}
+macro_rules! inner { () => { $crate::helper(); elsewhere() } }
+fn order<T: Clone + Shape>(xs: Vec<(T, Item)>, helper: u8) where T: Other {
+    xs.map(weight, helper, drop, Item::new);
+    println!("{LIMIT}", inner!());
+    found();
+}
+"#;
+    let project = super::project(&[("src/lib.rs", text)]);
+    let mut found = edges(&project, "src/lib.rs", Relation::References);
+    found.sort();
+    found.dedup();
+    let expected = [
+        "Item -> src/lib.rs:weight",
+        "order -> src/lib.rs:Item",
+        "order -> src/lib.rs:Item.new",
+        "order -> src/lib.rs:LIMIT",
+        "order -> src/lib.rs:Other",
+        "order -> src/lib.rs:Shape",
+        "order -> src/lib.rs:weight",
+    ];
+    assert_eq!(found, expected);
+    assert_eq!(
+        edges(&project, "src/lib.rs", Relation::Calls),
+        ["inner -> src/lib.rs:helper", "order -> src/lib.rs:inner"]
+    );
+    let resolved = project.resolve("src/lib.rs");
+    let open = resolved
+        .unresolved
+        .iter()
+        .filter(|at| at.reason.may_be_internal());
+    let names = Vec::from_iter(open.map(|at| at.name.as_str()));
+    assert!(
+        names.contains(&"elsewhere") && names.contains(&"lost"),
+        "{names:?}"
+    );
+    assert!(
+        resolved
+            .unresolved_references
+            .iter()
+            .any(|at| at.name == "lost")
+    );
+}

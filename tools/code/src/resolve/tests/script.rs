@@ -145,3 +145,37 @@ fn symbols_have_signatures_and_docs() {
         ("export const add = (a: number): number", "Adds.")
     );
 }
+
+#[test]
+fn uses_that_are_not_calls_are_references() {
+    let text = "
+interface Shape {}
+type Pair<T extends Shape> = Map<string, T>;
+const LIMIT = 1;
+function weight() {}
+function mark() {}
+class Box { get size() { return 1 } set size(to) {} @mark field = 1 }
+function order(xs: Pair<Box>, box: Box, LIMIT: number): typeof weight {
+    box.size = box.size + LIMIT;
+    return <a key={weight}>{{ mark }}</a>;
+}
+";
+    let project = super::project(&[("m.tsx", text)]);
+    let mut found = edges(&project, "m.tsx", Relation::References);
+    found.sort();
+    found.dedup();
+    let expected = [
+        "Pair -> m.tsx:Shape",
+        "order -> m.tsx:Box",
+        "order -> m.tsx:Box.size",
+        "order -> m.tsx:Box.size#2",
+        "order -> m.tsx:Pair",
+        "order -> m.tsx:mark",
+        "order -> m.tsx:weight",
+    ];
+    assert_eq!(found, expected);
+    assert_eq!(
+        edges(&project, "m.tsx", Relation::Calls),
+        ["Box -> m.tsx:mark"]
+    );
+}

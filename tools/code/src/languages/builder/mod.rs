@@ -1,10 +1,10 @@
 //! Collects the symbols, scopes and uses that a language's extractor finds.
 
+mod uses;
+
 use rustc_hash::FxHashMap;
 
-use super::ir::{
-    Entry, Expr, ExprId, Locator, Name, Owner, Program, SymbolId, TextId, Use, UseKind, Wrapper,
-};
+use super::ir::{Entry, Expr, ExprId, Locator, Name, Owner, Program, SymbolId, TextId, Wrapper};
 use super::scopes::{ScopeId, ScopeKind, Scopes};
 use super::syntax::Node;
 use super::{FileFacts, Symbol, SymbolKind, prose};
@@ -71,6 +71,8 @@ pub(super) struct Builder<'t> {
     strings: FxHashMap<Name, TextId>,
     qualifiers: Vec<Qualifier<'t>>,
     types: FxHashMap<(Option<SymbolId>, &'t str), SymbolId>,
+    /// The original of each name that is imported under an alias.
+    aliases: FxHashMap<Name, &'t str>,
 }
 
 impl<'t> Builder<'t> {
@@ -92,6 +94,7 @@ impl<'t> Builder<'t> {
             strings: FxHashMap::default(),
             qualifiers: Vec::new(),
             types: FxHashMap::default(),
+            aliases: FxHashMap::default(),
         }
     }
 
@@ -266,6 +269,9 @@ impl<'t> Builder<'t> {
         ) {
             self.types.entry((container, name)).or_insert(id);
         }
+        if kind == SymbolKind::Method && !name.starts_with("__") && name != "constructor" {
+            self.entry(Owner::Methods, Name::of(name), UNKNOWN);
+        }
         self.qualifiers.push(Qualifier {
             container,
             receiver,
@@ -287,12 +293,16 @@ impl<'t> Builder<'t> {
         (id, self.add(Expr::Def(id)))
     }
 
-    /// The kind of the symbol that `value` is, if it is one.
-    pub fn defined_kind(&self, value: ExprId) -> Option<SymbolKind> {
+    /// The symbol that `value` is, if it is one.
+    pub fn defined(&self, value: ExprId) -> Option<SymbolId> {
         match self.program.exprs[value as usize] {
-            Expr::Def(symbol) => Some(self.facts.symbols[symbol as usize].kind),
+            Expr::Def(symbol) => Some(symbol),
             _ => None,
         }
+    }
+
+    pub fn defined_kind(&self, value: ExprId) -> Option<SymbolKind> {
+        Some(self.facts.symbols[self.defined(value)? as usize].kind)
     }
 
     /// An earlier definition in the current container.
@@ -305,41 +315,9 @@ impl<'t> Builder<'t> {
         (line as u32, byte - self.line_starts[line - 1])
     }
 
-    pub fn refer(&mut self, kind: UseKind, target: ExprId, at: u32) {
-        let (line, column) = self.position(at);
-        self.program.uses.push(Use {
-            kind,
-            from: self.place.symbol,
-            target,
-            line,
-            column,
-        });
-    }
-
-    /// Records a call whose callee ends in the identifier `name`, and returns its result.
-    pub fn call(&mut self, callee: ExprId, name: Node) -> ExprId {
-        if !name.text().is_empty() {
-            let text = self.intern(prose::cut(name.text(), MAX_NAME_BYTES));
-            self.refer(UseKind::Call(text), callee, name.start());
-        }
-        self.add(Expr::Call(callee))
-    }
-
-    /// Records that the current symbol, a method, may override one that `class` inherits.
-    pub fn overrides(&mut self, class: ExprId, name: Node) {
-        let inherited = self.add(Expr::Super(class));
-        let method = self.add(Expr::Member(inherited, Name::of(name.text())));
-        self.refer(UseKind::Implements, method, name.start());
-    }
-
-    /// Records a base of `class`, which is the current symbol.
-    pub fn extends(&mut self, class: SymbolId, base: ExprId, at: u32) {
-        self.entry(Owner::Symbol(class), Name::BASES, base);
-        self.refer(UseKind::Implements, base, at);
-    }
-
     pub fn finish(mut self) -> FileFacts {
         self.qualify();
+        self.settle_uses();
         self.facts.program = self.scopes.link(self.program);
         self.facts
     }
