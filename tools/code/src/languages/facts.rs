@@ -5,6 +5,7 @@ use std::ops::Range;
 use serde::{Deserialize, Serialize};
 
 use super::ir::Program;
+use super::manifests::Config;
 
 /// The facts of one file. The serialised form is valid for one [`VERSION`](super::VERSION).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,6 +26,7 @@ pub struct FileFacts {
     /// In source order. A parent comes before its children.
     pub symbols: Vec<Symbol>,
     pub(crate) program: Program,
+    pub(crate) config: Option<Box<Config>>,
 }
 
 /// A named definition.

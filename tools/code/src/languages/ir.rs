@@ -51,13 +51,10 @@ impl Name {
     pub const DEREF: Self = Self::of("<deref>");
     /// Present if a Python module has a literal `__all__`.
     pub const EXPORT_LIST: Self = Self::of("<export list>");
-    /// `module.exports`, the library of a crate, or the entry points of a package.
+    /// `module.exports`.
     pub const MAIN: Self = Self::of("<main>");
     /// The imports of a Go file that have no alias.
     pub const IMPORTS: Self = Self::of("<imports>");
-    pub const BASE_URL: Self = Self::of("<base url>");
-    /// The path mappings of a `tsconfig.json`: pattern and target, separated by a line break.
-    pub const PATHS: Self = Self::of("<paths>");
 
     /// Roles for [`Self::role`]: the methods that run when a property is read and written.
     pub const GETTER: Self = Self::of("<getter>");
@@ -126,14 +123,12 @@ pub(crate) enum Locator {
     /// A top-level module, or the leading dots of a relative import.
     Python,
     Script,
+    /// The argument of `require`.
+    Required,
     GoPackage,
     /// `a/b` for `mod b;` inside `mod a { }`.
     RustModule,
     RustCrate,
-    /// The directory of a path dependency.
-    CargoPath,
-    /// A dependency that the workspace's manifest describes.
-    CargoWorkspace,
     /// The destination of a Markdown link.
     Link,
     /// An item of `relates_to`.
@@ -150,7 +145,6 @@ pub(crate) enum Expr {
     Foreign,
     /// A definition outside the project.
     External,
-    Text(TextId),
     /// A name that awaits the lookup in its scopes. Finished programs have none.
     Unlinked(u32),
     Def(SymbolId),
@@ -193,7 +187,6 @@ impl Expr {
             | Self::Nothing
             | Self::Foreign
             | Self::External
-            | Self::Text(_)
             | Self::Unlinked(_)
             | Self::Def(_)
             | Self::Module(_)
@@ -240,8 +233,6 @@ pub(crate) enum Owner {
     Impls(Name),
     /// The macros and the trait methods of the crate.
     Crate,
-    /// All manifests of this kind in the project.
-    Manifests,
     /// The file that a Rust `mod` declaration names.
     Child(Locator, TextId),
 }

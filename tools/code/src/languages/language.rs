@@ -19,6 +19,14 @@ pub enum Language {
     PackageJson,
     /// `tsconfig.json` or `jsconfig.json`.
     TsConfig,
+    Vue,
+    Svelte,
+    GoWorkspace,
+    PyProject,
+    /// `setup.cfg`, `pytest.ini` or `tox.ini`.
+    PythonIni,
+    /// Any other JSON file. It may be a configuration, or one that another extends.
+    Json,
 }
 
 impl Language {
@@ -30,14 +38,20 @@ impl Language {
             "go.mod" => Self::GoModule,
             "package.json" => Self::PackageJson,
             "tsconfig.json" | "jsconfig.json" => Self::TsConfig,
+            "go.work" => Self::GoWorkspace,
+            "pyproject.toml" => Self::PyProject,
+            "setup.cfg" | "pytest.ini" | "tox.ini" => Self::PythonIni,
             _ => match name.rsplit_once('.')?.1 {
                 "rs" => Self::Rust,
-                "py" | "pyi" => Self::Python,
+                "py" | "pyi" | "pyw" => Self::Python,
                 "ts" | "mts" | "cts" => Self::TypeScript,
                 "tsx" => Self::Tsx,
                 "js" | "jsx" | "mjs" | "cjs" => Self::JavaScript,
                 "go" => Self::Go,
                 "md" | "markdown" => Self::Markdown,
+                "vue" => Self::Vue,
+                "svelte" => Self::Svelte,
+                "json" | "jsonc" | "babelrc" => Self::Json,
                 _ => return None,
             },
         })
@@ -57,6 +71,12 @@ impl Language {
             Self::GoModule => "go-module",
             Self::PackageJson => "package-json",
             Self::TsConfig => "tsconfig",
+            Self::Vue => "vue",
+            Self::Svelte => "svelte",
+            Self::GoWorkspace => "go-workspace",
+            Self::PyProject => "pyproject",
+            Self::PythonIni => "python-ini",
+            Self::Json => "json",
         }
     }
 
@@ -65,7 +85,23 @@ impl Language {
     pub fn is_manifest(self) -> bool {
         matches!(
             self,
-            Self::CargoManifest | Self::GoModule | Self::PackageJson | Self::TsConfig
+            Self::CargoManifest
+                | Self::GoModule
+                | Self::PackageJson
+                | Self::TsConfig
+                | Self::GoWorkspace
+                | Self::PyProject
+                | Self::PythonIni
+                | Self::Json
         )
+    }
+
+    pub(crate) fn is_script(self) -> bool {
+        matches!(self, Self::TypeScript | Self::Tsx | Self::JavaScript) || self.is_component()
+    }
+
+    /// Whether a file is one component, with scripts inside its markup.
+    pub(crate) fn is_component(self) -> bool {
+        matches!(self, Self::Vue | Self::Svelte)
     }
 }

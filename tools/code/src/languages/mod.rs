@@ -4,16 +4,18 @@
 //! `scopes` links local names. The result is in the language-neutral form of `ir`.
 
 mod builder;
+mod component;
 mod facts;
 mod go;
 pub(crate) mod ir;
 mod kinds;
 mod language;
-mod manifests;
+pub(crate) mod manifests;
 mod markdown;
 mod masks;
 mod prose;
 mod python;
+mod recovery;
 mod rust;
 mod scopes;
 mod script;
@@ -21,6 +23,7 @@ mod syntax;
 mod walker;
 
 use builder::Builder;
+pub(crate) use component::pascal_case;
 pub use facts::{FileFacts, Symbol, SymbolKind};
 pub use language::Language;
 use syntax::{Node, Tree};
@@ -53,10 +56,15 @@ pub fn extract(path: &str, text: &str) -> FileFacts {
         }
         Language::Go => source(language, text, go::extract),
         Language::Markdown => markdown::extract(text),
-        Language::CargoManifest => manifests::extract(text, manifests::cargo),
-        Language::GoModule => manifests::extract(text, manifests::go_module),
-        Language::PackageJson => manifests::extract(text, manifests::package),
-        Language::TsConfig => manifests::extract(text, manifests::tsconfig),
+        Language::Vue | Language::Svelte => component::extract(language, text),
+        Language::CargoManifest
+        | Language::GoModule
+        | Language::PackageJson
+        | Language::TsConfig
+        | Language::GoWorkspace
+        | Language::PyProject
+        | Language::PythonIni
+        | Language::Json => manifests::extract(language, text),
     }
 }
 
@@ -77,6 +85,12 @@ fn source(
     builder.facts.is_truncated = tree.is_truncated;
     if let Some(root) = tree.root() {
         walk(&mut builder, root);
+        let config = match language {
+            Language::Python => manifests::of_setup_script(text),
+            _ if language.is_script() => manifests::of_script(text, root),
+            _ => None,
+        };
+        builder.facts.config = config.map(Box::new);
     }
     builder.finish()
 }

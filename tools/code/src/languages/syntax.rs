@@ -9,6 +9,7 @@ use std::sync::OnceLock;
 use tree_sitter::{ParseOptions, ParseState, Parser};
 
 use super::kinds::{Field, Kind};
+use super::recovery::{Recovered, recover};
 use super::{Language, masks};
 
 /// Nodes below this depth are left out.
@@ -91,14 +92,13 @@ impl Grammar {
     }
 
     /// The tree with the fewest errors, of the text as it is and with masks.
-    fn parse_masked(&self, language: Language, text: &str) -> Option<tree_sitter::Tree> {
-        let mut best = self.parse(text.as_bytes())?;
+    fn parse_masked(&self, language: Language, text: &[u8]) -> Option<tree_sitter::Tree> {
+        let mut best = self.parse(text)?;
         let mut errors = errors_of(&best);
         if errors.is_empty() {
             return Some(best);
         }
-        let extent = |errors: &[Range<usize>]| errors.iter().map(|it| it.len() + 1).sum::<usize>();
-        let (mut least, mut masked) = (extent(&errors), text.as_bytes().to_vec());
+        let (mut least, mut masked) = (extent(&errors), text.to_vec());
         for _ in 0..MASKING_ROUNDS {
             let is_changed = !errors.is_empty() && masks::apply(language, &mut masked, &errors);
             let Some(tree) = is_changed.then(|| self.parse(&masked)).flatten() else {
@@ -113,8 +113,12 @@ impl Grammar {
     }
 }
 
+pub(super) fn extent(errors: &[Range<usize>]) -> usize {
+    errors.iter().map(|it| it.len() + 1).sum()
+}
+
 /// Where the parser skipped or missed something, in order.
-fn errors_of(tree: &tree_sitter::Tree) -> Vec<Range<usize>> {
+pub(super) fn errors_of(tree: &tree_sitter::Tree) -> Vec<Range<usize>> {
     let (mut errors, mut cursor) = (Vec::new(), tree.walk());
     let mut open = vec![tree.root_node()];
     while let Some(node) = open.pop() {
@@ -136,7 +140,7 @@ pub(crate) fn grammar(language: Language) -> Option<tree_sitter::Language> {
 
 /// The parser's own tree, for queries.
 pub(crate) fn syntax_tree(language: Language, text: &str) -> Option<tree_sitter::Tree> {
-    Grammar::of(language)?.parse_masked(language, text)
+    Grammar::of(language)?.parse_masked(language, text.as_bytes())
 }
 
 pub(super) fn parse_only(language: Language, text: &str) {
@@ -166,21 +170,48 @@ impl<'t> Tree<'t> {
     /// `None` if the language has no grammar, or the parser exceeded its budget.
     pub fn parse(language: Language, text: &'t str) -> Option<Self> {
         let grammar = Grammar::of(language)?;
-        let parsed = grammar.parse_masked(language, text)?;
+        let parse = |text: &[u8]| grammar.parse_masked(language, text);
+        let parsed = parse(text.as_bytes())?;
         let has_errors = parsed.root_node().has_error();
+        let recovered = has_errors.then(|| recover(language, text.as_bytes(), &parsed, &parse));
+        let Recovered { pieces, has_errors } = recovered.flatten().unwrap_or(Recovered {
+            pieces: vec![(0, parsed)],
+            has_errors,
+        });
+        let root = Item {
+            kind: Kind::Module,
+            field: Field::Other,
+            bytes: 0..text.len() as u32,
+            after: 1,
+            previous: 0,
+        };
         let mut tree = Self {
             text,
-            items: Vec::new(),
+            items: vec![root],
             has_errors,
             is_truncated: false,
         };
-        tree.copy(grammar, parsed.walk());
+        let mut previous = 0;
+        for (start, piece) in &pieces {
+            previous = tree.copy(grammar, piece.walk(), *start as u32, previous);
+        }
+        tree.items[0].after = tree.items.len() as u32;
         Some(tree)
     }
 
-    fn copy(&mut self, grammar: &Grammar, mut cursor: tree_sitter::TreeCursor) {
+    /// Appends the children of a piece's root to those of the root, of which `previous` is the
+    /// last. Returns the new last one.
+    fn copy(
+        &mut self,
+        grammar: &Grammar,
+        mut cursor: tree_sitter::TreeCursor,
+        offset: u32,
+        mut previous: u32,
+    ) -> u32 {
         let mut open = Vec::new();
-        let mut previous = 0;
+        if !cursor.goto_first_child() {
+            return previous;
+        }
         loop {
             let node = cursor.node();
             // Error nodes have an id beyond the table.
@@ -189,7 +220,7 @@ impl<'t> Tree<'t> {
                 let field = cursor.field_id().map_or(0, |id| usize::from(id.get()));
                 let field = grammar.fields.get(field).copied().unwrap_or(Field::Other);
                 let index = self.items.len() as u32;
-                let bytes = node.start_byte() as u32..node.end_byte() as u32;
+                let bytes = offset + node.start_byte() as u32..offset + node.end_byte() as u32;
                 self.items.push(Item {
                     kind,
                     field,
@@ -198,7 +229,7 @@ impl<'t> Tree<'t> {
                     previous,
                 });
                 previous = index;
-                if open.len() == MAX_SYNTAX_DEPTH {
+                if open.len() + 1 == MAX_SYNTAX_DEPTH {
                     self.is_truncated |= node.child_count() > 0;
                 } else if cursor.goto_first_child() {
                     open.push(index);
@@ -207,7 +238,9 @@ impl<'t> Tree<'t> {
                 }
             }
             while !cursor.goto_next_sibling() {
-                let Some(parent) = open.pop() else { return };
+                let Some(parent) = open.pop() else {
+                    return previous;
+                };
                 cursor.goto_parent();
                 self.items[parent as usize].after = self.items.len() as u32;
                 previous = parent;

@@ -31,13 +31,6 @@ impl<'p> Slot<'p> {
             Item::File | Item::Symbol(_) => None,
         }
     }
-
-    pub fn text(self) -> Option<&'p str> {
-        match self.expr()? {
-            Expr::Text(id) => Some(self.file.string(id)),
-            _ => None,
-        }
-    }
 }
 
 #[derive(Clone, Copy)]
@@ -49,7 +42,7 @@ enum Memo<'p> {
 
 /// The state of resolving one file.
 pub(super) struct Resolver<'p> {
-    project: &'p Project,
+    pub project: &'p Project,
     pub origin: &'p File,
     keys: FxHashSet<Key>,
     memo: FxHashMap<(*const File, ExprId), Memo<'p>>,
@@ -192,9 +185,7 @@ impl<'p> Resolver<'p> {
 
     fn compute(&mut self, file: &'p File, expr: Expr) -> Found<'p> {
         match expr {
-            Expr::Unknown | Expr::Text(_) | Expr::Unlinked(_) | Expr::Impl(..) => {
-                Reason::Dynamic.into()
-            }
+            Expr::Unknown | Expr::Unlinked(_) | Expr::Impl(..) => Reason::Dynamic.into(),
             Expr::Nothing => Value::Nothing.into(),
             Expr::Foreign => Value::Foreign.into(),
             Expr::External => Reason::External.into(),
@@ -258,10 +249,9 @@ impl<'p> Resolver<'p> {
         let found = match locator {
             Locator::File | Locator::RustModule => self.rust_module(file, locator, text),
             Locator::RustCrate => Some(self.crate_root(file)),
-            Locator::CargoPath => self.cargo_path(file, text),
-            Locator::CargoWorkspace => self.cargo_workspace(file, text),
             Locator::Python => self.python_module(file, text),
-            Locator::Script => self.script_module(file, text),
+            Locator::Script => Some(self.script_module(file, text, false)),
+            Locator::Required => Some(self.script_module(file, text, true)),
             Locator::GoPackage => self.go_package(file, text),
             Locator::Link => self.link(file, text),
             Locator::Mention => self.mention(file, text),

@@ -6,7 +6,7 @@
 
 use std::hash::{Hash, Hasher};
 
-use super::{Key, go, paths, python, rust};
+use super::{Key, configs, go, paths, python, rust, script};
 use crate::languages::ir::{Expr, ExprId, Name, Owner, SymbolId, TextId, mix};
 use crate::languages::{FileFacts, Language};
 
@@ -35,10 +35,6 @@ impl Namespace {
 
     pub fn key(self, name: Name) -> Key {
         Key(self.child(name).0)
-    }
-
-    pub fn manifests(language: Language) -> Self {
-        Self::of("<manifests>").named(language.name())
     }
 }
 
@@ -98,7 +94,18 @@ pub(super) fn published(path: &str, facts: &FileFacts) -> Vec<(Key, Item)> {
         }
         Some(Language::Go) => items
             .extend(go::package_keys(home.module, &program.package).map(|key| (key, Item::File))),
+        Some(language) if language.is_script() => {
+            items.extend(
+                script::keys(path, facts)
+                    .into_iter()
+                    .map(|key| (key, Item::File)),
+            );
+        }
         _ => {}
+    }
+    if let Some(language) = home.language {
+        let keys = configs::keys(path, language, facts.config.as_deref());
+        items.extend(keys.into_iter().map(|key| (key, Item::File)));
     }
     let mut symbols = Vec::with_capacity(facts.symbols.len());
     for (id, symbol) in facts.symbols.iter().enumerate() {
@@ -117,7 +124,6 @@ pub(super) fn published(path: &str, facts: &FileFacts) -> Vec<(Key, Item)> {
             Owner::Exports => home.exports(),
             Owner::Impls(name) => home.group.child(name),
             Owner::Crate => home.group,
-            Owner::Manifests => home.language.map_or(home.file, Namespace::manifests),
             Owner::Child(locator, text) => {
                 let children = rust::module_files(path, locator, &program.strings[text as usize]);
                 items.extend(children.iter().map(|child| (child.parent_key(), item)));
@@ -143,7 +149,6 @@ pub(super) fn fingerprints(path: &str, facts: &FileFacts) -> Vec<(Key, u64)> {
             Expr::Def(id) => (Expr::Def(0), symbol(id)),
             Expr::Module(Some(id)) => (Expr::Module(Some(0)), symbol(id)),
             Expr::Global(Some(id), name) => (Expr::Global(Some(0), name), symbol(id)),
-            Expr::Text(id) => (Expr::Text(0), text(id)),
             Expr::Locate(locator, id) => (Expr::Locate(locator, 0), text(id)),
             _ => {
                 let mut operands = 0;
@@ -161,8 +166,11 @@ pub(super) fn fingerprints(path: &str, facts: &FileFacts) -> Vec<(Key, u64)> {
     let mut items = published(path, facts);
     items.sort_by_key(|&(key, _)| key);
     let module = Home::new(path, facts).module.0;
+    let mut config = seahash::SeaHasher::new();
+    facts.config.hash(&mut config);
+    let config = config.finish();
     let fingerprint = |hash, &(_, item): &(Key, Item)| match item {
-        Item::File => mix(hash, 1),
+        Item::File => mix(hash, config),
         Item::Symbol(id) => mix(hash, symbol(id)),
         Item::Expr(id) => mix(hash, exprs[id as usize]),
     };

@@ -35,7 +35,7 @@ impl Project {
             };
             found.is_none().then(|| OpenLink {
                 text: text.clone(),
-                paths: meanings(document, text, is_mention),
+                paths: meanings(resolver.root_of(document), document, text, is_mention),
                 line: used.line,
                 is_mention,
             })
@@ -45,20 +45,26 @@ impl Project {
 }
 
 /// A link starts at the document, unless it begins with `/`. A mention may also start at the root.
-fn meanings(document: &File, path: &str, is_mention: bool) -> Vec<String> {
+fn meanings(root: &str, document: &File, path: &str, is_mention: bool) -> Vec<String> {
     let is_absolute = path.starts_with('/');
     let is_relative = path == "." || path.starts_with("./");
-    let from_root = (is_absolute || is_mention && !is_relative).then_some("");
+    let from_root = (is_absolute || is_mention && !is_relative).then_some(root);
     let from_document = (!is_absolute).then(|| paths::directory(&document.path));
     let starts = from_root.into_iter().chain(from_document);
+    // The id of a file in another repository.
+    let starts = starts.chain(
+        from_root
+            .filter(|it| is_mention && !it.is_empty())
+            .map(|_| ""),
+    );
     starts
         .filter_map(|start| paths::join(start, path))
         .collect()
 }
 
 impl<'p> Resolver<'p> {
-    fn linked_file(&mut self, document: &File, path: &str) -> Option<&'p File> {
-        let paths = meanings(document, path, false);
+    fn linked_file(&mut self, document: &'p File, path: &str) -> Option<&'p File> {
+        let paths = meanings(self.root_of(document), document, path, false);
         paths.iter().find_map(|path| self.file(path))
     }
 
@@ -97,8 +103,8 @@ impl<'p> Resolver<'p> {
         Some(self.slot(only).via(How::UniqueName))
     }
 
-    fn mentioned_file(&mut self, document: &File, path: &str) -> Option<&'p File> {
-        let paths = meanings(document, path, true);
+    fn mentioned_file(&mut self, document: &'p File, path: &str) -> Option<&'p File> {
+        let paths = meanings(self.root_of(document), document, path, true);
         paths.iter().find_map(|path| self.file(path))
     }
 }

@@ -4,6 +4,8 @@
 //! file evaluates the expression of each of its uses (`evaluate`, `members`, `modules`) and records
 //! the keys that it reads. The module of each language knows where its imports lead.
 
+mod cargo;
+mod configs;
 mod evaluate;
 mod file;
 mod go;
@@ -45,11 +47,17 @@ pub struct Project {
     files: HashMap<String, Arc<File>>,
     /// The items of one file are in source order; files are in no order.
     table: FxHashMap<Key, Vec<(Arc<File>, Item)>>,
+    has_repositories: bool,
 }
 
 impl Project {
     pub fn new() -> Self {
         Self::default()
+    }
+
+    /// Makes each top-level directory a repository of its own. Call it before resolving.
+    pub(crate) fn hold_repositories(&mut self) {
+        self.has_repositories = true;
     }
 
     /// Adds or replaces a file, and returns the keys whose answers changed, sorted. The file

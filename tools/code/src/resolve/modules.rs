@@ -30,7 +30,7 @@ impl<'p> Resolver<'p> {
             return if is_bound {
                 own
             } else {
-                Reason::External.into()
+                self.unbound(file, name)
             };
         }
         if file.is(Language::Rust)
@@ -77,12 +77,15 @@ impl<'p> Resolver<'p> {
         name: Name,
     ) -> Found<'p> {
         let mut found = Found::from(Reason::NotFound);
-        let mut is_open = false;
+        let (mut is_open, mut is_lost) = (false, false);
         let mut seen = vec![start];
         let mut pending = self.slots(start.key(Name::GLOBS));
         while let Some(glob) = pending.pop() {
             let source = self.slot(glob).value;
             is_open |= source == Value::Missing(Reason::External);
+            // In Rust, the path of a glob import is itself looked up in the glob imports.
+            is_lost |= !glob.file.is(Language::Rust)
+                && matches!(source, Value::Missing(reason) if reason.may_be_internal());
             let Some(namespace) = namespace(source).filter(|at| !seen.contains(at)) else {
                 continue;
             };
@@ -101,7 +104,9 @@ impl<'p> Resolver<'p> {
                 pending.extend(self.visible(namespace.key(Name::GLOBS), source, viewer));
             }
         }
-        if is_open && !found.exists() {
+        if is_lost && !found.exists() {
+            Reason::UnknownReceiver.into()
+        } else if is_open && !found.exists() {
             Reason::External.into()
         } else {
             found.via(How::GlobImport)

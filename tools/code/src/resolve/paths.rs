@@ -27,3 +27,46 @@ pub(super) fn join(directory: &str, relative: &str) -> Option<String> {
     }
     Some(parts.join("/"))
 }
+
+/// The rest of `path`, if it is `directory` or lies below it.
+pub(super) fn below<'a>(path: &'a str, directory: &str) -> Option<&'a str> {
+    match path.strip_prefix(directory)? {
+        rest if directory.is_empty() || rest.is_empty() => Some(rest),
+        rest => rest.strip_prefix('/'),
+    }
+}
+
+/// Whether a glob with `*`, `?` and `**` matches the whole of `path`.
+pub(super) fn matches(glob: &str, path: &str) -> bool {
+    let name_matches = |glob: &&str, name: &&str| {
+        let fits = |wanted: &u8, byte: &u8| wanted == byte || *wanted == b'?';
+        wildcard(glob.as_bytes(), name.as_bytes(), &b'*', fits)
+    };
+    let [glob, path] = [glob, path].map(|it| Vec::from_iter(it.split('/')));
+    wildcard(&glob, &path, &"**", name_matches)
+}
+
+/// Only the last star is ever tried again, so the cost is at most the product of the lengths.
+fn wildcard<T: PartialEq>(
+    glob: &[T],
+    items: &[T],
+    star: &T,
+    fits: impl Fn(&T, &T) -> bool,
+) -> bool {
+    let (mut next, mut at, mut retry) = (0, 0, None);
+    while at < items.len() {
+        match (glob.get(next), retry) {
+            (Some(part), _) if part == star => {
+                next += 1;
+                retry = Some((next, at + 1));
+            }
+            (Some(part), _) if fits(part, &items[at]) => (next, at) = (next + 1, at + 1),
+            (_, Some(again)) => {
+                (next, at) = again;
+                retry = Some((next, at + 1));
+            }
+            (_, None) => return false,
+        }
+    }
+    glob[next..].iter().all(|part| part == star)
+}

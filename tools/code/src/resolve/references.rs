@@ -163,6 +163,9 @@ impl<'p> Pass<'p> {
                 }
                 return;
             }
+            Value::Module(module) if module.file.is_component() => {
+                return self.add(used, Relation::Calls, callee);
+            }
             Value::Missing(reason) => reason,
             _ => Reason::Dynamic,
         };

@@ -17,7 +17,11 @@ impl File {
     }
 
     pub(super) fn is_script(&self) -> bool {
-        self.is(Language::TypeScript) || self.is(Language::Tsx) || self.is(Language::JavaScript)
+        self.home.language.is_some_and(Language::is_script)
+    }
+
+    pub(super) fn is_component(&self) -> bool {
+        self.home.language.is_some_and(Language::is_component)
     }
 
     pub(super) fn expr(&self, id: ExprId) -> Expr {

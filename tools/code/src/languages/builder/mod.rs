@@ -114,11 +114,6 @@ impl<'t> Builder<'t> {
         })
     }
 
-    pub fn text(&mut self, text: &str) -> ExprId {
-        let text = self.intern(text);
-        self.add(Expr::Text(text))
-    }
-
     pub fn locate(&mut self, locator: Locator, text: &str) -> ExprId {
         let text = self.intern(text);
         self.add(Expr::Locate(locator, text))

@@ -12,7 +12,11 @@ const SPACES: [Space; 2] = [Space::Value, Space::Type];
 
 impl<'t> Script<'_, 't> {
     fn module(&mut self, source: Node) -> ExprId {
-        let module = self.b.locate(Locator::Script, unquoted(source));
+        self.module_by(Locator::Script, source)
+    }
+
+    fn module_by(&mut self, locator: Locator, source: Node) -> ExprId {
+        let module = self.b.locate(locator, unquoted(source));
         self.b.refer(UseKind::Import, module, source.start());
         module
     }
@@ -24,17 +28,17 @@ impl<'t> Script<'_, 't> {
             .inside(Field::Arguments)
             .next()
             .filter(|at| at.kind() == Kind::String)?;
-        let module = self.module(source);
-        Some(self.b.add(match function.kind() {
-            Kind::Import => Expr::Wrap(Wrapper::Future, module),
-            _ => Expr::Require(module),
-        }))
+        let value = match function.kind() {
+            Kind::Import => Expr::Wrap(Wrapper::Future, self.module(source)),
+            _ => Expr::Require(self.module_by(Locator::Required, source)),
+        };
+        Some(self.b.add(value))
     }
 
     pub(super) fn import(&mut self, node: Node<'t>) -> Option<()> {
         let scope = self.b.scope();
         if let Some(clause) = node.find(Kind::ImportRequireClause) {
-            let module = self.module(clause.get(Field::Source)?);
+            let module = self.module_by(Locator::Required, clause.get(Field::Source)?);
             let value = self.b.add(Expr::Require(module));
             self.bind_value_and_type(scope, clause.first()?.text(), value);
             return Some(());

@@ -10,7 +10,6 @@ use crate::languages::ir::{Locator, Name, Space};
 
 /// Declarations can form a loop through `#[path]`.
 const MAX_MODULE_DEPTH: usize = 64;
-const STANDARD_CRATES: [Name; 3] = Name::all(["std", "core", "alloc"]);
 /// A macro of such a name in another module does not hide the standard one.
 const STANDARD_MACROS: [Name; 20] = Name::all([
     "assert",
@@ -128,6 +127,7 @@ impl<'p> Resolver<'p> {
             }
         }
         self.conventional_parent(path)
+            .filter(|_| !self.is_library_root(module.file))
             .map(|file| Module { file, inline: None })
     }
 
@@ -154,34 +154,6 @@ impl<'p> Resolver<'p> {
     pub(super) fn crate_root(&mut self, file: &'p File) -> Found<'p> {
         let modules = self.enclosing_modules(Module { file, inline: None });
         Found::module(modules.last().map_or(file, |root| root.file))
-    }
-
-    /// A crate that the package of `file` can name.
-    pub(super) fn dependency(&mut self, file: &'p File, name: Name) -> Option<Found<'p>> {
-        if STANDARD_CRATES
-            .iter()
-            .any(|standard| standard.to(Space::Type) == name)
-        {
-            return Some(Reason::External.into());
-        }
-        let manifest =
-            paths::ancestors(&file.path).find_map(|at| self.file_in(at, "Cargo.toml"))?;
-        Some(self.get(manifest.home.module, name)).filter(|found| found.exists())
-    }
-
-    pub(super) fn cargo_path(&mut self, manifest: &'p File, directory: &str) -> Option<Found<'p>> {
-        let package = self.file_in(
-            paths::directory(&manifest.path),
-            &format!("{directory}/Cargo.toml"),
-        )?;
-        Some(self.get(package.home.module, Name::MAIN))
-    }
-
-    pub(super) fn cargo_workspace(&mut self, manifest: &'p File, name: &str) -> Option<Found<'p>> {
-        paths::ancestors(&manifest.path).find_map(|at| {
-            let workspace = self.file_in(at, "Cargo.toml")?;
-            Some(self.get(workspace.home.module, Name::of(name))).filter(|found| found.exists())
-        })
     }
 
     /// `macro_rules!` follows the order of the text and `#[macro_use]`, which we do not track.

@@ -3,12 +3,15 @@
 //! A line that ends in a comment `=> name target, …` expects exactly these calls of each name on
 //! that line. A target is `path:qualified`, or the reason why the call is unresolved.
 
+mod components;
 mod documents;
 mod go;
 mod incremental;
 mod limits;
 mod newer_syntax;
+mod projects;
 mod python;
+mod recovery;
 mod rust;
 mod script;
 
