@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
 /// Git sets these for its hooks. They would override the directory that the caller named.
-const LOCATION_VARIABLES: [&str; 5] = [
+pub(crate) const LOCATION_VARIABLES: [&str; 5] = [
     "GIT_DIR",
     "GIT_WORK_TREE",
     "GIT_INDEX_FILE",

@@ -315,6 +315,8 @@ pub struct IndexState {
     pub partial_paths: Vec<String>,
     /// The [`FORMAT`](Self::FORMAT) of the indexer. 0: it stored no uses other than calls.
     pub format: u32,
+    /// Files whose references come from a compiler's index.
+    pub compiled: u64,
     /// In a space of several repositories: the state of each. The counts above are then sums.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub repositories: BTreeMap<String, Self>,

@@ -6,6 +6,7 @@
 use std::collections::{BTreeSet, HashMap};
 use std::path::Path;
 
+use super::mount::Mount;
 use super::scan::{Scan, Scope, Stamp, ignore_rules};
 use super::stored::Stored;
 use crate::git::{Entry, GitError, Repository};
@@ -21,9 +22,16 @@ pub(super) struct Absent {
 }
 
 /// The ids of the space's files that a scan looked for and did not find.
-pub(super) fn missing(stored: &Stored, scope: &Scope, scan: &Scan) -> BTreeSet<String> {
+pub(super) fn missing(
+    stored: &Stored,
+    mount: &Mount,
+    scope: &Scope,
+    scan: &Scan,
+) -> BTreeSet<String> {
     let mut missing: BTreeSet<String> = match scope {
-        Scope::All => stored.files.keys().cloned().collect(),
+        Scope::All => (stored.files.keys().filter(|id| mount.inner(id).is_some()))
+            .cloned()
+            .collect(),
         Scope::Files(paths) => (paths.iter().map(|path| schema::file_id(path)))
             .filter(|id| stored.files.contains_key(id))
             .collect(),
@@ -40,14 +48,15 @@ impl Absent {
     pub fn find(
         repository: &Repository,
         root: &Path,
+        mount: &Mount,
         missing: &BTreeSet<String>,
     ) -> Result<Self, GitError> {
         let (mut absent, mut is_ignored) = (Self::default(), ignore_rules(root, true));
         let (mut files, mut manifests) = (Vec::new(), Vec::new());
         for entry in repository.entries()? {
             if entry.is_submodule {
-                absent.keep_submodule(repository, "", &entry.path, missing)?;
-            } else if missing.contains(&schema::file_id(&entry.path)) {
+                absent.keep_submodule(repository, mount.prefix(), &entry.path, missing)?;
+            } else if missing.contains(&schema::file_id(&mount.outer(&entry.path))) {
                 files.push(entry);
             } else if Language::of_path(&entry.path).is_some_and(Language::is_manifest) {
                 manifests.push(entry);
@@ -60,6 +69,7 @@ impl Absent {
         files.retain(|it| !root.join(&it.path).exists() && !is_ignored(&it.path));
         let sizes = repository.sizes(&Vec::from_iter(files.iter().map(|it| it.object.as_str())))?;
         for Entry { path, object, .. } in files {
+            let path = mount.outer(&path);
             if let Some(bytes) = sizes.get(&object) {
                 let stamp = Stamp::of_blob(&object, *bytes);
                 absent.blobs.insert(path, (object, stamp));
@@ -68,7 +78,9 @@ impl Absent {
                 absent.kept.extend(id.cloned());
             }
         }
-        absent.kept.retain(|id| !is_ignored(id));
+        absent
+            .kept
+            .retain(|id| mount.inner(id).is_some_and(|it| !is_ignored(it)));
         Ok(absent)
     }
 

@@ -32,14 +32,23 @@ pub(super) struct Cache {
 
 impl Cache {
     pub fn locate(options: &IndexOptions, repository: Option<&Repository>) -> Option<Self> {
-        let directory = match (&options.cache, repository) {
+        let directory = match (
+            &options.cache,
+            repository.filter(|_| options.origin.is_none()),
+        ) {
             (CacheLocation::None, _) => return None,
             (CacheLocation::Directory(directory), _) => directory.clone(),
             (CacheLocation::Default, Some(repository)) => repository.git_dir().join("engram"),
             (CacheLocation::Default, None) => user_cache_directory()?.join("engram/code"),
         };
         let name = |space: &str| {
-            let key = [options.root.as_os_str().as_bytes(), space.as_bytes()].join(&0);
+            let tree = options.origin.as_deref().map(str::as_bytes);
+            let mut key = vec![
+                tree.unwrap_or(options.root.as_os_str().as_bytes()),
+                space.as_bytes(),
+            ];
+            key.extend(options.repository.as_deref().map(str::as_bytes));
+            let key = key.join(&0);
             format!("{:016x}.cache", seahash::hash(&key))
         };
         Some(Self {
@@ -128,14 +137,14 @@ fn encode(value: &impl Serialize, buffer: Vec<u8>) -> io::Result<Vec<u8>> {
 }
 
 /// A section: a checksum, then the value.
-fn seal<T: Serialize>(value: &T) -> io::Result<Vec<u8>> {
+pub(super) fn seal<T: Serialize>(value: &T) -> io::Result<Vec<u8>> {
     let mut section = encode(value, vec![0; blake3::OUT_LEN])?;
     let (head, body) = section.split_at_mut(blake3::OUT_LEN);
     head.copy_from_slice(&checksum(body));
     Ok(section)
 }
 
-fn unseal<T: DeserializeOwned>(section: &[u8]) -> Option<T> {
+pub(super) fn unseal<T: DeserializeOwned>(section: &[u8]) -> Option<T> {
     let (expected, body) = section.split_first_chunk()?;
     (*expected == checksum(body)).then(|| postcard::from_bytes(body).ok())?
 }

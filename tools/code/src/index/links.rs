@@ -62,14 +62,21 @@ impl Tree {
             false => changes.parsed.iter().chain(&changes.affected).collect(),
         };
         let mut dead = Vec::new();
-        for path in paths.into_iter().filter(|it| is_document(it)) {
+        for path in paths
+            .into_iter()
+            .filter(|it| is_document(it) && self.mount.inner(it).is_some())
+        {
             for link in self.project.open_links(path) {
                 // A site's generator gives its own meaning to other links, such as `/api` or `a.html`.
                 let is_checked = link.is_mention || Language::of_path(&link.text).is_some();
                 let is_alive = || {
                     link.paths.is_empty() && !link.is_mention
                         || self.files_below(&link).next().is_some()
-                        || link.paths.iter().any(|it| root.join(it).exists())
+                        || link
+                            .paths
+                            .iter()
+                            .filter_map(|it| self.mount.inner(it))
+                            .any(|it| root.join(it).exists())
                 };
                 if is_checked && !is_alive() {
                     dead.push(match link.is_mention {

@@ -13,20 +13,27 @@ mod authored;
 mod cache;
 mod filed;
 mod links;
+mod mount;
+mod origin;
 mod outline;
 mod plan;
+mod reading;
 mod record;
 mod relink;
 mod removal;
 mod renames;
 mod report;
+mod repositories;
 mod run;
 mod scan;
+mod scip;
+mod shared;
 mod source;
 mod state;
 mod stored;
 mod target;
 mod tree;
+mod unread;
 mod uses;
 mod watch;
 mod write;
@@ -40,6 +47,8 @@ use futures::{Stream, StreamExt as _, stream};
 
 use self::cache::Cache;
 pub(crate) use self::filed::{AuthoredFile, Mode as SaveMode, save as save_authored};
+use self::mount::Mount;
+pub use self::origin::{FETCHED_BYTES_MAX, FetchError, Fetched, Unpacker};
 pub(crate) use self::outline::{BANDS, Shape, words};
 pub use self::report::{IndexError, Progress, Report, Skipped, Stage};
 pub(crate) use self::scan::ignore_rules;
@@ -70,6 +79,14 @@ pub struct IndexOptions {
     /// The first run compares every record with the space, whatever the cache says.
     pub full: bool,
     pub cache: CacheLocation,
+    /// The name of the tree in a space of several repositories. Its paths and ids begin with `NAME/`.
+    pub repository: Option<String>,
+    /// SCIP indexes, whose references replace ours in the files that they cover.
+    pub scip: Vec<PathBuf>,
+    /// What a temporary `root` was fetched from.
+    origin: Option<String>,
+    /// The tag or commit that was fetched.
+    revision: Option<String>,
 }
 
 /// Where the local cache is kept.
@@ -94,6 +111,10 @@ impl IndexOptions {
             git: true,
             full: false,
             cache: CacheLocation::Default,
+            repository: None,
+            scip: Vec::new(),
+            origin: None,
+            revision: None,
         }
     }
 }
@@ -139,6 +160,7 @@ impl Indexer {
         mut options: IndexOptions,
     ) -> Result<Self, IndexError> {
         options.root = readable_directory(&options.root)?;
+        let mount = Mount::new(options.repository.as_deref())?;
         let repository = match options.git {
             true => Repository::open(&options.root)?,
             false => None,
@@ -149,8 +171,13 @@ impl Indexer {
             .filter(|_| !options.full)
             .and_then(Cache::load)
             .unzip();
+        let mut tree: Tree = tree.unwrap_or_default();
+        if mount.name().is_some() {
+            tree.project.hold_repositories();
+        }
+        tree.mount = mount.clone();
         Ok(Self {
-            scanner: Scanner::new(options.root.clone(), repository.is_some()),
+            scanner: Scanner::new(options.root.clone(), repository.is_some(), mount),
             client,
             seams,
             options,
@@ -158,7 +185,7 @@ impl Indexer {
             cache,
             on_progress: Arc::new(|_| ()),
             target: None,
-            tree: Arc::new(tree.unwrap_or_default()),
+            tree: Arc::new(tree),
             stored,
             is_unsaved: false,
         })

@@ -42,7 +42,10 @@ impl Plan {
             let Some(file) = tree.files.get(&path) else {
                 continue;
             };
-            let resolved = tree.resolve(&path);
+            let mut resolved = tree.resolve(&path);
+            if let Some(compiled) = &file.compiled {
+                compiled.overrule(&mut resolved);
+            }
             let before = stored.files.get(&schema::file_id(&path));
             let after = plan.compare(records(&path, file, &resolved), before);
             let gone = before

@@ -37,6 +37,10 @@ pub struct Report {
     pub kept: u64,
     /// All files of the tree that are not indexed, by path.
     pub skipped: Vec<Skipped>,
+    /// The files that may use indexed code, but are in another language or not checked out.
+    pub unread: Vec<Skipped>,
+    /// The files that have changed since a SCIP index covered them.
+    pub scip_stale: Vec<String>,
     pub warnings: Vec<String>,
     pub millis: u64,
 }
@@ -95,6 +99,11 @@ pub enum IndexError {
     /// The text names the file, the line and the cause.
     #[error("{0}")]
     AuthoredFile(String),
+    #[error("cannot use the SCIP index {}: {reason}", path.display())]
+    Scip { path: PathBuf, reason: String },
+    /// The run does not fit the repositories that the space holds.
+    #[error("{0}")]
+    Repository(String),
     #[error(transparent)]
     Client(#[from] engram_client::Error),
 }

@@ -9,22 +9,20 @@ use futures::future::BoxFuture;
 use futures::{StreamExt as _, TryStreamExt as _};
 use parking_lot::Mutex;
 
-use super::absent::{self, Absent};
+use super::absent;
 use super::plan::{Outcome, Plan};
 use super::record::Digests;
-use super::scan::{Scan, Scope};
+use super::scan::Scope;
 use super::state::StateWriter;
-use super::stored::{Exported, Stored, StoredFile};
+use super::stored::{Exported, Stored};
 use super::target::Target;
-use super::tree::{Candidate, Changes};
+use super::tree::Changes;
 use super::write::{Writer, Written};
-use super::{IndexError, Indexer, Progress, Report, Skipped, Stage, in_parallel, jobs_of};
+use super::{IndexError, Indexer, Progress, Report, Skipped, Stage, in_parallel, jobs_of, scip};
 use crate::git::Repository;
+use crate::languages::Language;
 use crate::schema::{self, IndexState};
 
-const BYTES_PER_PARSING_JOB: u64 = 256 << 10;
-/// What opening a file costs, as bytes of text.
-const BYTES_PER_FILE: u64 = 1 << 10;
 const RECORDS_PER_PLAN: u64 = 1_024;
 const PLANS_IN_FLIGHT: usize = 4;
 /// A batch waits for those before it, and for the embedder.
@@ -33,10 +31,10 @@ const WRITE_DEADLINE: Duration = Duration::from_secs(120);
 const ATTEMPTS_MAX: usize = 3;
 
 /// What the run knows of the space before it writes.
-struct Baseline {
-    stored: Stored,
+pub(super) struct Baseline {
+    pub stored: Stored,
     /// `stored` comes from the space, so it need not match the tree as it was before the run.
-    is_exported: bool,
+    pub is_exported: bool,
 }
 
 impl Indexer {
@@ -95,20 +93,67 @@ impl Indexer {
     ) -> Result<Option<Report>, IndexError> {
         let authored = self.read_authored().await?;
         let (writer, baseline) = self.prepare(target).await?;
-        if baseline.is_exported {
+        let (compared_all, mount) = (baseline.is_exported, self.tree.mount.clone());
+        let (before, mut shared, mut stale) = (&writer.state.before, None, HashSet::new());
+        if compared_all {
             scope = Scope::All;
         }
+        if compared_all && mount.name().is_some() {
+            shared = Some(Box::pin(self.read_shared(&writer)).await?);
+            stale = self.tree.stale_repositories(before, &baseline.stored);
+        }
         let indexed_millis = self.seams.clock.wall_millis();
-        let changes = self.read_tree(&scope, &baseline, indexed_millis).await?;
+        let mut changes = self.read_tree(&scope, &baseline, indexed_millis).await?;
+        self.tree
+            .admit_name(&target.name, before, &baseline.stored)?;
+        let scip_stale = self.read_scip(&mut changes).await?;
         if self.git_branch().await? != target.git_branch {
             return Err(IndexError::BranchChanged);
         }
-        let compared_all = baseline.is_exported;
         let mut stored = self.write_changes(&writer, baseline, &changes).await?;
         if writer.is_stale.load(Ordering::Relaxed) {
             return Ok(None);
         }
+        if mount.name().is_some() {
+            let changed = (changes.parsed.iter())
+                .chain(&changes.removed)
+                .chain(&changes.recompiled);
+            Box::pin(self.write_shared(&writer, shared, changed.cloned().collect())).await?;
+        }
         Box::pin(self.apply_authored(&authored, (&writer, &stored), changes.is_whole)).await?;
+        let mut report = self.take_written(&writer, &mut stored, &changes);
+        let own = self.describe(&stored, target, indexed_millis).await?;
+        let had_compiled = mount.state_in(before).map_or(0, |it| it.compiled);
+        (report.warnings).extend(scip::warning(&self.options.scip, had_compiled, &scip_stale));
+        let files_partial = own.partial;
+        let state = finish(&writer.state, mount.combine(before, own, &stale), &scope).await?;
+        (report.warnings).extend(mount.warnings(&target.name, &state, target.parent.as_deref()));
+        self.is_unsaved |= stored.run != state.run
+            || !changes.parsed.is_empty()
+            || !changes.removed.is_empty()
+            || !changes.recompiled.is_empty()
+            || changes.has_new_stamps;
+        stored.run.clone_from(&state.run);
+        self.stored = Some(stored);
+        let skipped = |(path, reason): (&String, &String)| Skipped {
+            path: path.clone(),
+            reason: reason.clone(),
+        };
+        let is_counted = |it: &&String| Language::of_path(it) != Some(Language::Json);
+        Ok(Some(Report {
+            compared_all,
+            files_partial,
+            state,
+            files_parsed: changes.parsed.iter().filter(is_counted).count() as u64,
+            skipped: self.tree.skipped.iter().map(skipped).collect(),
+            unread: self.tree.unread.iter().map(skipped).collect(),
+            scip_stale,
+            ..report
+        }))
+    }
+
+    /// Notes in `stored` what the space has refused.
+    fn take_written(&self, writer: &Writer, stored: &mut Stored, changes: &Changes) -> Report {
         let Written {
             mut report,
             refused,
@@ -116,7 +161,7 @@ impl Indexer {
             ..
         } = std::mem::take(&mut *writer.written.lock());
         report.warnings.extend(absent::warning(&changes.kept));
-        (report.warnings).extend(self.tree.dead_links(&self.options.root, &changes));
+        (report.warnings).extend(self.tree.dead_links(&self.options.root, changes));
         // A run that looks at a few files tries the refused ones only if they are among them.
         stored
             .refused
@@ -135,33 +180,20 @@ impl Indexer {
                 *digests = Digests::UNKNOWN;
             }
         }
-        let state = self.describe(&stored, target, indexed_millis).await?;
-        let state = finish(&writer.state, state, &scope).await?;
-        self.is_unsaved |= stored.run != state.run
-            || !changes.parsed.is_empty()
-            || !changes.removed.is_empty()
-            || changes.has_new_stamps;
-        stored.run.clone_from(&state.run);
-        self.stored = Some(stored);
-        let skipped = |(path, reason): (&String, &String)| Skipped {
-            path: path.clone(),
-            reason: reason.clone(),
-        };
-        Ok(Some(Report {
-            compared_all,
-            files_partial: state.partial,
-            state,
-            files_parsed: changes.parsed.len() as u64,
-            skipped: self.tree.skipped.iter().map(skipped).collect(),
-            ..report
-        }))
+        report
     }
 
     /// Takes `self.stored`, which only a run that finishes puts back.
     async fn prepare(&mut self, target: &Target) -> Result<(Writer, Baseline), IndexError> {
         let space = self.client.space(&target.name);
-        let state = StateWriter::read(&space, &self.seams, target.git_branch.clone()).await?;
+        let (git_branch, name) = (target.git_branch.clone(), self.options.repository.clone());
+        let state = StateWriter::read(&space, &self.seams, git_branch, name).await?;
         let before = &state.before;
+        self.tree.mount.admit(&target.name, before)?;
+        let own = self.tree.mount.state_in(before);
+        let unfinished_since = own
+            .and_then(|it| it.unfinished_since_millis)
+            .or(before.unfinished_since_millis);
         let known = self
             .stored
             .take()
@@ -181,7 +213,7 @@ impl Indexer {
                 has_other_memories: true,
                 added: Vec::new(),
             },
-            None => Stored::export(&space, before.unfinished_since_millis).await?,
+            None => Stored::export(&space, unfinished_since).await?,
         };
         let writer = Writer {
             space,
@@ -203,79 +235,6 @@ impl Indexer {
         ))
     }
 
-    /// The files that are read from git count as found.
-    async fn scan(&self, scope: &Scope, stored: &Stored) -> Result<(Scan, Absent), IndexError> {
-        let (scanner, scanned) = (self.scanner.clone(), scope.clone());
-        let mut scan = self.seams.blocking(move || scanner.scan(&scanned)).await?;
-        let missing = absent::missing(stored, scope, &scan);
-        if missing.is_empty() {
-            return Ok((scan, Absent::default()));
-        }
-        let root = self.options.root.clone();
-        let find = move |repository: &Repository| Absent::find(repository, &root, &missing);
-        let absent = self.git(find).await?;
-        let blobs = absent.blobs.iter();
-        (scan.files).extend(blobs.map(|(path, (_, stamp))| (path.clone(), *stamp)));
-        Ok((scan, absent))
-    }
-
-    async fn read_tree(
-        &mut self,
-        scope: &Scope,
-        baseline: &Baseline,
-        now_millis: u64,
-    ) -> Result<Changes, IndexError> {
-        let (scan, absent) = self.scan(scope, &baseline.stored).await?;
-        let candidates = scan.files.iter().filter_map(|(path, stamp)| {
-            let known = self.tree.files.get(path);
-            let needs_text = match baseline.is_exported {
-                true => known.is_some_and(|file| !baseline.stored.has_texts(path, file)),
-                false => baseline.stored.refused.contains(path),
-            };
-            let is_unchanged = known.is_some_and(|file| file.stamp == Some(*stamp));
-            (needs_text || !is_unchanged).then(|| Candidate {
-                path: path.clone(),
-                stamp: *stamp,
-                needs_text,
-                blob: absent.blobs.get(path).map(|(blob, _)| blob.clone()),
-            })
-        });
-        let jobs = jobs_of(candidates, BYTES_PER_PARSING_JOB, |it| {
-            it.stamp.bytes + BYTES_PER_FILE
-        });
-        let total = jobs.iter().map(Vec::len).sum::<usize>() as u64;
-        let (tree, root) = (Arc::clone(&self.tree), self.options.root.clone());
-        let repository = self.repository.clone();
-        let read = move |job| tree.read_all(&root, repository.as_ref(), job);
-        let (mut results, mut readings) = (in_parallel(&self.seams, jobs, read), Vec::new());
-        while let Some(result) = results.next().await {
-            readings.extend(result?);
-            (self.on_progress)(Progress {
-                stage: Stage::Parsing,
-                done: readings.len() as u64,
-                total,
-            });
-        }
-        drop(results);
-        let (mut tree, scope) = (std::mem::take(&mut self.tree), scope.clone());
-        let apply = move || {
-            (
-                Arc::make_mut(&mut tree).apply(&scope, scan, readings, now_millis),
-                tree,
-            )
-        };
-        let changes;
-        (changes, self.tree) = self.seams.blocking(apply).await;
-        let tree = Arc::make_mut(&mut self.tree);
-        tree.has_absent_files = !absent.blobs.is_empty()
-            || !absent.kept.is_empty()
-            || tree.has_absent_files && !changes.is_whole;
-        Ok(Changes {
-            kept: absent.kept,
-            ..changes
-        })
-    }
-
     /// Returns what the space then holds.
     async fn write_changes(
         &mut self,
@@ -293,7 +252,19 @@ impl Indexer {
                 .get(path)
                 .map_or(0, |file| file.texts.len() as u64)
         };
-        let jobs = |paths: Vec<String>| jobs_of(paths, RECORDS_PER_PLAN, size);
+        // Of another repository, only references can be written: its texts are not here.
+        let is_foreign = |path: &String| self.tree.mount.is_foreign(path, &writer.state.before);
+        let is_writable = |path: &String| {
+            !is_foreign(path)
+                || (self.tree.files.get(path)).is_some_and(|it| stored.has_texts(path, it))
+        };
+        let jobs = |paths: Vec<String>| {
+            jobs_of(
+                paths.into_iter().filter(is_writable),
+                RECORDS_PER_PLAN,
+                size,
+            )
+        };
         let jobs = if is_exported {
             jobs(self.tree.files.keys().cloned().collect())
         } else {
@@ -312,7 +283,7 @@ impl Indexer {
         } else {
             changes.removed.iter().map(id).collect()
         };
-        gone_files.retain(|id| !changes.kept.contains(id));
+        gone_files.retain(|id| !changes.kept.contains(id) && !is_foreign(id));
         let stored = Arc::new(stored);
         let outcomes = self.write_plans(writer, &stored, jobs).await?;
         let (mut stored, tree) = (Arc::unwrap_or_clone(stored), Arc::make_mut(&mut self.tree));
@@ -372,19 +343,26 @@ impl Indexer {
         let (commit, dirty) = self
             .git(|it: &Repository| Ok((it.commit("HEAD")?, it.is_dirty()?)))
             .await?;
-        let files = stored
-            .files
-            .iter()
+        let own = (stored.files.iter()).filter(|(id, _)| self.tree.mount.inner(id).is_some());
+        let files = own
+            .clone()
             .filter(|(id, file)| file.contains_key(*id))
             .count();
-        let records: usize = stored.files.values().map(StoredFile::len).sum();
-        let partial = self.tree.files.iter();
+        let records: usize = own.map(|(_, file)| file.len()).sum();
+        let compiled = self
+            .tree
+            .own_files()
+            .filter(|(_, it)| it.compiled.is_some());
+        let partial = self.tree.own_files();
         let partial = partial.filter(|(_, it)| it.facts.has_syntax_errors || it.facts.is_truncated);
         Ok(IndexState {
             format: IndexState::FORMAT,
             partial: partial.clone().count() as u64,
             partial_paths: IndexState::sample(partial.map(|(path, _)| path)),
             skipped_paths: IndexState::sample(self.tree.skipped.keys()),
+            unread: self.tree.unread.len() as u64,
+            unread_paths: IndexState::sample(self.tree.unread.keys()),
+            compiled: compiled.count() as u64,
             commit,
             git_branch: target.git_branch.clone(),
             dirty,
@@ -404,12 +382,18 @@ async fn finish(
     scope: &Scope,
 ) -> Result<IndexState, IndexError> {
     let before = &writer.before;
-    let same = IndexState {
+    let mut same = IndexState {
         indexed_millis: before.indexed_millis,
         run: before.run.clone(),
         complete: true,
         ..state.clone()
     };
+    for (name, state) in &mut same.repositories {
+        state.indexed_millis = before
+            .repositories
+            .get(name)
+            .map_or(0, |it| it.indexed_millis);
+    }
     match matches!(scope, Scope::Files(_)) && !writer.has_begun() && same == *before {
         true => Ok(same),
         false => writer.finish(state).await,

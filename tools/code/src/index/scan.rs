@@ -3,16 +3,20 @@
 use std::collections::BTreeSet;
 use std::fs::Metadata;
 use std::io::ErrorKind;
+use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use ignore::WalkBuilder;
 use serde::{Deserialize, Serialize};
 
-use super::{IndexError, readable_directory};
+use super::mount::Mount;
+use super::{IndexError, readable_directory, unread};
 use crate::languages::Language;
 
-const FILES_MAX: usize = 1_000_000;
+pub(super) const FILES_MAX: usize = 1_000_000;
+/// A larger JSON file without the name of a manifest is data.
+const JSON_BYTES_MAX: u64 = 256 << 10;
 /// The coarsest timestamps of a file system. A file can change again this soon and keep its stamp.
 const TIMESTAMP_STEP_MILLIS: u64 = 2_000;
 
@@ -66,6 +70,9 @@ pub(super) struct Scan {
     pub files: Vec<(String, Stamp)>,
     /// Paths and reasons.
     pub skipped: Vec<(String, String)>,
+    pub unread: Vec<(String, String)>,
+    /// How many of the files are JSON, which has a limit of its own.
+    json_files: usize,
     /// Empty unless the scope was [`Scope::All`].
     pub directories: Vec<PathBuf>,
 }
@@ -74,13 +81,15 @@ pub(super) struct Scan {
 pub(super) struct Scanner {
     root: PathBuf,
     in_repository: bool,
+    mount: Mount,
 }
 
 impl Scanner {
-    pub fn new(root: PathBuf, in_repository: bool) -> Self {
+    pub fn new(root: PathBuf, in_repository: bool, mount: Mount) -> Self {
         Self {
             root,
             in_repository,
+            mount,
         }
     }
 
@@ -93,20 +102,65 @@ impl Scanner {
     }
 
     fn walk(&self) -> Result<Scan, IndexError> {
-        let mut scan = Scan::default();
+        let (mut scan, mut projects) = (Scan::default(), BTreeSet::new());
         for entry in builder(&self.root, self.in_repository).build() {
             match entry {
                 Ok(entry) if entry.file_type().is_some_and(|kind| kind.is_dir()) => {
                     scan.directories.push(entry.into_path());
                 }
-                Ok(entry) => self.add(&mut scan, entry.path(), entry.path_is_symlink()),
+                Ok(entry) => {
+                    self.add(&mut scan, entry.path(), entry.path_is_symlink());
+                    let language = entry.file_name().to_str().and_then(Language::of_path);
+                    if matches!(language, Some(Language::PackageJson | Language::TsConfig)) {
+                        projects.extend(entry.path().parent().map(Path::to_owned));
+                    }
+                }
                 Err(error) => scan.skipped.push(self.unreadable(&error)),
             }
-            if scan.files.len() > FILES_MAX {
+            if scan.files.len() - scan.json_files > FILES_MAX {
                 return Err(IndexError::TooManyFiles(FILES_MAX));
             }
         }
+        self.add_hidden_configs(&mut scan, &projects);
         Ok(scan)
+    }
+
+    /// Adds such files as `.babelrc` and `.config/tsconfig.json`, unless git ignores them.
+    fn add_hidden_configs(&self, scan: &mut Scan, projects: &BTreeSet<PathBuf>) {
+        let entries = |directory: &Path| {
+            let entries = directory.read_dir().into_iter().flatten().flatten();
+            entries.map(|it| (it.path(), it.file_type().is_ok_and(|it| it.is_dir())))
+        };
+        let mut is_hidden = ignore_rules(&self.root, self.in_repository);
+        let mut rules = builder(&self.root, self.in_repository)
+            .hidden(false)
+            .build_matchers();
+        let all = projects.iter().flat_map(|it| entries(it));
+        for (entry, is_directory) in all.filter(|(it, _)| {
+            it.file_name()
+                .is_some_and(|it| it.as_bytes().starts_with(b"."))
+        }) {
+            let files = match is_directory {
+                true => Vec::from_iter(entries(&entry).map(|(path, _)| path)),
+                false => vec![entry.clone()],
+            };
+            let count = scan.files.len();
+            for file in files {
+                let path = file.strip_prefix(&self.root).ok().and_then(Path::to_str);
+                let path = path.filter(|it| is_hidden_config(it) && is_hidden(it));
+                if path.is_some_and(|path| {
+                    !rules
+                        .iter_mut()
+                        .any(|it| it.matched(path, false).is_ignore())
+                }) && file.is_file()
+                    && !file.is_symlink()
+                {
+                    self.add(scan, &file, false);
+                }
+            }
+            scan.directories
+                .extend((is_directory && scan.files.len() > count).then_some(entry));
+        }
     }
 
     fn look_at(&self, paths: &BTreeSet<String>) -> Scan {
@@ -114,7 +168,8 @@ impl Scanner {
             Scan::default(),
             ignore_rules(&self.root, self.in_repository),
         );
-        for path in paths.iter().filter(|path| !is_ignored(path)) {
+        let inner = paths.iter().filter_map(|path| self.mount.inner(path));
+        for path in inner.filter(|path| !is_ignored(path)) {
             self.add(&mut scan, &self.root.join(path), false);
         }
         scan
@@ -122,10 +177,27 @@ impl Scanner {
 
     fn add(&self, scan: &mut Scan, absolute: &Path, is_link: bool) {
         let relative = absolute.strip_prefix(&self.root).unwrap_or(absolute);
-        let path = relative.to_string_lossy();
+        let path = self.mount.outer(&relative.to_string_lossy());
         let may_hide_sources = is_link && !absolute.is_file();
-        if Language::of_path(&path).is_none() && !may_hide_sources {
-            return;
+        match Language::of_path(&path) {
+            None if may_hide_sources => {}
+            None => {
+                let metadata = unread::is_possible(&path).then(|| absolute.symlink_metadata().ok());
+                let metadata = metadata.flatten().filter(Metadata::is_file);
+                let reason = metadata.and_then(|it| unread::reason(&path, absolute, &it));
+                return scan.unread.extend(reason.map(|reason| (path, reason)));
+            }
+            Some(Language::Json) => {
+                let fits = |it: &Metadata| it.is_file() && it.len() <= JSON_BYTES_MAX;
+                if let Some(metadata) = absolute.symlink_metadata().ok().filter(fits)
+                    && scan.json_files < FILES_MAX
+                {
+                    scan.json_files += 1;
+                    scan.files.push((path, Stamp::of(&metadata)));
+                }
+                return;
+            }
+            Some(_) => {}
         }
         let reason = match absolute.symlink_metadata() {
             Err(error)
@@ -138,9 +210,9 @@ impl Scanner {
             Ok(metadata) if metadata.is_symlink() => "it is a symbolic link".to_owned(),
             Ok(metadata) if !metadata.is_file() => "it is not a regular file".to_owned(),
             Ok(_) if relative.to_str().is_none() => "its name is not UTF-8".to_owned(),
-            Ok(metadata) => return scan.files.push((path.into_owned(), Stamp::of(&metadata))),
+            Ok(metadata) => return scan.files.push((path, Stamp::of(&metadata))),
         };
-        scan.skipped.push((path.into_owned(), reason));
+        scan.skipped.push((path, reason));
     }
 
     fn unreadable(&self, error: &ignore::Error) -> (String, String) {
@@ -152,13 +224,22 @@ impl Scanner {
                     .io_error()
                     .map_or_else(|| err.to_string(), |io| io.kind().to_string());
                 (
-                    path.to_string_lossy().into_owned(),
+                    self.mount.outer(&path.to_string_lossy()),
                     format!("it cannot be read: {cause}"),
                 )
             }
-            other => (".".to_owned(), other.to_string()),
+            other => (self.mount.outer("."), other.to_string()),
         }
     }
+}
+
+/// Whether a path is that of a configuration that is hidden, or directly in a hidden directory.
+pub(super) fn is_hidden_config(path: &str) -> bool {
+    let mut last = path.rsplit('/').take(2);
+    matches!(
+        Language::of_path(path),
+        Some(Language::Json | Language::TsConfig)
+    ) && last.any(|it| it.starts_with('.') && it != ".git")
 }
 
 /// The user's global rules do not apply, so that a team's machines agree.

@@ -10,12 +10,14 @@ use serde::{Deserialize, Serialize};
 
 use super::outline::Outline;
 use super::scan::Stamp;
+use super::scip::Compiled;
 use crate::encoding::decode;
 use crate::languages::{FileFacts, Language, Symbol, extract};
 use crate::resolve::Key;
 use crate::schema::hash_text;
 
 pub(crate) const FILE_BYTES_MAX: u64 = 2 << 20;
+const USUAL_FILE_BYTES: usize = 32 << 10;
 /// Code of at least [`MINIFIED_BYTES_MIN`] whose mean line is longer than this is minified or data.
 const MEAN_LINE_BYTES_MAX: usize = 500;
 const MINIFIED_BYTES_MIN: usize = 16 << 10;
@@ -36,6 +38,7 @@ pub(crate) struct SourceFile {
     pub texts: Vec<Text>,
     /// What its references depended on when it was last resolved. Sorted.
     pub keys: Vec<Key>,
+    pub compiled: Option<Compiled>,
 }
 
 /// The text of one memory.
@@ -51,21 +54,21 @@ pub(crate) struct Text {
 }
 
 /// Reads and decodes a file, or decodes its `blob` from git. The error is the reason to skip it.
-pub(super) fn read(
-    root: &Path,
-    path: &str,
-    stamp: Stamp,
-    blob: Option<&[u8]>,
-) -> Result<String, String> {
-    let too_large = || format!("it is larger than {} MiB", FILE_BYTES_MAX >> 20);
-    if stamp.bytes > FILE_BYTES_MAX {
-        return Err(too_large());
+pub(super) fn read(path: &Path, stamp: Stamp, blob: Option<&[u8]>) -> Result<String, String> {
+    match blob {
+        _ if stamp.bytes > FILE_BYTES_MAX => Err(too_large()),
+        Some(blob) => decode(blob).map_err(|error| error.to_string()),
+        None => read_file(path),
     }
-    if let Some(blob) = blob {
-        return decode(blob).map_err(|error| error.to_string());
-    }
-    let mut bytes = Vec::with_capacity(stamp.bytes as usize + 1);
-    std::fs::File::open(root.join(path))
+}
+
+fn too_large() -> String {
+    format!("it is larger than {} MiB", FILE_BYTES_MAX >> 20)
+}
+
+pub(super) fn read_file(path: &Path) -> Result<String, String> {
+    let mut bytes = Vec::with_capacity(USUAL_FILE_BYTES);
+    std::fs::File::open(path)
         .and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes))
         .map_err(|error| format!("it cannot be read: {error}"))?;
     if bytes.len() as u64 > FILE_BYTES_MAX {
@@ -99,6 +102,7 @@ impl SourceFile {
             texts: texts(language, text, &facts.symbols, limit),
             facts: Arc::new(facts),
             keys: Vec::new(),
+            compiled: None,
         })
     }
 }

@@ -16,6 +16,7 @@ pub(super) struct StateWriter {
     version: u64,
     run: String,
     git_branch: Option<String>,
+    repository: Option<String>,
     /// The version of the incomplete state, once it is written.
     begun: OnceCell<u64>,
 }
@@ -25,6 +26,7 @@ impl StateWriter {
         space: &SpaceClient,
         seams: &Seams,
         git_branch: Option<String>,
+        repository: Option<String>,
     ) -> Result<Self, IndexError> {
         let memory = space.get(IndexState::ID).await?;
         let mut before = memory
@@ -41,6 +43,7 @@ impl StateWriter {
             version: memory.map_or(0, |memory| memory.version),
             run: format!("{:032x}", u128::from_le_bytes(seams.random_id())),
             git_branch,
+            repository,
             begun: OnceCell::new(),
         })
     }
@@ -51,7 +54,7 @@ impl StateWriter {
 
     /// Call it before each write. A run that changes nothing thus leaves other caches valid.
     pub async fn begin(&self) -> Result<(), IndexError> {
-        let write = || self.write(self.incomplete(), Some(self.version));
+        let write = || self.write(self.incomplete(&self.before), Some(self.version));
         self.begun.get_or_try_init(write).await.map(drop)
     }
 
@@ -68,18 +71,29 @@ impl StateWriter {
         let written = self.write(state.clone(), Some(version)).await;
         if matches!(written, Err(IndexError::Concurrent(_))) && self.has_begun() {
             // The other run has not seen all of this one's writes, so its result is not complete.
-            self.write(self.incomplete(), None).await?;
+            // It may have added a repository.
+            let mut before = self.before.clone();
+            let present = IndexState::read(&self.space).await?;
+            before
+                .repositories
+                .extend(present.unwrap_or_default().repositories);
+            self.write(self.incomplete(&before), None).await?;
         }
         written.map(|_| state)
     }
 
-    fn incomplete(&self) -> IndexState {
-        IndexState {
+    fn incomplete(&self, before: &IndexState) -> IndexState {
+        let mut state = IndexState {
             complete: false,
             run: self.run.clone(),
             git_branch: self.git_branch.clone(),
-            ..self.before.clone()
+            ..before.clone()
+        };
+        if let Some(name) = &self.repository {
+            let own = state.repositories.entry(name.clone()).or_default();
+            (own.complete, own.git_branch) = (false, self.git_branch.clone());
         }
+        state
     }
 
     async fn write(

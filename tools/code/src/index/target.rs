@@ -16,6 +16,8 @@ pub(super) struct Target {
     pub git_branch: Option<String>,
     pub has_embedder: bool,
     pub is_new: bool,
+    /// Of a branch: the state of its space.
+    pub parent: Option<Box<IndexState>>,
 }
 
 impl Indexer {
@@ -47,15 +49,23 @@ impl Indexer {
         };
         let (space, is_new) = self.ensure_space(root).await?;
         let root = self.client.space(root);
+        let state = IndexState::read(&root).await?.unwrap_or_default();
+        self.tree.mount.admit(root.name(), &state)?;
+        let held = self
+            .tree
+            .mount
+            .state_in(&state)
+            .and_then(|it| it.git_branch.clone());
         let branch = match named {
             Some(branch) => Some(branch),
-            None => self.branch_for(&root, git_branch.as_deref()).await?,
+            None => self.branch_for(held, git_branch.as_deref()).await?,
         };
         let mut target = Target {
             name: root.name().to_owned(),
             git_branch,
             has_embedder: !space.embedder.is_empty(),
             is_new,
+            parent: branch.is_some().then(|| Box::new(state)),
         };
         if let Some(branch) = branch {
             target.name = format!("{}@{branch}", root.name());
@@ -64,23 +74,22 @@ impl Indexer {
         Ok(target)
     }
 
-    /// The name of the Engram branch. `None`: the space itself.
+    /// The name of the Engram branch. `None`: the space itself, which has `held` so far.
     async fn branch_for(
         &self,
-        root: &SpaceClient,
+        held: Option<String>,
         git_branch: Option<&str>,
     ) -> Result<Option<String>, IndexError> {
+        let mut default = self.options.default_branch.clone().or(held);
         let Some(git_branch) = git_branch else {
+            // A tag or a commit does not replace a branch.
+            if let Some(revision) = &self.options.revision {
+                return Ok(default.map(|_| schema::branch_name(revision)));
+            }
             // One branch for each detached worktree: a rebase or a bisection passes many commits.
             let name = |it: &Repository| schema::detached_branch_name(it.git_dir());
             return Ok(self.repository.as_ref().map(name));
         };
-        let mut default = self.options.default_branch.clone();
-        if default.is_none() {
-            default = IndexState::read(root)
-                .await?
-                .and_then(|state| state.git_branch);
-        }
         if default.is_none() {
             default = self.git(Repository::default_branch).await?;
         }

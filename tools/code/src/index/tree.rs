@@ -4,18 +4,24 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use super::mount::Mount;
 use super::scan::{Scan, Scope, Stamp};
 use super::source::{self, FILE_BYTES_MAX, SourceFile};
 use crate::git::{GitError, Repository};
+use crate::languages::Language;
 use crate::resolve::{Key, Project};
 use crate::schema::hash_text;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Tree {
+    pub mount: Mount,
+    /// With those of the other repositories of the space.
     pub files: BTreeMap<String, SourceFile>,
     pub project: Project,
     /// Paths and reasons.
     pub skipped: BTreeMap<String, String>,
+    /// The same for files that may use indexed code, but are in another language or not here.
+    pub unread: BTreeMap<String, String>,
     /// Those that the last walk entered.
     pub directories: Vec<PathBuf>,
     /// Some files are not checked out, so a commit can change them without an event.
@@ -35,7 +41,7 @@ pub(super) struct Candidate {
 /// What reading a [`Candidate`] showed.
 pub(super) enum Reading {
     Unchanged,
-    Parsed(SourceFile),
+    Parsed(Box<SourceFile>),
     Skipped(String),
 }
 
@@ -46,6 +52,8 @@ pub(super) struct Changes {
     pub removed: BTreeSet<String>,
     /// Unchanged files with a reference that may resolve differently now.
     pub affected: Vec<String>,
+    /// Files whose references from a compiler have changed. They are parsed or affected, too.
+    pub recompiled: Vec<String>,
     pub has_new_stamps: bool,
     /// The ids of files that the space keeps although the tree lacks them.
     pub kept: BTreeSet<String>,
@@ -64,6 +72,12 @@ impl Tree {
             project,
             ..Self::default()
         }
+    }
+
+    /// Those of the indexed directory.
+    pub fn own_files(&self) -> impl Iterator<Item = (&String, &SourceFile)> + Clone {
+        let after = self.files.range(self.mount.outer("")..);
+        after.take_while(|(path, _)| self.mount.inner(path).is_some())
     }
 
     pub fn read_all(
@@ -93,7 +107,11 @@ impl Tree {
             needs_text,
             ..
         } = candidate;
-        let text = match source::read(root, path, *stamp, blob) {
+        let text = match source::read(
+            &root.join(self.mount.inner(path).unwrap_or(path)),
+            *stamp,
+            blob,
+        ) {
             Ok(text) => text,
             Err(reason) => return Reading::Skipped(reason),
         };
@@ -101,7 +119,9 @@ impl Tree {
         if !needs_text && self.files.get(path).is_some_and(|known| known.hash == hash) {
             return Reading::Unchanged;
         }
-        SourceFile::parse(path, &text, hash).map_or_else(Reading::Skipped, Reading::Parsed)
+        SourceFile::parse(path, &text, hash)
+            .map(Box::new)
+            .map_or_else(Reading::Skipped, Reading::Parsed)
     }
 
     /// Takes in a scan that began at `now_millis`, and the readings of its candidates.
@@ -117,11 +137,16 @@ impl Tree {
             is_whole: matches!(scope, Scope::All),
             ..Changes::default()
         };
-        match scope {
-            Scope::All => (self.skipped, self.directories) = (BTreeMap::new(), scan.directories),
-            Scope::Files(paths) => self.skipped.retain(|path, _| !paths.contains(path)),
+        for (known, found) in [
+            (&mut self.skipped, scan.skipped),
+            (&mut self.unread, scan.unread),
+        ] {
+            known.retain(|path, _| matches!(scope, Scope::Files(paths) if !paths.contains(path)));
+            known.extend(found);
         }
-        self.skipped.extend(scan.skipped);
+        if changes.is_whole {
+            self.directories = scan.directories;
+        }
         let (mut keys, mut came_or_went) = (HashSet::new(), BTreeSet::new());
         for (Candidate { path, stamp, .. }, reading) in readings {
             let stamp = stamp.is_settled(now_millis).then_some(stamp);
@@ -136,14 +161,17 @@ impl Tree {
                     came_or_went.extend((!self.files.contains_key(&path)).then(|| path.clone()));
                     keys.extend(self.project.insert(&path, Arc::clone(&file.facts)));
                     self.files
-                        .insert(path.clone(), SourceFile { stamp, ..file });
+                        .insert(path.clone(), SourceFile { stamp, ..*file });
                     changes.parsed.insert(path);
                 }
                 Reading::Skipped(reason) => {
                     changes
                         .removed
                         .extend(self.files.contains_key(&path).then(|| path.clone()));
-                    self.skipped.insert(path, reason);
+                    // Nearly all JSON is data.
+                    if Language::of_path(&path) != Some(Language::Json) {
+                        self.skipped.insert(path, reason);
+                    }
                 }
             }
         }
@@ -161,7 +189,7 @@ impl Tree {
     fn missing_from(&self, scope: &Scope, scan: &Scan) -> BTreeSet<String> {
         let found: HashSet<&String> = scan.files.iter().map(|(path, _)| path).collect();
         let expected: Vec<&String> = match scope {
-            Scope::All => self.files.keys().collect(),
+            Scope::All => self.own_files().map(|(path, _)| path).collect(),
             Scope::Files(paths) => paths
                 .iter()
                 .filter(|path| self.files.contains_key(*path))

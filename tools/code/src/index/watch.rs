@@ -13,8 +13,8 @@ use notify::{Event, EventKind, EventKindMask, RecommendedWatcher, RecursiveMode,
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use super::scan::Scope;
-use super::{IndexError, Indexer, Report};
+use super::scan::{Scope, is_hidden_config};
+use super::{IndexError, Indexer, Report, unread};
 use crate::languages::Language;
 
 /// A run starts once no event has come for this long: an editor saves in several steps.
@@ -144,7 +144,8 @@ impl Watcher {
                 return Scope::All;
             }
             if pending.git || !pending.files.is_empty() {
-                return Scope::Files(pending.files);
+                let mount = &self.indexer.tree.mount;
+                return Scope::Files(pending.files.iter().map(|it| mount.outer(it)).collect());
             }
         }
     }
@@ -259,8 +260,10 @@ impl Pending {
                 continue;
             }
             let relative = path.strip_prefix(root).ok().and_then(Path::to_str);
-            let source = relative.filter(|it| Language::of_path(it).is_some());
+            let source =
+                relative.filter(|it| Language::of_path(it).is_some() || unread::is_possible(it));
             let is_rules = path.ends_with(".gitignore")
+                || relative.is_some_and(is_hidden_config)
                 || path.ends_with(".ignore")
                 || path.ends_with(crate::schema::AUTHORED_FILE);
             self.all |= is_rules || self.files.len() + self.entries.len() >= PATHS_MAX;

@@ -181,9 +181,17 @@ impl CodeGraph {
         Box::pin(async move {
             options.check()?;
             let graph = self.checked_out(directory).await?;
-            let (index, sample) = (graph.index().await?, graph.sample_paths("").await?);
+            let index = graph.index().await?;
+            let name = index
+                .checkout
+                .as_ref()
+                .and_then(|it| it.repository.as_ref());
+            let prefix = name.map_or_else(String::new, |name| format!("{name}/"));
+            let sample = graph.sample_paths(&prefix).await?;
             let (directory, against) = (directory.to_owned(), against.to_owned());
-            let tree = blocking(move || worktree::changes(&directory, &against, &sample)).await??;
+            let tree =
+                blocking(move || worktree::changes(&directory, &against, (&prefix, &sample)))
+                    .await??;
             Box::pin(graph.impact_of_changes(index, tree, options)).await
         })
     }

@@ -33,11 +33,11 @@ struct Version {
     definitions: BTreeMap<String, Item>,
 }
 
-/// `indexed` are the paths of some indexed files.
+/// `indexed` are the paths of some indexed files, without the `prefix` that they have in the space.
 pub(super) fn changes(
     directory: &Path,
     against: &str,
-    indexed: &[String],
+    (prefix, indexed): (&str, &[String]),
 ) -> Result<TreeChanges, Error> {
     let root = indexed_root(directory, indexed)?;
     let Some(repository) = Repository::open(&root)? else {
@@ -68,9 +68,14 @@ pub(super) fn changes(
         ..TreeChanges::default()
     };
     let changed = ChangedFiles::since(&root, &repository, &tree.merge_base)?;
-    tree.unreadable = changed.closed;
+    tree.unreadable = changed
+        .closed
+        .iter()
+        .map(|it| format!("{prefix}{it}"))
+        .collect();
     for (path, (old, new)) in changed.files {
-        let (old, new) = (version(&root, &path, &old), version(&root, &path, &new));
+        let (file, path) = (root.join(&path), format!("{prefix}{path}"));
+        let (old, new) = (version(&file, &path, &old), version(&file, &path, &new));
         let hash = new.as_ref().and_then(|it| it.hash.clone());
         tree.hashes.push((path.clone(), hash));
         match old.zip(new) {
@@ -125,10 +130,10 @@ pub(super) fn indexed_root(directory: &Path, indexed: &[String]) -> Result<PathB
 }
 
 /// `None` if the indexer would skip this version.
-fn version(root: &Path, path: &str, place: &Place) -> Option<Version> {
+fn version(file: &Path, path: &str, place: &Place) -> Option<Version> {
     match place {
         Place::Nowhere => Some(Version::default()),
-        Place::Disk => on_disk(root, path),
+        Place::Disk => on_disk(file, path),
         Place::Git(repository, blob) => committed(repository, blob, path),
     }
 }
@@ -140,8 +145,7 @@ fn committed(repository: &Repository, blob: &str, path: &str) -> Option<Version>
     parse(path, &bytes.ok()?)
 }
 
-fn on_disk(root: &Path, path: &str) -> Option<Version> {
-    let file = root.join(path);
+fn on_disk(file: &Path, path: &str) -> Option<Version> {
     let metadata = match file.symlink_metadata() {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
             return Some(Version::default());

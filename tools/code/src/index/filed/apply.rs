@@ -41,7 +41,7 @@ impl Indexer {
         if !is_whole && (!has_new_ids || file.document.lines.is_empty()) {
             return Ok(());
         }
-        let prefix = String::new();
+        let prefix = self.tree.mount.prefix().to_owned();
         let base = Base::read(&writer.space, &prefix).await?;
         if base.is_empty() && file.document.lines.is_empty() {
             return Ok(());
