@@ -22,6 +22,7 @@ use super::tree::Tree;
 use super::write::{Writer, concurrently};
 use super::{IndexError, Indexer, in_parallel, jobs_of};
 use crate::languages::Language;
+use crate::resolve::Project;
 use crate::schema::{self, label};
 
 const PROPERTY: &str = "code:facts";
@@ -244,15 +245,14 @@ impl Tree {
     }
 
     fn replace_others(&mut self, files: Vec<(String, SourceFile)>) {
-        for (path, _) in self
-            .files
-            .extract_if(.., |path, _| self.mount.inner(path).is_none())
-        {
-            self.project.remove(&path);
-        }
-        for (path, file) in files {
-            self.project.insert(&path, Arc::clone(&file.facts));
-            self.files.insert(path, file);
+        self.files
+            .retain(|path, _| self.mount.inner(path).is_some());
+        self.files.extend(files);
+        // Removing a file from a project takes the longer the more files share its directories.
+        self.project = Project::new();
+        self.project.hold_repositories();
+        for (path, file) in &self.files {
+            self.project.insert(path, Arc::clone(&file.facts));
         }
     }
 }

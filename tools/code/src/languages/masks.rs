@@ -72,7 +72,9 @@ const SCRIPT: Rules = &[
     (r#"["'][ \t]*((?:with|assert)\s*\{[^{}]*\})"#, Blanks),
     (r"\b(accessor)[ \t]+[#\w$\[]", Blanks),
     (r"\(\s*((?:await\s+)?using)\s+[\w$]+\s+of\b", Text("const")),
-    (r"\b(using)\.", Name),
+    (r"\b(using)[ \t]*[.,:;?=)\]}]", Name),
+    // Keywords as the names of JSX attributes.
+    (r#"\s(class|for|default|in|is|if|else|case|switch|var|let|with)=["'{]"#, Name),
     // In JSX, an `&` that begins no entity. In code, `|` fits wherever `&` does.
     (r"(&)", Text("|")),
 ];
@@ -83,6 +85,10 @@ const TYPESCRIPT: Rules = &[
     (r"\bexport\s+(type)\s*\*", Blanks),
     (r"\babstract\s+(override)\b", Blanks),
     (r"\bstatic\s+(declare)[ \t]+[#\w$]", Blanks),
+    // Type arguments of a tagged template.
+    (r"[\w$](<(?:=>|[^<>`]|<(?:[^<>`]|<[^<>`]*>)*>)*>)`", Blanks),
+    // The declaration of a default function without a name.
+    (r"\b(export\s+default\s+function\s*[(<][^{}\n]*\):[^{}\n]*)$", Blanks),
     // Types that are named through their module.
     (r"\btypeof\s+(import\([^()]*\))", Name),
     (r"\b(import\([^()]*\))\.[A-Z]", Name),

@@ -113,6 +113,22 @@ impl Grammar {
     }
 }
 
+/// Whether leaving out what is below a node can hide a symbol or a reference.
+fn has_names(node: tree_sitter::Node) -> bool {
+    let (mut open, mut cursor) = (vec![node], node.walk());
+    while let Some(node) = open.pop() {
+        let count = open.len();
+        open.extend(node.named_children(&mut cursor));
+        if open[count..]
+            .iter()
+            .any(|it| it.kind().contains("identifier"))
+        {
+            return true;
+        }
+    }
+    false
+}
+
 pub(super) fn extent(errors: &[Range<usize>]) -> usize {
     errors.iter().map(|it| it.len() + 1).sum()
 }
@@ -230,7 +246,7 @@ impl<'t> Tree<'t> {
                 });
                 previous = index;
                 if open.len() + 1 == MAX_SYNTAX_DEPTH {
-                    self.is_truncated |= node.child_count() > 0;
+                    self.is_truncated |= has_names(node);
                 } else if cursor.goto_first_child() {
                     open.push(index);
                     previous = 0;

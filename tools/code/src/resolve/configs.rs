@@ -194,7 +194,7 @@ pub(super) fn closest<'p>(
         )
     };
     // A directory may have a `package.json` and a `deno.json`.
-    copies.dedup_by(|a, b| a.directory() == b.directory());
+    copies.dedup_by(|a, b| a == b || a.directory() == b.directory() && is_package_file(a.name()));
     if copies.len() > 1 {
         let best = copies.iter().map(|it| rank(it)).max()?;
         copies.retain(|it| rank(it) == best);

@@ -23,13 +23,11 @@ pub(super) fn is_url(text: &str) -> bool {
 }
 
 pub(super) fn shown(url: &str) -> String {
-    let url = url.split(['?', '#']).next().unwrap_or(url);
     match url.split_once("://") {
-        Some((scheme, rest)) if scheme != "file" => {
-            format!(
-                "{scheme}://{}",
-                rest.rsplit_once('@').map_or(rest, |(_, it)| it)
-            )
+        Some((scheme, rest)) if scheme.starts_with("http") || scheme == "ssh" => {
+            let credentials = rest.split('/').next().and_then(|it| it.rfind('@'));
+            let rest = &rest[credentials.map_or(0, |at| at + 1)..];
+            format!("{scheme}://{}", rest.split('?').next().unwrap_or(rest))
         }
         _ => url.to_owned(),
     }

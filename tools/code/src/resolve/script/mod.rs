@@ -13,13 +13,16 @@ use super::value::{Found, Value};
 use super::{File, How, Key, Reason, paths};
 use crate::languages::ir::{Expr, Locator, Name, Owner, Space};
 use crate::languages::manifests::{Mapping, Source};
-use crate::languages::{FileFacts, pascal_case};
+use crate::languages::{FileFacts, SymbolKind, pascal_case};
 
 /// Each script, by the last name in a specifier for it.
 const STEMS: Namespace = Namespace::of("<script stems>");
 /// Each Vue file, by the name of its tag.
 const COMPONENTS: Namespace = Namespace::of("<vue components>");
-/// The top-level symbols of scripts that are no modules.
+/// The exports of the scripts in [`AUTO_IMPORTED`] directories.
+const AUTO_IMPORTS: Namespace = Namespace::of("<auto imports>");
+const AUTO_IMPORTED: [&str; 4] = ["composables", "hooks", "stores", "utils"];
+/// The top-level functions and classes of scripts that are no modules.
 const GLOBALS: Namespace = Namespace::of("<script globals>");
 const NODE_MODULES: &str = "assert async_hooks buffer child_process cluster console constants crypto \
     dgram dns domain events fs http http2 https inspector module net os path perf_hooks process \
@@ -27,7 +30,7 @@ const NODE_MODULES: &str = "assert async_hooks buffer child_process cluster cons
     worker_threads zlib $app $env $service-worker";
 const ASSETS: &str = "avif css csv gif gql graphql html ico jpeg jpg json less md mp3 mp4 node otf \
     png sass scss sql styl svg toml ttf txt wasm webm webp woff woff2 xml yaml yml";
-/// With one of these packages, code uses the project's functions and components without imports.
+/// With one of these packages, code uses the exports of those scripts without imports.
 const AUTO_IMPORTERS: [&str; 4] = ["nuxt", "nitropack", "unplugin-auto-import", "wxt"];
 
 #[derive(Clone, Copy)]
@@ -51,8 +54,20 @@ pub(super) fn keys(path: &str, facts: &FileFacts) -> Vec<Key> {
     let is_module = program.entries.iter().any(|it| it.owner == Owner::Exports)
         || program.exprs.iter().any(is_import);
     if !is_module && !path.ends_with(".d.ts") {
-        let top_level = facts.symbols.iter().filter(|it| it.parent.is_none());
+        let top_level = facts.symbols.iter().filter(|it| {
+            it.parent.is_none() && matches!(it.kind, SymbolKind::Function | SymbolKind::Class)
+        });
         keys.extend(top_level.map(|it| GLOBALS.key(Name::of(&it.name))));
+    }
+    if path.split('/').any(|it| AUTO_IMPORTED.contains(&it)) {
+        let exports = program
+            .entries
+            .iter()
+            .filter(|it| it.owner == Owner::Exports);
+        let names = exports
+            .map(|it| it.name)
+            .filter(|it| it.is_in(Space::Value));
+        keys.extend(names.map(|it| AUTO_IMPORTS.key(it)));
     }
     keys
 }
@@ -90,18 +105,21 @@ impl<'p> Resolver<'p> {
             let component = configs::closest(copies, file, &[]);
             return component.map_or(reason.into(), |it| Found::module(it).via(How::UniqueName));
         }
-        let name = name.to(Space::Value);
-        let is_shared = self.has(GLOBALS.key(name))
-            || self.has(Namespace::SYMBOLS.key(name)) && {
-                let around = self.configs_around(Ecosystem::Script, file);
-                (AUTO_IMPORTERS.iter()).any(|it| packages::declared(&around, it).is_some())
-            };
-        if is_shared {
-            Reason::NotFound
-        } else {
-            Reason::External
+        let plain = name.to(Space::Value);
+        if self.has(AUTO_IMPORTS.key(plain)) {
+            let around = self.configs_around(Ecosystem::Script, file);
+            if (AUTO_IMPORTERS.iter()).any(|it| packages::declared(&around, it).is_some()) {
+                let copies = self.files_of(AUTO_IMPORTS.key(plain));
+                return match configs::closest(copies, file, &[]) {
+                    Some(module) => self.get(module.home.exports(), name).via(How::UniqueName),
+                    None => Reason::Ambiguous.into(),
+                };
+            }
         }
-        .into()
+        match self.has(GLOBALS.key(plain)) {
+            true => Reason::NotFound.into(),
+            false => Reason::External.into(),
+        }
     }
 
     pub(super) fn script_module(

@@ -16,6 +16,10 @@ const VALID: &[(&str, &str)] = &[
     ("ts", r#"type A = [symbol: string, number: number]; class B { accessor: string; abstract: boolean }"#),
     ("ts", "interface A {\n  a: string\n  in: string\n}"),
     ("ts", "interface A {\r\n  <T>(a: T): T\r\n  <T, U>(a: T, b: U): U\r\n}"),
+    ("ts", "function f(using: A) { return { ...using, a: [using], using } }"),
+    ("ts", "const a = await sql<{\n  b: Array<string>\n}>`select 1`.run(db)"),
+    ("ts", "declare module 'a' {\n  export default function (b: string): Promise<any>\n}"),
+    ("js", r#"const a = <label class="b" for={c} />;"#),
     ("tsx", r#"const a = b && <a href="x?a=1&b=2">this & that</a>;"#),
     ("js", r#"const a = b && <a href="x?a=1&b=2">this & that</a>;"#),
     ("js", r#"import defer * as a from "a"; import source b from "b";"#),
@@ -63,6 +67,13 @@ fn names_and_signatures_are_those_of_the_original() {
     let text = "class Box[\n    T = int,\n]:\n    def get(self): pass\n";
     assert_eq!(qualified_names("a.py", text), ["Box", "Box.get"]);
     assert_eq!(extract("a.py", text).symbols[1].start_line, 4);
+}
+
+#[test]
+fn a_long_union_of_literals_hides_nothing() {
+    let text = format!("type A = 'a'{}", " | 'b'".repeat(400));
+    assert!(!extract("a.ts", &text).is_truncated);
+    assert!(extract("a.ts", &text.replace("'a'", "B")).is_truncated);
 }
 
 #[test]

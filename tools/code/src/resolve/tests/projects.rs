@@ -271,7 +271,7 @@ fn names_that_need_no_import_are_not_external() {
         ("site/composables/user.ts", "export function useUser() {}"),
         (
             "site/page.ts",
-            "useUser(); fetch(); // => useUser not_found, fetch external",
+            "useUser(); fetch(); // => useUser site/composables/user.ts:useUser, fetch external",
         ),
     ]);
 }
