@@ -41,8 +41,8 @@ const LOCK_BYTES_MAX: u64 = 1 << 10;
 /// `s3://BUCKET/PREFIX`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BucketPlace {
-    bucket: String,
-    prefix: Path,
+    pub(crate) bucket: String,
+    pub(crate) prefix: Path,
 }
 
 /// A bucket with backups. Its methods block, and are called on threads of a runtime with several.

@@ -20,6 +20,8 @@ mod history;
 mod keys;
 mod manifest;
 #[cfg(feature = "object-store")]
+mod objects;
+#[cfg(feature = "object-store")]
 mod owner;
 mod place;
 mod pull;
@@ -38,6 +40,8 @@ pub use manifest::{
     BackupId, ChunkEntry, ChunkHash, DecayEntry, Manifest, ManifestError, PartitionEntry,
     SpaceEntry,
 };
+#[cfg(feature = "object-store")]
+pub use objects::{Object, Objects};
 pub use place::Place;
 pub use pull::{Brought, Known, Pull, PullError, Records};
 pub use stored::{Backup, ChunkFile, Contents, OpenError, Stored};

@@ -5,5 +5,6 @@ mod branches;
 mod checkouts;
 mod indexing;
 mod questions;
+mod sources;
 mod tree;
 mod watching;

@@ -4,13 +4,16 @@ use std::path::PathBuf;
 
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
+use engram_client::Client;
 use engram_code::index::{
     CacheLocation, IndexError, IndexOptions, Indexer, Report, Skipped, Stage, Watcher,
 };
+use engram_code::schema::IndexState;
 use engram_seams::{Seams, signals};
 use indicatif::ProgressBar;
 use serde_json::json;
 
+use super::origin::Origin;
 use crate::commands::space::embedder_name;
 use crate::context::ClientArgs;
 use crate::terminal::failure::{Exit, Failure};
@@ -24,12 +27,23 @@ const COMMIT_DIGITS_SHOWN: usize = 12;
 
 #[derive(Clone, Debug, Args)]
 pub(super) struct IndexArgs {
-    /// The root of the source tree
+    /// The root of the source tree, a tar, tar.gz or zip archive, a git URL, or s3://BUCKET/KEY of an
+    /// archive or a prefix
     #[arg(default_value = ".")]
     path: PathBuf,
+    /// The branch, tag or commit to fetch from a git URL [default: its default branch]
+    #[arg(long, visible_alias = "revision", value_name = "REVISION")]
+    rev: Option<String>,
     /// Name of the space; SPACE@BRANCH writes to that branch, whatever git says
     #[arg(long, value_parser = NonEmptyStringValueParser::new())]
     space: String,
+    /// Index the tree as one of several repositories of the space; its ids begin with NAME/
+    #[arg(long, visible_alias = "repository", value_name = "NAME")]
+    repo: Option<String>,
+    /// A compiler's SCIP index, whose references replace Engram's own in the files that it covers;
+    /// may be repeated
+    #[arg(long, value_name = "FILE", conflicts_with = "watch")]
+    scip: Vec<PathBuf>,
     /// Keep running, and index each change as it is saved. With --output json, each run is one line
     #[arg(long)]
     watch: bool,
@@ -69,6 +83,8 @@ impl IndexArgs {
             .map(str::to_owned);
         options.branch.clone_from(&self.branch);
         options.default_branch.clone_from(&self.default_branch);
+        options.repository.clone_from(&self.repo);
+        options.scip.clone_from(&self.scip);
         options.git = !self.no_git;
         options.full = self.full;
         options.cache = match &self.cache_dir {
@@ -92,12 +108,36 @@ pub(super) async fn run(
         ));
     }
     let (client, output) = (client_args.connect()?, client_args.output);
-    let indexer = Indexer::open(&client, seams, args.options())
+    let mut options = args.options();
+    let origin = Origin::of(&args.path, args.rev.as_deref(), args.watch)?;
+    // An interrupt must end the run, and not the process, so that the temporary tree is removed.
+    if let Some(origin) = origin {
+        let fetch_and_index = async {
+            let fetched = origin.fetch(seams).await?;
+            fetched.warnings().iter().for_each(|it| output.warn(it));
+            fetched.apply_to(&mut options, &origin.to_string());
+            index(&client, seams, options, (false, output)).await
+        };
+        return tokio::select! {
+            () = signals()? => Err(Failure::new(Exit::Unavailable, "interrupted", "the same command again")),
+            ended = Box::pin(fetch_and_index) => ended,
+        };
+    }
+    Box::pin(index(&client, seams, options, (args.watch, output))).await
+}
+
+async fn index(
+    client: &Client,
+    seams: &Seams,
+    options: IndexOptions,
+    (is_watching, output): (bool, Output),
+) -> Result<Exit, Failure> {
+    let indexer = Indexer::open(client, seams, options)
         .await
         .map_err(failure)?;
     let bar = Progress::Shown.bar("parse", Some(0));
     let mut indexer = indexer.on_progress(show_progress(bar.clone()));
-    if args.watch {
+    if is_watching {
         return watch(Watcher::new(indexer).map_err(failure)?, &bar, output).await;
     }
     let ended = indexer.run().await;
@@ -200,9 +240,19 @@ fn summary(report: &Report) -> Vec<String> {
     if let Some(more @ 1..) = report.skipped.len().checked_sub(SKIPS_SHOWN) {
         lines.push(format!("skipped {more} more; --output json lists all"));
     }
+    if let Some(first) = report.unread.first() {
+        let files = counted(report.unread.len() as u64, "file", "files");
+        let (path, reason) = (escape(&first.path), escape(&first.reason));
+        lines.push(format!(
+            "not read: {files} that may use indexed code, such as {path}: {reason}"
+        ));
+    }
+    let name = state.repository.as_ref();
+    let none = IndexState::default();
+    let own = name.map_or(state, |name| state.repositories.get(name).unwrap_or(&none));
     let (files, symbols) = (
-        counted(state.files, "file", "files"),
-        counted(state.symbols, "symbol", "symbols"),
+        counted(own.files, "file", "files"),
+        counted(own.symbols, "symbol", "symbols"),
     );
     let commit = state.commit.as_ref().map_or_else(String::new, |commit| {
         let changes = if state.dirty {
@@ -212,7 +262,12 @@ fn summary(report: &Report) -> Vec<String> {
         };
         format!(", from commit {commit:.COMMIT_DIGITS_SHOWN$}{changes}")
     });
-    lines.push(format!("{space}: {files}, {symbols}{commit}"));
+    let name = name.map_or_else(String::new, |name| format!(", repository {name}"));
+    lines.push(format!("{space}{name}: {files}, {symbols}{commit}"));
+    if own.compiled > 0 {
+        let files = counted(own.compiled, "file", "files");
+        lines.push(format!("the compiler's references were taken for {files}"));
+    }
     if report.files_partial > 0 {
         let files = counted(report.files_partial, "file is", "files are");
         let (space, filter) = (shell_word(space), "'property.partial = true'");
@@ -262,6 +317,14 @@ fn failure(error: IndexError) -> Failure {
         IndexError::TooManyFiles(_) => (
             Exit::Usage,
             "name a subdirectory, or exclude files in .ignore",
+        ),
+        IndexError::Scip { .. } => (
+            Exit::Usage,
+            "name the index.scip that a SCIP indexer wrote for this tree",
+        ),
+        IndexError::Repository(_) => (
+            Exit::Refused,
+            "--repo NAME for each repository of the space, or another --space",
         ),
         IndexError::Git(_) => (Exit::Usage, "repair git, or pass --no-git"),
         IndexError::OtherEmbedder { .. } => (
