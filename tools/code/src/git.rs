@@ -1,6 +1,12 @@
-//! Reads the state of a git working tree with the `git` program. Nothing here writes to it.
+//! Reads a git repository with the `git` program. Nothing here writes to its refs or working trees.
 //!
 //! All calls block. Arguments never pass through a shell.
+
+mod commits;
+mod merged;
+mod scratch;
+#[cfg(test)]
+pub(crate) mod testing;
 
 use std::collections::{HashMap, HashSet};
 use std::ffi::OsStr;
@@ -9,13 +15,22 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
+pub(crate) use self::commits::{FileChange, Refs};
+
 /// Git sets these for its hooks. They would override the directory that the caller named.
-pub(crate) const LOCATION_VARIABLES: [&str; 5] = [
+pub(crate) const LOCATION_VARIABLES: [&str; 12] = [
     "GIT_DIR",
     "GIT_WORK_TREE",
     "GIT_INDEX_FILE",
     "GIT_COMMON_DIR",
     "GIT_PREFIX",
+    "GIT_IMPLICIT_WORK_TREE",
+    "GIT_OBJECT_DIRECTORY",
+    "GIT_QUARANTINE_PATH",
+    "GIT_LITERAL_PATHSPECS",
+    "GIT_GLOB_PATHSPECS",
+    "GIT_NOGLOB_PATHSPECS",
+    "GIT_ICASE_PATHSPECS",
 ];
 
 /// The mode that git gives a submodule.
@@ -64,8 +79,7 @@ impl Repository {
             directory,
             git_dir: PathBuf::new(),
         };
-        let path = repository.output(&["rev-parse", "--absolute-git-dir"])?;
-        repository.git_dir = OsStr::from_bytes(path.strip_suffix(b"\n").unwrap_or(&path)).into();
+        repository.git_dir = repository.path(&["--absolute-git-dir"])?;
         let is_ignored = is_below
             && repository
                 .line(&["check-ignore", "--quiet", "."])?
@@ -87,6 +101,28 @@ impl Repository {
         &self.git_dir
     }
 
+    /// The directory that was opened.
+    pub(crate) fn directory(&self) -> &Path {
+        &self.directory
+    }
+
+    /// The top directory of this worktree.
+    pub(crate) fn top(&self) -> Self {
+        let top = self.directory.ancestors().find(|parent| is_top(parent));
+        Self {
+            directory: top.unwrap_or(&self.directory).to_owned(),
+            git_dir: self.git_dir.clone(),
+        }
+    }
+
+    /// The absolute form of the path that `git rev-parse` prints for `args`.
+    pub(crate) fn path(&self, args: &[&str]) -> Result<PathBuf, GitError> {
+        let printed = self.output(&[&["rev-parse"], args].concat())?;
+        let printed = printed.strip_suffix(b"\n").unwrap_or(&printed);
+        let path = self.directory.join(OsStr::from_bytes(printed));
+        Ok(path.canonicalize().unwrap_or(path))
+    }
+
     /// The branch that is checked out. `None`: `HEAD` is detached.
     ///
     /// # Errors
@@ -101,13 +137,16 @@ impl Repository {
     /// When git fails.
     pub fn commit(&self, revision: &str) -> Result<Option<String>, GitError> {
         let commit = format!("{revision}^{{commit}}");
-        self.line(&[
+        let args = [
             "rev-parse",
             "--quiet",
             "--verify",
             "--end-of-options",
             &commit,
-        ])
+        ];
+        // A partial clone would ask its remote for a commit that it lacks.
+        let output = self.command(&args).env("GIT_NO_LAZY_FETCH", "1").output();
+        answer(&args, &output.map_err(GitError::Start)?)
     }
 
     /// Whether a file below the directory differs from `HEAD`, or is neither tracked nor ignored.
@@ -233,17 +272,15 @@ impl Repository {
 
     /// The answer of a command that exits with 1 for "none".
     fn line(&self, args: &[&str]) -> Result<Option<String>, GitError> {
-        let output = self.run(args, Stdio::null())?;
-        match output.status.code() {
-            Some(0) => Ok(Some(
-                String::from_utf8_lossy(output.stdout.trim_ascii_end()).into_owned(),
-            )),
-            Some(1) => Ok(None),
-            _ => Err(failed(args, &output)),
-        }
+        answer(args, &self.run(args, Stdio::null())?)
     }
 
     fn run(&self, args: &[&str], input: Stdio) -> Result<Output, GitError> {
+        let output = self.command(args).stdin(input).output();
+        output.map_err(GitError::Start)
+    }
+
+    fn command(&self, args: &[&str]) -> Command {
         let mut command = Command::new("git");
         // No lock that could fail the user's own commands, and no monitor program.
         command.args([
@@ -254,11 +291,27 @@ impl Repository {
             "-c",
             "diff.autoRefreshIndex=false",
         ]);
-        for name in LOCATION_VARIABLES {
-            command.env_remove(name);
-        }
-        command.args(args).current_dir(&self.directory).stdin(input);
-        command.output().map_err(GitError::Start)
+        forget_location(&mut command);
+        command.args(args).current_dir(&self.directory);
+        command.stdin(Stdio::null());
+        command
+    }
+}
+
+/// Keeps the repository of a git hook that started this process from `command`.
+pub(crate) fn forget_location(command: &mut Command) {
+    for name in LOCATION_VARIABLES {
+        command.env_remove(name);
+    }
+}
+
+fn answer(args: &[&str], output: &Output) -> Result<Option<String>, GitError> {
+    match output.status.code() {
+        Some(0) => Ok(Some(
+            String::from_utf8_lossy(output.stdout.trim_ascii_end()).into_owned(),
+        )),
+        Some(1) => Ok(None),
+        _ => Err(failed(args, output)),
     }
 }
 

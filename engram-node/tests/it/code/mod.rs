@@ -6,5 +6,6 @@ mod checkouts;
 mod indexing;
 mod questions;
 mod sources;
+mod team;
 mod tree;
 mod watching;

@@ -43,7 +43,7 @@ pub(super) async fn all_edges(
 }
 
 /// The indexer gives an association evidence of exactly 1, and only its own properties.
-pub(super) fn is_added_to(edge: &Edge) -> bool {
+pub(crate) fn is_added_to(edge: &Edge) -> bool {
     edge.evidence > 1.0 + EVIDENCE_EPSILON
         || edge
             .properties

@@ -45,6 +45,7 @@ use engram_client::Client;
 use engram_seams::Seams;
 use futures::{Stream, StreamExt as _, stream};
 
+pub(crate) use self::authored::is_added_to;
 use self::cache::Cache;
 pub(crate) use self::filed::{AuthoredFile, Mode as SaveMode, save as save_authored};
 use self::mount::Mount;

@@ -196,7 +196,7 @@ impl CodeGraph {
         })
     }
 
-    async fn impact_of_changes(
+    pub(super) async fn impact_of_changes(
         &self,
         index: Index,
         tree: TreeChanges,

@@ -28,9 +28,9 @@ pub(super) struct TreeChanges {
 
 /// One version of a file. It is empty if the file does not exist.
 #[derive(Default)]
-struct Version {
-    hash: Option<String>,
-    definitions: BTreeMap<String, Item>,
+pub(super) struct Version {
+    pub hash: Option<String>,
+    pub definitions: BTreeMap<String, Item>,
 }
 
 /// `indexed` are the paths of some indexed files, without the `prefix` that they have in the space.
@@ -87,7 +87,7 @@ pub(super) fn changes(
 }
 
 impl TreeChanges {
-    fn compare(&mut self, mut old: Version, mut new: Version) {
+    pub fn compare(&mut self, mut old: Version, mut new: Version) {
         let ids = BTreeSet::from_iter(
             old.definitions
                 .keys()
@@ -164,7 +164,7 @@ fn on_disk(file: &Path, path: &str) -> Option<Version> {
 }
 
 /// `None` if the indexer skips the file.
-fn parse(path: &str, bytes: &[u8]) -> Option<Version> {
+pub(super) fn parse(path: &str, bytes: &[u8]) -> Option<Version> {
     let text = decode(bytes).ok()?;
     let parsed = SourceFile::parse(path, &text, schema::hash_text(&text)).ok()?;
     let mut body_hashes = parsed.texts.into_iter().map(|text| text.body_hash);

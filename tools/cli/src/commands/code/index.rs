@@ -309,7 +309,7 @@ fn changes(report: &Report) -> String {
     line
 }
 
-fn failure(error: IndexError) -> Failure {
+pub(super) fn failure(error: IndexError) -> Failure {
     let message = error.to_string();
     let (exit, next) = match error {
         IndexError::Client(cause) => return cause.into(),

@@ -5,9 +5,10 @@ use std::time::{Duration, SystemTime};
 
 use engram_client::types::{Branch, ListVersionsRequest};
 
+use super::branches::{Home, is_at};
 use crate::git::Repository;
 use crate::query::limits::INDEX_VERSIONS_MAX;
-use crate::query::{CodeGraph, Error, Family, Index};
+use crate::query::{Error, Family, Index};
 use crate::schema::IndexState;
 
 impl Family {
@@ -52,31 +53,26 @@ pub(super) async fn merge_base(directory: Option<PathBuf>, a: &Index, b: &Index)
     tokio::task::spawn_blocking(ask_git).await.ok()?
 }
 
-impl CodeGraph {
-    /// The last kept revision of this space that was indexed from exactly this commit.
-    pub(super) async fn revision_of_commit(&self, commit: &str) -> Result<Option<String>, Error> {
+impl Home {
+    /// The last kept revision of a space or branch that was indexed from exactly this commit.
+    pub async fn revision_of(&self, space: &str, commit: &str) -> Result<Option<String>, Error> {
         let request = ListVersionsRequest {
             id: IndexState::ID.to_owned(),
             limit: INDEX_VERSIONS_MAX,
             ..Default::default()
         };
-        let versions = Box::pin(self.space.versions(request)).await?.changes;
-        let is_of_commit = |state: IndexState| {
-            state.complete && !state.dirty && state.commit.as_deref() == Some(commit)
-        };
-        let found = versions.iter().find(|it| {
-            it.memory
-                .as_ref()
-                .map(IndexState::from_memory)
-                .is_some_and(is_of_commit)
+        let versions = Box::pin(self.client.space(space).versions(request)).await?;
+        let is_of_commit = |state: Option<IndexState>| state.is_some_and(|it| is_at(&it, commit));
+        let found = versions.changes.iter().find(|it| {
+            let state = it.memory.as_ref().map(IndexState::from_memory);
+            is_of_commit(state.and_then(|it| self.own_state(it)))
         });
-        Ok(found.map(|change| {
-            let time = SystemTime::UNIX_EPOCH + Duration::from_millis(change.millis.unsigned_abs());
-            format!(
-                "{}:{}",
-                self.space.name(),
-                humantime::format_rfc3339_millis(time)
-            )
-        }))
+        let Some(change) = found else {
+            return Ok(None);
+        };
+        let time = SystemTime::UNIX_EPOCH + Duration::from_millis(change.millis.unsigned_abs());
+        let revision = format!("{space}:{}", humantime::format_rfc3339_millis(time));
+        // A time is no exact point, and the versions of a branch go on with those of its parent.
+        Ok(is_of_commit(self.state_at(&revision).await?).then_some(revision))
     }
 }

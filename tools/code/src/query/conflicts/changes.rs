@@ -43,7 +43,7 @@ impl Changes {
 
     fn note(&mut self, difference: Difference) {
         if let (None, Some(edge)) = (difference.base_edge, difference.target_edge) {
-            if schema::is_derived(&edge) && super::USES.contains(&edge.relation.as_str()) {
+            if schema::is_derived(&edge) && relation::USES.contains(&edge.relation.as_str()) {
                 self.new_references.insert((edge.from, edge.to));
             }
             return;

@@ -3,7 +3,9 @@
 //! Each side is compared with the common base by Engram's diff, so the cost follows the changes.
 
 mod base;
+mod branches;
 mod changes;
+mod open;
 mod tiers;
 
 use std::path::PathBuf;
@@ -12,14 +14,12 @@ use futures::future::BoxFuture;
 use schemars::JsonSchema;
 use serde::Serialize;
 
+pub(crate) use self::branches::{BranchRecord, GitBranch, Home, OWN_COMMITS_MAX, to_memory};
 use self::changes::Changes;
+pub(crate) use self::open::Pair;
 use super::error::within;
 use super::limits::CONFLICTS_MAX;
 use super::{ChangeKind, CodeGraph, Error, Family, Index, Item, Step};
-use crate::schema::relation;
-
-/// The relations by which code uses a symbol.
-const USES: [&str; 3] = [relation::CALLS, relation::IMPLEMENTS, relation::IMPORTS];
 
 /// How [`CodeGraph::conflicts`] compares.
 #[derive(Clone, Debug)]
@@ -238,21 +238,15 @@ impl CodeGraph {
         else {
             return Ok(sides);
         };
-        // The versions of a branch go on with those of its parent, but only up to the fork.
+        let home = Home {
+            client: self.client.clone(),
+            space: family.root.clone(),
+            name: None,
+        };
         for space in [&family.root, &spaces[0], &spaces[1]] {
-            if let Some(revision) = Self::new(&self.client, space)
-                .revision_of_commit(&commit)
-                .await?
-            {
-                match Self::new(&self.client, &revision).index().await {
-                    Ok(base) if base.complete && base.commit.as_ref() == Some(&commit) => {
-                        return Ok(Sides { base, ..sides });
-                    }
-                    Err(Error::Client(error)) if error.code != "CURSOR_EXPIRED" => {
-                        return Err(Error::Client(error));
-                    }
-                    _ => {}
-                }
+            if let Some(revision) = Box::pin(home.revision_of(space, &commit)).await? {
+                let base = Self::new(&self.client, &revision).index().await?;
+                return Ok(Sides { base, ..sides });
             }
         }
         sides.warning = Some(format!(

@@ -4,7 +4,8 @@ use std::collections::HashMap;
 
 use engram_client::types::neighbors_request::Direction;
 
-use super::{Branch, Conflict, Side, USES};
+use super::{Branch, Conflict, Side};
+use crate::languages::SymbolKind;
 use crate::query::limits::{CALLS_MAX, OVERLAP_DEPTH_MAX, SEEDS_MAX};
 use crate::query::reach::{Route, Rules, rounded};
 use crate::query::reads::together;
@@ -77,9 +78,14 @@ async fn broken_by(breaker: &Branch, user: &Branch) -> Result<Found, Error> {
 
 async fn uses_of(broken: &Change, breaker: &Branch, user: &Branch) -> Result<Found, Error> {
     let id = broken.item.id.as_str();
+    let is_callable = [SymbolKind::Function, SymbolKind::Method]
+        .iter()
+        .any(|it| it.name() == broken.item.kind);
     let relations: &[&str] = match broken.change {
-        ChangeKind::Removed => &USES,
-        // An import survives a new signature.
+        ChangeKind::Removed => relation::USES,
+        // A function that is passed on is called with its old arguments.
+        _ if is_callable => &[relation::CALLS, relation::IMPLEMENTS, relation::REFERENCES],
+        // An import survives a new signature, and so does the mention of a type or constant.
         _ => &[relation::CALLS, relation::IMPLEMENTS],
     };
     let found = user
@@ -164,7 +170,7 @@ async fn affected(
     let is_too_many = seeds.len() > SEEDS_MAX;
     seeds.truncate(SEEDS_MAX);
     let rules = Rules {
-        relations: &[relation::CALLS, relation::IMPLEMENTS],
+        relations: &[relation::CALLS, relation::IMPLEMENTS, relation::REFERENCES],
         depth: OVERLAP_DEPTH_MAX,
         limit: CALLS_MAX,
         min_confidence: 0.0,

@@ -1,0 +1,217 @@
+//! The definitions in which two commits differ, and what that affects.
+//!
+//! Both versions of each file are read from git and parsed, so the changes do not depend on the index.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+
+use super::limits::{DEPENDENTS_MAX, DIFF_FILES_MAX};
+use super::reach::Rules;
+use super::worktree::{TreeChanges, Version, parse};
+use super::{Change, ChangeKind, CodeGraph, Error, Impact, ImpactOptions, Item};
+use crate::git::{FileChange, Repository};
+use crate::index::{FILE_BYTES_MAX, ignore_rules};
+use crate::languages::Language;
+use crate::schema::{self, relation};
+
+/// Tests are often further from a change than its other dependents of interest.
+const DEPTH: u32 = 10;
+
+#[derive(Debug, Default)]
+pub(crate) struct Range {
+    tree: TreeChanges,
+    /// The earlier state of the definitions whose signatures changed.
+    old_signatures: HashMap<String, String>,
+}
+
+/// A changed symbol, with its earlier signature if that differs, or its earlier id if it only moved.
+pub(crate) type SymbolChange = (Change, Option<String>, Option<String>);
+
+#[derive(Debug)]
+pub(crate) struct Effects {
+    /// Without tests and documents.
+    pub impact: Impact,
+    pub tests: Vec<Item>,
+    /// The id of each document, and that of a change which it describes.
+    pub documents: BTreeMap<String, String>,
+}
+
+impl Range {
+    /// Blocks. `prefix` is what the paths of the repository's directory begin with in the index.
+    pub fn read(
+        repository: &Repository,
+        prefix: &str,
+        base: &str,
+        head: &str,
+    ) -> Result<Self, Error> {
+        let mut range = Self::default();
+        (range.tree.merge_base, range.tree.head) = (base.to_owned(), head.to_owned());
+        let mut is_ignored = ignore_rules(repository.directory(), true);
+        let mut is_ignored = |path: &str| is_ignored(&path[prefix.len()..]);
+        range.add(repository, prefix, [base, head], &mut is_ignored)?;
+        Ok(range)
+    }
+
+    fn add(
+        &mut self,
+        repository: &Repository,
+        prefix: &str,
+        [base, head]: [&str; 2],
+        is_ignored: &mut dyn FnMut(&str) -> bool,
+    ) -> Result<(), Error> {
+        let changed = repository.changed_files(base, head)?.into_iter();
+        let (submodules, mut files): (Vec<_>, Vec<_>) = changed.partition(|it| it.is_submodule);
+        files.retain(|it| {
+            Language::of_path(&it.path).is_some_and(|it| !it.is_manifest())
+                && !it.is_link
+                && !is_ignored(&format!("{prefix}{}", it.path))
+        });
+        if self.tree.hashes.len() + files.len() > DIFF_FILES_MAX {
+            return Err(Error::Invalid(format!(
+                "more than {DIFF_FILES_MAX} source files changed; compare with a nearer revision"
+            )));
+        }
+        repository.read_changes(&files, FILE_BYTES_MAX, |file, versions| {
+            self.compare(format!("{prefix}{}", file.path), versions);
+        })?;
+        for FileChange { path, old, new, .. } in submodules {
+            let prefix = format!("{prefix}{path}/");
+            match (repository.nested(&path)?, old, new) {
+                _ if is_ignored(&format!("{prefix}file")) => {}
+                (Some(inner), Some(old), Some(new)) if inner.has(&old)? && inner.has(&new)? => {
+                    self.add(&inner, &prefix, [&old, &new], is_ignored)?;
+                }
+                _ => self.tree.unreadable.push(prefix),
+            }
+        }
+        Ok(())
+    }
+
+    fn compare(&mut self, path: String, versions: Option<[Option<&[u8]>; 2]>) {
+        let version = |bytes: Option<&[u8]>| {
+            bytes.map_or_else(|| Some(Version::default()), |it| parse(&path, it))
+        };
+        let [old, new] = versions.map_or([None, None], |it| it.map(version));
+        let hash = new.as_ref().and_then(|it| it.hash.clone());
+        self.tree.hashes.push((path.clone(), hash));
+        let Some((old, new)) = old.zip(new) else {
+            return self.tree.unreadable.push(path);
+        };
+        for (id, item) in &old.definitions {
+            if new
+                .definitions
+                .get(id)
+                .is_some_and(|it| it.signature != item.signature)
+            {
+                self.old_signatures
+                    .insert(id.clone(), item.signature.clone());
+            }
+        }
+        self.tree.compare(old, new);
+    }
+
+    /// The paths of the changed source files and documents.
+    pub fn paths(&self) -> BTreeSet<String> {
+        self.tree.hashes.iter().map(|it| it.0.clone()).collect()
+    }
+
+    pub fn symbols(&self) -> Vec<SymbolChange> {
+        let symbols = || self.tree.changes.iter().filter(|it| it.item.is_symbol());
+        let text = |it: &Change| {
+            (
+                it.item.details.qualified.clone(),
+                it.item.details.body_hash.clone(),
+            )
+        };
+        let mut removed: HashMap<_, Vec<&str>> = HashMap::new();
+        for change in symbols().filter(|it| it.change == ChangeKind::Removed) {
+            removed
+                .entry(text(change))
+                .or_default()
+                .push(&change.item.id);
+        }
+        let added = symbols().filter(|it| it.change == ChangeKind::Added);
+        let moves = added.filter_map(|it| Some((&*it.item.id, removed.get_mut(&text(it))?.pop()?)));
+        let moves = HashMap::<&str, &str>::from_iter(moves);
+        let origins = BTreeSet::from_iter(moves.values().copied());
+        let change = |it: &Change| {
+            let origin = moves.get(&*it.item.id).map(|id| (*id).to_owned());
+            (
+                it.clone(),
+                self.old_signatures.get(&it.item.id).cloned(),
+                origin,
+            )
+        };
+        symbols()
+            .filter(|it| !origins.contains(&*it.item.id))
+            .map(change)
+            .collect()
+    }
+}
+
+impl CodeGraph {
+    /// This graph should be that of the range's head. `before` still has what the range removed.
+    pub(crate) async fn effects(&self, range: Range, before: &Self) -> Result<Effects, Error> {
+        let code = range
+            .tree
+            .changes
+            .iter()
+            .filter(|it| it.item.kind != "document");
+        let (removed, present): (Vec<_>, Vec<_>) =
+            code.partition(|it| it.change == ChangeKind::Removed);
+        let mut tests = Vec::from_iter(
+            present
+                .iter()
+                .map(|it| it.item.clone())
+                .filter(Item::is_test),
+        );
+        let ids = |changes: &[&Change]| Vec::from_iter(changes.iter().map(|it| it.item.id.clone()));
+        let (removed, present) = (ids(&removed), ids(&present));
+        let files = present
+            .iter()
+            .chain(&removed)
+            .map(|id| schema::file_id_of(id).to_owned());
+        let files = Vec::from_iter(BTreeSet::from_iter(files));
+
+        let options = ImpactOptions {
+            depth: DEPTH,
+            limit: DEPENDENTS_MAX,
+            ..ImpactOptions::default()
+        };
+        let index = self.index().await?;
+        let mut impact = Box::pin(self.impact_of_changes(index, range.tree, &options)).await?;
+        let is_test = |it: &mut super::Dependent| it.item.is_test();
+        tests.extend(impact.dependents.extract_if(.., is_test).map(|it| it.item));
+        for places in [&mut impact.unresolved, &mut impact.unresolved_references] {
+            tests.extend(
+                places
+                    .extract_if(.., |it| it.item.is_test())
+                    .map(|it| it.item),
+            );
+        }
+        tests.sort_by(|a, b| a.id.cmp(&b.id));
+        tests.dedup_by(|a, b| a.id == b.id);
+        let describes = |step: &super::Step| step.relation == relation::DESCRIBES;
+        impact
+            .dependents
+            .retain(|it| !it.path_to_change.iter().any(describes));
+
+        let rules = Rules {
+            relations: &[relation::DESCRIBES],
+            depth: 1,
+            limit: DEPENDENTS_MAX,
+            min_confidence: 0.0,
+        };
+        let mut documents = BTreeMap::new();
+        // A link to a symbol says more than one to its file, so it comes later and stays.
+        for (graph, seeds) in [(self, files), (self, present), (before, removed)] {
+            let found = Box::pin(graph.reach(&seeds, Vec::new(), &rules)).await?;
+            let steps = found.routes.into_iter().flat_map(|(_, route)| route.path);
+            documents.extend(steps.filter(describes).map(|it| (it.from, it.to)));
+        }
+        Ok(Effects {
+            impact,
+            tests,
+            documents,
+        })
+    }
+}

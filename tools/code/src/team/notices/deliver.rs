@@ -1,0 +1,121 @@
+//! Hands a notice to a webhook or a command, within a time limit.
+
+use std::io::{self, Seek as _, Write as _};
+use std::path::Path;
+use std::process::Stdio;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use rustix::process::{Pid, Signal, kill_process_group};
+
+use crate::git::forget_location;
+use crate::team::Team;
+use crate::team::policy::{Channel, Notifier, host_of};
+
+const WEBHOOK_TIME_MAX: Duration = Duration::from_secs(10);
+pub(super) const COMMAND_TIME_MAX: Duration = Duration::from_secs(30);
+
+/// An HTTP client.
+pub trait Post: Send + Sync {
+    /// Sends JSON to a URL without following redirects, and succeeds on a status of 2xx. The error must
+    /// not contain the URL.
+    fn post<'a>(&'a self, url: &'a str, json: String) -> BoxFuture<'a, Result<(), String>>;
+}
+
+pub(super) enum Target<'a> {
+    Webhook(&'a dyn Post, String),
+    /// With the digest under which it was trusted.
+    Command(&'a [String], &'a str),
+}
+
+impl<'a> Target<'a> {
+    pub fn of(
+        notifier: &'a Notifier,
+        digest: &'a str,
+        post: &'a dyn Post,
+    ) -> Result<Self, &'static str> {
+        match &notifier.channel {
+            Channel::Url(url) => Ok(Self::Webhook(post, url.clone())),
+            Channel::Variable(name) => match std::env::var(name).unwrap_or_default().trim() {
+                "" => Err("the variable is not set here"),
+                url if host_of(url).is_some() => Ok(Self::Webhook(post, url.to_owned())),
+                _ => Err("the variable does not begin with https:// or http://"),
+            },
+            Channel::Command(words) => Ok(Self::Command(words, digest)),
+        }
+    }
+}
+
+impl Team {
+    pub(super) async fn deliver(&self, target: &Target<'_>, body: String) -> Result<(), String> {
+        match target {
+            Target::Webhook(post, url) => {
+                let sent = self
+                    .seams
+                    .timeout(WEBHOOK_TIME_MAX, post.post(url, body))
+                    .await;
+                sent.map_err(|_| format!("no answer within {} s", WEBHOOK_TIME_MAX.as_secs()))?
+            }
+            Target::Command(words, digest) => {
+                // The user may have checked out another branch during the check.
+                let digest = (*digest).to_owned();
+                if !self
+                    .locally(move |it| Ok(it.still_has(&digest)))
+                    .await
+                    .unwrap_or(false)
+                {
+                    return Err("the hooks file or one of its scripts has changed".to_owned());
+                }
+                let limit = self.seams.clock.sleep(COMMAND_TIME_MAX);
+                let ended = run(words, self.checkout.repository.directory(), &body, limit).await;
+                ended.map_err(|it| it.to_string())
+            }
+        }
+    }
+}
+
+/// The command reads the notice on its standard input. What it prints is discarded, since it may have a secret.
+pub(super) async fn run(
+    words: &[String],
+    directory: &Path,
+    body: &str,
+    limit: impl Future<Output = ()>,
+) -> io::Result<()> {
+    let mut input = tempfile::tempfile()?;
+    input.write_all(format!("{body}\n").as_bytes())?;
+    input.rewind()?;
+    let mut command = tokio::process::Command::new(match words[0].contains('/') {
+        true => directory.join(&words[0]),
+        false => words[0].clone().into(),
+    });
+    forget_location(command.as_std_mut());
+    command
+        .args(&words[1..])
+        .current_dir(directory)
+        .process_group(0)
+        .kill_on_drop(true);
+    let mut child = command
+        .stdin(input)
+        .stdout(Stdio::null())
+        .stderr(Stdio::null())
+        .spawn()?;
+    let status = tokio::select! {
+        biased;
+        status = child.wait() => Some(status?),
+        () = limit => None,
+    };
+    match status {
+        Some(status) if status.success() => Ok(()),
+        Some(status) => Err(io::Error::other(format!("it ended with {status}"))),
+        None => {
+            if let Some(group) = child.id().and_then(|it| Pid::from_raw(it.cast_signed())) {
+                kill_process_group(group, Signal::KILL)?;
+            }
+            child.wait().await?;
+            Err(io::Error::other(format!(
+                "it did not end within {} s",
+                COMMAND_TIME_MAX.as_secs()
+            )))
+        }
+    }
+}
