@@ -4,6 +4,7 @@ Each oracle finds the calls by itself. It may leave out those that cannot reach 
 """
 
 import ast
+import functools
 import json
 import os
 import re
@@ -17,6 +18,10 @@ from urllib.parse import unquote, urlparse
 import jedi
 import tomllib
 from graph import SKIPPED_DIRECTORIES, Place, Site
+
+DEFINITIONS = (ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef)
+# jedi limits its work for each script, and answers less once that is used up.
+QUESTIONS_PER_SCRIPT = 40
 
 
 @dataclass
@@ -51,9 +56,10 @@ class Jedi:
         search_path = [str(root), str(root / "src"), *environment.get_sys_path()]
         project = jedi.Project(root, sys_path=search_path)
         self.trees = {path: ast.parse((root / path).read_bytes()) for path in sources(root, ".py")}
-        self.open = lambda path: jedi.Script(
-            path=root / path, project=project, environment=environment
+        self.open = functools.lru_cache(1)(
+            lambda path, _: jedi.Script(path=root / path, project=project, environment=environment)
         )
+        self.questions = 0
 
     def places(self, names: list[Any]) -> list[Place]:
         return [
@@ -61,11 +67,13 @@ class Jedi:
             for it in names
         ]
 
-    def find(self, path: str, script: Any, node: ast.expr) -> tuple[Site, list[Place], list[Place]]:
+    def find(self, path: str, node: ast.expr) -> tuple[Site, list[Place], list[Place]]:
         line, end = node.end_lineno or 0, node.end_col_offset or 0
         site = (path, line, end - len(last_name(node).encode()))
         text = (self.root / path).read_bytes().splitlines()[line - 1]
         column = len(text[:end].decode()) - 1
+        self.questions += 1
+        script = self.open(path, self.questions // QUESTIONS_PER_SCRIPT)
         try:
             named = script.goto(line, column, follow_imports=True)
             is_variable = any(it.type in ("statement", "param") for it in named)
@@ -83,17 +91,16 @@ class Jedi:
         methods: dict[Place, dict[str, Place]] = {}
         bases: dict[Place, list[Place]] = {}
         for path, tree in self.trees.items():
-            script = self.open(path)
             for node in ast.walk(tree):
                 for callee in callees(node):
                     if last_name(callee) in defined:
-                        answers.calls.append(self.find(path, script, callee))
+                        answers.calls.append(self.find(path, callee))
                 if isinstance(node, ast.ClassDef):
                     place = (path, node.lineno, node.name)
                     members = (it for it in node.body if isinstance(it, DEFINITIONS))
                     methods[place] = {it.name: (path, it.lineno, it.name) for it in members}
                     plain = (it.value if isinstance(it, ast.Subscript) else it for it in node.bases)
-                    found = (self.find(path, script, it) for it in plain if last_name(it))
+                    found = (self.find(path, it) for it in plain if last_name(it))
                     bases[place] = [it for _, named, values in found for it in named + values]
         for place, own in methods.items():
             ancestors = list(bases[place])
@@ -102,9 +109,6 @@ class Jedi:
                 inherited = methods.get(base, {})
                 answers.overrides += [(own[it], inherited[it]) for it in own if it in inherited]
         return answers
-
-
-DEFINITIONS = (ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef)
 
 
 def last_name(node: ast.expr) -> str:
@@ -142,6 +146,20 @@ def rust_crates(root: Path) -> list[dict[str, Any]]:
     ]
 
 
+def standard_crates(library: Path) -> list[dict[str, Any]]:
+    """Without this list, rust-analyzer finds `core` only by downloading what `std` depends on."""
+    names = ["core", "alloc", "std"]
+    return [
+        {
+            "display_name": name,
+            "root_module": str(library / name / "src/lib.rs"),
+            "edition": "2024",
+            "deps": [{"crate": index, "name": it} for index, it in enumerate(names[:position])],
+        }
+        for position, name in enumerate(names)
+    ]
+
+
 class RustAnalyzer:
     """A client of the language server."""
 
@@ -156,9 +174,11 @@ class RustAnalyzer:
             stdout=subprocess.PIPE,
             stderr=subprocess.DEVNULL,
         )
+        library = tools / "lib/rustlib/src/rust/library"
         self.project = {
             "sysroot": str(tools),
-            "sysroot_src": str(tools / "lib/rustlib/src/rust/library"),
+            "sysroot_src": str(library),
+            "sysroot_project": {"crates": standard_crates(library)},
             "crates": rust_crates(root),
         }
 

@@ -3,8 +3,9 @@
 set -euo pipefail
 
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/engram/code-precision
+# jedi follows fixtures only if it finds pytest.
 [ -x "$cache/venv/bin/pip" ] || python3 -m venv "$cache/venv"
-"$cache/venv/bin/pip" install --quiet --disable-pip-version-check 'jedi==0.20.*'
+"$cache/venv/bin/pip" install --quiet --disable-pip-version-check 'jedi==0.20.*' 'pytest==8.*'
 
 if [ ! -d "$cache/tools" ]; then
   for program in micromamba node; do

@@ -41,7 +41,24 @@ pub(crate) enum Space {
 impl Name {
     /// The value of a variable, or an instance of the type that an alias names.
     pub const VALUE: Self = Self::of("<value>");
-    pub const RETURNS: Self = Self::of("<returns>");
+    /// A function's type, once for each overload.
+    pub const SIGNATURE: Self = Self::of("<signature>");
+    /// The list of a type's parameters.
+    pub const GENERICS: Self = Self::of("<generics>");
+    /// An instance of the type that a Python variable stands for in an annotation.
+    pub const ALIAS: Self = Self::of("<alias>");
+    /// What a pytest fixture provides. As a role, the name under which it does.
+    pub const FIXTURE: Self = Self::of("<fixture>");
+    /// The type variable for the type of a method's receiver.
+    pub const SELF: Self = Self::of("<self>");
+    /// The methods behind calling a value and indexing it. All languages use Python's names.
+    pub const CALL: Self = Self::of("__call__");
+    pub const INDEX: Self = Self::of("__getitem__");
+    /// The value of any member that a script's type does not list.
+    pub const ANY_MEMBER: Self = Self::of("<any member>");
+    /// The names of the first items of a tuple.
+    pub const POSITIONS: [Self; 12] =
+        Self::all(["0", "1", "2", "3", "4", "5", "6", "7", "8", "9", "10", "11"]);
     pub const BASES: Self = Self::of("<bases>");
     /// The modules all of whose names are imported.
     pub const GLOBS: Self = Self::of("<globs>");
@@ -101,20 +118,6 @@ impl Name {
     }
 }
 
-/// A type of the language or its library that holds values of another type.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub(crate) enum Wrapper {
-    Sequence,
-    Future,
-    /// `Option` or `Result`.
-    Optional,
-    /// `Box`, `Arc` and others that dereference to their content.
-    Pointer,
-    Lock,
-    /// A lock's guard, perhaps inside a `Result` or a future.
-    Guard,
-}
-
 /// How a text names something outside its file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) enum Locator {
@@ -135,7 +138,9 @@ pub(crate) enum Locator {
     Mention,
 }
 
-/// What is statically known about a value.
+/// What is statically known about a value. A type is represented by an instance of it.
+///
+/// A list is `Empty`, one item, or a balanced tree of `Both`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) enum Expr {
     Unknown,
@@ -143,6 +148,10 @@ pub(crate) enum Expr {
     Nothing,
     /// A value of a built-in type.
     Foreign,
+    /// A string, number or truth value, by its text.
+    Literal(Name),
+    /// A type of the language's standard library.
+    Library(Name),
     /// A definition outside the project.
     External,
     /// A name that awaits the lookup in its scopes. Finished programs have none.
@@ -157,19 +166,56 @@ pub(crate) enum Expr {
     Member(ExprId, Name),
     /// A member of a module or a type, never of an instance.
     Path(ExprId, Name),
-    /// The result of a call.
-    Call(ExprId),
+    /// The result of a call with a list of arguments.
+    Call(ExprId, ExprId),
+    /// The result of a script's `new`.
+    New(ExprId, ExprId),
     Instance(ExprId),
+    /// The class of an instance.
+    Class(ExprId),
+    /// An instance of a class, as its own methods see it.
+    Receiver(ExprId),
     /// The members that a class inherits.
     Super(ExprId),
-    Wrap(Wrapper, ExprId),
-    Unwrap(Wrapper, ExprId),
-    /// An instance of the first if the project defines that type, and else the second.
-    Generic(ExprId, ExprId),
+    /// A generic type or function with a list of type arguments.
+    Apply(ExprId, ExprId),
+    /// A type variable and its bound.
+    Variable(Name, ExprId),
+    /// A list of type variables, a list of parameters, and the result.
+    Function(ExprId, ExprId, ExprId),
+    /// An object with a list of members. Items without a name contribute all of theirs.
+    Record(ExprId),
+    Tuple(ExprId),
+    /// A union or an intersection of a list of types, or the overloads of a function.
+    Union(ExprId),
+    /// The first, which a test has found to be of the type of the second, or not to be.
+    Tested(ExprId, ExprId, bool),
+    /// What iterating over a value gives.
+    Item(ExprId),
+    /// `value[key]`
+    Index(ExprId, ExprId),
+    Awaited(ExprId),
+    /// The type that a function wants in the place of the `Hole` among a list of arguments.
+    Expected(ExprId, ExprId),
+    /// The parameter of a function type at a position.
+    Parameter(ExprId, u32),
+    /// The pytest fixture of this name. If true, not that of the file itself, which overrides it.
+    Fixture(Name, bool),
+    Empty,
+    Both(ExprId, ExprId),
+    /// An item of a list.
+    Named(Name, ExprId),
+    /// A parameter that a call may leave out.
+    Optional(ExprId),
+    /// The collection of all remaining parameters, or of arguments that are spread.
+    Rest(ExprId),
+    Hole,
     /// One of the two, depending on control flow.
     Either(ExprId, ExprId),
     /// The first, or the second if the first does not exist.
     Or(ExprId, ExprId),
+    /// The first, unless that is not the project's and the second, which it would call, is.
+    Forward(ExprId, ExprId),
     Via(How, ExprId),
     /// A Rust item that only its module and the modules below it can import.
     Private(ExprId),
@@ -186,6 +232,11 @@ impl Expr {
             Self::Unknown
             | Self::Nothing
             | Self::Foreign
+            | Self::Literal(_)
+            | Self::Library(_)
+            | Self::Fixture(..)
+            | Self::Empty
+            | Self::Hole
             | Self::External
             | Self::Unlinked(_)
             | Self::Def(_)
@@ -194,14 +245,31 @@ impl Expr {
             | Self::Locate(..) => self,
             Self::Member(a, name) => Self::Member(f(a), name),
             Self::Path(a, name) => Self::Path(f(a), name),
-            Self::Call(a) => Self::Call(f(a)),
+            Self::Call(a, b) => Self::Call(f(a), f(b)),
+            Self::New(a, b) => Self::New(f(a), f(b)),
             Self::Instance(a) => Self::Instance(f(a)),
+            Self::Class(a) => Self::Class(f(a)),
+            Self::Receiver(a) => Self::Receiver(f(a)),
             Self::Super(a) => Self::Super(f(a)),
-            Self::Wrap(wrapper, a) => Self::Wrap(wrapper, f(a)),
-            Self::Unwrap(wrapper, a) => Self::Unwrap(wrapper, f(a)),
-            Self::Generic(a, b) => Self::Generic(f(a), f(b)),
+            Self::Apply(a, b) => Self::Apply(f(a), f(b)),
+            Self::Variable(name, a) => Self::Variable(name, f(a)),
+            Self::Function(a, b, c) => Self::Function(f(a), f(b), f(c)),
+            Self::Record(a) => Self::Record(f(a)),
+            Self::Tuple(a) => Self::Tuple(f(a)),
+            Self::Union(a) => Self::Union(f(a)),
+            Self::Tested(a, b, holds) => Self::Tested(f(a), f(b), holds),
+            Self::Item(a) => Self::Item(f(a)),
+            Self::Index(a, b) => Self::Index(f(a), f(b)),
+            Self::Awaited(a) => Self::Awaited(f(a)),
+            Self::Expected(a, b) => Self::Expected(f(a), f(b)),
+            Self::Parameter(a, position) => Self::Parameter(f(a), position),
+            Self::Both(a, b) => Self::Both(f(a), f(b)),
+            Self::Named(name, a) => Self::Named(name, f(a)),
+            Self::Optional(a) => Self::Optional(f(a)),
+            Self::Rest(a) => Self::Rest(f(a)),
             Self::Either(a, b) => Self::Either(f(a), f(b)),
             Self::Or(a, b) => Self::Or(f(a), f(b)),
+            Self::Forward(a, b) => Self::Forward(f(a), f(b)),
             Self::Via(how, a) => Self::Via(how, f(a)),
             Self::Private(a) => Self::Private(f(a)),
             Self::Impl(a, b) => Self::Impl(f(a), f(b)),
@@ -273,6 +341,8 @@ pub(crate) struct Use {
     pub kind: UseKind,
     pub from: Option<SymbolId>,
     pub target: ExprId,
+    /// The list of a call's arguments, if they may choose its target.
+    pub arguments: Option<ExprId>,
     /// If the name is the alias of an import, the name that was imported.
     pub original: Option<TextId>,
     pub line: u32,

@@ -24,59 +24,68 @@ macro_rules! grammar_names {
 
 grammar_names! { Kind:
     // Several languages
-    Block CallExpression Comment Decorator ExpressionStatement FieldDeclaration
-    ForStatement GenericType Identifier IfStatement ImportStatement IndexExpression Module
-    ParenthesizedExpression String TypeIdentifier TypeParameter UnaryExpression UnionType ArrayType
-    AssignmentExpression AwaitExpression PointerType FunctionDeclaration Pair ParenthesizedType
+    ArrayType AssignmentExpression AwaitExpression Block CallExpression Comment Decorator
+    ExpressionStatement False FieldDeclaration ForStatement FunctionDeclaration FunctionType
+    GenericType Identifier IfStatement ImportStatement IndexExpression Module Pair
+    ParenthesizedExpression ParenthesizedType PointerType ReturnStatement String True TuplePattern
+    TupleType TypeIdentifier TypeParameter UnaryExpression UnionType
     // Rust
-    AbstractType AttributeItem BlockComment BoundedType ClosureExpression ConstItem
-    Crate DynamicType EnumItem EnumVariant ExternCrateDeclaration FieldExpression FieldPattern
-    ForExpression FunctionItem FunctionSignatureItem GenericFunction GenericTypeWithTurbofish
-    IfExpression ImplItem InnerAttributeItem LetCondition LetDeclaration Lifetime LineComment
-    MacroDefinition MacroInvocation MatchExpression ModItem MutPattern
-    OrderedFieldDeclarationList Parameter PrimitiveType RangeExpression RefPattern
-    ReferenceExpression ReferencePattern ReferenceType ScopedIdentifier ScopedTypeIdentifier
-    ScopedUseList SelfParameter StaticItem StringLiteral StructExpression StructItem StructPattern
-    Super TokenTree TraitItem TryExpression TupleStructPattern TypeCastExpression TypeItem
-    UnionItem UseAsClause UseDeclaration UseList UseWildcard VisibilityModifier WhereClause
-    WhileExpression Label Metavariable TokenRepetition TypeArguments
+    AbstractType ArrayExpression AssociatedType AsyncBlock AttributeItem BlockComment BoundedType
+    BracketedType CapturedPattern ClosureExpression ConstItem Crate DynamicType ElseClause EnumItem
+    EnumVariant ExternCrateDeclaration FieldExpression FieldPattern ForExpression FunctionItem
+    FunctionModifiers FunctionSignatureItem GenericFunction GenericTypeWithTurbofish
+    HigherRankedTraitBound IfExpression ImplItem InnerAttributeItem IntegerLiteral Label
+    LetCondition LetDeclaration Lifetime LineComment MacroDefinition MacroInvocation MatchExpression
+    Metavariable ModItem MutPattern OrPattern OrderedFieldDeclarationList Parameter PrimitiveType
+    RangeExpression RefPattern ReferenceExpression ReferencePattern ReferenceType
+    RemainingFieldPattern ScopedIdentifier ScopedTypeIdentifier ScopedUseList SelfParameter
+    SlicePattern StaticItem StringLiteral StructExpression StructItem StructPattern Super
+    TokenRepetition TokenTree TraitItem TryExpression TupleExpression TupleStructPattern
+    TypeArguments TypeBinding TypeCastExpression TypeItem UnionItem UnitType UnsafeBlock UseAsClause
+    UseDeclaration UseList UseWildcard VisibilityModifier WhereClause WhileExpression
     // Python
-    AliasedImport AsPattern Assignment Attribute AugmentedAssignment Await BinaryOperator
-    BooleanOperator Call CasePattern ClassDefinition ConcatenatedString ConditionalExpression
-    DecoratedDefinition DefaultParameter Dictionary DictionaryComprehension DottedName ForInClause
-    FunctionDefinition GeneratorExpression GlobalStatement ImportFromStatement Integer
-    KeywordArgument KeywordPattern Lambda List ListComprehension NamedExpression None
-    NonlocalStatement RelativeImport Set SetComprehension Slice StringContent Subscript Tuple Type
-    TypedDefaultParameter TypedParameter WildcardImport WithItem ClassPattern
-    FutureImportStatement
+    AliasedImport AsPattern AssertStatement Assignment Attribute AugmentedAssignment Await
+    BinaryOperator BooleanOperator BreakStatement Call CasePattern ClassDefinition ClassPattern
+    ConcatenatedString ConditionalExpression ContinueStatement DecoratedDefinition DefaultParameter
+    Dictionary DictionaryComprehension DictionarySplat DictionarySplatPattern DottedName
+    ExpressionList ForInClause FunctionDefinition FutureImportStatement GeneratorExpression
+    GlobalStatement IfClause ImportFromStatement Integer KeywordArgument KeywordPattern
+    KeywordSeparator Lambda List ListComprehension ListSplat ListSplatPattern NamedExpression None
+    NonlocalStatement NotOperator PositionalSeparator RaiseStatement RelativeImport Set
+    SetComprehension Slice StringContent Subscript Tuple TypeAliasStatement TypedDefaultParameter
+    TypedParameter WhileStatement WildcardImport WithItem Yield
     // Go
-    CommunicationCase CompositeLiteral ConstSpec DefaultCase ExpressionCase
-    ExpressionSwitchStatement FuncLiteral ImportSpec InterfaceType InterpretedStringLiteral MapType
-    MethodDeclaration MethodElem PackageClause QualifiedType RangeClause ReceiveStatement
-    SelectorExpression ShortVarDeclaration SliceExpression SliceType StructType TypeAlias
-    TypeAssertionExpression TypeCase TypeElem TypeSpec TypeSwitchStatement VarSpec
-    VariadicParameterDeclaration ConstDeclaration VarDeclaration TypeDeclaration KeyedElement
-    LiteralValue
+    ChannelType CommunicationCase CompositeLiteral ConstDeclaration ConstSpec DefaultCase
+    ExpressionCase ExpressionSwitchStatement FuncLiteral ImportSpec InterfaceType
+    InterpretedStringLiteral KeyedElement LiteralValue MapType MethodDeclaration MethodElem
+    PackageClause ParameterList QualifiedType RangeClause ReceiveStatement SelectorExpression
+    ShortVarDeclaration SliceExpression SliceType StructType TypeAlias TypeAssertionExpression
+    TypeCase TypeDeclaration TypeElem TypeSpec TypeSwitchStatement VarDeclaration VarSpec
+    VariadicParameterDeclaration
     // TypeScript and JavaScript
     AbstractClassDeclaration AbstractMethodSignature AccessibilityModifier AmbientDeclaration Array
-    ArrowFunction AsExpression AssignmentPattern BinaryExpression CatchClause Class
-    ClassDeclaration ClassHeritage EnumDeclaration ExportClause ExportStatement ExtendsClause
+    ArrayPattern ArrowFunction AsExpression AssignmentPattern AugmentedAssignmentExpression
+    BinaryExpression CallSignature CatchClause Class ClassDeclaration ClassHeritage ConditionalType
+    ConstructSignature ConstructorType EnumDeclaration ExportClause ExportStatement ExtendsClause
     ExtendsTypeClause FieldDefinition ForInStatement FunctionExpression FunctionSignature
     GeneratorFunction GeneratorFunctionDeclaration ImplementsClause Import ImportClause
-    ImportRequireClause InterfaceDeclaration InternalModule JsxOpeningElement JsxSelfClosingElement
-    LexicalDeclaration LiteralType MemberExpression MethodDefinition MethodSignature NamedImports
+    ImportRequireClause IndexSignature IndexTypeQuery InterfaceDeclaration InternalModule
+    IntersectionType JsxClosingElement JsxOpeningElement JsxSelfClosingElement LexicalDeclaration
+    LiteralType LookupType MemberExpression MethodDefinition MethodSignature NamedImports
     NamespaceExport NamespaceImport NestedIdentifier NestedTypeIdentifier NewExpression
     NonNullExpression Null Number Object ObjectAssignmentPattern ObjectPattern ObjectType
-    OptionalParameter PairPattern PredefinedType PropertySignature PublicFieldDefinition
-    ReadonlyType Regex RequiredParameter SatisfiesExpression ShorthandPropertyIdentifier
-    ShorthandPropertyIdentifierPattern StatementBlock SubscriptExpression SwitchBody TemplateString
-    TernaryExpression This ThisType TypeAliasDeclaration TypeAnnotation Undefined
-    VariableDeclaration JsxClosingElement TypeQuery
+    OptionalParameter OptionalType PairPattern PredefinedType PropertySignature
+    PublicFieldDefinition ReadonlyType Regex RequiredParameter RestPattern RestType
+    SatisfiesExpression ShorthandPropertyIdentifier ShorthandPropertyIdentifierPattern SpreadElement
+    StatementBlock SubscriptExpression SwitchBody TemplateLiteralType TemplateString
+    TernaryExpression This ThisType ThrowStatement TypeAliasDeclaration TypeAnnotation TypePredicate
+    TypePredicateAnnotation TypeQuery Undefined VariableDeclaration YieldExpression
 }
 
 grammar_names! { Field:
-    Alias Alternative Argument Arguments Attribute Body Bounds Condition Consequence Constraint
-    Constructor Declaration Decorator Definition Element Field Function Key Left Length List Macro Module ModuleName
-    Name Object Operand Package Parameter Parameters Path Pattern Property Receiver Result
-    ReturnType Right Source Subscript Superclasses Trait Type TypeArguments TypeParameters Value
+    Alias Alternative Argument Arguments Attribute Body Bounds Condition Consequence Constructor
+    Declaration Decorator DefaultType Definition Element Field Function Index IndexType Key Left
+    Length List Macro Module ModuleName Name Object Operand Package Parameter Parameters Path
+    Pattern Property Receiver Result ReturnType Right Source Subscript Superclasses Trait Type
+    TypeArguments TypeParameters Value
 }

@@ -1,20 +1,39 @@
-//! The members of values and types, with inheritance.
+//! The members of values, and the operations that languages define through members.
 
-use std::collections::VecDeque;
-use std::rc::Rc;
-
+use super::calls::Arguments;
 use super::evaluate::Resolver;
-use super::value::{Def, Found, Value};
+use super::types::bound_to;
+use super::value::{Found, Value};
 use super::{File, Reason};
 use crate::languages::Language;
-use crate::languages::ir::{Name, Space, Wrapper};
+use crate::languages::ir::{Expr, ExprId, Name, Space};
 
-/// Bases beyond this many are not searched.
-const MAX_LINEAGE: usize = 64;
+const ITEM: Name = Name::of("__item__");
+const AWAITED: Name = Name::of("__awaited__");
+/// The methods through which a type of the project can be iterated.
+const ITERATORS: [Name; 4] = Name::all([
+    "__iter__",
+    "__aiter__",
+    "[Symbol.iterator]",
+    "[Symbol.asyncIterator]",
+]);
+const NEXT: Name = Name::of("__next__");
+const PROTOTYPE: Name = Name::of("prototype");
 
 impl<'p> Resolver<'p> {
     /// `base.name`
     pub fn member(&mut self, base: Found<'p>, name: Name) -> Found<'p> {
+        if let Some(&member) = self.members.get(&(base, name)) {
+            return member;
+        }
+        let (member, is_settled) = self.settled(|resolver| resolver.find_member(base, name));
+        if is_settled {
+            self.members.insert((base, name), member);
+        }
+        member
+    }
+
+    fn find_member(&mut self, base: Found<'p>, name: Name) -> Found<'p> {
         // The properties of an object literal belong to its variable.
         if let Value::Def(def) = base.value
             && def.is_variable()
@@ -23,25 +42,100 @@ impl<'p> Resolver<'p> {
         {
             return self.get(def.members(), name).via(base.how);
         }
-        let base = self.content(base);
+        let member = self.each(base, |resolver, base| resolver.member_for(base, base, name));
+        // Rust has no unions, only types with several bounds.
+        if member.value == Value::Union && self.origin.is(Language::Rust) {
+            return self.of_any_bound(self.alternatives(member));
+        }
+        member
+    }
+
+    /// A member of `base`, which is the type of `receiver` or its bound.
+    fn member_for(&mut self, receiver: Found<'p>, base: Found<'p>, name: Name) -> Found<'p> {
         let member = match base.value {
             Value::Module(_) | Value::Directory(_) | Value::GoPackage(_) => {
                 self.exported(base.value, name)
             }
+            Value::Variable(..) => {
+                let bound = self.concrete(base);
+                let mut members = Vec::new();
+                for bound in self.alternatives(bound) {
+                    members.push(self.nested(|it| it.member_for(receiver, bound, name)));
+                }
+                self.of_any_bound(members)
+            }
             Value::Def(def) | Value::Instance(def) if def.file.is(Language::Rust) => {
-                self.rust_member(def, name)
+                self.rust_member(receiver, base, def, name)
             }
-            Value::Def(def) | Value::Instance(def) => self.inherited(def, name, 0),
-            Value::Super(def) => self.inherited(def, name, 1),
-            Value::Wrapped(wrapper @ (Wrapper::Pointer | Wrapper::Guard), file, content) => {
-                self.through_pointer(wrapper, file, content, name)
+            Value::Def(def) if name == PROTOTYPE && def.file.is_script() => {
+                base.with(Value::Instance(def))
             }
-            Value::Foreign | Value::Wrapped(..) | Value::Missing(Reason::External) => {
-                self.foreign_member(name)
+            Value::Def(def) | Value::Instance(def) | Value::Super(def) => {
+                match self.inherited(receiver, base, def, name) {
+                    member if member.is_known() || !def.file.is_script() => member,
+                    member => self.or_any_member(member, base, name),
+                }
             }
+            Value::Record(file, list) => {
+                let member = self.field(base, file, list, name);
+                self.or_any_member(member, base, name)
+            }
+            Value::Tuple => bound_to(&self.bindings(base.args), name.to(Space::Value))
+                .unwrap_or_else(|| {
+                    let sequence = self.widened(base);
+                    self.nested(|resolver| resolver.member(sequence, name))
+                }),
+            Value::Function(..) if name == Name::CALL => base,
+            Value::Foreign
+            | Value::Literal(_)
+            | Value::Function(..)
+            | Value::Missing(Reason::External) => self.foreign_member(name),
+            Value::Union => self.nested(|resolver| resolver.member(base, name)),
             Value::Missing(_) | Value::Nothing => Reason::UnknownReceiver.into(),
         };
         member.via(base.how)
+    }
+
+    /// A value has all its bounds, so one that has the member is enough.
+    fn of_any_bound(&mut self, mut members: Vec<Found<'p>>) -> Found<'p> {
+        if members.iter().any(|it| it.is_known()) {
+            members.retain(|it| it.is_known());
+        }
+        self.union(&members)
+    }
+
+    /// A script's type may give one type to all members that it does not list.
+    fn or_any_member(&mut self, member: Found<'p>, base: Found<'p>, name: Name) -> Found<'p> {
+        let is_special = [Name::ANY_MEMBER, Name::CALL, Name::INDEX, ITEM, AWAITED].contains(&name);
+        if member.is_known() || member.is(Reason::Dynamic) || is_special {
+            return member;
+        }
+        match self.nested(|resolver| resolver.member(base, Name::ANY_MEMBER)) {
+            any if any.is_known() || any.is(Reason::Dynamic) => any,
+            _ => member,
+        }
+    }
+
+    /// A later member of a record replaces an earlier one.
+    fn field(&mut self, record: Found<'p>, file: &'p File, list: ExprId, name: Name) -> Found<'p> {
+        let bindings = self.bindings(record.args);
+        for item in file.items(list).into_iter().rev() {
+            let is_named = match file.expr(item) {
+                Expr::Named(own, _) if own != name => continue,
+                Expr::Named(..) => true,
+                _ => false,
+            };
+            let value = self.evaluate(file, item);
+            let value = self.substitute(value, &bindings);
+            if is_named {
+                return value;
+            }
+            let spread = self.nested(|resolver| resolver.member(value, name));
+            if spread.is_known() {
+                return spread;
+            }
+        }
+        Reason::UnknownReceiver.into()
     }
 
     /// `base::name`, in `file`.
@@ -60,103 +154,78 @@ impl<'p> Resolver<'p> {
             Value::Module(_) | Value::Directory(_) | Value::GoPackage(_) => {
                 self.exported(base.value, name)
             }
-            Value::Def(def) if def.file.is(Language::Rust) && name.is_in(Space::Value) => {
-                return self.member(base, name);
-            }
-            Value::Def(_) if file.is(Language::Rust) => match self.content(base).value {
-                Value::Def(def) | Value::Instance(def) if name.is_in(Space::Type) => {
-                    self.variant(def, name)
+            Value::Missing(Reason::External) if file.is(Language::Rust) => {
+                match self.foreign_member(name) {
+                    found if found.is(Reason::External) => self.in_library(name),
+                    found => found,
                 }
-                _ => Reason::NotFound.into(),
-            },
-            Value::Missing(Reason::External) => self.foreign_member(name),
-            Value::Missing(Reason::NotFound | Reason::Ambiguous) => base,
-            _ => Reason::UnknownReceiver.into(),
+            }
+            Value::Missing(Reason::External | Reason::NotFound | Reason::Ambiguous) => base,
+            _ if !file.is(Language::Rust) => Reason::UnknownReceiver.into(),
+            _ if name.is_in(Space::Value) => return self.member(base, name),
+            _ if name.is_in(Space::Type) => self.associated_type(base, name),
+            _ => Reason::NotFound.into(),
         };
         member.via(base.how)
     }
 
-    /// The member of the first class that has it, after the first `skip` classes of the lineage.
-    pub fn inherited(&mut self, class: Def<'p>, name: Name, skip: usize) -> Found<'p> {
-        if skip == 0 {
-            let own = self.get(class.members(), name);
-            if own.exists() && own.value != Value::Nothing {
-                return own;
-            }
+    /// The result of a method that the language calls by itself.
+    fn protocol(&mut self, value: Found<'p>, method: Name) -> Found<'p> {
+        match self.member(value, method) {
+            method if method.is_known() => self.any_result(method).via(value.how),
+            _ => Reason::Dynamic.into(),
         }
-        let mut missing = Reason::NotFound;
-        for &base in self.lineage(class).iter().skip(1) {
-            let Value::Def(base) = base else {
-                let is_external =
-                    base == Value::Missing(Reason::External) && missing != Reason::UnknownReceiver;
-                missing = if is_external {
-                    Reason::External
-                } else {
-                    Reason::UnknownReceiver
-                };
-                continue;
-            };
-            let member = self.get(base.members(), name);
-            if member.exists() && member.value != Value::Nothing {
-                // In Python, an earlier base that we cannot read may define the name, too.
-                let is_hidden = missing != Reason::NotFound && class.file.is(Language::Python);
-                return if is_hidden {
-                    Reason::Ambiguous.into()
-                } else {
-                    member
-                };
-            }
-        }
-        missing.into()
     }
 
-    /// A class and its bases in the order of lookup: by depth in Go, and otherwise depth first
-    /// with a shared base after all classes that extend it.
-    fn lineage(&mut self, class: Def<'p>) -> Rc<[Value<'p>]> {
-        let key = class.file.home.file.named(&class.symbol().qualified);
-        if let Some(known) = self.lineages.get(&key) {
-            return known.clone();
-        }
-        let by_depth = class.file.is(Language::Go);
-        let mut order = Vec::new();
-        let mut pending = VecDeque::from([Value::Def(class)]);
-        for _ in 0..MAX_LINEAGE {
-            let Some(next) = pending.pop_front() else {
-                break;
-            };
-            if let Some(at) = order
-                .iter()
-                .position(|&seen| seen == next && matches!(seen, Value::Def(_)))
-            {
-                if by_depth || at == 0 {
-                    continue;
+    /// What iterating over a value gives.
+    pub fn item(&mut self, iterable: Found<'p>) -> Found<'p> {
+        self.each(iterable, |resolver, iterable| {
+            for method in ITERATORS {
+                let iterator = match iterable.value {
+                    Value::Instance(def) if def.is_library() || def.file.is(Language::Rust) => {
+                        break;
+                    }
+                    _ => resolver.protocol(iterable, method),
+                };
+                if iterator.is_known() {
+                    return match resolver.protocol(iterator, NEXT) {
+                        item if item.is_known() => item,
+                        _ => resolver.protocol(iterator, ITEM),
+                    };
                 }
-                order.remove(at);
             }
-            order.push(next);
-            let Value::Def(def) = next else { continue };
-            let slots = self.slots(def.members().key(Name::BASES));
-            for (at, slot) in slots.into_iter().enumerate() {
-                let base = self.slot(slot);
-                let base = match self.content(base).value {
-                    Value::Instance(base) => Value::Def(base),
-                    Value::Foreign => Value::Missing(Reason::External),
-                    base => base,
-                };
-                pending.insert(if by_depth { pending.len() } else { at }, base);
-            }
-        }
-        let order = Rc::<[Value]>::from(order);
-        self.lineages.insert(key, order.clone());
-        order
+            resolver.protocol(iterable, ITEM)
+        })
     }
 
-    /// The method that runs when `class` is constructed.
-    pub fn constructor(&mut self, class: Def<'p>) -> Found<'p> {
-        let name = match class.file.home.language {
-            Some(Language::Python) => const { Name::of("__init__") },
-            _ => const { Name::of("constructor") },
+    /// `container[key]`
+    pub fn index(&mut self, container: Found<'p>, key: Arguments<'p>) -> Found<'p> {
+        let literal = match self.evaluate(key.file, key.list).value {
+            Value::Literal(name) => Some(name),
+            _ => None,
         };
-        self.inherited(class, name, 0)
+        self.each(container, |resolver, container| {
+            let container = resolver.concrete(container);
+            let method = resolver.member(container, Name::INDEX);
+            let is_listed =
+                !method.is_known() || matches!(container.value, Value::Tuple | Value::Record(..));
+            let listed = literal.filter(|_| is_listed);
+            match listed.map(|name| resolver.member(container, name)) {
+                Some(member) if member.is_known() => member,
+                _ => resolver.result(method, key),
+            }
+        })
+    }
+
+    pub fn awaited(&mut self, future: Found<'p>) -> Found<'p> {
+        self.each(future, |resolver, future| {
+            if resolver.member(future, AWAITED).is_known() {
+                resolver.protocol(future, AWAITED)
+            } else if future.value == Value::Foreign || future.is(Reason::External) {
+                Reason::Dynamic.into()
+            } else {
+                future
+            }
+        })
     }
 }

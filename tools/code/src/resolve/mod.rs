@@ -4,11 +4,17 @@
 //! file evaluates the expression of each of its uses (`evaluate`, `members`, `modules`) and records
 //! the keys that it reads. The module of each language knows where its imports lead.
 
+mod calls;
 mod cargo;
 mod configs;
 mod evaluate;
+mod expressions;
 mod file;
+mod fixtures;
 mod go;
+mod inference;
+mod inheritance;
+mod library;
 mod markdown;
 mod members;
 mod modules;
@@ -20,6 +26,7 @@ mod rust;
 mod script;
 #[cfg(test)]
 mod tests;
+mod types;
 mod value;
 
 use std::collections::HashMap;

@@ -1,8 +1,9 @@
 //! Turns the uses of a file into references.
 
+use super::calls::Arguments;
 use super::evaluate::Resolver;
 use super::file::Namespace;
-use super::value::{Found, Value};
+use super::value::{Def, Found, Value};
 use super::{File, How, Project, Reason, Reference, Relation, Resolved, Target, Unresolved};
 use crate::languages::ir::{Expr, Name, TextId, Use, UseKind};
 use crate::languages::{Language, SymbolKind};
@@ -57,7 +58,7 @@ impl<'p> Pass<'p> {
         };
         let is_own =
             file == self.file && matches!(relation, Relation::Imports | Relation::Describes);
-        if is_own || file.home.language.is_none_or(Language::is_manifest) {
+        if is_own || file.is_library() || file.home.language.is_none_or(Language::is_manifest) {
             return;
         }
         let symbol = symbol.map(|id| file.facts.symbols[id as usize].qualified.clone());
@@ -124,53 +125,99 @@ impl<'p> Pass<'p> {
                 }
             }
         }
-        match (found.value, open_reason(found)) {
-            (Value::Def(def), _) if def.file != self.file || Some(def.id) != used.from => {
+        let mut open = None;
+        for found in self.resolver.alternatives(found) {
+            if matches!(found.value, Value::Def(def) if !self.is_source(used, def)) {
                 self.add(used, Relation::References, found);
             }
-            (_, Some(reason)) if may_be_symbol => self.unresolved_reference(used, name, reason),
-            _ => {}
+            open = open.or(open_reason(found));
+        }
+        if let Some(reason) = open.filter(|_| may_be_symbol) {
+            self.unresolved_reference(used, name, reason);
         }
     }
 
+    fn is_source(&self, used: &Use, def: Def) -> bool {
+        def.file == self.file && Some(def.id) == used.from
+    }
+
     fn implementation(&mut self, used: &Use, found: Found<'p>) {
-        let content = self.resolver.content(found);
-        let found = if matches!(content.value, Value::Def(_)) {
-            content
-        } else {
-            found
-        };
-        if matches!(found.value, Value::Def(def) if def.file != self.file || Some(def.id) != used.from)
+        let mut targets = vec![found];
+        // A method overrides the one of each base, not only the one that `super` finds.
+        if let Expr::Member(inherited, name) = self.file.expr(used.target)
+            && let Value::Super(class) = self.resolver.target(inherited).value
         {
-            self.add(used, Relation::Implements, found);
+            let bases = self.resolver.bases(class).into_iter();
+            targets = bases.map(|base| self.resolver.member(base, name)).collect();
+            // A method may take the place of a field that holds any function.
+            targets.retain(|it| matches!(it.value, Value::Def(def) if def.is_function()));
+        }
+        for target in targets {
+            let content = self.resolver.content(target);
+            let target = match content.value {
+                Value::Def(_) => content,
+                _ => target,
+            };
+            if matches!(target.value, Value::Def(def) if !self.is_source(used, def)) {
+                self.add(used, Relation::Implements, target);
+            }
         }
     }
 
     fn call(&mut self, used: &Use, name: TextId, found: Found<'p>) {
-        let content = self.resolver.content(found);
-        let callee = match (found.value, content.value) {
-            (_, Value::Def(_) | Value::Missing(Reason::External)) => content,
-            // The variable is the nearest thing to the function that the project names.
-            (Value::Def(_), _) => found,
-            _ => content,
-        };
-        let reason = match callee.value {
-            Value::Def(def) => {
-                self.add(used, Relation::Calls, callee);
-                if def.kind() == SymbolKind::Class {
-                    let constructor = self.resolver.constructor(def);
-                    self.add(used, Relation::Calls, constructor.via(callee.how));
-                }
-                return;
+        let mut reason = None::<Reason>;
+        for found in self.callees(used, found) {
+            let is_named = matches!(found.value, Value::Def(def) if !def.is_library());
+            let content = self.resolver.content(found);
+            // A variable is called whether or not the function in it is known.
+            if is_named && content.value != found.value {
+                self.add(used, Relation::Calls, found);
             }
-            Value::Module(module) if module.file.is_component() => {
-                return self.add(used, Relation::Calls, callee);
+            for callee in self.resolver.alternatives(content) {
+                let open = match callee.value {
+                    _ if callee.is_external() => Reason::External,
+                    Value::Def(def) => {
+                        self.add(used, Relation::Calls, callee);
+                        if def.kind() == SymbolKind::Class {
+                            let constructor = self.resolver.constructor(callee);
+                            self.add(used, Relation::Calls, constructor.via(callee.how));
+                        }
+                        continue;
+                    }
+                    Value::Module(module) if module.file.is_component() => {
+                        self.add(used, Relation::Calls, callee);
+                        continue;
+                    }
+                    _ if is_named => continue,
+                    Value::Missing(reason) => reason,
+                    _ => Reason::Dynamic,
+                };
+                reason = reason.filter(|it| it.may_be_internal()).or(Some(open));
             }
-            Value::Missing(reason) => reason,
-            _ => Reason::Dynamic,
-        };
-        let call = self.unresolved(used, name, reason);
-        self.resolved.unresolved.push(call);
+        }
+        if let Some(reason) = reason {
+            let call = self.unresolved(used, name, reason);
+            self.resolved.unresolved.push(call);
+        }
+    }
+
+    /// What a call may reach. Of Rust's implementations of one method, its arguments choose one.
+    fn callees(&mut self, used: &Use, found: Found<'p>) -> Vec<Found<'p>> {
+        let mut callees = self.resolver.alternatives(found);
+        let is_forwarded = matches!(self.file.expr(used.target), Expr::Forward(..));
+        if (callees.len() > 1 || is_forwarded) && self.file.is(Language::Rust) {
+            if let Some(list) = used.arguments {
+                let arguments = Arguments {
+                    file: self.file,
+                    list,
+                };
+                callees.retain(|&it| !it.is_known() || self.resolver.accepts(it, arguments));
+            }
+            if callees.iter().filter(|it| it.is_known()).count() > 1 || callees.is_empty() {
+                return vec![Reason::Ambiguous.into()];
+            }
+        }
+        callees
     }
 }
 

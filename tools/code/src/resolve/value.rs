@@ -1,13 +1,24 @@
 //! What an expression evaluates to.
 
+use std::hash::{Hash, Hasher};
+
 use super::file::Namespace;
+use super::types::Args;
 use super::{File, How, Reason};
-use crate::languages::ir::{Expr, ExprId, SymbolId, Wrapper};
+use crate::languages::ir::{Expr, ExprId, Name, SymbolId};
 use crate::languages::{Language, Symbol, SymbolKind};
 
 impl PartialEq for File {
     fn eq(&self, other: &Self) -> bool {
         std::ptr::eq(self, other)
+    }
+}
+
+impl Eq for File {}
+
+impl Hash for File {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        std::ptr::hash(self, state);
     }
 }
 
@@ -28,13 +39,26 @@ impl File {
         self.facts.program.exprs[id as usize]
     }
 
+    /// The items of a list.
+    pub(super) fn items(&self, list: ExprId) -> Vec<ExprId> {
+        let (mut items, mut pending) = (Vec::new(), vec![list]);
+        while let Some(id) = pending.pop() {
+            match self.expr(id) {
+                Expr::Empty => {}
+                Expr::Both(left, right) => pending.extend([right, left]),
+                _ => items.push(id),
+            }
+        }
+        items
+    }
+
     pub(super) fn string(&self, id: u32) -> &str {
         &self.facts.program.strings[id as usize]
     }
 }
 
 /// A symbol of a file.
-#[derive(Clone, Copy, PartialEq)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct Def<'p> {
     pub file: &'p File,
     pub id: SymbolId,
@@ -67,7 +91,7 @@ impl<'p> Def<'p> {
 }
 
 /// A file, or an inline Rust module.
-#[derive(Clone, Copy, PartialEq)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct Module<'p> {
     pub file: &'p File,
     pub inline: Option<SymbolId>,
@@ -91,13 +115,15 @@ impl Module<'_> {
     }
 }
 
-#[derive(Clone, Copy, PartialEq)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Value<'p> {
     Missing(Reason),
     /// `None` or `null`.
     Nothing,
     /// An instance of a type from outside the project.
     Foreign,
+    /// Such an instance whose text is known.
+    Literal(Name),
     Def(Def<'p>),
     Instance(Def<'p>),
     Super(Def<'p>),
@@ -105,14 +131,24 @@ pub(super) enum Value<'p> {
     /// A Python package without an `__init__.py`.
     Directory(Namespace),
     GoPackage(Namespace),
-    /// The content is evaluated when it is needed.
-    Wrapped(Wrapper, &'p File, ExprId),
+    /// A type variable with its bound, which is evaluated when it is needed.
+    Variable(Name, &'p File, ExprId),
+    /// An [`Expr::Function`].
+    Function(&'p File, ExprId),
+    /// The list of an [`Expr::Record`].
+    Record(&'p File, ExprId),
+    /// The arguments are its items.
+    Tuple,
+    /// The arguments are the alternatives. One of them may be missing, if it is not known.
+    Union,
 }
 
 /// A value, and the least certain step on the way to it.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct Found<'p> {
     pub value: Value<'p>,
+    /// What the type variables in a type, a function or a record stand for.
+    pub args: Args,
     pub how: How,
 }
 
@@ -120,6 +156,7 @@ impl<'p> From<Value<'p>> for Found<'p> {
     fn from(value: Value<'p>) -> Self {
         Self {
             value,
+            args: Args::NONE,
             how: How::Scope,
         }
     }
@@ -133,10 +170,7 @@ impl From<Reason> for Found<'_> {
 
 impl<'p> Found<'p> {
     pub fn module(file: &'p File) -> Self {
-        Self {
-            value: Value::Module(Module { file, inline: None }),
-            how: How::Import,
-        }
+        Self::from(Value::Module(Module { file, inline: None })).via(How::Import)
     }
 
     pub fn via(self, how: How) -> Self {
@@ -158,6 +192,15 @@ impl<'p> Found<'p> {
         !self.is(Reason::NotFound)
     }
 
+    pub fn is_known(self) -> bool {
+        !matches!(self.value, Value::Missing(_) | Value::Nothing)
+    }
+
+    /// Whether this is a definition outside the project.
+    pub fn is_external(self) -> bool {
+        self.is(Reason::External) || matches!(self.value, Value::Def(def) if def.is_library())
+    }
+
     /// What is known about a name that has either of two values.
     pub fn merge(self, other: Self) -> Self {
         use Value::{Def, Missing, Module, Nothing};
@@ -167,8 +210,8 @@ impl<'p> Found<'p> {
             (_, Missing(Reason::NotFound) | Nothing) => self,
             (Nothing, _) => other,
             // A definition beside an import of the same name is its fallback, or has another role.
-            (Missing(Reason::External), Def(_) | Module(_)) => other,
-            (Def(_) | Module(_), Missing(Reason::External)) => self,
+            (_, Def(_) | Module(_)) if self.is_external() => other,
+            (Def(_) | Module(_), _) if other.is_external() => self,
             (Def(_) | Module(_), Def(_) | Module(_))
             | (Missing(Reason::Ambiguous), _)
             | (_, Missing(Reason::Ambiguous)) => Reason::Ambiguous.into(),

@@ -1,11 +1,15 @@
 //! Collects the symbols, scopes and uses that a language's extractor finds.
 
+mod types;
 mod uses;
 
-use rustc_hash::FxHashMap;
+use std::ops::Range;
 
-use super::ir::{Entry, Expr, ExprId, Locator, Name, Owner, Program, SymbolId, TextId, Wrapper};
-use super::scopes::{ScopeId, ScopeKind, Scopes};
+use rustc_hash::{FxHashMap, FxHashSet};
+
+pub(super) use self::types::MAX_LIST_ITEMS;
+use super::ir::{Entry, Expr, ExprId, Locator, Name, Owner, Program, SymbolId, TextId};
+use super::scopes::{Flow, ScopeId, ScopeKind, Scopes};
 use super::syntax::Node;
 use super::{FileFacts, Symbol, SymbolKind, prose};
 use crate::resolve::How;
@@ -16,6 +20,7 @@ const MAX_NAME_BYTES: usize = 256;
 pub(super) const UNKNOWN: ExprId = 0;
 pub(super) const NOTHING: ExprId = 1;
 pub(super) const FOREIGN: ExprId = 2;
+pub(super) const EMPTY: ExprId = 3;
 
 /// The place to return to after a scope or a definition.
 #[derive(Clone, Copy)]
@@ -73,12 +78,14 @@ pub(super) struct Builder<'t> {
     types: FxHashMap<(Option<SymbolId>, &'t str), SymbolId>,
     /// The original of each name that is imported under an alias.
     aliases: FxHashMap<Name, &'t str>,
+    /// The chains such as `self.owner` whose type a condition tests.
+    tested_members: FxHashSet<Name>,
 }
 
 impl<'t> Builder<'t> {
     pub fn new(text: &'t str) -> Self {
         let breaks = memchr::memchr_iter(b'\n', text.as_bytes()).map(|at| at as u32 + 1);
-        let exprs = vec![Expr::Unknown, Expr::Nothing, Expr::Foreign];
+        let exprs = vec![Expr::Unknown, Expr::Nothing, Expr::Foreign, Expr::Empty];
         Self {
             facts: FileFacts::default(),
             scopes: Scopes::new(),
@@ -95,6 +102,7 @@ impl<'t> Builder<'t> {
             qualifiers: Vec::new(),
             types: FxHashMap::default(),
             aliases: FxHashMap::default(),
+            tested_members: FxHashSet::default(),
         }
     }
 
@@ -125,6 +133,11 @@ impl<'t> Builder<'t> {
         self.add(Expr::Unlinked(pending))
     }
 
+    /// Whether `name`, the result of a lookup, is that of a parameter or a local variable.
+    pub fn is_local(&self, name: ExprId) -> bool {
+        self.scopes.is_local(&self.program.exprs, name)
+    }
+
     pub fn via(&mut self, how: How, value: ExprId) -> ExprId {
         self.add(Expr::Via(how, value))
     }
@@ -135,28 +148,14 @@ impl<'t> Builder<'t> {
 
     /// `self` or `this` in a method of `class`.
     pub fn receiver(&mut self, class: ExprId) -> ExprId {
-        let instance = self.add(Expr::Instance(class));
-        self.via(How::Receiver, instance)
+        let instance = self.add(Expr::Receiver(class));
+        let variable = self.add(Expr::Variable(Name::SELF, instance));
+        self.via(How::Receiver, variable)
     }
 
     pub fn constructed(&mut self, class: ExprId) -> ExprId {
         let instance = self.add(Expr::Instance(class));
         self.via(How::InferredType, instance)
-    }
-
-    /// An instance of `base<content>`, where `base` has the name of a well-known wrapper.
-    pub fn generic(&mut self, base: ExprId, wrapper: Wrapper, content: ExprId) -> ExprId {
-        let wrapped = self.add(Expr::Wrap(wrapper, content));
-        self.add(Expr::Generic(base, wrapped))
-    }
-
-    pub fn returns(&mut self, function: SymbolId, value: ExprId, is_async: bool) {
-        let value = if is_async {
-            self.add(Expr::Wrap(Wrapper::Future, value))
-        } else {
-            value
-        };
-        self.entry(Owner::Symbol(function), Name::RETURNS, value);
     }
 
     pub fn entry(&mut self, owner: Owner, name: Name, value: ExprId) {
@@ -217,6 +216,33 @@ impl<'t> Builder<'t> {
                 self.scopes.bind(scope, name, value, from);
             }
             ScopeKind::Function | ScopeKind::Block => self.scopes.bind(scope, name, value, from),
+        }
+    }
+
+    /// Says that a test has found `subject`, a name or a chain of names, to have this value within
+    /// some bytes of the current scope.
+    pub fn narrow(&mut self, subject: Node, value: ExprId, bytes: Range<u32>) {
+        let name = Name::of(subject.text());
+        if !self.is_top_level() {
+            self.tested_members
+                .extend((!subject.is_leaf()).then_some(name));
+            self.scopes
+                .note(self.place.scope, name, Flow::Tested, value, bytes);
+        }
+    }
+
+    /// The value of `chain`, which ends in `member`, with what tests have found about it.
+    pub fn narrowed(&mut self, member: ExprId, chain: Node) -> ExprId {
+        let text = Some(chain.text()).filter(|text| text.len() <= MAX_NAME_BYTES);
+        let name = text
+            .filter(|_| !self.tested_members.is_empty())
+            .map(Name::of);
+        match name.filter(|name| self.tested_members.contains(name)) {
+            Some(name) => {
+                let tested = self.lookup(name, chain.start());
+                self.add(Expr::Or(tested, member))
+            }
+            None => member,
         }
     }
 
@@ -292,6 +318,14 @@ impl<'t> Builder<'t> {
     pub fn defined(&self, value: ExprId) -> Option<SymbolId> {
         match self.program.exprs[value as usize] {
             Expr::Def(symbol) => Some(symbol),
+            _ => None,
+        }
+    }
+
+    /// The value that `member` is a member of.
+    pub fn base(&self, member: ExprId) -> Option<ExprId> {
+        match self.program.exprs[member as usize] {
+            Expr::Member(base, _) => Some(base),
             _ => None,
         }
     }

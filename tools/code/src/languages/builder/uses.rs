@@ -14,6 +14,7 @@ impl<'t> Builder<'t> {
             kind,
             from: self.place.symbol,
             target,
+            arguments: None,
             original: None,
             line,
             column,
@@ -25,12 +26,19 @@ impl<'t> Builder<'t> {
     }
 
     /// Records a call whose callee ends in the identifier `name`, and returns its result.
-    pub fn call(&mut self, callee: ExprId, name: Node) -> ExprId {
+    pub fn call(&mut self, callee: ExprId, arguments: ExprId, name: Node) -> ExprId {
         if !name.text().is_empty() {
             let text = self.label(name.text());
             self.refer(UseKind::Call(text), callee, name.start());
         }
-        self.add(Expr::Call(callee))
+        self.add(Expr::Call(callee, arguments))
+    }
+
+    /// Keeps the arguments of the call that was just recorded.
+    pub fn choose_by(&mut self, arguments: ExprId) {
+        if let Some(call) = self.program.uses.last_mut() {
+            call.arguments = Some(arguments);
+        }
     }
 
     /// Records that the identifier `name` stands for `value`, and returns that. The record is
@@ -59,12 +67,16 @@ impl<'t> Builder<'t> {
         member
     }
 
-    /// Drops the mention of `name` that was just recorded.
+    /// Drops the mention of `name`, after which only those of its type arguments were recorded.
     pub fn retract(&mut self, name: Node) {
         let place = self.position(name.start());
-        self.program
-            .uses
-            .pop_if(|used| (used.line, used.column) == place);
+        let uses = &mut self.program.uses;
+        let earlier = uses
+            .iter()
+            .rposition(|used| (used.line, used.column) <= place);
+        if let Some(at) = earlier.filter(|&at| (uses[at].line, uses[at].column) == place) {
+            uses.remove(at);
+        }
     }
 
     /// Records the import of the item `original` under the name `local`.
@@ -88,9 +100,10 @@ impl<'t> Builder<'t> {
         self.refer(UseKind::Implements, method, name.start());
     }
 
-    /// Records a base of `class`, which is the current symbol.
-    pub fn extends(&mut self, class: SymbolId, base: ExprId, at: u32) {
-        self.entry(Owner::Symbol(class), Name::BASES, base);
+    /// Records a base of `class`, which is the current symbol, with a list of type arguments.
+    pub fn extends(&mut self, class: SymbolId, base: ExprId, arguments: ExprId, at: u32) {
+        let applied = self.apply(base, arguments);
+        self.entry(Owner::Symbol(class), Name::BASES, applied);
         self.refer(UseKind::Implements, base, at);
     }
 
@@ -104,7 +117,7 @@ impl<'t> Builder<'t> {
         uses.retain(|used| {
             !is_mention(used)
                 || !targets.contains(&used.target)
-                    && !self.scopes.is_local(&self.program.exprs, used.target)
+                    && !self.is_local(used.target)
                     && places.insert((used.line, used.column))
         });
         for used in &mut uses {

@@ -1,14 +1,22 @@
-//! Python: functions, classes and annotations.
+//! Python: functions, classes and pytest's fixtures.
 
-use super::{Method, Python, last_name};
-use crate::languages::builder::{Definition, NOTHING, UNKNOWN};
-use crate::languages::ir::{Expr, ExprId, Name, Owner, SymbolId, Wrapper};
+use super::annotations::Reader;
+use super::{Body, Method, Python, last_name};
+use crate::languages::builder::{Definition, EMPTY, UNKNOWN};
+use crate::languages::ir::{Expr, ExprId, Name, Owner, SymbolId};
 use crate::languages::kinds::{Field, Kind};
-use crate::languages::scopes::ScopeKind;
+use crate::languages::scopes::{Flow, ScopeKind};
 use crate::languages::syntax::Node;
 use crate::languages::walker::Walker as _;
 use crate::languages::{SymbolKind, prose};
 use crate::resolve::How;
+
+struct Parameter<'t> {
+    node: Node<'t>,
+    name: Node<'t>,
+    /// Of each item, for `*args` and `**kwargs`.
+    value: ExprId,
+}
 
 /// Bases that define no method that a later base could define, too.
 const EMPTY_BASES: [&str; 4] = ["object", "Generic", "Protocol", "ABC"];
@@ -33,10 +41,36 @@ fn decorators(whole: Node) -> impl Iterator<Item = Node> {
         .filter_map(Node::first)
 }
 
+/// The decorator with one of these names, which may have arguments.
+fn decorator<'t>(whole: Node<'t>, names: &[&str]) -> Option<Node<'t>> {
+    decorators(whole).find(|it| {
+        last_name(it.get(Field::Function).unwrap_or(*it))
+            .is_some_and(|it| names.contains(&it.text()))
+    })
+}
+
 fn has_decorator(whole: Node, names: &[&str]) -> bool {
-    decorators(whole)
-        .filter_map(last_name)
-        .any(|name| names.contains(&name.text()))
+    decorator(whole, names).is_some()
+}
+
+/// The value of a keyword argument of a call.
+pub(super) fn keyword<'t>(call: Node<'t>, name: &str) -> Option<Node<'t>> {
+    call.inside(Field::Arguments)
+        .find(|it| it.kind() == Kind::KeywordArgument && it.first().map(Node::text) == Some(name))?
+        .get(Field::Value)
+}
+
+/// Whether `pytest.mark.parametrize` gives the parameter its values.
+fn is_parametrized(whole: Node, name: &str) -> bool {
+    decorators(whole).any(|it| {
+        it.get(Field::Function).and_then(last_name).map(Node::text) == Some("parametrize")
+            && it.inside(Field::Arguments).next().is_some_and(|names| {
+                let mut words = names
+                    .text()
+                    .split(|c: char| !c.is_alphanumeric() && c != '_');
+                words.any(|word| word == name)
+            })
+    })
 }
 
 impl<'t> Python<'_, 't> {
@@ -63,7 +97,7 @@ impl<'t> Python<'_, 't> {
         for decorator in decorators(whole) {
             let callee = self.visit(decorator);
             if let Some(name) = last_name(decorator) {
-                self.b.call(callee, name);
+                self.b.call(callee, EMPTY, name);
             }
         }
     }
@@ -74,35 +108,57 @@ impl<'t> Python<'_, 't> {
         self.bind(name.text(), value, node.end());
         let outer = self.b.enter_symbol(Some(class));
         self.apply_decorators(whole);
-        self.value(node.get(Field::TypeParameters));
+        self.b.enter(ScopeKind::Block);
+        let mut generics = self.type_parameters(node.get(Field::TypeParameters));
         for base in node.inside(Field::Superclasses) {
-            base.all(Field::Subscript)
-                .for_each(|argument| self.mention_types(argument));
-            let base = base
-                .get(Field::Value)
-                .filter(|_| base.kind() == Kind::Subscript)
-                .unwrap_or(base);
-            let value = self.visit(base);
-            let is_empty = last_name(base).is_some_and(|name| EMPTY_BASES.contains(&name.text()));
-            if base.kind() != Kind::KeywordArgument && !is_empty {
-                self.b.extends(class, value, base.start());
-            }
+            self.base(class, base, &mut generics);
         }
+        self.b.generics(class, &generics);
         self.b.enter(ScopeKind::Class(class));
+        let outer_class = self.class.replace(class);
         self.walk(body);
+        self.class = outer_class;
         self.b.leave(outer);
         Some(())
     }
 
-    pub(super) fn function(&mut self, node: Node<'t>, whole: Node<'t>) -> Option<()> {
-        let (name, body) = (node.get(Field::Name)?, node.get(Field::Body)?);
-        if has_decorator(whole, &["overload"]) {
-            return Some(());
+    /// The type variables in the arguments of a base are added to `generics`.
+    fn base(&mut self, class: SymbolId, node: Node<'t>, generics: &mut Vec<ExprId>) {
+        let is_applied = node.kind() == Kind::Subscript;
+        let base = node
+            .get(Field::Value)
+            .filter(|_| is_applied)
+            .unwrap_or(node);
+        let value = self.visit(base);
+        let is_empty = last_name(base).is_some_and(|name| EMPTY_BASES.contains(&name.text()));
+        let (mut arguments, mut names) = (Vec::new(), Vec::new());
+        for argument in node.all(Field::Subscript) {
+            let mut reader = Reader::new(argument);
+            arguments.push(self.read_type(&mut reader, 0));
+            names.append(&mut reader.names);
         }
+        // `Generic[…]` decides their order.
+        let at = if is_empty { 0 } else { generics.len() };
+        generics.splice(at..at, names);
+        if base.kind() != Kind::KeywordArgument && !is_empty {
+            let arguments = self.b.list(&arguments);
+            self.b.extends(class, value, arguments, base.start());
+        }
+    }
+
+    pub(super) fn function(&mut self, node: Node<'t>, whole: Node<'t>) -> Option<()> {
+        let name = node.get(Field::Name)?;
         let class = match self.b.scope_kind() {
             ScopeKind::Class(class) => Some(class),
             _ => None,
         };
+        let mut signatures = std::mem::take(&mut self.overloads);
+        signatures.retain(|&(own, _)| own == name.text());
+        if has_decorator(whole, &["overload"]) {
+            signatures.push((name.text(), self.signature(node, whole, class, None)?));
+            self.overloads = signatures;
+            return Some(());
+        }
         let kind = if class.is_some() {
             SymbolKind::Method
         } else {
@@ -110,7 +166,7 @@ impl<'t> Python<'_, 't> {
         };
         let (symbol, value) = self.define(node, whole, kind)?;
         if has_decorator(whole, &["property", "cached_property"]) {
-            let result = self.b.add(Expr::Call(value));
+            let result = self.b.result(value);
             self.bind(name.text(), result, node.end());
             self.accessor(class, name, Name::GETTER, value);
         } else if has_decorator(whole, &["setter"]) {
@@ -118,23 +174,89 @@ impl<'t> Python<'_, 't> {
         } else if !has_decorator(whole, &["deleter"]) {
             self.bind(name.text(), value, node.end());
         }
+        if let Some(fixture) = decorator(whole, &["fixture"]) {
+            let public = keyword(fixture, "name").map(|it| it.text().trim_matches(['"', '\'']));
+            let public = Name::of(public.unwrap_or(name.text())).role(Name::FIXTURE);
+            self.b.entry(Owner::of(class), public, value);
+        }
 
-        let (outer, outer_method) = (self.b.enter_symbol(Some(symbol)), self.method);
+        let outer = self.b.enter_symbol(Some(symbol));
         self.apply_decorators(whole);
-        self.value(node.get(Field::TypeParameters));
-        let mut parameters = self.parameters(node);
+        if let Some(class) = class.filter(|_| !matches!(name.text(), "__init__" | "__new__")) {
+            let class = self.b.add(Expr::Def(class));
+            self.b.overrides(class, name);
+        }
+        let own = self.signature(node, whole, class, Some(symbol));
+        self.b.leave(outer);
+        if signatures.is_empty() {
+            signatures.push((name.text(), own?));
+        }
+        for (_, signature) in signatures {
+            self.b.signature(symbol, signature);
+        }
+        Some(())
+    }
+
+    /// Visits the parameters and the body of a function, and returns its type.
+    fn signature(
+        &mut self,
+        node: Node<'t>,
+        whole: Node<'t>,
+        class: Option<SymbolId>,
+        symbol: Option<SymbolId>,
+    ) -> Option<ExprId> {
+        let (name, body) = (node.get(Field::Name)?, node.get(Field::Body)?);
+        let (outer, outer_method) = (self.b.enter(ScopeKind::Block), self.method);
+        let generics = self.type_parameters(node.get(Field::TypeParameters));
+        let mut parameters = self.parameters(node, UNKNOWN);
+        let annotation = node.get(Field::ReturnType);
+        let mut declared = annotation.map(|it| self.annotation(it));
+        let mut skipped = 0;
         if let Some(class) = class {
-            self.method(class, name, whole, parameters.first_mut());
+            self.method = None;
+            if let Some(first) = parameters.first_mut()
+                && !has_decorator(whole, &["staticmethod"])
+            {
+                skipped = 1;
+                self.receiver(class, name, whole, first);
+                // `def copy(self: T) -> T`
+                if annotation.is_some()
+                    && annotation.map(Node::text) == first.node.get(Field::Type).map(Node::text)
+                {
+                    declared = Some(first.value);
+                }
+            }
         }
-        if let Some(annotation) = node.get(Field::ReturnType) {
-            let result = self.annotation(annotation);
-            self.b
-                .returns(symbol, result, node.has_keyword("async", name));
+        let is_fixture = has_decorator(whole, &["fixture"]);
+        if is_fixture || name.text().starts_with("test") {
+            for parameter in &mut parameters[skipped..] {
+                self.request_fixture(parameter, name, whole, class);
+            }
         }
-        self.body(parameters, body);
+        let own = self.body(&parameters, body);
+        let mut result = declared.unwrap_or_else(|| match own.yields[..] {
+            [] if own.returns.is_empty() => UNKNOWN,
+            [] => self.b.either(&own.returns),
+            _ => {
+                let item = self.b.either(&own.yields);
+                self.b.library("Iterator", &[item])
+            }
+        });
+        if let Some(symbol) = symbol.filter(|_| is_fixture) {
+            let value = if own.yields.is_empty() {
+                result
+            } else {
+                self.b.add(Expr::Item(result))
+            };
+            let value = self.b.via(How::InferredType, value);
+            self.b.entry(Owner::Symbol(symbol), Name::FIXTURE, value);
+        }
+        if own.yields.is_empty() && node.has_keyword("async", name) {
+            result = self.b.library("Awaitable", &[result]);
+        }
         self.b.leave(outer);
         self.method = outer_method;
-        Some(())
+        Some(self.function_type(&generics, &parameters[skipped..], result))
     }
 
     fn accessor(&mut self, class: Option<SymbolId>, name: Node, role: Name, method: ExprId) {
@@ -144,161 +266,128 @@ impl<'t> Python<'_, 't> {
         }
     }
 
-    fn method(
+    /// Makes `first` the `self` or `cls` of a method.
+    fn receiver(&mut self, class: SymbolId, name: Node, whole: Node, first: &mut Parameter<'t>) {
+        let (value, receiver) = (self.b.add(Expr::Def(class)), first.name.text());
+        self.method = Some(Method { class, receiver });
+        first.value = if has_decorator(whole, &["classmethod"]) || name.text() == "__new__" {
+            self.b.via(How::Receiver, value)
+        } else {
+            self.b.receiver(value)
+        };
+    }
+
+    /// pytest passes a test or a fixture the value of the fixture that each parameter names.
+    fn request_fixture(
         &mut self,
-        class: SymbolId,
-        name: Node,
+        parameter: &mut Parameter<'t>,
+        function: Node,
         whole: Node,
-        first: Option<&mut (&'t str, ExprId)>,
+        class: Option<SymbolId>,
     ) {
-        let value = self.b.add(Expr::Def(class));
-        if !matches!(name.text(), "__init__" | "__new__") {
-            self.b.overrides(value, name);
-        }
-        self.method = None;
-        if let Some((receiver, bound)) = first.filter(|_| !has_decorator(whole, &["staticmethod"]))
+        let text = parameter.name.text();
+        if parameter.name.kind() != Kind::Identifier
+            || parameter.node.get(Field::Value).is_some()
+            || is_parametrized(whole, text)
         {
-            self.method = Some(Method { class, receiver });
-            *bound = if has_decorator(whole, &["classmethod"]) || name.text() == "__new__" {
-                self.b.via(How::Receiver, value)
-            } else {
-                self.b.receiver(value)
-            };
+            return;
+        }
+        let (name, is_own) = (Name::of(text), text == function.text());
+        let mut fixture = self.b.add(Expr::Fixture(name, is_own && class.is_none()));
+        if let Some(class) = class.filter(|_| !is_own) {
+            let class = self.b.add(Expr::Def(class));
+            let method = self.b.add(Expr::Member(class, name.role(Name::FIXTURE)));
+            fixture = self.b.add(Expr::Or(method, fixture));
+        }
+        self.b.mention(fixture, parameter.name);
+        if parameter.value == UNKNOWN {
+            parameter.value = self.b.add(Expr::Member(fixture, Name::FIXTURE));
         }
     }
 
-    pub(super) fn lambda(&mut self, node: Node<'t>) {
-        let parameters = self.parameters(node);
-        if let Some(body) = node.get(Field::Body) {
-            self.body(parameters, body);
-        }
+    pub(super) fn lambda(&mut self, node: Node<'t>, expected: ExprId) -> Option<ExprId> {
+        let parameters = self.parameters(node, expected);
+        let own = self.body(&parameters, node.get(Field::Body)?);
+        let result = self.b.either(&own.returns);
+        Some(self.function_type(&[], &parameters, result))
     }
 
-    fn body(&mut self, parameters: Vec<(&'t str, ExprId)>, body: Node<'t>) {
+    fn function_type(
+        &mut self,
+        generics: &[ExprId],
+        parameters: &[Parameter],
+        result: ExprId,
+    ) -> ExprId {
+        let mut items = Vec::new();
+        for &Parameter { node, name, value } in parameters {
+            items.push(match name.kind() {
+                Kind::ListSplatPattern => {
+                    let rest = self.b.library("list", &[value]);
+                    self.b.add(Expr::Rest(rest))
+                }
+                Kind::Identifier if node.get(Field::Value).is_none() => {
+                    self.b.named(name.text(), value)
+                }
+                Kind::Identifier => {
+                    let optional = self.b.add(Expr::Optional(value));
+                    self.b.named(name.text(), optional)
+                }
+                _ => continue,
+            });
+        }
+        self.b.function(generics, &items, result)
+    }
+
+    fn body(&mut self, parameters: &[Parameter<'t>], body: Node<'t>) -> Body {
         let outer = self.b.enter(ScopeKind::Function);
-        for (name, value) in parameters {
-            self.b.bind(Name::of(name), value);
+        let outer_body = std::mem::take(&mut self.body);
+        let outer_position = std::mem::take(&mut self.position);
+        for parameter in parameters {
+            let value = match parameter.name.kind() {
+                Kind::ListSplatPattern => self.b.library("list", &[parameter.value]),
+                Kind::DictionarySplatPattern => self.b.library("dict", &[UNKNOWN, parameter.value]),
+                _ => parameter.value,
+            };
+            let (scope, name) = (
+                self.b.scope(),
+                Name::of(parameter.name.text().trim_start_matches('*')),
+            );
+            self.b.bind(name, value);
+            let bytes = parameter.name.end()..body.end();
+            self.b
+                .scopes
+                .note(scope, name, Flow::Assigned, value, bytes);
         }
-        self.visit(body);
+        let value = self.visit(body);
+        if body.kind() != Kind::Block {
+            self.body.returns.push(value);
+        }
         self.b.leave(outer);
+        self.position = outer_position;
+        std::mem::replace(&mut self.body, outer_body)
     }
 
     /// Defaults and annotations belong to the scope around the function.
-    fn parameters(&mut self, function: Node<'t>) -> Vec<(&'t str, ExprId)> {
+    fn parameters(&mut self, function: Node<'t>, expected: ExprId) -> Vec<Parameter<'t>> {
         let mut parameters = Vec::new();
-        for parameter in function.inside(Field::Parameters) {
-            self.value(parameter.get(Field::Value));
-            let name = match parameter.kind() {
+        for node in function.inside(Field::Parameters) {
+            self.value(node.get(Field::Value));
+            let name = match node.kind() {
+                Kind::KeywordSeparator | Kind::PositionalSeparator => continue,
                 Kind::TypedParameter | Kind::DefaultParameter | Kind::TypedDefaultParameter => {
-                    parameter.first().unwrap_or(parameter)
+                    node.first().unwrap_or(node)
                 }
-                _ => parameter,
+                _ => node,
             };
-            let value = match parameter.get(Field::Type) {
-                Some(annotation) if name.kind() == Kind::Identifier => {
+            let value = match node.get(Field::Type) {
+                Some(annotation) => {
                     let instance = self.annotation(annotation);
                     self.b.declared(instance)
                 }
-                annotation => {
-                    annotation.inspect(|&it| self.mention_types(it));
-                    UNKNOWN
-                }
+                None => self.b.parameter(expected, parameters.len()),
             };
-            parameters.push((name.text().trim_start_matches('*'), value));
+            parameters.push(Parameter { node, name, value });
         }
         parameters
-    }
-
-    /// An instance of the annotated type.
-    pub(super) fn annotation(&mut self, node: Node<'t>) -> ExprId {
-        self.mention_types(node);
-        self.instance(node).unwrap_or(UNKNOWN)
-    }
-
-    /// Records the names in an annotation, also those in quotes.
-    fn mention_types(&mut self, node: Node<'t>) {
-        match node.kind() {
-            Kind::Identifier | Kind::Attribute | Kind::Call => _ = self.visit(node),
-            Kind::StringContent => {
-                let mut at = node.start();
-                let is_separator = |c: char| c.is_ascii() && !c.is_alphanumeric() && c != '_';
-                let mut base = None;
-                for part in node.text().split_inclusive(is_separator) {
-                    let word = part.trim_end_matches(is_separator);
-                    let value = (!word.is_empty()).then(|| match base {
-                        Some(base) => self.b.add(Expr::Member(base, Name::of(word))),
-                        None => self.b.lookup(Name::of(word), at),
-                    });
-                    base = value
-                        .map(|value| self.b.mention_at(value, word, at))
-                        .filter(|_| part.ends_with('.'));
-                    at += part.len() as u32;
-                }
-            }
-            _ if node.first().and_then(last_name).map(Node::text) == Some("Literal") => {
-                self.walk(node);
-            }
-            _ => node.children().for_each(|part| self.mention_types(part)),
-        }
-    }
-
-    fn instance(&mut self, node: Node<'t>) -> Option<ExprId> {
-        let expr = match node.kind() {
-            Kind::Type | Kind::ParenthesizedExpression => return self.instance(node.first()?),
-            Kind::None => return Some(NOTHING),
-            Kind::Identifier | Kind::Attribute => match last_name(node)?.text() {
-                "Any" | "object" => return None,
-                "Self" => Expr::Instance(self.b.add(Expr::Def(self.method?.class))),
-                _ => Expr::Instance(self.visit(node)),
-            },
-            Kind::String => Expr::Instance(self.quoted_name(node.find(Kind::StringContent)?)?),
-            Kind::UnionType | Kind::BinaryOperator => Expr::Either(
-                self.annotation(node.first()?),
-                self.annotation(node.children().last()?),
-            ),
-            Kind::GenericType => {
-                let arguments: Vec<_> = node.find(Kind::TypeParameter)?.children().collect();
-                return self.applied(node.first()?, &arguments);
-            }
-            Kind::Subscript => {
-                let arguments: Vec<_> = node.all(Field::Subscript).collect();
-                return self.applied(node.get(Field::Value)?, &arguments);
-            }
-            _ => return None,
-        };
-        Some(self.b.add(expr))
-    }
-
-    fn quoted_name(&mut self, content: Node) -> Option<ExprId> {
-        let text = content.text().trim_end_matches(" | None");
-        text.chars()
-            .all(|c| c.is_alphanumeric() || matches!(c, '_' | '.'))
-            .then_some(())?;
-        let mut parts = text.split('.').map(Name::of);
-        let first = self.b.lookup(parts.next()?, content.start());
-        Some(parts.fold(first, |base, name| self.b.add(Expr::Member(base, name))))
-    }
-
-    fn applied(&mut self, base: Node<'t>, arguments: &[Node<'t>]) -> Option<ExprId> {
-        let first = *arguments.first()?;
-        match last_name(base)?.text() {
-            "Optional" | "Annotated" | "Final" | "ClassVar" => self.instance(first),
-            "Union" => {
-                let options: Vec<_> = arguments
-                    .iter()
-                    .map(|&node| self.annotation(node))
-                    .collect();
-                options
-                    .into_iter()
-                    .reduce(|a, b| self.b.add(Expr::Either(a, b)))
-            }
-            "type" | "Type" => None,
-            "list" | "List" | "set" | "Set" | "frozenset" | "Sequence" | "Iterable"
-            | "Iterator" => {
-                let (base, item) = (self.visit(base), self.annotation(first));
-                Some(self.b.generic(base, Wrapper::Sequence, item))
-            }
-            _ => self.instance(base),
-        }
     }
 }

@@ -1,12 +1,16 @@
 //! Python: expressions and assignments.
 
+mod annotations;
+mod assignments;
 mod definitions;
+mod flow;
+mod imports;
 
 use rustc_hash::FxHashSet;
 
-use super::SymbolKind;
-use super::builder::{Builder, Definition, FOREIGN, NOTHING, UNKNOWN};
-use super::ir::{Expr, ExprId, Locator, Name, Owner, Space, SymbolId, UseKind, Wrapper};
+use self::flow::{Position, is_conjunction};
+use super::builder::{Builder, FOREIGN, NOTHING, UNKNOWN};
+use super::ir::{Expr, ExprId, Name, Owner, Space, SymbolId};
 use super::kinds::{Field, Kind};
 use super::scopes::{ScopeId, ScopeKind};
 use super::syntax::Node;
@@ -17,7 +21,11 @@ pub(super) fn extract<'t>(b: &mut Builder<'t>, root: Node<'t>) {
     b.facts.doc = definitions::docstring(root);
     let mut python = Python {
         b,
+        class: None,
         method: None,
+        body: Body::default(),
+        position: Position::default(),
+        overloads: Vec::new(),
         outer_names: FxHashSet::default(),
         all: All::Absent,
     };
@@ -45,15 +53,38 @@ struct Method<'t> {
     receiver: &'t str,
 }
 
+/// What is gathered from the body of the current function.
+#[derive(Default)]
+struct Body {
+    returns: Vec<ExprId>,
+    yields: Vec<ExprId>,
+}
+
 struct Python<'b, 't> {
     b: &'b mut Builder<'t>,
+    class: Option<SymbolId>,
     method: Option<Method<'t>>,
+    body: Body,
+    position: Position,
+    /// The signatures that wait for the function of their name.
+    overloads: Vec<(&'t str, ExprId)>,
     /// The names that `global` and `nonlocal` statements list.
     outer_names: FxHashSet<(ScopeId, Name)>,
     all: All,
 }
 
 impl<'t> Walker<'t> for Python<'_, 't> {
+    fn builder(&mut self) -> &mut Builder<'t> {
+        self.b
+    }
+
+    fn expecting(&mut self, node: Node<'t>, expected: ExprId) -> ExprId {
+        match node.kind() {
+            Kind::Lambda => self.lambda(node, expected).unwrap_or(UNKNOWN),
+            _ => self.visit(node),
+        }
+    }
+
     fn expression(&mut self, node: Node<'t>) -> Option<ExprId> {
         let expr = match node.kind() {
             Kind::Identifier => return Some(self.name(node)),
@@ -63,41 +94,55 @@ impl<'t> Walker<'t> for Python<'_, 't> {
             Kind::ParenthesizedExpression => return Some(self.value(node.first())),
             Kind::Attribute => {
                 let object = self.value(node.get(Field::Object));
-                return Some(self.b.member(object, node.get(Field::Attribute)?));
+                let member = self.b.member(object, node.get(Field::Attribute)?);
+                return Some(self.b.narrowed(member, node));
             }
-            Kind::Await => Expr::Unwrap(Wrapper::Future, self.value(node.first())),
+            Kind::Await => Expr::Awaited(self.value(node.first())),
+            Kind::Lambda => return self.lambda(node, UNKNOWN),
             Kind::Subscript => {
                 let container = self.value(node.get(Field::Value));
-                node.all(Field::Subscript)
-                    .for_each(|index| _ = self.visit(index));
+                let keys = Vec::from_iter(node.all(Field::Subscript).map(|key| self.key(key)));
                 if node.find(Kind::Slice).is_some() {
                     return Some(container);
                 }
-                Expr::Unwrap(Wrapper::Sequence, container)
+                Expr::Index(container, *keys.first()?)
             }
-            Kind::BooleanOperator | Kind::ConditionalExpression => {
+            Kind::BooleanOperator => {
+                let (left, right) = (node.get(Field::Left)?, node.get(Field::Right)?);
+                self.assume(left, is_conjunction(node), right.start()..right.end());
+                match (self.visit(left), self.visit(right)) {
+                    (_, right) if is_conjunction(node) => return Some(right),
+                    (left, right) => Expr::Either(left, right),
+                }
+            }
+            Kind::ConditionalExpression => {
+                let then = node.first()?;
+                let condition = node.children().nth(1)?;
+                self.assume(condition, true, then.start()..then.end());
+                self.assume(condition, false, condition.end()..node.end());
                 let values: Vec<_> = node.children().map(|child| self.visit(child)).collect();
                 Expr::Either(*values.first()?, *values.last()?)
             }
-            Kind::String
-            | Kind::ConcatenatedString
-            | Kind::Integer
-            | Kind::List
-            | Kind::Tuple
-            | Kind::Set
-            | Kind::Dictionary => {
+            Kind::NamedExpression => {
+                let value = self.value(node.get(Field::Value));
+                let name = node.get(Field::Name)?;
+                match self.b.scopes.function(self.b.scope()) {
+                    scope if scope == self.b.scope() => self.bind(name.text(), value, node.end()),
+                    scope => self.b.bind_in(scope, Name::of(name.text()), value, 0),
+                }
+                return Some(value);
+            }
+            Kind::String | Kind::ConcatenatedString | Kind::Integer => {
                 self.walk(node);
                 return Some(FOREIGN);
+            }
+            Kind::List | Kind::Tuple | Kind::ExpressionList | Kind::Set | Kind::Dictionary => {
+                return Some(self.collection(node, node.children()));
             }
             Kind::ListComprehension
             | Kind::SetComprehension
             | Kind::DictionaryComprehension
-            | Kind::GeneratorExpression => {
-                let outer = self.b.enter(ScopeKind::Block);
-                self.walk(node);
-                self.b.leave(outer);
-                return Some(FOREIGN);
-            }
+            | Kind::GeneratorExpression => return self.comprehension(node),
             _ => {
                 self.statement(node);
                 return None;
@@ -116,7 +161,28 @@ impl<'t> Python<'_, 't> {
                 class if class.kind() == Kind::ClassDefinition => self.class(class, node)?,
                 function => self.function(function, node)?,
             },
-            Kind::Lambda => self.lambda(node),
+            Kind::Block => self.block(node),
+            Kind::ReturnStatement => {
+                let value = self.visit(node.first()?);
+                self.body.returns.push(value);
+            }
+            Kind::Yield => {
+                let mut value = self.value(node.first());
+                if node.first().is_some_and(|it| node.has_keyword("from", it)) {
+                    value = self.b.add(Expr::Item(value));
+                }
+                self.body.yields.push(value);
+            }
+            Kind::IfStatement => {
+                self.branches(node);
+                self.walk(node);
+            }
+            Kind::AssertStatement => {
+                self.assertion(node);
+                self.walk(node);
+            }
+            Kind::WhileStatement => self.repeated(node, node.start()),
+            Kind::TypeAliasStatement => self.type_alias(node)?,
             Kind::ImportStatement => node.children().for_each(|item| _ = self.import(item)),
             Kind::ImportFromStatement => self.import_from(node)?,
             Kind::GlobalStatement | Kind::NonlocalStatement => {
@@ -126,23 +192,16 @@ impl<'t> Python<'_, 't> {
             }
             Kind::ForStatement | Kind::ForInClause => {
                 let items = self.value(node.get(Field::Right));
-                let item = self.b.add(Expr::Unwrap(Wrapper::Sequence, items));
-                self.assign(node.get(Field::Left)?, item);
-                let is_rest = |child: &Node| !matches!(child.field(), Field::Left | Field::Right);
-                node.children()
-                    .filter(is_rest)
-                    .for_each(|child| _ = self.visit(child));
+                let (item, end) = (self.b.add(Expr::Item(items)), node.get(Field::Right)?.end());
+                self.assign(node.get(Field::Left)?, item, end);
+                self.repeated(node, end + 1);
             }
             Kind::WithItem => self.with_item(node.first()?)?,
             Kind::AsPattern => {
                 self.value(node.first());
-                self.assign(node.children().last()?, UNKNOWN);
-            }
-            Kind::NamedExpression => {
-                let value = self.value(node.get(Field::Value));
-                let scope = self.b.scopes.function(self.b.scope());
-                self.b
-                    .bind_in(scope, Name::of(node.get(Field::Name)?.text()), value, 0);
+                let (error, target) = (self.instances(node.first()?), node.children().last()?);
+                let error = self.b.via(How::InferredType, error);
+                self.assign(target.first().unwrap_or(target), error, node.end());
             }
             Kind::AugmentedAssignment => {
                 if node.get(Field::Left)?.text() == "__all__" {
@@ -165,16 +224,42 @@ impl<'t> Python<'_, 't> {
     fn call(&mut self, node: Node<'t>) -> Option<ExprId> {
         let function = node.get(Field::Function)?;
         let callee = self.visit(function);
-        let arguments = node.get(Field::Arguments);
-        self.value(arguments);
+        let list = node.get(Field::Arguments)?;
+        let nodes: Vec<_> = match list.kind() {
+            Kind::GeneratorExpression => vec![list],
+            _ => list.children().collect(),
+        };
+        let arguments = self.arguments(callee, Vec::new(), &nodes);
         if function.text().starts_with("__all__.") {
             self.all = All::Computed;
         }
-        let result = self.b.call(callee, last_name(function)?);
-        if function.text() != "super" {
-            return Some(result);
+        let Some(name) = last_name(function) else {
+            return Some(self.b.add(Expr::Call(callee, arguments)));
+        };
+        let result = self.b.call(callee, arguments, name);
+        match (name.text(), &nodes[..]) {
+            ("super", _) if function.is_leaf() => self.inherited(nodes.first().copied()),
+            ("cast", &[class, _]) => {
+                let instance = self.read_type(&mut annotations::Reader::new(class), 0);
+                let instance = self.b.via(How::InferredType, instance);
+                Some(self.b.add(Expr::Or(result, instance)))
+            }
+            // An item of a `TypedDict`.
+            ("get" | "pop", [key, ..]) if key.kind() == Kind::String && !function.is_leaf() => {
+                let (record, key) = (
+                    self.b.base(callee).unwrap_or(UNKNOWN),
+                    self.b.literal(key.text()),
+                );
+                let item = self.b.add(Expr::Index(record, key));
+                Some(self.b.add(Expr::Or(result, item)))
+            }
+            _ => Some(result),
         }
-        let class = match arguments.and_then(Node::first) {
+    }
+
+    /// `super()` or `super(class, …)`.
+    fn inherited(&mut self, class: Option<Node>) -> Option<ExprId> {
+        let class = match class {
             Some(class) if class.kind() == Kind::Identifier => self.name(class),
             Some(_) => return None,
             None => self.b.add(Expr::Def(self.method?.class)),
@@ -183,182 +268,48 @@ impl<'t> Python<'_, 't> {
         Some(self.b.via(How::Receiver, inherited))
     }
 
-    fn assignment(&mut self, node: Node<'t>) -> Option<ExprId> {
-        let (left, right) = (node.get(Field::Left)?, node.get(Field::Right));
-        let is_variable = self.b.is_top_level() && left.kind() == Kind::Identifier;
-        let symbol = is_variable
-            .then(|| self.variable(node, left, right))
-            .flatten();
-        let outer = self.b.enter_symbol(symbol);
-        let mut value = self.value(right);
-        if let Some(annotation) = node
-            .get(Field::Type)
-            .filter(|node| !is_qualifier(node.text()))
-        {
-            let instance = self.annotation(annotation);
-            value = self.b.declared(instance);
-        }
-        self.b.leave(outer);
-        match symbol {
-            Some(symbol) => self.b.entry(Owner::Symbol(symbol), Name::VALUE, value),
-            None if self.b.scope_kind() == ScopeKind::Function => self.assign(left, value),
-            None if left.kind() == Kind::Identifier => self.bind(left.text(), value, node.end()),
-            None => self.assign(left, value),
-        }
-        Some(value)
-    }
-
-    fn variable(
-        &mut self,
-        node: Node<'t>,
-        name: Node<'t>,
-        value: Option<Node<'t>>,
-    ) -> Option<SymbolId> {
-        if name.text() == "__all__" {
-            self.all = match (&self.all, value.and_then(literal_names)) {
-                (All::Absent, Some(names)) => All::Literal(names),
-                _ => All::Computed,
-            };
-            return None;
-        }
-        let is_constant = !name.text().chars().any(char::is_lowercase);
-        let kind = if is_constant {
-            SymbolKind::Constant
-        } else {
-            SymbolKind::Variable
-        };
-        Some(
-            self.b
-                .variable(Definition::new(name.text(), kind, node, value)),
-        )
-    }
-
-    /// Binds a name. In a class body, it is visible after byte `end`.
-    fn bind(&mut self, name: &str, value: ExprId, end: u32) {
-        let name = Name::of(name);
-        match self.b.scope_kind() {
-            ScopeKind::Class(_) => self.b.bind_from(name, value, end),
-            ScopeKind::Function if self.outer_names.contains(&(self.b.scope(), name)) => {
-                self.b.reassign(name, value);
-            }
-            _ => self.b.bind(name, value),
-        }
-    }
-
-    fn assign(&mut self, target: Node<'t>, value: ExprId) {
-        match target.kind() {
-            Kind::Identifier => self.bind(target.text(), value, target.end()),
-            Kind::Attribute => {
-                let (object, Some(name)) =
-                    (target.get(Field::Object), target.get(Field::Attribute))
-                else {
-                    return;
-                };
-                let base = self.value(object);
-                self.b.written_member(base, name);
-                if let Some(method) = self.method
-                    && object.map(Node::text) == Some(method.receiver)
-                {
-                    self.b
-                        .entry(Owner::Symbol(method.class), Name::of(name.text()), value);
+    /// A literal of the kind of `node`, with these items.
+    fn collection(&mut self, node: Node, parts: impl Iterator<Item = Node<'t>>) -> ExprId {
+        let (mut keys, mut items) = (Vec::new(), Vec::new());
+        for part in parts {
+            items.push(match part.kind() {
+                Kind::Pair => {
+                    keys.push(self.value(part.get(Field::Key)));
+                    self.value(part.get(Field::Value))
                 }
-            }
-            Kind::Subscript => self.walk(target),
-            _ => target
-                .children()
-                .for_each(|part| self.assign(part, UNKNOWN)),
-        }
-    }
-
-    fn with_item(&mut self, item: Node<'t>) -> Option<()> {
-        if item.kind() != Kind::AsPattern {
-            self.visit(item);
-            return Some(());
-        }
-        let manager = self.value(item.first());
-        let enter = self.b.add(Expr::Member(manager, Name::of("__enter__")));
-        let value = self.b.add(Expr::Call(enter));
-        self.assign(item.get(Field::Alias)?.first()?, value);
-        Some(())
-    }
-
-    /// Binds the names that a `case` captures.
-    fn case_pattern(&mut self, node: Node<'t>) {
-        match node.kind() {
-            Kind::DottedName if node.children().count() > 1 => _ = self.dotted(node),
-            Kind::Identifier => self.bind(node.text(), UNKNOWN, node.end()),
-            kind => {
-                let is_label = matches!(kind, Kind::ClassPattern | Kind::KeywordPattern);
-                if let (Kind::ClassPattern, Some(class)) = (kind, node.first()) {
-                    self.dotted(class);
+                Kind::ListSplat => {
+                    let spread = self.value(part.first());
+                    let item = self.b.add(Expr::Item(spread));
+                    self.b.add(Expr::Rest(item))
                 }
-                node.children()
-                    .skip(is_label.into())
-                    .for_each(|part| self.case_pattern(part));
-            }
-        }
-    }
-
-    fn dotted(&mut self, path: Node) -> Option<ExprId> {
-        let first = self.name(path.first()?);
-        let rest = path.children().skip(1);
-        Some(rest.fold(first, |base, name| self.b.member(base, name)))
-    }
-
-    /// The module that the names in `path` reach from `module`, or from the top level.
-    fn module(&mut self, mut module: Option<ExprId>, path: Node) -> Option<ExprId> {
-        for part in path.children() {
-            module = Some(match module {
-                Some(parent) => self.b.add(Expr::Path(parent, Name::of(part.text()))),
-                None => self.b.locate(Locator::Python, part.text()),
+                _ => self.visit(part),
             });
         }
-        module
+        if matches!(node.kind(), Kind::Tuple | Kind::ExpressionList) {
+            return self.b.tuple(&items);
+        }
+        let (key, item) = (self.b.either(&keys), self.b.either(&items));
+        match node.kind() {
+            Kind::Dictionary | Kind::DictionaryComprehension => {
+                self.b.library("dict", &[key, item])
+            }
+            Kind::GeneratorExpression => self.b.library("Iterator", &[item]),
+            _ => self.b.library("list", &[item]),
+        }
     }
 
-    fn import(&mut self, item: Node<'t>) -> Option<()> {
-        let path = if item.kind() == Kind::AliasedImport {
-            item.get(Field::Name)?
-        } else {
-            item
-        };
-        let module = self.module(None, path)?;
-        self.b.refer(UseKind::Import, module, path.start());
-        let (name, value) = match item.get(Field::Alias) {
-            Some(alias) => (alias, module),
-            None => (
-                path.first()?,
-                self.b.locate(Locator::Python, path.first()?.text()),
-            ),
-        };
-        self.bind(name.text(), value, item.end());
-        Some(())
-    }
-
-    fn import_from(&mut self, node: Node<'t>) -> Option<()> {
-        let source = node.get(Field::ModuleName)?;
-        let path = source.find(Kind::DottedName);
-        let module = if source.kind() == Kind::RelativeImport {
-            let package = self.b.locate(Locator::Python, source.first()?.text());
-            path.map_or(Some(package), |path| self.module(Some(package), path))?
-        } else {
-            self.module(None, source)?
-        };
-        // `from . import x` depends on `x`; an edge to the package would make a cycle of most.
-        if source.kind() != Kind::RelativeImport || path.is_some() {
-            self.b.refer(UseKind::Import, module, source.start());
+    fn comprehension(&mut self, node: Node<'t>) -> Option<ExprId> {
+        let body = node.get(Field::Body)?;
+        let outer = self.b.enter(ScopeKind::Block);
+        let value = self.collection(node, std::iter::once(body));
+        for clause in node.children().skip(1) {
+            if let (Kind::IfClause, Some(condition)) = (clause.kind(), clause.first()) {
+                self.assume(condition, true, body.start()..body.end());
+            }
+            self.visit(clause);
         }
-        if node.find(Kind::WildcardImport).is_some() {
-            self.b.bind_glob(module);
-        }
-        for item in node.all(Field::Name) {
-            let name = item.get(Field::Name).unwrap_or(item);
-            let value = self.b.add(Expr::Member(module, Name::of(name.text())));
-            let local = item.get(Field::Alias).unwrap_or(name).text();
-            self.b.import(value, name.text(), local, name.start());
-            self.bind(local, value, node.end());
-        }
-        Some(())
+        self.b.leave(outer);
+        Some(value)
     }
 }
 
@@ -368,19 +319,4 @@ fn last_name(node: Node) -> Option<Node> {
         Kind::Attribute => node.get(Field::Attribute),
         _ => None,
     }
-}
-
-/// Annotations that leave the type to the assigned value.
-fn is_qualifier(annotation: &str) -> bool {
-    matches!(
-        annotation.rsplit('.').next(),
-        Some("Final" | "ClassVar" | "TypeAlias")
-    )
-}
-
-fn literal_names(list: Node) -> Option<Vec<Name>> {
-    matches!(list.kind(), Kind::List | Kind::Tuple).then_some(())?;
-    list.children()
-        .map(|item| Some(Name::of(item.find(Kind::StringContent)?.text())))
-        .collect()
 }

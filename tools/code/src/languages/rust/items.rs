@@ -1,6 +1,7 @@
 //! Rust: items.
 
-use super::paths::{SELF_TYPE, last_name, main_bound};
+use super::calls::DISPLAY;
+use super::paths::{SELF_TYPE, associated, last_name};
 use super::{Rust, field_name};
 use crate::languages::SymbolKind;
 use crate::languages::builder::{Definition, UNKNOWN};
@@ -13,7 +14,8 @@ use crate::languages::walker::Walker as _;
 /// The header of an `impl` block.
 #[derive(Clone, Copy)]
 struct Impl<'t> {
-    class: ExprId,
+    /// An instance of the type.
+    target: ExprId,
     label: &'t str,
     owner: Owner,
     interface: Option<(ExprId, Node<'t>)>,
@@ -24,7 +26,7 @@ impl<'t> Rust<'_, 't> {
         match node.kind() {
             Kind::FunctionItem | Kind::FunctionSignatureItem => {
                 let (symbol, _) = self.define(node, SymbolKind::Function, &[Space::Value])?;
-                self.function(node, symbol, false);
+                self.function(node, symbol);
             }
             Kind::ConstItem | Kind::StaticItem => {
                 let kind = if node.kind() == Kind::ConstItem {
@@ -84,56 +86,18 @@ impl<'t> Rust<'_, 't> {
         Some((symbol, value))
     }
 
-    /// Opens a scope with the type parameters of `node`, each as its main bound or else unknown.
-    fn generics(&mut self, node: Node<'t>, with_bounds: bool) {
-        self.b.enter(ScopeKind::Block);
-        let parameters = node
-            .inside(Field::TypeParameters)
-            .filter(|at| at.kind() == Kind::TypeParameter);
-        let predicates = node.find(Kind::WhereClause).filter(|_| with_bounds);
-        for parameter in parameters.chain(predicates.into_iter().flat_map(Node::children)) {
-            if with_bounds {
-                self.walk(parameter);
-            }
-            let Some(name) = parameter
-                .first()
-                .filter(|at| at.kind() == Kind::TypeIdentifier)
-            else {
-                continue;
-            };
-            let bound = parameter
-                .get(Field::Bounds)
-                .filter(|_| with_bounds)
-                .and_then(main_bound);
-            if (bound.is_some() || parameter.kind() == Kind::TypeParameter) && name.text() != "Self"
-            {
-                let value = bound.map_or(UNKNOWN, |bound| self.path(bound, Space::Type));
-                self.b.bind_from(
-                    Name::of(name.text()).to(Space::Type),
-                    value,
-                    node.start().max(1),
-                );
-            }
-        }
-    }
-
-    fn function(&mut self, node: Node<'t>, symbol: SymbolId, is_in_trait: bool) {
+    fn function(&mut self, node: Node<'t>, symbol: SymbolId) {
         let outer = self.b.enter_symbol(Some(symbol));
-        if let (Some(result), Some(name)) = (node.get(Field::ReturnType), node.get(Field::Name)) {
-            // The caller knows more about a type parameter than its bound, and we do not.
-            let inner = self.b.enter(ScopeKind::Block);
-            self.generics(node, false);
-            if is_in_trait {
-                self.b.bind(SELF_TYPE, UNKNOWN);
-            }
-            let value = self.declared(Some(result));
-            self.b
-                .returns(symbol, value, node.has_keyword("async", name));
-            self.b.leave(inner);
+        let generics = self.generics(node);
+        let mut result = self.declared(node.get(Field::ReturnType));
+        let modifiers = node.find(Kind::FunctionModifiers);
+        if modifiers.is_some_and(|it| it.text().contains("async")) {
+            result = self.b.library("Future", &[result]);
         }
-        self.generics(node, true);
         self.b.enter(ScopeKind::Function);
-        self.parameters(node);
+        let parameters = self.parameters(node, UNKNOWN);
+        let signature = self.b.function(&generics, &parameters, result);
+        self.b.signature(symbol, signature);
         self.value(node.get(Field::Body));
         self.b.leave(outer);
     }
@@ -141,8 +105,8 @@ impl<'t> Rust<'_, 't> {
     /// A constant, a static or an alias.
     fn typed_item(&mut self, node: Node<'t>, symbol: SymbolId) {
         let outer = self.b.enter_symbol(Some(symbol));
-        self.generics(node, false);
-        self.value(node.get(Field::TypeParameters));
+        let generics = self.generics(node);
+        self.b.generics(symbol, &generics);
         let value = self.declared(node.get(Field::Type));
         self.b.entry(Owner::Symbol(symbol), Name::VALUE, value);
         self.value(node.get(Field::Value));
@@ -160,8 +124,10 @@ impl<'t> Rust<'_, 't> {
         let spaces = [Space::Type, Space::Value];
         let (symbol, value) = self.define(node, kind, &spaces[..1 + usize::from(is_value)])?;
         let outer = self.b.enter_symbol(Some(symbol));
-        self.generics(node, true);
-        self.b.bind(SELF_TYPE, value);
+        let generics = self.generics(node);
+        self.b.generics(symbol, &generics);
+        let own = self.b.instance(value, &generics);
+        self.b.bind(SELF_TYPE, own);
         self.fields(symbol, body, "");
         for variant in node
             .inside(Field::Body)
@@ -206,14 +172,27 @@ impl<'t> Rust<'_, 't> {
     fn interface(&mut self, node: Node<'t>) -> Option<()> {
         let (symbol, value) = self.define(node, SymbolKind::Interface, &[Space::Type])?;
         let outer = self.b.enter_symbol(Some(symbol));
-        self.generics(node, true);
-        self.b.bind(SELF_TYPE, value);
+        let mut generics = self.generics(node);
+        let own = self.b.receiver(value);
+        self.b.bind(SELF_TYPE, own);
+        // An associated type is one more type parameter, which is given by name.
+        for item in node.inside(Field::Body) {
+            if let (Kind::AssociatedType, Some(name)) = (item.kind(), item.get(Field::Name)) {
+                let bounds = self.bounds(item);
+                let variable = Expr::Variable(Name::of(name.text()), self.b.union(&bounds));
+                let variable = self.b.add(variable);
+                self.b.bind(associated(name), variable);
+                generics.push(variable);
+            }
+        }
+        self.b.generics(symbol, &generics);
         for bound in node
             .inside(Field::Bounds)
             .filter(|&bound| last_name(bound).is_some())
         {
-            let base = self.path(bound, Space::Type);
-            self.b.extends(symbol, base, bound.start());
+            let (base, arguments) = self.applied_trait(bound);
+            let arguments = self.b.list(&arguments);
+            self.b.extends(symbol, base, arguments, bound.start());
         }
         for item in node.inside(Field::Body) {
             if !is_function(item) {
@@ -227,33 +206,50 @@ impl<'t> Rust<'_, 't> {
             let (method, value) = self.b.define(definition);
             self.b.entry(Owner::Symbol(symbol), name, value);
             self.b.entry(Owner::Crate, name.to(Space::Listed), UNKNOWN);
-            self.function(item, method, true);
+            self.function(item, method);
         }
         self.b.leave(outer);
         Some(())
     }
 
+    /// A trait and its type arguments.
+    fn applied_trait(&mut self, node: Node<'t>) -> (ExprId, Vec<ExprId>) {
+        let generic = node
+            .get(Field::Type)
+            .filter(|_| node.kind() == Kind::GenericType);
+        let base = self.path(generic.unwrap_or(node), Space::Type);
+        (base, self.type_arguments(node))
+    }
+
     fn implementation(&mut self, node: Node<'t>) -> Option<()> {
         let target = node.get(Field::Type)?;
         let label = last_name(target).map_or("impl", Node::text);
-        let original = self.b.original(label);
         let outer = self.b.enter(ScopeKind::Block);
-        self.generics(node, true);
-        let class = self.path(target, Space::Type);
-        last_name(target).inspect(|&name| self.b.retract(name));
+        self.generics(node);
+        let class = match last_name(target) {
+            Some(name) => {
+                let class = self.path(target, Space::Type);
+                self.b.retract(name);
+                class
+            }
+            None => self.declared(Some(target)),
+        };
         let interface = node
             .get(Field::Trait)
-            .map(|path| (self.path(path, Space::Type), path));
+            .map(|path| (self.applied_trait(path), path));
         let header = Impl {
-            class,
+            target: self.b.instance(class, &[]),
             label,
-            owner: Owner::Impls(Name::of(original)),
-            interface,
+            owner: Owner::Impls(Name::of(self.b.original(label))),
+            interface: interface.as_ref().map(|&((base, _), path)| (base, path)),
         };
         self.b.enter(ScopeKind::Block);
         self.b.bind_from(SELF_TYPE, class, target.end());
-        if let Some((interface, path)) = interface {
-            self.impl_entry(header, Name::BASES, interface);
+        let mut types = self.associated_types(header, node);
+        if let Some(((interface, mut arguments), path)) = interface {
+            arguments.append(&mut types);
+            let instance = self.b.instance(interface, &arguments);
+            self.impl_entry(header, Name::BASES, instance);
             let block = self.b.enter_symbol(self.b.type_named(label));
             self.b.refer(UseKind::Implements, interface, path.start());
             self.b.leave(block);
@@ -263,6 +259,22 @@ impl<'t> Rust<'_, 't> {
         }
         self.b.leave(outer);
         Some(())
+    }
+
+    /// Binds the associated types of an `impl`, and returns them as arguments for its trait.
+    fn associated_types(&mut self, header: Impl, node: Node<'t>) -> Vec<ExprId> {
+        let mut types = Vec::new();
+        for item in node.inside(Field::Body) {
+            if let (Kind::TypeItem, Some(name)) = (item.kind(), item.get(Field::Name)) {
+                let value = self.declared(item.get(Field::Type));
+                self.b.bind(associated(name), value);
+                types.push(self.b.named(name.text(), value));
+                if name.text() == "Target" {
+                    self.impl_entry(header, Name::DEREF, value);
+                }
+            }
+        }
+        types
     }
 
     /// Records the uses of an item of a trait or an `impl` that is no symbol.
@@ -275,7 +287,7 @@ impl<'t> Rust<'_, 't> {
     }
 
     fn impl_entry(&mut self, header: Impl, name: Name, item: ExprId) {
-        let value = self.b.add(Expr::Impl(header.class, item));
+        let value = self.b.add(Expr::Impl(header.target, item));
         self.b.entry(header.owner, name, value);
     }
 
@@ -284,10 +296,6 @@ impl<'t> Rust<'_, 't> {
             self.walk_member(item);
         }
         let name = item.get(Field::Name)?;
-        if item.kind() == Kind::TypeItem && name.text() == "Target" {
-            let target = self.declared(item.get(Field::Type));
-            self.impl_entry(header, Name::DEREF, target);
-        }
         let kind = match item.kind() {
             Kind::ConstItem => SymbolKind::Constant,
             _ => is_function(item).then_some(SymbolKind::Method)?,
@@ -303,14 +311,17 @@ impl<'t> Rust<'_, 't> {
             Space::Value
         };
         self.impl_entry(header, Name::of(name.text()).to(space), value);
-        if let Some((interface, _)) = header.interface {
+        if let Some((interface, path)) = header.interface {
+            if last_name(path).map(Node::text) == Some("Display") {
+                self.impl_entry(header, DISPLAY, value);
+            }
             let declared = self.b.add(Expr::Path(interface, Name::of(name.text())));
             let block = self.b.enter_symbol(Some(symbol));
             self.b.refer(UseKind::Implements, declared, name.start());
             self.b.leave(block);
         }
         match kind {
-            SymbolKind::Method => self.function(item, symbol, false),
+            SymbolKind::Method => self.function(item, symbol),
             _ => self.typed_item(item, symbol),
         }
         Some(())

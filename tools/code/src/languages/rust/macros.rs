@@ -6,8 +6,8 @@
 use super::Rust;
 use super::field_name;
 use super::paths::last_name;
-use crate::languages::builder::{FOREIGN, UNKNOWN};
-use crate::languages::ir::{Expr, ExprId, Name, Space, SymbolId, Wrapper};
+use crate::languages::builder::{EMPTY, UNKNOWN};
+use crate::languages::ir::{Expr, ExprId, Name, Space, SymbolId};
 use crate::languages::kinds::{Field, Kind};
 use crate::languages::scopes::ScopeKind;
 use crate::languages::syntax::Node;
@@ -47,7 +47,9 @@ struct Token<'t> {
 
 impl Token<'_> {
     fn is_called(&self) -> bool {
-        self.after.is_empty() && self.precedes_parenthesis
+        let is_generic =
+            self.after.starts_with("::<") && self.node.text().starts_with(char::is_lowercase);
+        self.after.is_empty() && self.precedes_parenthesis || is_generic
     }
 
     fn is_macro(&self) -> bool {
@@ -62,7 +64,7 @@ impl Token<'_> {
             && !self.is_called();
         if self.is_macro() {
             Space::Macro
-        } else if is_type || self.after.starts_with("::") {
+        } else if is_type || self.after.starts_with("::") && !self.is_called() {
             Space::Type
         } else {
             Space::Value
@@ -94,6 +96,15 @@ impl Token<'_> {
     }
 }
 
+/// Whether the key before the string `value` in an attribute is one that takes a function.
+fn names_item(attribute: Node, value: Node) -> bool {
+    let before = attribute.source(attribute.start()..value.start());
+    let key = before.trim_end_matches([' ', '=']);
+    ["default", "with", "_if", "getter", "function"]
+        .iter()
+        .any(|end| key.ends_with(end))
+}
+
 fn tokens(group: Node) -> Vec<Token> {
     let nodes: Vec<_> = group.children().collect();
     let mut previous_end = group.start() + 1;
@@ -117,11 +128,14 @@ impl<'t> Rust<'_, 't> {
     pub(super) fn invocation(&mut self, node: Node<'t>) -> Option<ExprId> {
         let path = node.get(Field::Macro)?;
         let (callee, name) = (self.path(path, Space::Macro), last_name(path)?);
-        self.b.call(callee, name);
-        if !QUOTING.contains(&name.text()) {
-            self.scoped_group(node.find(Kind::TokenTree));
+        self.b.call(callee, EMPTY, name);
+        let arguments = node.find(Kind::TokenTree);
+        let first = self.scoped_group(arguments.filter(|_| !QUOTING.contains(&name.text())));
+        match name.text() {
+            "format" => Some(self.b.library("String", &[])),
+            "vec" => Some(self.b.library("Vec", &[first])),
+            _ => None,
         }
-        matches!(name.text(), "format" | "vec").then_some(FOREIGN)
     }
 
     /// Reads what the rules of a `macro_rules!` expand to.
@@ -148,7 +162,9 @@ impl<'t> Rust<'_, 't> {
                 node.kind(),
                 token.before.trim_start_matches(|c| c != '=' && c != ':'),
             ) {
-                (Kind::StringLiteral, "=") => self.quoted_path(node).and(None),
+                (Kind::StringLiteral, "=") if names_item(item, node) => {
+                    self.quoted_path(node).and(None)
+                }
                 (Kind::Identifier | Kind::Crate | Kind::Super, "=") => {
                     Some(self.segment(None, node, token.space()))
                 }
@@ -192,20 +208,22 @@ impl<'t> Rust<'_, 't> {
         }
     }
 
-    fn scoped_group(&mut self, group: Option<Node<'t>>) {
+    fn scoped_group(&mut self, group: Option<Node<'t>>) -> ExprId {
         let outer = self.b.enter(ScopeKind::Block);
-        group.inspect(|&group| self.group(group));
+        let first = group.map_or(UNKNOWN, |group| self.group(group));
         self.b.leave(outer);
+        first
     }
 
-    fn group(&mut self, group: Node<'t>) {
-        let mut chain = UNKNOWN;
+    /// Returns the value of the first item, if that is one chain.
+    fn group(&mut self, group: Node<'t>) -> ExprId {
+        let (mut chain, mut first) = (UNKNOWN, None);
         let (mut is_arguments, mut is_quoted) = (false, false);
         for token in tokens(group) {
             chain = match token.node.kind() {
                 Kind::StringLiteral => {
                     self.captures(token.node);
-                    FOREIGN
+                    self.b.library("str", &[])
                 }
                 Kind::Metavariable if token.node.text() == "$crate" => {
                     self.chain_link(chain, &token)
@@ -214,8 +232,22 @@ impl<'t> Rust<'_, 't> {
                     if !token.before.ends_with('#') && !is_quoted {
                         self.group(token.node);
                     }
-                    if is_arguments { chain } else { UNKNOWN }
+                    if is_arguments {
+                        chain
+                    } else if token.before.is_empty() && token.node.text().starts_with('[') {
+                        let is_range = token.node.text().contains("..");
+                        if is_range {
+                            chain
+                        } else {
+                            self.b.result_of_method(chain, "index")
+                        }
+                    } else {
+                        UNKNOWN
+                    }
                 }
+                Kind::IntegerLiteral if token.before == "." => self
+                    .b
+                    .add(Expr::Member(chain, field_name(token.node.text()))),
                 Kind::Identifier | Kind::Crate | Kind::Super | Kind::PrimitiveType => {
                     self.chain_link(chain, &token)
                 }
@@ -223,7 +255,12 @@ impl<'t> Rust<'_, 't> {
             };
             is_quoted = token.is_macro() && QUOTING.contains(&token.node.text());
             is_arguments = token.is_called() && token.node.kind() != Kind::TokenTree;
+            if !matches!(token.after, "" | "." | "::" | "?.") {
+                let is_whole = token.after.starts_with([',', ';', ']', ')']);
+                first.get_or_insert(if is_whole { chain } else { UNKNOWN });
+            }
         }
+        first.unwrap_or(UNKNOWN)
     }
 
     /// Continues `chain` with a name, or starts another chain.
@@ -233,7 +270,12 @@ impl<'t> Rust<'_, 't> {
         let value = if token.before.ends_with('.') && !token.before.ends_with("..") {
             let base = match token.before {
                 "." => chain,
-                "?." => self.b.add(Expr::Unwrap(Wrapper::Optional, chain)),
+                "?." => self.b.result_of_method(chain, "unwrap"),
+                ".await." => self.b.add(Expr::Awaited(chain)),
+                ".await?." => {
+                    let fallible = self.b.add(Expr::Awaited(chain));
+                    self.b.result_of_method(fallible, "unwrap")
+                }
                 _ => UNKNOWN,
             };
             let name = if token.is_called() {
@@ -261,7 +303,10 @@ impl<'t> Rust<'_, 't> {
         };
         // A name in upper case before parentheses may be a pattern.
         if token.is_macro() || token.is_called() && !node.text().starts_with(char::is_uppercase) {
-            return self.b.call(value, node);
+            let arguments = self.b.any_arguments();
+            let target = self.forwarded(value, node, self.b.base(value), UNKNOWN);
+            self.b.call(target, arguments, node);
+            return self.b.result(value);
         }
         if token.is_called() { UNKNOWN } else { value }
     }

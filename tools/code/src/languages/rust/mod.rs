@@ -1,16 +1,23 @@
-//! Rust: expressions and patterns.
+//! Rust: expressions.
 
+mod calls;
 mod items;
 mod macros;
 mod paths;
+mod patterns;
+mod types;
 
-use super::builder::{Builder, FOREIGN, UNKNOWN};
-use super::ir::{Expr, ExprId, Name, Space, SymbolId, Wrapper};
+use super::builder::{Builder, EMPTY, UNKNOWN};
+use super::ir::{Expr, ExprId, Name, Space, SymbolId};
 use super::kinds::{Field, Kind};
 use super::prose;
 use super::scopes::ScopeKind;
 use super::syntax::Node;
-use super::walker::Walker;
+use super::walker::{Walker, positions};
+use crate::resolve::How;
+
+/// The value of a `match` is looked for in this many of its arms.
+const MAX_BRANCHES: usize = 4;
 
 pub(super) fn extract<'t>(b: &mut Builder<'t>, root: Node<'t>) {
     let header = root
@@ -24,6 +31,7 @@ pub(super) fn extract<'t>(b: &mut Builder<'t>, root: Node<'t>) {
         module: None,
         module_path: String::new(),
         is_in_rules: false,
+        placeholder: UNKNOWN,
     }
     .walk(root);
 }
@@ -36,28 +44,76 @@ struct Rust<'b, 't> {
     module_path: String,
     /// In the body of a `macro_rules!`, whose names are looked up where it is used.
     is_in_rules: bool,
+    /// What `_` stands for in the type that is being read.
+    placeholder: ExprId,
 }
 
 impl<'t> Walker<'t> for Rust<'_, 't> {
+    fn builder(&mut self) -> &mut Builder<'t> {
+        self.b
+    }
+
+    fn expecting(&mut self, node: Node<'t>, expected: ExprId) -> ExprId {
+        match (node.kind(), node.get(Field::Value)) {
+            (Kind::ClosureExpression, _) => self.closure(node, expected),
+            (Kind::ReferenceExpression, Some(inner)) => self.expecting(inner, expected),
+            (Kind::CallExpression, _) => self.call(node, expected).unwrap_or(UNKNOWN),
+            // The conversions that take their type from the context may all fail.
+            (Kind::TryExpression, _) => {
+                let fallible = node
+                    .first()
+                    .map_or(UNKNOWN, |it| self.expecting(it, expected));
+                self.b.result_of_method(fallible, "unwrap")
+            }
+            _ => self.visit(node),
+        }
+    }
+
     fn expression(&mut self, node: Node<'t>) -> Option<ExprId> {
         let expr = match node.kind() {
+            Kind::Identifier if node.text() == "None" => return None,
             Kind::Identifier | Kind::ScopedIdentifier => {
                 return Some(self.path(node, Space::Value));
             }
             Kind::TypeIdentifier | Kind::ScopedTypeIdentifier => {
                 return Some(self.path(node, Space::Type));
             }
-            Kind::StringLiteral => return Some(FOREIGN),
-            Kind::CallExpression => return self.call(node),
+            Kind::StringLiteral => return Some(self.b.library("str", &[])),
+            Kind::CallExpression => return self.call(node, UNKNOWN),
             Kind::MacroInvocation => return self.invocation(node),
-            Kind::ParenthesizedExpression => return Some(self.value(node.first())),
+            Kind::ParenthesizedExpression | Kind::UnaryExpression | Kind::UnsafeBlock => {
+                return Some(self.value(node.first()));
+            }
+            Kind::ClosureExpression => return Some(self.closure(node, UNKNOWN)),
+            Kind::Block | Kind::IfExpression | Kind::MatchExpression => {
+                return self.branching(node);
+            }
+            Kind::ElseClause => return Some(self.value(node.first())),
+            Kind::ExpressionStatement => {
+                let value = self.value(node.first());
+                return (!node.text().ends_with(';')).then_some(value);
+            }
+            Kind::AsyncBlock => {
+                let output = self.value(node.first());
+                return Some(self.b.library("Future", &[output]));
+            }
+            Kind::TupleExpression => {
+                let items: Vec<_> = node.children().map(|item| self.visit(item)).collect();
+                return Some(self.b.tuple(&items));
+            }
+            Kind::ArrayExpression => {
+                let items: Vec<_> = node.children().map(|item| self.visit(item)).collect();
+                return Some(self.b.library("Vec", &items[..items.len().min(1)]));
+            }
             Kind::ReferenceExpression => return Some(self.value(node.get(Field::Value))),
             Kind::StructExpression => {
                 let path = node.get(Field::Name)?;
                 let class = self.path(path, Space::Type);
-                self.value(node.get(Field::Body));
-                self.b.call(class, paths::last_name(path)?);
-                return Some(self.b.constructed(class));
+                let instance = self.b.constructed(class);
+                node.inside(Field::Body)
+                    .for_each(|it| self.initializer(it, instance));
+                self.b.call(class, EMPTY, paths::last_name(path)?);
+                return Some(instance);
             }
             Kind::TypeCastExpression => {
                 self.value(node.get(Field::Value));
@@ -67,14 +123,14 @@ impl<'t> Walker<'t> for Rust<'_, 't> {
                 let base = self.value(node.get(Field::Value));
                 Expr::Member(base, field_name(node.get(Field::Field)?.text()))
             }
-            Kind::TryExpression => Expr::Unwrap(Wrapper::Optional, self.value(node.first())),
-            Kind::AwaitExpression => Expr::Unwrap(Wrapper::Future, self.value(node.first())),
+            Kind::TryExpression => return Some(self.expecting(node, UNKNOWN)),
+            Kind::AwaitExpression => Expr::Awaited(self.value(node.first())),
             Kind::IndexExpression => {
                 let values: Vec<_> = node.children().map(|child| self.visit(child)).collect();
                 if node.find(Kind::RangeExpression).is_some() {
                     return values.first().copied();
                 }
-                Expr::Unwrap(Wrapper::Sequence, *values.first()?)
+                return Some(self.b.result_of_method(*values.first()?, "index"));
             }
             _ => {
                 self.statement(node);
@@ -89,47 +145,25 @@ impl<'t> Rust<'_, 't> {
     fn statement(&mut self, node: Node<'t>) -> Option<()> {
         match node.kind() {
             Kind::LetDeclaration | Kind::LetCondition => {
-                let mut value = self.value(node.get(Field::Value));
+                let annotation = node.get(Field::Type);
+                let expected = self.declared(annotation);
+                let initial = node.get(Field::Value);
+                let mut value = initial.map_or(UNKNOWN, |it| self.expecting(it, expected));
                 self.value(node.get(Field::Alternative));
-                if let Some(declared) = node.get(Field::Type) {
-                    value = self.declared(Some(declared));
+                if let Some(annotation) = annotation {
+                    value = self.collection_type(annotation, value);
                 }
                 self.pattern(node.get(Field::Pattern)?, value, node.end());
             }
-            Kind::Block | Kind::WhileExpression => {
+            Kind::WhileExpression => {
                 let outer = self.b.enter(ScopeKind::Block);
                 self.walk(node);
                 self.b.leave(outer);
             }
-            Kind::IfExpression => {
-                let outer = self.b.enter(ScopeKind::Block);
-                self.value(node.get(Field::Condition));
-                self.value(node.get(Field::Consequence));
-                self.b.leave(outer);
-                self.value(node.get(Field::Alternative));
-            }
             Kind::ForExpression => {
                 let items = self.value(node.get(Field::Value));
-                let item = self.b.add(Expr::Unwrap(Wrapper::Sequence, items));
+                let item = self.b.add(Expr::Item(items));
                 self.branch(node.get(Field::Pattern), item, [node.get(Field::Body)]);
-            }
-            Kind::MatchExpression => {
-                let subject = self.value(node.get(Field::Value));
-                for arm in node.inside(Field::Body) {
-                    let pattern = arm.get(Field::Pattern);
-                    let guard = pattern.and_then(|pattern| pattern.get(Field::Condition));
-                    let pattern = pattern
-                        .and_then(Node::first)
-                        .filter(|at| at.field() != Field::Condition);
-                    self.branch(pattern, subject, [guard, arm.get(Field::Value)]);
-                }
-            }
-            Kind::ClosureExpression => {
-                let outer = self.b.enter(ScopeKind::Block);
-                self.parameters(node);
-                self.value(node.get(Field::ReturnType));
-                self.value(node.get(Field::Body));
-                self.b.leave(outer);
             }
             Kind::AttributeItem => self.attribute(node)?,
             Kind::InnerAttributeItem | Kind::Lifetime | Kind::Label => {}
@@ -138,140 +172,102 @@ impl<'t> Rust<'_, 't> {
         Some(())
     }
 
-    /// Visits `parts` in a scope where `pattern` matches `value`.
+    /// A field in a literal of the struct `instance`, or the base after `..`.
+    fn initializer(&mut self, node: Node<'t>, instance: ExprId) {
+        let expected = match node.get(Field::Field) {
+            Some(name) => self.b.add(Expr::Member(instance, field_name(name.text()))),
+            None => instance,
+        };
+        for part in node.children().filter(|it| it.field() != Field::Field) {
+            self.expecting(part, expected);
+        }
+    }
+
+    /// The value of a block, an `if` or a `match`. All branches have one type, so any will do.
+    fn branching(&mut self, node: Node<'t>) -> Option<ExprId> {
+        let outer = self.b.enter(ScopeKind::Block);
+        let mut values = Vec::new();
+        if node.kind() == Kind::MatchExpression {
+            let subject = self.value(node.get(Field::Value));
+            for arm in node.inside(Field::Body) {
+                let pattern = arm.get(Field::Pattern);
+                let guard = pattern.and_then(|pattern| pattern.get(Field::Condition));
+                let pattern = pattern
+                    .and_then(Node::first)
+                    .filter(|at| at.field() != Field::Condition);
+                values.push(self.branch(pattern, subject, [guard, arm.get(Field::Value)]));
+            }
+        } else {
+            let parts = node
+                .children()
+                .filter(|it| it.field() != Field::Alternative);
+            values.extend(parts.fold(None, |_, part| Some(self.visit(part))));
+        }
+        self.b.leave(outer);
+        values.push(self.value(node.get(Field::Alternative)));
+        values.retain(|&value| value != UNKNOWN);
+        let values = values.into_iter().take(MAX_BRANCHES);
+        values.reduce(|first, second| self.b.add(Expr::Or(first, second)))
+    }
+
+    /// Visits `parts` in a scope where `pattern` matches `value`, and returns the last value.
     fn branch<const N: usize>(
         &mut self,
         pattern: Option<Node<'t>>,
         value: ExprId,
         parts: [Option<Node<'t>>; N],
-    ) {
+    ) -> ExprId {
         let outer = self.b.enter(ScopeKind::Block);
         if let Some(pattern) = pattern {
             self.pattern(pattern, value, pattern.end());
         }
-        for part in parts {
-            self.value(part);
-        }
+        let last = parts.into_iter().fold(UNKNOWN, |_, part| self.value(part));
         self.b.leave(outer);
+        last
     }
 
-    fn parameters(&mut self, function: Node<'t>) {
-        for parameter in function.inside(Field::Parameters) {
+    fn closure(&mut self, node: Node<'t>, expected: ExprId) -> ExprId {
+        let outer = self.b.enter(ScopeKind::Block);
+        let parameters = self.parameters(node, expected);
+        let declared = node
+            .get(Field::ReturnType)
+            .map(|it| self.declared(Some(it)));
+        let value = self.value(node.get(Field::Body));
+        self.b.leave(outer);
+        self.b.function(&[], &parameters, declared.unwrap_or(value))
+    }
+
+    /// Binds the parameters of a function or a closure, and returns their types.
+    fn parameters(&mut self, function: Node<'t>, expected: ExprId) -> Vec<ExprId> {
+        let mut types = Vec::new();
+        for (position, parameter) in function
+            .get(Field::Parameters)
+            .map(positions)
+            .unwrap_or_default()
+        {
             let pattern = parameter
                 .get(Field::Pattern)
                 .filter(|_| parameter.kind() == Kind::Parameter);
+            types.resize(position, UNKNOWN);
             if parameter.kind() == Kind::SelfParameter
                 || pattern.is_some_and(|at| at.text() == "self")
             {
                 let class = self.b.lookup(paths::SELF_TYPE, parameter.start());
-                let receiver = self.b.receiver(class);
+                let instance = self.b.instance(class, &[]);
+                let receiver = self.b.via(How::Receiver, instance);
                 self.b.bind(Name::of("self"), receiver);
-            } else if let Some(pattern) = pattern {
+                types.push(UNKNOWN);
+            } else if parameter.kind() == Kind::Parameter {
                 let value = self.declared(parameter.get(Field::Type));
-                self.pattern(pattern, value, parameter.end());
+                pattern.inspect(|&pattern| _ = self.pattern(pattern, value, parameter.end()));
+                types.push(value);
             } else if parameter.kind() != Kind::AttributeItem {
-                self.pattern(parameter, UNKNOWN, parameter.end());
+                let value = self.b.parameter(expected, position);
+                self.pattern(parameter, value, parameter.end());
+                types.push(UNKNOWN);
             }
         }
-    }
-
-    fn call(&mut self, node: Node<'t>) -> Option<ExprId> {
-        let mut function = node.get(Field::Function)?;
-        if function.kind() == Kind::GenericFunction {
-            self.value(function.get(Field::TypeArguments));
-            function = function.get(Field::Function)?;
-        }
-        let (callee, name) = if function.kind() == Kind::FieldExpression {
-            let (base, name) = (
-                self.value(function.get(Field::Value)),
-                function.get(Field::Field)?,
-            );
-            (
-                self.b.add(Expr::Member(base, Name::of(name.text()))),
-                Some(name),
-            )
-        } else {
-            (self.visit(function), paths::last_name(function))
-        };
-        let wrapper = match function.text() {
-            "Some" | "Ok" => Some(Wrapper::Optional),
-            "Box::new" | "Arc::new" | "Rc::new" => Some(Wrapper::Pointer),
-            "Mutex::new" | "RwLock::new" | "RefCell::new" => Some(Wrapper::Lock),
-            _ => None,
-        };
-        let arguments = node.get(Field::Arguments)?;
-        let Some(wrapper) = wrapper else {
-            self.walk(arguments);
-            return Some(self.b.call(callee, name?));
-        };
-        let contents: Vec<_> = arguments
-            .children()
-            .map(|child| self.visit(child))
-            .collect();
-        let result = self.b.call(callee, name?);
-        let wrapped = self.b.add(Expr::Wrap(wrapper, *contents.first()?));
-        Some(self.b.add(Expr::Or(result, wrapped)))
-    }
-
-    fn pattern(&mut self, node: Node<'t>, value: ExprId, from: u32) -> Option<()> {
-        match node.kind() {
-            // A name in upper case is a constant or a variant.
-            Kind::Identifier if node.text().starts_with(char::is_uppercase) => _ = self.visit(node),
-            Kind::Identifier => self.b.bind_from(Name::of(node.text()), value, from),
-            Kind::ScopedIdentifier | Kind::MacroInvocation => _ = self.visit(node),
-            Kind::MutPattern | Kind::RefPattern | Kind::ReferencePattern => {
-                self.pattern(node.children().last()?, value, from);
-            }
-            Kind::TupleStructPattern if matches!(node.first()?.text(), "Some" | "Ok") => {
-                let content = self.b.add(Expr::Unwrap(Wrapper::Optional, value));
-                self.pattern(node.children().nth(1)?, content, from);
-            }
-            Kind::TupleStructPattern => {
-                let path = node.first()?;
-                self.visit(path);
-                // `_` and `..` have no node that would keep the count.
-                let is_counted = node.children().count() == 2 && !node.text().contains(',');
-                for part in node.children().skip(1) {
-                    let value = is_counted
-                        .then(|| self.payload(path, Space::Value, "0"))
-                        .flatten();
-                    self.pattern(part, value.unwrap_or(UNKNOWN), from);
-                }
-            }
-            Kind::StructPattern => {
-                self.value(node.first());
-                for field in node
-                    .children()
-                    .filter(|child| child.kind() == Kind::FieldPattern)
-                {
-                    let name = field.get(Field::Name)?.text();
-                    let value = self
-                        .payload(node.first()?, Space::Type, name)
-                        .unwrap_or(UNKNOWN);
-                    match field.get(Field::Pattern) {
-                        Some(pattern) => _ = self.pattern(pattern, value, from),
-                        None => self.b.bind_from(Name::of(name), value, from),
-                    }
-                }
-            }
-            _ => node
-                .children()
-                .for_each(|part| _ = self.pattern(part, UNKNOWN, from)),
-        }
-        Some(())
-    }
-
-    /// A field of the struct or variant that a pattern names.
-    fn payload(&mut self, path: Node<'t>, space: Space, field: &str) -> Option<ExprId> {
-        let class = self.path(path, space);
-        let instance = self.b.add(Expr::Instance(class));
-        let variant = paths::last_name(path)?.text();
-        let of_variant = self.b.add(Expr::Member(
-            instance,
-            field_name(&format!("{variant}.{field}")),
-        ));
-        let of_struct = self.b.add(Expr::Member(instance, field_name(field)));
-        Some(self.b.add(Expr::Or(of_variant, of_struct)))
+        types
     }
 }
 

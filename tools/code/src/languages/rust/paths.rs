@@ -1,19 +1,14 @@
-//! Rust: paths, types and `use`.
+//! Rust: paths and `use`.
 
 use super::Rust;
-use crate::languages::builder::{FOREIGN, UNKNOWN};
-use crate::languages::ir::{Expr, ExprId, Locator, Name, Space, UseKind, Wrapper};
+use crate::languages::builder::UNKNOWN;
+use crate::languages::ir::{Expr, ExprId, Locator, Name, Space, UseKind};
 use crate::languages::kinds::{Field, Kind};
 use crate::languages::syntax::Node;
 use crate::languages::walker::Walker as _;
 use crate::resolve::How;
 
 pub(super) const SELF_TYPE: Name = Name::of("Self").to(Space::Type);
-
-/// Bounds that say nothing about the methods of the project.
-const MARKER_TRAITS: [&str; 9] = [
-    "Send", "Sync", "Sized", "Clone", "Copy", "Debug", "Default", "Unpin", "Eq",
-];
 
 pub(super) fn last_name(path: Node) -> Option<Node> {
     match path.kind() {
@@ -27,22 +22,9 @@ pub(super) fn last_name(path: Node) -> Option<Node> {
     }
 }
 
-/// The first bound that can be a trait of the project.
-pub(super) fn main_bound(bounds: Node) -> Option<Node> {
-    bounds
-        .children()
-        .find(|&bound| last_name(bound).is_some_and(|name| !MARKER_TRAITS.contains(&name.text())))
-}
-
-fn wrapper(name: &str) -> Option<Wrapper> {
-    Some(match name {
-        "Option" | "Result" => Wrapper::Optional,
-        "Box" | "Arc" | "Rc" | "Cow" => Wrapper::Pointer,
-        "Mutex" | "RwLock" | "RefCell" => Wrapper::Lock,
-        "MutexGuard" | "RwLockReadGuard" | "RwLockWriteGuard" => Wrapper::Guard,
-        "Vec" | "VecDeque" | "HashSet" | "BTreeSet" => Wrapper::Sequence,
-        _ => return None,
-    })
+/// The name under which a trait or an `impl` binds `Self::name`.
+pub(super) fn associated(name: Node) -> Name {
+    Name::of(name.text()).role(Name::SELF)
 }
 
 impl<'t> Rust<'_, 't> {
@@ -50,18 +32,43 @@ impl<'t> Rust<'_, 't> {
         self.path_from(None, node, space).unwrap_or(UNKNOWN)
     }
 
-    fn path_from(&mut self, base: Option<ExprId>, node: Node<'t>, space: Space) -> Option<ExprId> {
+    pub(super) fn path_from(
+        &mut self,
+        base: Option<ExprId>,
+        node: Node<'t>,
+        space: Space,
+    ) -> Option<ExprId> {
         match node.kind() {
             Kind::ScopedIdentifier | Kind::ScopedTypeIdentifier => {
-                let base = match node.get(Field::Path) {
+                let (path, name) = (node.get(Field::Path), node.get(Field::Name)?);
+                let base = match path {
                     Some(path) => Some(self.path_from(base, path, Space::Type)?),
                     None => base,
                 };
-                Some(self.segment(base, node.get(Field::Name)?, space))
+                let value = self.segment(base, name, space);
+                if space != Space::Type || path.map(Node::text) != Some("Self") {
+                    return Some(value);
+                }
+                let own = self.b.lookup(associated(name), node.start());
+                Some(self.b.add(Expr::Or(own, value)))
             }
-            Kind::GenericType | Kind::GenericTypeWithTurbofish | Kind::ReferenceType => {
-                self.value(node.get(Field::TypeArguments));
-                self.path_from(base, node.get(Field::Type)?, space)
+            Kind::GenericType | Kind::GenericTypeWithTurbofish => {
+                let generic = self.path_from(base, node.get(Field::Type)?, space)?;
+                let arguments = self.type_arguments(node);
+                let arguments = self.b.list(&arguments);
+                Some(self.b.apply(generic, arguments))
+            }
+            Kind::ReferenceType => self.path_from(base, node.get(Field::Type)?, space),
+            // `<T as Trait>`
+            Kind::BracketedType => {
+                let inner = node.first()?;
+                self.value(inner.get(Field::Alias));
+                let is_cast = inner.kind() == Kind::QualifiedType;
+                Some(self.declared(if is_cast {
+                    inner.get(Field::Type)
+                } else {
+                    Some(inner)
+                }))
             }
             Kind::DynamicType => self.path_from(base, node.get(Field::Trait)?, space),
             Kind::Identifier
@@ -108,41 +115,6 @@ impl<'t> Rust<'_, 't> {
                 self.b.mention_at(value, text, at)
             }
         }
-    }
-
-    pub(super) fn declared(&mut self, node: Option<Node<'t>>) -> ExprId {
-        node.and_then(|node| self.instance(node))
-            .map_or(UNKNOWN, |value| self.b.declared(value))
-    }
-
-    fn instance(&mut self, node: Node<'t>) -> Option<ExprId> {
-        let expr = match node.kind() {
-            Kind::PrimitiveType => return Some(FOREIGN),
-            Kind::ReferenceType => return self.instance(node.get(Field::Type)?),
-            Kind::DynamicType | Kind::AbstractType => {
-                return self.instance(node.get(Field::Trait)?);
-            }
-            Kind::BoundedType => {
-                node.children().skip(1).for_each(|it| _ = self.visit(it));
-                return self.instance(node.first()?);
-            }
-            Kind::ArrayType => {
-                self.value(node.get(Field::Length));
-                Expr::Wrap(Wrapper::Sequence, self.declared(node.get(Field::Element)))
-            }
-            _ => {
-                let class = self.path_from(None, node, Space::Type)?;
-                let content = node
-                    .inside(Field::TypeArguments)
-                    .find(|at| at.kind() != Kind::Lifetime);
-                if let (Some(wrapper), Some(_)) = (wrapper(last_name(node)?.text()), content) {
-                    let content = self.declared(content);
-                    return Some(self.b.generic(class, wrapper, content));
-                }
-                Expr::Instance(class)
-            }
-        };
-        Some(self.b.add(expr))
     }
 
     /// Binds the names of one tree of a `use`. `prefix` is its path so far, and the last name of that.

@@ -1,20 +1,26 @@
-//! TypeScript and JavaScript: expressions, variables and patterns.
+//! TypeScript and JavaScript: expressions and statements.
 
-mod definitions;
+mod classes;
+mod functions;
 mod modules;
+mod narrowing;
 mod types;
+mod variables;
 
-use super::SymbolKind;
-use super::builder::{Builder, Definition, FOREIGN, NOTHING, UNKNOWN};
-use super::ir::{Expr, ExprId, Name, Owner, SymbolId, Wrapper};
+use self::functions::Body;
+use self::narrowing::operator;
+use super::builder::{Builder, EMPTY, FOREIGN, NOTHING, UNKNOWN};
+use super::ir::{Expr, ExprId, Name, Owner, SymbolId};
 use super::kinds::{Field, Kind};
 use super::prose;
-use super::scopes::{ScopeId, ScopeKind};
+use super::scopes::ScopeKind;
 use super::syntax::Node;
 use super::walker::Walker;
 
 const THIS: Name = Name::of("this");
 const SUPER: Name = Name::of("super");
+/// An array literal of at most this many items keeps their positions.
+const MAX_TUPLE_ITEMS: usize = 4;
 
 pub(super) fn extract<'t>(b: &mut Builder<'t>, root: Node<'t>) {
     let header = root
@@ -27,6 +33,8 @@ pub(super) fn extract<'t>(b: &mut Builder<'t>, root: Node<'t>) {
         b,
         class: None,
         exports: Owner::Exports,
+        body: Body::default(),
+        overloads: Vec::new(),
     }
     .walk(root);
 }
@@ -37,6 +45,9 @@ struct Script<'b, 't> {
     class: Option<SymbolId>,
     /// Where `export` puts names: the file's exports, or a namespace.
     exports: Owner,
+    body: Body,
+    /// The signatures that wait for the function that they belong to.
+    overloads: Vec<ExprId>,
 }
 
 fn is_function(node: Node) -> bool {
@@ -54,12 +65,35 @@ fn last_name(node: Node) -> Option<Node> {
     match node.kind() {
         Kind::Identifier | Kind::Super => Some(node),
         Kind::MemberExpression | Kind::NestedIdentifier => node.get(Field::Property),
-        Kind::NonNullExpression => last_name(node.first()?),
+        Kind::NonNullExpression | Kind::ParenthesizedExpression => last_name(node.first()?),
         _ => None,
     }
 }
 
 impl<'t> Walker<'t> for Script<'_, 't> {
+    fn builder(&mut self) -> &mut Builder<'t> {
+        self.b
+    }
+
+    fn expecting(&mut self, node: Node<'t>, expected: ExprId) -> ExprId {
+        match node.kind() {
+            _ if is_function(node) => self.function(node, None, None, expected),
+            Kind::Object => self.record(node, expected),
+            Kind::Array => self.array(node, expected),
+            Kind::ParenthesizedExpression | Kind::NonNullExpression => {
+                (node.first()).map_or(UNKNOWN, |inner| self.expecting(inner, expected))
+            }
+            Kind::TernaryExpression => {
+                self.branches(node);
+                let values = node.children().map(|part| self.expecting(part, expected));
+                let values: Vec<_> = values.collect();
+                self.b.either(values.get(1..).unwrap_or_default())
+            }
+            Kind::BinaryExpression => self.binary(node, expected).unwrap_or(UNKNOWN),
+            _ => self.visit(node),
+        }
+    }
+
     fn expression(&mut self, node: Node<'t>) -> Option<ExprId> {
         let expr = match node.kind() {
             Kind::This | Kind::Super => return Some(self.name(node)),
@@ -75,6 +109,9 @@ impl<'t> Walker<'t> for Script<'_, 't> {
             Kind::CallExpression => return self.call(node),
             Kind::NewExpression => return self.construct(node),
             Kind::AssignmentExpression => return self.assignment(node),
+            Kind::AugmentedAssignmentExpression if matches!(operator(node), "||=" | "??=") => {
+                return self.assignment(node);
+            }
             Kind::Class => {
                 return self.class(
                     node,
@@ -82,40 +119,47 @@ impl<'t> Walker<'t> for Script<'_, 't> {
                     node.get(Field::Name).map_or("class", Node::text),
                 );
             }
-            Kind::ParenthesizedExpression | Kind::NonNullExpression | Kind::SatisfiesExpression => {
-                let checked = node.children().nth(1);
-                checked.inspect(|&checked| self.mention_types(checked));
-                return Some(self.value(node.first()));
-            }
-            Kind::AsExpression => {
-                let value = self.value(node.first());
+            Kind::ArrowFunction
+            | Kind::FunctionExpression
+            | Kind::GeneratorFunction
+            | Kind::Object
+            | Kind::Array
+            | Kind::ParenthesizedExpression
+            | Kind::NonNullExpression
+            | Kind::TernaryExpression
+            | Kind::BinaryExpression => return Some(self.expecting(node, UNKNOWN)),
+            Kind::AsExpression | Kind::SatisfiesExpression => {
+                let cast = node.children().nth(1).map(|cast| self.declared(cast));
+                let value = self.expecting(node.first()?, cast.unwrap_or(UNKNOWN));
                 return Some(
-                    node.children()
-                        .nth(1)
-                        .map_or(value, |cast| self.declared(cast)),
+                    cast.filter(|_| node.kind() == Kind::AsExpression)
+                        .unwrap_or(value),
                 );
             }
-            Kind::String | Kind::TemplateString | Kind::Number | Kind::Regex | Kind::Array => {
+            Kind::String | Kind::TemplateString | Kind::Number | Kind::Regex => {
                 self.walk(node);
                 return Some(FOREIGN);
             }
             Kind::MemberExpression | Kind::NestedIdentifier => {
                 let object = self.value(node.get(Field::Object));
-                return Some(self.b.member(object, node.get(Field::Property)?));
+                let member = self.b.member(object, node.get(Field::Property)?);
+                return Some(self.b.narrowed(member, node));
             }
-            Kind::AwaitExpression => Expr::Unwrap(Wrapper::Future, self.value(node.first())),
+            Kind::AwaitExpression => Expr::Awaited(self.value(node.first())),
             Kind::SubscriptExpression => {
-                let values: Vec<_> = node.children().map(|child| self.visit(child)).collect();
-                Expr::Unwrap(Wrapper::Sequence, *values.first()?)
+                let container = self.value(node.get(Field::Object));
+                let index = node.get(Field::Index)?;
+                let item = Expr::Index(container, self.key(index));
+                if index.kind() != Kind::Identifier {
+                    return Some(self.b.add(item));
+                }
+                // A type may declare the member for a symbol as `[name]`.
+                let member = Expr::Member(container, Name::of(&format!("[{}]", index.text())));
+
+                let (item, member) = (self.b.add(item), self.b.add(member));
+                let declared = self.b.add(Expr::Or(member, UNKNOWN));
+                Expr::Or(item, declared)
             }
-            Kind::TernaryExpression => {
-                let values: Vec<_> = node.children().map(|child| self.visit(child)).collect();
-                Expr::Either(*values.get(1)?, *values.get(2)?)
-            }
-            Kind::BinaryExpression if is_choice(node) => Expr::Either(
-                self.value(node.get(Field::Left)),
-                self.value(node.get(Field::Right)),
-            ),
             _ => {
                 self.statement(node, node);
                 return None;
@@ -141,10 +185,21 @@ impl<'t> Script<'_, 't> {
                     self.walk(node);
                 }
             }
-            Kind::ArrowFunction
-            | Kind::FunctionExpression
-            | Kind::GeneratorFunction
-            | Kind::MethodDefinition => self.function(node, None, None),
+            Kind::ReturnStatement => {
+                let value = self.expecting(node.first()?, self.body.expected);
+                self.body.returns.push(value);
+            }
+            Kind::YieldExpression => {
+                let mut value = self.value(node.first());
+                if node.text().starts_with("yield*") {
+                    value = self.b.add(Expr::Item(value));
+                }
+                self.body.yields.push(value);
+            }
+            Kind::IfStatement => {
+                self.branches(node);
+                self.walk(node);
+            }
             Kind::StatementBlock | Kind::ForStatement | Kind::SwitchBody => {
                 let outer = self.b.enter(ScopeKind::Block);
                 self.walk(node);
@@ -157,12 +212,12 @@ impl<'t> Script<'_, 't> {
                 let component = node.get(Field::Name)?;
                 if !component.is_leaf() || component.text().starts_with(char::is_uppercase) {
                     let callee = self.visit(component);
-                    self.b.call(callee, last_name(component)?);
+                    self.b.call(callee, EMPTY, last_name(component)?);
                 }
             }
             Kind::Decorator => {
                 let callee = self.value(node.first());
-                self.b.call(callee, last_name(node.first()?)?);
+                self.b.call(callee, EMPTY, last_name(node.first()?)?);
             }
             _ => self.declaration(node, whole)?,
         }
@@ -174,7 +229,7 @@ impl<'t> Script<'_, 't> {
         let mut item = self.value(right);
         let is_of = right.is_some_and(|right| node.has_keyword("of", right));
         item = if is_of {
-            self.b.add(Expr::Unwrap(Wrapper::Sequence, item))
+            self.b.add(Expr::Item(item))
         } else {
             UNKNOWN
         };
@@ -187,7 +242,15 @@ impl<'t> Script<'_, 't> {
     }
 
     fn call(&mut self, node: Node<'t>) -> Option<ExprId> {
-        let function = node.get(Field::Function)?;
+        let mut function = node.get(Field::Function)?;
+        // The grammar reads `await f<T>()` as a call of `await f`, and `!f<T>()` likewise.
+        let prefix = function.kind();
+        while matches!(
+            function.kind(),
+            Kind::AwaitExpression | Kind::UnaryExpression
+        ) {
+            function = function.first()?;
+        }
         if let Some(module) = self.dynamic_import(function, node) {
             return Some(module);
         }
@@ -195,160 +258,66 @@ impl<'t> Script<'_, 't> {
         if function.kind() == Kind::Super {
             callee = self.b.add(Expr::Member(callee, Name::of("constructor")));
         }
-        self.value(node.get(Field::TypeArguments));
-        self.value(node.get(Field::Arguments));
-        Some(self.b.call(callee, last_name(function)?))
+        let (applied, arguments) = self.invocation(node, callee, function);
+        let result = self.b.add(Expr::Call(applied, arguments));
+        match prefix {
+            Kind::AwaitExpression => Some(self.b.add(Expr::Awaited(result))),
+            Kind::UnaryExpression => None,
+            _ => Some(result),
+        }
     }
 
     fn construct(&mut self, node: Node<'t>) -> Option<ExprId> {
         let constructor = node.get(Field::Constructor)?;
         let class = self.visit(constructor);
-        self.value(node.get(Field::TypeArguments));
-        self.value(node.get(Field::Arguments));
-        self.b.call(class, last_name(constructor)?);
-        Some(self.b.constructed(class))
+        let (applied, arguments) = self.invocation(node, class, constructor);
+        Some(self.b.add(Expr::New(applied, arguments)))
     }
 
-    fn assignment(&mut self, node: Node<'t>) -> Option<ExprId> {
+    /// Records a call. Returns the callee with its type arguments, and the list of arguments.
+    fn invocation(&mut self, node: Node<'t>, callee: ExprId, function: Node) -> (ExprId, ExprId) {
+        let types = self.type_arguments(node);
+        let applied = self.b.apply(callee, types);
+        let nodes: Vec<_> = node.inside(Field::Arguments).collect();
+        let arguments = self.arguments(applied, Vec::new(), &nodes);
+        if let Some(name) = last_name(function) {
+            self.b.call(callee, arguments, name);
+        }
+        (applied, arguments)
+    }
+
+    fn binary(&mut self, node: Node<'t>, expected: ExprId) -> Option<ExprId> {
         let (left, right) = (node.get(Field::Left)?, node.get(Field::Right)?);
-        let value = self.visit(right);
-        let is_on_this = left
-            .get(Field::Object)
-            .is_some_and(|object| object.kind() == Kind::This);
-        self.pattern(left, value, None);
-        match (self.class, left.get(Field::Property)) {
-            (Some(class), Some(property)) if is_on_this => {
-                // `this.f = this.f.bind(this)` leaves `f` the method that it was.
-                if right.text().strip_prefix(left.text()) != Some(".bind(this)") {
-                    self.b
-                        .entry(Owner::Symbol(class), Name::of(property.text()), value);
-                }
-            }
-            _ => {}
+        let operator = operator(node);
+        if matches!(operator, "&&" | "||") {
+            self.assume(left, operator == "&&", right.start()..right.end());
         }
-        Some(value)
-    }
-
-    fn variables(&mut self, node: Node<'t>, whole: Node<'t>) {
-        let scope = match node.kind() {
-            Kind::VariableDeclaration => self.b.scopes.function(self.b.scope()),
-            _ => self.b.scope(),
-        };
-        let kind = if node.text().starts_with("const") {
-            SymbolKind::Constant
-        } else {
-            SymbolKind::Variable
-        };
-        let is_single = node.children().nth(1).is_none();
-        for declarator in node.children() {
-            self.variable(
-                declarator,
-                if is_single { whole } else { declarator },
-                kind,
-                scope,
-            );
+        let values = [self.visit(left), self.expecting(right, expected)];
+        match operator {
+            "||" | "??" => Some(self.b.either(&values)),
+            "&&" => Some(values[1]),
+            _ => None,
         }
     }
 
-    fn variable(
-        &mut self,
-        node: Node<'t>,
-        whole: Node<'t>,
-        kind: SymbolKind,
-        scope: ScopeId,
-    ) -> Option<()> {
-        let (pattern, initial) = (node.get(Field::Name)?, node.get(Field::Value));
-        let is_name = pattern.kind() == Kind::Identifier;
-        if is_name
-            && let Some(value) =
-                initial.and_then(|initial| self.named_value(pattern.text(), initial, whole))
-        {
-            self.bind_value_and_type(scope, pattern.text(), value);
-            let outer = self.b.enter_symbol(self.b.defined(value));
-            self.value(node.get(Field::Type));
-            self.b.leave(outer);
-            return Some(());
+    fn array(&mut self, node: Node<'t>, expected: ExprId) -> ExprId {
+        let (mut items, mut is_tuple) = (Vec::new(), true);
+        for (position, item) in node.children().enumerate() {
+            items.push(if item.kind() == Kind::SpreadElement {
+                is_tuple = false;
+                let spread = self.value(item.first());
+                self.b.add(Expr::Item(spread))
+            } else if expected == UNKNOWN {
+                self.visit(item)
+            } else {
+                let expected = self.b.at(expected, position.min(MAX_TUPLE_ITEMS));
+                self.expecting(item, expected)
+            });
         }
-        let is_import = initial.is_some_and(|initial| initial.text().starts_with("require("));
-        let is_symbol = is_name
-            && !is_import
-            && (self.b.is_top_level() || whole.kind() == Kind::ExportStatement);
-        let symbol = is_symbol.then(|| {
-            self.b
-                .variable(Definition::new(pattern.text(), kind, whole, initial))
-        });
-        let outer = self.b.enter_symbol(symbol);
-        let mut value = match (symbol, initial) {
-            (Some(symbol), Some(object)) if object.kind() == Kind::Object => {
-                let this = self.b.add(Expr::Def(symbol));
-                self.object(object, Owner::Symbol(symbol), this);
-                UNKNOWN
-            }
-            (_, Some(initial)) => self.visit(initial),
-            (_, None) => NOTHING,
-        };
-        if let Some(annotation) = node.get(Field::Type) {
-            value = self.declared(annotation);
+        if is_tuple && (2..=MAX_TUPLE_ITEMS).contains(&items.len()) {
+            return self.b.tuple(&items);
         }
-        self.b.leave(outer);
-        match symbol {
-            Some(symbol) => self.b.entry(Owner::Symbol(symbol), Name::VALUE, value),
-            None => self.pattern(pattern, value, Some(scope)),
-        }
-        Some(())
+        let item = self.b.either(&items);
+        self.b.library("Array", &[item])
     }
-
-    /// Binds the names of a pattern in `scope`, or assigns to them if there is none.
-    fn pattern(&mut self, node: Node<'t>, value: ExprId, scope: Option<ScopeId>) {
-        match node.kind() {
-            Kind::Identifier | Kind::ShorthandPropertyIdentifierPattern => match scope {
-                Some(scope) => self.b.bind_in(scope, Name::of(node.text()), value, 0),
-                None => {
-                    let variable = self.name(node);
-                    self.b.mention(variable, node);
-                    self.b.reassign(Name::of(node.text()), value);
-                }
-            },
-            Kind::MemberExpression => {
-                let object = self.value(node.get(Field::Object));
-                if let Some(name) = node.get(Field::Property) {
-                    self.b.written_member(object, name);
-                }
-            }
-            Kind::SubscriptExpression => self.walk(node),
-            Kind::AssignmentPattern | Kind::ObjectAssignmentPattern => {
-                self.value(node.get(Field::Right));
-                node.get(Field::Left)
-                    .into_iter()
-                    .for_each(|left| self.pattern(left, value, scope));
-            }
-            Kind::ObjectPattern => {
-                for part in node.children() {
-                    let key = part
-                        .get(Field::Key)
-                        .or(part.get(Field::Left))
-                        .unwrap_or(part);
-                    let member = self.b.add(Expr::Member(value, Name::of(unquoted(key))));
-                    if key.is_leaf() {
-                        self.b.mention(member, key);
-                    }
-                    let target = part
-                        .get(Field::Value)
-                        .filter(|_| part.kind() == Kind::PairPattern);
-                    self.pattern(target.unwrap_or(part), member, scope);
-                }
-            }
-            _ => node
-                .children()
-                .for_each(|part| self.pattern(part, UNKNOWN, scope)),
-        }
-    }
-}
-
-/// `a || b` or `a ?? b`.
-fn is_choice(node: Node) -> bool {
-    let operands = node.get(Field::Left).zip(node.get(Field::Right));
-    operands.is_some_and(|(left, right)| {
-        matches!(node.source(left.end()..right.start()).trim(), "||" | "??")
-    })
 }

@@ -3,7 +3,7 @@
 use super::{Script, is_function, unquoted};
 use crate::languages::SymbolKind;
 use crate::languages::builder::{Definition, UNKNOWN};
-use crate::languages::ir::{Expr, ExprId, Locator, Name, Owner, Space, UseKind, Wrapper};
+use crate::languages::ir::{Expr, ExprId, Locator, Name, Owner, Space, UseKind};
 use crate::languages::kinds::{Field, Kind};
 use crate::languages::syntax::Node;
 use crate::languages::walker::Walker as _;
@@ -28,11 +28,12 @@ impl<'t> Script<'_, 't> {
             .inside(Field::Arguments)
             .next()
             .filter(|at| at.kind() == Kind::String)?;
-        let value = match function.kind() {
-            Kind::Import => Expr::Wrap(Wrapper::Future, self.module(source)),
-            _ => Expr::Require(self.module_by(Locator::Required, source)),
-        };
-        Some(self.b.add(value))
+        if function.kind() == Kind::Import {
+            let module = self.module(source);
+            return Some(self.b.library("Promise", &[module]));
+        }
+        let module = self.module_by(Locator::Required, source);
+        Some(self.b.add(Expr::Require(module)))
     }
 
     pub(super) fn import(&mut self, node: Node<'t>) -> Option<()> {
@@ -134,10 +135,11 @@ impl<'t> Script<'_, 't> {
         let label = node.get(Field::Name).map_or(label, Node::text);
         if key == Name::MAIN && node.kind() == Kind::Object {
             let this = self.b.add(Expr::Module(None));
-            return self.object(node, Owner::Exports, this);
+            self.object(node, Owner::Exports, this, UNKNOWN);
+            return;
         }
         let value = self
-            .named_value(label, node, whole)
+            .named_value(label, node, whole, UNKNOWN)
             .unwrap_or_else(|| self.visit(node));
         // Compilers start a module with `exports.name = void 0`.
         if !node.text().ends_with("void 0") {
@@ -179,6 +181,7 @@ impl<'t> Script<'_, 't> {
                     },
                     right,
                     Some(this),
+                    UNKNOWN,
                 );
                 self.b
                     .entry(Owner::Named(Name::of(class)), Name::of(name), method);

@@ -1,145 +1,160 @@
-//! Rust's fields and methods, and the results of common methods of its standard library.
+//! Rust's fields, methods and associated types.
 
-use crate::languages::ir::{Expr, ExprId, Name, Space, Wrapper};
+use crate::languages::ir::{Expr, Name, Space};
 use crate::languages::{Language, SymbolKind};
+use crate::resolve::Reason;
 use crate::resolve::evaluate::Resolver;
+use crate::resolve::types::bound_to;
 use crate::resolve::value::{Def, Found, Value};
-use crate::resolve::{File, Reason};
 
-const CLONE: Name = Name::of("clone");
-const DEFAULT: Name = Name::of("default");
-/// Methods that a derive or a blanket implementation of the standard library provides.
-const PROVIDED: [Name; 16] = Name::all([
-    "clone",
-    "default",
-    "eq",
-    "ne",
-    "cmp",
-    "partial_cmp",
-    "hash",
-    "fmt",
-    "into",
-    "try_into",
-    "to_string",
-    "to_owned",
-    "from",
-    "try_from",
-    "min",
-    "max",
-]);
-/// Methods that a pointer has itself.
-const OF_POINTER: [Name; 3] = Name::all(["clone", "as_ref", "as_mut"]);
-const UNWRAPS: [Name; 5] = Name::all([
-    "unwrap",
-    "expect",
-    "unwrap_or",
-    "unwrap_or_else",
-    "unwrap_or_default",
-]);
-const KEEPS_OPTIONAL: [Name; 12] = Name::all([
-    "as_ref",
-    "as_mut",
-    "take",
-    "ok",
-    "ok_or",
-    "ok_or_else",
-    "map_err",
-    "cloned",
-    "copied",
-    "filter",
-    "context",
-    "with_context",
-]);
-const KEEPS_SEQUENCE: [Name; 10] = Name::all([
-    "iter",
-    "iter_mut",
-    "into_iter",
-    "drain",
-    "rev",
-    "skip",
-    "take",
-    "filter",
-    "cloned",
-    "copied",
-]);
-const PICKS_ITEM: [Name; 10] = Name::all([
-    "first",
-    "last",
-    "last_mut",
-    "get",
-    "get_mut",
-    "pop",
-    "pop_front",
-    "pop_back",
-    "next",
-    "find",
-]);
-const LOCKS: [Name; 5] = Name::all(["lock", "read", "write", "borrow", "borrow_mut"]);
+/// The library's trait for the methods that a derive or a blanket implementation provides.
+const PROVIDED: Name = Name::of("__Provided");
 
 impl<'p> Resolver<'p> {
     /// A field (a name in the type space), a variant, a method or an associated item.
-    pub(in crate::resolve) fn rust_member(&mut self, class: Def<'p>, name: Name) -> Found<'p> {
-        let mut found = self.get(class.members(), name);
+    pub(in crate::resolve) fn rust_member(
+        &mut self,
+        receiver: Found<'p>,
+        base: Found<'p>,
+        class: Def<'p>,
+        name: Name,
+    ) -> Found<'p> {
+        let own = self.get(class.members(), name);
+        let mut found = self.bind(own, base.args, receiver);
         if !found.exists() && name.is_in(Space::Value) {
-            found = self.method(class, name);
+            found = self.method(receiver, base, class, name);
         }
-        if found.exists() {
+        if found.exists() && !found.is(Reason::External) {
             return found;
         }
-        if PROVIDED.contains(&name) {
-            return Reason::External.into();
+        let provided = self.provided(receiver, name);
+        if let (Some(provided), false) = (provided, class.is_library()) {
+            return provided;
         }
-        match self.impl_items(class, Name::DEREF).as_deref() {
-            Some(&[target]) => self.nested(|resolver| resolver.member(target, name)),
-            _ => found,
+        if let Some(&[target]) = self.impl_items(base, class, Name::DEREF).as_deref() {
+            let member = self.nested(|resolver| resolver.member(target, name));
+            if member.is_known() || provided.is_none() && (member.exists() || !found.exists()) {
+                return member;
+            }
+        }
+        match provided {
+            Some(provided) => provided,
+            None if class.is_library() || found.exists() => self.foreign_member(name),
+            None => found,
         }
     }
 
-    /// The variant of an enum, which stands for the enum. Other paths below a type are not known.
-    pub(in crate::resolve) fn variant(&mut self, class: Def<'p>, name: Name) -> Found<'p> {
-        match class.kind() {
-            SymbolKind::Enum if self.has(class.members().key(name)) => Value::Def(class).into(),
-            _ => Reason::UnknownReceiver.into(),
+    fn provided(&mut self, receiver: Found<'p>, name: Name) -> Option<Found<'p>> {
+        let provider = self.library_type(PROVIDED);
+        let Value::Def(def) = provider.value else {
+            return None;
+        };
+        self.library_items(def.members().key(name))?;
+        let method = self.get(def.members(), name);
+        Some(self.bind(method, provider.args, receiver))
+    }
+
+    /// A type below a type. The variant of an enum stands for the enum.
+    pub(in crate::resolve) fn associated_type(&mut self, base: Found<'p>, name: Name) -> Found<'p> {
+        let base = self.concrete(base);
+        for option in self.alternatives(base) {
+            let (Value::Def(class) | Value::Instance(class)) = option.value else {
+                continue;
+            };
+            if class.kind() == SymbolKind::Enum && self.has(class.members().key(name)) {
+                return Value::Def(class).into();
+            }
+            let mut traits = self.traits(option, class);
+            traits.push(option);
+            let given = traits
+                .iter()
+                .find_map(|it| bound_to(&self.bindings(it.args), name.to(Space::Value)));
+            let declared = || bound_to(&self.generics(class), name.to(Space::Value));
+            if let Some(found) = given.or_else(declared) {
+                return found;
+            }
         }
+        Reason::Dynamic.into()
     }
 
     /// Inherent methods come first, then those of trait implementations, then a trait's defaults.
-    fn method(&mut self, class: Def<'p>, name: Name) -> Found<'p> {
+    fn method(
+        &mut self,
+        receiver: Found<'p>,
+        base: Found<'p>,
+        class: Def<'p>,
+        name: Name,
+    ) -> Found<'p> {
         for name in [name, name.to(Space::Type)] {
-            match self.impl_items(class, name).as_deref() {
-                Some([]) => {}
-                Some(&[only]) => return only,
-                _ => return Reason::Ambiguous.into(),
+            let Some(mut items) = self.impl_items(base, class, name) else {
+                return Reason::Ambiguous.into();
+            };
+            // What the project implements of a standard trait for a standard type is rarely meant.
+            if class.is_library() && !self.has(self.origin.home.group.key(name.to(Space::Listed))) {
+                items.retain(|item| item.is_external());
+            }
+            if !items.is_empty() {
+                return self.union(&items);
             }
         }
         if class.kind() == SymbolKind::Interface {
-            return self.inherited(class, name, 1);
+            return self.inherited(receiver, base, class, name);
         }
         let mut found = Found::from(Reason::NotFound);
-        for interface in self.impl_items(class, Name::BASES).unwrap_or_default() {
-            if let Value::Def(interface) = interface.value {
-                found = found.merge(self.get(interface.members(), name));
+        for interface in self.traits(base, class) {
+            if let Value::Instance(def) = interface.value
+                && (def.is_library() || self.has(def.members().key(name)))
+            {
+                let method = self.inherited(receiver, interface, def, name);
+                if method.is_known() || !found.exists() {
+                    found = found.merge(method);
+                }
             }
         }
         found
     }
 
-    /// The items of this name in `impl` blocks for `class`, in its crate and in the one being
-    /// resolved. `None` if there are too many candidates.
-    fn impl_items(&mut self, class: Def<'p>, name: Name) -> Option<Vec<Found<'p>>> {
+    /// An instance of each trait that `base`, of the type `class`, implements.
+    pub(in crate::resolve) fn traits(&mut self, base: Found<'p>, class: Def<'p>) -> Vec<Found<'p>> {
+        self.impl_items(base, class, Name::BASES)
+            .unwrap_or_default()
+    }
+
+    /// The items of this name in the `impl` blocks that fit `base`, in the crate of its type
+    /// `class` and in the one being resolved. `None` if there are too many candidates.
+    fn impl_items(
+        &mut self,
+        base: Found<'p>,
+        class: Def<'p>,
+        name: Name,
+    ) -> Option<Vec<Found<'p>>> {
         let mut groups = vec![class.file.home.group, self.origin.home.group];
         groups.dedup();
+        let base = base.with(Value::Instance(class));
         let mut items = Vec::new();
         for group in groups {
             for slot in self.candidates(group.named(&class.symbol().name).key(name))? {
-                if let Some(Expr::Impl(target, item)) = slot.expr()
-                    && self.evaluate(slot.file, target).value == Value::Def(class)
-                {
-                    items.push(self.evaluate(slot.file, item));
+                let Some(Expr::Impl(target, item)) = slot.expr() else {
+                    continue;
+                };
+                let target = self.evaluate(slot.file, target);
+                if target.value == base.value && self.fits_arguments(base, target) {
+                    let mut bindings = Vec::new();
+                    self.infer(target, base, &mut bindings);
+                    let item = self.evaluate(slot.file, item);
+                    items.push(self.substitute(item, &bindings));
                 }
             }
         }
         Some(items)
+    }
+
+    /// `impl Node<Leaf>` is not for a `Node<Branch>`.
+    fn fits_arguments(&mut self, base: Found<'p>, target: Found<'p>) -> bool {
+        let given = self.bindings(base.args);
+        self.bindings(target.args).iter().all(|&(name, wanted)| {
+            bound_to(&given, name).is_none_or(|given| self.may_be(given, wanted))
+        })
     }
 
     /// A member of a type from outside the project. A trait of the crate may add it to that type.
@@ -153,65 +168,5 @@ impl<'p> Resolver<'p> {
             Reason::External
         }
         .into()
-    }
-
-    pub(in crate::resolve) fn through_pointer(
-        &mut self,
-        wrapper: Wrapper,
-        file: &'p File,
-        content: ExprId,
-        name: Name,
-    ) -> Found<'p> {
-        let own: &[Name] = if wrapper == Wrapper::Guard {
-            &UNWRAPS
-        } else {
-            &OF_POINTER
-        };
-        if own.contains(&name) {
-            return Reason::External.into();
-        }
-        let content = self.evaluate(file, content);
-        self.nested(|resolver| resolver.member(content, name))
-    }
-
-    /// The result of a call whose callee is not in the project.
-    pub(in crate::resolve) fn library_result(
-        &mut self,
-        file: &'p File,
-        callee: ExprId,
-    ) -> Found<'p> {
-        let (Expr::Member(base, name) | Expr::Path(base, name)) = file.expr(callee) else {
-            return Reason::Dynamic.into();
-        };
-        let base = self.evaluate(file, base);
-        self.method_result(base, name)
-    }
-
-    fn method_result(&mut self, base: Found<'p>, name: Name) -> Found<'p> {
-        let base = self.content(base);
-        let (wrapper, file, content) = match base.value {
-            Value::Wrapped(wrapper, file, content) => (wrapper, file, content),
-            Value::Def(class) | Value::Instance(class) if name == CLONE || name == DEFAULT => {
-                return base.with(Value::Instance(class));
-            }
-            _ => return Reason::Dynamic.into(),
-        };
-        let rewrapped = |wrapper| base.with(Value::Wrapped(wrapper, file, content));
-        match wrapper {
-            Wrapper::Guard if UNWRAPS.contains(&name) => base,
-            Wrapper::Pointer | Wrapper::Optional | Wrapper::Sequence if name == CLONE => base,
-            Wrapper::Pointer if OF_POINTER.contains(&name) => self.evaluate(file, content),
-            Wrapper::Pointer | Wrapper::Guard => {
-                let content = self.evaluate(file, content);
-                self.nested(|resolver| resolver.method_result(content, name))
-            }
-            Wrapper::Optional if UNWRAPS.contains(&name) => self.evaluate(file, content),
-            Wrapper::Optional if KEEPS_OPTIONAL.contains(&name) => base,
-            Wrapper::Sequence if KEEPS_SEQUENCE.contains(&name) => base,
-            Wrapper::Sequence if PICKS_ITEM.contains(&name) => rewrapped(Wrapper::Optional),
-            Wrapper::Lock if LOCKS.contains(&name) => rewrapped(Wrapper::Guard),
-            _ => Reason::Dynamic.into(),
-        }
-        .via(base.how)
     }
 }

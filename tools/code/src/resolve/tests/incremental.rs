@@ -10,6 +10,7 @@ use crate::languages::extract;
 use crate::resolve::{Project, Resolved, changed_keys};
 
 /// Paths, a first line, and lines to choose from. `@` is a module, `%` a function and `^` a type.
+/// `§` is a real `@`.
 struct Family(
     &'static [&'static str],
     &'static str,
@@ -25,6 +26,7 @@ const FAMILIES: [Family; 9] = [
             "c/a.py",
             "c/b.py",
             "src/b.py",
+            "c/conftest.py",
         ],
         "",
         &[
@@ -37,6 +39,8 @@ const FAMILIES: [Family; 9] = [
             "def %() -> ^: %(); @.%(); %().%()",
             "class ^(^):\n def %(self): self.%(); self.x = ^(); self.x.%()",
             "% = %",
+            "§fixture\ndef %(%): return ^()\ndef test(%): %.%()",
+            "def %[V](x: V) -> list[V]: %(^())[0].%()",
             "__all__ = ['%']",
         ],
     ),
@@ -59,6 +63,7 @@ const FAMILIES: [Family; 9] = [
             "pub struct ^ { x: ^ }",
             "pub fn %() -> ^ { %(); @::%().%(); ^::%(); m!() }",
             "impl ^ { fn %(&self) { self.%(); self.x.%() } }",
+            "pub fn %<V>(v: V, k: impl Fn(V, ^)) { %(^, |a, b| (a.%(), b.%())) }",
             "trait ^ { fn %() {} }",
             "impl ^ for ^ {}",
             "macro_rules! m { () => {} }",
@@ -74,6 +79,8 @@ const FAMILIES: [Family; 9] = [
             "export { % as % } from '../@';",
             "import * as @ from './@';",
             "export function %(): ^ { %(); @.%(); %().%(); }",
+            "export type ^<V> = (v: V, w: ^) => void;",
+            "export function %(k: ^<^>) { %((a, b) => a.%(b.%())); return new ^(); }",
             "export class ^ extends ^ { %() { this.%(); } }",
         ],
     ),
@@ -106,6 +113,7 @@ fn fill(template: &str, rng: &mut StdRng) -> String {
         '@' => *['a', 'b', 'c'].choose(rng).unwrap(),
         '%' => *['f', 'g'].choose(rng).unwrap(),
         '^' => *['S', 'T'].choose(rng).unwrap(),
+        '§' => '@',
         _ => c,
     };
     template.chars().map(&mut choose).collect()

@@ -11,6 +11,7 @@ mod limits;
 mod newer_syntax;
 mod projects;
 mod python;
+mod receivers;
 mod recovery;
 mod rust;
 mod script;

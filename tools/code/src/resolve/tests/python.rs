@@ -134,7 +134,7 @@ class User(Left, Right):
             one.save()  # => save m.py:Base.save
         anything.save()  # => save unknown_receiver
         either = Left() if anything else Right()
-        either.save()  # => save unknown_receiver
+        either.save()  # => save m.py:Base.save m.py:Right.save
 class Hidden(dict, Base):
     def work(self):
         self.save(); self.keys()  # => save ambiguous, keys external

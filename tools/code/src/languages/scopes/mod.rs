@@ -1,14 +1,13 @@
-//! Lexical scopes, and the step that replaces each local name by what it is bound to.
+//! Lexical scopes, and what is bound in them.
+
+mod link;
+
+use std::ops::Range;
 
 use rustc_hash::FxHashMap;
 
-use super::ir::{Entry, Expr, ExprId, Name, Owner, Program, SymbolId};
+use super::ir::{Entry, Expr, ExprId, Name, Owner, SymbolId};
 use crate::resolve::How;
-
-/// A local with more assignments than this has an unknown value.
-const MAX_ASSIGNMENTS: usize = 8;
-/// A value that depends on a longer chain of others is unknown.
-const MAX_LINK_DEPTH: usize = 128;
 
 pub(super) type ScopeId = u32;
 
@@ -20,6 +19,20 @@ pub(super) enum ScopeKind {
     Class(SymbolId),
     Function,
     Block,
+}
+
+/// How a name came to have a value in a part of its scope.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Flow {
+    /// The part is the rest of the assignment's block. After that, the name may have the value.
+    Assigned,
+    Tested,
+}
+
+struct Note {
+    flow: Flow,
+    value: ExprId,
+    bytes: Range<u32>,
 }
 
 struct Scope {
@@ -65,6 +78,7 @@ struct Mention {
 pub(super) struct Scopes {
     scopes: Vec<Scope>,
     bindings: FxHashMap<(ScopeId, Name), Bindings>,
+    notes: FxHashMap<(ScopeId, Name), Vec<Note>>,
     variables: FxHashMap<(ScopeId, Name), SymbolId>,
     mentions: Vec<Mention>,
     reassignments: Vec<(ScopeId, Name, ExprId)>,
@@ -79,6 +93,7 @@ impl Scopes {
                 has_globs: false,
             }],
             bindings: FxHashMap::default(),
+            notes: FxHashMap::default(),
             variables: FxHashMap::default(),
             mentions: Vec::new(),
             reassignments: Vec::new(),
@@ -122,6 +137,18 @@ impl Scopes {
         }
     }
 
+    pub fn note(
+        &mut self,
+        scope: ScopeId,
+        name: Name,
+        flow: Flow,
+        value: ExprId,
+        bytes: Range<u32>,
+    ) {
+        let notes = self.notes.entry((scope, name)).or_default();
+        notes.push(Note { flow, value, bytes });
+    }
+
     pub fn variable(&self, scope: ScopeId, name: Name) -> Option<SymbolId> {
         self.variables.get(&(scope, name)).copied()
     }
@@ -161,26 +188,6 @@ impl Scopes {
         false
     }
 
-    /// Keeps only the expressions that entries and uses need, once each and without local names.
-    pub fn link(mut self, mut program: Program) -> Program {
-        self.apply_reassignments(&mut program.entries);
-        let mut linker = Linker {
-            scopes: &self,
-            source: &program.exprs,
-            linked: vec![None; program.exprs.len()],
-            exprs: Vec::new(),
-            ids: FxHashMap::default(),
-        };
-        for entry in &mut program.entries {
-            entry.value = linker.link(entry.value, 0);
-        }
-        for used in &mut program.uses {
-            used.target = linker.link(used.target, 0);
-        }
-        program.exprs = linker.exprs;
-        program
-    }
-
     fn apply_reassignments(&mut self, entries: &mut Vec<Entry>) {
         for (scope, name, value) in std::mem::take(&mut self.reassignments) {
             let binds = |&at: &ScopeId| {
@@ -204,107 +211,5 @@ impl Scopes {
                 }),
             }
         }
-    }
-}
-
-struct Linker<'s> {
-    scopes: &'s Scopes,
-    source: &'s [Expr],
-    linked: Vec<Option<ExprId>>,
-    exprs: Vec<Expr>,
-    ids: FxHashMap<Expr, ExprId>,
-}
-
-impl Linker<'_> {
-    fn add(&mut self, expr: Expr) -> ExprId {
-        *self.ids.entry(expr).or_insert_with(|| {
-            self.exprs.push(expr);
-            self.exprs.len() as ExprId - 1
-        })
-    }
-
-    fn link(&mut self, id: ExprId, depth: usize) -> ExprId {
-        const IN_PROGRESS: ExprId = ExprId::MAX;
-        match self.linked[id as usize] {
-            Some(IN_PROGRESS) => return self.add(Expr::Unknown),
-            Some(linked) => return linked,
-            None if depth >= MAX_LINK_DEPTH => return self.add(Expr::Unknown),
-            None => self.linked[id as usize] = Some(IN_PROGRESS),
-        }
-        let linked = match self.source[id as usize] {
-            Expr::Unlinked(mention) => self.name(self.scopes.mentions[mention as usize], depth + 1),
-            expr => {
-                let expr = expr.map(|operand| self.link(operand, depth + 1));
-                self.add(expr)
-            }
-        };
-        self.linked[id as usize] = Some(linked);
-        linked
-    }
-
-    fn name(&mut self, mention: Mention, depth: usize) -> ExprId {
-        let scopes = self.scopes;
-        let mut globs = Vec::new();
-        let mut found = None;
-        let mut sees_classes = true;
-        for scope in scopes.outwards(mention.scope) {
-            found = match scopes.kind(scope) {
-                ScopeKind::Module(module) => Some(self.add(Expr::Global(module, mention.name))),
-                ScopeKind::Class(_) if !sees_classes => None,
-                _ => self.local(scope, mention, depth),
-            };
-            if found.is_some() {
-                break;
-            }
-            sees_classes &= scopes.kind(scope) == ScopeKind::Block;
-            if scopes.scopes[scope as usize].has_globs {
-                let modules = &scopes.bindings[&(scope, Name::GLOBS)].hoisted;
-                // The path of a glob import is not looked up in that import.
-                let usable = |&&id: &&ExprId| self.linked[id as usize] != Some(ExprId::MAX);
-                globs.extend(modules.iter().filter(usable).take(MAX_ASSIGNMENTS).copied());
-            }
-        }
-        let mut value = found.unwrap_or_else(|| self.add(Expr::Unknown));
-        for module in globs.into_iter().take(MAX_ASSIGNMENTS).rev() {
-            let module = self.link(module, depth);
-            let member = self.add(Expr::Path(module, mention.name));
-            let member = self.add(Expr::Via(How::GlobImport, member));
-            value = self.add(Expr::Or(member, value));
-        }
-        value
-    }
-
-    fn local(&mut self, scope: ScopeId, mention: Mention, depth: usize) -> Option<ExprId> {
-        let bindings = self.scopes.bindings.get(&(scope, mention.name))?;
-        if let Some(value) = bindings.latest(mention.at) {
-            return Some(self.link(value, depth));
-        }
-        let values = &bindings.hoisted;
-        let mut first = values.iter().take(MAX_ASSIGNMENTS);
-        if let Some(&declared) = first.find(|&&id| self.source[id as usize].is_declared()) {
-            return Some(self.link(declared, depth));
-        }
-        if values.len() > MAX_ASSIGNMENTS {
-            return Some(self.add(Expr::Unknown));
-        }
-        // `use a::a;` in a block does not refer to itself.
-        let is_own_import = |id: ExprId| {
-            matches!(self.source[id as usize], Expr::Via(How::Import, _))
-                && self.linked[id as usize] == Some(ExprId::MAX)
-        };
-        let values: Vec<_> = values
-            .iter()
-            .copied()
-            .filter(|&id| !is_own_import(id))
-            .collect();
-        let mut result = None;
-        for value in values {
-            let value = self.link(value, depth);
-            result = Some(match result {
-                Some(other) if other != value => self.add(Expr::Either(other, value)),
-                _ => value,
-            });
-        }
-        result
     }
 }

@@ -1,4 +1,4 @@
-//! TypeScript and JavaScript: functions, classes, interfaces and namespaces.
+//! TypeScript and JavaScript: declarations, classes, interfaces and namespaces.
 
 use super::{SUPER, Script, THIS, is_function, unquoted};
 use crate::languages::SymbolKind;
@@ -30,7 +30,7 @@ impl<'t> Script<'_, 't> {
     pub(super) fn declaration(&mut self, node: Node<'t>, whole: Node<'t>) -> Option<()> {
         let name = || node.get(Field::Name).map(Node::text);
         let value = match node.kind() {
-            Kind::FunctionSignature if is_overload(node, whole) => return None,
+            Kind::FunctionSignature if is_overload(node, whole) => return self.overload(node),
             Kind::FunctionDeclaration
             | Kind::GeneratorFunctionDeclaration
             | Kind::FunctionSignature => {
@@ -38,6 +38,7 @@ impl<'t> Script<'_, 't> {
                     Definition::new(name()?, SymbolKind::Function, whole, node.get(Field::Body)),
                     node,
                     None,
+                    UNKNOWN,
                 );
                 self.b.bind(Name::of(name()?), value);
                 return Some(());
@@ -78,101 +79,6 @@ impl<'t> Script<'_, 't> {
         }
     }
 
-    /// Defines a function or class expression under the name that it is assigned to.
-    pub(super) fn named_value(
-        &mut self,
-        name: &'t str,
-        node: Node<'t>,
-        whole: Node<'t>,
-    ) -> Option<ExprId> {
-        if node.kind() == Kind::Class {
-            return self.class(node, whole, name);
-        }
-        is_function(node).then(|| {
-            self.named_function(
-                Definition::new(name, SymbolKind::Function, whole, node.get(Field::Body)),
-                node,
-                None,
-            )
-        })
-    }
-
-    pub(super) fn named_function(
-        &mut self,
-        mut definition: Definition<'t>,
-        node: Node<'t>,
-        this: Option<ExprId>,
-    ) -> ExprId {
-        definition.signature = definition.signature.trim_end().trim_end_matches("=>");
-        let (symbol, value) = self.b.define(definition);
-        self.function(node, Some(symbol), this);
-        value
-    }
-
-    /// `this` is the receiver of a method.
-    pub(super) fn function(
-        &mut self,
-        node: Node<'t>,
-        symbol: Option<SymbolId>,
-        this: Option<ExprId>,
-    ) {
-        let (outer, outer_class) = (self.b.enter_symbol(symbol), self.class);
-        self.b.enter(ScopeKind::Block);
-        if let Some(name) = node.get(Field::Name).filter(|_| is_function(node)) {
-            let value = symbol.map_or(UNKNOWN, |symbol| self.b.add(Expr::Def(symbol)));
-            self.b.bind(Name::of(name.text()), value);
-        }
-        self.b.enter(ScopeKind::Function);
-        if let Some(this) = this {
-            self.b.bind(THIS, this);
-        } else if node.kind() != Kind::ArrowFunction {
-            self.b.bind(THIS, UNKNOWN);
-            self.class = None;
-        }
-        if let (Some(symbol), Some(annotation)) = (symbol, node.get(Field::ReturnType)) {
-            let inner = self.b.enter(ScopeKind::Block);
-            self.type_parameters(node, false);
-            let result = self.declared(annotation);
-            self.b.returns(symbol, result, false);
-            self.b.leave(inner);
-        }
-        self.type_parameters(node, true);
-        self.value(node.get(Field::ReturnType));
-        for parameter in node
-            .inside(Field::Parameters)
-            .chain(node.get(Field::Parameter))
-        {
-            self.parameter(parameter);
-        }
-        self.value(node.get(Field::Body));
-        self.b.leave(outer);
-        self.class = outer_class;
-    }
-
-    fn parameter(&mut self, node: Node<'t>) -> Option<()> {
-        let scope = Some(self.b.scope());
-        if !matches!(
-            node.kind(),
-            Kind::RequiredParameter | Kind::OptionalParameter
-        ) {
-            self.pattern(node, UNKNOWN, scope);
-            return Some(());
-        }
-        let pattern = node.get(Field::Pattern)?;
-        node.all(Field::Decorator).for_each(|it| _ = self.visit(it));
-        let value = node
-            .get(Field::Type)
-            .map_or(UNKNOWN, |annotation| self.declared(annotation));
-        self.value(node.get(Field::Value));
-        self.pattern(pattern, value, scope);
-        if node.find(Kind::AccessibilityModifier).is_some() || node.has_keyword("readonly", pattern)
-        {
-            self.b
-                .entry(Owner::Symbol(self.class?), Name::of(pattern.text()), value);
-        }
-        Some(())
-    }
-
     pub(super) fn class(
         &mut self,
         node: Node<'t>,
@@ -194,7 +100,8 @@ impl<'t> Script<'_, 't> {
             self.visit(decorator);
         }
         self.b.enter(ScopeKind::Block);
-        self.type_parameters(node, true);
+        let generics = self.type_parameters(node);
+        self.b.generics(class, &generics);
         if let Some(own) = node.get(Field::Name).filter(|_| node.kind() == Kind::Class) {
             self.b.bind(Name::of(own.text()), value);
         }
@@ -209,9 +116,7 @@ impl<'t> Script<'_, 't> {
         let inherited = self.b.via(How::Receiver, inherited);
         self.b.bind(THIS, this);
         self.b.bind(SUPER, inherited);
-        for member in body.children() {
-            self.member(class, member, this);
-        }
+        self.members(class, body, this);
         self.b.leave(outer);
         self.class = outer_class;
         Some(value)
@@ -225,7 +130,8 @@ impl<'t> Script<'_, 't> {
             for base in clause.children() {
                 self.mention_types(base);
                 let value = self.type_name(base).unwrap_or(UNKNOWN);
-                self.b.extends(class, value, base.start());
+                let arguments = self.type_arguments(base);
+                self.b.extends(class, value, arguments, base.start());
             }
         } else {
             let base = clause
@@ -233,29 +139,44 @@ impl<'t> Script<'_, 't> {
                 .filter(|_| clause.kind() == Kind::ExtendsClause)
                 .unwrap_or(clause);
             let value = self.visit(base);
-            self.value(clause.get(Field::TypeArguments));
-            self.b.extends(class, value, base.start());
+            let arguments = self.type_arguments(clause);
+            self.b.extends(class, value, arguments, base.start());
+        }
+    }
+
+    fn members(&mut self, class: SymbolId, body: Node<'t>, this: ExprId) {
+        for (name, value) in self.special_members(body) {
+            self.b.entry(Owner::Symbol(class), name, value);
+        }
+        for member in body.children() {
+            self.member(class, member, this);
         }
     }
 
     fn member(&mut self, class: SymbolId, node: Node<'t>, this: ExprId) -> Option<()> {
+        if matches!(
+            node.kind(),
+            Kind::CallSignature | Kind::ConstructSignature | Kind::IndexSignature
+        ) {
+            self.mention_types(node);
+            return None;
+        }
         let Some(name) = node.get(Field::Name).or(node.get(Field::Property)) else {
-            if node.get(Field::Parameters).is_some() {
-                self.function(node, None, None);
-            } else {
-                self.walk(node);
-            }
+            self.visit(node);
             return None;
         };
         node.all(Field::Decorator).for_each(|it| _ = self.visit(it));
         if !name.is_leaf() {
             self.walk(name);
         }
-        self.value(node.get(Field::Type));
+        let declared = node
+            .get(Field::Type)
+            .map(|annotation| self.declared(annotation));
+        let expected = declared.unwrap_or(UNKNOWN);
         let initial = node.get(Field::Value);
         let function = match node.kind() {
             Kind::MethodSignature | Kind::AbstractMethodSignature if is_overload(node, node) => {
-                return None;
+                return self.overload(node);
             }
             Kind::MethodDefinition | Kind::MethodSignature | Kind::AbstractMethodSignature => {
                 Some(node)
@@ -266,11 +187,10 @@ impl<'t> Script<'_, 't> {
             _ => return None,
         };
         let value = match function {
-            Some(function) => self.method(class, node, name, function, this)?,
+            Some(function) => self.method(class, node, function, this, expected)?,
             None => {
-                let assigned = initial.map_or(NOTHING, |initial| self.visit(initial));
-                node.get(Field::Type)
-                    .map_or(assigned, |annotation| self.declared(annotation))
+                let assigned = initial.map_or(NOTHING, |it| self.expecting(it, expected));
+                declared.unwrap_or(assigned)
             }
         };
         self.b
@@ -283,10 +203,11 @@ impl<'t> Script<'_, 't> {
         &mut self,
         class: SymbolId,
         node: Node<'t>,
-        name: Node<'t>,
         function: Node<'t>,
         this: ExprId,
+        expected: ExprId,
     ) -> Option<ExprId> {
+        let name = node.get(Field::Name).or(node.get(Field::Property))?;
         let mut definition = Definition::new(
             unquoted(name),
             SymbolKind::Method,
@@ -303,7 +224,7 @@ impl<'t> Script<'_, 't> {
             self.b.overrides(class, name);
             self.b.leave(outer);
         }
-        self.function(function, Some(symbol), Some(this));
+        self.function(function, Some(symbol), Some(this), expected);
         let is_getter = node.has_keyword("get", name);
         if !is_getter && !node.has_keyword("set", name) {
             return Some(value);
@@ -315,45 +236,7 @@ impl<'t> Script<'_, 't> {
         };
         let accessor = Name::of(unquoted(name)).role(role);
         self.b.entry(Owner::Symbol(class), accessor, value);
-        is_getter.then(|| self.b.add(Expr::Call(value)))
-    }
-
-    /// Makes the properties of an object literal members of `owner`.
-    pub(super) fn object(&mut self, object: Node<'t>, owner: Owner, this: ExprId) {
-        let kind = if owner == Owner::Exports {
-            SymbolKind::Function
-        } else {
-            SymbolKind::Method
-        };
-        for property in object.children() {
-            let key = property
-                .get(Field::Key)
-                .or(property.get(Field::Name))
-                .unwrap_or(property);
-            let content = property
-                .get(Field::Value)
-                .filter(|_| property.kind() == Kind::Pair)
-                .unwrap_or(property);
-            let value = if is_function(content) || content.kind() == Kind::MethodDefinition {
-                let definition =
-                    Definition::new(unquoted(key), kind, property, content.get(Field::Body));
-                let this = (content.kind() != Kind::ArrowFunction)
-                    .then(|| self.b.via(How::Receiver, this));
-                let outer_class = self.class.take();
-                let function = self.named_function(definition, content, this);
-                self.class = outer_class;
-                if property.has_keyword("get", key) {
-                    self.b.add(Expr::Call(function))
-                } else {
-                    function
-                }
-            } else {
-                self.visit(content)
-            };
-            if key.is_leaf() || key.kind() == Kind::String {
-                self.b.entry(owner, Name::of(unquoted(key)), value);
-            }
-        }
+        is_getter.then(|| self.b.result(value))
     }
 
     fn interface(&mut self, node: Node<'t>, whole: Node<'t>) -> Option<()> {
@@ -371,7 +254,10 @@ impl<'t> Script<'_, 't> {
         self.b.bind(Name::of(name).to(Space::Type), value);
         let outer = self.b.enter_symbol(Some(symbol));
         self.b.enter(ScopeKind::Block);
-        self.type_parameters(node, true);
+        let generics = self.type_parameters(node);
+        self.b.generics(symbol, &generics);
+        let this = self.b.receiver(value);
+        self.b.bind(THIS, this);
         if let Some(clause) = node.find(Kind::ExtendsTypeClause) {
             self.heritage(symbol, clause);
         }
@@ -379,8 +265,8 @@ impl<'t> Script<'_, 't> {
             let instance = self.declared(aliased);
             self.b.entry(Owner::Symbol(symbol), Name::VALUE, instance);
         }
-        for member in body.into_iter().flat_map(Node::children) {
-            self.member(symbol, member, UNKNOWN);
+        if let Some(body) = body {
+            self.members(symbol, body, this);
         }
         self.b.leave(outer);
         Some(())
