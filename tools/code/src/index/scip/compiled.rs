@@ -211,6 +211,7 @@ impl<'a> Linker<'a> {
             );
             let kind = to.1.map(|it| self.files[to.0].facts.symbols[it].kind);
             let is_function = matches!(kind, Some(SymbolKind::Function | SymbolKind::Method));
+            let is_operator = !place.word.contains(char::is_alphanumeric);
             let relation = match used.map(|it| it.kind) {
                 Some(UseKind::Import | UseKind::ImportItem(_)) => Relation::Imports,
                 _ if place.occurrence.is_import => Relation::Imports,
@@ -218,7 +219,7 @@ impl<'a> Linker<'a> {
                 _ if kind.is_none() => continue,
                 Some(UseKind::Call(_)) => Relation::Calls,
                 Some(UseKind::Implements) => Relation::Implements,
-                _ if is_function && place.is_before_parenthesis => Relation::Calls,
+                _ if is_function && (place.is_before_parenthesis || is_operator) => Relation::Calls,
                 _ => Relation::References,
             };
             compiled.settled.push(settled);

@@ -61,7 +61,7 @@ pub(super) fn warning(indexes: &[PathBuf], had_compiled: u64, stale: &[String]) 
     }
     let more = match stale.len() {
         0 | 1 => String::new(),
-        count => format!(" and {} more files", count - 1),
+        count => format!(" and {} more", count - 1),
     };
     Some(format!(
         "the SCIP index is stale for {}{more}, whose references were resolved without it; make it again from this tree",

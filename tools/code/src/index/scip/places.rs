@@ -80,12 +80,13 @@ pub(super) fn of<'d>(
         let is_alias = |it: &&Place| it.is_after_as || imports.contains(&(it.line, it.column));
         let aliases: HashSet<_> = places.iter().filter(is_alias).map(|it| &it.word).collect();
         let is_edited = |it: &Place| it.word.starts_with(is_letter) && !aliases.contains(&it.word);
-        let last = places.last().map_or(0, |it| it.line);
         let calls = uses
             .filter(|it| matches!(it.kind, UseKind::Call(_)))
             .map(|it| it.line);
         let mut lines = calls.chain(facts.symbols.iter().map(|it| it.start_line));
-        if places.iter().filter(is_misspelt).any(is_edited) || lines.any(|it| it > last) {
+        if places.iter().filter(is_misspelt).any(is_edited)
+            || lines.any(|it| it > document.last_line + 1)
+        {
             return None;
         }
     }
@@ -96,7 +97,7 @@ fn is_letter(letter: char) -> bool {
     letter.is_alphanumeric() || letter == '_'
 }
 
-/// `None` if the range is beyond its line, is blank, or cuts a word.
+/// `None` if the range is beyond its line, or cuts a word.
 fn place<'d>(
     occurrence: &'d Occurrence,
     lines: &[(usize, &str)],
@@ -116,12 +117,13 @@ fn place<'d>(
     let (before, word, after) = (&line[..start], line.get(start..end)?, &line[end..]);
     let is_cut = before.ends_with(is_letter) && word.starts_with(is_letter)
         || word.ends_with(is_letter) && after.starts_with(is_letter);
-    (!is_cut && (word.is_empty() || !word.trim().is_empty())).then(|| Place {
+    (!is_cut).then(|| Place {
         occurrence,
         line: occurrence.line + 1,
         column: start as u32,
         offset: (offset + start) as u32,
-        word: word.to_owned(),
+        // rust-analyzer takes the spaces around an operator for uses of its method.
+        word: word.trim().to_owned(),
         is_before_parenthesis: after.starts_with('('),
         is_after_as: before.trim_end().rsplit(' ').next() == Some("as"),
     })

@@ -161,6 +161,32 @@ fn a_file_that_has_changed_keeps_our_references() {
 }
 
 #[test]
+fn the_ranges_of_rust_analyzer_are_not_taken_for_a_change() {
+    let text =
+        "struct A;\nimpl Add for A { fn add() {} }\nfn f() { A + A }\n#[cfg(a)]\nfn g() { f() }\n";
+    let add = "rust-analyzer cargo a 1 impl#[A][`Add<Self>`]add().";
+    let whole = WireOccurrence {
+        range: vec![0, 0, 5, 0],
+        ..occurrence([0; 3], "rust-analyzer cargo a 1 crate/", 1)
+    };
+    let mut occurrences = vec![whole, occurrence([1, 20, 23], add, 1)];
+    occurrences.extend((10..13).map(|at| occurrence([2, at, at + 1], add, 0)));
+    let document = WireDocument {
+        relative_path: "lib.rs".to_owned(),
+        occurrences,
+        ..WireDocument::default()
+    };
+    let (tree, coverage) = cover(&[("lib.rs", text)], &encoded("", &[document])).unwrap();
+    let references = resolved(&tree, &coverage, "lib.rs").references;
+    let calls = references.iter().filter(|it| it.relation.name() == "CALLS");
+    let calls = calls.map(|it| (it.to.symbol.as_deref().unwrap(), it.how.name()));
+    assert_eq!(
+        Vec::from_iter(calls),
+        [("f", "scope"), ("A.add", "compiler")]
+    );
+}
+
+#[test]
 fn a_wrong_file_is_an_error() {
     let whole = encoded("", &documents("", 2, 19));
     let other = [("other.ts", LIB)];

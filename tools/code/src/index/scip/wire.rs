@@ -103,6 +103,8 @@ pub(super) struct Document {
     pub encoding: i32,
     /// In the order of the text.
     pub occurrences: Vec<Occurrence>,
+    /// Where the last of them ends.
+    pub last_line: u32,
     /// A symbol of this document, and one that it implements.
     pub implementations: Vec<(SymbolId, SymbolId)>,
 }
@@ -190,12 +192,18 @@ impl Symbols {
             })
         };
         let mut occurrences = Vec::with_capacity(document.occurrences.len());
+        let mut last_line = 0;
         for found in document.occurrences {
             let range = match (found.single_line, found.multi_line) {
                 (Some(it), _) => vec![it.first, it.second, it.third],
                 (_, Some(it)) => vec![it.first, it.second, it.third, it.fourth],
                 (None, None) => found.range,
             };
+            last_line = last_line.max(match range[..] {
+                [_, _, last, 0] => last.saturating_sub(1),
+                [line, _, _] | [_, _, line, _] => line,
+                _ => 0,
+            });
             let place = match range[..] {
                 [line, start, end] => [line, start, end],
                 [line, start, last, end] => [line, start, if last == line { end } else { start }],
@@ -235,6 +243,7 @@ impl Symbols {
             text_hash: (text.filter(|it| !it.is_empty())).map(|it| crate::schema::hash_text(&it)),
             encoding: document.position_encoding,
             occurrences,
+            last_line: last_line.unsigned_abs(),
             implementations,
         }
     }

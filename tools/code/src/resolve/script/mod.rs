@@ -22,7 +22,7 @@ const COMPONENTS: Namespace = Namespace::of("<vue components>");
 /// The exports of the scripts in [`AUTO_IMPORTED`] directories.
 const AUTO_IMPORTS: Namespace = Namespace::of("<auto imports>");
 const AUTO_IMPORTED: [&str; 4] = ["composables", "hooks", "stores", "utils"];
-/// The top-level functions and classes of scripts that are no modules.
+/// The functions, classes and declarations of scripts that are no modules.
 const GLOBALS: Namespace = Namespace::of("<script globals>");
 const NODE_MODULES: &str = "assert async_hooks buffer child_process cluster console constants crypto \
     dgram dns domain events fs http http2 https inspector module net os path perf_hooks process \
@@ -53,10 +53,14 @@ pub(super) fn keys(path: &str, facts: &FileFacts) -> Vec<Key> {
     let is_import = |it: &Expr| matches!(it, Expr::Locate(Locator::Script | Locator::Required, _));
     let is_module = program.entries.iter().any(|it| it.owner == Owner::Exports)
         || program.exprs.iter().any(is_import);
-    if !is_module && !path.ends_with(".d.ts") {
-        let top_level = facts.symbols.iter().filter(|it| {
-            it.parent.is_none() && matches!(it.kind, SymbolKind::Function | SymbolKind::Class)
-        });
+    if !is_module {
+        let is_shared = |kind| {
+            path.ends_with(".d.ts") || matches!(kind, SymbolKind::Function | SymbolKind::Class)
+        };
+        let top_level = facts
+            .symbols
+            .iter()
+            .filter(|it| it.parent.is_none() && is_shared(it.kind));
         keys.extend(top_level.map(|it| GLOBALS.key(Name::of(&it.name))));
     }
     if path.split('/').any(|it| AUTO_IMPORTED.contains(&it)) {

@@ -262,6 +262,11 @@ fn a_glob_import_of_a_missing_module_may_bring_any_name() {
 #[test]
 fn names_that_need_no_import_are_not_external() {
     check(&[
+        (
+            "host.d.ts",
+            "declare namespace Host { export function open(): void }",
+        ),
+        ("use.ts", "Host.open() // => open unknown_receiver"),
         ("web/lib.js", "function shared() {}"),
         (
             "web/page.js",
