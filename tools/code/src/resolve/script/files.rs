@@ -1,7 +1,8 @@
 //! From a path, as an import or a manifest writes it, to a source file.
 
 use super::Import;
-use crate::languages::Language;
+use crate::languages::ir::Expr;
+use crate::languages::{FileFacts, Language};
 use crate::resolve::configs::{Ecosystem, is_tsconfig};
 use crate::resolve::evaluate::Resolver;
 use crate::resolve::{File, paths};
@@ -119,6 +120,21 @@ impl<'p> Resolver<'p> {
             stems.find_map(|stem| self.script_at(import, &stem))
         })
     }
+}
+
+/// Whether a script only loads built output, or its own twin in another format.
+pub(super) fn is_loader(path: &str, facts: &FileFacts) -> bool {
+    let program = &facts.program;
+    let specifier = |expr: &Expr| match expr {
+        Expr::Locate(_, text) => Some(program.strings[*text as usize].as_str()),
+        _ => None,
+    };
+    let is_built = |specifier: &str| match specifier.trim_start_matches("./").split_once('/') {
+        Some((top, _)) => OUTPUTS.contains(&top) || is_format(top) && top != "lib",
+        None => super::stem(specifier) == super::stem(path),
+    };
+    let mut specifiers = program.exprs.iter().filter_map(specifier).peekable();
+    facts.symbols.is_empty() && specifiers.peek().is_some() && specifiers.all(is_built)
 }
 
 fn is_format(directory: &str) -> bool {

@@ -24,6 +24,8 @@ const AUTO_IMPORTS: Namespace = Namespace::of("<auto imports>");
 const AUTO_IMPORTED: [&str; 4] = ["composables", "hooks", "stores", "utils"];
 /// The functions, classes and declarations of scripts that are no modules.
 const GLOBALS: Namespace = Namespace::of("<script globals>");
+/// The scripts for which [`files::is_loader`] holds, by path.
+const LOADERS: Namespace = Namespace::of("<loaders>");
 const NODE_MODULES: &str = "assert async_hooks buffer child_process cluster console constants crypto \
     dgram dns domain events fs http http2 https inspector module net os path perf_hooks process \
     punycode querystring readline repl stream string_decoder timers tls tty url util v8 vm wasi \
@@ -49,6 +51,7 @@ pub(super) fn keys(path: &str, facts: &FileFacts) -> Vec<Key> {
     if path.ends_with(".vue") {
         keys.push(COMPONENTS.key(Name::of(&pascal_case(name))));
     }
+    keys.extend(files::is_loader(path, facts).then(|| LOADERS.key(Name::of(path))));
     let program = &facts.program;
     let is_import = |it: &Expr| matches!(it, Expr::Locate(Locator::Script | Locator::Required, _));
     let is_module = program.entries.iter().any(|it| it.owner == Owner::Exports)

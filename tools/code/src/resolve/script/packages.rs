@@ -1,6 +1,7 @@
 //! The packages of the project, by the names in their `package.json` or `deno.json`.
 
-use super::Import;
+use super::{Import, LOADERS};
+use crate::languages::ir::Name;
 use crate::languages::manifests::{Dependency, Source};
 use crate::resolve::configs::{self, Ecosystem};
 use crate::resolve::evaluate::Resolver;
@@ -109,16 +110,17 @@ impl<'p> Resolver<'p> {
         } else {
             entries.extend([rest.to_owned(), format!("src{rest}")]);
         }
-        let mut modules = entries
-            .iter()
-            .filter_map(|it| self.entry_at(import, manifest.directory(), it));
-        let first = modules.next()?;
-        // A declaration says less than the source that it describes.
-        match first.path.ends_with(".d.ts") {
-            true => modules
-                .find(|it| !it.path.ends_with(".d.ts"))
-                .or(Some(first)),
-            false => Some(first),
+        let mut fallback = None;
+        for entry in &entries {
+            let Some(module) = self.entry_at(import, manifest.directory(), entry) else {
+                continue;
+            };
+            // A declaration or a loader says less than the source that it stands for.
+            if !module.path.ends_with(".d.ts") && !self.has(LOADERS.key(Name::of(&module.path))) {
+                return Some(module);
+            }
+            fallback = fallback.or(Some(module));
         }
+        fallback
     }
 }

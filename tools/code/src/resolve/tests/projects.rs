@@ -172,6 +172,22 @@ fn packages_lead_to_their_sources() {
 }
 
 #[test]
+fn an_entry_that_only_loads_the_build_leads_to_the_source() {
+    let manifest =
+        r#"{"name": "view", "exports": {"import": "./index.mjs", "require": "./index.js"}}"#;
+    let files = [
+        ("view/package.json", manifest),
+        ("view/index.mjs", "export * from './index.js'"),
+        (
+            "view/index.js",
+            "if (dev) module.exports = require('./dist/view.cjs.js')",
+        ),
+        ("view/src/index.ts", RUN),
+    ];
+    imports(&files, "app.ts", &[("view", "view/src/index.ts")]);
+}
+
+#[test]
 fn the_aliases_of_tools_are_followed() {
     for (path, text) in [
         (
