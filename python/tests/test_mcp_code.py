@@ -12,7 +12,7 @@ from mcp_support import NO_MODEL, call, engram, engram_json, refusal, stdio
 CODE_TOOLS = {
     f"code_{name}"
     for name in ["find", "context", "callers", "callees", "impact", "cycles", "conflicts"]
-}
+} | {"code_unused", "code_duplicates"}
 USERS = 60
 
 
@@ -51,20 +51,23 @@ def project(tmp_path_factory):
 
 def test_the_code_tools_answer_as_the_commands_do(project):
     tree, memory = project
-    expected = engram_json("code", "callers", "repo", "check", "--local", memory)
+    expected = engram_json("code", "callers", "repo", "check", "--path", tree, "--local", memory)
 
     async def scenario():
         async with stdio(memory, *NO_MODEL, "--code", "repo", "--code-path", tree) as client:
             assert await call(client, "code_callers", symbol="check", limit=100) == expected
-            callers = await call(client, "code_callers", symbol="check", branch="strict", limit=100)
-            assert (len(expected["callers"]), len(callers["callers"])) == (USERS + 1, USERS)
-            callees = await call(client, "code_callees", symbol="refund")
+            main = await call(client, "code_callers", symbol="check", branch="main", limit=100)
+            assert (len(expected["callers"]), len(main["callers"])) == (USERS, USERS + 1)
+            callees = await call(client, "code_callees", symbol="refund", branch="main")
             assert [it["id"] for it in callees["callees"]] == ["auth.py:check"]
-            found = await call(client, "code_find", query="refund")
+            found = await call(client, "code_find", query="refund", branch="main")
             assert found["hits"][0]["id"] == "refunds.py:refund"
-            context = await call(client, "code_context", query="refund", tokens=100)
+            context = await call(client, "code_context", query="refund", tokens=100, branch="main")
             assert context["text"].startswith("[refunds.py:2-3] refund\n")
             assert (await call(client, "code_cycles"))["total"] == 0
+            unused = await call(client, "code_unused", under="api.py", limit=1)
+            assert (unused["total"], unused["symbols"][0]["id"]) == (USERS, "api.py:user_0")
+            assert (await call(client, "code_duplicates"))["groups"] == []
 
             impact = await call(client, "code_impact", diff="main")
             assert impact["index"]["space"] == "repo@strict"
@@ -92,8 +95,10 @@ def test_they_are_listed_only_on_request_and_fit_a_page(project):
             others = await names(client)
         async with stdio(memory, *flags, "--code", "repo", "--page-bytes", 4096) as client:
             assert await names(client) - others == CODE_TOOLS
-            for tool in ["code_callers", "code_impact"]:
-                answer = await call(client, tool, symbol="check", limit=100)
+            asked = {"symbol": "check"}
+            questions = {"code_callers": asked, "code_impact": asked, "code_unused": {}}
+            for tool, given in questions.items():
+                answer = await call(client, tool, limit=100, **given)
                 assert answer["truncated"]
                 assert 2048 < len(json.dumps(answer, separators=(",", ":"))) <= 4096
 

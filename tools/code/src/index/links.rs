@@ -9,9 +9,6 @@ use super::tree::{Changes, Tree};
 use crate::languages::Language;
 use crate::resolve::{How, OpenLink, Reference, Relation, Resolved, Target};
 
-/// Dead links that a run names.
-const DEAD_LINKS_SHOWN: usize = 10;
-
 impl Tree {
     /// The references of a file. A directory in `relates_to` stands for the files below it.
     pub fn resolve(&self, path: &str) -> Resolved {
@@ -55,7 +52,7 @@ impl Tree {
         above.cloned().collect()
     }
 
-    /// Warnings about the documents that a run looked at.
+    /// Those of the documents that a run looked at.
     pub fn dead_links(&self, root: &Path, changes: &Changes) -> Vec<String> {
         let paths: BTreeSet<&String> = match changes.is_whole {
             true => self.files.keys().filter(|it| is_document(it)).collect(),
@@ -67,8 +64,10 @@ impl Tree {
             .filter(|it| is_document(it) && self.mount.inner(it).is_some())
         {
             for link in self.project.open_links(path) {
-                // A site's generator gives its own meaning to other links, such as `/api` or `a.html`.
-                let is_checked = link.is_mention || Language::of_path(&link.text).is_some();
+                // A site's generator gives its own meaning to other links, such as `/api.md` or `a.html`.
+                let is_path =
+                    !link.text.starts_with('/') && Language::of_path(&link.text).is_some();
+                let is_checked = link.is_mention || is_path;
                 let is_alive = || {
                     link.paths.is_empty() && !link.is_mention
                         || self.files_below(&link).next().is_some()
@@ -88,10 +87,6 @@ impl Tree {
                     });
                 }
             }
-        }
-        if dead.len() > DEAD_LINKS_SHOWN {
-            let more = dead.split_off(DEAD_LINKS_SHOWN).len();
-            dead.push(format!("and {more} more dead links"));
         }
         dead
     }
@@ -138,7 +133,7 @@ mod tests {
 ---
 relates_to: [src/auth/, ./parts, gone/, src/auth/a.py:nothing, schema.sql]
 ---
-[code](../src/) [old](../src/old.py) [site](/api) [outside](../../b.py)
+[code](../src/) [old](../src/old.py) [site](/api.md) [outside](../../b.py)
 ";
 
     fn tree() -> Tree {

@@ -41,6 +41,8 @@ pub struct Report {
     pub unread: Vec<Skipped>,
     /// The files that have changed since a SCIP index covered them.
     pub scip_stale: Vec<String>,
+    /// The links that lead nowhere, in the documents that the run looked at.
+    pub dead_links: Vec<String>,
     pub warnings: Vec<String>,
     pub millis: u64,
 }

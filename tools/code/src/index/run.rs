@@ -161,7 +161,7 @@ impl Indexer {
             ..
         } = std::mem::take(&mut *writer.written.lock());
         report.warnings.extend(absent::warning(&changes.kept));
-        (report.warnings).extend(self.tree.dead_links(&self.options.root, changes));
+        report.dead_links = self.tree.dead_links(&self.options.root, changes);
         // A run that looks at a few files tries the refused ones only if they are among them.
         stored
             .refused

@@ -122,6 +122,11 @@ impl Item {
         }
     }
 
+    /// Its name as one of the [`words`] of a text: `user` for `user$`.
+    pub(super) fn word(&self) -> &str {
+        words(&self.details.name).last().unwrap_or_default()
+    }
+
     /// Whether its text names another symbol. Its own name and those around it do not count.
     pub(super) fn may_mention(&self, name: &str) -> bool {
         words(&self.details.qualified).all(|own| own != name)
@@ -178,8 +183,16 @@ impl Item {
         let (is_method, is_go) = (self.is(SymbolKind::Method), language == Some(Language::Go));
         let is_marked = self.has_mark(mark::OUTSIDE_BASE);
         let is_class = self.is(SymbolKind::Class);
+        let is_directive = self.path.ends_with(".vue")
+            && name.starts_with('v')
+            && name[1..].starts_with(char::is_uppercase);
         let is_entry = !is_method && (name == "main" || is_go && name == "init");
         let reasons = [
+            (
+                is_directive,
+                Implicit,
+                "a template may use it as a directive",
+            ),
             (
                 self.is_test() && !self.is_script(),
                 Test,
@@ -288,7 +301,7 @@ impl CodeGraph {
             caveats.extend(places.first().map(|it| external_call(&it.id)));
         }
         if item.is_symbol() && !has_places {
-            caveats.extend(self.first_mention(&item.details.name).await);
+            caveats.extend(self.first_mention(item.word()).await);
         }
         caveats.extend(index.caveats());
         caveats.sort_by_key(|it| it.kind);

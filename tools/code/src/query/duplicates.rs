@@ -4,11 +4,13 @@
 //! sorting by each band puts them side by side, and a function is compared with a few neighbours only.
 
 use std::cmp::Reverse;
+use std::collections::HashMap;
 
 use futures::future::BoxFuture;
 use schemars::JsonSchema;
 use serde::Serialize;
 
+use super::caveats::containers;
 use super::error::within;
 use super::item::text_property;
 use super::limits::{COPIES_MAX, LISTED_MAX, NEIGHBOURS_MAX};
@@ -28,7 +30,7 @@ pub struct DuplicateOptions {
     pub limit: usize,
     /// Only the groups with a function in this file or directory. Empty: all.
     pub under: String,
-    /// Ignores shorter functions.
+    /// Ignores functions with fewer lines of code.
     pub min_lines: u32,
     /// From 0.6 to 1. At 1, only names, comments and layout may differ.
     pub min_similarity: f64,
@@ -50,7 +52,7 @@ impl Default for DuplicateOptions {
 #[non_exhaustive]
 pub struct Duplicates {
     pub index: Index,
-    /// Those with the most repeated code first.
+    /// Those with the most repeated code first, and tests last.
     pub groups: Vec<DuplicateGroup>,
     /// Their number, including those beyond the limit.
     pub total: usize,
@@ -92,17 +94,19 @@ struct Function {
     id: String,
     shape: Shape,
     is_wanted: bool,
+    is_test: bool,
 }
 
-fn compare(a: &Shape, b: &Shape) -> (Likeness, f64) {
-    match (a.structure == b.structure, a.names == b.names) {
-        (true, true) => (Likeness::Exact, 1.0),
-        (true, false) => (Likeness::Renamed, 1.0),
-        (false, _) => (
-            Likeness::Near,
-            ((a.similarity(b) * 100.0).round() / 100.0).min(0.99),
-        ),
-    }
+#[derive(Clone)]
+struct Member<'a> {
+    function: &'a Function,
+    likeness: Likeness,
+    similarity: f64,
+}
+
+/// Of two different structures.
+fn similarity(a: &Shape, b: &Shape) -> f64 {
+    ((a.similarity(b) * 100.0).round() / 100.0).min(0.99)
 }
 
 /// For each shape, the most similar one before it among its neighbours in any band.
@@ -114,7 +118,7 @@ fn nearest(shapes: &[&Shape], min_similarity: f64) -> Vec<Option<(f64, usize)>> 
         for bucket in keyed.chunk_by(|a, b| a.0 == b.0) {
             for (position, &(_, at)) in bucket.iter().enumerate() {
                 for &(_, other) in &bucket[position.saturating_sub(NEIGHBOURS_MAX)..position] {
-                    let similarity = compare(shapes[at], shapes[other]).1;
+                    let similarity = similarity(shapes[at], shapes[other]);
                     if similarity >= min_similarity && best[at].is_none_or(|it| it.0 < similarity) {
                         best[at] = Some((similarity, other));
                     }
@@ -126,7 +130,7 @@ fn nearest(shapes: &[&Shape], min_similarity: f64) -> Vec<Option<(f64, usize)>> 
 }
 
 /// Each member of a group is similar to its first, so that a chain of small edits makes no group.
-fn groups(functions: &mut [Function], min_similarity: f64) -> Vec<Vec<&Function>> {
+fn groups(functions: &mut [Function], min_similarity: f64) -> Vec<Vec<Member<'_>>> {
     functions.sort_unstable_by(|a, b| {
         let key = |it: &Function| (Reverse(it.shape.tokens), it.shape.structure);
         key(a).cmp(&key(b)).then_with(|| a.id.cmp(&b.id))
@@ -136,18 +140,44 @@ fn groups(functions: &mut [Function], min_similarity: f64) -> Vec<Vec<&Function>
     let (mut groups, mut leaders) = (vec![Vec::new(); shapes.len()], Vec::<usize>::new());
     for (at, nearest) in nearest(&shapes, min_similarity).into_iter().enumerate() {
         let leader = nearest.map(|(_, other)| leaders[other]);
-        let leader = leader.filter(|it| compare(shapes[at], shapes[*it]).1 >= min_similarity);
-        leaders.push(leader.unwrap_or(at));
-        groups[leaders[at]].extend(alike[at]);
+        let leader = leader.filter(|it| similarity(shapes[at], shapes[*it]) >= min_similarity);
+        let leader = leader.unwrap_or(at);
+        leaders.push(leader);
+        // Those of one structure are as similar as the one that stands for them.
+        let near = (leader != at).then(|| similarity(shapes[at], shapes[leader]));
+        groups[leader].extend(alike[at].iter().map(|function| Member {
+            function,
+            likeness: match near {
+                Some(_) => Likeness::Near,
+                None if function.shape.names == shapes[at].names => Likeness::Exact,
+                None => Likeness::Renamed,
+            },
+            similarity: near.unwrap_or(1.0),
+        }));
     }
-    groups.retain(|group| group.len() > 1 && group.iter().any(|it| it.is_wanted));
+    groups.retain(|group| group.len() > 1 && group.iter().any(|it| it.function.is_wanted));
+    let mut groups = without_nested(groups);
     groups.sort_by_cached_key(|group| {
-        Reverse(
-            group[1..]
-                .iter()
-                .map(|it| u64::from(it.shape.tokens))
-                .sum::<u64>(),
+        let repeated = group[1..]
+            .iter()
+            .map(|it| u64::from(it.function.shape.tokens));
+        (
+            group.iter().all(|it| it.function.is_test),
+            Reverse(repeated.sum::<u64>()),
         )
+    });
+    groups
+}
+
+/// Leaves out the groups of functions that were copied with those around them.
+fn without_nested(mut groups: Vec<Vec<Member>>) -> Vec<Vec<Member>> {
+    let mut numbers = HashMap::new();
+    for (number, group) in groups.iter().enumerate() {
+        numbers.extend(group.iter().map(|it| (it.function.id.as_str(), number)));
+    }
+    groups.retain(|group| {
+        let outer = |it: &Member| numbers.get(containers(&it.function.id).next()?).copied();
+        outer(&group[0]).is_none() || group.iter().any(|it| outer(it) != outer(&group[0]))
     });
     groups
 }
@@ -174,14 +204,14 @@ impl CodeGraph {
             let mut functions = Vec::new();
             self.each_memory(|memory| {
                 if let Some(shape) = Shape::decode(&text_property(memory, property::SHAPE))
+                    && shape.lines >= options.min_lines
                     && let Some(item) = Item::live(memory)
-                    && item.end_line.saturating_sub(item.start_line) + 1 >= options.min_lines
                 {
-                    let (is_wanted, id) = (item.is_under(&options.under), item.id);
                     functions.push(Function {
-                        id,
+                        is_wanted: item.is_under(&options.under),
+                        is_test: item.is_test(),
+                        id: item.id,
                         shape,
-                        is_wanted,
                     });
                 }
                 within_scan(functions.len())
@@ -201,28 +231,28 @@ impl CodeGraph {
 
     async fn describe_groups(
         &self,
-        mut groups: Vec<Vec<&Function>>,
+        mut groups: Vec<Vec<Member<'_>>>,
     ) -> Result<Vec<DuplicateGroup>, Error> {
         let sizes = Vec::from_iter(groups.iter().map(Vec::len));
         for group in &mut groups {
-            let first = group[0];
-            group[1..].sort_by_cached_key(|it| {
-                let (likeness, similarity) = compare(&first.shape, &it.shape);
-                (!it.is_wanted, likeness, Reverse(similarity.to_bits()))
+            group[1..].sort_by_key(|it| {
+                (
+                    !it.function.is_wanted,
+                    it.likeness,
+                    Reverse(it.similarity.to_bits()),
+                )
             });
             group.truncate(COPIES_MAX + 1);
         }
-        let ids = groups.iter().flatten().map(|it| it.id.clone());
+        let ids = groups.iter().flatten().map(|it| it.function.id.clone());
         let mut items = self.items(ids.collect()).await?;
-        let describe = |(group, size): (&Vec<&Function>, usize)| {
-            let first = items.remove(&group[0].id)?;
+        let describe = |(group, size): (&Vec<Member>, usize)| {
+            let first = items.remove(&group[0].function.id)?;
             let copies = group[1..].iter().filter_map(|it| {
-                let (likeness, similarity) = compare(&group[0].shape, &it.shape);
-                let item = items.remove(&it.id)?;
                 Some(Duplicate {
-                    item,
-                    likeness,
-                    similarity,
+                    item: items.remove(&it.function.id)?,
+                    likeness: it.likeness,
+                    similarity: it.similarity,
                 })
             });
             let copies = copies.collect();
@@ -259,6 +289,7 @@ mod tests {
                     id: format!("{number} {name}"),
                     shape: Shape::of(Language::Python, &text).unwrap(),
                     is_wanted: true,
+                    is_test: false,
                 });
             };
             add(&lines, "a");
@@ -271,7 +302,10 @@ mod tests {
         assert!(found.len() >= 98, "{} of 100", found.len());
         for group in found {
             assert_eq!(group.len(), 2);
-            assert_eq!(group[0].id.split(' ').next(), group[1].id.split(' ').next());
+            assert_eq!(
+                group[0].function.id.split(' ').next(),
+                group[1].function.id.split(' ').next()
+            );
         }
         assert!(groups(&mut functions, 1.0).is_empty());
     }

@@ -119,7 +119,9 @@ impl Survey {
         }
         let is_candidate = item.is_symbol() && !item.is(SymbolKind::Module) && item.is_under(under);
         if is_candidate && !self.used.contains(without_number(&item.id)) {
-            self.places.entry(item.details.name.clone()).or_default();
+            for name in [&item.details.name, item.word()] {
+                self.places.entry(name.to_owned()).or_default();
+            }
             self.candidates.insert(item.id.clone(), item);
         }
     }
@@ -172,7 +174,8 @@ impl Survey {
 
     fn caveats(&self, item: &Item) -> Vec<Caveat> {
         let mut caveats = item.caveats(self.lineage(item));
-        let places = self.places.get(&item.details.name).into_iter().flatten();
+        let places = [&item.details.name, item.word()].map(|name| self.places.get(name));
+        let places = places.into_iter().flatten().flatten();
         // One place is enough, and the others are mostly the same.
         let mut places = places.filter_map(|(kind, place)| match kind {
             CaveatKind::Unresolved => {

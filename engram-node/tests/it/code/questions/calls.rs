@@ -1,6 +1,8 @@
 //! `callers` and `callees`, and how symbols are named.
 
-use super::{FILES, LANGUAGES, Repo, STORES, ids, rows};
+use serde_json::json;
+
+use super::{FILES, LANGUAGES, Repo, STORES, ids, rows, text};
 
 #[test]
 fn calls_have_a_line_and_a_confidence_in_every_language() {
@@ -104,14 +106,15 @@ fn branches_and_the_past_have_their_own_answers_and_text_is_escaped() {
     let count =
         |words: &[&str]| ids(&repo.json(&[&["code", "callers"], words].concat())["callers"]).len();
     assert_eq!(count(&["repo", "f", "--as-of", "v1"]), 0);
-    assert_eq!(count(&["repo", "f"]), 1);
+    assert_eq!(count(&["repo", "f", "--branch", "main"]), 1);
+    assert_eq!(count(&["repo", "f"]), 2);
     assert_eq!(count(&["repo@idea", "f"]), 2);
     assert_eq!(
         repo.json(&["code", "callers", "repo@idea", "f", "--limit", "1"])["truncated"],
         true
     );
     for question in ["callers", "impact", "find"] {
-        let shown = repo.shown(&["code", question, "repo", "f"]);
+        let shown = repo.shown(&["code", question, "repo", "f", "--branch", "main"]);
         assert!(
             shown.contains(r"b\u{1b}[2J.py") && !shown.contains('\u{1b}'),
             "{shown}"
@@ -121,4 +124,31 @@ fn branches_and_the_past_have_their_own_answers_and_text_is_escaped() {
             "{shown}"
         );
     }
+}
+
+#[test]
+fn the_checked_out_branch_answers_only_in_the_indexed_repository() {
+    let repo = Repo::new(&[("a.py", "def f():\n    pass\n")]);
+    let ask = |path: &str| repo.json(&["code", "callers", "repo", "f", "--path", path]);
+    repo.git("worktree add -qb idea ../idea");
+    repo.write(&[("../idea/b.py", "from a import f\nf()\n")]);
+    let index = &ask("../idea")["index"];
+    assert_eq!(index["checkout"]["indexed"], false);
+    assert!(text(&index["warnings"][0]).starts_with("the branch idea is not indexed"));
+
+    repo.json(&["code", "index", "../idea", "--space", "repo"]);
+    assert_eq!(ids(&ask("../idea")["callers"]), ["b.py"]);
+    assert_eq!(ask(".")["index"]["space"], "repo");
+    repo.git("-C ../idea switch -q --detach");
+    assert_eq!(ask("../idea")["index"]["warnings"], json!([]));
+
+    repo.write(&[("../other/a.py", "")]);
+    for words in ["init -qb idea", "add -A", "commit -qm Other"] {
+        repo.git(&format!("-C ../other {words}"));
+    }
+    let index = &ask("../other")["index"];
+    assert_eq!(
+        (&index["space"], &index["warnings"]),
+        (&json!("repo"), &json!([]))
+    );
 }

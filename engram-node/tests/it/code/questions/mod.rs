@@ -1,10 +1,12 @@
 //! The questions about a code graph, asked of the real binary about real git repositories.
 
+mod authored;
 mod calls;
 mod conflicts;
 mod cycles;
 mod impact;
 mod search;
+mod unused;
 mod worktrees;
 
 use std::fs;

@@ -3,8 +3,8 @@
 use std::time::{Duration, SystemTime};
 
 use engram_code::query::{
-    Call, Callees, Callers, Cycle, Cycles, Found, Impact, Index, Item, Step, Unresolved,
-    WorktreeDiff,
+    Call, Callees, Callers, Caveat, Cycle, Cycles, Found, Impact, Index, Item, Reference, Step,
+    Unresolved, WorktreeDiff,
 };
 
 use crate::terminal::output::{Output, brief, table};
@@ -33,19 +33,21 @@ pub(super) fn provenance(index: &Index) -> String {
     );
     line.extend(index.git_branch.iter().map(|it| format!(" on {it}")));
     line.extend(index.dirty.then_some(" with uncommitted changes"));
+    for (name, commit) in &index.repositories {
+        line.extend(
+            commit
+                .iter()
+                .map(|it| format!("; {name} at {it:.COMMIT_DIGITS$}")),
+        );
+    }
     escape(&line).into_owned()
 }
 
 pub(super) fn warn_if_incomplete(output: Output, index: &Index) {
-    if !index.complete {
-        output.warn(&format!(
-            "{} is being indexed, or its last run was interrupted; the answer may mix two states of the tree",
-            index.space
-        ));
-    }
+    index.warnings.iter().for_each(|it| output.warn(it));
 }
 
-fn confidence(value: f64) -> String {
+pub(super) fn confidence(value: f64) -> String {
     format!("{value:.2}")
 }
 
@@ -57,7 +59,7 @@ fn some(names: &[String]) -> String {
     }
 }
 
-fn described(item: &Item) -> String {
+pub(super) fn described(item: &Item) -> String {
     escape(&format!("{} ({}, {})", item.id, item.kind, item.location())).into_owned()
 }
 
@@ -81,59 +83,102 @@ pub(super) fn found(found: &Found) -> Vec<String> {
     vec![table(&["ID", ">LINE", "KIND", "DEFINITION"], rows)]
 }
 
+fn cut(is_cut: bool, shown: usize) -> Option<String> {
+    is_cut.then(|| format!("cut after {shown}; raise --limit for more"))
+}
+
+fn call_row(call: &Call) -> Vec<String> {
+    let line = call
+        .line
+        .map_or_else(|| "-".to_owned(), |line| line.to_string());
+    let via = call.via.as_ref().map(|via| format!(", via {via}"));
+    let how = format!("{}{}", call.how, via.unwrap_or_default());
+    vec![call.item.id.clone(), line, confidence(call.confidence), how]
+}
+
 fn calls(heading: &str, calls: &[Call], is_cut: bool) -> Vec<String> {
-    let rows = calls.iter().map(|call| {
-        let line = call
-            .line
-            .map_or_else(|| "-".to_owned(), |line| line.to_string());
-        let via = call.via.as_ref().map(|via| format!(", via {via}"));
-        let how = format!("{}{}", call.how, via.unwrap_or_default());
-        vec![call.item.id.clone(), line, confidence(call.confidence), how]
-    });
-    let mut lines = vec![table(
-        &[heading, ">LINE", ">CONFIDENCE", "RESOLVED BY"],
-        rows,
-    )];
-    lines.extend(is_cut.then(|| format!("cut after {}; raise --limit for more", calls.len())));
+    let headings = [heading, ">LINE", ">CONFIDENCE", "RESOLVED BY"];
+    let mut lines = vec![table(&headings, calls.iter().map(call_row))];
+    lines.extend(cut(is_cut, calls.len()));
     lines
 }
 
-fn unresolved(places: &[Unresolved], is_cut: bool) -> Vec<String> {
-    if places.is_empty() {
+fn references(references: &[Reference], is_cut: bool) -> Vec<String> {
+    if references.is_empty() {
         return Vec::new();
     }
-    let rows = places.iter().map(|place| {
-        let Item {
-            id,
-            start_line,
-            end_line,
-            ..
-        } = &place.item;
-        vec![
-            id.clone(),
-            format!("{start_line}-{end_line}"),
-            some(&place.names),
-        ]
+    let rows = references.iter().map(|it| {
+        let mut row = call_row(&it.place);
+        row.insert(1, it.relation.to_lowercase());
+        row
     });
-    let mut lines = vec![
-        "\nNot resolved; these call the same name, and may mean it or something else:".to_owned(),
-        table(&["POSSIBLE CALLER", ">LINES", "CALLS"], rows),
-    ];
-    lines.extend(is_cut.then(|| format!("cut after {}", places.len())));
+    let headings = ["USER", "HOW", ">LINE", ">CONFIDENCE", "RESOLVED BY"];
+    let mut lines = vec!["\nUsed without a call:".to_owned(), table(&headings, rows)];
+    lines.extend(cut(is_cut, references.len()));
     lines
+}
+
+/// The places with unresolved calls, and those with other unresolved uses.
+fn unresolved(places: [(&[Unresolved], bool); 2]) -> Vec<String> {
+    let row = |place: &Unresolved| {
+        let lines = match place.lines.as_slice() {
+            [] => format!("{}-{}", place.item.start_line, place.item.end_line),
+            lines => some(&Vec::from_iter(lines.iter().map(u32::to_string))),
+        };
+        vec![place.item.id.clone(), lines, some(&place.names)]
+    };
+    let words = [
+        ("call", "POSSIBLE CALLER", "CALLS"),
+        ("use", "POSSIBLE USER", "USES"),
+    ];
+    let mut lines = Vec::new();
+    for ((places, is_cut), (verb, who, what)) in places.into_iter().zip(words) {
+        if !places.is_empty() {
+            lines.push(format!(
+                "\nNot resolved; these {verb} the same name, and may mean it or something else:"
+            ));
+            lines.push(table(&[who, ">LINES", what], places.iter().map(row)));
+        }
+        lines.extend(cut(is_cut, places.len()));
+    }
+    lines
+}
+
+fn caveats(caveats: &[Caveat]) -> Vec<String> {
+    let heading = (!caveats.is_empty()).then(|| "\nIt may be in use nevertheless:".to_owned());
+    let reasons = caveats.iter().map(|it| format!("- {}", escape(&it.text)));
+    heading.into_iter().chain(reasons).collect()
 }
 
 pub(super) fn callers(answer: &Callers) -> Vec<String> {
     let mut lines = vec![format!("Callers of {}", described(&answer.symbol))];
-    match (answer.callers.is_empty(), answer.unresolved.is_empty()) {
-        (true, true) => lines.push("no callers, and no unresolved call has this name".to_owned()),
-        (true, false) => lines.push("no resolved callers".to_owned()),
-        (false, _) => lines.extend(calls("CALLER", &answer.callers, answer.truncated)),
+    let none = if !answer.references.is_empty() {
+        "not called directly, but in use"
+    } else if !answer.unresolved.is_empty() || !answer.unresolved_references.is_empty() {
+        "no resolved callers"
+    } else if !answer.index.has_references {
+        "no calls were found, and this index does not have the other uses"
+    } else {
+        "no callers, and no unresolved call has this name"
+    };
+    match answer.callers.is_empty() {
+        true => lines.push(none.to_owned()),
+        false => lines.extend(calls("CALLER", &answer.callers, answer.truncated)),
     }
     if answer.callers.is_empty() && answer.symbol.signature.is_empty() {
         lines.push("engram code impact shows what depends on a file".to_owned());
     }
-    lines.extend(unresolved(&answer.unresolved, answer.unresolved_truncated));
+    lines.extend(references(&answer.references, answer.references_truncated));
+    lines.extend(unresolved([
+        (&answer.unresolved, answer.unresolved_truncated),
+        (
+            &answer.unresolved_references,
+            answer.unresolved_references_truncated,
+        ),
+    ]));
+    if answer.references.is_empty() {
+        lines.extend(caveats(&answer.caveats));
+    }
     lines
 }
 
@@ -214,25 +259,29 @@ pub(super) fn impact(answer: &Impact) -> Vec<String> {
             path(&it.path_to_change),
         ]
     });
-    lines.push(
-        match (answer.dependents.is_empty(), answer.unresolved.is_empty()) {
-            (true, true) => "no dependents".to_owned(),
-            (true, false) => "no resolved dependents".to_owned(),
-            (false, _) => table(&[">CONFIDENCE", ">STEPS", "DEPENDENT", "PATH"], rows),
-        },
-    );
-    let count = answer.dependents.len();
-    lines.extend(
-        answer
-            .truncated
-            .then(|| format!("cut after {count}; raise --limit for more")),
-    );
+    let is_resolved = answer.unresolved.is_empty() && answer.unresolved_references.is_empty();
+    lines.push(match (answer.dependents.is_empty(), is_resolved) {
+        (true, true) if !answer.index.has_references => {
+            "no calls or imports were found, and this index does not have the other uses".to_owned()
+        }
+        (true, true) => "no dependents".to_owned(),
+        (true, false) => "no resolved dependents".to_owned(),
+        (false, _) => table(&[">CONFIDENCE", ">STEPS", "DEPENDENT", "PATH"], rows),
+    });
+    lines.extend(cut(answer.truncated, answer.dependents.len()));
     lines.extend(
         answer
             .depth_reached
             .then(|| "cut at the greatest depth; raise --depth to look further".to_owned()),
     );
-    lines.extend(unresolved(&answer.unresolved, answer.unresolved_truncated));
+    lines.extend(unresolved([
+        (&answer.unresolved, answer.unresolved_truncated),
+        (
+            &answer.unresolved_references,
+            answer.unresolved_references_truncated,
+        ),
+    ]));
+    lines.extend(caveats(&answer.caveats));
     lines
 }
 
@@ -276,8 +325,10 @@ pub(super) fn cycles(answer: &Cycles) -> Vec<String> {
             .flat_map(|(number, it)| cycle(number, it, &verb)),
     );
     let (shown, total) = (answer.cycles.len(), answer.total);
-    lines.extend(
-        (shown < total).then(|| format!("cut after {shown} of {total}; raise --limit for more")),
-    );
+    lines.extend(cut_of(shown, total));
     lines
+}
+
+pub(super) fn cut_of(shown: usize, total: usize) -> Option<String> {
+    (shown < total).then(|| format!("cut after {shown} of {total}; raise --limit for more"))
 }

@@ -1,5 +1,6 @@
 //! `engram code index`.
 
+use std::collections::HashSet;
 use std::path::PathBuf;
 
 use clap::Args;
@@ -21,7 +22,7 @@ use crate::terminal::output::{Output, note};
 use crate::terminal::progress::{Progress, counted, thousands};
 use crate::terminal::text::{escape, shell_word};
 
-/// Skipped files that the summary names. The JSON has all.
+/// Skipped files, and dead links, that a run names. The JSON has all.
 const SKIPS_SHOWN: usize = 10;
 const COMMIT_DIGITS_SHOWN: usize = 12;
 
@@ -143,10 +144,7 @@ async fn index(
     let ended = indexer.run().await;
     bar.finish_and_clear();
     let report = ended.map_err(failure)?;
-    report
-        .warnings
-        .iter()
-        .for_each(|warning| output.warn(warning));
+    warn(&report, None, output);
     output.print(&json!(report), || summary(&report).join("\n"))?;
     Ok(Exit::Ok)
 }
@@ -183,7 +181,7 @@ async fn watch(mut watcher: Watcher, bar: &ProgressBar, output: Output) -> Resul
                 }
                 (last, last_error) = (Some(report), String::new());
             }
-            Err(error) if last.is_none() || !error.is_transient() => break Err(failure(error)),
+            Err(error) if last.is_none() || !may_pass(&error) => break Err(failure(error)),
             Err(error) if error.to_string() == last_error => {}
             Err(error) => {
                 last_error = error.to_string();
@@ -199,14 +197,29 @@ async fn watch(mut watcher: Watcher, bar: &ProgressBar, output: Output) -> Resul
     ended
 }
 
+/// A merge conflict in the authored file lasts only until the user has resolved it.
+fn may_pass(error: &IndexError) -> bool {
+    error.is_transient() || matches!(error, IndexError::AuthoredFile(_))
+}
+
+/// Leaves out what the last run of a watch has said.
+fn warn(report: &Report, last: Option<&Report>, output: Output) {
+    let said = last
+        .iter()
+        .flat_map(|it| it.warnings.iter().chain(&it.dead_links));
+    let said: HashSet<&String> = said.collect();
+    let is_new = |warning: &&String| !said.contains(warning);
+    let mut dead = report.dead_links.iter().filter(is_new);
+    let warnings = report.warnings.iter().filter(is_new);
+    (warnings.chain(dead.by_ref().take(SKIPS_SHOWN))).for_each(|warning| output.warn(warning));
+    if let more @ 1.. = dead.count() {
+        output.warn(&format!("{more} more dead links; --output json lists all"));
+    }
+}
+
 /// Prints a run of a watch, unless it changed nothing. False once nothing reads the output.
 fn print_news(report: &Report, last: Option<&Report>, output: Output) -> Result<bool, Failure> {
-    let is_new = |warning: &&String| last.is_none_or(|last| !last.warnings.contains(warning));
-    report
-        .warnings
-        .iter()
-        .filter(is_new)
-        .for_each(|warning| output.warn(warning));
+    warn(report, last, output);
     let is_same = |last: &Report| {
         (&last.space, &last.state.commit, &last.skipped)
             == (&report.space, &report.state.commit, &report.skipped)
@@ -326,6 +339,7 @@ pub(super) fn failure(error: IndexError) -> Failure {
             Exit::Refused,
             "--repo NAME for each repository of the space, or another --space",
         ),
+        IndexError::AuthoredFile(_) => (Exit::Usage, "correct the file, and index again"),
         IndexError::Git(_) => (Exit::Usage, "repair git, or pass --no-git"),
         IndexError::OtherEmbedder { .. } => (
             Exit::Refused,

@@ -1,11 +1,13 @@
 //! `engram code`: the commands of the code graph.
 
 mod answers;
+mod authored;
 mod conflicts;
 mod hooks;
 mod index;
 mod origin;
 mod questions;
+mod survey;
 mod team;
 mod webhook;
 

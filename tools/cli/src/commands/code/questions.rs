@@ -1,4 +1,4 @@
-//! `engram code find|context|callers|callees|impact|cycles|conflicts`.
+//! The commands of `engram code` that read a graph.
 
 use std::path::PathBuf;
 
@@ -8,7 +8,7 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::answers::{self, provenance};
-use super::conflicts;
+use super::{authored, conflicts, survey};
 use crate::context::ClientArgs;
 use crate::options::point::{AsOfArgs, without_point};
 use crate::terminal::failure::{Exit, Failure};
@@ -21,7 +21,7 @@ pub(super) enum Question {
     Find(FindArgs),
     /// Print the code that answers a question, with its callers and callees, within a token budget
     Context(ContextArgs),
-    /// List what calls a symbol, and the unresolved calls of its name
+    /// List what calls a symbol or uses it otherwise, and the unresolved uses of its name
     Callers(CallsArgs),
     /// List what a symbol calls, and its unresolved calls
     Callees(CallsArgs),
@@ -29,6 +29,15 @@ pub(super) enum Question {
     Impact(ImpactArgs),
     /// Find cycles of imports or calls; the exit code is 1 if there are any
     Cycles(CyclesArgs),
+    /// List the symbols that nothing uses, and for each the reasons to doubt that
+    Unused(survey::UnusedArgs),
+    /// Find functions that are exact or near copies of each other
+    Duplicates(survey::DuplicatesArgs),
+    /// Write the labels and links that you added to .engram-authored in the indexed directory
+    ///
+    /// Commit that file: engram code index reads it, so that every clone has them. A line that you
+    /// remove from it removes the label or link.
+    Authored(authored::AuthoredArgs),
     /// Show where the changes of two branches collide
     ///
     /// Prints three tiers, each when it is ready: symbols that both sides changed; changed signatures
@@ -38,9 +47,22 @@ pub(super) enum Question {
 }
 
 #[derive(Clone, Debug, Args)]
-struct GraphArgs {
+pub(super) struct BranchArgs {
     /// Name of the space, or SPACE@BRANCH
     space: String,
+    /// An indexed git branch, which may be the default one [default: the one that is checked out, in
+    /// the indexed repository]
+    #[arg(long, value_name = "NAME")]
+    branch: Option<String>,
+    /// The working tree
+    #[arg(long, value_name = "DIR", default_value = ".")]
+    pub path: PathBuf,
+}
+
+#[derive(Clone, Debug, Args)]
+pub(super) struct GraphArgs {
+    #[command(flatten)]
+    which: BranchArgs,
     #[command(flatten)]
     past: AsOfArgs,
 }
@@ -83,14 +105,11 @@ pub(super) struct ImpactArgs {
     #[command(flatten)]
     graph: GraphArgs,
     /// An id (src/auth.ts:Auth.login), a qualified name, a name, PATH:LINE, or a file
-    #[arg(required_unless_present = "diff", conflicts_with_all = ["diff", "path"])]
+    #[arg(required_unless_present = "diff", conflicts_with = "diff")]
     symbol: Option<String>,
     /// Start from what the working tree changed since its merge base with this git revision
     #[arg(long, value_name = "REF")]
     diff: Option<String>,
-    /// The working tree of --diff
-    #[arg(long, value_name = "DIR", default_value = ".")]
-    path: PathBuf,
     /// Maximum number of steps from the change to a dependent
     #[arg(long, default_value_t = ImpactOptions::default().depth)]
     depth: u32,
@@ -119,8 +138,10 @@ pub(super) struct CyclesArgs {
 
 #[derive(Clone, Debug, Args)]
 pub(super) struct ConflictsArgs {
+    /// Name of the space, or SPACE@BRANCH
+    space: String,
     #[command(flatten)]
-    graph: GraphArgs,
+    past: AsOfArgs,
     /// An indexed git branch, which may be the default one, or an Engram branch
     branch_a: String,
     /// The other branch
@@ -137,11 +158,34 @@ pub(super) struct ConflictsArgs {
     limit: usize,
 }
 
-impl GraphArgs {
-    async fn open(&self, client_args: &ClientArgs) -> Result<CodeGraph, Failure> {
+impl BranchArgs {
+    pub async fn open(
+        &self,
+        past: &AsOfArgs,
+        client_args: &ClientArgs,
+    ) -> Result<CodeGraph, Failure> {
+        if !self.path.exists() {
+            let message = format!("{} does not exist", self.path.display());
+            return Err(Failure::usage(message, "name the working tree with --path"));
+        }
         let client = client_args.connect()?;
-        let space = self.past.fixed(&client, &self.space).await?;
-        Ok(CodeGraph::new(&client, space.name()))
+        let mut graph = CodeGraph::new(&client, past.space(&client, &self.space)?.name());
+        graph = match &self.branch {
+            Some(name) => graph.branch(name).await?,
+            None => graph.checked_out(&self.path).await?,
+        };
+        // A cursor belongs to one branch, so it is taken after the choice.
+        let fixed = AsOfArgs::default().fixed(&client, graph.space()).await?;
+        Ok(match fixed.name() == graph.space() {
+            true => graph,
+            false => CodeGraph::new(&client, fixed.name()),
+        })
+    }
+}
+
+impl GraphArgs {
+    pub async fn open(&self, client_args: &ClientArgs) -> Result<CodeGraph, Failure> {
+        Box::pin(self.which.open(&self.past, client_args)).await
     }
 }
 
@@ -182,11 +226,14 @@ pub(super) async fn run(question: &Question, client_args: &ClientArgs) -> Result
         }
         Question::Impact(args) => impact(args, client_args).await,
         Question::Cycles(args) => cycles(args, client_args).await,
+        Question::Unused(args) => survey::unused(args, client_args).await,
+        Question::Duplicates(args) => survey::duplicates(args, client_args).await,
+        Question::Authored(args) => authored::run(args, client_args).await,
         Question::Conflicts(args) => compare(args, client_args).await,
     }
 }
 
-fn print<T: Serialize>(
+pub(super) fn print<T: Serialize>(
     output: Output,
     answer: &T,
     index: &Index,
@@ -226,7 +273,11 @@ async fn impact(args: &ImpactArgs, client_args: &ClientArgs) -> Result<Exit, Fai
         (args.depth, args.limit, args.min_confidence);
     let graph = args.graph.open(client_args).await?;
     let impact = match (&args.diff, args.symbol.as_deref()) {
-        (Some(against), _) => graph.impact_of_diff(&args.path, against, &options).await?,
+        (Some(against), _) => {
+            graph
+                .impact_of_diff(&args.graph.which.path, against, &options)
+                .await?
+        }
         (None, symbol) => graph.impact(symbol.unwrap_or_default(), &options).await?,
     };
     for warning in impact.diff.iter().flat_map(answers::diff_warnings) {
@@ -250,7 +301,7 @@ async fn compare(args: &ConflictsArgs, client_args: &ClientArgs) -> Result<Exit,
     options.base.clone_from(&args.base);
     // Not a cursor, which would belong to only one of the branches.
     let client = client_args.connect()?;
-    let space = args.graph.past.space(&client, &args.graph.space)?;
+    let space = args.past.space(&client, &args.space)?;
     let graph = CodeGraph::new(&client, space.name());
     let comparison = graph
         .conflicts(&args.branch_a, &args.branch_b, &options)
@@ -276,6 +327,11 @@ impl From<Error> for Failure {
                     format!("engram code index PATH --space {space}"),
                 )
             }
+            Error::Outdated { .. } => (
+                Exit::Refused,
+                "OUTDATED_INDEX",
+                "run engram code index again".to_owned(),
+            ),
             Error::UnknownBranch { .. } => (
                 Exit::Refused,
                 "UNKNOWN_BRANCH",

@@ -13,6 +13,8 @@ use crate::languages::{Language, Symbol, SymbolKind};
 
 /// The text above a definition in which its attributes are looked for.
 const ABOVE_BYTES_MAX: usize = 2 << 10;
+/// Symbols around a function that has a shape. Each function around it reads its text again.
+const SHAPE_DEPTH_MAX: usize = 8;
 const MORE_WORDS_BYTES_MAX: usize = 32 << 10;
 /// Decorators and attributes that make nothing call what they are on.
 const INERT: [&str; 23] = [
@@ -72,8 +74,11 @@ impl Outline {
             outline.is_test |= is_test;
             outline.is_decorated |= !is_test && !INERT.contains(&name);
         }
-        if matches!(symbol.kind, SymbolKind::Function | SymbolKind::Method) {
-            outline.shape = Shape::of(language, body).map_or_else(String::new, |it| it.encode());
+        let is_function = matches!(symbol.kind, SymbolKind::Function | SymbolKind::Method);
+        if is_function && symbol.qualified.matches('.').count() <= SHAPE_DEPTH_MAX {
+            let whole = file.get(symbol.bytes.start as usize..symbol.bytes.end as usize);
+            let shape = whole.and_then(|whole| Shape::of(language, whole));
+            outline.shape = shape.map_or_else(String::new, |it| it.encode());
         }
         outline
     }

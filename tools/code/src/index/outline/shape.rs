@@ -23,6 +23,8 @@ const VALUES: u8 = b'[' - EMPTY;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Shape {
     pub tokens: u32,
+    /// Those with code.
+    pub lines: u32,
     /// Equal if only names, comments and layout differ.
     pub structure: u64,
     /// Among those of one structure: equal if the names are equal too.
@@ -32,7 +34,7 @@ pub(crate) struct Shape {
 
 impl Shape {
     pub fn of(language: Language, text: &str) -> Option<Self> {
-        let tokens = tokens(language, text);
+        let (tokens, lines) = tokens(language, text);
         let (mut structure, mut names, mut first_indent) = (0, 0, None);
         let mut numbers = FxHashMap::<u64, u64>::default();
         let mut blind = Vec::with_capacity(tokens.len());
@@ -72,6 +74,7 @@ impl Shape {
         let character = |hash: u64| EMPTY + 1 + ((hash >> 8) % u64::from(VALUES)) as u8;
         Some(Self {
             tokens: blind.len() as u32,
+            lines,
             structure,
             names: names as u32,
             sketch: least.map(|hash| hash.map_or(EMPTY, character)),
@@ -81,8 +84,8 @@ impl Shape {
     pub fn encode(&self) -> String {
         let sketch = String::from_utf8_lossy(&self.sketch);
         format!(
-            "{} {:x} {:x} {sketch}",
-            self.tokens, self.structure, self.names
+            "{} {} {:x} {:x} {sketch}",
+            self.tokens, self.lines, self.structure, self.names
         )
     }
 
@@ -90,6 +93,7 @@ impl Shape {
         let mut parts = text.split(' ');
         Some(Self {
             tokens: parts.next()?.parse().ok()?,
+            lines: parts.next()?.parse().ok()?,
             structure: u64::from_str_radix(parts.next()?, 16).ok()?,
             names: u32::from_str_radix(parts.next()?, 16).ok()?,
             sketch: parts.next()?.as_bytes().try_into().ok()?,
@@ -142,7 +146,14 @@ def total(items, rate):
         let formatted = TOTAL
             .replace("rate):", "\n  rate,\n):  # it's new\n    '''Sums.'''\n")
             .replace('\n', "\r\n");
-        assert_eq!(shape(&formatted), shape(TOTAL));
+        let lines = shape(TOTAL).lines + 2;
+        assert_eq!(
+            shape(&formatted),
+            Shape {
+                lines,
+                ..shape(TOTAL)
+            }
+        );
         let indented = shape(&TOTAL.replace("    return", "        return"));
         assert_ne!(indented.structure, shape(TOTAL).structure);
         assert_eq!(Shape::decode(&indented.encode()), Some(indented));
@@ -170,7 +181,7 @@ def total(items, rate):
 
     #[test]
     fn quotes_of_rust_open_no_string_that_is_none() {
-        let tokens = tokens(Language::Rust, "f::<'a>('\"', \"//\\\"\") /* ' */ é");
+        let (tokens, _) = tokens(Language::Rust, "f::<'a>('\"', \"//\\\"\") /* ' */ é");
         let texts = tokens.iter().map(|it| str::from_utf8(it.1).unwrap());
         assert_eq!(
             Vec::from_iter(texts).join(" "),

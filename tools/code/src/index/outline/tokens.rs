@@ -23,11 +23,12 @@ pub(crate) fn words(text: &str) -> impl Iterator<Item = &str> {
     parts.filter(|part| part.starts_with(|first: char| !first.is_ascii_digit()))
 }
 
-/// Leaves out white space, comments and docstrings.
-pub(super) fn tokens(language: Language, text: &str) -> Vec<(Kind, &[u8])> {
+/// Leaves out white space, comments and docstrings. Also returns how many lines begin a token.
+pub(super) fn tokens(language: Language, text: &str) -> (Vec<(Kind, &[u8])>, u32) {
     let is_python = language == Language::Python;
     let (mut rest, mut tokens) = (text.as_bytes(), Vec::<(Kind, &[u8])>::new());
     let (mut depth, mut indent) = (0_usize, None);
+    let (mut lines, mut is_new_line) = (0, true);
     while let Some(&first) = rest.first() {
         let until = |end: &[u8]| memchr::memmem::find(rest, end).unwrap_or(rest.len());
         let run = |is_part: fn(u8) -> bool| rest.iter().take_while(|it| is_part(**it)).count();
@@ -61,12 +62,14 @@ pub(super) fn tokens(language: Language, text: &str) -> Vec<(Kind, &[u8])> {
             }
             _ => {}
         }
+        is_new_line |= kind.is_none() && token.contains(&b'\n');
         if let Some(kind) = kind {
+            lines += u32::from(std::mem::take(&mut is_new_line));
             tokens.extend(indent.take().map(|it| (Kind::Indent, it)));
             tokens.push((kind, token));
         }
     }
-    tokens
+    (tokens, lines)
 }
 
 /// `None`: the quote at the beginning opens no string, as that of a lifetime.

@@ -1,5 +1,7 @@
 //! The questions about a code graph. They are listed only if the server has a code space.
 
+mod survey;
+
 use std::sync::Arc;
 
 use engram_code::query::{
@@ -24,6 +26,8 @@ pub(super) fn tools() -> Vec<Tool> {
         Tool::new(&CALLEES, callees),
         Tool::new(&IMPACT, impact),
         Tool::new(&CYCLES, cycles),
+        survey::unused_tool(),
+        survey::duplicates_tool(),
         Tool::new(&CONFLICTS, conflicts),
     ]
 }
@@ -40,6 +44,9 @@ impl From<query::Error> for Error {
     fn from(error: query::Error) -> Self {
         match error {
             query::Error::Client(cause) => Self::Client(cause),
+            query::Error::Outdated { .. } => Self::Invalid(format!(
+                "{error}; the user can renew the index with engram code index"
+            )),
             query::Error::NotIndexed { .. } => Self::Invalid(format!(
                 "{error}; the user can make one with engram code index"
             )),
@@ -48,7 +55,7 @@ impl From<query::Error> for Error {
     }
 }
 
-/// The served graph, or a branch or past state of it.
+/// The graph of the branch that is checked out, unless a branch or a past state is named.
 async fn graph(context: &Context, branch: &str, as_of: &str) -> Result<CodeGraph, Error> {
     // A code graph is shared by all scopes.
     let client = context.client.without_scope();
@@ -60,7 +67,7 @@ async fn graph(context: &Context, branch: &str, as_of: &str) -> Result<CodeGraph
     };
     let graph = CodeGraph::new(&client, space.name());
     Ok(if branch.is_empty() {
-        graph
+        graph.checked_out(&context.options.code_path).await?
     } else {
         graph.branch(branch).await?
     })
@@ -104,7 +111,8 @@ const FIND: About = About {
     effect: Effect::Reads,
     description: "Find the functions, types, files and documents of the repository that answer a \
         question or have a name. An exact name comes first. Returns ids, locations and signatures; \
-        code_context returns the text. In every code tool, index says which commit the answer is from.",
+        code_context returns the text. In every code tool, index says which commit the answer is \
+        from, and index.warnings what it may lack.",
 };
 
 #[derive(Deserialize, JsonSchema)]
@@ -116,7 +124,7 @@ struct Find {
     #[serde(default = "default_hits")]
     #[schemars(range(min = 1, max = 200))]
     limit: usize,
-    /// An indexed git branch to read instead of the server's own.
+    /// An indexed git branch to read instead of the one that is checked out.
     #[serde(default)]
     branch: String,
     /// Read the past: a tag of the space, or an RFC 3339 time in UTC.
@@ -150,7 +158,7 @@ struct Question {
     #[serde(default = "default_tokens")]
     #[schemars(range(min = 1))]
     tokens: usize,
-    /// An indexed git branch to read instead of the server's own.
+    /// An indexed git branch to read instead of the one that is checked out.
     #[serde(default)]
     branch: String,
     /// Read the past: a tag of the space, or an RFC 3339 time in UTC.
@@ -172,8 +180,9 @@ const CALLERS: About = About {
     title: "List callers",
     effect: Effect::Reads,
     description: "List what calls a symbol, with the line, how the call was resolved, and a \
-        confidence. Places in unresolved call the same name and may be callers too, so a symbol has \
-        no callers only if both lists are empty. Uses that are not calls are not listed.",
+        confidence. references are its other uses. Places in unresolved and unresolved_references have \
+        the same name and may use it too, and caveats say how else it may be used. It is unused only if \
+        all five lists are empty.",
 };
 
 const CALLEES: About = About {
@@ -193,7 +202,7 @@ struct Calls {
     #[serde(default = "default_limit")]
     #[schemars(range(min = 1, max = 10_000))]
     limit: usize,
-    /// An indexed git branch to read instead of the server's own.
+    /// An indexed git branch to read instead of the one that is checked out.
     #[serde(default)]
     branch: String,
     /// Read the past: a tag of the space, or an RFC 3339 time in UTC.
@@ -223,7 +232,8 @@ const IMPACT: About = About {
     effect: Effect::Reads,
     description: "Rank what depends, directly or indirectly, on a symbol, a file, or the changes of \
         the working tree, with the path for each. Give either symbol or diff. Use it before you change \
-        something, and to choose what to test or review afterwards.",
+        something, and to choose what to test or review afterwards. Read caveats before you trust an \
+        empty list.",
 };
 
 #[derive(Deserialize, JsonSchema)]
@@ -247,7 +257,7 @@ struct Changing {
     /// Leaves out paths whose confidence is lower, from 0 to 1.
     #[serde(default)]
     min_confidence: f64,
-    /// An indexed git branch to read instead of the server's own.
+    /// An indexed git branch to read instead of the one that is checked out.
     #[serde(default)]
     branch: String,
     /// Read the past: a tag of the space, or an RFC 3339 time in UTC.
@@ -294,7 +304,7 @@ struct Circular {
     /// Ignores references whose confidence is lower, from 0 to 1.
     #[serde(default)]
     min_confidence: f64,
-    /// An indexed git branch to read instead of the server's own.
+    /// An indexed git branch to read instead of the one that is checked out.
     #[serde(default)]
     branch: String,
     /// Read the past: a tag of the space, or an RFC 3339 time in UTC.
