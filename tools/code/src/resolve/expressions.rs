@@ -211,6 +211,7 @@ impl<'p> Resolver<'p> {
                 self.with_args(class.with(Value::Instance(def)), bindings)
             }
             Value::Missing(Reason::External) => Value::Foreign.into(),
+            Value::Union => self.each(class, Self::instance),
             Value::Def(_) | Value::Missing(_) | Value::Module(_) => Reason::Dynamic.into(),
             _ => class,
         }

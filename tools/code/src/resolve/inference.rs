@@ -4,8 +4,8 @@ use super::evaluate::Resolver;
 use super::types::{Binding, Unbound, bound_to};
 use super::value::{Def, Found, Value};
 use super::{How, Reason};
-use crate::languages::SymbolKind;
 use crate::languages::ir::Expr;
+use crate::languages::{Language, SymbolKind};
 
 impl<'p> Resolver<'p> {
     /// Binds the type variables in `wanted` to the parts of `given` that stand in their places.
@@ -104,6 +104,13 @@ impl<'p> Resolver<'p> {
     /// What is left of `value` once a test has found it to be of the type `class`, or not to be.
     pub fn tested(&mut self, value: Found<'p>, class: Found<'p>, holds: bool) -> Found<'p> {
         let is_ours = |it: Found| matches!(it.value, Value::Instance(def) if !def.is_library());
+        let is_shape = |it: Found| {
+            is_ours(it)
+                && matches!(it.value, Value::Instance(def) if def.kind() == SymbolKind::Interface)
+        };
+        if !class.is_known() {
+            return value;
+        }
         let concrete = self.concrete(value);
         let mut options = self.alternatives(concrete);
         let mut narrowed = Vec::new();
@@ -112,6 +119,12 @@ impl<'p> Resolver<'p> {
                 .partition(|&&it| class.is_known() && self.viewed_as(it, class).is_some());
             if !holds && is_ours(class) {
                 options = failing;
+            } else if is_shape(class)
+                && concrete.value == Value::Union
+                && failing.iter().any(|&it| is_ours(it))
+            {
+                // A type need not name the interfaces that it fits.
+                narrowed.extend(options.iter().filter(|&&it| is_ours(it) || !it.is_known()));
             } else if !passing.is_empty() {
                 narrowed.extend(passing);
             } else {
@@ -133,6 +146,11 @@ impl<'p> Resolver<'p> {
 
     /// False only if `given` is certainly not of the type `wanted`.
     pub fn may_be(&mut self, given: Found<'p>, wanted: Found<'p>) -> bool {
+        // The bound of a Rust type is a trait, which any type may implement.
+        let is_variable = |it: Found| matches!(it.value, Value::Variable(..));
+        if self.origin.is(Language::Rust) && (is_variable(given) || is_variable(wanted)) {
+            return true;
+        }
         let (given, wanted) = (self.concrete(given), self.concrete(wanted));
         let is_nominal = |def: Def| {
             matches!(

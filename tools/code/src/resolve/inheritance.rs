@@ -83,7 +83,8 @@ impl<'p> Resolver<'p> {
         let mut bases = Vec::new();
         for slot in self.slots(class.members().key(Name::BASES)) {
             let base = self.slot(slot);
-            bases.push(self.instance(base));
+            let base = self.instance(base);
+            bases.extend(self.alternatives(base));
         }
         bases
     }

@@ -100,7 +100,9 @@ impl<'p> Pass<'p> {
         let mut reasons = Vec::new();
         for used in uses {
             let found = self.resolver.target(used.target);
-            self.add(used, Relation::Imports, found.via(How::Import));
+            for found in self.resolver.alternatives(found) {
+                self.add(used, Relation::Imports, found.via(How::Import));
+            }
             reasons.push(open_reason(found));
         }
         if let Some(&[reason, ..]) = Option::<Vec<_>>::from_iter(reasons).as_deref() {
@@ -142,12 +144,13 @@ impl<'p> Pass<'p> {
     }
 
     fn implementation(&mut self, used: &Use, found: Found<'p>) {
-        let mut targets = vec![found];
+        let mut targets = self.resolver.alternatives(found);
         // A method overrides the one of each base, not only the one that `super` finds.
         if let Expr::Member(inherited, name) = self.file.expr(used.target)
             && let Value::Super(class) = self.resolver.target(inherited).value
         {
             let bases = self.resolver.bases(class).into_iter();
+            let bases = bases.filter(|base| matches!(base.value, Value::Instance(_)));
             targets = bases.map(|base| self.resolver.member(base, name)).collect();
             // A method may take the place of a field that holds any function.
             targets.retain(|it| matches!(it.value, Value::Def(def) if def.is_function()));

@@ -156,7 +156,11 @@ impl<'p> Resolver<'p> {
     /// What is known about a name or an expression that has either of two values.
     pub fn join(&mut self, a: Found<'p>, b: Found<'p>) -> Found<'p> {
         let merged = a.merge(b);
-        let is_lossy = merged.is(Reason::Dynamic) || a.value == b.value && a.args != b.args;
+        // A type may be declared in parts, or once for each condition.
+        let is_type = |it: Found| matches!(it.value, Value::Def(def) if !def.is_function() && !def.is_variable());
+        let is_lossy = merged.is(Reason::Ambiguous) && is_type(a) && is_type(b)
+            || merged.is(Reason::Dynamic)
+            || a.value == b.value && a.args != b.args;
         if is_lossy {
             self.union(&[a, b])
         } else {
@@ -263,6 +267,13 @@ impl<'p> Resolver<'p> {
                 Name::POSITIONS.to_vec(),
                 self.bindings(generic.args).to_vec(),
             ),
+            Value::Union => {
+                let options = self.alternatives(generic).into_iter();
+                let applied = Vec::from_iter(
+                    options.map(|it| self.nested(|resolver| resolver.apply(it, file, arguments))),
+                );
+                return self.union(&applied);
+            }
             Value::Missing(Reason::External) => (Name::POSITIONS.to_vec(), Vec::new()),
             _ => return generic,
         };

@@ -143,10 +143,10 @@ impl Builder<'_> {
         }
     }
 
-    /// `subject`, with the type that a function such as `is_user` vouches for, if it does.
-    pub fn guarded(&mut self, subject: ExprId, guard: ExprId) -> ExprId {
+    /// `subject`, once a function such as `is_user` has said whether it is of some type.
+    pub fn guarded(&mut self, subject: ExprId, guard: ExprId, holds: bool) -> ExprId {
         let test = self.result(guard);
         let guarded = self.result_of_method(test, "__guarded__");
-        self.add(Expr::Or(guarded, subject))
+        self.add(Expr::Tested(subject, guarded, holds))
     }
 }

@@ -111,7 +111,7 @@ impl<'t> Python<'_, 't> {
                     self.b.add(Expr::Tested(before, instance, holds))
                 } else {
                     let guard = self.path(function).filter(|_| holds)?;
-                    self.b.guarded(before, guard)
+                    self.b.guarded(before, guard, true)
                 };
                 self.b.narrow(subject, value, bytes);
                 Some(())

@@ -131,6 +131,13 @@ impl<'t> Script<'_, 't> {
                 self.mention_types(base);
                 let value = self.type_name(base).unwrap_or(UNKNOWN);
                 let arguments = self.type_arguments(base);
+                if matches!(base.get(Field::Name).map(Node::text), Some("Pick" | "Omit")) {
+                    // The type has members of its argument, but overrides none of them.
+                    let instance = self.annotated(base);
+                    let members = self.b.record(&[instance]);
+                    self.b.entry(Owner::Symbol(class), Name::BASES, members);
+                    continue;
+                }
                 self.b.extends(class, value, arguments, base.start());
             }
         } else {

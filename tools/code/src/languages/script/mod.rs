@@ -263,6 +263,10 @@ impl<'t> Script<'_, 't> {
         match prefix {
             Kind::AwaitExpression => Some(self.b.add(Expr::Awaited(result))),
             Kind::UnaryExpression => None,
+            _ if last_name(function).map(Node::text) == Some("bind") => {
+                let bound = self.b.base(callee).unwrap_or(UNKNOWN);
+                Some(self.b.add(Expr::Or(result, bound)))
+            }
             _ => Some(result),
         }
     }

@@ -68,13 +68,13 @@ impl<'t> Script<'_, 't> {
                 let instance = self.b.instance(class, &[]);
                 (subject, self.b.add(Expr::Tested(before, instance, holds)))
             }
-            (Kind::CallExpression, _, true) => {
+            (Kind::CallExpression, ..) => {
                 let subject = condition.inside(Field::Arguments).next()?;
                 let (before, guard) = (
                     self.path(subject)?,
                     self.path(condition.get(Field::Function)?)?,
                 );
-                (subject, self.b.guarded(before, guard))
+                (subject, self.b.guarded(before, guard, holds))
             }
             _ => return None,
         };

@@ -105,6 +105,14 @@ def find(kind): pass
 @contextmanager
 def opened():
     yield User()
+if TYPE_CHECKING:
+    class Factory(Protocol):
+        def __call__(self) -> User: ...
+else:
+    class Factory: pass
+def g(factory: Factory):
+    factory().save()  # => save u.py:User.save unknown_receiver
+    functools.partial(User)().save()  # @
 async def later(): return User()
 async def f():
     Box(User()).item.save()  # @

@@ -63,6 +63,9 @@ impl Iterator for Users { type Item = User; fn next(&mut self) -> Option<Self::I
 trait Source { type Output; fn get(&self) -> Self::Output; fn same(self) -> Self { self } }
 impl Source for Team { type Output = User; fn get(&self) -> User {} }
 trait Named { fn name(&self); }
+struct Holder<T>(T);
+impl<T: Clone> Holder<T> { fn item(self) -> T {} }
+fn g(holder: Holder<User>) { holder.item().save() } // @
 struct Id;
 impl From<User> for Id { fn from(_: User) -> Self {} }
 impl From<Team> for Id { fn from(_: Team) -> Self {} }

@@ -1,4 +1,6 @@
 use super::check;
+use crate::resolve::Relation;
+use crate::resolve::tests::edges;
 
 const USER: (&str, &str) = (
     "u.ts",
@@ -113,6 +115,26 @@ function f(one: User | Team, any: any, holder: { it: unknown }) {
 }
 ",
     );
+}
+
+#[test]
+fn a_type_may_be_declared_in_parts_or_be_part_of_another() {
+    let text = "
+interface Saves { save(): void }
+interface Store { open(): void }
+interface Store { close(): void }
+interface Slim extends Pick<Store, 'open'> { close(): void }
+class User { save() {} }
+function saves(it: unknown): it is Saves {}
+function f(store: Store, slim: Slim, one: string | User) {
+    store.open(); store.close(); // => open m.ts:Store.open, close m.ts:Store#2.close
+    slim.open(); // => open m.ts:Store.open
+    if (saves(one)) one.save(); // => save m.ts:User.save
+    const bound = store.open.bind(store);
+    bound(); // => bound m.ts:Store.open
+}";
+    let project = check(&[("m.ts", text)]);
+    assert_eq!(edges(&project, "m.ts", Relation::Implements), [""; 0]);
 }
 
 #[test]
