@@ -179,6 +179,11 @@ impl CodeGraph {
         };
         let index = self.index().await?;
         let mut impact = Box::pin(self.impact_of_changes(index, range.tree, &options)).await?;
+        // What only imports an affected file is the least likely to notice.
+        let is_remote = |it: &super::Dependent| {
+            it.distance > 1 && it.path_to_change[0].relation == relation::IMPORTS
+        };
+        impact.dependents.sort_by_key(is_remote);
         let is_test = |it: &mut super::Dependent| it.item.is_test();
         tests.extend(impact.dependents.extract_if(.., is_test).map(|it| it.item));
         for places in [&mut impact.unresolved, &mut impact.unresolved_references] {
@@ -188,8 +193,8 @@ impl CodeGraph {
                     .map(|it| it.item),
             );
         }
-        tests.sort_by(|a, b| a.id.cmp(&b.id));
-        tests.dedup_by(|a, b| a.id == b.id);
+        let mut seen = BTreeSet::new();
+        tests.retain(|it| seen.insert(it.id.clone()));
         let describes = |step: &super::Step| step.relation == relation::DESCRIBES;
         impact
             .dependents

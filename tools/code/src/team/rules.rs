@@ -87,14 +87,14 @@ type Matches = BTreeMap<String, [Vec<Match>; 2]>;
 fn compile(language: Language, field: &str, source: &str) -> Result<Query, String> {
     let grammar = grammar(language).ok_or("the language has no grammar")?;
     let query = Query::new(&grammar, source).map_err(|error| format!("{field}: {error}"))?;
-    let mut predicates = (0..query.pattern_count()).flat_map(|it| query.general_predicates(it));
-    if let Some(unknown) = predicates.next() {
+    if let Some(unknown) =
+        (0..query.pattern_count()).find_map(|it| query.general_predicates(it).first())
+    {
+        let name = &unknown.operator;
         return Err(format!(
-            "{field}: #{} is not #eq?, #match?, #any-of? or their negation",
-            unknown.operator
+            "{field}: #{name} is not #eq?, #match?, #any-of? or their negation"
         ));
     }
-    drop(predicates);
     match query.capture_index_for_name("key") {
         Some(_) => Ok(query),
         None => Err(format!("{field}: it needs a capture @key")),

@@ -39,6 +39,8 @@ pub(crate) struct BranchRecord {
     pub has_work: bool,
     /// It is merged or deleted, and takes no part in conflicts.
     pub closed: bool,
+    /// It is merged, and its index stays only for the sake of something else.
+    pub merged: bool,
     /// The index is on its way to another commit.
     pub moving: bool,
 }
@@ -54,8 +56,8 @@ pub(crate) struct GitBranch {
     pub fork: Option<String>,
     pub state: IndexState,
     pub record: Option<BranchRecord>,
-    /// Another repository of the space has a git branch of this name.
-    pub is_shared: bool,
+    /// The other repositories of the space that have a git branch of this name.
+    pub shared_with: Vec<String>,
 }
 
 impl GitBranch {
@@ -161,7 +163,12 @@ impl Home {
         Ok(together(reads).await?.into_iter().flatten().collect())
     }
 
-    async fn read(&self, space: String, fork: Option<String>) -> Result<Option<GitBranch>, Error> {
+    /// `None` if the space holds no git branch of this repository.
+    pub async fn read(
+        &self,
+        space: String,
+        fork: Option<String>,
+    ) -> Result<Option<GitBranch>, Error> {
         let read = async {
             let revision = format!("{space}:{}", self.client.space(&space).cursor().await?);
             let request = GetRequest {
@@ -193,9 +200,10 @@ impl Home {
             (None, Some(name)) if fork.is_none() || is_named(name) => name.clone(),
             _ => return Ok(None),
         };
-        let is_shared = whole.repositories.iter().any(|(other, state)| {
+        let sharing = whole.repositories.into_iter().filter(|(other, state)| {
             self.name.as_ref() != Some(other) && state.git_branch.as_ref() == Some(&name)
         });
+        let shared_with = sharing.map(|(other, _)| other).collect();
         Ok(Some(GitBranch {
             name,
             space,
@@ -203,7 +211,7 @@ impl Home {
             fork,
             state,
             record,
-            is_shared,
+            shared_with,
         }))
     }
 }

@@ -8,8 +8,10 @@ mod changes;
 mod open;
 mod tiers;
 
+use std::collections::HashSet;
 use std::path::PathBuf;
 
+use engram_client::types::NeighborhoodRequest;
 use futures::future::BoxFuture;
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -18,8 +20,12 @@ pub(crate) use self::branches::{BranchRecord, GitBranch, Home, OWN_COMMITS_MAX, 
 use self::changes::Changes;
 pub(crate) use self::open::Pair;
 use super::error::within;
-use super::limits::CONFLICTS_MAX;
+use super::limits::{CALLS_MAX, CONFLICTS_MAX};
 use super::{ChangeKind, CodeGraph, Error, Family, Index, Item, Step};
+use crate::schema::relation;
+
+/// As many as one walk can start from.
+const IDS_PER_WALK: usize = 1_024;
 
 /// How [`CodeGraph::conflicts`] compares.
 #[derive(Clone, Debug)]
@@ -106,12 +112,46 @@ pub struct Side {
 struct Branch {
     graph: CodeGraph,
     changes: Changes,
+    /// If known: all that its new and edited code uses, and perhaps more.
+    used: Option<HashSet<String>>,
 }
 
 impl Branch {
     async fn read(graph: CodeGraph, base: String) -> Result<Self, Error> {
         let changes = Changes::read(&graph.client, &base, graph.space.name()).await?;
-        Ok(Self { graph, changes })
+        Ok(Self {
+            graph,
+            changes,
+            used: None,
+        })
+    }
+
+    /// One read that saves one for each symbol that any other branch breaks.
+    async fn learn_uses(&mut self) -> Result<(), Error> {
+        let present = self
+            .changes
+            .changed
+            .values()
+            .filter(|it| it.change != ChangeKind::Removed);
+        let ids = Vec::from_iter(present.map(|it| it.item.id.clone()));
+        let mut used =
+            HashSet::from_iter(self.changes.new_references.iter().map(|it| it.1.clone()));
+        for ids in ids.chunks(IDS_PER_WALK) {
+            let request = NeighborhoodRequest {
+                ids: ids.to_vec(),
+                hops: 1,
+                relations: relation::USES.iter().map(|it| (*it).to_owned()).collect(),
+                limit: CALLS_MAX as u32,
+                ..Default::default()
+            };
+            let found = Box::pin(self.graph.space.neighborhood(request)).await?;
+            if found.truncated {
+                return Ok(());
+            }
+            used.extend(found.members.into_iter().map(|it| it.id));
+        }
+        self.used = Some(used);
+        Ok(())
     }
 }
 
@@ -124,7 +164,7 @@ pub struct Conflicts {
     limit: usize,
     tiers_done: u8,
     /// The ids of the changes of `a` and `b` that an earlier tier has paired.
-    reported: std::collections::HashSet<(String, String)>,
+    reported: HashSet<(String, String)>,
 }
 
 impl Conflicts {

@@ -286,7 +286,13 @@ impl Surveyor<'_> {
         let mut changes = Box::pin(Changes::read(client, &base.revision, &branch.revision)).await?;
         changes.changed.retain(|id, _| id.starts_with(&prefix));
         let graph = CodeGraph::new(client, &branch.revision);
-        let side = Arc::new(Branch { graph, changes });
+        let mut side = Branch {
+            graph,
+            changes,
+            used: None,
+        };
+        Box::pin(side.learn_uses()).await?;
+        let side = Arc::new(side);
         self.sides.insert(key, Arc::clone(&side));
         Ok(side)
     }

@@ -54,6 +54,13 @@ pub(super) async fn broken_uses(a: &Branch, b: &Branch) -> Result<Found, Error> 
 async fn broken_by(breaker: &Branch, user: &Branch) -> Result<Found, Error> {
     let mut reads = Vec::new();
     for change in breaker.changes.own_symbols(&user.changes) {
+        if user
+            .used
+            .as_ref()
+            .is_some_and(|it| !it.contains(&change.item.id))
+        {
+            continue;
+        }
         let theirs = user.changes.changed.get(&change.item.id);
         let has_same_signature = theirs
             .is_some_and(|it| it.item.details.signature_hash == change.item.details.signature_hash);

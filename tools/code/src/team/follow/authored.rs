@@ -23,8 +23,19 @@ pub(super) async fn reason_to_keep(
         .tags
         .iter()
         .any(|it| !it.name.starts_with("merge-base"));
-    if branch.is_shared {
-        return Ok(Some("another repository has a branch of that name"));
+    for name in &branch.shared_with {
+        let other = Home {
+            name: Some(name.clone()),
+            ..home.clone()
+        };
+        let other = Box::pin(other.read(branch.space.clone(), branch.fork.clone())).await?;
+        let settled = other.filter(|it| it.is_settled() && !it.state.dirty);
+        let record = settled.as_ref().and_then(GitBranch::current_record);
+        if !record.is_some_and(|it| it.closed && it.merged) {
+            return Ok(Some(
+                "another repository has an unmerged branch of that name",
+            ));
+        }
     }
     if is_tagged || history.branches.iter().any(|it| it.parent == branch.space) {
         return Ok(Some("it has tags or branches of its own"));
@@ -77,7 +88,8 @@ fn of_memory(memory: &Memory) -> Vec<String> {
     let labels = memory.labels.iter().filter(|it| !it.starts_with(OWN));
     let mut facts = Vec::from_iter(labels.map(|it| format!("label {it}")));
     for (key, value) in memory.json_properties() {
-        if !is_derived || !(property::is_derived(&key) || key.starts_with(OWN)) {
+        let is_own = is_derived && (property::is_derived(&key) || key.starts_with(OWN));
+        if !is_own {
             facts.push(format!("property {key} {value}"));
         }
     }

@@ -325,11 +325,15 @@ impl Follower<'_> {
             }
             return Ok(());
         };
-        if !stored.current_record().is_some_and(|it| it.closed) {
+        if !stored
+            .current_record()
+            .is_some_and(|it| it.closed && it.merged)
+        {
             let record = BranchRecord {
                 git_branch: stored.name,
                 commit: stored.state.commit.unwrap_or_default(),
                 closed: true,
+                merged: true,
                 has_work: true,
                 moving: false,
                 ..stored.record.unwrap_or_default()

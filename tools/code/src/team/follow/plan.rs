@@ -198,6 +198,7 @@ impl View {
             (_, Some(old)) if old.closed != record.closed && (record.closed || is_mine) => {
                 Step::Mark(BranchRecord {
                     closed: record.closed,
+                    merged: false,
                     ..old.clone()
                 })
             }

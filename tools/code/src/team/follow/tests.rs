@@ -26,7 +26,7 @@ fn stored(name: &str, commit: &str, record: Option<BranchRecord>) -> GitBranch {
             ..IndexState::default()
         },
         record,
-        is_shared: false,
+        shared_with: Vec::new(),
     }
 }
 

@@ -65,13 +65,6 @@ fn line(hook: &str) -> String {
     format!("{guard}{start} </dev/null >/dev/null 2>&1 || : {MARKER}\n")
 }
 
-/// The rest of a hook that Engram created.
-fn call_of_original(hook: &str) -> String {
-    let directory = r#"$(CDPATH='' cd -P -- "${0%/*}" && pwd)"#;
-    let call = r#"test ! -x "$before" || exec "$before" "$@""#;
-    format!("before=\"{directory}{ASIDE}/{hook}\"; {call} {MARKER}\n")
-}
-
 fn lines(text: &[u8]) -> impl Iterator<Item = &[u8]> {
     text.split_inclusive(|it| *it == b'\n')
 }
@@ -123,6 +116,14 @@ impl<'a> HooksDirectory<'a> {
         let mut name = self.path.clone().into_os_string();
         name.push(ASIDE);
         name.into()
+    }
+
+    /// The rest of a hook that Engram created. It starts no process unless there is an original.
+    fn call_of_original(&self, hook: &str) -> String {
+        let name = self.path.file_name().unwrap_or_default().to_string_lossy();
+        let name = name.replace('\'', r"'\''");
+        let call = r#"test ! -x "$before" || exec "$before" "$@""#;
+        format!("before=\"${{0%/*}}\"'/../{name}{ASIDE}/{hook}'; {call} {MARKER}\n")
     }
 
     pub fn hooks(&self) -> Result<Vec<Hook>, TeamError> {
@@ -190,7 +191,7 @@ impl<'a> HooksDirectory<'a> {
         } else if self.is_neighbour_link(&aside.join(hook)) {
             remove_if_present(&aside.join(hook))?;
         }
-        let text = format!("#!/bin/sh\n{line}{}", call_of_original(hook));
+        let text = format!("#!/bin/sh\n{line}{}", self.call_of_original(hook));
         replace(&path, text.as_bytes(), 0o755).map(|()| true)
     }
 
@@ -240,8 +241,10 @@ impl<'a> HooksDirectory<'a> {
                 continue;
             };
             // With lines that were added to it, Engram's file is the user's, and still calls the original.
-            let (has_original, call) =
-                (original.symlink_metadata().is_ok(), call_of_original(hook));
+            let (has_original, call) = (
+                original.symlink_metadata().is_ok(),
+                self.call_of_original(hook),
+            );
             let rest =
                 lines(&text).filter(|it| !is_ours(it) || has_original && *it == call.as_bytes());
             let rest = Vec::from_iter(rest).concat();

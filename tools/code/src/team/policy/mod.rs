@@ -176,7 +176,7 @@ impl Notifier {
         };
         hash_text(&format!(
             "{target}\0{}",
-            topics.fold(0_u8, |set, it| set | 1 << it)
+            topics.fold(0_u8, |set, it| set | (1 << it))
         ))
     }
 }

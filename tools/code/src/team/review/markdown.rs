@@ -8,7 +8,8 @@ use std::collections::BTreeMap;
 use engram_seams::terminal::escape;
 
 use super::{Document, Owners, Review, ReviewedChange};
-use crate::query::{ChangeKind, Dependent};
+use crate::languages::Language;
+use crate::query::{ChangeKind, Dependent, Item};
 use crate::team::BranchConflict;
 
 /// The longest comment that GitHub takes, in characters.
@@ -98,6 +99,32 @@ fn dependent(it: &Dependent) -> String {
     line
 }
 
+/// One line for each file, in the order of their first tests.
+fn tests(tests: &[Item]) -> Vec<String> {
+    let mut files: BTreeMap<&str, (usize, Vec<&str>)> = BTreeMap::new();
+    for (rank, test) in tests.iter().enumerate() {
+        // A script's tests are calls, and the symbols beside them are their helpers.
+        let language = Language::of_path(&test.path);
+        let is_named = matches!(
+            language,
+            Some(Language::Rust | Language::Python | Language::Go)
+        );
+        let name = test.id.split_once(':').filter(|_| is_named).map(|it| it.1);
+        files
+            .entry(&test.path)
+            .or_insert((rank, Vec::new()))
+            .1
+            .extend(name);
+    }
+    let mut files = Vec::from_iter(files);
+    files.sort_by_key(|(_, (rank, _))| *rank);
+    let line = |(path, (_, names)): (&str, (usize, Vec<&str>))| match names.is_empty() {
+        true => code(path),
+        false => format!("{}: {}", code(path), some(&names)),
+    };
+    files.into_iter().map(line).collect()
+}
+
 fn document(it: &Document) -> String {
     let state = if it.updated { "updated" } else { "not updated" };
     format!(
@@ -162,15 +189,6 @@ impl Review {
             .unresolved
             .iter()
             .map(|it| format!("{} may use {}", code(&it.item.id), some(&it.names)));
-        let mut tests: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-        for test in &self.tests {
-            let name = test.id.split_once(':').map(|(_, name)| name);
-            tests.entry(&test.path).or_default().extend(name);
-        }
-        let tests = tests.iter().map(|(path, names)| match names.is_empty() {
-            true => code(path),
-            false => format!("{}: {}", code(path), some(names)),
-        });
         let none = Some("None found.");
         let sections: [String; SECTIONS_MAX] = [
             section(
@@ -194,7 +212,7 @@ impl Review {
             section("Body changed", changes(ChangeKind::Body, false), None),
             section("Affected", self.affected.iter().map(dependent), none),
             section("Possibly affected", possible, None),
-            section("Tests to run", tests, none),
+            section("Tests to run", tests(&self.tests), none),
             section("Documents", self.documents.iter().map(document), None),
             section("Owners", self.owners.iter().map(owners), None),
         ];
@@ -247,6 +265,19 @@ mod tests {
                 "{text}"
             );
         }
+    }
+
+    #[test]
+    fn the_nearest_test_file_comes_first() {
+        let items = ["z_test.py:test_a", "a.test.ts:helper", "z_test.py:test_b"].map(|id| {
+            let mut item = Item::default();
+            (item.id, item.path) = (id.to_owned(), crate::schema::file_id_of(id).to_owned());
+            item
+        });
+        assert_eq!(
+            tests(&items),
+            ["`z_test.py`: `test_a`, `test_b`", "`a.test.ts`"]
+        );
     }
 
     #[test]

@@ -7,7 +7,7 @@ use futures::future::BoxFuture;
 use serde::Serialize;
 
 pub use self::owners::Owners;
-use super::{BranchConflict, Checkout, HOOKS_FILE, Team, TeamError};
+use super::{BranchConflict, Checkout, HOOKS_FILE, Team, TeamError, Unchecked};
 use crate::query::{
     self, Caveat, Change, CodeGraph, Dependent, GitBranch, Index, Item, Range, Unresolved,
 };
@@ -24,6 +24,7 @@ pub struct Review {
     pub index: Index,
     pub changes: Vec<ReviewedChange>,
     /// The code that depends on the changes and did not change itself, the most confident first.
+    /// What only imports an affected file comes last.
     pub affected: Vec<Dependent>,
     /// A limit has cut `affected` and `tests`.
     pub truncated: bool,
@@ -228,7 +229,7 @@ impl Team {
             review.warnings.extend(check.warnings);
             review
                 .warnings
-                .extend(check.unchecked.iter().map(|it| it.describe()));
+                .extend(check.unchecked.iter().map(Unchecked::describe));
             review.conflicts = check
                 .branches
                 .iter()
