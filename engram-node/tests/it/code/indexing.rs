@@ -346,6 +346,9 @@ async fn odd_files_never_stop_a_run() {
         Vec::from_iter(report.skipped.iter().map(|it| it.path.as_str())),
         expected
     );
+    // The link to a directory is no source file.
+    assert_eq!(report.state.skipped, expected.len() as u64 - 1);
+    assert_eq!(report.state.unread_paths, [".hidden/secret.py"]);
     let graph = tree.graph("repo").await;
     assert_eq!(
         graph["utf16.py:Auth.login"]["content"],

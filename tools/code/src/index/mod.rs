@@ -12,6 +12,7 @@ mod absent;
 mod authored;
 mod cache;
 mod filed;
+mod hidden;
 mod links;
 mod mount;
 mod origin;

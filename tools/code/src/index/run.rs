@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use super::absent;
 use super::plan::{Outcome, Plan};
 use super::record::Digests;
-use super::scan::Scope;
+use super::scan::{self, Scope};
 use super::state::StateWriter;
 use super::stored::{Exported, Stored};
 use super::target::Target;
@@ -355,11 +355,13 @@ impl Indexer {
             .filter(|(_, it)| it.compiled.is_some());
         let partial = self.tree.own_files();
         let partial = partial.filter(|(_, it)| it.facts.has_syntax_errors || it.facts.is_truncated);
+        let skipped = self.tree.skipped.iter();
+        let skipped = skipped.filter(|(path, reason)| scan::is_source(path, reason));
         Ok(IndexState {
             format: IndexState::FORMAT,
             partial: partial.clone().count() as u64,
             partial_paths: IndexState::sample(partial.map(|(path, _)| path)),
-            skipped_paths: IndexState::sample(self.tree.skipped.keys()),
+            skipped_paths: IndexState::sample(skipped.clone().map(|(path, _)| path)),
             unread: self.tree.unread.len() as u64,
             unread_paths: IndexState::sample(self.tree.unread.keys()),
             compiled: compiled.count() as u64,
@@ -369,7 +371,7 @@ impl Indexer {
             indexed_millis,
             files: files as u64,
             symbols: (records - files) as u64,
-            skipped: self.tree.skipped.len() as u64,
+            skipped: skipped.count() as u64,
             ..IndexState::default()
         })
     }

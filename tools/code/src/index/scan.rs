@@ -11,7 +11,7 @@ use ignore::WalkBuilder;
 use serde::{Deserialize, Serialize};
 
 use super::mount::Mount;
-use super::{IndexError, readable_directory, unread};
+use super::{IndexError, hidden, readable_directory, unread};
 use crate::languages::Language;
 
 pub(super) const FILES_MAX: usize = 1_000_000;
@@ -19,6 +19,7 @@ pub(super) const FILES_MAX: usize = 1_000_000;
 const JSON_BYTES_MAX: u64 = 256 << 10;
 /// The coarsest timestamps of a file system. A file can change again this soon and keep its stamp.
 const TIMESTAMP_STEP_MILLIS: u64 = 2_000;
+const LINK: &str = "it is a symbolic link";
 
 /// The files that a run looks at.
 #[derive(Clone, Debug)]
@@ -121,8 +122,39 @@ impl Scanner {
                 return Err(IndexError::TooManyFiles(FILES_MAX));
             }
         }
+        let mut is_ignored = self.rules_with_hidden();
+        let directories = scan.directories.iter();
+        let files = directories.flat_map(|it| hidden::files_in(it, &mut is_ignored));
+        let files = Vec::from_iter(files);
+        self.add_hidden_sources(&mut scan, files);
         self.add_hidden_configs(&mut scan, &projects);
         Ok(scan)
+    }
+
+    /// Tells whether git ignores an absolute path, given whether that is a directory.
+    fn rules_with_hidden(&self) -> impl FnMut(&Path, bool) -> bool + use<> {
+        let root = self.root.clone();
+        let mut rules = builder(&root, self.in_repository)
+            .hidden(false)
+            .build_matchers();
+        move |path: &Path, is_directory: bool| {
+            let path = path.strip_prefix(&root).unwrap_or(path);
+            let mut rules = rules.iter_mut();
+            rules.any(|it| it.matched(path, is_directory).is_ignore())
+        }
+    }
+
+    /// Counts those of `files` that are left out only because they are hidden.
+    fn add_hidden_sources(&self, scan: &mut Scan, files: Vec<PathBuf>) {
+        let mut is_left_out = ignore_rules(&self.root, self.in_repository);
+        let mut is_ignored = self.rules_with_hidden();
+        for file in files {
+            let path = file.strip_prefix(&self.root).unwrap_or(&file);
+            let path = path.to_string_lossy();
+            if is_left_out(&path) && !is_ignored(&file, false) && hidden::may_use_code(&file) {
+                (scan.unread).push((self.mount.outer(&path), hidden::REASON.to_owned()));
+            }
+        }
     }
 
     /// Adds such files as `.babelrc` and `.config/tsconfig.json`, unless git ignores them.
@@ -132,9 +164,7 @@ impl Scanner {
             entries.map(|it| (it.path(), it.file_type().is_ok_and(|it| it.is_dir())))
         };
         let mut is_hidden = ignore_rules(&self.root, self.in_repository);
-        let mut rules = builder(&self.root, self.in_repository)
-            .hidden(false)
-            .build_matchers();
+        let mut is_ignored = self.rules_with_hidden();
         let all = projects.iter().flat_map(|it| entries(it));
         for (entry, is_directory) in all.filter(|(it, _)| {
             it.file_name()
@@ -147,12 +177,9 @@ impl Scanner {
             let count = scan.files.len();
             for file in files {
                 let path = file.strip_prefix(&self.root).ok().and_then(Path::to_str);
-                let path = path.filter(|it| is_hidden_config(it) && is_hidden(it));
-                if path.is_some_and(|path| {
-                    !rules
-                        .iter_mut()
-                        .any(|it| it.matched(path, false).is_ignore())
-                }) && file.is_file()
+                if path.is_some_and(|it| is_hidden_config(it) && is_hidden(it))
+                    && !is_ignored(&file, false)
+                    && file.is_file()
                     && !file.is_symlink()
                 {
                     self.add(scan, &file, false);
@@ -169,9 +196,12 @@ impl Scanner {
             ignore_rules(&self.root, self.in_repository),
         );
         let inner = paths.iter().filter_map(|path| self.mount.inner(path));
-        for path in inner.filter(|path| !is_ignored(path)) {
+        let (left_out, wanted): (Vec<_>, Vec<_>) = inner.partition(|path| is_ignored(path));
+        for path in wanted {
             self.add(&mut scan, &self.root.join(path), false);
         }
+        let left_out = left_out.into_iter().map(|path| self.root.join(path));
+        self.add_hidden_sources(&mut scan, left_out.collect());
         scan
     }
 
@@ -207,7 +237,7 @@ impl Scanner {
             }
             Err(error) => format!("it cannot be read: {error}"),
             Ok(metadata) if metadata.is_dir() => return,
-            Ok(metadata) if metadata.is_symlink() => "it is a symbolic link".to_owned(),
+            Ok(metadata) if metadata.is_symlink() => LINK.to_owned(),
             Ok(metadata) if !metadata.is_file() => "it is not a regular file".to_owned(),
             Ok(_) if relative.to_str().is_none() => "its name is not UTF-8".to_owned(),
             Ok(metadata) => return scan.files.push((path, Stamp::of(&metadata))),
@@ -231,6 +261,12 @@ impl Scanner {
             other => (self.mount.outer("."), other.to_string()),
         }
     }
+}
+
+/// Whether something that was skipped counts as a source file. A link to a directory or to a
+/// document does not: what it leads to is indexed in its own place, or is no part of the tree.
+pub(super) fn is_source(path: &str, reason: &str) -> bool {
+    reason != LINK || Language::of_path(path).is_some_and(|it| it != Language::Markdown)
 }
 
 /// Whether a path is that of a configuration that is hidden, or directly in a hidden directory.

@@ -23,7 +23,7 @@ use super::write::{Writer, concurrently};
 use super::{IndexError, Indexer, in_parallel, jobs_of};
 use crate::languages::Language;
 use crate::resolve::Project;
-use crate::schema::{self, label};
+use crate::schema::{self, label, property};
 
 const PROPERTY: &str = "code:facts";
 /// As base64, this fits the properties of a memory.
@@ -48,7 +48,7 @@ struct Part {
 pub(super) type Shared = HashMap<String, (String, usize)>;
 
 fn id(path: &str, number: usize) -> String {
-    format!("engram:code-facts:{}:{number}", schema::hash_text(path))
+    format!("engram:code-facts:{}:{number}", schema::file_id(path))
 }
 
 impl Part {
@@ -63,17 +63,23 @@ impl Part {
             ..Memory::default()
         };
         memory.set_property(PROPERTY, serde_json::json!(self));
+        // So that a purge of a file's memories by their path takes this one too.
+        memory.set_property(property::PATH, serde_json::json!(self.path));
         memory
     }
 }
 
 /// The parts of a file. `None` if their digest is the `known` one.
 fn encode(path: &str, file: &SourceFile, known: Option<&String>) -> io::Result<Option<Vec<Part>>> {
-    let portable = SourceFile {
+    let mut portable = SourceFile {
         stamp: None,
         keys: Vec::new(),
         ..file.clone()
     };
+    // Resolution needs no documentation, so the space gets no second copy of it.
+    let facts = Arc::make_mut(&mut portable.facts);
+    facts.doc.clear();
+    facts.symbols.iter_mut().for_each(|it| it.doc.clear());
     let sealed = seal(&portable)?;
     let digest = blake3::hash(&sealed).to_hex().to_string();
     if known == Some(&digest) {
@@ -262,8 +268,20 @@ mod tests {
     use super::*;
 
     #[test]
+    fn facts_have_no_documentation_and_are_found_by_their_path() {
+        let text = "'secret'\ndef f():\n    'secret'\n";
+        let file = SourceFile::parse("a/m.py", text, String::new()).unwrap();
+        let parts = encode("a/m.py", &file, None).unwrap().unwrap();
+        let memory = parts[0].to_memory();
+        assert_eq!(memory.id, "engram:code-facts:a/m.py:0");
+        assert_eq!(memory.json_properties()[property::PATH], "a/m.py");
+        assert!(format!("{file:?}").contains("doc: \"secret"));
+        assert!(!format!("{:?}", decode(parts).unwrap()).contains("secret"));
+    }
+
+    #[test]
     fn a_large_file_is_read_back_only_from_all_its_parts() {
-        let function = |n: u32| format!("def f{n}(): '{}'\n", blake3::hash(&n.to_le_bytes()));
+        let function = |n: u32| format!("def f{n}(a='{}'): pass\n", blake3::hash(&n.to_le_bytes()));
         let text = String::from_iter((0..2_500).map(function));
         let file = SourceFile::parse("a/m.py", &text, String::new()).unwrap();
         let stored = || {

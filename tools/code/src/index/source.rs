@@ -81,7 +81,7 @@ impl SourceFile {
     /// The error is the reason to skip the file.
     pub fn parse(path: &str, text: &str, hash: String) -> Result<Self, String> {
         let language = Language::of_path(path);
-        let is_code = language.is_some_and(|it| it != Language::Markdown && !it.is_manifest());
+        let is_code = language.is_some_and(Language::is_code);
         let lines = text.lines().count().max(1);
         if is_code && text.len() >= MINIFIED_BYTES_MIN && text.len() / lines > MEAN_LINE_BYTES_MAX {
             return Err(format!(

@@ -96,6 +96,11 @@ impl Language {
         )
     }
 
+    /// Neither a document nor a manifest.
+    pub(crate) fn is_code(self) -> bool {
+        self != Self::Markdown && !self.is_manifest()
+    }
+
     pub(crate) fn is_script(self) -> bool {
         matches!(self, Self::TypeScript | Self::Tsx | Self::JavaScript) || self.is_component()
     }

@@ -303,7 +303,7 @@ impl CodeGraph {
         if item.is_symbol() && !has_places {
             caveats.extend(self.first_mention(item.word()).await);
         }
-        caveats.extend(index.caveats());
+        caveats.extend(self.general_caveats(index).await?);
         caveats.sort_by_key(|it| it.kind);
         Ok(caveats)
     }

@@ -40,6 +40,16 @@ fn repositories(state: &IndexState) -> Vec<(Option<&String>, &IndexState)> {
     named.chain(plain).collect()
 }
 
+/// The repositories whose default branch has moved since a branch was forked, or that it lacks.
+fn outdated(root: Option<&IndexState>, branch: Option<&IndexState>) -> Vec<String> {
+    let is_outdated = |(name, newer): &(&String, &IndexState)| {
+        let own = branch.and_then(|it| it.repositories.get(*name));
+        own.is_none_or(|it| it.git_branch == newer.git_branch && it.commit != newer.commit)
+    };
+    let all = root.into_iter().flat_map(|it| &it.repositories);
+    all.filter(is_outdated).map(|it| it.0.clone()).collect()
+}
+
 impl Head {
     /// Also returns whether the Engram branch answers. `None`: this is not the indexed repository,
     /// which has an indexed commit. Names of files and branches are alike in many.
@@ -124,11 +134,15 @@ impl CodeGraph {
                 } else {
                     own.state_if_any().await?
                 };
-                let root = root.clone();
+                let mut outdated = outdated(root.as_ref(), state.as_ref());
+                let (root, worktree) = (root.clone(), head.repository.clone());
                 let choice = blocking(move || head.choose(root.as_ref(), state.as_ref()));
                 if let Some((checkout, is_own)) = choice.await? {
+                    outdated.retain(|it| is_own && Some(it) != checkout.repository.as_ref());
                     return Ok(Self {
                         checkout: Some(checkout),
+                        worktree: Some(worktree),
+                        outdated,
                         is_chosen: true,
                         ..if is_own { own } else { self.clone() }
                     });
@@ -160,5 +174,25 @@ impl CodeGraph {
             }
             state => Ok(state?),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_branch_knows_which_repositories_went_on_without_it() {
+        let state = |commits: &[(&str, &str, &str)]| {
+            let mut state = IndexState::default();
+            for &(name, branch, commit) in commits {
+                let own = state.repositories.entry(name.to_owned()).or_default();
+                (own.git_branch, own.commit) = (Some(branch.into()), Some(commit.into()));
+            }
+            state
+        };
+        let root = state(&["a", "b", "c", "d"].map(|name| (name, "main", "2")));
+        let branch = state(&[("a", "idea", "3"), ("b", "main", "1"), ("c", "main", "2")]);
+        assert_eq!(outdated(Some(&root), Some(&branch)), ["b", "d"]);
     }
 }

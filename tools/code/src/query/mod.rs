@@ -24,6 +24,7 @@ mod conflicts;
 mod context;
 mod cycles;
 mod duplicates;
+mod edits;
 mod error;
 mod find;
 mod impact;
@@ -56,6 +57,7 @@ pub(crate) use range::Range;
 pub use reach::Step;
 pub use unused::{Unused, UnusedOptions, UnusedSymbol};
 
+use crate::git::Repository;
 use crate::schema::{self, IndexState};
 
 /// The code graph in one space, branch or past state. Cheap to clone.
@@ -66,6 +68,10 @@ pub struct CodeGraph {
     /// Its branch was chosen, although the name of the default one does not show that.
     is_chosen: bool,
     checkout: Option<Checkout>,
+    /// The working tree of `checkout`.
+    worktree: Option<Repository>,
+    /// The other repositories of which this branch has another commit than its space.
+    outdated: Vec<String>,
 }
 
 impl CodeGraph {
@@ -76,6 +82,8 @@ impl CodeGraph {
             space: client.space(space),
             is_chosen: false,
             checkout: None,
+            worktree: None,
+            outdated: Vec::new(),
         }
     }
 

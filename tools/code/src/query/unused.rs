@@ -258,7 +258,8 @@ impl CodeGraph {
             // The words of a partial file are known, so it hides no use.
             let mut read = index.clone();
             read.partial.count = 0;
-            let (mut symbols, left_out) = survey.judge(options.all, &read.caveats());
+            let general = self.general_caveats(&read).await?;
+            let (mut symbols, left_out) = survey.judge(options.all, &general);
             let total = symbols.len();
             symbols.truncate(options.limit);
             Ok(Unused {

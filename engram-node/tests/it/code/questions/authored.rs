@@ -85,3 +85,24 @@ fn the_file_and_the_space_each_get_the_changes_of_the_other() {
     assert!(error.contains("line 1: a merge conflict"), "{error}");
     assert_eq!(facts(&repo, "repo"), ["new"]);
 }
+
+#[test]
+fn a_checkout_that_never_had_a_line_does_not_remove_its_fact() {
+    let repo = Repo::new(&FILES);
+    let save = |label: &str| {
+        repo.json(&["update", "repo", "b.py:g", "--label", label]);
+        repo.json(&["code", "authored", "repo"]);
+    };
+    let index_commit = || repo.json(&["code", "index", ".", "--rev", "main", "--space", "repo"]);
+    save("kept");
+    index_commit();
+    assert_eq!(facts(&repo, "repo"), ["kept"]);
+
+    save("regretted");
+    repo.commit(&[(AUTHORED_FILE, "b.py:g label kept\n")]);
+    assert_eq!(facts(&repo, "repo"), ["kept"]);
+    repo.git("rm -q .engram-authored");
+    repo.git("commit -qm Change");
+    index_commit();
+    assert_eq!(facts(&repo, "repo"), [""; 0]);
+}

@@ -156,3 +156,19 @@ fn copies_are_found_beyond_the_stored_text() {
             .contains("no indexed file")
     );
 }
+
+#[test]
+fn an_edit_that_is_not_indexed_qualifies_an_answer_of_none() {
+    let text = "def _spare():\n    pass\n";
+    let repo = Repo::new(&[("a.py", text)]);
+    let caveats = |question: &str| {
+        let answer = repo.json(&["code", question, "repo", "_spare"]);
+        rows(&answer["caveats"], &["/text"]).concat()
+    };
+    assert_eq!(caveats("callers"), "");
+    repo.write(&[("b.py", "import a\na._spare()\n")]);
+    let unused = repo.shown(&["code", "unused", "repo"]);
+    for answer in [caveats("callers"), caveats("impact"), unused] {
+        assert!(answer.contains("b.py has uncommitted changes"), "{answer}");
+    }
+}

@@ -42,7 +42,7 @@ impl Indexer {
             return Ok(());
         }
         let prefix = self.tree.mount.prefix().to_owned();
-        let base = Base::read(&writer.space, &prefix).await?;
+        let base = Base::read(&writer.space, &self.options.root, &prefix).await?;
         if base.is_empty() && file.document.lines.is_empty() {
             return Ok(());
         }

@@ -5,18 +5,22 @@
 //! branch like any other.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::path::Path;
 
 use engram_client::types::{ListRequest, Memory, UpdateManyRequest, UpdateRequest};
 use engram_client::{Error, SpaceClient};
 use prost::Message as _;
 
 use super::format::{Document, Fact, Facts, Line, Weight};
-use crate::schema::property;
+use crate::schema::{hash_text, property};
 
 const MEMORIES_PER_CALL: usize = 256;
 const BYTES_PER_CALL: usize = 1 << 20;
 /// Begins an entry that is an id. No line begins with it.
 const ID_ENTRY: char = '=';
+/// Begins an entry whose line only the file of one directory is known to have: its hash follows, then
+/// a space and the line. A commit or a clone that lacks this line has not removed it.
+const LOCAL_ENTRY: &str = "=/";
 
 /// The entries of each memory.
 pub(super) type Entries = BTreeMap<String, BTreeSet<String>>;
@@ -26,18 +30,22 @@ pub(super) struct Base {
     /// What the ids of the space have before those of the file.
     prefix: String,
     entries: Entries,
+    /// What the entries begin with that are local to the directory of the file.
+    local: String,
     /// The id in the space of each id of the file. They differ after a rename.
     holders: HashMap<String, String>,
 }
 
 impl Base {
-    pub async fn read(space: &SpaceClient, prefix: &str) -> Result<Self, Error> {
+    pub async fn read(space: &SpaceClient, root: &Path, prefix: &str) -> Result<Self, Error> {
         let mut request = ListRequest {
             filter: format!("exists(property.{:?})", property::FILED),
             limit: MEMORIES_PER_CALL as u32,
             ..Default::default()
         };
+        let root = root.canonicalize().unwrap_or_else(|_| root.to_owned());
         let mut base = Self {
+            local: format!("{LOCAL_ENTRY}{} ", hash_text(&root.to_string_lossy())),
             prefix: prefix.to_owned(),
             ..Self::default()
         };
@@ -59,7 +67,8 @@ impl Base {
         let entries: BTreeSet<String> = list
             .and_then(|list| serde_json::from_value(list).ok())
             .unwrap_or_default();
-        for name in entries.iter().filter_map(|it| it.strip_prefix(ID_ENTRY)) {
+        let names = entries.iter().filter(|it| !it.starts_with(LOCAL_ENTRY));
+        for name in names.filter_map(|it| it.strip_prefix(ID_ENTRY)) {
             if name == own || !self.holders.contains_key(name) {
                 self.holders.insert(name.to_owned(), memory.id.clone());
             }
@@ -82,9 +91,20 @@ impl Base {
 
     /// With the ids of the space.
     pub fn facts(&self) -> Facts {
+        self.facts_of(true)
+    }
+
+    /// Without those that no run of the indexer has read from the file yet.
+    pub fn shared_facts(&self) -> Facts {
+        self.facts_of(false)
+    }
+
+    fn facts_of(&self, with_local: bool) -> Facts {
         let mut facts = Facts::new();
         for (id, entries) in &self.entries {
-            let lines = entries.iter().filter(|it| !it.starts_with(ID_ENTRY));
+            let local = entries.iter().filter_map(|it| it.strip_prefix(&self.local));
+            let shared = entries.iter().filter(|it| !it.starts_with(ID_ENTRY));
+            let lines = (shared.map(String::as_str)).chain(local.filter(|_| with_local));
             for (fact, weight, _) in lines.filter_map(|line| Fact::parse(line).ok()) {
                 let claim = fact.map_ids(|name| self.id_of(name)).claim;
                 let id = id.clone();
@@ -112,6 +132,16 @@ impl Base {
         lines.map(|it| (it.0.map_ids(id_of), it)).collect()
     }
 
+    /// As [`note`], for a line that is new in the file of this directory.
+    pub fn note_local(&self, entries: &mut Entries, fact: &Fact, written: &Fact, weight: Weight) {
+        note_line(
+            entries,
+            fact,
+            written,
+            self.local.clone() + &written.to_line(weight),
+        );
+    }
+
     /// The updates that make `entries` the base, by id.
     pub fn updates_to(&self, entries: &Entries) -> BTreeMap<String, UpdateRequest> {
         let ids = self.entries.keys().chain(entries.keys());
@@ -133,12 +163,16 @@ impl Base {
 
 /// Notes that the space has `fact`, and that the file has it as `written`.
 pub(super) fn note(entries: &mut Entries, fact: &Fact, written: &Fact, weight: Weight) {
+    note_line(entries, fact, written, written.to_line(weight));
+}
+
+fn note_line(entries: &mut Entries, fact: &Fact, written: &Fact, entry: String) {
     for (id, name) in fact.ids().zip(written.ids()) {
         let own = entries.entry(id.clone()).or_default();
         own.insert(format!("{ID_ENTRY}{name}"));
     }
     let own = entries.entry(fact.id.clone()).or_default();
-    own.insert(written.to_line(weight));
+    own.insert(entry);
 }
 
 pub(super) fn update_of(id: &str) -> UpdateRequest {

@@ -83,7 +83,7 @@ pub(crate) async fn save(
     mode: Mode,
 ) -> Result<Authored, Error> {
     let (base, held) = (
-        Base::read(space, prefix).await?,
+        Base::read(space, root, prefix).await?,
         Held::read(space, prefix).await?,
     );
     let lines = base.resolve(&file.document, |id| held.is_live(id));
@@ -92,6 +92,7 @@ pub(crate) async fn save(
     } else {
         Facts::new()
     };
+    let shared = base.shared_facts();
     let (mut merged, mut entries, mut dead) = (Document::default(), Entries::new(), Vec::new());
     for fact in BTreeSet::from_iter(lines.keys().chain(had.keys()).chain(held.facts.keys())) {
         let (line, before, now) = (
@@ -104,8 +105,12 @@ pub(crate) async fn save(
             continue;
         }
         let written = fact.map_ids(|id| id[prefix.len()..].to_owned());
-        if let Some(weight) = now {
-            base::note(&mut entries, fact, &written, *weight);
+        match now {
+            Some(weight) if shared.contains_key(fact) => {
+                base::note(&mut entries, fact, &written, *weight)
+            }
+            Some(weight) => base.note_local(&mut entries, fact, &written, *weight),
+            None => {}
         }
         let weight = if now == before {
             line.map(|it| &it.weight)

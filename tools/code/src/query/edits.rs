@@ -1,0 +1,70 @@
+//! Edits of the working tree that an index cannot know.
+
+use std::os::unix::fs::MetadataExt as _;
+
+use super::checkout::blocking;
+use super::{Caveat, CaveatKind, CodeGraph, Error, Index};
+use crate::git::Repository;
+use crate::index::ignore_rules;
+use crate::languages::Language;
+
+/// An uncommitted source file that an index lacks. One that has uncommitted changes has those from
+/// before `dirty_at_millis`. Blocks.
+fn first_edit(repository: &Repository, dirty_at_millis: Option<u64>) -> Option<String> {
+    let status = ["status", "--porcelain", "-z", "--no-renames", "-uall"];
+    let status = repository.output(&status).ok()?;
+    let mut is_ignored = ignore_rules(repository.directory(), true);
+    let is_edit = |path: &&str| {
+        // A deleted file uses nothing.
+        let Ok(file) = repository.directory().join(path).symlink_metadata() else {
+            return false;
+        };
+        let changed = i128::from(file.ctime()) * 1_000 + i128::from(file.ctime_nsec()) / 1_000_000;
+        dirty_at_millis.is_none_or(|it| changed > i128::from(it)) && !is_ignored(path)
+    };
+    let status = String::from_utf8_lossy(&status);
+    let paths = status.split('\0').filter_map(|entry| entry.get(3..));
+    let mut sources = paths.filter(|it| Language::of_path(it).is_some_and(Language::is_code));
+    sources.find(is_edit).map(str::to_owned)
+}
+
+impl CodeGraph {
+    /// The caveats that hold for every symbol. It runs git, so call it only for an answer of "none".
+    pub(super) async fn general_caveats(&self, index: &Index) -> Result<Vec<Caveat>, Error> {
+        let mut texts = Vec::from_iter(self.outdated.iter().map(|name| {
+            format!("this branch has another commit of the repository {name} than its space")
+        }));
+        if let Some(repository) = self.worktree.clone() {
+            let dirty_at_millis = index.dirty.then_some(index.indexed_millis);
+            let edit = blocking(move || first_edit(&repository, dirty_at_millis)).await?;
+            texts.extend(edit.map(|path| {
+                format!(
+                    "{path} has uncommitted changes that are not indexed; run engram code index"
+                )
+            }));
+        }
+        let more = texts.into_iter().map(|it| CaveatKind::Index.because(it));
+        Ok(index.caveats().into_iter().chain(more).collect())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::git::testing::Sandbox;
+
+    #[test]
+    fn only_source_files_that_changed_after_the_index_count() {
+        let sandbox = Sandbox::new();
+        sandbox.commit(&[("a.py", ""), ("b.py", "")]);
+        sandbox.git("rm -q a.py");
+        sandbox.write(&[("notes.md", ""), (".hidden.py", "")]);
+        assert_eq!(first_edit(&sandbox.open(), None), None);
+        sandbox.write(&[("new é/c.py", "")]);
+        let edits = [None, Some(0), Some(u64::MAX)].map(|it| first_edit(&sandbox.open(), it));
+        assert_eq!(
+            edits.each_ref().map(Option::as_deref),
+            [Some("new é/c.py"), Some("new é/c.py"), None]
+        );
+    }
+}
