@@ -45,7 +45,7 @@ impl std::fmt::Display for Id {
     fn fmt(&self, _: &mut std::fmt::Formatter) -> std::fmt::Result { Ok(()) }
 }
 #[test]
-fn shows() { Id.to_string(); }
+fn shows() { drop(Id); }
 ";
 
 #[test]
