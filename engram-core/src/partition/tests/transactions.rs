@@ -251,31 +251,6 @@ fn duplicates_are_found_whatever_the_index_holds() {
 }
 
 #[test]
-fn equal_numbers_in_lists_are_one_value_for_a_constraint() {
-    let list = |name, first| person(name, "age", Value::List(vec![first, Value::Integer(2)]));
-    let mut driven = Driven::new();
-    driven.op(list("whole", Value::Integer(1)));
-    driven.op(list("float", Value::Float(1.0)));
-    driven.op(list("other", Value::Integer(3)));
-    driven.op(unique_ages());
-    let found = driven.partition.duplicates(None).unwrap();
-    let pairs = Vec::from_iter(found.into_iter().map(|it| it.holders));
-    assert_eq!(pairs, [["float", "whole"]]);
-
-    let run: PartitionCommand = write(
-        100,
-        vec![
-            list("again", Value::Float(3.0)),
-            list("new", Value::Float(3.5)),
-        ],
-    );
-    let logged = [(&run, &bytes_of(&run)[..])];
-    driven.partition.apply_run(&logged, Batch::new()).unwrap();
-    let stored = ["again", "new"].map(|name| has(&driven, name));
-    assert_eq!(stored, [false, true]);
-}
-
-#[test]
 fn lookups_find_the_same_whatever_the_index_holds() {
     let mut driven = Driven::new();
     let infinite = Values::from([("$float".to_owned(), Value::Text("Infinity".into()))]);

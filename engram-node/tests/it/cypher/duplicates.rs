@@ -34,6 +34,16 @@ const MERGES: &[Case] = &[
     (&[UNIQUE], [&[A], &["CREATE (:P {k: 1.0})"]], Some("k = 1")),
     (
         &[UNIQUE],
+        [&["CREATE (:P {k: [1, 2]})"], &["CREATE (:P {k: [1.0, 2]})"]],
+        Some("which the constraint one"),
+    ),
+    (
+        &[UNIQUE],
+        [&["CREATE (:P {k: [1, 2]})"], &["CREATE (:P {k: [1.5, 2]})"]],
+        None,
+    ),
+    (
+        &[UNIQUE],
         [&["CREATE (:P {k: date('2024-02-29')})"]; 2],
         Some("2024-02-29"),
     ),
