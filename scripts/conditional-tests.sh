@@ -5,10 +5,6 @@
 # without what they need. `make test` runs the ones printed here; the others stay reported as skipped.
 set -euo pipefail
 
-cpu_has() {
-  for flag in "$@"; do grep -qw "$flag" /proc/cpuinfo 2>/dev/null || return 1; done
-}
-
 may_mount() {
   local directory status=0
   directory="$(mktemp -d)"
@@ -26,8 +22,6 @@ offer() {
   if "$@"; then echo "$name"; else echo "SKIPPED $name: it needs $need" >&2; fi
 }
 
-offer one_topology_on_avx2 "a CPU with AVX2" cpu_has avx2 fma
-offer one_topology_on_avx512 "a CPU with AVX-512" cpu_has avx2 fma avx512f avx512bw
 offer a_full_disk_of_one_node_loses_nothing "the right to mount a file system" may_mount
 offer a_node_whose_disk_stays_full_is_replaced "the right to mount a file system" may_mount
 offer a_disk_that_another_program_fills_is_survived "the right to mount a file system" may_mount

@@ -203,24 +203,14 @@ impl Reference {
     }
 }
 
-fn kernels(name: &str) -> Vec<Kernel> {
-    let mut kernels = Kernel::all_available();
-    kernels.retain(|kernel| kernel.name() == name);
-    assert!(!kernels.is_empty(), "this CPU has no {name}");
-    kernels
-}
-
-fn check_kernel(name: &str, seed: u64) {
-    for kernel in kernels(name) {
-        let reference = Reference::new(seed, shape_of(DIMENSION, Quantization::None));
-        for way in WAYS {
-            for threads in THREADS {
-                reference.check(Run {
-                    threads,
-                    kernel,
-                    way,
-                });
-            }
+fn check_kernel(reference: &Reference, kernel: Kernel) {
+    for way in WAYS {
+        for threads in THREADS {
+            reference.check(Run {
+                threads,
+                kernel,
+                way,
+            });
         }
     }
 }
@@ -239,8 +229,21 @@ fn check_pairs(reference: &Reference, kernels: &[Kernel]) {
     }
 }
 
-/// The reference is made on the portable kernel for each of the tests, so that together they are
-/// the product.
+/// One run for each way. The seed chooses the numbers of threads and the kernels, of which each occurs.
+fn check_sample(seed: u64, quantization: Quantization) {
+    let reference = Reference::new(seed, shape_of(DIMENSION, quantization));
+    let (kernels, mut random) = (Kernel::all_available(), StdRng::seed_from_u64(seed));
+    let first_threads = random.random_range(0..THREADS.len());
+    let first_kernel = random.random_range(0..kernels.len());
+    for (row, way) in WAYS.into_iter().enumerate() {
+        reference.check(Run {
+            threads: THREADS[(first_threads + row) % THREADS.len()],
+            kernel: kernels[(first_kernel + row) % kernels.len()],
+            way,
+        });
+    }
+}
+
 fn one_case() -> ProptestConfig {
     ProptestConfig {
         cases: 1,
@@ -252,23 +255,26 @@ fn one_case() -> ProptestConfig {
 proptest! {
     #![proptest_config(one_case())]
     #[test]
-    fn one_topology_on_the_portable_kernel(seed: u64) {
-        check_kernel("portable", seed);
+    fn one_topology_on_a_sample(seed: u64) {
+        check_sample(seed, Quantization::None);
     }
 
     #[test]
-    #[ignore = "needs AVX2: make test runs it where the CPU has it"]
-    fn one_topology_on_avx2(seed: u64) {
-        check_kernel("avx2", seed);
+    fn codes_have_one_topology_on_a_sample(seed: u64) {
+        check_sample(seed, Quantization::Int8);
     }
 
     #[test]
-    #[ignore = "needs AVX-512: make test runs it where the CPU has it"]
-    fn one_topology_on_avx512(seed: u64) {
-        check_kernel("avx512", seed);
+    #[ignore = "takes minutes: make test-long"]
+    fn one_topology_on_each_kernel(seed: u64) {
+        let reference = Reference::new(seed, shape_of(DIMENSION, Quantization::None));
+        for kernel in Kernel::all_available() {
+            check_kernel(&reference, kernel);
+        }
     }
 
     #[test]
+    #[ignore = "takes minutes: make test-long"]
     fn codes_have_one_topology_on_pairs_of_all(seed: u64) {
         let reference = Reference::new(seed, shape_of(DIMENSION, Quantization::Int8));
         check_pairs(&reference, &Kernel::all_available());
