@@ -129,8 +129,8 @@ test-compat: build ## each release against this version: its command line, its l
 	@CARGO=$(CARGO) scripts/test-compat.sh $(SHELL) -c \
 	  '"$$ENGRAM_RELEASES/0.2.0/source/scripts/test-python.sh" $(TARGET_DIR)/debug/engram'
 
-test-s3: bootstrap ## backups in a bucket of a local server (moto, from PyPI) that speaks S3's protocol
-	@scripts/test-s3.sh $(CARGO) test $(SELECT) --test it -- --ignored backup::
+test-s3: bootstrap ## backups and source trees in a bucket of a local server (moto, from PyPI) that speaks S3's protocol
+	@scripts/test-s3.sh $(CARGO) test $(SELECT) --test it -- --ignored backup:: code::sources::
 
 test-http: build ## schemathesis (from PyPI) against the HTTP/JSON API of a real node (ARGS="--max-examples 200")
 	@scripts/test-http.sh $(TARGET_DIR)/debug/engram $(ARGS)
@@ -332,7 +332,7 @@ bench-large: $(if $(BINARY),,release) ## a million memories beside Qdrant Edge: 
 	@benches/large/run.sh large $(or $(BINARY),$(RELEASE)/engram) $(ARGS)
 
 .PHONY: check-code-precision
-check-code-precision: bootstrap ## resolved calls against jedi, and against rust-analyzer (ARGS="--rust-analyzer PROGRAM")
+check-code-precision: bootstrap ## callers against jedi, rust-analyzer and the TypeScript compiler (ARGS="typescript:DIRECTORY")
 	@$(BUILD_RELEASE) --example resolved_calls
 	@benches/code/precision.sh $(RELEASE)/examples/resolved_calls $(ARGS)
 
