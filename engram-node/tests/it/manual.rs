@@ -282,6 +282,8 @@ sessions! {
     the_backup_session_runs: "docs/guides/operations/backup.md", NO_SERVER, ["tea at four"];
     the_code_query_session_runs: "docs/guides/code-queries.md", NO_SERVER, ["api.py:order"];
     the_command_line_session_runs: "docs/guides/command-line.md", NO_SERVER, ["<-calls- main"];
+    the_code_project_session_runs: "docs/guides/code-projects.md", NO_SERVER, ["XX"];
+    the_code_team_session_runs: "docs/guides/code-team.md", NO_SERVER, ["refunds"];
     the_consolidation_session_runs: "docs/guides/consolidation.md", NO_SERVER,
         ["3 of 4 episodes consolidated", "episodes: mon, tue, wed"];
     the_conversation_session_runs: "docs/guides/conversations.md", NO_SERVER,
