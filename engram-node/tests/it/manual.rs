@@ -215,6 +215,7 @@ fn run_session(page: &str, port_range: Range<u16>) -> String {
         .env_clear()
         .envs(std::env::vars().filter(|(name, _)| finds_the_model(name)))
         .env("PATH", path)
+        .env("XDG_STATE_HOME", at("state"))
         .env("ENGRAM_ENDPOINT", address(7400))
         .env("ENGRAM_LISTEN", address(7400))
         .env("ENGRAM_PEER_LISTEN", address(7401))
@@ -282,8 +283,8 @@ sessions! {
     the_backup_session_runs: "docs/guides/operations/backup.md", NO_SERVER, ["tea at four"];
     the_code_query_session_runs: "docs/guides/code-queries.md", NO_SERVER, ["api.py:order"];
     the_command_line_session_runs: "docs/guides/command-line.md", NO_SERVER, ["<-calls- main"];
-    the_code_project_session_runs: "docs/guides/code-projects.md", NO_SERVER, ["XX"];
-    the_code_team_session_runs: "docs/guides/code-team.md", NO_SERVER, ["refunds"];
+    the_code_project_session_runs: "docs/guides/code-projects.md", NO_SERVER, ["web/app.py"];
+    the_code_team_session_runs: "docs/guides/code-team.md", NO_SERVER, ["sent 1 notice"];
     the_consolidation_session_runs: "docs/guides/consolidation.md", NO_SERVER,
         ["3 of 4 episodes consolidated", "episodes: mon, tue, wed"];
     the_conversation_session_runs: "docs/guides/conversations.md", NO_SERVER,

@@ -216,7 +216,13 @@ impl Indexer {
                     reject.reason
                 )));
             }
-            let forget = |id| async move { Ok(drop(writer.space.forget(id).await?)) }.boxed();
+            let forget = |id| {
+                async move {
+                    writer.space.forget(id).await?;
+                    Ok(())
+                }
+                .boxed()
+            };
             concurrently(surplus.iter().map(String::as_str).map(forget).collect()).await?;
         }
         Ok(())

@@ -51,7 +51,7 @@ fn unpacked(bytes: &[u8]) -> Result<[Vec<String>; 3], FetchError> {
     let mut file = tempfile::NamedTempFile::new().unwrap();
     file.write_all(bytes).unwrap();
     let fetched = Fetched::archive(file.path())?;
-    let scanner = Scanner::new(fetched.root.clone(), false, Mount::default());
+    let scanner = Scanner::new(fetched.root, false, Mount::default());
     let scan = scanner.scan(&Scope::All).unwrap();
     let files = scan
         .files
