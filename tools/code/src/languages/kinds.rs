@@ -31,9 +31,10 @@ grammar_names! { Kind:
     TupleType TypeIdentifier TypeParameter UnaryExpression UnionType
     // Rust
     AbstractType ArrayExpression AssociatedType AsyncBlock AttributeItem BlockComment BoundedType
-    BracketedType CapturedPattern ClosureExpression ConstItem Crate DynamicType ElseClause EnumItem
-    EnumVariant ExternCrateDeclaration FieldExpression FieldPattern ForExpression FunctionItem
-    FunctionModifiers FunctionSignatureItem GenericFunction GenericTypeWithTurbofish
+    BracketedType CapturedPattern ClosureExpression ConstItem ConstParameter Crate DynamicType
+    ElseClause EnumItem EnumVariant ExternCrateDeclaration FieldExpression FieldPattern
+    ForExpression FunctionItem FunctionModifiers FunctionSignatureItem GenericFunction
+    GenericTypeWithTurbofish
     HigherRankedTraitBound IfExpression ImplItem InnerAttributeItem IntegerLiteral Label
     LetCondition LetDeclaration Lifetime LineComment MacroDefinition MacroInvocation MatchExpression
     Metavariable ModItem MutPattern OrPattern OrderedFieldDeclarationList Parameter PrimitiveType

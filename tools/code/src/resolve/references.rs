@@ -114,11 +114,13 @@ impl<'p> Pass<'p> {
     fn reference(&mut self, used: &Use, name: TextId, accessor: Name, mut found: Found<'p>) {
         let mut may_be_symbol = true;
         if let Expr::Member(base, member) = self.file.expr(used.target) {
+            let is_global = matches!(self.file.expr(base), Expr::Global(..));
             let base = self.resolver.target(base);
             // Most members are fields, which are no symbols.
             let is_method = self.resolver.has(Namespace::METHODS.key(member));
             may_be_symbol = is_method && !found.is(Reason::NotFound)
                 || base.is(Reason::NotFound)
+                || is_global && open_reason(base).is_some()
                 || matches!(base.value, Value::Module(_));
             if is_method {
                 let method = self.resolver.member(base, member.role(accessor));

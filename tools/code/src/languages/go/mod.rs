@@ -166,7 +166,8 @@ impl<'t> Go<'_, 't> {
         if operand.is_leaf() && self.packages.contains(operand.text()) {
             let imported = self.b.add(Expr::Path(base, name));
             let outer = self.b.enter_file();
-            self.b.refer(UseKind::Import, imported, member.start());
+            // At the place of the member, it would stand in for the use of that.
+            self.b.refer(UseKind::Import, imported, operand.start());
             self.b.leave(outer);
         }
         self.b.member(base, member)

@@ -8,6 +8,10 @@ use crate::languages::scopes::ScopeKind;
 use crate::languages::syntax::Node;
 use crate::languages::walker::Walker as _;
 
+fn is_upper_case(name: &str) -> bool {
+    name.len() > 1 && !name.contains(char::is_lowercase)
+}
+
 impl<'t> Rust<'_, 't> {
     pub(super) fn declared(&mut self, node: Option<Node<'t>>) -> ExprId {
         node.and_then(|node| self.instance(node))
@@ -49,6 +53,17 @@ impl<'t> Rust<'_, 't> {
             Kind::PrimitiveType if node.text() == "str" => self.b.library("str", &[]),
             Kind::PrimitiveType | Kind::UnitType => FOREIGN,
             Kind::TypeIdentifier if node.text() == "_" => self.placeholder,
+            // The grammar takes a constant among type arguments for a type.
+            Kind::TypeIdentifier if is_upper_case(node.text()) => {
+                let name = Name::of(node.text());
+                let [class, constant] =
+                    [name.to(Space::Type), name].map(|it| self.b.lookup(it, node.start()));
+                let is_local = self.b.is_local(class) || self.b.is_local(constant);
+                let either = self.b.add(Expr::Or(class, constant));
+                self.b.mention(if is_local { class } else { either }, node);
+                self.b.instance(class, &[])
+            }
+            Kind::MacroInvocation => self.visit(node),
             Kind::ReferenceType
             | Kind::PointerType
             | Kind::HigherRankedTraitBound
@@ -109,6 +124,11 @@ impl<'t> Rust<'_, 't> {
                 .map(|&(name, _)| self.b.lookup(key(name), name.start())),
         );
         self.b.enter(ScopeKind::Block);
+        for constant in node.inside(Field::TypeParameters) {
+            if let (Kind::ConstParameter, Some(name)) = (constant.kind(), constant.first()) {
+                self.b.bind(Name::of(name.text()), FOREIGN);
+            }
+        }
         let mut variables = Vec::new();
         for ((name, parts), outer) in bounded.into_iter().zip(outer) {
             let is_own = parts[0].kind() == Kind::TypeParameter;

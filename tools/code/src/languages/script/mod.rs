@@ -150,6 +150,11 @@ impl<'t> Walker<'t> for Script<'_, 't> {
                 let container = self.value(node.get(Field::Object));
                 let index = node.get(Field::Index)?;
                 let item = Expr::Index(container, self.key(index));
+                if index.kind() == Kind::String {
+                    let name = unquoted(index);
+                    let member = self.b.add(Expr::Member(container, Name::of(name)));
+                    self.b.mention_at(member, name, index.start());
+                }
                 if index.kind() != Kind::Identifier {
                     return Some(self.b.add(item));
                 }

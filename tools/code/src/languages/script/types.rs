@@ -73,6 +73,16 @@ impl<'t> Script<'_, 't> {
                 }
             }
             Kind::TypeQuery => self.walk(node),
+            // `import("./a").B`
+            Kind::MemberExpression if node.text().starts_with("import(") => {
+                let promise = self.value(node.get(Field::Object));
+                let module = self.b.add(Expr::Awaited(promise));
+                if let Some(name) = node.get(Field::Property) {
+                    let member = Expr::Member(module, Name::of(name.text()).to(Space::Type));
+                    let member = self.b.add(member);
+                    self.b.mention(member, name);
+                }
+            }
             _ => node.children().for_each(|part| self.mention_types(part)),
         }
     }

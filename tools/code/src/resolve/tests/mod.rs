@@ -15,6 +15,7 @@ mod receivers;
 mod recovery;
 mod rust;
 mod script;
+mod uses;
 
 use std::sync::Arc;
 
