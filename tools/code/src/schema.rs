@@ -104,6 +104,8 @@ pub mod property {
     pub const SHAPE: &str = "code:shape";
     /// With [`CLIPPED`]: the words that only the rest of the text has, separated by spaces.
     pub const MORE_WORDS: &str = "code:more_words";
+    /// A list of those of them that end a string, as a name does that is looked up at run time.
+    pub const QUOTED: &str = "code:quoted";
 
     /// What the [`AUTHORED_FILE`](super::AUTHORED_FILE) said of this memory when it was last read or
     /// written. It counts as authored, and so follows a rename.
@@ -117,6 +119,7 @@ pub mod property {
         MARKS,
         SHAPE,
         MORE_WORDS,
+        QUOTED,
     ];
 
     /// The names of all derived properties. Any other property is authored.

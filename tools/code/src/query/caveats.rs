@@ -301,7 +301,11 @@ impl CodeGraph {
             caveats.extend(places.first().map(|it| external_call(&it.id)));
         }
         if item.is_symbol() && !has_places {
-            caveats.extend(self.first_mention(item.word()).await);
+            let (quoting, _) = self.list(&has(property::QUOTED, item.word()), 1).await?;
+            caveats.extend(match quoting.first() {
+                Some(place) => Some(mention(&place.id)),
+                None => self.first_mention(item.word()).await,
+            });
         }
         caveats.extend(self.general_caveats(index).await?);
         caveats.sort_by_key(|it| it.kind);

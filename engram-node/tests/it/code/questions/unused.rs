@@ -158,6 +158,14 @@ fn copies_are_found_beyond_the_stored_text() {
 }
 
 #[test]
+fn a_name_in_a_string_counts_beyond_the_stored_text() {
+    let filler = "    step()\n".repeat(300);
+    let text = format!("def _late(): pass\ndef long():\n{filler}    globals()['_late']()\n");
+    let answer = Repo::new(&[("a.py", &text)]).json(&["code", "callers", "repo", "_late"]);
+    assert_eq!(rows(&answer["caveats"], &["/kind"]), ["mentioned"]);
+}
+
+#[test]
 fn an_edit_that_is_not_indexed_qualifies_an_answer_of_none() {
     let text = "def _spare():\n    pass\n";
     let repo = Repo::new(&[("a.py", text)]);

@@ -16,6 +16,8 @@ const ABOVE_BYTES_MAX: usize = 2 << 10;
 /// Symbols around a function that has a shape. Each function around it reads its text again.
 const SHAPE_DEPTH_MAX: usize = 8;
 const MORE_WORDS_BYTES_MAX: usize = 32 << 10;
+/// The space indexes each. A text with more is mostly data.
+const QUOTED_MAX: usize = 64;
 /// Decorators and attributes that make nothing call what they are on.
 const INERT: [&str; 23] = [
     "abstractmethod",
@@ -51,6 +53,8 @@ pub(crate) struct Outline {
     pub shape: String,
     /// The words that the content lacks.
     pub more_words: String,
+    /// Those of them that end a string without spaces.
+    pub quoted: Vec<String>,
 }
 
 impl Outline {
@@ -64,6 +68,7 @@ impl Outline {
         let mut outline = Self::default();
         if !content.ends_with(body) {
             outline.more_words = more_words(body, content);
+            outline.quoted = quoted(body, &outline.more_words);
         }
         let Some((language, symbol)) = language.zip(symbol) else {
             return outline;
@@ -93,6 +98,19 @@ fn more_words(body: &str, content: &str) -> String {
         }
     }
     more
+}
+
+fn quoted(body: &str, more_words: &str) -> Vec<String> {
+    let more = BTreeSet::from_iter(more_words.split(' '));
+    let strings = body.split(['"', '\'', '`']).skip(1);
+    let strings = strings.filter(|it| !it.contains(char::is_whitespace));
+    let names = strings.filter_map(|it| words(it).last().filter(|last| it.ends_with(last)));
+    let names = BTreeSet::from_iter(names.filter(|it| more.contains(it)));
+    names
+        .into_iter()
+        .take(QUOTED_MAX)
+        .map(str::to_owned)
+        .collect()
 }
 
 /// The last names of the decorators or attributes of a symbol. Python's are a part of its text, and

@@ -151,6 +151,7 @@ impl Record {
         let outline = &text.outline;
         record.set_whole(property::SHAPE, &outline.shape);
         record.set_whole(property::MORE_WORDS, &outline.more_words);
+        record.set_list(property::QUOTED, outline.quoted.iter().map(String::as_str));
         (record.marks).extend(outline.is_decorated.then_some(mark::DECORATED));
         record.marks.extend(outline.is_test.then_some(mark::TEST));
         record
