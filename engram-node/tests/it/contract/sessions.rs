@@ -77,8 +77,12 @@ pub async fn repeat(release: &Path, session: Session, upgrade: Upgrade, binary: 
     let steps = read(&release.join(format!("sessions/{name}.jsonl")));
     assert!(!steps.is_empty());
     for step in steps.lines() {
-        let step: Step = serde_json::from_str(step).expect("a step");
+        let mut step: Step = serde_json::from_str(step).expect("a step");
         let mut answer = engram.expect_words(step.exit, &step.words);
+        if step.words[0] == "diff" {
+            sort_each_kind(&mut step.answer);
+            sort_each_kind(&mut answer);
+        }
         if step.words[0] == "quota" && release == frozen::release("0.2.0") {
             without_history_and_indexes(&mut answer["bytes"], &step.answer["bytes"]["used"]);
         }
@@ -87,6 +91,24 @@ pub async fn repeat(release: &Path, session: Session, upgrade: Upgrade, binary: 
             panic!("{}: `engram {line}`: {difference}", release.display());
         }
     }
+}
+
+/// A diff promises only the order of its kinds of operation. Within a kind it follows the log, and a restore
+/// sends its removals concurrently.
+fn sort_each_kind(diff: &mut Value) {
+    let lines = diff.as_array_mut().map_or(&mut [][..], Vec::as_mut_slice);
+    for kind in lines.chunk_by_mut(|a, b| a["op"] == b["op"]) {
+        kind.sort_by_key(|line| ["id", "from", "relation", "to"].map(|key| line[key].to_string()));
+    }
+}
+
+#[test]
+fn a_diff_is_sorted_within_its_kinds_only() {
+    let line = |op: &str, id: &str| serde_json::json!({ "op": op, "id": id });
+    let mut diff = Value::from([line("z", "2"), line("z", "1"), line("a", "0")]);
+    sort_each_kind(&mut diff);
+    let sorted = Value::from([line("z", "1"), line("z", "2"), line("a", "0")]);
+    assert_eq!(diff, sorted);
 }
 
 /// Release 0.2 counted only the memories of this space, and the changelog says that more counts now. Its command

@@ -95,7 +95,7 @@ mod tests {
             (".env/pyvenv.cfg", ""),
             (".env/lib/a.py", python),
         ]);
-        let scanner = Scanner::new(sandbox.top.clone(), true, Mount::default());
+        let scanner = Scanner::new(sandbox.top, true, Mount::default());
         let unread = |scope: Scope| {
             let unread = scanner.scan(&scope).unwrap().unread.into_iter();
             Vec::from_iter(BTreeSet::from_iter(unread.map(|it| it.0)))
