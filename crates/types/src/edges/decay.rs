@@ -6,7 +6,8 @@
 //! the logarithm by repeated squaring.
 //!
 //! Error: the exponential law is within 2^-31 of the true factor. The power law is within
-//! 2^-31 + 2^-32 x exponent of it, where the exponent is in ones. Both never grow with age.
+//! 2^-31 x (1 + exponent) of it, where the exponent is in ones: the ratio and its logarithm are
+//! each rounded down, which costs up to (1 + ln 2) x 2^-32 x exponent. Both never grow with age.
 
 use crate::model::{Decay, Unit};
 
@@ -193,6 +194,29 @@ mod tests {
         }
     }
 
+    fn check_power_law(age: u64, scale_millis: u64, exponent_thousandths: u32) {
+        let law = Decay::PowerLaw {
+            scale_millis,
+            exponent_thousandths,
+        };
+        let factor = decay_factor(&law, age).to_f64();
+        let exponent = f64::from(exponent_thousandths) / 1_000.0;
+        let truth = (1.0 + age as f64 / scale_millis as f64).powf(-exponent);
+        let bound = (1.0 + exponent) * 2_f64.powi(-31);
+        assert!((factor - truth).abs() < bound, "{factor} {truth}");
+        assert!(decay_factor(&law, age + 1).to_f64() <= factor);
+    }
+
+    /// The error is greatest where the factor is near 1, which uniform ages rarely reach.
+    #[test]
+    fn power_law_is_near_the_truth_for_young_edges() {
+        for age in (0..20_000).map(|step| 2_665_495_636 - step * 100_003) {
+            for thousandths in [1, 3_439, 9_999] {
+                check_power_law(age, 1_177_828_899_952, thousandths);
+            }
+        }
+    }
+
     proptest! {
         #[test]
         fn exponential_is_near_the_truth_and_falls(age in 0_u64..1 << 45, half in 1_u64..1 << 42) {
@@ -206,12 +230,7 @@ mod tests {
         fn power_law_is_near_the_truth_and_falls(
             age in 0_u64..1 << 45, scale in 1_u64..1 << 42, thousandths in 0_u32..10_000,
         ) {
-            let law = Decay::PowerLaw { scale_millis: scale, exponent_thousandths: thousandths };
-            let factor = decay_factor(&law, age).to_f64();
-            let exponent = f64::from(thousandths) / 1_000.0;
-            let truth = (1.0 + age as f64 / scale as f64).powf(-exponent);
-            prop_assert!((factor - truth).abs() < (2.0 + exponent) * 2_f64.powi(-32), "{factor} {truth}");
-            prop_assert!(decay_factor(&law, age + 1).to_f64() <= factor);
+            check_power_law(age, scale, thousandths);
         }
 
         /// Neighbours in the finest steps, where truncation could turn the order round.
