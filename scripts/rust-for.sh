@@ -1,0 +1,43 @@
+#!/usr/bin/env bash
+# Usage: rust-for.sh TARGET
+# Prints the bin directory of a Rust toolchain that can compile for TARGET; put it first in PATH. That is the current
+# toolchain if it has the target or rustup can add it, else one from conda-forge, else Debian's (aarch64 Linux only).
+set -euo pipefail
+
+target="${1:?usage: rust-for.sh TARGET}"
+root="$(cd "$(dirname "$0")/.." && pwd)"
+oldest="$(sed -n 's/^rust-version = "\(.*\)"/\1/p' "$root/Cargo.toml")"
+current="$(rustc --print sysroot)"
+cached="${XDG_CACHE_HOME:-$HOME/.cache}/engram/rust-$oldest-$target"
+
+# Ends the script if the toolchain under the prefix $1 has the target.
+offer() {
+  if compgen -G "$("$1/bin/rustc" --print target-libdir --target "$target" 2>/dev/null)/libstd-*.rlib" >/dev/null; then
+    echo "$1/bin"
+    exit
+  fi
+}
+
+offer "$current"
+offer "$cached"
+rustup target add "$target" >/dev/null 2>&1 && offer "$current"
+
+if command -v micromamba >/dev/null; then
+  echo "rust-for: looking for Rust with $target on conda-forge" >&2
+  micromamba create --yes --quiet --prefix "$cached" --override-channels -c conda-forge \
+    "rust>=$oldest" "rust-std-$target>=$oldest" >&2 && offer "$cached"
+fi
+
+if [[ $target == aarch64-unknown-linux-gnu ]] && command -v dpkg >/dev/null; then
+  as_root=()
+  [[ "$(id -u)" -eq 0 ]] || as_root=(sudo)
+  "${as_root[@]}" dpkg --add-architecture arm64
+  "$root/scripts/apt-install.sh" rustc-web libstd-rust-web-dev:arm64
+  # A directory of its own, because /usr/bin at the front of PATH would hide other programs.
+  mkdir -p "$cached/bin"
+  ln -sf /usr/bin/rustc "$current/bin/cargo" "$cached/bin/"
+  offer "$cached"
+fi
+
+echo "rust-for: found no Rust $oldest or newer for $target. Install rustup, then run: rustup target add $target" >&2
+exit 1
