@@ -6,7 +6,8 @@ of that time goes into the same headers. Here neighbouring files are compiled to
 build", which RocksDB supports), from the sources of the very crate that Cargo.lock names, with the
 flags that the crate's own build uses on Linux. The library goes into a cache directory, and
 `.cargo/rocksdb.toml`, which `.cargo/config.toml` includes when it is there, tells the crate where.
-With `--print` the directory is printed instead.
+With `--print` the directory is printed instead. With `--zig TARGET` the compiler is Zig's, for that
+target (scripts/build-portable.sh). CXXFLAGS are added to the flags.
 
 Without it everything works, too: cargo compiles RocksDB itself. So whatever fails here is said, and
 is no error.
@@ -31,12 +32,13 @@ PARTS = 16
 PART_BYTES = 3 << 30
 
 FLAGS = """
--O3 -fPIC -m64 -w -std=c++20 -ffunction-sections -fdata-sections -include cstdint
--march=x86-64-v2 -mpclmul
+-O3 -fPIC -w -std=c++20 -ffunction-sections -fdata-sections -include cstdint
 -DNDEBUG=1 -DLZ4=1 -DZSTD=1 -DHAVE_ALIGNED_NEW -DHAVE_UINT128_EXTENSION
 -DOS_LINUX -DROCKSDB_PLATFORM_POSIX -DROCKSDB_LIB_IO_POSIX -DROCKSDB_SCHED_GETCPU_PRESENT
 -DROCKSDB_AUXV_GETAUXVAL_PRESENT -DROCKSDB_FALLOCATE_PRESENT -DROCKSDB_RANGESYNC_PRESENT
-""".split()
+""".split() + os.environ.get("CXXFLAGS", "").split()
+# With the instructions for checksums. On aarch64, RocksDB checks at run time that they exist.
+ZIG_PROCESSORS = {"x86_64": "x86_64_v2+pclmul", "aarch64": "generic+crc+crypto"}
 
 
 class Unable(Exception):
@@ -74,7 +76,7 @@ def compile_part(compiler, includes, directory, sources, target):
     """Objects of the sources: one, or more where some of them do not go together."""
     unit = target.with_suffix(".cc")
     unit.write_text("".join(f'#include "{directory / source}"\n' for source in sources))
-    command = [compiler, *FLAGS, *includes, "-c", str(unit), "-o", str(target)]
+    command = [*compiler, *FLAGS, *includes, "-c", str(unit), "-o", str(target)]
     done = subprocess.run(command, capture_output=True, text=True)
     if done.returncode == 0:
         return [target]
@@ -126,16 +128,26 @@ def build(compiler, found, library):
         archive.rename(library)
 
 
-def main():
+def compiler_command():
+    if "--zig" in sys.argv:
+        target = sys.argv[sys.argv.index("--zig") + 1]
+        processor = ZIG_PROCESSORS[target.split("-")[0]]
+        # Zig adds debug information and sanitizers unless it is told not to.
+        return ["python-zig", "c++", "-target", target, f"-mcpu={processor}", "-g0", "-fno-sanitize=all"]
     if platform.system() != "Linux" or platform.machine() != "x86_64":
         raise Unable("only known for Linux on x86-64")
     compiler = shutil.which(os.environ.get("CXX", "c++"))
     if compiler is None:
         raise Unable("there is no C++ compiler")
+    return [compiler, "-m64", "-march=x86-64-v2", "-mpclmul"]
+
+
+def main():
+    compiler = compiler_command()
     found = crates()
-    about = subprocess.run([compiler, "--version"], capture_output=True, text=True).stdout
+    about = subprocess.run([*compiler, "--version"], capture_output=True, text=True).stdout
     crate = found["librocksdb-sys"].name
-    what = json.dumps([crate, about.splitlines()[0], FLAGS, PARTS])
+    what = json.dumps([crate, about.splitlines()[0], compiler[1:], FLAGS, PARTS])
     key = hashlib.sha256(what.encode()).hexdigest()[:16]
     cache = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache")
     library = cache / "engram" / f"{crate}-{key}" / "librocksdb.a"

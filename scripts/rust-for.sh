@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Usage: rust-for.sh TARGET
 # Prints the bin directory of a Rust toolchain that can compile for TARGET; put it first in PATH. That is the current
-# toolchain if it has the target or rustup can add it, else one from conda-forge, else Debian's (aarch64 Linux only).
+# toolchain if it has the target or rustup can add it, else one from conda-forge.
 set -euo pipefail
 
 target="${1:?usage: rust-for.sh TARGET}"
@@ -26,17 +26,6 @@ if command -v micromamba >/dev/null; then
   echo "rust-for: looking for Rust with $target on conda-forge" >&2
   micromamba create --yes --quiet --prefix "$cached" --override-channels -c conda-forge \
     "rust>=$oldest" "rust-std-$target>=$oldest" >&2 && offer "$cached"
-fi
-
-if [[ $target == aarch64-unknown-linux-gnu ]] && command -v dpkg >/dev/null; then
-  as_root=()
-  [[ "$(id -u)" -eq 0 ]] || as_root=(sudo)
-  "${as_root[@]}" dpkg --add-architecture arm64
-  "$root/scripts/apt-install.sh" rustc-web libstd-rust-web-dev:arm64
-  # A directory of its own, because /usr/bin at the front of PATH would hide other programs.
-  mkdir -p "$cached/bin"
-  ln -sf /usr/bin/rustc "$current/bin/cargo" "$cached/bin/"
-  offer "$cached"
 fi
 
 echo "rust-for: found no Rust $oldest or newer for $target. Install rustup, then run: rustup target add $target" >&2
