@@ -1,8 +1,15 @@
 //! The binary `engram`.
 
+use engram_platform::process;
+
 /// Small pieces that come and go with each call are what a node allocates most.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
+/// A mapped checkpoint file is checked before each part of it is first used. If the disk fails or somebody truncates
+/// the file after that, the process stops as for any other failure of its disk.
+const MAPPING_FAULT: &str = "error: a mapped file can no longer be read, probably an index in the data directory's \
+    cache/. No data is lost. Check the disk and start again. If this repeats, delete cache/: it is rebuilt.\n";
 
 fn main() -> std::process::ExitCode {
     #[cfg(feature = "planted")]
@@ -14,39 +21,22 @@ fn main() -> std::process::ExitCode {
         // The fault harness looks for this line (jepsen/README.md).
         eprintln!("planted bug: {name}");
     }
-    #[cfg(target_os = "linux")]
-    explain_bus_errors();
-    exit_at_once(engram_node::cli::exit_status())
-}
-
-/// A mapped checkpoint file is checked before each part of it is first used. If the disk fails or somebody truncates
-/// the file after that, the kernel raises SIGBUS. The process then stops as for any other failure of its disk.
-#[cfg(target_os = "linux")]
-#[allow(unsafe_code, reason = "the standard library has no signal handlers")]
-fn explain_bus_errors() {
-    extern "C" fn stop(_signal: libc::c_int) {
-        const MESSAGE: &str = "error: a mapped file can no longer be read, probably an index in the data directory's \
-            cache/. No data is lost. Check the disk and start again. If this repeats, delete cache/: it is rebuilt.\n";
-        // SAFETY: both calls are allowed in a signal handler, and the message is as long as it is said to be.
-        unsafe {
-            libc::write(libc::STDERR_FILENO, MESSAGE.as_ptr().cast(), MESSAGE.len());
-            libc::_exit(1)
-        }
-    }
-    // SAFETY: the handler has the signature that `signal` expects.
-    unsafe {
-        libc::signal(
-            libc::SIGBUS,
-            stop as extern "C" fn(libc::c_int) as libc::sighandler_t,
-        )
-    };
-}
-
-/// Ends the process without the destructors of C++ statics. A thread may still be inside RocksDB, for example when a
-/// signal has interrupted a slow start, and would crash once they are gone.
-#[allow(unsafe_code, reason = "the standard library has no _exit")]
-fn exit_at_once(status: u8) -> ! {
+    process::explain_mapping_faults(MAPPING_FAULT);
+    let status = engram_node::cli::exit_status();
     drop(std::io::Write::flush(&mut std::io::stdout()));
-    // SAFETY: `_exit` has no preconditions.
-    unsafe { libc::_exit(status.into()) }
+    // A thread may still be inside RocksDB, for example when a signal has interrupted a slow start, and would crash
+    // once the C++ statics are gone.
+    process::exit_at_once(status)
+}
+
+/// Takes the place of `rocksdb::crc32c::Extend`, and chooses its instructions at run time (see `build.rs`).
+#[cfg(replace_rocksdb_crc)]
+#[allow(unsafe_code, reason = "C++ calls it")]
+#[unsafe(export_name = "__wrap__ZN7rocksdb6crc32c6ExtendEjPKcm")]
+unsafe extern "C" fn extend_crc(crc: u32, start: *const u8, length: usize) -> u32 {
+    if length == 0 {
+        return crc;
+    }
+    // SAFETY: RocksDB passes `length` readable bytes.
+    crc32c::crc32c_append(crc, unsafe { std::slice::from_raw_parts(start, length) })
 }

@@ -140,11 +140,9 @@ impl Shared {
     }
 }
 
-/// Leaves this thread, and those it starts, a quarter of a core that another thread wants. Only on
-/// Linux is the priority a property of the thread.
+/// Leaves this thread, and those it starts, a quarter of a core that another thread wants.
 fn lower_priority() {
-    #[cfg(target_os = "linux")]
-    if let Err(error) = rustix::process::nice(5) {
+    if let Err(error) = engram_platform::process::lower_thread_priority(5) {
         tracing::debug!(%error, "embedding runs at the usual priority");
     }
 }

@@ -1,20 +1,15 @@
 //! The signals that stop a process.
 
+use engram_platform::signals::Stops;
+
 /// Ready on SIGTERM or SIGINT.
 ///
 /// # Errors
 /// When the handlers cannot be installed.
 pub fn signals() -> std::io::Result<impl Future<Output = ()>> {
-    use tokio::signal::unix::{SignalKind, signal};
-    let (mut terminate, mut interrupt) = (
-        signal(SignalKind::terminate())?,
-        signal(SignalKind::interrupt())?,
-    );
+    let mut stops = Stops::listen()?;
     Ok(async move {
-        tokio::select! {
-            biased;
-            _ = terminate.recv() => tracing::info!("SIGTERM"),
-            _ = interrupt.recv() => tracing::info!("SIGINT"),
-        }
+        let stop = stops.recv().await;
+        tracing::info!("{}", stop.name());
     })
 }

@@ -117,7 +117,9 @@ impl KnownClones {
         self.check_size(&text)?;
         let next = file.with_added_extension("new");
         fs::write(&next, text).map_err(failed)?;
-        File::open(&next)
+        File::options()
+            .write(true)
+            .open(&next)
             .and_then(|it| it.sync_all())
             .map_err(failed)?;
         fs::rename(&next, &file).map_err(failed)?;

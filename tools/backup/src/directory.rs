@@ -3,39 +3,35 @@
 //! the directory leads out of it. The directory itself is the operator's choice, links included.
 
 use std::ffi::OsStr;
-use std::fs::File;
+use std::fs::{File, TryLockError};
+use std::io::ErrorKind::{
+    AlreadyExists, NotADirectory, NotFound, PermissionDenied, ReadOnlyFilesystem,
+};
 use std::io::{self, Read as _, Write as _};
-use std::os::fd::OwnedFd;
-use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use rustix::fs::{AtFlags, Dir, FlockOperation, Mode, OFlags};
-use rustix::io::Errno;
+use engram_platform::confined::{Folder, is_link};
+use engram_platform::files::{create_private, hard_links};
 
 use super::manifest::{BackupId, ChunkHash, Manifest};
 use super::{
     BACKUPS, CHUNK_FILE_BYTES_MAX, CHUNKS, Chunks, Lock, MANIFEST_BYTES_MAX, MARKER, MARKER_TEXT,
     Repository, RepositoryError,
 };
-use engram_seams::private::create_private;
 
 const MARKER_BYTES_MAX: u64 = 128;
-/// A file that is locked (`flock`) exclusively by who writes, and shared by who reads.
+/// A file that is locked exclusively by who writes, and shared by who reads.
 const LOCK: &str = "lock";
 /// What a file is called until it is whole. No hash and no backup is named like this.
 const UNFINISHED: &str = ".unfinished";
 /// Files that this process has begun.
 static WRITES: AtomicU64 = AtomicU64::new(0);
 
-const DIRECTORY: OFlags = OFlags::RDONLY
-    .union(OFlags::DIRECTORY)
-    .union(OFlags::CLOEXEC);
-
 /// A directory with backups.
 pub struct Directory {
     path: PathBuf,
-    root: OwnedFd,
+    root: Folder,
 }
 
 impl Directory {
@@ -44,15 +40,15 @@ impl Directory {
     /// # Errors
     /// When there is none, or it is of another format.
     pub fn open(path: &Path) -> Result<Self, RepositoryError> {
-        let root = rustix::fs::open(path, DIRECTORY, Mode::empty());
+        let root = Folder::open(path);
         let repository = Self {
             path: path.to_owned(),
-            root: root.map_err(|errno| io_error(path, errno))?,
+            root: root.map_err(|error| io_error(path, error))?,
         };
         let at = repository.path.join(MARKER);
         let text = match repository.read(&repository.root, MARKER, &at, MARKER_BYTES_MAX) {
             Ok(text) => text,
-            Err(RepositoryError::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound => {
+            Err(RepositoryError::Io { source, .. }) if source.kind() == NotFound => {
                 let path = path.to_owned();
                 return Err(RepositoryError::NotARepository { path });
             }
@@ -73,7 +69,7 @@ impl Directory {
         let io = |source| io_error(path, source);
         match Self::open(path) {
             Err(RepositoryError::NotARepository { .. }) => {}
-            Err(RepositoryError::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound => {
+            Err(RepositoryError::Io { source, .. }) if source.kind() == NotFound => {
                 // Whoever reads it reads all memories.
                 create_private(path).map_err(io)?;
             }
@@ -84,8 +80,8 @@ impl Directory {
             let path = path.to_owned();
             return Err(RepositoryError::NotARepository { path });
         }
-        let root = rustix::fs::open(path, DIRECTORY, Mode::empty());
-        let root = root.map_err(|errno| io_error(path, errno))?;
+        let root = Folder::open(path);
+        let root = root.map_err(|error| io_error(path, error))?;
         let new = Self {
             path: path.to_owned(),
             root,
@@ -101,64 +97,65 @@ impl Directory {
         Ok(new)
     }
 
-    fn lock(&self, operation: FlockOperation) -> Result<Lock, RepositoryError> {
+    fn lock(
+        &self,
+        try_lock: fn(&File) -> Result<(), TryLockError>,
+    ) -> Result<Lock, RepositoryError> {
         let path = self.path.join(LOCK);
-        let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::CLOEXEC | OFlags::NONBLOCK;
-        // A medium that cannot be written has no writers to wait for.
-        let made = flags | OFlags::CREATE;
-        let file = match rustix::fs::openat(&self.root, LOCK, made, mode(0o644)) {
-            Err(Errno::ROFS | Errno::ACCESS) => {
-                rustix::fs::openat(&self.root, ".", DIRECTORY, Mode::empty())
+        let file = match self.root.lock_file(LOCK) {
+            // A medium that cannot be written has no writers to wait for.
+            Err(error) if matches!(error.kind(), ReadOnlyFilesystem | PermissionDenied) => {
+                self.root.file(MARKER)
             }
             opened => opened,
         };
-        let file = file.map_err(|errno| io_error(&path, errno))?;
-        match rustix::fs::flock(&file, operation) {
+        let file = file.map_err(|error| io_error(&path, error))?;
+        match try_lock(&file) {
             Ok(()) => Ok(Lock {
                 _held: Box::new(file),
             }),
-            Err(Errno::WOULDBLOCK) => Err(RepositoryError::Locked {
+            Err(TryLockError::WouldBlock) => Err(RepositoryError::Locked {
                 path: self.path.clone(),
             }),
-            Err(errno) => Err(io_error(&path, errno)),
+            Err(TryLockError::Error(error)) => Err(io_error(&path, error)),
         }
     }
 
     fn make_directory(
         &self,
-        parent: &OwnedFd,
+        parent: &Folder,
         name: &str,
         path: &Path,
     ) -> Result<(), RepositoryError> {
-        match rustix::fs::mkdirat(parent, name, mode(0o755)) {
+        match parent.create_folder(name) {
             Ok(()) => sync(parent, path),
-            Err(Errno::EXIST) => Ok(()),
-            Err(errno) => Err(io_error(path, errno)),
+            Err(error) if error.kind() == AlreadyExists => Ok(()),
+            Err(error) => Err(io_error(path, error)),
         }
     }
 
     /// A directory of the repository, which must be one, and no link.
     fn directory(
         &self,
-        parent: &OwnedFd,
+        parent: &Folder,
         name: &str,
         path: &Path,
-    ) -> Result<OwnedFd, RepositoryError> {
-        let flags = DIRECTORY | OFlags::NOFOLLOW;
-        let opened = rustix::fs::openat(parent, name, flags, Mode::empty());
-        opened.map_err(|errno| match errno {
-            Errno::LOOP | Errno::NOTDIR => RepositoryError::Unsafe {
-                path: path.to_owned(),
-                what: "a link or not a directory",
-            },
-            errno => io_error(path, errno),
+    ) -> Result<Folder, RepositoryError> {
+        parent.folder(name).map_err(|error| {
+            match is_link(&error) || error.kind() == NotADirectory {
+                true => RepositoryError::Unsafe {
+                    path: path.to_owned(),
+                    what: "a link or not a directory",
+                },
+                false => io_error(path, error),
+            }
         })
     }
 
     /// Reads a plain file with one name.
     fn read(
         &self,
-        parent: &OwnedFd,
+        parent: &Folder,
         name: &str,
         path: &Path,
         bytes_max: u64,
@@ -185,7 +182,7 @@ impl Directory {
     /// Opens a file and says how large it is.
     fn plain_file(
         &self,
-        parent: &OwnedFd,
+        parent: &Folder,
         name: &str,
         path: &Path,
     ) -> Result<(File, u64), RepositoryError> {
@@ -193,18 +190,15 @@ impl Directory {
             path: path.to_owned(),
             what,
         };
-        // Opening a pipe or a device must not wait for anybody.
-        let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::CLOEXEC | OFlags::NONBLOCK;
-        let file = rustix::fs::openat(parent, name, flags, Mode::empty());
-        let file = File::from(file.map_err(|errno| match errno {
-            Errno::LOOP => unsafe_file("a symbolic link"),
-            errno => io_error(path, errno),
-        })?);
+        let file = parent.file(name).map_err(|error| match is_link(&error) {
+            true => unsafe_file("a symbolic link"),
+            false => io_error(path, error),
+        })?;
         let metadata = file.metadata().map_err(|source| io_error(path, source))?;
         if !metadata.is_file() {
             return Err(unsafe_file("not a regular file"));
         }
-        if metadata.nlink() > 1 {
+        if hard_links(&file).map_err(|source| io_error(path, source))? > 1 {
             return Err(unsafe_file("a file with hard links"));
         }
         Ok((file, metadata.len()))
@@ -213,52 +207,37 @@ impl Directory {
     /// Writes a file whole and durably under its name, or not at all.
     fn write(
         &self,
-        parent: &OwnedFd,
+        parent: &Folder,
         name: &str,
         path: &Path,
         bytes: &[u8],
     ) -> Result<(), RepositoryError> {
-        let at = |errno| io_error(path, errno);
+        let at = |error| io_error(path, error);
         // Partitions are pulled at once, and two may have the same chunk.
         let number = WRITES.fetch_add(1, Ordering::Relaxed);
         let unfinished = format!("{UNFINISHED}-{}-{number}-{name}", std::process::id());
         // Left by a process of that id that was killed.
-        match rustix::fs::unlinkat(parent, &*unfinished, AtFlags::empty()) {
-            Ok(()) | Err(Errno::NOENT) => {}
-            Err(errno) => return Err(at(errno)),
-        }
-        let flags =
-            OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-        let file = rustix::fs::openat(parent, &*unfinished, flags, mode(0o644)).map_err(at)?;
-        let mut file = File::from(file);
+        remove_if_present(parent, &unfinished).map_err(at)?;
+        let mut file = parent.create_file(&unfinished).map_err(at)?;
         let written = file.write_all(bytes).and_then(|()| file.sync_all());
         if let Err(source) = written {
             // The write is what failed.
-            let _ = rustix::fs::unlinkat(parent, &*unfinished, AtFlags::empty());
+            let _ = parent.remove_file(&unfinished);
             let path = path.to_owned();
             return Err(RepositoryError::Io { path, source });
         }
-        rustix::fs::renameat(parent, &*unfinished, parent, name).map_err(at)?;
+        parent.rename(&unfinished, name).map_err(at)?;
         sync(parent, path)
     }
 
-    fn names(&self, directory: &OwnedFd, path: &Path) -> Result<Vec<String>, RepositoryError> {
-        let at = |errno| io_error(path, errno);
-        let mut names = Vec::new();
-        for entry in Dir::read_from(directory).map_err(at)? {
-            let entry = entry.map_err(at)?;
-            let name = entry.file_name().to_bytes();
-            // What is not named as we name things is not ours.
-            if let Ok(name) = std::str::from_utf8(name) {
-                names.push(name.to_owned());
-            }
-        }
+    fn names(&self, directory: &Folder, path: &Path) -> Result<Vec<String>, RepositoryError> {
+        let mut names = directory.names().map_err(|error| io_error(path, error))?;
         names.sort_unstable();
         Ok(names)
     }
 
     /// The directory of a chunk, the chunk's name in it, and its path for messages.
-    fn chunk_place(&self, hash: ChunkHash) -> Result<(OwnedFd, String, PathBuf), RepositoryError> {
+    fn chunk_place(&self, hash: ChunkHash) -> Result<(Folder, String, PathBuf), RepositoryError> {
         let name = hash.to_string();
         let prefix = name[..2].to_owned();
         let path = self.path.join(CHUNKS);
@@ -269,7 +248,7 @@ impl Directory {
         Ok((directory, name, path))
     }
 
-    fn backups_directory(&self) -> Result<OwnedFd, RepositoryError> {
+    fn backups_directory(&self) -> Result<Folder, RepositoryError> {
         self.directory(&self.root, BACKUPS, &self.path.join(BACKUPS))
     }
 
@@ -278,23 +257,26 @@ impl Directory {
     }
 }
 
-fn mode(bits: u32) -> Mode {
-    Mode::from_raw_mode(bits)
+fn remove_if_present(parent: &Folder, name: &str) -> io::Result<()> {
+    match parent.remove_file(name) {
+        Err(error) if error.kind() == NotFound => Ok(()),
+        removed => removed,
+    }
 }
 
-fn io_error(path: &Path, source: impl Into<io::Error>) -> RepositoryError {
+fn io_error(path: &Path, source: io::Error) -> RepositoryError {
     RepositoryError::Io {
         path: path.to_owned(),
-        source: source.into(),
+        source,
     }
 }
 
 fn is_missing(error: &RepositoryError) -> bool {
-    matches!(error, RepositoryError::Io { source, .. } if source.kind() == io::ErrorKind::NotFound)
+    matches!(error, RepositoryError::Io { source, .. } if source.kind() == NotFound)
 }
 
-fn sync(directory: &OwnedFd, path: &Path) -> Result<(), RepositoryError> {
-    rustix::fs::fsync(directory).map_err(|errno| io_error(path, errno))
+fn sync(directory: &Folder, path: &Path) -> Result<(), RepositoryError> {
+    directory.sync().map_err(|error| io_error(path, error))
 }
 
 impl Chunks for Directory {
@@ -338,11 +320,11 @@ impl Chunks for Directory {
 
 impl Repository for Directory {
     fn lock_for_writing(&self) -> Result<Lock, RepositoryError> {
-        self.lock(FlockOperation::NonBlockingLockExclusive)
+        self.lock(File::try_lock)
     }
 
     fn lock_for_reading(&self) -> Result<Lock, RepositoryError> {
-        self.lock(FlockOperation::NonBlockingLockShared)
+        self.lock(File::try_lock_shared)
     }
 
     /// These locks end with the process that has them.
@@ -352,10 +334,7 @@ impl Repository for Directory {
 
     fn remove_chunk(&self, hash: ChunkHash) -> Result<(), RepositoryError> {
         let (directory, name, path) = self.chunk_place(hash)?;
-        match rustix::fs::unlinkat(&directory, &*name, AtFlags::empty()) {
-            Ok(()) | Err(Errno::NOENT) => Ok(()),
-            Err(errno) => Err(io_error(&path, errno)),
-        }
+        remove_if_present(&directory, &name).map_err(|error| io_error(&path, error))
     }
 
     fn chunks(&self) -> Result<Vec<ChunkHash>, RepositoryError> {
@@ -404,10 +383,12 @@ impl Repository for Directory {
 
     fn remove_manifest(&self, id: &BackupId) -> Result<(), RepositoryError> {
         let (directory, path) = (self.backups_directory()?, self.manifest_path(id));
-        match rustix::fs::unlinkat(&directory, id.as_str(), AtFlags::empty()) {
+        match directory.remove_file(id.as_str()) {
             Ok(()) => sync(&directory, &path),
-            Err(Errno::NOENT) => Err(RepositoryError::NoBackup { id: id.clone() }),
-            Err(errno) => Err(io_error(&path, errno)),
+            Err(error) if error.kind() == NotFound => {
+                Err(RepositoryError::NoBackup { id: id.clone() })
+            }
+            Err(error) => Err(io_error(&path, error)),
         }
     }
 
@@ -512,7 +493,7 @@ mod tests {
             rustix::fs::CWD,
             &path,
             rustix::fs::FileType::Fifo,
-            mode(0o600),
+            rustix::fs::Mode::RUSR,
             0,
         )
         .expect("a pipe");

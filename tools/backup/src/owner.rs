@@ -1,8 +1,7 @@
 //! The process that holds a lock in a bucket, so that a later command on the same machine can tell that
 //! it has exited.
 
-use rustix::io::Errno;
-use rustix::process::{Pid, test_kill_process};
+use engram_platform::process;
 use serde::{Deserialize, Serialize};
 
 /// The content of a lock object.
@@ -27,8 +26,7 @@ impl Owner {
 
     /// True only if that is certain: a process on another machine, or a stopped one, may still continue.
     pub fn has_exited(&self) -> bool {
-        let pid = i32::try_from(self.pid).ok().and_then(Pid::from_raw);
         Self::current().is_some_and(|current| current.scope == self.scope)
-            && pid.is_some_and(|pid| test_kill_process(pid) == Err(Errno::SRCH))
+            && process::is_gone(self.pid)
     }
 }

@@ -9,11 +9,11 @@ mod scratch;
 pub(crate) mod testing;
 
 use std::collections::{HashMap, HashSet};
-use std::ffi::OsStr;
 use std::io::{Seek as _, Write as _};
-use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
+
+use engram_platform::files::path_from_bytes;
 
 pub(crate) use self::commits::{FileChange, Refs};
 
@@ -119,7 +119,7 @@ impl Repository {
     pub(crate) fn path(&self, args: &[&str]) -> Result<PathBuf, GitError> {
         let printed = self.output(&[&["rev-parse"], args].concat())?;
         let printed = printed.strip_suffix(b"\n").unwrap_or(&printed);
-        let path = self.directory.join(OsStr::from_bytes(printed));
+        let path = self.directory.join(path_from_bytes(printed));
         Ok(path.canonicalize().unwrap_or(path))
     }
 

@@ -6,13 +6,12 @@
 //! would not do: mimalloc reserves gigabytes that it never touches, and macOS does not enforce it.
 
 use std::io::{self, BufRead as _, Read as _, Write as _};
-use std::os::unix::process::ExitStatusExt as _;
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
 use std::time::Duration;
 
-use rustix::process::{Resource, Rlimit, setrlimit};
+use engram_platform::process::{exceeded_cpu_time, limit_cpu_time, resident_bytes};
 
 use crate::{
     CONVERTED_FILE_BYTES_MAX, CONVERTED_TEXT_BYTES_MAX, Converted, Error, Format, convert,
@@ -59,7 +58,7 @@ fn ask(command: &mut Command, bytes: &[u8], format: Format, time: Duration) -> A
     let mut child = command.spawn().map_err(process_error)?;
     let output = exchange(&mut child, &[header.as_bytes(), bytes], time);
     let status = child.wait().map_err(process_error)?;
-    if status.signal() == Some(libc::SIGXCPU) {
+    if exceeded_cpu_time(status) {
         return Err(Error::Time);
     }
     serde_json::from_slice(&output?).unwrap_or_else(|_| Err(Error::Crashed(status.to_string())))
@@ -90,12 +89,7 @@ fn exchange(child: &mut Child, input: &[&[u8]], time: Duration) -> Result<Vec<u8
 /// because the parser may still be running.
 #[must_use]
 pub fn serve() -> u8 {
-    // The kernel sends SIGXCPU at the soft limit, and SIGKILL at the hard one. A lower hard limit stays.
-    let seconds = CONVERSION_TIME_MAX.as_secs();
-    for (resource, limit) in [(Resource::Core, 0), (Resource::Cpu, seconds)] {
-        let (current, maximum) = (Some(limit), Some(limit + 1));
-        setrlimit(resource, Rlimit { current, maximum }).ok();
-    }
+    limit_cpu_time(CONVERSION_TIME_MAX);
     let answer = supervise(read_and_convert, CONVERSION_MEMORY_BYTES_MAX);
     let mut stdout = io::BufWriter::new(io::stdout().lock());
     let written = serde_json::to_writer(&mut stdout, &answer).is_ok() && stdout.flush().is_ok();
@@ -128,37 +122,6 @@ fn supervise(work: fn() -> Answer, memory: u64) -> Answer {
             Err(RecvTimeoutError::Timeout) => {}
         }
     }
-}
-
-fn resident_bytes() -> u64 {
-    if !cfg!(target_os = "linux") {
-        return peak_resident_bytes();
-    }
-    // On Linux, a process inherits the peak of its parent.
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let kibibytes = status
-        .lines()
-        .find_map(|it| it.strip_prefix("VmRSS:")?.strip_suffix("kB"));
-    kibibytes
-        .and_then(|it| it.trim().parse::<u64>().ok())
-        .unwrap_or(0)
-        << 10
-}
-
-#[allow(unsafe_code, reason = "the standard library has no getrusage")]
-fn peak_resident_bytes() -> u64 {
-    // SAFETY: the structure has only integers, and the call writes nothing but it.
-    let usage = unsafe {
-        let mut usage: libc::rusage = std::mem::zeroed();
-        libc::getrusage(libc::RUSAGE_SELF, &raw mut usage);
-        usage
-    };
-    usage.ru_maxrss as u64
-        * if cfg!(target_os = "macos") {
-            1
-        } else {
-            1 << 10
-        }
 }
 
 #[cfg(test)]

@@ -53,10 +53,9 @@ impl LaneThread {
     }
 }
 
-/// Leaves this thread about a tenth of a core that another one wants. Only on Linux is that a matter of one thread.
+/// Leaves this thread about a tenth of a core that another one wants.
 fn give_way() {
-    #[cfg(target_os = "linux")]
-    if let Err(error) = rustix::process::nice(10) {
+    if let Err(error) = engram_platform::process::lower_thread_priority(10) {
         tracing::debug!(%error, "followers apply at the usual priority");
     }
 }

@@ -297,8 +297,7 @@ impl Disk for OsDisk {
     }
 
     fn free_bytes(&self, directory: &Path) -> std::io::Result<u64> {
-        let found = rustix::fs::statvfs(directory)?;
-        Ok(found.f_bavail.saturating_mul(found.f_frsize))
+        Ok(engram_platform::files::capacity(directory)?.available)
     }
 
     fn file_bytes(&self, path: &Path) -> std::io::Result<u64> {
@@ -326,7 +325,7 @@ fn directory_of(path: &Path) -> &Path {
 }
 
 fn sync_directory(of: &Path) -> std::io::Result<()> {
-    std::fs::File::open(directory_of(of))?.sync_all()
+    engram_platform::files::sync(directory_of(of))
 }
 
 struct OsFileWriter {

@@ -159,7 +159,7 @@ fn finish_swap(data_dir: &Path) -> io::Result<()> {
     let (ready, store) = (data_dir.join(READY), data_dir.join(STORE));
     if ready.join(STORE).exists() && !store.exists() {
         fs::rename(ready.join(STORE), store)?;
-        fs::File::open(data_dir)?.sync_all()?;
+        engram_platform::files::sync(data_dir)?;
         fs::remove_dir_all(ready)?;
     }
     Ok(())

@@ -1,11 +1,9 @@
 //! The process's limit on open files, and how a node divides it.
 
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use engram_platform::process::claim_open_files;
 
 /// The soft limit is raised to this at most. The hard limit may be infinite, which no kernel grants.
 const RAISED_MAX: u64 = 1 << 20;
-/// macOS may refuse more than this, whatever the hard limit says.
-const RAISED_FALLBACK: u64 = 10_240;
 
 /// File descriptors by use. An eighth of the limit is left for listeners, connections to other nodes, snapshots
 /// and index files.
@@ -22,16 +20,7 @@ impl Budget {
     /// Raises the soft limit towards the hard limit, and divides the result.
     #[must_use]
     pub fn claim() -> Self {
-        let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
-        let soft = current.unwrap_or(RAISED_MAX);
-        let raise_to = |wanted: &u64| {
-            let current = Some(*wanted);
-            *wanted > soft && setrlimit(Resource::Nofile, Rlimit { current, maximum }).is_ok()
-        };
-        let attempts = [RAISED_MAX, RAISED_FALLBACK];
-        let attempts = attempts.map(|wanted| wanted.min(maximum.unwrap_or(u64::MAX)));
-        let limit = attempts.into_iter().find(raise_to).unwrap_or(soft);
-        let limit = limit.min(RAISED_MAX) as usize;
+        let limit = claim_open_files(RAISED_MAX) as usize;
         Self {
             limit,
             store: limit / 2,

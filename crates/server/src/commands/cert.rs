@@ -11,11 +11,11 @@
 use std::fmt::Write as _;
 use std::fs;
 use std::io;
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use engram_cluster::seams::Seams;
 use engram_cluster::seams::private::create_private;
+use engram_platform::files::open_private;
 use engram_seams::terminal::shell_word;
 
 use crate::security::files;
@@ -234,11 +234,7 @@ fn write_all(dir: &Path, contents: &[(&str, &str)]) -> Result<String, CertError>
 }
 
 fn write_new(path: &Path, content: &str) -> io::Result<()> {
-    let mut file = fs::OpenOptions::new()
-        .write(true)
-        .create_new(true)
-        .mode(0o600)
-        .open(path)?;
+    let mut file = open_private(fs::OpenOptions::new().write(true).create_new(true), path)?;
     io::Write::write_all(&mut file, content.as_bytes())?;
     file.sync_all()
 }

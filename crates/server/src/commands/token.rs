@@ -5,10 +5,10 @@
 
 use std::fs;
 use std::io::{self, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use engram_cluster::seams::Entropy;
+use engram_platform::files::open_private;
 
 use crate::security::tokens::{self, Role, TOKENS_MAX, Tokens};
 
@@ -103,11 +103,7 @@ pub fn run(args: &TokenArgs, entropy: &dyn Entropy) -> Result<String, TokenError
 }
 
 fn append(path: &Path, line: &str) -> io::Result<()> {
-    let mut file = fs::OpenOptions::new()
-        .append(true)
-        .create(true)
-        .mode(0o600)
-        .open(path)?;
+    let mut file = open_private(fs::OpenOptions::new().append(true).create(true), path)?;
     file.write_all(line.as_bytes())?;
     file.sync_all()
 }

@@ -2,10 +2,9 @@
 
 use std::fs::{self, File};
 use std::io;
-use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{FlockOperation, fcntl_lock};
+use engram_platform::files::{self, DirectoryLock, Identity};
 
 use crate::storage::{LOCKED, StorageError};
 
@@ -63,7 +62,7 @@ pub fn truncate(path: &Path, length: u64) -> io::Result<u64> {
 /// Exclusive access to a store's directory, held from before RocksDB opens it.
 #[derive(Debug)]
 pub struct StoreLock {
-    directory: File,
+    directory: Option<DirectoryLock>,
     path: PathBuf,
 }
 
@@ -75,18 +74,15 @@ impl StoreLock {
             path: path.display().to_string(),
             reason: LOCKED.into(),
         };
-        let directory = File::open(path).map_err(io_error(path))?;
-        if let Err(fs::TryLockError::WouldBlock) = directory.try_lock() {
-            return Err(in_use());
-        }
+        let directory = DirectoryLock::try_acquire(path).map_err(io_error(path))?;
         let lock = Self {
-            directory,
+            directory: Some(directory.ok_or_else(in_use)?),
             path: path.to_owned(),
         };
         // Release 0.1, and file systems that cannot lock a directory, have only RocksDB's lock. It is tested
         // second because closing the file would release it if this process held it.
-        if let Ok(file) = File::options().write(true).open(path.join("LOCK")) {
-            fcntl_lock(&file, FlockOperation::NonBlockingLockExclusive).map_err(|_| in_use())?;
+        if files::is_locked(&path.join("LOCK")) {
+            return Err(in_use());
         }
         Ok(lock)
     }
@@ -97,10 +93,10 @@ impl StoreLock {
     }
 }
 
+// Part of the released API.
 impl Drop for StoreLock {
     fn drop(&mut self) {
-        // Closing is not enough while a child between fork and exec shares the descriptor.
-        drop(self.directory.unlock());
+        self.directory = None;
     }
 }
 
@@ -120,7 +116,7 @@ impl Watermark {
     pub fn read(directory: &Path) -> io::Result<Self> {
         let mut bytes = [0; WATERMARK_BYTES];
         let file = File::open(directory.join(WATERMARK));
-        if let Err(error) = file.and_then(|file| file.read_exact_at(&mut bytes, 0)) {
+        if let Err(error) = file.and_then(|file| files::read_exact_at(&file, &mut bytes, 0)) {
             return match error.kind() {
                 io::ErrorKind::NotFound | io::ErrorKind::UnexpectedEof => Ok(Self::default()),
                 _ => Err(error),
@@ -149,8 +145,7 @@ impl Watermark {
 pub struct WatermarkFile {
     file: File,
     path: PathBuf,
-    /// Device and inode. While the file is open, no other file gets them.
-    identity: (u64, u64),
+    identity: Identity,
     first_wal: u64,
 }
 
@@ -163,11 +158,11 @@ impl WatermarkFile {
         let options = options.write(true).create(true).truncate(false);
         let path = std::path::absolute(directory.join(WATERMARK))?;
         let file = options.open(&path)?;
-        let metadata = file.metadata()?;
+        let identity = files::identity_of(&file)?;
         let opened = Self {
             file,
             path,
-            identity: (metadata.dev(), metadata.ino()),
+            identity,
             first_wal: newest.map_or(0, |(number, _)| number),
         };
         opened.write(sequence)?;
@@ -178,8 +173,8 @@ impl WatermarkFile {
     /// Whether the path leads to another file, or to none.
     pub fn is_gone(&self) -> bool {
         use io::ErrorKind::{NotADirectory, NotFound};
-        match fs::metadata(&self.path) {
-            Ok(found) => (found.dev(), found.ino()) != self.identity,
+        match files::identity(&self.path) {
+            Ok(found) => found != self.identity,
             Err(error) => matches!(error.kind(), NotFound | NotADirectory),
         }
     }
@@ -189,7 +184,7 @@ impl WatermarkFile {
             sequence,
             first_wal: self.first_wal,
         };
-        self.file.write_all_at(&watermark.encode(), 0)
+        files::write_all_at(&self.file, &watermark.encode(), 0)
     }
 
     /// On Apple systems this flushes the whole drive's cache (`F_FULLFSYNC`).

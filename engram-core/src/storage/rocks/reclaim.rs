@@ -149,7 +149,7 @@ impl Shared {
             outcome = Reclaimed::Pinned;
         }
         // A crash must not bring the files back.
-        let directory = std::fs::File::open(self.db.path()).and_then(|it| it.sync_all());
+        let directory = engram_platform::files::sync(self.db.path());
         directory.map_err(|error| failed(&error))?;
         self.measure();
         Ok(outcome)

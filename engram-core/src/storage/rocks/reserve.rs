@@ -5,10 +5,10 @@
 
 use std::fs::File;
 use std::io;
-use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
+use engram_platform::files;
 use parking_lot::Mutex;
 
 use crate::storage::{DiskRoom, Fullness};
@@ -47,8 +47,7 @@ impl Reserve {
         let mut options = File::options();
         let options = options.write(true).create(true).truncate(false);
         let file = options.open(directory.join(BALLAST))?;
-        let disk = rustix::fs::fstatvfs(&file)?;
-        let part_max = match disk.f_blocks.saturating_mul(disk.f_frsize) {
+        let part_max = match files::capacity_of(&file)?.total {
             // Some file systems report no size.
             0 => PART_BYTES_MAX,
             total => (total / PART_DISK_DIVISOR).clamp(PART_BYTES_MIN, PART_BYTES_MAX),
@@ -75,9 +74,9 @@ impl Reserve {
 
     /// A disk that does not tell counts as empty: a write then finds out.
     fn free(&self) -> u64 {
-        let disk = rustix::fs::fstatvfs(&self.file).ok();
-        let disk = disk.filter(|disk| disk.f_blocks > 0);
-        disk.map_or(u64::MAX, |it| it.f_bavail.saturating_mul(it.f_frsize))
+        let disk = files::capacity_of(&self.file).ok();
+        let disk = disk.filter(|disk| disk.total > 0);
+        disk.map_or(u64::MAX, |it| it.available)
     }
 
     /// Free bytes, and those of the ballast.
@@ -130,8 +129,7 @@ impl Reserve {
     }
 
     fn grow(&self, from: u64, to: u64) -> io::Result<()> {
-        let flags = rustix::fs::FallocateFlags::empty();
-        if rustix::fs::fallocate(&self.file, flags, 0, to).is_ok() {
+        if files::allocate(&self.file, to).is_ok() {
             return Ok(());
         }
         // Zeros would take no room on a file system that compresses.
@@ -140,7 +138,7 @@ impl Reserve {
         (from..to).step_by(block.len()).try_for_each(|offset| {
             noise.fill(&mut block);
             let length = (to - offset).min(STEP_BYTES) as usize;
-            self.file.write_all_at(&block[..length], offset)
+            files::write_all_at(&self.file, &block[..length], offset)
         })
     }
 

@@ -217,7 +217,7 @@ fn link_staged_tables(source: &Path, target: &Path) -> io::Result<()> {
         for entry in fs::read_dir(source)? {
             link_into(&entry?.path(), &target)?;
         }
-        fs::File::open(target)?.sync_all()?;
+        engram_platform::files::sync(&target)?;
     }
     Ok(())
 }
@@ -231,7 +231,7 @@ fn link_into(file: &Path, directory: &Path) -> io::Result<()> {
 fn copy_into(file: &Path, directory: &Path) -> io::Result<PathBuf> {
     let copy = directory.join(file.file_name().unwrap_or_default());
     fs::copy(file, &copy)?;
-    fs::File::open(&copy)?.sync_all()?;
+    engram_platform::files::sync(&copy)?;
     Ok(copy)
 }
 

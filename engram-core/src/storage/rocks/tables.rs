@@ -75,8 +75,7 @@ impl TableFiles {
     }
 
     fn sync(&self) -> Result<(), StorageError> {
-        let directory = File::open(&self.directory).and_then(|directory| directory.sync_all());
-        directory.map_err(failed(&self.directory))
+        engram_platform::files::sync(&self.directory).map_err(failed(&self.directory))
     }
 }
 

@@ -6,23 +6,24 @@ use std::fs;
 use super::workspace;
 
 /// What a tool may use besides other tools: the client, and what the client is made of.
-const CLIENT: &str = "types proto client seams";
+const CLIENT: &str = "types proto client seams platform";
 
 /// Each crate of the product: its directory, and the crates that it may depend on, without `engram-`.
 const CRATES: &[(&str, &[&str])] = &[
     ("crates/types", &[]),
-    ("crates/embed", &[]),
+    ("crates/platform", &[]),
+    ("crates/embed", &["platform"]),
     ("crates/cypher", &[]),
     ("crates/bolt", &["cypher"]),
-    ("crates/seams", &["types"]),
-    ("engram-core", &["types"]),
+    ("crates/seams", &["types platform"]),
+    ("engram-core", &["types platform"]),
     ("engram-proto", &["types"]),
     ("engram-client", &["types proto"]),
-    ("crates/cluster", &["types proto seams core"]),
+    ("crates/cluster", &["types proto seams core platform"]),
     ("crates/server", &[CLIENT, "core cluster bolt cypher embed"]),
     ("tools/backup", &[CLIENT]),
     ("tools/code", &[CLIENT]),
-    ("tools/documents", &[]),
+    ("tools/documents", &["platform"]),
     ("tools/mcp", &[CLIENT, "code"]),
     ("tools/cli", &[CLIENT, "backup code documents mcp"]),
     ("tools/demo", &[CLIENT, "cli"]),

@@ -96,6 +96,33 @@ fn only_the_seams_touch_the_machine() {
 }
 
 #[test]
+fn only_the_platform_crate_is_specific_to_unix() {
+    let words = ["std::os::", "rustix::", "signal::unix", "UnixStream"];
+    let roots = [
+        "crates",
+        "tools",
+        "engram-core",
+        "engram-client",
+        "engram-node",
+    ];
+    for file in roots
+        .iter()
+        .flat_map(|it| mentions(&workspace().join(it), &words))
+    {
+        let path = file.strip_prefix(workspace()).unwrap().to_str().unwrap();
+        let is_exempt = ["crates/platform/", "/test", "/examples/"]
+            .iter()
+            .any(|it| path.contains(it));
+        let source = fs::read_to_string(&file).unwrap();
+        let product = source.split("\nmod tests {").next().unwrap();
+        assert!(
+            is_exempt || !words.iter().any(|it| product.contains(it)),
+            "{path} would not compile for Windows; use engram-platform"
+        );
+    }
+}
+
+#[test]
 fn clients_do_not_use_the_messages_between_nodes() {
     assert_only_in(
         &["engram_proto::peer", "engram_proto::control"],

@@ -12,7 +12,6 @@ import contextlib
 import json
 import math
 import os
-import select
 import shutil
 import subprocess
 import tempfile
@@ -21,15 +20,14 @@ import time
 import weakref
 from importlib import metadata
 from pathlib import Path
-from urllib.parse import quote_from_bytes
 
 from engram_graph import errors
+from engram_graph._client import system
 from engram_graph._client.transport import Transport
 from engram_graph.errors import EngramError
 
 SOCKET_FILE = "engram.sock"
 ADDRESS_BYTES_MAX = 103
-_LOCK_FILE = "store/LOCK"
 _MARK_FILES = {"log-marks", "log-marks.staging"}
 _POLL_SECONDS = 0.002
 _INSTALL = 'pip install "engram-graph[local]", or set ENGRAM_BINARY to the engram binary'
@@ -52,7 +50,7 @@ def find_binary() -> str:
         return named
     for package in metadata.distributions(name="engram-graph-server"):
         for file in package.files or ():
-            if file.name == "engram":
+            if file.name == system.BINARY:
                 return str(file.locate())
     if found := shutil.which("engram"):
         return found
@@ -69,7 +67,7 @@ class _Store:
     """Tells the database that was opened from any later one at the same path."""
 
     def __init__(self, directory: Path) -> None:
-        self._path = os.fspath(directory / _LOCK_FILE)
+        self._path = os.fspath(directory / system.STORE_FILE)
         descriptor = os.open(self._path, os.O_RDONLY)
         # While the file is open, no other gets its inode.
         weakref.finalize(self, os.close, descriptor).atexit = False
@@ -101,6 +99,7 @@ class _Child:
                 stdout=subprocess.PIPE,
                 stderr=self._log,
                 start_new_session=True,
+                creationflags=system.OWN_GROUP,
             )
         except OSError as error:
             self._log.close()
@@ -110,9 +109,9 @@ class _Child:
     def has_announced(self) -> bool | None:
         """None while it starts; False if it ended instead."""
         assert self.process.stdout is not None
-        poll = select.poll()
-        poll.register(self.process.stdout, select.POLLIN)
-        return self.process.stdout.readline() == b"ready\n" if poll.poll(0) else None
+        if not system.is_readable(self.process.stdout.fileno()):
+            return None
+        return self.process.stdout.readline() == b"ready\n"
 
     def failure(self) -> EngramError:
         self._log.seek(0)
@@ -164,7 +163,7 @@ class LocalNode:
         self._child: _Child | None = None
         self._store: _Store | None = None
         self._link_directory: str | None = None
-        self.address = "unix://" + quote_from_bytes(os.fsencode(self._socket_path()))
+        self.address = system.socket_address(self._socket_path())
 
     @property
     def has_link(self) -> bool:
@@ -176,7 +175,8 @@ class LocalNode:
         if len(os.fsencode(path)) <= ADDRESS_BYTES_MAX:
             return path
         is_short = len(os.fsencode(tempfile.gettempdir())) <= ADDRESS_BYTES_MAX // 2
-        self._link_directory = tempfile.mkdtemp(prefix="engram-", dir=None if is_short else "/tmp")
+        parent = None if is_short else system.SHORT_DIRECTORY
+        self._link_directory = tempfile.mkdtemp(prefix="engram-", dir=parent)
         link = Path(self._link_directory, "d")
         link.symlink_to(self.directory)
         return link / SOCKET_FILE

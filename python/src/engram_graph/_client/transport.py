@@ -10,6 +10,7 @@ from typing import Any, Protocol
 
 import grpc
 
+from engram_graph._client.system import is_socket_address
 from engram_graph.errors import InvalidError
 
 MESSAGE_BYTES_MAX = 32 << 20
@@ -40,7 +41,7 @@ class ChannelSettings:
 
     def open(self, module: Any, address: str) -> Any:
         """`module` is `grpc` or `grpc.aio`."""
-        target = address if address.startswith("unix:///") else f"dns:///{address}"
+        target = address if is_socket_address(address) else f"dns:///{address}"
         options = [*_OPTIONS, *self.options]
         if self.credentials is None:
             return module.insecure_channel(target, options)

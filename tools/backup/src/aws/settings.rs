@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 
+use engram_platform::files::HOME_VARIABLE;
 use object_store::ClientConfigKey;
 use object_store::aws::AmazonS3ConfigKey as Key;
 
@@ -178,7 +179,7 @@ impl Environment {
 
     /// Expands a leading `~/`.
     fn path(&self, text: &str) -> PathBuf {
-        match (text.strip_prefix("~/"), self.get("HOME")) {
+        match (text.strip_prefix("~/"), self.get(HOME_VARIABLE)) {
             (Some(rest), Some(home)) => Path::new(home).join(rest),
             _ => text.into(),
         }

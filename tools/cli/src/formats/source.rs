@@ -5,9 +5,9 @@
 
 use std::fs::File;
 use std::io::{self, Read, Seek as _, SeekFrom, Write as _};
-use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
+use engram_platform::files;
 use tempfile::SpooledTempFile;
 
 use super::decode::{GZIP_MAGIC, Reader, decompressed, peek, utf8};
@@ -99,23 +99,21 @@ pub(crate) fn name_of(path: &Path) -> String {
     }
 }
 
-fn stdin_file() -> io::Result<File> {
-    Ok(std::os::fd::AsFd::as_fd(&io::stdin())
-        .try_clone_to_owned()?
-        .into())
-}
-
 fn metadata(path: &Path) -> io::Result<std::fs::Metadata> {
     match is_stdin(path) {
-        true => stdin_file()?.metadata(),
+        true => files::stdin()?.metadata(),
         false => path.metadata(),
     }
 }
 
 /// Device and inode of an existing file or pipe. `/dev/null` may be named any number of times.
 pub(crate) fn identity(path: &Path) -> Option<(u64, u64)> {
-    let identity = |path: &Path| metadata(path).ok().map(|found| (found.dev(), found.ino()));
-    identity(path).filter(|found| Some(*found) != identity(Path::new("/dev/null")))
+    let found = match is_stdin(path) {
+        true => files::stdin().and_then(|it| files::identity_of(&it)),
+        false => files::identity(path),
+    };
+    let null = files::identity(Path::new("/dev/null")).ok();
+    found.ok().filter(|found| Some(*found) != null)
 }
 
 /// Whether both paths name one existing file or pipe.
@@ -298,7 +296,7 @@ impl Data {
             return Ok((Self::Pipe(pipe), 0));
         }
         let mut file = match is_stdin(path) {
-            true => stdin_file()?,
+            true => files::stdin()?,
             false => File::open(path)?,
         };
         let start = file.stream_position()?;

@@ -5,7 +5,6 @@
 
 use std::fs;
 use std::io;
-use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 
 use super::{GitError, Repository, SUBMODULE_MODE, printed};
@@ -72,7 +71,9 @@ impl Repository {
         for lock in ["index.lock", "HEAD.lock"] {
             drop(fs::remove_file(self.git_dir.join(lock)));
         }
-        let line = |start: &[u8], path: &Path| [start, path.as_os_str().as_bytes(), b"\n"].concat();
+        let line = |start: &[u8], path: &Path| {
+            [start, path.as_os_str().as_encoded_bytes(), b"\n"].concat()
+        };
         fs::write(self.git_dir.join("commondir"), line(b"", common_dir))?;
         fs::write(link, line(b"gitdir: ", &self.git_dir))
     }

@@ -2,10 +2,9 @@
 
 use std::fs;
 use std::io::{self, Write as _};
-use std::os::unix::ffi::OsStrExt as _;
-use std::os::unix::fs::DirBuilderExt as _;
 use std::path::PathBuf;
 
+use engram_platform::files::{HOME_VARIABLE, create_private};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -44,7 +43,7 @@ impl Cache {
         let name = |space: &str| {
             let tree = options.origin.as_deref().map(str::as_bytes);
             let mut key = vec![
-                tree.unwrap_or(options.root.as_os_str().as_bytes()),
+                tree.unwrap_or(options.root.as_os_str().as_encoded_bytes()),
                 space.as_bytes(),
             ];
             key.extend(options.repository.as_deref().map(str::as_bytes));
@@ -97,10 +96,7 @@ impl Cache {
         let sections: Vec<Vec<u8>> = std::iter::once(stored)
             .chain(parts)
             .collect::<io::Result<_>>()?;
-        fs::DirBuilder::new()
-            .recursive(true)
-            .mode(0o700)
-            .create(&self.directory)?;
+        create_private(&self.directory)?;
         let mut file = tempfile::NamedTempFile::new_in(&self.directory)?;
         // Postcard's form of a list of byte strings, without copying them.
         file.write_all(&encode(&sections.len(), Vec::new())?)?;
@@ -169,5 +165,5 @@ fn user_cache_directory() -> Option<PathBuf> {
             .map(PathBuf::from)
             .filter(|path| path.is_absolute())
     };
-    absolute("XDG_CACHE_HOME").or_else(|| Some(absolute("HOME")?.join(".cache")))
+    absolute("XDG_CACHE_HOME").or_else(|| Some(absolute(HOME_VARIABLE)?.join(".cache")))
 }

@@ -3,10 +3,9 @@
 use std::collections::BTreeSet;
 use std::fs::Metadata;
 use std::io::ErrorKind;
-use std::os::unix::ffi::OsStrExt as _;
-use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
+use engram_platform::files::{version, with_slashes};
 use ignore::WalkBuilder;
 use serde::{Deserialize, Serialize};
 
@@ -39,11 +38,12 @@ pub(crate) struct Stamp {
 
 impl Stamp {
     fn of(metadata: &Metadata) -> Self {
+        let version = version(metadata);
         Self {
             bytes: metadata.len(),
-            inode: metadata.ino(),
-            modified: (metadata.mtime(), metadata.mtime_nsec()),
-            changed: (metadata.ctime(), metadata.ctime_nsec()),
+            inode: version.inode,
+            modified: version.modified,
+            changed: version.changed,
         }
     }
 
@@ -150,7 +150,7 @@ impl Scanner {
         let mut is_ignored = self.rules_with_hidden();
         for file in files {
             let path = file.strip_prefix(&self.root).unwrap_or(&file);
-            let path = path.to_string_lossy();
+            let path = with_slashes(path);
             if is_left_out(&path) && !is_ignored(&file, false) && hidden::may_use_code(&file) {
                 (scan.unread).push((self.mount.outer(&path), hidden::REASON.to_owned()));
             }
@@ -168,7 +168,7 @@ impl Scanner {
         let all = projects.iter().flat_map(|it| entries(it));
         for (entry, is_directory) in all.filter(|(it, _)| {
             it.file_name()
-                .is_some_and(|it| it.as_bytes().starts_with(b"."))
+                .is_some_and(|it| it.as_encoded_bytes().starts_with(b"."))
         }) {
             let files = match is_directory {
                 true => Vec::from_iter(entries(&entry).map(|(path, _)| path)),
@@ -176,8 +176,8 @@ impl Scanner {
             };
             let count = scan.files.len();
             for file in files {
-                let path = file.strip_prefix(&self.root).ok().and_then(Path::to_str);
-                if path.is_some_and(|it| is_hidden_config(it) && is_hidden(it))
+                let path = file.strip_prefix(&self.root).map(with_slashes);
+                if path.is_ok_and(|it| is_hidden_config(&it) && is_hidden(&it))
                     && !is_ignored(&file, false)
                     && file.is_file()
                     && !file.is_symlink()
@@ -207,7 +207,7 @@ impl Scanner {
 
     fn add(&self, scan: &mut Scan, absolute: &Path, is_link: bool) {
         let relative = absolute.strip_prefix(&self.root).unwrap_or(absolute);
-        let path = self.mount.outer(&relative.to_string_lossy());
+        let path = self.mount.outer(&with_slashes(relative));
         let may_hide_sources = is_link && !absolute.is_file();
         match Language::of_path(&path) {
             None if may_hide_sources => {}
@@ -254,7 +254,7 @@ impl Scanner {
                     .io_error()
                     .map_or_else(|| err.to_string(), |io| io.kind().to_string());
                 (
-                    self.mount.outer(&path.to_string_lossy()),
+                    self.mount.outer(&with_slashes(path)),
                     format!("it cannot be read: {cause}"),
                 )
             }

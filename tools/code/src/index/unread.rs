@@ -2,10 +2,10 @@
 
 use std::fs::{File, Metadata};
 use std::io::Read as _;
-use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::sync::LazyLock;
 
+use engram_platform::files::mode;
 use regex::bytes::{Regex, RegexBuilder};
 
 use super::FILE_BYTES_MAX;
@@ -51,7 +51,9 @@ pub(super) fn reason(path: &str, absolute: &Path, metadata: &Metadata) -> Option
         let read = File::open(absolute).and_then(|it| it.take(bytes_max).read_to_end(&mut start));
         read.is_err() || pattern.is_match(&start)
     };
-    let kind = kind(path).or((metadata.mode() & 0o111 != 0).then_some(PROGRAMS))?;
+    let kind = kind(path).or(mode(metadata)
+        .is_some_and(|it| it & 0o111 != 0)
+        .then_some(PROGRAMS))?;
     let counts = match kind {
         PAGES => {
             metadata.len() > FILE_BYTES_MAX

@@ -3,11 +3,11 @@
 //! Each directory that the walk enters is watched by itself, so ignored ones cost nothing.
 
 use std::collections::BTreeSet;
-use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use engram_platform::files::{version, with_slashes};
 use notify::event::ModifyKind;
 use notify::{Event, EventKind, EventKindMask, RecommendedWatcher, RecursiveMode, Watcher as _};
 use parking_lot::Mutex;
@@ -181,7 +181,10 @@ impl Watcher {
         let is_recent = |seconds: i64| {
             (clock.wall_millis() / 1_000).abs_diff(seconds.unsigned_abs()) < GIT_LOCK_SECONDS_MAX
         };
-        let is_locked = || lock.metadata().is_ok_and(|it| is_recent(it.mtime()));
+        let is_locked = || {
+            lock.metadata()
+                .is_ok_and(|it| is_recent(version(&it).modified.0))
+        };
         while is_locked() {
             while is_locked() {
                 clock.sleep(DEBOUNCE).await;
@@ -259,7 +262,11 @@ impl Pending {
                 (self.git, matters) = (true, true);
                 continue;
             }
-            let relative = path.strip_prefix(root).ok().and_then(Path::to_str);
+            let relative = path.strip_prefix(root).ok();
+            let relative = relative
+                .filter(|it| it.to_str().is_some())
+                .map(with_slashes);
+            let relative = relative.as_deref();
             let source =
                 relative.filter(|it| Language::of_path(it).is_some() || unread::is_possible(it));
             let is_rules = path.ends_with(".gitignore")

@@ -1,6 +1,6 @@
 //! Edits of the working tree that an index cannot know.
 
-use std::os::unix::fs::MetadataExt as _;
+use engram_platform::files::version;
 
 use super::checkout::blocking;
 use super::{Caveat, CaveatKind, CodeGraph, Error, Index};
@@ -19,7 +19,8 @@ fn first_edit(repository: &Repository, dirty_at_millis: Option<u64>) -> Option<S
         let Ok(file) = repository.directory().join(path).symlink_metadata() else {
             return false;
         };
-        let changed = i128::from(file.ctime()) * 1_000 + i128::from(file.ctime_nsec()) / 1_000_000;
+        let (seconds, nanos) = version(&file).changed;
+        let changed = i128::from(seconds) * 1_000 + i128::from(nanos) / 1_000_000;
         dirty_at_millis.is_none_or(|it| changed > i128::from(it)) && !is_ignored(path)
     };
     let status = String::from_utf8_lossy(&status);

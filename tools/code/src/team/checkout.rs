@@ -2,9 +2,9 @@
 
 use std::fs;
 use std::io::{self, Write as _};
-use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
+use engram_platform::files::set_mode;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -93,8 +93,7 @@ pub(super) fn replace(path: &Path, bytes: &[u8], mode: u32) -> Result<(), TeamEr
         fs::create_dir_all(directory)?;
         let mut file = tempfile::NamedTempFile::new_in(directory)?;
         file.write_all(bytes)?;
-        file.as_file()
-            .set_permissions(fs::Permissions::from_mode(mode))?;
+        set_mode(file.as_file(), mode)?;
         Ok(file.into_temp_path().persist(path)?)
     };
     write().map_err(TeamError::at(path))

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engram_client::Client;
+use engram_platform::process::{self, Request};
 use engram_seams::Clock;
 use serde::Deserialize;
 
@@ -170,8 +171,9 @@ impl LocalCluster {
             return Ok(());
         };
         let what = format!("stop node {}", node.number);
-        let signalled = Command::new("kill").arg(child.id().to_string()).status();
-        signalled.map(drop).map_err(io_error(&what))?;
+        if !process::is_gone(child.id()) {
+            process::send(child.id(), Request::Terminate).map_err(io_error(&what))?;
+        }
         let ended = until(&*self.clock, READY_LIMIT, "it did not end", async || {
             node.status()
         });
@@ -236,7 +238,7 @@ impl LocalCluster {
     /// # Errors
     /// When it cannot be signalled.
     pub fn pause(&self, index: usize) -> Result<(), ProcessError> {
-        self.signal(index, "STOP")
+        self.signal(index, Request::Pause)
     }
 
     /// SIGCONT: a paused process goes on as if nothing had been.
@@ -244,23 +246,16 @@ impl LocalCluster {
     /// # Errors
     /// When it cannot be signalled.
     pub fn resume(&self, index: usize) -> Result<(), ProcessError> {
-        self.signal(index, "CONT")
+        self.signal(index, Request::Resume)
     }
 
-    fn signal(&self, index: usize, signal: &str) -> Result<(), ProcessError> {
+    fn signal(&self, index: usize, request: Request) -> Result<(), ProcessError> {
         let node = &self.nodes[index];
         let Some(child) = &node.child else {
             return Ok(());
         };
-        let what = format!("signal {signal} to node {}", node.number);
-        let sent = Command::new("kill")
-            .args(["-s", signal, &child.id().to_string()])
-            .status();
-        match sent {
-            Ok(status) if status.success() => Ok(()),
-            Ok(status) => Err(io_error(&what)(io::Error::other(status.to_string()))),
-            Err(error) => Err(io_error(&what)(error)),
-        }
+        let what = format!("send {request:?} to node {}", node.number);
+        process::send(child.id(), request).map_err(io_error(&what))
     }
 
     /// The data directory of a node.
@@ -490,21 +485,8 @@ impl LocalNode {
 /// A process group of its own, so that Ctrl-C reaches this process alone, which then ends the
 /// nodes in order; and a death with this process.
 fn isolate(command: &mut Command, fate: Fate) {
-    use std::os::unix::process::CommandExt as _;
-    command.process_group(0);
-    #[cfg(target_os = "linux")]
+    process::start_in_own_group(command);
     if fate == Fate::Bound {
-        #[allow(unsafe_code, reason = "prctl between fork and exec has no safe form")]
-        // SAFETY: prctl is async-signal-safe and touches no memory of the parent.
-        unsafe {
-            command.pre_exec(
-                || match libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL) {
-                    0 => Ok(()),
-                    _ => Err(io::Error::last_os_error()),
-                },
-            );
-        }
+        process::end_with_parent(command);
     }
-    #[cfg(not(target_os = "linux"))]
-    let _ = fate;
 }

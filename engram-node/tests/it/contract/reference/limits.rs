@@ -32,7 +32,13 @@ const TOPICS: &[(&str, &[&str])] = &[
     ("Security", &["/security/", "/access/"]),
     (
         "Client connections",
-        &["/doors/", "/src/server/", "/local/", "crates/bolt/"],
+        &[
+            "/doors/",
+            "/src/server/",
+            "/local/",
+            "/socket/",
+            "crates/bolt/",
+        ],
     ),
     ("Requests", &["/api/"]),
     ("Routing", &["/routing/"]),

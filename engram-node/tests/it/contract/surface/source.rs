@@ -3,7 +3,7 @@
 
 use crate::contract::{files_below, read, workspace};
 
-const CRATES: [&str; 13] = [
+const CRATES: [&str; 14] = [
     "crates/types",
     "engram-core",
     "engram-proto",
@@ -12,6 +12,7 @@ const CRATES: [&str; 13] = [
     "engram-node",
     "engram-client",
     "crates/seams",
+    "crates/platform",
     "tools/backup",
     "tools/cli",
     "tools/demo",

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::{Component, Path, PathBuf};
 
+use engram_platform::files::with_slashes;
 use ignore::{DirEntry, WalkBuilder};
 
 use super::input::{Format, Input, Problem, open, place};
@@ -209,7 +210,7 @@ impl<'a> Finder<'a> {
 
 fn text_of(path: &Path) -> Result<String, Problem> {
     match path.to_str() {
-        Some(text) if text.len() <= PATH_BYTES_MAX => Ok(text.to_owned()),
+        Some(text) if text.len() <= PATH_BYTES_MAX => Ok(with_slashes(path).into_owned()),
         Some(_) => Err(Problem::new(
             None,
             format!("its path is longer than {PATH_BYTES_MAX} bytes"),

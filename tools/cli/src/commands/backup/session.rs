@@ -2,8 +2,8 @@
 
 use std::sync::{Arc, OnceLock};
 
+use engram_platform::signals::Stops;
 use serde_json::{Value, json};
-use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 use tracing::Level;
 use tracing_subscriber::filter::Targets;
@@ -48,15 +48,10 @@ fn watch_signals(
     interrupt: CancellationToken,
     status: Arc<OnceLock<i32>>,
 ) -> std::io::Result<()> {
-    let mut sigint = signal(SignalKind::interrupt())?;
-    let mut sigterm = signal(SignalKind::terminate())?;
+    let mut stops = Stops::listen()?;
     seams.spawn("signals", async move {
         loop {
-            let code = 128
-                + tokio::select! {
-                    _ = sigint.recv() => libc::SIGINT,
-                    _ = sigterm.recv() => libc::SIGTERM,
-                };
+            let code = stops.recv().await.exit_code();
             if status.set(code).is_err() {
                 tracing::error!(target: TARGET, "exiting; if a lock is left, run: engram backup unlock PLACE");
                 std::process::exit(code);

@@ -2,18 +2,12 @@
 
 use std::ffi::OsStr;
 use std::io::{self, Write as _};
-use std::os::unix::process::CommandExt as _;
 use std::process::{Command, Stdio};
 
+use engram_platform::process::{OPENER, start_in_own_group};
 use tempfile::NamedTempFile;
 
 use crate::terminal::output::Output;
-
-const OPENER: &str = if cfg!(target_os = "macos") {
-    "open"
-} else {
-    "xdg-open"
-};
 
 /// Opens `target` with the program in `BROWSER`, or with the desktop's. A failure is only a warning, since the
 /// address has been printed.
@@ -22,7 +16,8 @@ pub fn open(target: &OsStr, output: Output) {
     let program = chosen.unwrap_or_else(|| OPENER.into());
     let mut command = Command::new(&program);
     // In a group of its own, the browser survives the Ctrl-C that stops the console.
-    command.arg(target).process_group(0).stdin(Stdio::null());
+    start_in_own_group(&mut command);
+    command.arg(target).stdin(Stdio::null());
     command.stdout(Stdio::null()).stderr(Stdio::null());
     if let Err(error) = command.spawn() {
         let program = program.to_string_lossy();

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 use std::io::{self, BufWriter, Write as _};
-use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
 use engram_client::types as v1;
+use engram_platform::files::ordinary_temporary_in;
 use serde::Serialize;
 use serde_json::json;
 
@@ -138,9 +138,7 @@ fn save(writer: Writer, path: &Path) -> io::Result<()> {
         return write(&std::fs::File::create(path)?);
     }
     let directory = path.parent().filter(|it| !it.as_os_str().is_empty());
-    let file = tempfile::Builder::new()
-        .permissions(std::fs::Permissions::from_mode(0o666))
-        .tempfile_in(directory.unwrap_or(Path::new(".")))?;
+    let file = ordinary_temporary_in(directory.unwrap_or(Path::new(".")))?;
     write(file.as_file())?;
     file.as_file().sync_all()?;
     file.persist(path)?;

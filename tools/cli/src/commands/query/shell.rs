@@ -1,9 +1,9 @@
 //! The interactive shell.
 
 use std::ops::ControlFlow;
-use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
+use engram_platform::{files, signals};
 use rustyline::completion::Completer;
 use rustyline::error::ReadlineError;
 use rustyline::highlight::Highlighter;
@@ -11,7 +11,6 @@ use rustyline::hint::Hinter;
 use rustyline::history::FileHistory;
 use rustyline::validate::{ValidationContext, ValidationResult, Validator};
 use rustyline::{Behavior, Config, Editor, Helper};
-use tokio::signal::unix::{SignalKind, signal};
 
 use super::script::Script;
 use super::session::Session;
@@ -80,7 +79,7 @@ pub(super) async fn run(session: &mut Session) -> Result<(), Failure> {
 
 /// Reports a failure and goes on. Ctrl-C drops the call, which cancels the statement.
 async fn run_input(session: &mut Session, input: &str) -> Result<ControlFlow<()>, Failure> {
-    let mut interrupt = signal(SignalKind::interrupt())?;
+    let mut interrupt = signals::interrupts()?;
     let ended = tokio::select! {
         ended = session.run_script(Script::new(None, input)) => Some(ended),
         _ = interrupt.recv() => None,
@@ -116,8 +115,7 @@ fn history_file() -> Option<PathBuf> {
 /// Statements hold data, so only their user may read the file. The library sees to that.
 fn save(editor: &mut Editor<UntilSemicolon, FileHistory>, path: &Path) -> rustyline::Result<()> {
     if let Some(directory) = path.parent() {
-        let mut builder = std::fs::DirBuilder::new();
-        builder.recursive(true).mode(0o700).create(directory)?;
+        files::create_private(directory)?;
     }
     editor.append_history(path)
 }

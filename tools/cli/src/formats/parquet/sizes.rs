@@ -6,8 +6,8 @@
 
 use std::fs::File;
 use std::io::{self, BufReader, Read as _, Seek as _, SeekFrom};
-use std::os::unix::fs::FileExt as _;
 
+use engram_platform::files::read_exact_at;
 use flate2::read::MultiGzDecoder;
 use parquet::basic::{Compression, Encoding, Type as Physical};
 use parquet::column::page::Page;
@@ -40,7 +40,7 @@ const LZ4_RATIO: u64 = 255;
 
 pub(super) fn check_footer(mut file: &File) -> io::Result<()> {
     let (mut tail, end) = ([0; 8], file.metadata()?.len().saturating_sub(TAIL_BYTES));
-    if file.read_exact_at(&mut tail, end).is_err() || !tail.ends_with(PARQUET_MAGIC) {
+    if read_exact_at(file, &mut tail, end).is_err() || !tail.ends_with(PARQUET_MAGIC) {
         return Err(invalid("the Parquet file has no footer; it is truncated"));
     }
     let bytes = u64::from(u32::from_le_bytes([tail[0], tail[1], tail[2], tail[3]]));

@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeSet, HashMap};
 use std::io::Write as _;
-use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
 use engram_client::SpaceClient;
 use engram_client::types::ExportRequest;
+use engram_platform::files::ordinary_temporary_in;
 
 use super::base::{self, Base, Entries};
 use super::format::{Claim, Document, Fact, Facts, Line, RESERVED_PREFIX, WEIGHT_ONE, weight_of};
@@ -165,9 +165,7 @@ fn write(path: &Path, text: &str) -> std::io::Result<()> {
     if std::fs::read(path).is_ok_and(|old| old == text.as_bytes()) {
         return Ok(());
     }
-    let mut builder = tempfile::Builder::new();
-    builder.permissions(std::fs::Permissions::from_mode(0o666));
-    let mut file = builder.tempfile_in(path.parent().unwrap_or(path))?;
+    let mut file = ordinary_temporary_in(path.parent().unwrap_or(path))?;
     file.write_all(text.as_bytes())?;
     file.as_file().sync_all()?;
     file.persist(path)?;

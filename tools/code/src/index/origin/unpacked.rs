@@ -1,12 +1,11 @@
 //! Writes files that come from elsewhere into a directory, and nowhere else.
 
 use std::collections::BTreeSet;
-use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::io::{self, Read};
-use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
+use engram_platform::files::{is_entry_name, path_from_bytes, symlink};
 use tempfile::TempDir;
 
 use super::{ENTRIES_MAX, FETCHED_BYTES_MAX, FetchError, Fetched, temporary};
@@ -105,7 +104,7 @@ impl Unpacker {
         let parts = name
             .split(|it| *it == b'/')
             .filter(|it| !matches!(*it, b"" | b"."));
-        if name.starts_with(b"/") || name.contains(&0) || parts.clone().any(|it| it == b"..") {
+        if name.starts_with(b"/") || !parts.clone().all(is_entry_name) {
             return Err(FetchError::Invalid(format!(
                 "its entry {} lies outside its directory",
                 quoted(name)
@@ -114,7 +113,7 @@ impl Unpacker {
         let is_foreign = |it: &[u8]| {
             it.eq_ignore_ascii_case(b".git") || it == b"__MACOSX" || it.starts_with(b"._")
         };
-        let relative = PathBuf::from_iter(parts.clone().map(OsStr::from_bytes));
+        let relative = PathBuf::from_iter(parts.clone().map(path_from_bytes));
         let is_kept = !parts.clone().any(is_foreign) && !relative.as_os_str().is_empty();
         Ok(is_kept.then(|| self.directory.path().join(relative)))
     }
@@ -133,7 +132,7 @@ impl Unpacker {
         let made = fs::create_dir_all(path.parent().unwrap_or(path)).and_then(|()| make(path));
         made.map_err(|error| {
             let name = path.strip_prefix(self.directory.path()).unwrap_or(path);
-            let name = quoted(name.as_os_str().as_bytes());
+            let name = quoted(name.as_os_str().as_encoded_bytes());
             FetchError::Invalid(format!("its entry {name} cannot be unpacked: {error}"))
         })
     }
@@ -144,9 +143,7 @@ impl Unpacker {
         // The deepest first: a directory that one of them needs takes the place of another.
         for path in std::mem::take(&mut self.links).iter().rev() {
             if !path.exists() {
-                self.create(path, 0, |it| {
-                    std::os::unix::fs::symlink(".not-unpacked", it)
-                })?;
+                self.create(path, 0, |it| symlink(".not-unpacked", it))?;
             }
         }
         Ok(Fetched {

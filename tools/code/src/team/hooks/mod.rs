@@ -10,7 +10,6 @@ mod tests;
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
@@ -145,7 +144,10 @@ impl Checkout {
 
 /// It starts no process while one is waiting for its turn, whose id is then in `due`.
 fn start_script(program: &Path) -> Vec<u8> {
-    let parts = program.as_os_str().as_bytes().split(|it| *it == b'\'');
+    let parts = program
+        .as_os_str()
+        .as_encoded_bytes()
+        .split(|it| *it == b'\'');
     let quoted = Vec::from_iter(parts).join(&br"'\''"[..]);
     let script = r#"'
 state=${0%/*}

@@ -175,8 +175,7 @@ impl Queue {
             Err(fs::TryLockError::WouldBlock) => return Ok(()),
             locked => locked.map_err(|it| TeamError::at(&self.directory)(it.into()))?,
         }
-        // It fails only for a process that leads its group, which Ctrl-C does not reach either.
-        let _ = rustix::process::setsid();
+        engram_platform::process::leave_terminal();
         let id = format!("{}\n", std::process::id());
         replace(&self.file("due"), id.as_bytes(), 0o600)?;
         let turn = self.turn()?;

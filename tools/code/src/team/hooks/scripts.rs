@@ -5,9 +5,9 @@
 //! where it keeps its name, its depth and, through links, its neighbours.
 
 use std::fs;
-use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::{Path, PathBuf};
 
+use engram_platform::files::{self, symlink};
 use memchr::memmem;
 use serde::Serialize;
 
@@ -93,7 +93,8 @@ fn shell_line(text: &[u8]) -> Option<usize> {
 fn script(path: &Path) -> Result<Option<(Vec<u8>, u32)>, TeamError> {
     let metadata = path.symlink_metadata().ok();
     let metadata = metadata.filter(|it| it.is_file() && it.len() <= SCRIPT_BYTES_MAX);
-    match metadata.map(|it| it.permissions().mode() & 0o777) {
+    // Where files have no modes, git runs any hook.
+    match metadata.map(|it| files::mode(&it).unwrap_or(0o755)) {
         Some(mode) if mode & 0o100 != 0 => Ok(read_if_present(path)?.map(|text| (text, mode))),
         _ => Ok(None),
     }

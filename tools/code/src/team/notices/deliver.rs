@@ -5,8 +5,8 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
+use engram_platform::process::{kill_group, start_in_own_group};
 use futures::future::BoxFuture;
-use rustix::process::{Pid, Signal, kill_process_group};
 
 use crate::git::forget_location;
 use crate::team::Team;
@@ -89,10 +89,10 @@ pub(super) async fn run(
         false => words[0].clone().into(),
     });
     forget_location(command.as_std_mut());
+    start_in_own_group(command.as_std_mut());
     command
         .args(&words[1..])
         .current_dir(directory)
-        .process_group(0)
         .kill_on_drop(true);
     let mut child = command
         .stdin(input)
@@ -108,8 +108,8 @@ pub(super) async fn run(
         Some(status) if status.success() => Ok(()),
         Some(status) => Err(io::Error::other(format!("it ended with {status}"))),
         None => {
-            if let Some(group) = child.id().and_then(|it| Pid::from_raw(it.cast_signed())) {
-                kill_process_group(group, Signal::KILL)?;
+            if let Some(group) = child.id() {
+                kill_group(group)?;
             }
             child.wait().await?;
             Err(io::Error::other(format!(

@@ -6,10 +6,9 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::io::Read as _;
-use std::os::unix::ffi::OsStrExt as _;
-use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
+use engram_platform::files::{HOME_VARIABLE, mode};
 use engram_seams::terminal::shell_word;
 use serde::Serialize;
 
@@ -69,7 +68,8 @@ pub(in crate::team) fn default_store() -> Option<PathBuf> {
             .map(PathBuf::from)
             .filter(|it| it.is_absolute())
     };
-    let state = absolute("XDG_STATE_HOME").or_else(|| Some(absolute("HOME")?.join(".local/state")));
+    let state =
+        absolute("XDG_STATE_HOME").or_else(|| Some(absolute(HOME_VARIABLE)?.join(".local/state")));
     state.map(|it| it.join("engram/trusted"))
 }
 
@@ -144,7 +144,7 @@ impl Checkout {
                 .output(&["ls-files", "--others", "--", &format!(":(literal){word}")]);
         // No checkout brings an untracked file, so that counts only if it looks like a program.
         !untracked.is_ok_and(|it| !it.is_empty())
-            || metadata.permissions().mode() & 0o111 != 0
+            || mode(&metadata).is_none_or(|it| it & 0o111 != 0)
             || path
                 .extension()
                 .is_some_and(|it| SCRIPT_EXTENSIONS.iter().any(|known| it == *known))
@@ -167,7 +167,7 @@ impl Checkout {
     /// All worktrees of a clone share it.
     fn trust_file(&self) -> Option<PathBuf> {
         let below_top = self.below_top();
-        let place = [&self.common_dir, &below_top].map(|it| it.as_os_str().as_bytes());
+        let place = [&self.common_dir, &below_top].map(|it| it.as_os_str().as_encoded_bytes());
         let name = format!("{}.json", blake3::hash(&place.join(&0)).to_hex());
         self.trust_store.as_ref().map(|it| it.join(name))
     }
