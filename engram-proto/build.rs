@@ -43,8 +43,12 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         out.join("engram.bin"),
         prost::Message::encode_to_vec(&descriptors),
     )?;
+    let families = std::env::var("CARGO_CFG_TARGET_FAMILY").unwrap_or_default();
+    let has_grpc = !families.contains("wasm");
     // Maps of log entries are ordered, so that a command has one encoding.
     tonic_prost_build::configure()
+        .build_client(has_grpc)
+        .build_server(has_grpc)
         .bytes(".")
         .btree_map(".engram.log.v1")
         .btree_map(".engram.v1.ValueObject")

@@ -12,11 +12,12 @@
 )]
 
 pub mod convert;
+#[cfg(not(target_family = "wasm"))]
 pub mod errors;
 
 /// The public API.
 pub mod v1 {
-    tonic::include_proto!("engram.v1");
+    include!(concat!(env!("OUT_DIR"), "/engram.v1.rs"));
 }
 
 /// Log entries.
@@ -25,7 +26,7 @@ pub mod log {
 
     /// The path by which generated code of other packages names these messages.
     pub mod v1 {
-        tonic::include_proto!("engram.log.v1");
+        include!(concat!(env!("OUT_DIR"), "/engram.log.v1.rs"));
     }
 }
 
@@ -36,7 +37,7 @@ pub mod control {
 
     #[allow(missing_docs)]
     pub mod v1 {
-        tonic::include_proto!("engram.control.v1");
+        include!(concat!(env!("OUT_DIR"), "/engram.control.v1.rs"));
     }
 }
 
@@ -47,7 +48,7 @@ pub mod peer {
 
     #[allow(missing_docs)]
     pub mod v1 {
-        tonic::include_proto!("engram.peer.v1");
+        include!(concat!(env!("OUT_DIR"), "/engram.peer.v1.rs"));
     }
 }
 
