@@ -45,7 +45,12 @@ fn manifest(directory: &str) -> toml::Table {
 
 /// The crates of the workspace that a manifest needs outside tests, without `engram-`.
 fn dependencies(manifest: &toml::Table) -> BTreeSet<&str> {
-    let names = manifest["dependencies"].as_table().expect("a table").keys();
+    let targets = manifest.get("target").and_then(toml::Value::as_table);
+    let targets = targets.into_iter().flat_map(toml::Table::values);
+    let tables = targets
+        .filter_map(|it| it.get("dependencies"))
+        .chain([&manifest["dependencies"]]);
+    let names = tables.flat_map(|it| it.as_table().expect("a table").keys());
     names.filter_map(|it| it.strip_prefix("engram-")).collect()
 }
 

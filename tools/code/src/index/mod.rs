@@ -51,7 +51,7 @@ use self::cache::Cache;
 pub(crate) use self::filed::{AuthoredFile, Mode as SaveMode, save as save_authored};
 use self::mount::Mount;
 pub use self::origin::{FETCHED_BYTES_MAX, FetchError, Fetched, Unpacker};
-pub(crate) use self::outline::{BANDS, Shape, words};
+pub(crate) use self::outline::{BANDS, Shape};
 pub use self::report::{IndexError, Progress, Report, Skipped, Stage};
 pub(crate) use self::scan::ignore_rules;
 use self::scan::{Scanner, Scope};

@@ -9,7 +9,6 @@ mod facts;
 mod go;
 pub(crate) mod ir;
 mod kinds;
-mod language;
 pub(crate) mod manifests;
 mod markdown;
 mod masks;
@@ -24,10 +23,11 @@ mod walker;
 
 use builder::Builder;
 pub(crate) use component::pascal_case;
-pub use facts::{FileFacts, Symbol, SymbolKind};
-pub use language::Language;
+pub use facts::{FileFacts, Symbol};
 use syntax::{Node, Tree};
 pub(crate) use syntax::{grammar, syntax_tree};
+
+pub use crate::schema::{Language, SymbolKind};
 
 /// Changes whenever extraction or resolution gives another result for the same files, or the
 /// serialised form of [`FileFacts`] changes. Caches of either are valid for one version.

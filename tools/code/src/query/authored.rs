@@ -56,7 +56,7 @@ impl CodeGraph {
     async fn merge_authored(&self, directory: &Path, writes: bool) -> Result<Authored, Error> {
         let index = self.index().await?;
         let own = self.root().checked_out(directory).await?;
-        let checkout = own.checkout.as_ref();
+        let checkout = own.questions.checkout.as_ref();
         let prefix = match checkout.and_then(|it| it.repository.as_ref()) {
             Some(name) => format!("{name}/"),
             None if index.repositories.is_empty() => String::new(),

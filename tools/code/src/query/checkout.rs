@@ -139,12 +139,13 @@ impl CodeGraph {
                 let choice = blocking(move || head.choose(root.as_ref(), state.as_ref()));
                 if let Some((checkout, is_own)) = choice.await? {
                     outdated.retain(|it| is_own && Some(it) != checkout.repository.as_ref());
+                    let mut graph = if is_own { own } else { self.clone() };
+                    graph.questions.checkout = Some(checkout);
                     return Ok(Self {
-                        checkout: Some(checkout),
                         worktree: Some(worktree),
                         outdated,
                         is_chosen: true,
-                        ..if is_own { own } else { self.clone() }
+                        ..graph
                     });
                 }
             }

@@ -7,10 +7,10 @@ use futures::future::BoxFuture;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use super::error::within;
 use super::limits::{HITS_MAX, TOKENS_MAX};
-use super::reads::together;
 use super::{Call, CodeGraph, Error, Hit, Index, Item};
+use crate::questions::error::within;
+use crate::questions::reads::together;
 
 /// A budget has room for about one passage in this many tokens.
 const TOKENS_PER_HIT: usize = 100;
@@ -194,8 +194,8 @@ impl CodeGraph {
 
     async fn neighbour_lines(&self, item: &Item) -> Result<Vec<String>, Error> {
         let ((callers, _), (callees, _)) = futures::try_join!(
-            self.calls_to(item, NEIGHBOURS),
-            self.calls_from(item, NEIGHBOURS)
+            self.questions.calls_to(item, NEIGHBOURS),
+            self.questions.calls_from(item, NEIGHBOURS)
         )?;
         let callers = callers.iter().map(|call| neighbour_line("called by", call));
         Ok(callers

@@ -8,10 +8,10 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::components::{cyclic_components, shortest_cycle};
-use super::error::within;
 use super::limits::{CYCLE_EDGES_MAX, CYCLE_MEMBERS_MAX, CYCLES_MAX};
-use super::reach::rounded;
 use super::{CodeGraph, Error, Index};
+use crate::questions::error::within;
+use crate::questions::reach::rounded;
 use crate::schema::{self, relation};
 
 /// What [`CodeGraph::cycles`] looks for.
@@ -217,7 +217,7 @@ impl CodeGraph {
             let shown = components.iter().take(options.limit);
             let mut cycles =
                 Vec::from_iter(shown.map(|component| sorted.cycle(component, &mut sources)));
-            let items = self.items(sources.clone()).await?;
+            let items = self.questions.items(sources.clone()).await?;
             for (step, source) in cycles
                 .iter_mut()
                 .flat_map(|cycle| &mut cycle.steps)

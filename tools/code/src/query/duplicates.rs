@@ -10,13 +10,13 @@ use futures::future::BoxFuture;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use super::caveats::containers;
-use super::error::within;
-use super::item::text_property;
 use super::limits::{COPIES_MAX, LISTED_MAX, NEIGHBOURS_MAX};
 use super::unused::within_scan;
 use super::{CodeGraph, Error, Index, Item};
 use crate::index::{BANDS, Shape};
+use crate::questions::caveats::containers;
+use crate::questions::error::within;
+use crate::questions::item::text_property;
 use crate::schema::property;
 
 /// Below this, functions seldom agree in a band.
@@ -245,7 +245,7 @@ impl CodeGraph {
             group.truncate(COPIES_MAX + 1);
         }
         let ids = groups.iter().flatten().map(|it| it.function.id.clone());
-        let mut items = self.items(ids.collect()).await?;
+        let mut items = self.questions.items(ids.collect()).await?;
         let describe = |(group, size): (&Vec<Member>, usize)| {
             let first = items.remove(&group[0].function.id)?;
             let copies = group[1..].iter().filter_map(|it| {

@@ -30,8 +30,8 @@ fn first_edit(repository: &Repository, dirty_at_millis: Option<u64>) -> Option<S
 }
 
 impl CodeGraph {
-    /// The caveats that hold for every symbol. It runs git, so call it only for an answer of "none".
-    pub(super) async fn general_caveats(&self, index: &Index) -> Result<Vec<Caveat>, Error> {
+    /// The caveats that the index cannot know. It runs git, so call it only for an answer of "none".
+    pub(super) async fn worktree_caveats(&self, index: &Index) -> Result<Vec<Caveat>, Error> {
         let mut texts = Vec::from_iter(self.outdated.iter().map(|name| {
             format!("this branch has another commit of the repository {name} than its space")
         }));
@@ -44,8 +44,8 @@ impl CodeGraph {
                 )
             }));
         }
-        let more = texts.into_iter().map(|it| CaveatKind::Index.because(it));
-        Ok(index.caveats().into_iter().chain(more).collect())
+        let caveats = texts.into_iter().map(|it| CaveatKind::Index.because(it));
+        Ok(caveats.collect())
     }
 }
 

@@ -1,14 +1,14 @@
 //! Search among the files, symbols and documents.
 
-use engram_client::types::{Memory, SearchMode, SearchRequest};
+use engram_client::types::{Memory, SearchMode};
 use futures::future::BoxFuture;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use super::error::within;
 use super::limits::{HITS_MAX, SYMBOL_BYTES_MAX};
 use super::{CodeGraph, Error, Index, Item};
-use crate::schema::{ID_BYTES_MAX, label};
+use crate::questions::error::within;
+use crate::schema::ID_BYTES_MAX;
 
 const KEYWORDS_ONLY: &str = "the embedder failed, so only keywords were compared";
 
@@ -100,12 +100,12 @@ impl CodeGraph {
             return Ok(Vec::new());
         }
         if question.len() <= ID_BYTES_MAX {
-            let by_id = self.get(vec![question.to_owned()]).await?;
+            let by_id = self.questions.get(vec![question.to_owned()]).await?;
             if by_id.iter().any(|memory| Item::live(memory).is_some()) {
                 return Ok(by_id);
             }
         }
-        Ok(self.named(question).await?.0)
+        Ok(self.questions.named(question).await?.0)
     }
 
     async fn search_or_keywords(
@@ -114,32 +114,19 @@ impl CodeGraph {
         limit: usize,
     ) -> Result<(Vec<(Memory, f64)>, Option<String>), Error> {
         // The graph mode would favour whatever is called from everywhere.
-        match self.search(question, SearchMode::Fused, limit).await {
+        match self
+            .questions
+            .search(question, SearchMode::Fused, limit)
+            .await
+        {
             Err(Error::Client(error)) if is_of_embedder(&error.code) => {
-                let hits = self.search(question, SearchMode::Keyword, limit).await?;
+                let hits = self
+                    .questions
+                    .search(question, SearchMode::Keyword, limit)
+                    .await?;
                 Ok((hits, Some(format!("{KEYWORDS_ONLY}: {}", error.message))))
             }
             hits => Ok((hits?, None)),
         }
-    }
-
-    pub(super) async fn search(
-        &self,
-        query: &str,
-        mode: SearchMode,
-        limit: usize,
-    ) -> Result<Vec<(Memory, f64)>, Error> {
-        let request = SearchRequest {
-            query: query.to_owned(),
-            mode: mode.into(),
-            limit: limit as u32,
-            filter: label::LIVE_FILTER.to_owned(),
-            with_content: true,
-            ..Default::default()
-        };
-        let hits = Box::pin(self.space.search(request)).await?.hits.into_iter();
-        Ok(hits
-            .filter_map(|hit| Some((hit.memory?, hit.score)))
-            .collect())
     }
 }

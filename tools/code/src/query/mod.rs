@@ -15,49 +15,42 @@
 //! reads, which are one snapshot only if the space names a point, as `repo:v1` does.
 
 mod authored;
-mod calls;
-mod caveats;
 mod changed_files;
 mod checkout;
 mod components;
 mod conflicts;
 mod context;
 mod cycles;
+mod diff_impact;
 mod duplicates;
 mod edits;
-mod error;
 mod find;
-mod impact;
-mod item;
-pub mod limits;
-mod lookup;
-mod provenance;
 mod range;
-mod reach;
 mod reads;
 mod unused;
 mod worktree;
 
+use std::sync::Arc;
+
 use engram_client::{Client, SpaceClient};
+use futures::future::BoxFuture;
 
 pub use authored::Authored;
-pub use calls::{Call, Callees, Callers, Reference};
-pub use caveats::{Caveat, CaveatKind};
 pub(crate) use conflicts::{BranchRecord, GitBranch, Home, OWN_COMMITS_MAX, Pair, to_memory};
 pub use conflicts::{Conflict, ConflictKind, ConflictOptions, Conflicts, Side, Sides, Tier};
 pub use context::{Context, Passage};
 pub use cycles::{Cycle, CycleOptions, CycleStep, Cycles};
 pub use duplicates::{Duplicate, DuplicateGroup, DuplicateOptions, Duplicates, Likeness};
-pub use error::Error;
 pub use find::{Found, Hit};
-pub use impact::{Dependent, Impact, ImpactOptions, WorktreeDiff};
-pub use item::{Change, ChangeKind, Item, Unresolved};
-pub use provenance::{Checkout, Files, Index};
 pub(crate) use range::Range;
-pub use reach::Step;
 pub use unused::{Unused, UnusedOptions, UnusedSymbol};
 
 use crate::git::Repository;
+use crate::questions::Questions;
+pub use crate::questions::{
+    Call, Callees, Callers, Caveat, CaveatKind, Change, ChangeKind, Checkout, Dependent, Error,
+    Files, Impact, ImpactOptions, Index, Item, Reference, Step, Unresolved, WorktreeDiff, limits,
+};
 use crate::schema::{self, IndexState};
 
 /// The code graph in one space, branch or past state. Cheap to clone.
@@ -65,10 +58,10 @@ use crate::schema::{self, IndexState};
 pub struct CodeGraph {
     client: Client,
     space: SpaceClient,
+    questions: Questions,
     /// Its branch was chosen, although the name of the default one does not show that.
     is_chosen: bool,
-    checkout: Option<Checkout>,
-    /// The working tree of `checkout`.
+    /// The working tree by which the branch was chosen.
     worktree: Option<Repository>,
     /// The other repositories of which this branch has another commit than its space.
     outdated: Vec<String>,
@@ -77,11 +70,12 @@ pub struct CodeGraph {
 impl CodeGraph {
     /// `space` is `repo`, `repo@branch`, or either with `:POINT`. Sends nothing.
     pub fn new(client: &Client, space: &str) -> Self {
+        let space = client.space(space);
         Self {
             client: client.clone(),
-            space: client.space(space),
+            questions: Questions::new(Arc::new(space.clone()), space.name()),
+            space,
             is_chosen: false,
-            checkout: None,
             worktree: None,
             outdated: Vec::new(),
         }
@@ -97,11 +91,60 @@ impl CodeGraph {
     /// # Errors
     /// [`Error::NotIndexed`], or a failed read.
     pub async fn index(&self) -> Result<Index, Error> {
-        self.index_of(IndexState::read(&self.space).await?)
+        self.questions
+            .index_of(IndexState::read(&self.space).await?)
     }
 
-    fn index_of(&self, state: Option<IndexState>) -> Result<Index, Error> {
-        Index::new(self.space.name(), state, self.checkout.clone())
+    /// What calls a symbol, and what uses it otherwise. `symbol` is an id, a qualified name, a name or `PATH:LINE`.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub fn callers<'a>(
+        &'a self,
+        symbol: &'a str,
+        limit: usize,
+    ) -> BoxFuture<'a, Result<Callers, Error>> {
+        Box::pin(async move {
+            let mut answer = self.questions.callers(symbol, limit).await?;
+            if answer.has_no_other_caller() {
+                answer
+                    .caveats
+                    .extend(self.worktree_caveats(&answer.index).await?);
+            }
+            Ok(answer)
+        })
+    }
+
+    /// What a symbol calls. `symbol` is as for [`Self::callers`].
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub fn callees<'a>(
+        &'a self,
+        symbol: &'a str,
+        limit: usize,
+    ) -> BoxFuture<'a, Result<Callees, Error>> {
+        self.questions.callees(symbol, limit)
+    }
+
+    /// What depends on a symbol or a file. `symbol` is as for [`Self::callers`].
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub fn impact<'a>(
+        &'a self,
+        symbol: &'a str,
+        options: &'a ImpactOptions,
+    ) -> BoxFuture<'a, Result<Impact, Error>> {
+        Box::pin(async move {
+            let mut answer = self.questions.impact(symbol, options).await?;
+            if answer.reaches_no_code() {
+                answer
+                    .caveats
+                    .extend(self.worktree_caveats(&answer.index).await?);
+            }
+            Ok(answer)
+        })
     }
 
     /// The graph of another branch of the same space, at the same point if this one names one.

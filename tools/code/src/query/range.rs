@@ -5,12 +5,12 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use super::limits::{DEPENDENTS_MAX, DIFF_FILES_MAX};
-use super::reach::Rules;
 use super::worktree::{TreeChanges, Version, parse};
 use super::{Change, ChangeKind, CodeGraph, Error, Impact, ImpactOptions, Item};
 use crate::git::{FileChange, Repository};
 use crate::index::{FILE_BYTES_MAX, ignore_rules};
 use crate::languages::Language;
+use crate::questions::reach::Rules;
 use crate::schema::{self, relation};
 
 /// Tests are often further from a change than its other dependents of interest.
@@ -209,7 +209,7 @@ impl CodeGraph {
         let mut documents = BTreeMap::new();
         // A link to a symbol says more than one to its file, so it comes later and stays.
         for (graph, seeds) in [(self, files), (self, present), (before, removed)] {
-            let found = Box::pin(graph.reach(&seeds, Vec::new(), &rules)).await?;
+            let found = Box::pin(graph.questions.reach(&seeds, Vec::new(), &rules)).await?;
             let steps = found.routes.into_iter().flat_map(|(_, route)| route.path);
             documents.extend(steps.filter(describes).map(|it| (it.from, it.to)));
         }

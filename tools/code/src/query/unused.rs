@@ -10,14 +10,13 @@ use futures::future::BoxFuture;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use super::caveats::{Lineage, containers, external_call, mention};
-use super::error::within;
-use super::item::text_property;
 use super::limits::{BASES_MAX, LISTED_MAX, SCANNED_MAX};
 use super::{Caveat, CaveatKind, CodeGraph, Error, Index, Item};
-use crate::index::words;
 use crate::languages::SymbolKind;
-use crate::schema::{self, mark, property, relation};
+use crate::questions::caveats::{Lineage, containers, external_call, mention};
+use crate::questions::error::within;
+use crate::questions::item::text_property;
+use crate::schema::{self, mark, property, relation, words};
 
 /// A script without one of these words is no module, and all that it defines is global.
 const MODULE_WORDS: [&str; 4] = ["import", "export", "exports", "require"];
@@ -258,7 +257,7 @@ impl CodeGraph {
             // The words of a partial file are known, so it hides no use.
             let mut read = index.clone();
             read.partial.count = 0;
-            let general = self.general_caveats(&read).await?;
+            let general = [read.caveats(), self.worktree_caveats(&read).await?].concat();
             let (mut symbols, left_out) = survey.judge(options.all, &general);
             let total = symbols.len();
             symbols.truncate(options.limit);

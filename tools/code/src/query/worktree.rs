@@ -7,12 +7,12 @@ use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
 use super::changed_files::{ChangedFiles, Place};
-use super::item::Details;
 use super::{Change, Error, Item};
 use crate::encoding::decode;
 use crate::git::Repository;
 use crate::index::{FILE_BYTES_MAX, SourceFile};
 use crate::languages::{Language, Symbol};
+use crate::questions::item::Details;
 use crate::schema;
 
 #[derive(Debug, Default)]

@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::shape::{BANDS, Shape};
-pub(crate) use self::tokens::words;
 use crate::languages::{Language, Symbol, SymbolKind};
+use crate::schema::words;
 
 /// The text above a definition in which its attributes are looked for.
 const ABOVE_BYTES_MAX: usize = 2 << 10;

@@ -17,12 +17,6 @@ fn is_word_byte(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || byte == b'_' || !byte.is_ascii()
 }
 
-/// All that could be a name, also in strings and comments.
-pub(crate) fn words(text: &str) -> impl Iterator<Item = &str> {
-    let parts = text.split(|c: char| !c.is_alphanumeric() && c != '_');
-    parts.filter(|part| part.starts_with(|first: char| !first.is_ascii_digit()))
-}
-
 /// Leaves out white space, comments and docstrings. Also returns how many lines begin a token.
 pub(super) fn tokens(language: Language, text: &str) -> (Vec<(Kind, &[u8])>, u32) {
     let is_python = language == Language::Python;

@@ -5,7 +5,7 @@ use engram_client::{Client, ErrorKind};
 use serde::{Deserialize, Serialize};
 
 use crate::query::Error;
-use crate::query::reads::together;
+use crate::questions::reads::together;
 use crate::schema::{self, IndexState};
 
 /// The newest commits of a branch that its record lists.

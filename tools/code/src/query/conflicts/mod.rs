@@ -19,9 +19,9 @@ use serde::Serialize;
 pub(crate) use self::branches::{BranchRecord, GitBranch, Home, OWN_COMMITS_MAX, to_memory};
 use self::changes::Changes;
 pub(crate) use self::open::Pair;
-use super::error::within;
 use super::limits::{CALLS_MAX, CONFLICTS_MAX};
 use super::{ChangeKind, CodeGraph, Error, Family, Index, Item, Step};
+use crate::questions::error::within;
 use crate::schema::relation;
 
 /// As many as one walk can start from.

@@ -7,9 +7,9 @@ use engram_client::types::neighbors_request::Direction;
 use super::{Branch, Conflict, Side};
 use crate::languages::SymbolKind;
 use crate::query::limits::{CALLS_MAX, OVERLAP_DEPTH_MAX, SEEDS_MAX};
-use crate::query::reach::{Route, Rules, rounded};
-use crate::query::reads::together;
 use crate::query::{Change, ChangeKind, Error, Step};
+use crate::questions::reach::{Route, Rules, rounded};
+use crate::questions::reads::together;
 use crate::schema::relation;
 
 /// Conflicts, and whether a limit may have hidden some.
@@ -97,6 +97,7 @@ async fn uses_of(broken: &Change, breaker: &Branch, user: &Branch) -> Result<Fou
     };
     let found = user
         .graph
+        .questions
         .edges(id, Direction::In, relations, CALLS_MAX)
         .await?;
     let unseen = found.edges.into_iter().filter(|edge| {
@@ -143,6 +144,7 @@ pub(super) async fn overlaps(a: &Branch, b: &Branch) -> Result<Found, Error> {
 
     let mut items = a
         .graph
+        .questions
         .items(meetings.iter().map(|(id, ..)| (*id).clone()).collect())
         .await?;
     let side_of = |branch: &Branch, id: &String, route: &Route| {
@@ -183,7 +185,7 @@ async fn affected(
         min_confidence: 0.0,
     };
     let [own, theirs] =
-        [branch, other].map(|it| Box::pin(it.graph.reach(&seeds, Vec::new(), &rules)));
+        [branch, other].map(|it| Box::pin(it.graph.questions.reach(&seeds, Vec::new(), &rules)));
     let (own, theirs) = futures::try_join!(own, theirs)?;
     let is_cut = is_too_many || own.is_cut || theirs.is_cut;
     let mut routes = [own.routes, theirs.routes].concat();

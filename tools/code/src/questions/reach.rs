@@ -7,24 +7,20 @@
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, HashMap, HashSet};
 
-use engram_client::types::neighbors_request::Direction;
-use engram_client::types::{Decay, Normalization, Seed, SpreadRequest};
+use engram_proto::v1::neighbors_request::Direction;
+use engram_proto::v1::{Decay, Normalization, Seed, SpreadRequest};
 use schemars::JsonSchema;
 use serde::Serialize;
-use tokio::sync::Semaphore;
 
-use super::limits::{CALLS_MAX, OVERRIDES_MAX, SPREADS_MAX};
-use super::{CodeGraph, Error};
-use crate::languages::SymbolKind;
-use crate::schema::{property, relation};
+use super::limits::{CALLS_MAX, OVERRIDES_MAX};
+use super::{Error, Questions};
+use crate::schema::{SymbolKind, property, relation};
 
 /// The confidence that a call of a method runs a given override of it.
-pub(super) const DISPATCH_CONFIDENCE: f64 = 0.5;
+pub(crate) const DISPATCH_CONFIDENCE: f64 = 0.5;
 const SEEDS_PER_SPREAD: usize = 1_024;
 /// The activation that stands for 1.
 const ACTIVATION_ONE: f64 = (1_u64 << 32) as f64;
-
-static SPREADS: Semaphore = Semaphore::const_new(SPREADS_MAX);
 
 /// One link of a path: `from` depends on `to`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, JsonSchema)]
@@ -41,7 +37,7 @@ pub struct Step {
 
 /// How a vertex was reached.
 #[derive(Clone, Debug)]
-pub(super) struct Route {
+pub(crate) struct Route {
     pub confidence: f64,
     /// From the vertex to a seed.
     pub path: Vec<Step>,
@@ -55,7 +51,7 @@ impl Route {
     }
 }
 
-pub(super) struct Rules<'a> {
+pub(crate) struct Rules<'a> {
     pub relations: &'a [&'a str],
     pub depth: u32,
     pub limit: usize,
@@ -63,7 +59,7 @@ pub(super) struct Rules<'a> {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Reach {
+pub(crate) struct Reach {
     /// Without the seeds. The best first.
     pub routes: Vec<(String, Route)>,
     /// There are more than the limit.
@@ -73,10 +69,10 @@ pub(super) struct Reach {
 }
 
 /// A link, and the confidence of the path that it extends.
-pub(super) type Arrival = (Step, f64);
+pub(crate) type Arrival = (Step, f64);
 
 /// Removes the noise of fixed-point weights, so that equal confidences compare as equal.
-pub(super) fn rounded(confidence: f64) -> f64 {
+pub(crate) fn rounded(confidence: f64) -> f64 {
     (confidence * 1e6).round() / 1e6
 }
 
@@ -94,9 +90,9 @@ struct Hop<'a> {
     min_confidence: f64,
 }
 
-impl CodeGraph {
+impl Questions {
     /// `known` are links to seeds that the graph does not have.
-    pub(super) async fn reach(
+    pub(crate) async fn reach(
         &self,
         seeds: &[String],
         mut known: Vec<Arrival>,
@@ -244,8 +240,7 @@ impl CodeGraph {
                 require_complete: true,
                 ..Default::default()
             };
-            let _running = SPREADS.acquire().await;
-            let result = Box::pin(self.space.spread(request)).await?;
+            let result = self.reads.spread(request).await?;
             is_cut |= result.activated_total > result.activated.len() as u64;
             for found in result.activated {
                 let is_wanted =

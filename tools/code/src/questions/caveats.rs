@@ -1,16 +1,14 @@
 //! Why something that no code of the index uses may be in use nevertheless.
 
-use engram_client::types::SearchMode;
-use engram_client::types::neighbors_request::Direction;
+use std::collections::HashMap;
+
 use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::limits::{BASES_MAX, HITS_MAX};
-use super::reads::has;
-use super::{CodeGraph, Error, Index, Item};
-use crate::index::words;
-use crate::languages::{Language, SymbolKind};
-use crate::schema::{mark, property, relation};
+use super::reads::{add_new, has};
+use super::{Error, Index, Item, Questions};
+use crate::schema::{Language, SymbolKind, mark, property, words};
 
 /// Methods that JavaScript itself calls.
 const SCRIPT_PROTOCOL: [&str; 5] = ["then", "toJSON", "toString", "valueOf", "next"];
@@ -53,11 +51,11 @@ pub enum CaveatKind {
 
 impl CaveatKind {
     /// Whether such a symbol works without any code that names it.
-    pub(super) fn needs_no_use(self) -> bool {
+    pub(crate) fn needs_no_use(self) -> bool {
         self <= Self::Decorated
     }
 
-    pub(super) fn because(self, text: impl Into<String>) -> Caveat {
+    pub(crate) fn because(self, text: impl Into<String>) -> Caveat {
         let text = text.into();
         Caveat { kind: self, text }
     }
@@ -65,7 +63,7 @@ impl CaveatKind {
 
 /// What the bases of a symbol, or of its class, say about it.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Lineage {
+pub(crate) struct Lineage {
     /// It overrides or implements something of the tree.
     pub overrides: bool,
     /// Its class, or a base of that, has a base outside the tree.
@@ -75,7 +73,7 @@ pub(super) struct Lineage {
 }
 
 /// The ids of the symbols around one, the nearest first.
-pub(super) fn containers(id: &str) -> impl Iterator<Item = &str> {
+pub(crate) fn containers(id: &str) -> impl Iterator<Item = &str> {
     let start = id.find(':').unwrap_or(id.len());
     id[start..]
         .rmatch_indices('.')
@@ -87,21 +85,21 @@ impl Item {
         Language::of_path(&self.path)
     }
 
-    pub(super) fn is_script(&self) -> bool {
+    pub(crate) fn is_script(&self) -> bool {
         use Language::{Go, Markdown, Python, Rust};
         !matches!(self.language(), None | Some(Go | Markdown | Python | Rust))
     }
 
-    pub(super) fn is(&self, kind: SymbolKind) -> bool {
+    pub(crate) fn is(&self, kind: SymbolKind) -> bool {
         self.kind == kind.name()
     }
 
-    pub(super) fn has_mark(&self, mark: &str) -> bool {
+    pub(crate) fn has_mark(&self, mark: &str) -> bool {
         self.details.marks.iter().any(|it| it == mark)
     }
 
     /// Whether a test runner calls it. The tests of a script are not symbols, so all of its file counts.
-    pub(super) fn is_test(&self) -> bool {
+    pub(crate) fn is_test(&self) -> bool {
         let (name, path) = (&self.details.name, &self.path);
         let begins = |prefixes: &[&str]| prefixes.iter().any(|it| name.starts_with(it));
         let file = path.rsplit('/').next().unwrap_or(path);
@@ -123,12 +121,12 @@ impl Item {
     }
 
     /// Its name as one of the [`words`] of a text: `user` for `user$`.
-    pub(super) fn word(&self) -> &str {
+    pub(crate) fn word(&self) -> &str {
         words(&self.details.name).last().unwrap_or_default()
     }
 
     /// Whether its text names another symbol. Its own name and those around it do not count.
-    pub(super) fn may_mention(&self, name: &str) -> bool {
+    pub(crate) fn may_mention(&self, name: &str) -> bool {
         words(&self.details.qualified).all(|own| own != name)
     }
 
@@ -150,7 +148,7 @@ impl Item {
         }
     }
 
-    pub(super) fn is_public_interface(&self) -> bool {
+    pub(crate) fn is_public_interface(&self) -> bool {
         self.is(SymbolKind::Interface) && self.is_public()
     }
 
@@ -172,7 +170,7 @@ impl Item {
     }
 
     /// Those that follow from its definition.
-    pub(super) fn caveats(&self, lineage: Lineage) -> Vec<Caveat> {
+    pub(crate) fn caveats(&self, lineage: Lineage) -> Vec<Caveat> {
         use CaveatKind::{Decorated, EntryPoint, Implicit, MayOverride, Overrides, Public, Test};
         if !self.is_symbol() {
             let text = "a file may be run, or loaded by its name, without an import";
@@ -243,19 +241,19 @@ impl Item {
     }
 }
 
-pub(super) fn external_call(place: &str) -> Caveat {
+pub(crate) fn external_call(place: &str) -> Caveat {
     let text =
         format!("{place} calls a method of this name that was taken for one outside the tree");
     CaveatKind::ExternalCall.because(text)
 }
 
-pub(super) fn mention(place: &str) -> Caveat {
+pub(crate) fn mention(place: &str) -> Caveat {
     CaveatKind::Mentioned.because(format!("its name occurs in the text of {place}"))
 }
 
 impl Index {
     /// Those that hold for every symbol. [`Self::warnings`] has the details.
-    pub(super) fn caveats(&self) -> Vec<Caveat> {
+    pub(crate) fn caveats(&self) -> Vec<Caveat> {
         let is_behind = self
             .checkout
             .as_ref()
@@ -285,70 +283,80 @@ impl Index {
     }
 }
 
-impl CodeGraph {
+impl Questions {
     /// For an answer that would be "none". `has_places`: it lists places that have the name.
-    pub(super) async fn caveats(
+    pub(crate) async fn caveats(
         &self,
         index: &Index,
         item: &Item,
         has_places: bool,
     ) -> Result<Vec<Caveat>, Error> {
-        let mut caveats = item.caveats(self.lineage(item).await?);
-        if item.is(SymbolKind::Method) {
-            let (places, _) = self
-                .list(&has(property::EXTERNAL, &item.details.name), 1)
-                .await?;
-            caveats.extend(places.first().map(|it| external_call(&it.id)));
-        }
-        if item.is_symbol() && !has_places {
-            let (quoting, _) = self.list(&has(property::QUOTED, item.word()), 1).await?;
-            caveats.extend(match quoting.first() {
-                Some(place) => Some(mention(&place.id)),
-                None => self.first_mention(item.word()).await,
-            });
-        }
-        caveats.extend(self.general_caveats(index).await?);
+        let external = async {
+            if !item.is(SymbolKind::Method) {
+                return Ok(None);
+            }
+            let test = has(property::EXTERNAL, &item.details.name);
+            let (places, _) = self.list(&test, 1).await?;
+            Ok(places.first().map(|it| external_call(&it.id)))
+        };
+        let mentioned = async {
+            if !item.is_symbol() || has_places {
+                return Ok(None);
+            }
+            // Few names are quoted, so the search is rarely wasted.
+            let test = has(property::QUOTED, item.word());
+            let ((quoting, _), searched) =
+                futures::try_join!(self.list(&test, 1), self.first_mention(item.word()))?;
+            Ok(quoting.first().map(|it| mention(&it.id)).or(searched))
+        };
+        let (lineage, external, mentioned) =
+            futures::try_join!(self.lineage(item), external, mentioned)?;
+        let mut caveats = item.caveats(lineage);
+        caveats.extend(external.into_iter().chain(mentioned).chain(index.caveats()));
         caveats.sort_by_key(|it| it.kind);
         Ok(caveats)
     }
 
     /// Finds what resolution has no notion of, such as a name in a string. Without a keyword index
     /// there is one caveat less, and the answer stays the same.
-    async fn first_mention(&self, name: &str) -> Option<Caveat> {
-        let hits = self
-            .search(name, SearchMode::Keyword, HITS_MAX)
-            .await
-            .ok()?;
+    async fn first_mention(&self, name: &str) -> Result<Option<Caveat>, Error> {
+        let hits = self.keyword_hits(name, HITS_MAX).await?;
         let places = hits.iter().map(|(memory, _)| memory).filter(|memory| {
             words(&memory.content).any(|it| it == name) && Item::new(memory).may_mention(name)
         });
-        places.map(|it| &it.id).min().map(|id| mention(id))
+        Ok(places.map(|it| &it.id).min().map(|id| mention(id)))
     }
 
     async fn lineage(&self, item: &Item) -> Result<Lineage, Error> {
         let Some(class) = containers(&item.id).next() else {
             return Ok(Lineage::default());
         };
-        let bases = async |id: &str| {
-            let found = self.edges(id, Direction::Out, &[relation::IMPLEMENTS], BASES_MAX);
-            Ok::<_, Error>(found.await?.edges)
-        };
-        let overrides = item.is(SymbolKind::Method) && !bases(&item.id).await?.is_empty();
-        let (mut classes, mut next) = (vec![class.to_owned()], 0);
-        while next < classes.len().min(BASES_MAX) {
-            for base in bases(&classes[next]).await? {
-                if !classes.contains(&base.to) {
-                    classes.push(base.to);
-                }
-            }
-            next += 1;
-        }
-        let classes = self.items(classes).await?;
+        let method = item.is(SymbolKind::Method).then(|| item.id.clone());
+        let (overridden, classes) = futures::try_join!(
+            self.bases(method.as_slice(), BASES_MAX),
+            self.with_bases(class)
+        )?;
         Ok(Lineage {
-            overrides,
+            overrides: !overridden.is_empty(),
             is_promised: classes.get(class).is_some_and(Item::is_public_interface),
             is_outside: classes.values().any(|it| it.has_mark(mark::OUTSIDE_BASE)),
         })
+    }
+
+    /// A class and what it inherits from, read level by level.
+    async fn with_bases(&self, class: &str) -> Result<HashMap<String, Item>, Error> {
+        let (mut ids, mut items, mut next) = (vec![class.to_owned()], HashMap::new(), 0);
+        while next < ids.len() {
+            let expanded = &ids[next.min(BASES_MAX)..ids.len().min(BASES_MAX)];
+            let (level, bases) = futures::try_join!(
+                self.items(ids[next..].to_vec()),
+                self.bases(expanded, BASES_MAX)
+            )?;
+            items.extend(level);
+            next = ids.len();
+            add_new(&mut ids, bases);
+        }
+        Ok(items)
     }
 }
 

@@ -3,6 +3,7 @@
 use std::fmt::Display;
 
 use super::item::Item;
+#[cfg(not(target_family = "wasm"))]
 use crate::git::GitError;
 
 /// The text names the cause. It can quote stored text, so escape it for a terminal.
@@ -35,12 +36,18 @@ pub enum Error {
     /// The input is wrong, or exceeds a limit.
     #[error("{0}")]
     Invalid(String),
+    #[cfg(not(target_family = "wasm"))]
     #[error(transparent)]
     Git(#[from] GitError),
+    #[cfg(not(target_family = "wasm"))]
     #[error(transparent)]
     Client(Box<engram_client::Error>),
+    /// A [`Reads`](super::Reads) other than the client failed.
+    #[error(transparent)]
+    Read(Box<dyn std::error::Error + Send + Sync>),
 }
 
+#[cfg(not(target_family = "wasm"))]
 impl From<engram_client::Error> for Error {
     fn from(error: engram_client::Error) -> Self {
         Self::Client(Box::new(error))
@@ -56,7 +63,7 @@ fn listed(heading: &str, items: &[Item]) -> String {
 }
 
 /// Fails unless the argument `what` is in `min..=max`.
-pub(super) fn within<T: PartialOrd + Display + Copy>(
+pub(crate) fn within<T: PartialOrd + Display + Copy>(
     what: &str,
     value: T,
     min: T,

@@ -66,7 +66,7 @@ pub struct Checkout {
 }
 
 impl Index {
-    pub(super) fn new(
+    pub(crate) fn new(
         space: &str,
         state: Option<IndexState>,
         checkout: Option<Checkout>,

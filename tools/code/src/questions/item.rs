@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use engram_client::types::Memory;
+use engram_proto::v1::Memory;
 use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::Value;
@@ -23,12 +23,12 @@ pub struct Item {
     #[serde(skip_serializing_if = "String::is_empty")]
     pub signature: String,
     #[serde(skip)]
-    pub(super) details: Box<Details>,
+    pub(crate) details: Box<Details>,
 }
 
 /// The properties that no answer shows as they are.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Details {
+pub(crate) struct Details {
     /// It exists in the tree.
     pub is_live: bool,
     pub name: String,
@@ -46,14 +46,14 @@ pub(super) struct Details {
 
 /// The names without a known target that a file or symbol calls, or uses otherwise.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct OpenNames {
+pub(crate) struct OpenNames {
     pub names: Vec<String>,
     /// In the form of [`property::CALL_LINES`].
     pub lines: String,
 }
 
 /// Empty if the memory has no such text.
-pub(super) fn text_property(memory: &Memory, key: &str) -> String {
+pub(crate) fn text_property(memory: &Memory, key: &str) -> String {
     match memory.json_properties().remove(key) {
         Some(Value::String(text)) => text,
         _ => String::new(),
@@ -61,7 +61,7 @@ pub(super) fn text_property(memory: &Memory, key: &str) -> String {
 }
 
 impl Item {
-    pub(super) fn new(memory: &Memory) -> Self {
+    pub(crate) fn new(memory: &Memory) -> Self {
         let id = memory.id.clone();
         if !memory
             .labels
@@ -113,16 +113,16 @@ impl Item {
     }
 
     /// `None` unless the memory is a file or symbol that exists in the tree.
-    pub(super) fn live(memory: &Memory) -> Option<Self> {
+    pub(crate) fn live(memory: &Memory) -> Option<Self> {
         Some(Self::new(memory)).filter(|item| item.details.is_live)
     }
 
-    pub(super) fn is_symbol(&self) -> bool {
+    pub(crate) fn is_symbol(&self) -> bool {
         !self.details.qualified.is_empty()
     }
 
     /// Whether it is in a file, or below a directory. All is below the empty path.
-    pub(super) fn is_under(&self, path: &str) -> bool {
+    pub(crate) fn is_under(&self, path: &str) -> bool {
         let path = normal_path(path);
         let rest = self.path.strip_prefix(path);
         path.is_empty() || rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
@@ -138,7 +138,7 @@ impl Item {
     }
 
     /// How a definition became `new`; `None` if at most its place changed.
-    pub(super) fn change_to(&self, new: &Self) -> Option<ChangeKind> {
+    pub(crate) fn change_to(&self, new: &Self) -> Option<ChangeKind> {
         if self.details.signature_hash != new.details.signature_hash {
             return Some(ChangeKind::Signature);
         }
@@ -147,7 +147,7 @@ impl Item {
 }
 
 /// `src` for `./src/`.
-pub(super) fn normal_path(path: &str) -> &str {
+pub(crate) fn normal_path(path: &str) -> &str {
     let path = path.trim_start_matches("./").trim_end_matches('/');
     if path == "." { "" } else { path }
 }
@@ -165,7 +165,7 @@ pub struct Unresolved {
 }
 
 impl Unresolved {
-    pub(super) fn new(item: Item, open: &OpenNames, wanted: &BTreeSet<&str>) -> Self {
+    pub(crate) fn new(item: Item, open: &OpenNames, wanted: &BTreeSet<&str>) -> Self {
         let (mut names, mut lines) = (Vec::new(), BTreeSet::new());
         let line = |offset: &str| item.start_line.checked_add_signed(offset.parse().ok()?);
         let groups = open.lines.split(' ').chain(std::iter::repeat(""));
@@ -215,7 +215,7 @@ pub struct Change {
 
 impl Change {
     /// `None` if at most the place of the definition changed.
-    pub(super) fn between(old: Option<Item>, new: Option<Item>) -> Option<Self> {
+    pub(crate) fn between(old: Option<Item>, new: Option<Item>) -> Option<Self> {
         let (change, item) = match (old, new) {
             (None, None) => return None,
             (None, Some(new)) => (ChangeKind::Added, new),

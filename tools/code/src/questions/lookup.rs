@@ -1,11 +1,11 @@
 //! From a symbol as a person writes it to its definition.
 
-use engram_client::types::{Memory, SearchMode};
+use engram_proto::v1::Memory;
 
 use super::limits::{CANDIDATES_MAX, NAMESAKES_MAX, SYMBOL_BYTES_MAX};
 use super::reads::{equals, quoted};
-use super::{CodeGraph, Error, Index, Item};
-use crate::schema::{self, ID_BYTES_MAX, IndexState, property};
+use super::{Error, Index, Item, Questions};
+use crate::schema::{self, ID_BYTES_MAX, IndexState, Language, property};
 
 const SUGGESTIONS: usize = 5;
 /// Of 1, for equal names.
@@ -28,23 +28,42 @@ fn fits(item: &Item, words: &[&str]) -> bool {
     words.all(|word| own.any(|part| part == word.replace('-', "_")))
 }
 
-impl CodeGraph {
+/// Whether the text begins with the path of an indexed kind of file, as ids and `PATH:LINE` do.
+fn begins_with_path(text: &str) -> bool {
+    Language::of_path(schema::file_id_of(text)).is_some_and(|it| !it.is_manifest())
+}
+
+impl Questions {
     /// The one file or symbol that `text` names. With an id, this takes one read.
-    pub(super) async fn lookup(&self, text: &str) -> Result<(Index, Item), Error> {
+    pub(crate) async fn lookup(&self, text: &str) -> Result<(Index, Item), Error> {
         let text = text.trim().trim_start_matches("./");
         super::error::within("the length of the symbol", text.len(), 1, SYMBOL_BYTES_MAX)?;
         let mut ids = vec![IndexState::ID.to_owned()];
         ids.extend((text.len() <= ID_BYTES_MAX).then(|| text.to_owned()));
-        let memories = self.get(ids).await?;
-        let state = memories.iter().find(|it| it.id == IndexState::ID);
-        let index = self.index_of(state.map(IndexState::from_memory))?;
-        if let Some(item) = memories.iter().find_map(Item::live) {
+        let by_id = async {
+            let memories = self.get(ids).await?;
+            let state = memories.iter().find(|it| it.id == IndexState::ID);
+            let index = self.index_of(state.map(IndexState::from_memory))?;
+            Ok::<_, Error>((index, memories.iter().find_map(Item::live)))
+        };
+        // Started early where it is almost surely needed. Its failure counts only if it is.
+        let by_name = async {
+            Ok(match begins_with_path(text) {
+                true => None,
+                false => Some(self.named(text).await),
+            })
+        };
+        let ((index, item), named) = futures::try_join!(by_id, by_name)?;
+        if let Some(item) = item {
             return Ok((index, item));
         }
         if let Some(item) = self.at_line(text).await? {
             return Ok((index, item));
         }
-        let (memories, has_more) = self.named(text).await?;
+        let (memories, has_more) = match named {
+            Some(named) => named?,
+            None => self.named(text).await?,
+        };
         let mut candidates = Vec::from_iter(memories.iter().map(Item::new));
         let name = text.to_owned();
         match (candidates.len(), has_more) {
@@ -90,7 +109,7 @@ impl CodeGraph {
     }
 
     /// The definitions that a name fits, and whether there may be more.
-    pub(super) async fn named(&self, text: &str) -> Result<(Vec<Memory>, bool), Error> {
+    pub(crate) async fn named(&self, text: &str) -> Result<(Vec<Memory>, bool), Error> {
         let words = parts(text);
         let Some(last) = words.last() else {
             return Ok((Vec::new(), false));
@@ -114,7 +133,7 @@ impl CodeGraph {
 
     /// Definitions whose names begin alike or share a word, the most similar first.
     async fn similar(&self, text: &str) -> Result<Vec<Item>, Error> {
-        let is_file = crate::languages::Language::of_path(text).is_some();
+        let is_file = Language::of_path(text).is_some();
         let name = match is_file {
             true => schema::file_id_of(text).rsplit('/').next(),
             false => parts(text).pop(),
@@ -129,8 +148,8 @@ impl CodeGraph {
             );
         }
         // Without a keyword index there are fewer suggestions, and the error stays the same.
-        let hits = self.search(name, SearchMode::Keyword, CANDIDATES_MAX).await;
-        memories.extend(hits.into_iter().flatten().map(|(memory, _)| memory));
+        let hits = self.keyword_hits(name, CANDIDATES_MAX).await?;
+        memories.extend(hits.into_iter().map(|(memory, _)| memory));
 
         let wanted = name.to_lowercase();
         let scored = memories.iter().map(Item::new).map(|item| {

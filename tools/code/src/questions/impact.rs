@@ -1,23 +1,16 @@
-//! What depends on a symbol, a file, or the changes of a working tree.
+//! What depends on a symbol or a file.
 
-use std::collections::BTreeSet;
-use std::path::Path;
-
-use engram_client::types::NeighborhoodRequest;
+use engram_proto::v1::NeighborhoodRequest;
 use futures::future::BoxFuture;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use super::caveats::Lineage;
-use super::checkout::blocking;
 use super::error::within;
-use super::limits::{CANDIDATES_MAX, DEPENDENTS_MAX, DEPTH_MAX, SEEDS_MAX};
+use super::limits::{DEPENDENTS_MAX, DEPTH_MAX, SEEDS_MAX};
 use super::reach::{Arrival, Rules};
-use super::reads::{below, equals};
-use super::worktree::{self, TreeChanges};
-use super::{Caveat, Change, ChangeKind, CodeGraph, Error, Index, Item, Step, Unresolved};
-use crate::languages::SymbolKind;
-use crate::schema::{self, property, relation};
+use super::reads::equals;
+use super::{Caveat, Change, Error, Index, Item, Questions, Step, Unresolved};
+use crate::schema::{SymbolKind, property, relation};
 
 const RELATIONS: [&str; 5] = [
     relation::CALLS,
@@ -26,10 +19,8 @@ const RELATIONS: [&str; 5] = [
     relation::IMPLEMENTS,
     relation::DESCRIBES,
 ];
-/// The relation and the confidence of an unresolved call that has the name of a removed symbol.
-const MAY_CALL: (&str, f64) = ("MAY_CALL", 0.25);
 
-/// The bounds of [`CodeGraph::impact`].
+/// The bounds of [`Questions::impact`].
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct ImpactOptions {
@@ -52,14 +43,14 @@ impl Default for ImpactOptions {
 }
 
 impl ImpactOptions {
-    fn check(&self) -> Result<(), Error> {
+    pub(crate) fn check(&self) -> Result<(), Error> {
         within("the depth", self.depth, 1, DEPTH_MAX)?;
         within("the limit", self.limit, 1, DEPENDENTS_MAX)?;
         within("the least confidence", self.min_confidence, 0.0, 1.0)
     }
 }
 
-/// The answer of [`CodeGraph::impact`] and [`CodeGraph::impact_of_diff`].
+/// The answer of [`Questions::impact`] and of `impact_of_diff`.
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 #[non_exhaustive]
 pub struct Impact {
@@ -116,7 +107,7 @@ pub struct WorktreeDiff {
 }
 
 impl Impact {
-    fn reaches_no_code(&self) -> bool {
+    pub(crate) fn reaches_no_code(&self) -> bool {
         let mut steps = self
             .dependents
             .iter()
@@ -125,22 +116,7 @@ impl Impact {
     }
 }
 
-/// Those that follow from the definitions of the changed symbols, and from the index.
-fn caveats_of_changes(index: &Index, changes: &[Change]) -> Vec<Caveat> {
-    let symbols = changes
-        .iter()
-        .filter(|it| it.item.is_symbol() && it.change != ChangeKind::Added);
-    let first = symbols.filter_map(|Change { item, .. }| {
-        let caveat = item
-            .caveats(Lineage::default())
-            .into_iter()
-            .min_by_key(|it| it.kind)?;
-        Some(caveat.kind.because(format!("{}: {}", item.id, caveat.text)))
-    });
-    first.take(CANDIDATES_MAX).chain(index.caveats()).collect()
-}
-
-impl CodeGraph {
+impl Questions {
     /// What depends on a symbol or a file. `symbol` is as for [`Self::callers`].
     ///
     /// # Errors
@@ -166,114 +142,6 @@ impl CodeGraph {
         })
     }
 
-    /// What depends on the definitions that the working tree around `directory` has changed since
-    /// its merge base with the git revision `against`. If this graph names neither a branch nor a
-    /// point, the index of the tree's git branch answers where there is one.
-    ///
-    /// # Errors
-    /// See [`Error`].
-    pub fn impact_of_diff<'a>(
-        &'a self,
-        directory: &'a Path,
-        against: &'a str,
-        options: &'a ImpactOptions,
-    ) -> BoxFuture<'a, Result<Impact, Error>> {
-        Box::pin(async move {
-            options.check()?;
-            let graph = self.checked_out(directory).await?;
-            let index = graph.index().await?;
-            let name = index
-                .checkout
-                .as_ref()
-                .and_then(|it| it.repository.as_ref());
-            let prefix = name.map_or_else(String::new, |name| format!("{name}/"));
-            let sample = graph.sample_paths(&prefix).await?;
-            let (directory, against) = (directory.to_owned(), against.to_owned());
-            let tree =
-                blocking(move || worktree::changes(&directory, &against, (&prefix, &sample)))
-                    .await??;
-            Box::pin(graph.impact_of_changes(index, tree, options)).await
-        })
-    }
-
-    pub(super) async fn impact_of_changes(
-        &self,
-        index: Index,
-        tree: TreeChanges,
-        options: &ImpactOptions,
-    ) -> Result<Impact, Error> {
-        let mut seeds = Vec::from_iter(tree.changes.iter().map(|change| change.item.clone()));
-        let unreadable = tree
-            .unreadable
-            .iter()
-            .map(|path| match path.strip_suffix('/') {
-                Some(directory) => below(directory),
-                None => equals(property::PATH, path),
-            });
-        let (inside, has_more) = self.list_any(unreadable.collect(), SEEDS_MAX).await?;
-        seeds.extend(inside);
-        if has_more || seeds.len() > SEEDS_MAX {
-            return Err(too_many_seeds("the diff", "compare with a nearer revision"));
-        }
-        let stale_files = self.stale_files(&tree).await?;
-        let broken = self.calls_of_removed(&tree.changes).await?;
-        let stale = !stale_files.is_empty() || index.commit.as_ref() != Some(&tree.head);
-        let mut impact = self.impact_from(index, &seeds, broken, options).await?;
-        if impact.reaches_no_code() && !seeds.is_empty() {
-            impact.caveats = caveats_of_changes(&impact.index, &tree.changes);
-        }
-        let diff = WorktreeDiff {
-            merge_base: tree.merge_base,
-            head: tree.head,
-            changes: tree.changes,
-            stale,
-            stale_files,
-            unreadable_files: tree.unreadable,
-        };
-        Ok(Impact {
-            diff: Some(diff),
-            ..impact
-        })
-    }
-
-    async fn stale_files(&self, tree: &TreeChanges) -> Result<Vec<String>, Error> {
-        let ids = tree.hashes.iter().map(|(path, _)| schema::file_id(path));
-        let indexed = self.items(ids.collect()).await?;
-        let stale = tree.hashes.iter().filter(|(path, hash)| {
-            let file = indexed
-                .get(&schema::file_id(path))
-                .filter(|it| it.details.is_live);
-            file.map(|it| &it.details.file_hash) != hash.as_ref()
-        });
-        Ok(stale.map(|(path, _)| path.clone()).collect())
-    }
-
-    /// An index of the changed tree has no association to a removed symbol: its callers are unresolved.
-    async fn calls_of_removed(&self, changes: &[Change]) -> Result<Vec<Arrival>, Error> {
-        let removed = changes
-            .iter()
-            .filter(|it| it.change == ChangeKind::Removed && it.item.is_symbol());
-        let removed = Vec::from_iter(removed.map(|change| &change.item));
-        let names = BTreeSet::from_iter(removed.iter().map(|item| item.details.name.as_str()));
-        let (places, _) = self.unresolved_calls(&names, DEPENDENTS_MAX + 1).await?;
-        let arrival = |place: Unresolved| {
-            let callee = removed
-                .iter()
-                .find(|it| place.names.contains(&it.details.name))?;
-            let (relation, confidence) = (MAY_CALL.0.to_owned(), MAY_CALL.1);
-            Some((
-                Step {
-                    from: place.item.id,
-                    relation,
-                    to: callee.id.clone(),
-                    via: None,
-                },
-                confidence,
-            ))
-        };
-        Ok(places.into_iter().filter_map(arrival).collect())
-    }
-
     async fn with_members(&self, item: &Item) -> Result<Vec<Item>, Error> {
         let is_leaf = [SymbolKind::Function, SymbolKind::Method]
             .iter()
@@ -290,7 +158,7 @@ impl CodeGraph {
                 limit: SEEDS_MAX as u32,
                 ..Default::default()
             };
-            let found = Box::pin(self.space.neighborhood(request)).await?;
+            let found = self.reads.neighborhood(request).await?;
             let ids = found.members.into_iter().map(|member| member.id).collect();
             (
                 self.items(ids).await?.into_values().collect(),
@@ -303,7 +171,7 @@ impl CodeGraph {
         }
     }
 
-    async fn impact_from(
+    pub(crate) async fn impact_from(
         &self,
         index: Index,
         seeds: &[Item],
@@ -350,6 +218,6 @@ impl CodeGraph {
     }
 }
 
-fn too_many_seeds(what: &str, next: &str) -> Error {
+pub(crate) fn too_many_seeds(what: &str, next: &str) -> Error {
     Error::Invalid(format!("{what} has more than {SEEDS_MAX} symbols; {next}"))
 }

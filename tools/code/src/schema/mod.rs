@@ -3,12 +3,19 @@
 //! The indexer writes this layout and the queries read it. docs/guides/code.md describes it for
 //! users.
 
+mod language;
+mod symbol_kind;
+
 use std::collections::{BTreeMap, HashMap};
 use std::path::Path;
 
-use engram_client::types::{Edge, Memory, Value, value::Kind};
+#[cfg(not(target_family = "wasm"))]
 use engram_client::{Error, SpaceClient};
+use engram_proto::v1::{Edge, Memory, Value, value::Kind};
 use serde::{Deserialize, Serialize};
+
+pub use language::Language;
+pub use symbol_kind::SymbolKind;
 
 /// The longest id of a memory, in bytes.
 pub const ID_BYTES_MAX: usize = 512;
@@ -232,6 +239,12 @@ pub fn hash_text(text: &str) -> String {
     blake3::hash(text.as_bytes()).to_hex()[..HASH_DIGITS].to_owned()
 }
 
+/// All that could be a name, also in strings and comments.
+pub(crate) fn words(text: &str) -> impl Iterator<Item = &str> {
+    let parts = text.split(|c: char| !c.is_alphanumeric() && c != '_');
+    parts.filter(|part| part.starts_with(|first: char| !first.is_ascii_digit()))
+}
+
 /// The name of the Engram branch of a git branch: the same, if Engram allows it. Otherwise other
 /// characters become `-`, and a hash is appended.
 pub fn branch_name(git_branch: &str) -> String {
@@ -349,6 +362,7 @@ impl IndexState {
     ///
     /// # Errors
     /// When the space does not exist or cannot be read.
+    #[cfg(not(target_family = "wasm"))]
     pub async fn read(space: &SpaceClient) -> Result<Option<Self>, Error> {
         Ok(space.get(Self::ID).await?.as_ref().map(Self::from_memory))
     }

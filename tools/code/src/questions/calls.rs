@@ -3,8 +3,8 @@
 use std::cmp::Ordering;
 use std::collections::HashSet;
 
-use engram_client::types::Edge;
-use engram_client::types::neighbors_request::Direction;
+use engram_proto::v1::neighbors_request::Direction;
+use engram_proto::v1::{Edge, NeighborsResponse};
 use futures::future::BoxFuture;
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -12,11 +12,11 @@ use serde::Serialize;
 use super::error::within;
 use super::limits::{CALLS_MAX, CANDIDATES_MAX, OVERRIDES_MAX};
 use super::reach::{DISPATCH_CONFIDENCE, rounded};
-use super::{Caveat, CodeGraph, Error, Index, Item, Unresolved};
-use crate::languages::SymbolKind;
-use crate::schema::{self, relation};
+use super::reads::add_new;
+use super::{Caveat, Error, Index, Item, Questions, Unresolved};
+use crate::schema::{self, SymbolKind, relation};
 
-/// The answer of [`CodeGraph::callers`].
+/// The answer of [`Questions::callers`].
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 #[non_exhaustive]
 pub struct Callers {
@@ -39,7 +39,7 @@ pub struct Callers {
     pub caveats: Vec<Caveat>,
 }
 
-/// The answer of [`CodeGraph::callees`].
+/// The answer of [`Questions::callees`].
 #[derive(Clone, Debug, PartialEq, Serialize, JsonSchema)]
 #[non_exhaustive]
 pub struct Callees {
@@ -82,6 +82,15 @@ pub struct Reference {
     pub relation: String,
 }
 
+impl Callers {
+    pub(crate) fn has_no_other_caller(&self) -> bool {
+        !self.truncated && self.callers.iter().all(|it| it.item.id == self.symbol.id)
+    }
+}
+
+/// Some uses, and whether there are more.
+type Uses = (Vec<Reference>, bool);
+
 impl Call {
     fn new(item: Item, edge: &Edge, caller_line: u32) -> Self {
         Self {
@@ -94,7 +103,7 @@ impl Call {
     }
 }
 
-pub(super) fn how(edge: &Edge) -> &str {
+pub(crate) fn how(edge: &Edge) -> &str {
     schema::edge_how(edge).unwrap_or("authored")
 }
 
@@ -110,7 +119,7 @@ fn cut<T>(list: &mut Vec<T>, limit: usize) -> bool {
     is_cut
 }
 
-impl CodeGraph {
+impl Questions {
     /// What calls a symbol, and what uses it otherwise. `symbol` is an id, a qualified name, a name or `PATH:LINE`.
     ///
     /// # Errors
@@ -123,15 +132,8 @@ impl CodeGraph {
         Box::pin(async move {
             within("the limit", limit, 1, CALLS_MAX)?;
             let (index, symbol) = self.lookup(symbol).await?;
-            let targets = self.call_targets(&symbol).await?;
-            let ((callers, truncated), (mut references, is_cut), imports, (calls, uses)) = futures::try_join!(
-                self.uses_of(&targets, &[relation::CALLS], limit),
-                self.uses_of(
-                    &targets,
-                    &[relation::REFERENCES, relation::IMPLEMENTS],
-                    limit
-                ),
-                self.uses_of(&targets[..1], &[relation::IMPORTS], limit),
+            let (((callers, truncated), (mut references, is_cut), imports), (calls, uses)) = futures::try_join!(
+                self.known_users(&symbol, limit),
                 self.possible_users(std::slice::from_ref(&symbol), limit)
             )?;
             // Beyond a limit, an import may belong to a use that is not listed.
@@ -143,12 +145,8 @@ impl CodeGraph {
             }
             let references_truncated =
                 cut(&mut references, limit) || is_cut || !truncated && imports.1;
-            let mut caveats = Vec::new();
-            if !truncated && callers.iter().all(|it| it.place.item.id == symbol.id) {
-                let has_places = references.len() + calls.0.len() + uses.0.len() > 0;
-                caveats = Box::pin(self.caveats(&index, &symbol, has_places)).await?;
-            }
-            Ok(Callers {
+            let has_places = references.len() + calls.0.len() + uses.0.len() > 0;
+            let mut answer = Callers {
                 index,
                 symbol,
                 callers: callers.into_iter().map(|it| it.place).collect(),
@@ -159,8 +157,13 @@ impl CodeGraph {
                 references_truncated,
                 unresolved_references: uses.0,
                 unresolved_references_truncated: uses.1,
-                caveats,
-            })
+                caveats: Vec::new(),
+            };
+            if answer.has_no_other_caller() {
+                answer.caveats =
+                    Box::pin(self.caveats(&answer.index, &answer.symbol, has_places)).await?;
+            }
+            Ok(answer)
         })
     }
 
@@ -192,7 +195,7 @@ impl CodeGraph {
         })
     }
 
-    pub(super) async fn calls_from(
+    pub(crate) async fn calls_from(
         &self,
         caller: &Item,
         limit: usize,
@@ -213,34 +216,58 @@ impl CodeGraph {
         Ok((calls, found.truncated))
     }
 
-    pub(super) async fn calls_to(
+    pub(crate) async fn calls_to(
         &self,
         callee: &Item,
         limit: usize,
     ) -> Result<(Vec<Call>, bool), Error> {
         let targets = self.call_targets(callee).await?;
-        let (calls, is_cut) = self.uses_of(&targets, &[relation::CALLS], limit).await?;
+        let found = self.edges_of_each(&targets, Direction::In, &[relation::CALLS], limit);
+        let (calls, is_cut) = self.uses_of(&callee.id, found.await?, limit).await?;
         Ok((calls.into_iter().map(|it| it.place).collect(), is_cut))
     }
 
-    /// `targets` are those of [`Self::call_targets`].
+    /// The calls of a symbol, its references, and its imports.
+    async fn known_users(&self, symbol: &Item, limit: usize) -> Result<(Uses, Uses, Uses), Error> {
+        let direct = |relations| self.edges(&symbol.id, Direction::In, relations, limit);
+        let inherited = async {
+            let targets = self.call_targets(symbol).await?;
+            let of_bases =
+                |relations| self.edges_of_each(&targets[1..], Direction::In, relations, limit);
+            // Not IMPLEMENTS: another override of the same method does not use this one.
+            futures::try_join!(
+                of_bases(&[relation::CALLS]),
+                of_bases(&[relation::REFERENCES])
+            )
+        };
+        let (calls, references, imports, (base_calls, base_references)) = futures::try_join!(
+            direct(&[relation::CALLS]),
+            direct(&[relation::REFERENCES, relation::IMPLEMENTS]),
+            direct(&[relation::IMPORTS]),
+            inherited
+        )?;
+        let uses = |direct, mut found: Vec<_>| {
+            found.insert(0, direct);
+            self.uses_of(&symbol.id, found, limit)
+        };
+        futures::try_join!(
+            uses(calls, base_calls),
+            uses(references, base_references),
+            uses(imports, Vec::new())
+        )
+    }
+
+    /// `found` has the associations to each of the [`Self::call_targets`] of `own`.
     async fn uses_of(
         &self,
-        targets: &[(String, f64)],
-        relations: &[&str],
+        own: &str,
+        found: Vec<NeighborsResponse>,
         limit: usize,
-    ) -> Result<(Vec<Reference>, bool), Error> {
-        let (mut edges, mut is_cut, own) = (Vec::new(), false, &targets[0].0);
-        for (target, factor) in targets {
-            // Another override of the same method does not use this one.
-            let mut relations = relations.to_vec();
-            relations.retain(|it| target == own || *it != relation::IMPLEMENTS);
-            let found = self.edges(target, Direction::In, &relations, limit).await?;
-            is_cut |= found.truncated;
-            edges.extend(found.edges.into_iter().map(|edge| Edge {
-                weight: edge.weight * factor,
-                ..edge
-            }));
+    ) -> Result<Uses, Error> {
+        let mut is_cut = found.iter().any(|it| it.truncated);
+        let mut edges = Vec::from_iter(found.into_iter().flat_map(|it| it.edges));
+        for edge in edges.iter_mut().filter(|edge| edge.to != own) {
+            edge.weight *= DISPATCH_CONFIDENCE;
         }
         // A place is listed once, by its most confident use.
         edges.sort_by(|a, b| b.weight.total_cmp(&a.weight));
@@ -249,9 +276,9 @@ impl CodeGraph {
             .await?;
         let mut uses = Vec::from_iter(edges.iter().filter_map(|edge| {
             let user = items.remove(&edge.from)?;
-            let (line, via) = (user.start_line, (edge.to != *own).then(|| edge.to.clone()));
+            let (line, via) = (user.start_line, (edge.to != own).then(|| edge.to.clone()));
             // An override that calls its base does not call itself by that.
-            (via.is_none() || user.id != *own).then(|| Reference {
+            (via.is_none() || user.id != own).then(|| Reference {
                 place: Call {
                     via,
                     ..Call::new(user, edge, line)
@@ -264,9 +291,9 @@ impl CodeGraph {
         Ok((uses, is_cut))
     }
 
-    /// What a call can name in order to run `callee`, each with the confidence that it does.
-    async fn call_targets(&self, callee: &Item) -> Result<Vec<(String, f64)>, Error> {
-        let mut targets = vec![(callee.id.clone(), 1.0)];
+    /// What a call can name in order to run `callee`: itself, and then the methods that it overrides.
+    async fn call_targets(&self, callee: &Item) -> Result<Vec<String>, Error> {
+        let mut targets = vec![callee.id.clone()];
         if callee.kind != SymbolKind::Method.name() {
             return Ok(targets);
         }
@@ -274,19 +301,8 @@ impl CodeGraph {
         for _ in 0..OVERRIDES_MAX {
             let level = expanded..targets.len().min(CANDIDATES_MAX);
             expanded = level.end;
-            for position in level {
-                let bases = self.edges(
-                    &targets[position].0,
-                    Direction::Out,
-                    &[relation::IMPLEMENTS],
-                    CANDIDATES_MAX,
-                );
-                for base in bases.await?.edges {
-                    if targets.iter().all(|(id, _)| *id != base.to) {
-                        targets.push((base.to, DISPATCH_CONFIDENCE));
-                    }
-                }
-            }
+            let bases = self.bases(&targets[level], CANDIDATES_MAX).await?;
+            add_new(&mut targets, bases);
         }
         Ok(targets)
     }
