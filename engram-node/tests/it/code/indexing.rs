@@ -419,3 +419,14 @@ async fn the_command_indexes_and_explains_its_errors() {
     }
     tree.assert_equals_a_first_run("repo").await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_manifest_is_stored_while_it_has_entry_points() {
+    let tree = Tree::new(&[("shop.py", "def run(): pass\n")]).await;
+    let scripts = "[project.scripts]\nshop = 'shop:run'\n";
+    for (manifest, files) in [(scripts, 2), ("[project]\n", 1), (scripts, 2)] {
+        tree.write("pyproject.toml", manifest);
+        assert_eq!(tree.index().await.state.files, files);
+        tree.assert_equals_a_first_run("repo").await;
+    }
+}

@@ -62,7 +62,7 @@ impl Absent {
                 manifests.push(entry);
             }
         }
-        // The space holds no manifests, but its files are resolved with them.
+        // The space lacks most manifests, but its files are resolved with them.
         if !files.is_empty() {
             files.append(&mut manifests);
         }

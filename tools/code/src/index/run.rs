@@ -293,9 +293,11 @@ impl Indexer {
             gone.extend(outcome.gone);
             for (path, keys, digests) in outcome.files {
                 tree.settle(&path, keys);
-                if !digests.is_empty() {
-                    stored.files.insert(schema::file_id(&path), digests);
-                }
+                // A manifest loses its memory with its last entry point.
+                match digests.is_empty() {
+                    true => stored.files.remove(&schema::file_id(&path)),
+                    false => stored.files.insert(schema::file_id(&path), digests),
+                };
             }
         }
         if !writer.is_stale.load(Ordering::Relaxed) {

@@ -31,7 +31,7 @@ pub use crate::schema::{Language, SymbolKind};
 
 /// Changes whenever extraction or resolution gives another result for the same files, or the
 /// serialised form of [`FileFacts`] changes. Caches of either are valid for one version.
-pub const VERSION: u32 = 4;
+pub const VERSION: u32 = 5;
 
 /// A longer text is not parsed. Its facts are empty and marked as truncated.
 pub const MAX_TEXT_BYTES: usize = 32 << 20;

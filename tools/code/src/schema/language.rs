@@ -80,8 +80,8 @@ impl Language {
         }
     }
 
-    /// Whether the file only configures resolution. A manifest has no symbols, and is neither the
-    /// source nor the target of a reference.
+    /// Whether the file only configures resolution. A manifest has no symbols, and is the target of no
+    /// reference. Its only references are entry points.
     pub fn is_manifest(self) -> bool {
         matches!(
             self,

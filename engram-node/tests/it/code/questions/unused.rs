@@ -180,3 +180,30 @@ fn an_edit_that_is_not_indexed_qualifies_an_answer_of_none() {
         assert!(answer.contains("b.py has uncommitted changes"), "{answer}");
     }
 }
+
+#[test]
+fn an_entry_point_of_a_python_project_is_in_use() {
+    let project = "[project.scripts]\nshop = 'shop.cli:_run [color]'\n\
+        [project.entry-points.'shop.plugins']\npay = 'shop.cli:_Pay._load'\nlost = 'shop.gone:_moved'\n";
+    let setup = "[options.entry_points]\nconsole_scripts =\n    old = shop.cli:_old\n";
+    let code = "def _run(): pass\ndef _old(): pass\ndef _dead(): pass\ndef _moved(): pass\n\
+        class _Pay:\n    def _load(): pass\n";
+    let repo = Repo::new(&[
+        ("pyproject.toml", project),
+        ("setup.cfg", setup),
+        ("src/shop/__init__.py", ""),
+        ("src/shop/cli.py", code),
+    ]);
+    let unused = repo.json(&["code", "unused", "repo"]);
+    let unused = &unused["symbols"];
+    assert_eq!(
+        ids(unused),
+        ["src/shop/cli.py:_dead", "src/shop/cli.py:_moved"]
+    );
+    assert_eq!(unused[1]["caveats"][0]["kind"], "unresolved");
+    let callers = repo.json(&["code", "callers", "repo", "_run"]);
+    assert_eq!(
+        rows(&callers["references"], &["/id", "/line"]),
+        ["pyproject.toml 2"]
+    );
+}

@@ -47,9 +47,11 @@ pub(super) struct Link {
     place: Option<(i64, &'static str)>,
 }
 
-/// The ids of a file's memories, in the order of its texts. A manifest has none.
+/// The ids of a file's memories, in the order of its texts. A manifest without entry points has none.
 pub(super) fn ids(path: &str, file: &SourceFile) -> Vec<String> {
-    if Language::of_path(path).is_none_or(Language::is_manifest) {
+    if Language::of_path(path).is_none_or(Language::is_manifest)
+        && file.facts.program.uses.is_empty()
+    {
         return Vec::new();
     }
     let symbols = file

@@ -5,6 +5,7 @@
 
 mod aliases;
 mod cargo;
+mod entry_points;
 mod go;
 mod json;
 mod python;
@@ -100,21 +101,23 @@ impl Mapping {
 
 pub(super) fn extract(language: Language, text: &str) -> FileFacts {
     let text = text.trim_start_matches('\u{feff}');
+    let mut targets = Vec::new();
     // Each reader returns `None` for a syntax error.
     let config = match language {
         Language::CargoManifest => cargo::read(text),
         Language::GoModule => Some(go::read(text)).filter(|it| it.name.is_some()),
         Language::GoWorkspace => Some(go::read(text)),
-        Language::PyProject => python::project(text),
-        Language::PythonIni => Some(python::ini(text)),
+        Language::PyProject => python::project(text, &mut targets),
+        Language::PythonIni => Some(python::ini(text, &mut targets)),
         Language::Json if !json::may_configure(text) => return FileFacts::default(),
         _ => json::read(text),
     };
     // Other JSON may be a template, or test data that is broken on purpose.
     let matters = language != Language::Json || text.contains("\"compilerOptions\"");
+    let uses = (!targets.is_empty()).then(|| entry_points::uses(text, &targets));
     FileFacts {
         has_syntax_errors: config.is_none() && matters,
         config: config.map(Box::new),
-        ..FileFacts::default()
+        ..uses.unwrap_or_default()
     }
 }

@@ -30,8 +30,16 @@ const PACKAGES: [&str; 4] = [
     "scikit-build.wheel.packages",
     "poetry.packages.include",
 ];
+/// The tables of entry points, or of groups of them.
+const ENTRY_POINTS: [&str; 5] = [
+    "project.scripts",
+    "project.gui-scripts",
+    "project.entry-points",
+    "tool.poetry.scripts",
+    "tool.poetry.plugins",
+];
 
-pub(super) fn project(text: &str) -> Option<Config> {
+pub(super) fn project(text: &str, entry_points: &mut Vec<String>) -> Option<Config> {
     let file = Value::Table(text.parse::<Table>().ok()?);
     let tool = |key: &str| strings(&file, &format!("tool.{key}"));
     let mut names = strings(&file, "project.name").into_iter();
@@ -43,13 +51,26 @@ pub(super) fn project(text: &str) -> Option<Config> {
     let packages = PACKAGES.into_iter().flat_map(tool);
     let parent = |path: String| Some(path.trim_end_matches('/').rsplit_once('/')?.0.to_owned());
     config.roots.extend(packages.filter_map(parent));
-    let directories = ["tool", "setuptools", "package-dir"]
-        .into_iter()
-        .try_fold(&file, |table, key| table.get(key));
+    let table = |key: &str| key.split('.').try_fold(&file, |table, key| table.get(key));
+    entry_points.extend(ENTRY_POINTS.into_iter().filter_map(table).flat_map(leaves));
+    let directories = table("tool.setuptools.package-dir");
     for (package, directory) in directories.and_then(Value::as_table).into_iter().flatten() {
         add_package_dir(&mut config, package, directory.as_str().unwrap_or_default());
     }
     Some(config)
+}
+
+/// The strings in a table, at any depth.
+fn leaves(value: &Value) -> Vec<String> {
+    match value {
+        Value::String(text) => vec![text.clone()],
+        // Poetry's long form also has a `type`.
+        Value::Table(table) if table.contains_key("reference") && table.contains_key("type") => {
+            leaves(&table["reference"])
+        }
+        Value::Table(table) => table.values().flat_map(leaves).collect(),
+        _ => Vec::new(),
+    }
 }
 
 /// The strings at a dotted key, through any arrays. Of a table, its keys.
@@ -64,7 +85,7 @@ fn strings(value: &Value, key: &str) -> Vec<String> {
     }
 }
 
-pub(super) fn ini(text: &str) -> Config {
+pub(super) fn ini(text: &str, entry_points: &mut Vec<String>) -> Config {
     let (mut config, mut section, mut key) = (Config::default(), "", "");
     for line in text.lines() {
         let mut value = line.trim();
@@ -82,6 +103,9 @@ pub(super) fn ini(text: &str) -> Config {
         let words = value.split([' ', '\t', ',']).filter(|it| !it.is_empty());
         match (section, key.trim()) {
             ("metadata", "name") => config.name = Some(value.trim().to_owned()),
+            ("options.entry_points" | "entry_points", _) => {
+                entry_points.extend(value.split_once('=').map(|(_, it)| it.trim().to_owned()));
+            }
             ("options", "package_dir") => {
                 for (package, directory) in value.split(',').filter_map(|it| it.split_once('=')) {
                     add_package_dir(&mut config, package.trim(), directory.trim());
