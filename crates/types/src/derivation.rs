@@ -27,6 +27,13 @@ pub const CONSOLIDATION_SOURCE: &str = "engram:consolidation";
 /// hashes of their ids, the latest first.
 pub const REPLACES: &str = "engram_replaces";
 const PREDECESSORS_KEPT: usize = 8;
+/// The id of the memory that marks a space as a code graph.
+pub const CODE_INDEX: &str = "engram:code-index";
+/// Begins the ids of the memories in which a code graph keeps a parsed file. They are made from the file and from its
+/// symbols, whose ids are `FILE:SYMBOL`.
+pub const CODE_FACTS_PREFIX: &str = "engram:code-facts:";
+/// Their property with the id of the file.
+pub const CODE_FACTS_OF: &str = "code:facts_of";
 
 /// Whether a stored id is that of a name, in a scope or outside.
 #[must_use]
@@ -137,6 +144,12 @@ pub fn semantic_filters<'a>(sources: impl IntoIterator<Item = &'a str>) -> Vec<S
     let keys = [EPISODES, DOCUMENTS].map(|field| format!("{PROPERTY}.{field}"));
     let tests = |id| keys.each_ref().map(|key| Filter::property_has(key, id));
     any_of(sources.into_iter().flat_map(tests))
+}
+
+/// Filters that together match the facts of these files.
+#[must_use]
+pub fn code_facts_filters<'a>(files: impl IntoIterator<Item = &'a str>) -> Vec<String> {
+    any_of((files.into_iter()).map(|id| Filter::property_equals(CODE_FACTS_OF, id)))
 }
 
 fn any_of(tests: impl Iterator<Item = Filter>) -> Vec<String> {

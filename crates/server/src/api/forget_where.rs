@@ -127,6 +127,7 @@ impl Services {
                 ))
                 .await?;
                 Box::pin(self.prepare_purge(reading, &ids, &spared)).await?;
+                Box::pin(self.purge_code_facts(reading, &ids, &spared)).await?;
             }
             if request.detach && !page.memories.is_empty() {
                 self.detach_listed(reading, request, &hashes, progress)
@@ -153,6 +154,7 @@ impl Services {
                 if request.purge {
                     Box::pin(self.purge_episodes_of_scope(reading, request, &spared)).await?;
                     let former = self.former_memories(reading, &filter, &spared).await?;
+                    Box::pin(self.purge_code_facts(reading, &former, &spared)).await?;
                     let documents = self.with_parts(reading, former.clone(), progress).await?;
                     Box::pin(self.purge_parts_of_absent(reading, documents, progress)).await?;
                     Box::pin(self.purge_former(reading, &former, &spared, Expected::Anything))

@@ -118,6 +118,35 @@ async fn repositories_resolve_each_other_without_a_checkout() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_purged_symbol_takes_the_facts_of_its_file_along() {
+    let tree = Tree::new(&[]).await;
+    let names = ["by_id", "by_filter", "removed", "kept"];
+    for name in names {
+        tree.write(&format!("app/{name}.py"), format!("def {name}(): pass\n"));
+    }
+    index(&tree, "app").await;
+    tree.repo().create_branch("early").await.expect("a branch");
+    tree.remove("app/removed.py");
+    index(&tree, "app").await;
+    for (what, exists) in [
+        (&["app/by_id.py:by_id"][..], true),
+        (&["app/removed.py:removed"], false),
+        (
+            &["--filter", "property.name = \"by_filter\"", "--yes"],
+            true,
+        ),
+    ] {
+        let output = tree.engram(&[&["forget", "repo", "--purge"], what].concat());
+        assert_eq!(output.status.success(), exists, "{output:?}");
+    }
+    for space in ["repo", "repo@early"] {
+        let graph = tree.graph(space).await;
+        let has_facts = |name| graph.contains_key(&format!("engram:code-facts:app/{name}.py:0"));
+        assert_eq!(names.map(has_facts), [false, false, false, true], "{space}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn each_repository_has_its_own_default_branch() {
     let tree = Tree::new(&PACKAGES).await;
     let commit = |name: &str| {

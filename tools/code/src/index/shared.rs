@@ -10,6 +10,7 @@ use std::sync::Arc;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use engram_client::types::{ListRequest, Memory};
+use engram_types::derivation::{CODE_FACTS_OF, CODE_FACTS_PREFIX};
 use flate2::Compression;
 use flate2::read::DeflateDecoder;
 use flate2::write::DeflateEncoder;
@@ -48,7 +49,7 @@ struct Part {
 pub(super) type Shared = HashMap<String, (String, usize)>;
 
 fn id(path: &str, number: usize) -> String {
-    format!("engram:code-facts:{}:{number}", schema::file_id(path))
+    format!("{CODE_FACTS_PREFIX}{}:{number}", schema::file_id(path))
 }
 
 impl Part {
@@ -63,7 +64,11 @@ impl Part {
             ..Memory::default()
         };
         memory.set_property(PROPERTY, serde_json::json!(self));
-        // So that a purge of a file's memories by their path takes this one too.
+        // A purge of the file, or of one of its symbols, takes this one too.
+        memory.set_property(
+            CODE_FACTS_OF,
+            serde_json::json!(schema::file_id(&self.path)),
+        );
         memory.set_property(property::PATH, serde_json::json!(self.path));
         memory
     }

@@ -1,9 +1,10 @@
 //! Follows a purge to what was made from its memories (ADR 0039).
 //!
-//! [`Derivation`] says what a memory was made from. `parts` purges chunks and names, and
+//! [`Derivation`] says what a memory was made from. `parts` purges chunks and names, `code_facts` parsed files, and
 //! `consolidate::purge` replaces semantic memories. A purge that arrives by sync takes the same path,
 //! but leaves alone what its sender answers for ([`Spared`]).
 
+mod code_facts;
 mod copies;
 mod marks;
 mod parts;

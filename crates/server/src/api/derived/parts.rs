@@ -21,7 +21,7 @@ use crate::api::{Services, input};
 impl Services {
     /// A device does not send back what it purges on the hub's word, so it purges them as absent memories.
     /// The associations to the `shared` ones stay in history, where a branch reads them.
-    async fn purge_derived(
+    pub(super) async fn purge_derived(
         &self,
         reading: &Reading<'_>,
         (ids, shared): (&[String], &BTreeSet<MemoryHash>),
@@ -100,6 +100,7 @@ impl Services {
             Box::pin(self.purge_parts(&reading, documents, &spared, &mut Positions::default()))
                 .await?;
         }
+        Box::pin(self.purge_code_facts(reading, documents, spared)).await?;
         let filters = chunk_filters(documents.iter().map(String::as_str));
         let mut chunks = Vec::new();
         let mut note = |memory: v1::Memory| {
