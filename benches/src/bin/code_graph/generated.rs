@@ -23,7 +23,7 @@ const FILES_PER_PACKAGE: u32 = 100;
 /// A walk goes at most 16 hops.
 const LAYERS: u32 = 16;
 const CALLERS_LIMIT: usize = 50;
-const INDEX_WAIT: Duration = Duration::from_secs(120);
+const INDEX_WAIT: Duration = Duration::from_secs(300);
 
 struct Repository {
     files: u32,
@@ -106,11 +106,23 @@ pub async fn measure(bench: &mut Bench<'_>) -> anyhow::Result<()> {
     ));
 
     let graph = CodeGraph::new(&bench.client, "repo");
+    time_questions(bench, &graph, "", || repository.any()).await?;
+    reaches(bench, &mut repository).await?;
+    simultaneous(bench, &graph, &mut repository).await
+}
+
+/// Asks for the callers, and then for the impact, of the symbols that `any` gives.
+pub async fn time_questions(
+    bench: &mut Bench<'_>,
+    graph: &CodeGraph,
+    place: &str,
+    mut any: impl FnMut() -> String,
+) -> anyhow::Result<()> {
     for (name, is_impact) in [("Callers", false), ("Impact", true)] {
         let (mut millis, mut found) = (Vec::new(), 0);
         for _ in 0..bench.args.queries {
-            let (id, began) = (repository.any(), bench.now());
-            found += ask(&graph, &id, is_impact).await?;
+            let (id, began) = (any(), bench.now());
+            found += ask(graph, &id, is_impact).await?;
             millis.push(bench.millis_since(began));
         }
         let remark = format!(
@@ -119,10 +131,9 @@ pub async fn measure(bench: &mut Bench<'_>) -> anyhow::Result<()> {
         );
         bench
             .figures
-            .push(p95(name, millis, &remark).at_most(1_000.0));
+            .push(p95(&format!("{name}{place}"), millis, &remark).at_most(1_000.0));
     }
-    reaches(bench, &mut repository).await?;
-    simultaneous(bench, &graph, &mut repository).await
+    Ok(())
 }
 
 /// Returns the number of results.
@@ -160,6 +171,21 @@ async fn simultaneous(
     Ok(())
 }
 
+/// Asks until the index answers. Returns the milliseconds.
+pub async fn await_reach_index(bench: &Bench<'_>, request: ReachesRequest) -> anyhow::Result<f64> {
+    let (space, began) = (bench.client.space("repo"), bench.now());
+    let is_built = async || {
+        space
+            .reaches(request.clone())
+            .await
+            .ok()
+            .filter(|it| it.indexed)
+    };
+    let failure = "the reachability index was not built";
+    until(&*bench.seams.clock, INDEX_WAIT, failure, is_built).await?;
+    Ok(bench.millis_since(began))
+}
+
 /// Pairs of any two functions, the higher one first. Both ways of answering must agree.
 async fn reaches(bench: &mut Bench<'_>, repository: &mut Repository) -> anyhow::Result<()> {
     let space = bench.client.space("repo");
@@ -169,22 +195,8 @@ async fn reaches(bench: &mut Bench<'_>, repository: &mut Repository) -> anyhow::
         relations: vec![CALLS.to_owned()],
         ..Default::default()
     };
-    let (last, began) = (repository.files - 1, bench.now());
-    let is_built = async || {
-        space
-            .reaches(request(last, 0))
-            .await
-            .ok()
-            .filter(|it| it.indexed)
-    };
-    until(
-        &*bench.seams.clock,
-        INDEX_WAIT,
-        "the reachability index was not built",
-        is_built,
-    )
-    .await?;
-    let building = bench.millis_since(began);
+    let last = repository.files - 1;
+    let building = await_reach_index(bench, request(last, 0)).await?;
 
     let (mut indexed, mut walked, mut reached) = (0.0, 0.0, 0);
     for _ in 0..bench.args.queries {

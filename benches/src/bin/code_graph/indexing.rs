@@ -13,10 +13,9 @@ use crate::{Bench, Part};
 /// Leaves the corpus indexed in `repo`.
 pub async fn measure(bench: &mut Bench<'_>, corpus: &Corpus) -> anyhow::Result<()> {
     let (first, full) = bench.index(bench.options("repo")).await?;
-    if !bench.args.wants(Part::Index) {
-        return Ok(());
-    }
-    let (parsing, bytes) = parse_all(bench, corpus, &first);
+    let bytes: usize = indexed(corpus, &first)
+        .filter_map(|it| Some(corpus.read(it)?.len()))
+        .sum();
     let Report {
         state,
         associations_written,
@@ -32,6 +31,10 @@ pub async fn measure(bench: &mut Bench<'_>, corpus: &Corpus) -> anyhow::Result<(
     bench
         .figures
         .push(Figure::new("First run in s", full / 1e3, size));
+    if !bench.args.wants(Part::Index) {
+        return Ok(());
+    }
+    let parsing = parse_all(bench, corpus, &first);
     bench
         .figures
         .push(Figure::time_ratio("First run against parsing alone", full, parsing).at_most(3.0));
@@ -63,17 +66,22 @@ pub async fn measure(bench: &mut Bench<'_>, corpus: &Corpus) -> anyhow::Result<(
     Ok(())
 }
 
-/// Reads and parses the indexed files on all cores. Returns the milliseconds and the bytes.
-fn parse_all(bench: &Bench<'_>, corpus: &Corpus, first: &Report) -> (f64, usize) {
-    let (next, bytes, began) = (AtomicUsize::new(0), AtomicUsize::new(0), bench.now());
+fn indexed<'a>(corpus: &'a Corpus, first: &Report) -> impl Iterator<Item = &'a String> {
+    (corpus.files.iter()).filter(|path| {
+        first
+            .skipped
+            .binary_search_by(|it| it.path.cmp(path))
+            .is_err()
+    })
+}
+
+/// Reads and parses the indexed files on all cores. Returns the milliseconds.
+fn parse_all(bench: &Bench<'_>, corpus: &Corpus, first: &Report) -> f64 {
+    let files = Vec::from_iter(indexed(corpus, first));
+    let (next, began) = (AtomicUsize::new(0), bench.now());
     let work = || {
-        while let Some(path) = corpus.files.get(next.fetch_add(1, Ordering::Relaxed)) {
-            let is_indexed = first
-                .skipped
-                .binary_search_by(|it| it.path.cmp(path))
-                .is_err();
-            if let Some(text) = corpus.read(path).filter(|_| is_indexed) {
-                bytes.fetch_add(text.len(), Ordering::Relaxed);
+        while let Some(path) = files.get(next.fetch_add(1, Ordering::Relaxed)) {
+            if let Some(text) = corpus.read(path) {
                 parse_only(path, &text);
             }
         }
@@ -83,5 +91,5 @@ fn parse_all(bench: &Bench<'_>, corpus: &Corpus, first: &Report) -> (f64, usize)
             scope.spawn(work);
         }
     });
-    (bench.millis_since(began), bytes.into_inner())
+    bench.millis_since(began)
 }

@@ -6,6 +6,7 @@ mod corpus;
 mod embeddings;
 mod generated;
 mod indexing;
+mod questions;
 mod watch;
 
 use std::path::{Path, PathBuf};
@@ -59,6 +60,7 @@ struct Args {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Part {
     Index,
+    Questions,
     Conflicts,
     Watch,
     Embeddings,
@@ -131,8 +133,9 @@ fn p95(name: &str, mut millis: Vec<f64>, remark: &str) -> Figure {
     millis.sort_by(f64::total_cmp);
     let value = millis[(millis.len() * 95).div_ceil(100) - 1];
     let basis = format!(
-        "median {:.2} ms of {}; {remark}",
+        "median {:.2} ms, longest {:.0} ms, of {}; {remark}",
         report::median(&millis),
+        millis[millis.len() - 1],
         millis.len()
     );
     Figure::new(format!("{name}, p95 in ms"), value, basis)
@@ -147,7 +150,7 @@ fn main() -> anyhow::Result<()> {
 async fn measure(args: &Args, seams: &Seams) -> anyhow::Result<()> {
     let (mut figures, mut failed) = (Vec::new(), Vec::new());
     // These share the index of the real files.
-    let real = [Part::Index, Part::Conflicts, Part::Watch];
+    let real = [Part::Index, Part::Questions, Part::Conflicts, Part::Watch];
     for parts in [&real[..], &[Part::Embeddings], &[Part::Queries]] {
         if !parts.iter().any(|part| args.wants(*part)) {
             continue;
@@ -189,7 +192,9 @@ async fn on_new_node(
         figures,
     };
     let measured = match part {
-        Part::Index | Part::Conflicts | Part::Watch => on_real_files(&mut bench).await,
+        Part::Index | Part::Questions | Part::Conflicts | Part::Watch => {
+            on_real_files(&mut bench).await
+        }
         Part::Embeddings => embeddings::measure(&mut bench, &provider).await,
         Part::Queries => generated::measure(&mut bench).await,
     };
@@ -200,6 +205,9 @@ async fn on_new_node(
 async fn on_real_files(bench: &mut Bench<'_>) -> anyhow::Result<()> {
     let corpus = Corpus::copy(&bench.args.trees, bench.args.files as usize, bench.root())?;
     indexing::measure(bench, &corpus).await?;
+    if bench.args.wants(Part::Questions) {
+        questions::measure(bench).await?;
+    }
     if bench.args.wants(Part::Watch) {
         watch::measure(bench, &corpus).await?;
     }
