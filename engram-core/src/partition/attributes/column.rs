@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::key::Key;
+use super::key::{Key, NUMBER_BYTES};
 use super::rows::Row;
 use super::sorted::Sorted;
 use crate::filter::{Number, Scalar};
@@ -17,10 +17,11 @@ pub enum Edit {
 
 impl Edit {
     /// Applies the edit and accounts for it in `bytes`.
-    pub fn apply<K: Key>(self, sorted: &mut Sorted<K>, key: K, row: Row, bytes: &mut usize) {
+    pub fn apply<K: Key + Copy>(self, sorted: &mut Sorted<K>, key: K, row: Row, bytes: &mut usize) {
         match self {
             Self::Insert => {
-                *bytes += usize::from(sorted.insert(key, row)) * Sorted::<K>::PAIR_BYTES
+                *bytes +=
+                    usize::from(sorted.insert(key.query(), row).is_some()) * Sorted::<K>::PAIR_BYTES
             }
             Self::Remove => {
                 let freed = usize::from(sorted.remove(key.query(), row)) * Sorted::<K>::PAIR_BYTES;
@@ -31,15 +32,12 @@ impl Edit {
 
     /// As [`Self::apply`]; the pairs of one text share its characters.
     pub fn apply_text(self, sorted: &mut Texts, text: &str, row: Row, bytes: &mut usize) {
-        let shared_bytes = (2 * size_of::<usize>() + text.len()).next_multiple_of(16);
+        let shared_bytes = (NUMBER_BYTES + text.len()) * 9 / 8;
         match self {
             Self::Insert => {
-                let new_text = || {
-                    *bytes += shared_bytes;
-                    text.into()
-                };
-                let is_new = sorted.insert_shared(text, row, new_text);
-                *bytes += usize::from(is_new) * Texts::PAIR_BYTES;
+                if let Some(is_first) = sorted.insert(text, row) {
+                    *bytes += Texts::PAIR_BYTES + usize::from(is_first) * shared_bytes;
+                }
             }
             Self::Remove if sorted.remove(text, row) => {
                 let freed = usize::from(sorted.get(text).is_none()) * shared_bytes;

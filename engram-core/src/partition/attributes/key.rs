@@ -4,6 +4,7 @@ use std::cmp::Ordering;
 use std::sync::Arc;
 
 use super::column::Unvalued;
+use super::key_list::{KeyList, TextList};
 use crate::filter::Number;
 use crate::index::VectorId;
 use crate::types::{MemoryHash, Unit};
@@ -11,13 +12,14 @@ use crate::types::{MemoryHash, Unit};
 pub trait Key: Clone + Ord {
     /// What a key is looked up by.
     type Query: Ord + ?Sized;
+    type List: KeyList<Self>;
 
     fn query(&self) -> &Self::Query;
 
-    fn encode(keys: &[Self], bytes: &mut Vec<u8>);
+    fn encode(keys: &Self::List, bytes: &mut Vec<u8>);
 
     /// The `count` keys that were encoded.
-    fn decode(bytes: &[u8], count: usize) -> Option<Vec<Self>>;
+    fn decode(bytes: &[u8], count: usize) -> Option<Self::List>;
 
     /// How one of the encoded keys compares with `other`.
     fn compare(bytes: &[u8], at: usize, other: &Self::Query) -> Option<Ordering>;
@@ -27,13 +29,14 @@ macro_rules! fixed_width {
     ($type:ty, $width:literal, $encode:expr, $decode:expr) => {
         impl Key for $type {
             type Query = Self;
+            type List = Vec<Self>;
 
             #[inline]
             fn query(&self) -> &Self {
                 self
             }
 
-            fn encode(keys: &[Self], bytes: &mut Vec<u8>) {
+            fn encode(keys: &Self::List, bytes: &mut Vec<u8>) {
                 let encode: fn(Self) -> [u8; $width] = $encode;
                 bytes.extend(keys.iter().copied().flat_map(encode));
             }
@@ -69,14 +72,18 @@ fixed_width!(Unvalued, 1, |it| [it as u8], |[it]| match it {
     _ => Unvalued::ListOrObject,
 });
 
-const NUMBER_BYTES: usize = size_of::<u32>();
+pub const NUMBER_BYTES: usize = size_of::<u32>();
 
 fn number_at(bytes: &[u8], at: usize) -> Option<usize> {
     Some(u32::from_le_bytes(*bytes.get(at..)?.first_chunk()?) as usize)
 }
 
 fn text_at(bytes: &[u8], at: usize) -> Option<&[u8]> {
-    let start = number_at(bytes, at * NUMBER_BYTES)?;
+    text_from(bytes, number_at(bytes, at * NUMBER_BYTES)?)
+}
+
+#[inline]
+pub fn text_from(bytes: &[u8], start: usize) -> Option<&[u8]> {
     let len = number_at(bytes, start)?;
     bytes.get(start + NUMBER_BYTES..)?.get(..len)
 }
@@ -84,33 +91,27 @@ fn text_at(bytes: &[u8], at: usize) -> Option<&[u8]> {
 /// An offset for each key, then each distinct text behind its length.
 impl Key for Arc<str> {
     type Query = str;
+    type List = TextList;
 
     #[inline]
     fn query(&self) -> &str {
         self
     }
 
-    fn encode(keys: &[Self], bytes: &mut Vec<u8>) {
-        let mut texts = Vec::new();
-        for equal in keys.chunk_by(|one, other| one == other) {
-            let start = (keys.len() * NUMBER_BYTES + texts.len()) as u32;
-            bytes.extend(equal.iter().flat_map(|_| start.to_le_bytes()));
-            texts.extend((equal[0].len() as u32).to_le_bytes());
-            texts.extend(equal[0].as_bytes());
-        }
-        bytes.extend(texts);
+    fn encode(keys: &TextList, bytes: &mut Vec<u8>) {
+        let first = (keys.starts.len() * NUMBER_BYTES) as u32;
+        bytes.extend(keys.starts.iter().flat_map(|it| (first + it).to_le_bytes()));
+        bytes.extend(&keys.texts);
     }
 
-    fn decode(bytes: &[u8], count: usize) -> Option<Vec<Self>> {
-        let mut keys: Vec<Self> = Vec::with_capacity(count);
-        for at in 0..count {
-            let text = text_at(bytes, at)?;
-            keys.push(match keys.last() {
-                Some(last) if last.as_bytes() == text => Arc::clone(last),
-                _ => str::from_utf8(text).ok()?.into(),
-            });
-        }
-        Some(keys)
+    fn decode(bytes: &[u8], count: usize) -> Option<TextList> {
+        let (offsets, texts) = bytes.split_at_checked(count * NUMBER_BYTES)?;
+        let start =
+            |it: &[u8; NUMBER_BYTES]| u32::from_le_bytes(*it).wrapping_sub(offsets.len() as u32);
+        let starts = Vec::from_iter(offsets.as_chunks().0.iter().map(start));
+        let texts = texts.to_vec();
+        let is_whole = (starts.iter()).all(|start| text_from(&texts, *start as usize).is_some());
+        is_whole.then_some(TextList { starts, texts })
     }
 
     #[inline]

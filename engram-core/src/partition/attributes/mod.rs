@@ -7,6 +7,7 @@
 mod column;
 mod compile;
 mod key;
+mod key_list;
 mod lookup;
 mod properties;
 mod rows;

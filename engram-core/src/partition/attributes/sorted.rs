@@ -8,6 +8,7 @@ use std::io;
 use std::sync::Arc;
 
 use super::key::Key;
+use super::key_list::{KeyList, make_room};
 use super::rows::Row;
 use crate::checkpoint::{Block, Reader, Writer, scaled};
 
@@ -15,13 +16,13 @@ use crate::checkpoint::{Block, Reader, Writer, scaled};
 const CHUNK_PAIRS_MAX: usize = scaled(512, 8);
 
 #[derive(Clone)]
-struct Pairs<K> {
-    keys: Vec<K>,
+struct Pairs<K: Key> {
+    keys: K::List,
     rows: Vec<Row>,
 }
 
 #[derive(Clone)]
-enum Home<K> {
+enum Home<K: Key> {
     Memory(Arc<Pairs<K>>),
     /// So many rows, then the keys unless they are all equal.
     Checkpoint(Block, u32),
@@ -29,7 +30,7 @@ enum Home<K> {
 
 /// A chunk with a copy of its last pair, so that a search enters one chunk only.
 #[derive(Clone)]
-struct Chunk<K> {
+struct Chunk<K: Key> {
     last_key: K,
     last_row: Row,
     home: Home<K>,
@@ -37,9 +38,9 @@ struct Chunk<K> {
 
 impl<K: Key> Chunk<K> {
     fn new(pairs: Pairs<K>) -> Self {
-        let last = pairs.keys.len() - 1;
+        let last = pairs.rows.len() - 1;
         Self {
-            last_key: pairs.keys[last].clone(),
+            last_key: pairs.keys.key(last),
             last_row: pairs.rows[last],
             home: Home::Memory(Arc::new(pairs)),
         }
@@ -60,7 +61,7 @@ impl<K: Key> Chunk<K> {
     fn seek(&self, key: &K::Query, is_before: impl Fn(Ordering, Row) -> bool) -> Found {
         let rows = self.rows();
         match &self.home {
-            Home::Memory(pairs) => seek(rows, |at| pairs.keys[at].query().cmp(key), is_before),
+            Home::Memory(pairs) => seek(rows, |at| pairs.keys.compare(at, key), is_before),
             Home::Checkpoint(block, len) => {
                 let (keys, last) = (stored_keys(block, *len), self.last_key.query());
                 let compare = |at| K::compare(keys, at, key).unwrap_or_else(|| last.cmp(key));
@@ -79,7 +80,7 @@ impl<K: Key> Chunk<K> {
                     K::decode(stored_keys(block, *len), rows.len()),
                 ),
             };
-            let keys = keys.unwrap_or_else(|| vec![self.last_key.clone(); rows.len()]);
+            let keys = keys.unwrap_or_else(|| K::List::of(rows.iter().map(|_| &self.last_key)));
             self.home = Home::Memory(Arc::new(Pairs { keys, rows }));
         }
         match &mut self.home {
@@ -90,8 +91,11 @@ impl<K: Key> Chunk<K> {
 
     fn update_fence(&mut self) {
         if let Home::Memory(pairs) = &self.home {
-            let last = pairs.keys.len() - 1;
-            (self.last_key, self.last_row) = (pairs.keys[last].clone(), pairs.rows[last]);
+            let last = pairs.rows.len() - 1;
+            self.last_row = pairs.rows[last];
+            if pairs.keys.compare(last, self.last_key.query()).is_ne() {
+                self.last_key = pairs.keys.key(last);
+            }
         }
     }
 }
@@ -121,7 +125,7 @@ fn seek(
 }
 
 #[derive(Clone)]
-pub struct Sorted<K> {
+pub struct Sorted<K: Key> {
     /// None is empty.
     chunks: Vec<Chunk<K>>,
     len: usize,
@@ -131,7 +135,7 @@ pub struct Sorted<K> {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Place(usize, usize);
 
-impl<K> Default for Sorted<K> {
+impl<K: Key> Default for Sorted<K> {
     fn default() -> Self {
         Self {
             chunks: Vec::new(),
@@ -142,7 +146,7 @@ impl<K> Default for Sorted<K> {
 
 impl<K: Key> Sorted<K> {
     /// Memory of one pair, with the spare capacity of its chunk and without a text's characters.
-    pub const PAIR_BYTES: usize = (size_of::<K>() + size_of::<Row>()) * 9 / 8 + 1;
+    pub const PAIR_BYTES: usize = (K::List::KEY_BYTES + size_of::<Row>()) * 9 / 8 + 1;
 
     pub fn len(&self) -> usize {
         self.len
@@ -150,13 +154,7 @@ impl<K: Key> Sorted<K> {
 
     /// Of a damaged chunk it knows only the last key.
     pub fn first_key(&self) -> Option<K> {
-        self.chunks
-            .first()?
-            .clone()
-            .pairs_mut()
-            .keys
-            .first()
-            .cloned()
+        Some(self.chunks.first()?.clone().pairs_mut().keys.key(0))
     }
 
     pub fn distinct_keys(&self) -> Vec<K> {
@@ -164,9 +162,13 @@ impl<K: Key> Sorted<K> {
         for chunk in &self.chunks {
             if keys.last() != Some(&chunk.last_key) {
                 let mut chunk = chunk.clone();
-                for key in chunk.pairs_mut().keys.drain(..) {
-                    if keys.last() != Some(&key) {
-                        keys.push(key);
+                let pairs = chunk.pairs_mut();
+                for at in 0..pairs.rows.len() {
+                    if keys
+                        .last()
+                        .is_none_or(|it| pairs.keys.compare(at, it.query()).is_ne())
+                    {
+                        keys.push(pairs.keys.key(at));
                     }
                 }
             }
@@ -179,10 +181,10 @@ impl<K: Key> Sorted<K> {
         let mut last: Option<(K, Option<Row>)> = None;
         for mut chunk in self.chunks.iter().cloned() {
             let Pairs { keys, rows } = chunk.pairs_mut();
-            for (key, row) in keys.drain(..).zip(rows.drain(..)) {
+            for (at, &row) in rows.iter().enumerate() {
                 match &mut last {
-                    Some((held, lone)) if *held == key => *lone = None,
-                    _ => found.extend(last.replace((key, Some(row))).and_then(|it| it.1)),
+                    Some((held, lone)) if keys.compare(at, held.query()).is_eq() => *lone = None,
+                    _ => found.extend(last.replace((keys.key(at), Some(row))).and_then(|it| it.1)),
                 }
             }
         }
@@ -234,65 +236,44 @@ impl<K: Key> Sorted<K> {
         self.seek(key, |order, _| order.is_lt()).1
     }
 
-    /// Says whether the pair is new.
-    pub fn insert(&mut self, key: K, row: Row) -> bool {
+    /// Says whether the pair is the first of its key. `None` if it was there.
+    pub fn insert(&mut self, key: &K::Query, row: Row) -> Option<bool> {
         // While a partition opens, most pairs come in order.
-        let is_behind = |last: &Chunk<K>| (&last.last_key, last.last_row) < (&key, row);
-        let (place, is_there) = match self.chunks.last().is_none_or(is_behind) {
+        let is_behind = |last: &Chunk<K>| (last.last_key.query(), last.last_row) < (key, row);
+        let (place @ Place(number, at), is_there) = match self.chunks.last().is_none_or(is_behind) {
             true => (self.end(), false),
-            false => self.place_of(key.query(), row),
+            false => self.place_of(key, row),
         };
-        if !is_there {
-            self.insert_at(place, key, row);
+        if is_there {
+            return None;
         }
-        !is_there
-    }
-
-    /// Inserts with one search, under a clone of the equal key that is held already, or else under
-    /// `new_key()`. Returns whether the pair is new.
-    pub fn insert_shared(&mut self, key: &K::Query, row: Row, new_key: impl FnOnce() -> K) -> bool {
-        let (place @ Place(number, at), false) = self.place_of(key, row) else {
-            return false;
-        };
-        let is_equal = |held: &&K| held.query() == key;
-        let around = self.chunks.get_mut(number).and_then(|chunk| {
-            let mut keys = chunk
-                .pairs_mut()
-                .keys
-                .iter()
-                .take(at + 1)
-                .skip(at.saturating_sub(1));
-            keys.find(is_equal).cloned()
+        let is_around = self.chunks.get_mut(number).is_some_and(|chunk| {
+            let keys = &chunk.pairs_mut().keys;
+            (at.saturating_sub(1)..=at).any(|at| keys.compare(at, key).is_eq())
         });
-        let before = number.checked_sub(1).map(|it| &self.chunks[it].last_key);
-        let held = around.or_else(|| before.filter(is_equal).cloned());
-        self.insert_at(place, held.unwrap_or_else(new_key), row);
-        true
+        let is_before = at == 0 && number > 0 && self.chunks[number - 1].last_key.query() == key;
+        self.insert_at(place, key, row);
+        Some(!is_around && !is_before)
     }
 
-    fn insert_at(&mut self, Place(mut number, mut at): Place, key: K, row: Row) {
+    fn insert_at(&mut self, Place(mut number, mut at): Place, key: &K::Query, row: Row) {
         self.len += 1;
         if self.chunks.is_empty() {
-            let (keys, rows) = (vec![key], vec![row]);
+            let (mut keys, rows) = (K::List::default(), vec![row]);
+            keys.insert(0, key);
             self.chunks.push(Chunk::new(Pairs { keys, rows }));
             return;
         }
-        if number == self.chunks.len() {
+        let is_last = number == self.chunks.len();
+        if is_last {
             number -= 1;
-            let last = &mut self.chunks[number];
-            at = last.pairs_mut().keys.len();
-            (last.last_key, last.last_row) = (key.clone(), row);
+            at = self.chunks[number].pairs_mut().rows.len();
         }
         let pairs = self.chunks[number].pairs_mut();
-        if pairs.rows.len() == pairs.rows.capacity() {
-            // Doubling would leave up to half of the index unused.
-            let spare = pairs.keys.len() / 8 + 1;
-            pairs.keys.reserve_exact(spare);
-            pairs.rows.reserve_exact(spare);
-        }
         pairs.keys.insert(at, key);
+        make_room(&mut pairs.rows, 1);
         pairs.rows.insert(at, row);
-        if pairs.keys.len() > CHUNK_PAIRS_MAX {
+        if pairs.rows.len() > CHUNK_PAIRS_MAX {
             let upper = Pairs {
                 keys: pairs.keys.split_off(CHUNK_PAIRS_MAX / 2),
                 rows: pairs.rows.split_off(CHUNK_PAIRS_MAX / 2),
@@ -300,6 +281,8 @@ impl<K: Key> Sorted<K> {
             pairs.shrink();
             self.chunks[number].update_fence();
             self.chunks.insert(number + 1, Chunk::new(upper));
+        } else if is_last {
+            self.chunks[number].update_fence();
         }
     }
 
@@ -311,7 +294,7 @@ impl<K: Key> Sorted<K> {
         let pairs = self.chunks[number].pairs_mut();
         pairs.keys.remove(at);
         pairs.rows.remove(at);
-        if pairs.keys.is_empty() {
+        if pairs.rows.is_empty() {
             self.chunks.remove(number);
         } else {
             if pairs.rows.len() < pairs.rows.capacity() * 3 / 4 {
@@ -337,16 +320,15 @@ impl<K: Key> Sorted<K> {
     /// Roughly the memory of the pairs that are not in a checkpoint.
     pub fn resident_bytes(&self) -> usize {
         let pairs = self.chunks.iter().map(|chunk| match &chunk.home {
-            Home::Memory(pairs) => pairs.rows.len(),
+            Home::Memory(pairs) => pairs.keys.bytes() + size_of_val(&pairs.rows[..]),
             Home::Checkpoint(..) => 0,
         });
-        pairs.sum::<usize>() * Self::PAIR_BYTES + size_of_val(&self.chunks[..])
+        pairs.sum::<usize>() + size_of_val(&self.chunks[..])
     }
 
     pub fn save(&self, writer: &mut Writer<'_>) -> io::Result<()> {
-        let (mut sizes, mut fences, mut bytes) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut sizes, mut bytes) = (Vec::new(), Vec::new());
         for chunk in &self.chunks {
-            fences.push(chunk.last_key.clone());
             match &chunk.home {
                 Home::Checkpoint(block, len) => {
                     sizes.push((*len, chunk.last_row));
@@ -356,7 +338,7 @@ impl<K: Key> Sorted<K> {
                     sizes.push((pairs.rows.len() as u32, chunk.last_row));
                     bytes.clear();
                     bytes.extend_from_slice(bytemuck::cast_slice(&pairs.rows));
-                    if pairs.keys[0] != chunk.last_key {
+                    if pairs.keys.compare(0, chunk.last_key.query()).is_ne() {
                         K::encode(&pairs.keys, &mut bytes);
                     }
                     writer.block(&bytes)?;
@@ -364,6 +346,7 @@ impl<K: Key> Sorted<K> {
             }
         }
         bytes.clear();
+        let fences = K::List::of(self.chunks.iter().map(|it| &it.last_key));
         K::encode(&fences, &mut bytes);
         writer.value(&(sizes, bytes));
         Ok(())
@@ -375,23 +358,23 @@ impl<K: Key> Sorted<K> {
         let fences = K::decode(&fences, sizes.len());
         let fences = fences.ok_or_else(|| io::Error::other("the attribute index is malformed"))?;
         let len = sizes.iter().map(|(len, _)| *len as usize).sum();
-        let chunk = |((len, last_row), last_key)| {
+        let chunk = |(at, (len, last_row))| {
             Ok(Chunk {
-                last_key,
+                last_key: fences.key(at),
                 last_row,
                 home: Home::Checkpoint(reader.block()?, len),
             })
         };
         let chunks = sizes
             .into_iter()
-            .zip(fences)
+            .enumerate()
             .map(chunk)
             .collect::<io::Result<_>>()?;
         Ok(Self { chunks, len })
     }
 }
 
-impl<K> Pairs<K> {
+impl<K: Key> Pairs<K> {
     fn shrink(&mut self) {
         self.keys.shrink_to_fit();
         self.rows.shrink_to_fit();
@@ -407,11 +390,40 @@ mod tests {
     use super::*;
     use crate::checkpoint::{Garbage, Health, MemoryFiles, Target};
 
-    fn saved(sorted: &Sorted<u64>) -> Sorted<u64> {
+    fn saved<K: Key>(sorted: &Sorted<K>) -> Sorted<K> {
         let (files, health) = (MemoryFiles::default(), Health::default());
         let mut writer = Writer::new(Target::new(&files, &health, &[]));
         sorted.save(&mut writer).unwrap();
         Sorted::load(&mut writer.finish(Garbage::None).unwrap().reader()).unwrap()
+    }
+
+    /// `key_of` keeps the order.
+    fn check<K: Key>(changes: &[(i32, u64, Row)], [low, high]: [u64; 2], key_of: fn(u64) -> K) {
+        let (mut sorted, mut model) = (Sorted::<K>::default(), BTreeSet::new());
+        let mut versions = Vec::new();
+        for &(kind, number, row) in changes {
+            let key = key_of(number);
+            match kind {
+                0 => assert_eq!(
+                    sorted.remove(key.query(), row),
+                    model.remove(&(number, row))
+                ),
+                1 => sorted = saved(&sorted),
+                _ => {
+                    let is_first = model.iter().all(|(held, _)| *held != number);
+                    let expected = model.insert((number, row)).then_some(is_first);
+                    assert_eq!(sorted.insert(key.query(), row), expected);
+                }
+            }
+            versions.push((sorted.clone(), model.clone()));
+        }
+        for (sorted, model) in versions {
+            let from = sorted.before(key_of(low).query());
+            let found = sorted.rows(from, sorted.after(key_of(high).query()));
+            let expected = model.range((low, 0)..(high + 1, 0)).map(|(_, row)| row);
+            assert!(found.flatten().eq(expected));
+            assert_eq!(sorted.len(), model.len());
+        }
     }
 
     proptest! {
@@ -421,27 +433,8 @@ mod tests {
             low in 0..12_u64,
             width in 0..6_u64,
         ) {
-            let (mut sorted, mut model) = (Sorted::default(), BTreeSet::new());
-            let mut versions = Vec::new();
-            for (kind, key, row) in changes {
-                match kind {
-                    0 => prop_assert_eq!(sorted.remove(&key, row), model.remove(&(key, row))),
-                    1 => prop_assert_eq!(sorted.insert(key, row), model.insert((key, row))),
-                    2 => sorted = saved(&sorted),
-                    _ => {
-                        let (is_held, mut is_made) = (sorted.get(&key).is_some(), false);
-                        let is_new = sorted.insert_shared(&key, row, || { is_made = true; key });
-                        prop_assert_eq!((is_new, is_made), (model.insert((key, row)), !is_held));
-                    }
-                }
-                versions.push((sorted.clone(), model.clone()));
-            }
-            for (sorted, model) in versions {
-                let found = sorted.rows(sorted.before(&low), sorted.after(&(low + width)));
-                let expected = model.range((low, 0)..(low + width + 1, 0)).map(|(_, row)| row);
-                prop_assert!(found.flatten().eq(expected));
-                prop_assert_eq!(sorted.len(), model.len());
-            }
+            check(&changes, [low, low + width], |number| number);
+            check::<Arc<str>>(&changes, [low, low + width], |it| "é".repeat(it as usize).into());
         }
     }
 }
