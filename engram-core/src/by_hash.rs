@@ -18,6 +18,11 @@ impl Hasher for Given {
         }
     }
 
+    /// The map uses the highest bits too, and those of many terms are equal.
+    fn write_u64(&mut self, term: u64) {
+        self.0 = term ^ (term << 24);
+    }
+
     fn write_usize(&mut self, _length: usize) {}
 
     fn finish(&self) -> u64 {

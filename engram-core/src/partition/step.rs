@@ -20,6 +20,7 @@ use crate::index::{Crew, VectorId, gather};
 use crate::keys;
 use crate::limits;
 use crate::storage::{Batch, Family, Reader, StorageError};
+use crate::text::BatchAnalyser;
 use crate::types::{
     Dot, EdgeContext, EdgeKey, MemoryHash, OverlayDot, PartitionId, Release, Sequence,
 };
@@ -72,6 +73,7 @@ pub struct Step<'a> {
     /// Edges among those touched that had a base before.
     pub folded_before: BTreeSet<EdgeKey>,
     edge_changes: u32,
+    analyser: BatchAnalyser,
 }
 
 impl<'a> Step<'a> {
@@ -120,6 +122,7 @@ impl<'a> Step<'a> {
             load: None,
             folded_before: BTreeSet::new(),
             edge_changes: 0,
+            analyser: BatchAnalyser::default(),
         }
     }
 
@@ -201,7 +204,8 @@ impl<'a> Step<'a> {
                 before,
                 after,
             });
-            let text_change = TextChange::between(hash, touched.now(), record.as_ref());
+            let text_change =
+                TextChange::in_batch(hash, [touched.now(), record.as_ref()], &mut self.analyser);
             self.text_changes.extend(text_change);
             touched.set(record);
         }

@@ -6,7 +6,7 @@ use engram_cluster::routing::Deadline;
 use engram_core::command::{Op, Remember};
 use engram_core::conversation::MessageMarks;
 use engram_core::text::document::PROPERTY;
-use engram_core::text::{MemoryText, NAME_LABEL};
+use engram_core::text::{BatchAnalyser, MemoryText, NAME_LABEL};
 use engram_core::time::normalise_validity;
 
 use super::Services;
@@ -46,7 +46,10 @@ impl Services {
         }
         ops.iter().try_for_each(|op| require_model_of(space, op))?;
         ops.iter_mut().try_for_each(read_validity)?;
-        let analyse = move || Vec::from_iter(ops.into_iter().map(analysed));
+        let analyse = move || {
+            let mut analyser = BatchAnalyser::default();
+            Vec::from_iter(ops.into_iter().map(|op| analysed(op, &mut analyser)))
+        };
         let mut ops = self.router().seams().blocking(analyse).await;
         let mut truncated: Vec<bool> = ops.iter().map(has_all_terms_it_may).collect();
         if let Some(embedder) = Embedder::of(space) {
@@ -90,15 +93,15 @@ fn is_name(memory: &Remember) -> bool {
     memory.labels.contains(NAME_LABEL)
 }
 
-fn analysed(op: Op) -> Op {
+fn analysed(op: Op, analyser: &mut BatchAnalyser) -> Op {
     match op {
         Op::Remember(memory) if is_name(&memory) => Op::RememberText(memory, no_text()),
         Op::Remember(memory) => {
-            let text = MemoryText::of(&memory.content);
+            let text = analyser.text(&memory.content);
             Op::RememberText(memory, text)
         }
         Op::Update(mut update) => {
-            update.text = update.content.as_deref().map(MemoryText::of);
+            update.text = update.content.as_deref().map(|it| analyser.text(it));
             Op::Update(update)
         }
         other => other,

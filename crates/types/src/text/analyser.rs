@@ -6,6 +6,7 @@
 use rust_stemmers::{Algorithm, Stemmer};
 use unicode_segmentation::UnicodeSegmentation as _;
 
+use super::batch::WordCache;
 use super::characters::{fold, is_unspaced};
 use super::stop_words::is_stop_word;
 
@@ -23,82 +24,84 @@ pub const TOKEN_BYTES_MAX: usize = 64;
 /// - Stop words are dropped, except in capitals ("WHO") and in a line that has no other word ("The Who").
 #[must_use]
 pub fn tokens(text: &str) -> Vec<String> {
-    let mut analyser = Analyser {
-        stemmer: Stemmer::create(Algorithm::English),
-        tokens: Vec::new(),
-        stop_words: Vec::new(),
-    };
-    for line in fold(text).lines() {
-        analyser.line(line);
-    }
-    analyser.tokens
+    analyse(text, &mut WordCache::default(), str::to_owned)
 }
 
-struct Analyser {
-    stemmer: Stemmer,
-    tokens: Vec<String>,
-    /// Those of the current line.
-    stop_words: Vec<String>,
+#[derive(Clone)]
+pub(super) enum Token<T> {
+    Word(T),
+    StopWord(T),
 }
 
-impl Analyser {
-    fn line(&mut self, line: &str) {
-        let before = self.tokens.len();
-        let mut rest = line;
+/// The [`tokens`], each converted by `make`.
+pub(super) fn analyse<T: Clone>(
+    text: &str,
+    cache: &mut WordCache<Token<T>>,
+    make: fn(&str) -> T,
+) -> Vec<T> {
+    let (mut all, mut line) = (Vec::new(), Vec::new());
+    for mut rest in fold(text).lines() {
         while !rest.is_empty() {
-            let (spaced, after) = split_where(rest, is_unspaced);
+            let (spaced, after) = match rest.is_ascii() {
+                true => (rest.trim_ascii_start(), ""),
+                false => split_where(rest, is_unspaced),
+            };
             let (unspaced, after) = split_where(after, |character| !is_unspaced(character));
             for word in words(spaced) {
-                self.word(without_clitic(word));
+                cache.extend(&mut line, word, |line| {
+                    spellings(without_clitic(word), |it| line.extend(token(it, make)));
+                });
             }
-            self.characters_and_pairs(unspaced);
+            characters_and_pairs(unspaced, |it| line.push(Token::Word(make(it))));
             rest = after;
         }
-        if self.tokens.len() == before {
-            self.tokens.append(&mut self.stop_words);
-        }
-        self.stop_words.clear();
+        let has_words = line.iter().any(|it| matches!(it, Token::Word(_)));
+        all.extend(line.drain(..).filter_map(|token| match token {
+            Token::Word(word) => Some(word),
+            Token::StopWord(word) => (!has_words).then_some(word),
+        }));
     }
+    all
+}
 
-    fn word(&mut self, word: &str) {
-        let is_plain = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit();
-        if word.bytes().skip(1).all(is_plain) || word.ends_with("n't") {
-            return self.term(word);
-        }
-        let segments: Vec<Vec<&str>> = segments(word).into_iter().map(parts).collect();
-        if segments.len() > 1 {
-            self.term(&segments.concat().concat());
-        }
-        for parts in segments {
-            if parts.len() > 1 {
-                self.term(&parts.concat());
-            }
-            for part in parts {
-                self.term(part);
-            }
-        }
+/// Visits a word, and the parts of an identifier.
+fn spellings(word: &str, mut visit: impl FnMut(&str)) {
+    let is_plain = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit();
+    if word.bytes().skip(1).all(is_plain) || word.ends_with("n't") {
+        return visit(word);
     }
-
-    fn term(&mut self, word: &str) {
-        let mut term = word.to_lowercase();
-        term.retain(|character| !matches!(character, ',' | '_'));
-        term.truncate(term.floor_char_boundary(TOKEN_BYTES_MAX));
-        let is_acronym = word.len() > 1 && word.bytes().all(|byte| byte.is_ascii_uppercase());
-        if is_stop_word(&term) && !is_acronym {
-            self.stop_words.push(term);
-        } else if !term.is_empty() {
-            self.tokens.push(self.stemmer.stem(&term).into_owned());
-        }
+    let segments: Vec<Vec<&str>> = segments(word).into_iter().map(parts).collect();
+    if segments.len() > 1 {
+        visit(&segments.concat().concat());
     }
-
-    fn characters_and_pairs(&mut self, run: &str) {
-        let mut previous = None;
-        for character in run.chars() {
-            if let Some(previous) = previous.replace(character) {
-                self.tokens.push(String::from_iter([previous, character]));
-            }
-            self.tokens.push(character.into());
+    for parts in segments {
+        if parts.len() > 1 {
+            visit(&parts.concat());
         }
+        parts.into_iter().for_each(&mut visit);
+    }
+}
+
+fn token<T>(word: &str, make: fn(&str) -> T) -> Option<Token<T>> {
+    let mut term = word.to_lowercase();
+    term.retain(|character| !matches!(character, ',' | '_'));
+    term.truncate(term.floor_char_boundary(TOKEN_BYTES_MAX));
+    let is_acronym = word.len() > 1 && word.bytes().all(|byte| byte.is_ascii_uppercase());
+    if is_stop_word(&term) && !is_acronym {
+        return Some(Token::StopWord(make(&term)));
+    }
+    let stemmer = Stemmer::create(Algorithm::English);
+    (!term.is_empty()).then(|| Token::Word(make(&stemmer.stem(&term))))
+}
+
+fn characters_and_pairs(run: &str, mut visit: impl FnMut(&str)) {
+    let mut previous = None;
+    for (at, character) in run.char_indices() {
+        let end = at + character.len_utf8();
+        if let Some(previous) = previous.replace(at) {
+            visit(&run[previous..end]);
+        }
+        visit(&run[at..end]);
     }
 }
 

@@ -9,6 +9,7 @@ use rust_stemmers::{Algorithm, Stemmer};
 use unicode_normalization::char::is_combining_mark;
 
 use super::analyser::without_clitic;
+use super::batch::WordCache;
 use super::characters::{fold, is_unspaced};
 use super::{Term, Terms};
 
@@ -31,10 +32,18 @@ pub(super) struct Compound<'a> {
 #[must_use]
 #[doc(hidden)]
 pub fn forms(text: &str) -> Terms {
+    forms_with(text, &mut WordCache::default())
+}
+
+pub(super) fn forms_with(text: &str, cache: &mut WordCache<Term>) -> Terms {
     let mut forms = Vec::new();
-    for_each_compound(text, |compound| {
-        forms.push(compound.whole());
-        forms.extend(compound.pieces());
+    for_each_run(text, |run| {
+        cache.extend(&mut forms, run, |forms| {
+            if let Some(compound) = Compound::of(run) {
+                forms.push(compound.whole());
+                forms.extend(compound.pieces());
+            }
+        });
     });
     forms.extend(super::languages::stems_of_text(text));
     Terms::counted(forms)
@@ -50,12 +59,16 @@ pub(super) fn may_be_form(term: Term) -> bool {
 }
 
 pub(super) fn for_each_compound(text: &str, mut visit: impl FnMut(&Compound<'_>)) {
+    for_each_run(text, |run| Compound::of(run).iter().for_each(&mut visit));
+}
+
+/// Visits the [`runs`] that may be compounds.
+fn for_each_run(text: &str, mut visit: impl FnMut(&str)) {
     let is_plain = |word: &str| word.len() > 1 && word.bytes().all(|it| it.is_ascii_alphanumeric());
     for word in text.split_ascii_whitespace().filter(|it| !is_plain(it)) {
         let folded = fold(word);
-        for compound in runs(&folded).filter_map(Compound::of) {
-            visit(&compound);
-        }
+        let candidates = runs(&folded).filter(|run| !run.is_empty() && !is_plain(run));
+        candidates.for_each(&mut visit);
     }
 }
 

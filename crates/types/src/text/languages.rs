@@ -3,6 +3,7 @@
 //! A text is stemmed in the language whose commonest words it has. A question is too short to tell, so unless it is
 //! English it asks for the stems of all languages, and those that no text has drop out.
 
+use std::borrow::Cow;
 use std::collections::HashMap;
 use std::sync::LazyLock;
 
@@ -49,12 +50,13 @@ static MARKERS: LazyLock<HashMap<&str, u16>> = LazyLock::new(|| {
 });
 
 /// In lower case, with their diacritics, which the stemmers need.
-fn words(text: &str) -> impl Iterator<Item = String> {
+fn words(text: &str) -> impl Iterator<Item = Cow<'_, str>> {
     let words =
         text.split(|it: char| !it.is_alphabetic() && !('\u{300}'..='\u{36f}').contains(&it));
     let words = words.filter(|word| (1..=TOKEN_BYTES_MAX).contains(&word.len()));
     words.map(|word| match word.is_ascii() {
-        true => word.to_ascii_lowercase(),
+        true if word.bytes().all(|it| it.is_ascii_lowercase()) => word.into(),
+        true => word.to_ascii_lowercase().into(),
         false => word.to_lowercase().nfc().collect(),
     })
 }
@@ -63,14 +65,14 @@ fn words(text: &str) -> impl Iterator<Item = String> {
 fn count_markers(text: &str) -> ((usize, usize), usize) {
     let (mut counts, mut english) = ([0; LANGUAGES.len()], 0);
     for word in words(text).take(SAMPLE_WORDS) {
-        let languages = MARKERS.get(word.as_str()).copied().unwrap_or_default();
+        let languages = MARKERS.get(&*word).copied().unwrap_or_default();
         (counts.iter_mut().enumerate())
             .for_each(|(place, it)| *it += usize::from(languages >> place & 1));
         // Short ones such as "a", "i", "in" and "was" are words of other languages too.
         english += usize::from(
             is_stop_word(&word)
                 && languages == 0
-                && !["a", "i", "in", "was", "an", "on", "me"].contains(&word.as_str()),
+                && !["a", "i", "in", "was", "an", "on", "me"].contains(&&*word),
         );
     }
     let best = counts
@@ -95,12 +97,12 @@ fn stems(text: &str, latin: &[usize]) -> Vec<Term> {
     if latin.is_empty() && text.is_ascii() {
         return stems;
     }
-    for word in words(text).filter(|word| word.len() > 2 && !MARKERS.contains_key(word.as_str())) {
+    for word in words(text).filter(|word| word.len() > 2 && !MARKERS.contains_key(&**word)) {
         let mut add = |(number, algorithm): (usize, Algorithm)| {
             // This runs on committed entries, so a fault of the library must not stop every replica.
             let stem =
                 std::panic::catch_unwind(|| Stemmer::create(algorithm).stem(&word).into_owned());
-            let stem = stem.unwrap_or_else(|_| word.clone());
+            let stem = stem.unwrap_or_else(|_| word.to_string());
             stems.push(form('^', &format!("{number} {}", fold(&stem))));
         };
         match by_script(&word) {

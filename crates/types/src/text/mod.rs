@@ -1,6 +1,7 @@
 //! Text as search sees it: the terms of the keyword index, and the names that link texts.
 
 mod analyser;
+mod batch;
 mod bm25;
 mod characters;
 pub mod document;
@@ -14,6 +15,8 @@ mod stop_words;
 mod terms;
 
 pub use analyser::{ANALYSER_VERSION, TOKEN_BYTES_MAX, tokens};
+#[doc(hidden)]
+pub use batch::BatchAnalyser;
 #[doc(hidden)]
 pub use bm25::Scorer;
 pub use bm25::{KeywordQuery, Statistics};

@@ -1,11 +1,11 @@
 //! What a memory's record keeps for text search. It is computed before the log, so what replicas
 //! store never depends on their own analyser (ADR 0024).
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::{ANALYSER_VERSION, tokens};
+use super::BatchAnalyser;
 use crate::limits::TERMS_PER_MEMORY_MAX;
 
 /// A term's hash and its count, both little-endian.
@@ -39,21 +39,22 @@ impl Terms {
     /// Analyses a text. Terms that first appear after [`TERMS_PER_MEMORY_MAX`] others are left out.
     #[must_use]
     pub fn of(text: &str) -> Self {
-        Self::counted(tokens(text).iter().map(|token| Term::of(token)))
+        MemoryText::of(text).terms
     }
 
-    pub(super) fn counted(terms: impl IntoIterator<Item = Term>) -> Self {
-        let mut counts: BTreeMap<Term, u16> = BTreeMap::new();
-        for term in terms {
-            if counts.len() < TERMS_PER_MEMORY_MAX || counts.contains_key(&term) {
-                let count = counts.entry(term).or_default();
-                *count = count.saturating_add(1);
-            }
+    pub(super) fn counted(mut terms: Vec<Term>) -> Self {
+        if terms.len() > TERMS_PER_MEMORY_MAX {
+            let mut kept = BTreeSet::new();
+            terms.retain(|term| {
+                kept.contains(term) || kept.len() < TERMS_PER_MEMORY_MAX && kept.insert(*term)
+            });
         }
-        let mut bytes = Vec::with_capacity(counts.len() * ENTRY_BYTES);
-        for (term, count) in counts {
-            bytes.extend(term.0.to_le_bytes());
-            bytes.extend(count.to_le_bytes());
+        terms.sort_unstable();
+        let runs = || terms.chunk_by(Term::eq);
+        let mut bytes = Vec::with_capacity(runs().count() * ENTRY_BYTES);
+        for run in runs() {
+            bytes.extend(run[0].0.to_le_bytes());
+            bytes.extend(u16::try_from(run.len()).unwrap_or(u16::MAX).to_le_bytes());
         }
         Self(bytes)
     }
@@ -146,7 +147,7 @@ impl MemoryText {
     /// With the terms of this build's analyser.
     #[must_use]
     pub fn of(content: &str) -> Self {
-        Self::new(ANALYSER_VERSION, Terms::of(content), None)
+        BatchAnalyser::default().text(content)
     }
 
     #[must_use]

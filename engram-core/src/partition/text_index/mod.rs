@@ -26,7 +26,7 @@ use super::record::MemoryRecord;
 use crate::planted;
 use crate::storage::StorageError;
 use crate::text::{
-    KeywordQuery, MemoryText, NAME_LABEL, Statistics, Term, Terms, VectorKey, forms,
+    BatchAnalyser, KeywordQuery, MemoryText, NAME_LABEL, Statistics, Term, Terms, VectorKey,
 };
 use crate::types::MemoryHash;
 
@@ -46,10 +46,14 @@ fn source(record: &MemoryRecord) -> Option<(&MemoryText, &str, bool)> {
 
 impl IndexedText {
     pub fn of(record: &MemoryRecord) -> Option<Self> {
+        Self::analysed(record, &mut BatchAnalyser::default())
+    }
+
+    fn analysed(record: &MemoryRecord, analyser: &mut BatchAnalyser) -> Option<Self> {
         let (text, content, is_name) = source(record)?;
         Some(Self {
             text: text.clone(),
-            forms: forms(if is_name { "" } else { content }),
+            forms: analyser.forms(if is_name { "" } else { content }),
             is_name,
         })
     }
@@ -74,10 +78,19 @@ impl TextChange {
         before: Option<&MemoryRecord>,
         after: Option<&MemoryRecord>,
     ) -> Option<Self> {
+        Self::in_batch(hash, [before, after], &mut BatchAnalyser::default())
+    }
+
+    /// As [`Self::between`], for one of many.
+    pub fn in_batch(
+        hash: MemoryHash,
+        [before, after]: [Option<&MemoryRecord>; 2],
+        analyser: &mut BatchAnalyser,
+    ) -> Option<Self> {
         (before.and_then(source) != after.and_then(source)).then(|| Self {
             hash,
-            before: before.and_then(IndexedText::of),
-            after: after.and_then(IndexedText::of),
+            before: before.and_then(|it| IndexedText::analysed(it, analyser)),
+            after: after.and_then(|it| IndexedText::analysed(it, analyser)),
         })
     }
 }

@@ -5,6 +5,7 @@ use std::hash::BuildHasherDefault;
 
 use super::top::List;
 use super::{Document, IndexedText, Layer, Posting};
+use crate::by_hash::{ByHash, Given};
 use crate::planted;
 use crate::text::{Term, VectorKey};
 use crate::types::MemoryHash;
@@ -15,9 +16,6 @@ const REMOVED_MIN: usize = planted::bound(1_024, 4);
 const TERM_BYTES: usize = 64;
 const DOCUMENT_BYTES: usize = 112;
 
-/// Has no random seed, and its order is never observed.
-type ByHash<K, V> = HashMap<K, V, BuildHasherDefault<seahash::SeaHasher>>;
-
 #[derive(Clone, Default)]
 struct Postings {
     /// By ascending document. Those of removed documents stay until the next compaction.
@@ -27,11 +25,11 @@ struct Postings {
 
 #[derive(Clone, Default)]
 pub struct Recent {
-    postings: ByHash<Term, Postings>,
+    postings: HashMap<Term, Postings, BuildHasherDefault<Given>>,
     /// By number; `None` once it is removed.
     documents: Vec<Option<Document>>,
     lengths: Vec<u32>,
-    numbers: ByHash<MemoryHash, u32>,
+    numbers: ByHash<u32>,
     vector_keys: BTreeSet<(VectorKey, MemoryHash)>,
     posting_count: usize,
 }

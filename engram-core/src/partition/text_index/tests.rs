@@ -4,6 +4,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::checkpoint::{Garbage, Health, MemoryFiles, Target, Writer};
+use crate::text::forms;
 
 fn saved(index: &TextIndex, garbage: Garbage) -> (TextIndex, MemoryFiles) {
     let (files, health) = (MemoryFiles::default(), Health::default());
