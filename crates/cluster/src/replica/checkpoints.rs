@@ -22,8 +22,13 @@ use super::closing::SMALL_MEMORIES_MAX;
 /// How often the node looks at its partitions, and at the directory.
 const PERIOD: Duration = Duration::from_secs(1);
 const SWEEP_PERIOD: Duration = Duration::from_secs(60);
-/// So many unsaved changes are written at once. This bounds what a start replays, and what the indexes hold in memory.
+/// So many unsaved changes are written without a wait.
 const UNSAVED_CHANGES_MAX: u64 = planted::bound(131_072, 256) as u64;
+/// Values that arrive in no order make a checkpoint rewrite most of their index. So under sustained writes a partition
+/// rests so many times as long as its last checkpoint took.
+const REST_FACTOR: u32 = 8;
+/// So many unsaved changes end the rest. This bounds what a start replays, and what the indexes hold in memory.
+const RESTING_CHANGES_MAX: u64 = 8 * UNSAVED_CHANGES_MAX;
 /// Fewer unsaved changes are not written: a start reads them from the records.
 const UNSAVED_CHANGES_MIN: u64 = planted::bound(512, 16) as u64;
 /// Changes between these two are written when they have waited so long, or when writes have paused.
@@ -52,6 +57,8 @@ struct Waiting {
     since: Duration,
     changes: u64,
     changed_at: Duration,
+    /// Counts from `since`.
+    rest: Duration,
     /// The last attempt failed, at `since`.
     has_failed: bool,
 }
@@ -62,6 +69,7 @@ impl Waiting {
             since: now,
             changes: 0,
             changed_at: now,
+            rest: Duration::ZERO,
             has_failed: false,
         }
     }
@@ -72,7 +80,11 @@ impl Waiting {
             self.changed_at = now;
         }
         let has_paused = changes >= PAUSED_CHANGES_MIN && now >= self.changed_at + PAUSE;
-        let is_urgent = changes >= UNSAVED_CHANGES_MAX || has_paused;
+        let changes_max = match now < self.since + self.rest {
+            true => RESTING_CHANGES_MAX,
+            false => UNSAVED_CHANGES_MAX,
+        };
+        let is_urgent = changes >= changes_max || has_paused;
         now >= self.since + WAIT || is_urgent && !self.has_failed
     }
 }
@@ -100,10 +112,13 @@ pub async fn run(registry: Weak<Shared>) {
             let mut note = before.remove(&id).unwrap_or(Waiting::new(now));
             if note.observe(now, partition.unsaved_changes()) {
                 let shared = Arc::clone(&shared);
+                let began = seams.clock.monotonic();
                 let is_saved = seams.blocking(move || shared.save(&partition)).await;
+                let ended = seams.clock.monotonic();
                 note = Waiting {
+                    rest: ended.saturating_sub(began) * REST_FACTOR,
                     has_failed: !is_saved,
-                    ..Waiting::new(seams.clock.monotonic())
+                    ..Waiting::new(ended)
                 };
             }
             waiting.insert(id, note);
@@ -303,6 +318,23 @@ mod tests {
         );
         assert_eq!(due_at(false, |_| UNSAVED_CHANGES_MIN), Some(WAIT.as_secs()));
         assert_eq!(due_at(true, |_| UNSAVED_CHANGES_MAX), Some(WAIT.as_secs()));
+    }
+
+    #[test]
+    fn a_rest_ends_with_its_time_a_pause_or_too_many_changes() {
+        let due_at = |changes: fn(u64) -> u64| {
+            let mut waiting = Waiting {
+                rest: Duration::from_secs(20),
+                ..Waiting::new(Duration::ZERO)
+            };
+            (0..600).find(|second| waiting.observe(Duration::from_secs(*second), changes(*second)))
+        };
+        assert_eq!(
+            due_at(|second| UNSAVED_CHANGES_MAX + second),
+            Some(WAIT.as_secs().min(20))
+        );
+        assert_eq!(due_at(|_| UNSAVED_CHANGES_MAX), Some(PAUSE.as_secs()));
+        assert_eq!(due_at(|_| RESTING_CHANGES_MAX), Some(0));
     }
 
     #[test]
