@@ -22,8 +22,8 @@ pub const PROPERTIES_BYTES_MAX: usize = 256 << 10;
 pub const VALUE_DEPTH_MAX: usize = 16;
 /// Memories in one page of a listing.
 pub const LIST_LIMIT_MAX: usize = 1_000;
-/// Memory for the property values in the attribute index of one partition, in bytes. Filters read
-/// the memories beyond it from storage.
+/// Memory for the property values in the attribute index of one partition, in bytes, beside those in
+/// its checkpoint. Filters read the memories beyond it from storage.
 pub const INDEXED_BYTES_MAX: usize = 1 << 30;
 /// Distinct property paths in the attribute index of one partition. Filters read further ones from storage.
 pub const INDEXED_PATHS_MAX: usize = 4_096;

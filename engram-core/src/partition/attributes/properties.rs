@@ -53,6 +53,8 @@ pub struct Properties {
     /// The top-level keys under which a memory has values that are not in `paths`.
     pub unindexed: Texts,
     pub bytes: usize,
+    /// What `bytes` was at the checkpoint. That is in files, and needs no budget.
+    pub saved_bytes: usize,
     pub budget: Budget,
 }
 
@@ -67,7 +69,8 @@ impl Properties {
     }
 
     pub fn edit(&mut self, edit: Edit, memory: &Indexed, row: Row) {
-        if edit == Edit::Insert && self.bytes >= self.budget.bytes {
+        if edit == Edit::Insert && self.bytes.saturating_sub(self.saved_bytes) >= self.budget.bytes
+        {
             self.note_unindexed(edit, ANY_KEY, row);
             return;
         }

@@ -84,10 +84,13 @@ impl Properties {
             };
             Ok((Arc::from(name), Arc::new(path)))
         });
+        let paths = paths.collect::<io::Result<_>>()?;
+        let (unindexed, bytes) = (Sorted::load(reader)?, reader.value()?);
         Ok(Self {
-            paths: paths.collect::<io::Result<_>>()?,
-            unindexed: Sorted::load(reader)?,
-            bytes: reader.value()?,
+            paths,
+            unindexed,
+            bytes,
+            saved_bytes: bytes,
             budget: Budget::default(),
         })
     }
@@ -118,5 +121,44 @@ impl Column {
             + self.booleans.resident_bytes()
             + self.nulls.resident_bytes()
             + self.others.resident_bytes()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::Indexed;
+    use super::super::column::Edit;
+    use super::super::properties::ANY_KEY;
+    use super::*;
+    use crate::checkpoint::{Garbage, Health, MemoryFiles, Target};
+    use crate::types::{PropertyValue, Unit};
+
+    #[test]
+    fn saved_values_leave_the_budget_to_new_ones() {
+        let memory = Indexed {
+            id: String::new(),
+            labels: [].into(),
+            properties: [("done".to_owned(), PropertyValue::Boolean(true))].into(),
+            values: [].into(),
+            confidence: Unit::ONE,
+            expires_at_millis: None,
+            vector: None,
+        };
+        let is_indexed = |properties: &mut Properties, row| {
+            properties.budget.bytes = 1;
+            properties.edit(Edit::Insert, &memory, row);
+            !properties.unindexed.contains(ANY_KEY, row)
+        };
+        let mut properties = Properties::default();
+        assert_eq!(
+            [0, 1].map(|row| is_indexed(&mut properties, row)),
+            [true, false]
+        );
+        let (files, health) = (MemoryFiles::default(), Health::default());
+        let mut writer = Writer::new(Target::new(&files, &health, &[]));
+        properties.save(&mut writer).unwrap();
+        let mut saved =
+            Properties::load(&mut writer.finish(Garbage::None).unwrap().reader()).unwrap();
+        assert_eq!([2, 3].map(|row| is_indexed(&mut saved, row)), [true, false]);
     }
 }
