@@ -147,7 +147,5 @@ fn first_half(hash: &blake3::Hash) -> u128 {
 }
 
 fn encode_versioned<T: Serialize>(value: &T) -> Vec<u8> {
-    let encoded = postcard::to_extend(value, vec![VERSION]);
-    assert!(encoded.is_ok(), "memory takes every edge record");
-    encoded.unwrap_or_default()
+    engram_types::record::encode_as(VERSION, value)
 }

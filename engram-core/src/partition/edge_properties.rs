@@ -17,9 +17,13 @@ fn stored(reader: &dyn Reader, key: &[u8]) -> Result<Option<Properties>, Storage
 
 /// What a branch inherits is in its parent's digest.
 pub(super) fn digest_of(key: &[u8], record: &Properties) -> u128 {
+    digest_of_encoded(key, record, &keys::encode(record))
+}
+
+fn digest_of_encoded(key: &[u8], record: &Properties, encoded: &[u8]) -> u128 {
     match record.is_inherited() {
         true => 0,
-        false => digest::of_record(key, &keys::encode(record), &[]),
+        false => digest::of_record(key, encoded, &[]),
     }
 }
 
@@ -36,7 +40,7 @@ impl Step<'_> {
         change: impl FnOnce(&mut Properties),
     ) -> Result<(), StorageError> {
         let touched = self.touch_properties(edge)?;
-        let mut properties = touched.now().cloned().unwrap_or_default();
+        let mut properties = touched.take().unwrap_or_default();
         change(&mut properties);
         touched.set((!properties.is_empty()).then_some(properties));
         Ok(())
@@ -80,8 +84,9 @@ impl Step<'_> {
             let mut after = 0;
             match touched.now() {
                 Some(record) => {
-                    after = digest_of(&key, record);
-                    self.batch.put(Family::Edges, key, keys::encode(record));
+                    let encoded = keys::encode(record);
+                    after = digest_of_encoded(&key, record, &encoded);
+                    self.batch.put(Family::Edges, key, encoded);
                 }
                 None => self.batch.delete(Family::Edges, key),
             }

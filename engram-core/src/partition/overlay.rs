@@ -46,6 +46,10 @@ pub fn edge_of(delta: &OverlayDelta) -> EdgeKey {
 }
 
 impl OverlayView {
+    pub fn is_empty(&self) -> bool {
+        self.0.by_source.iter().all(|shard| shard.is_empty())
+    }
+
     /// Changes of one edge, in the order of their dots.
     pub fn of_edge(&self, key: &EdgeKey) -> &[OverlayDelta] {
         let edges = self.0.by_source[shard(key.from)].get(&key.from);

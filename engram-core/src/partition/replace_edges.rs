@@ -28,7 +28,7 @@ type Outcome = Result<Result<OpOutcome, Rejection>, StorageError>;
 impl Step<'_> {
     pub fn put_edge(&mut self, put: &PutEdge, evidence: Evidence<'_>) -> Outcome {
         let key = EdgeKey::of(&put.from, &put.edge.to, &put.edge.relation);
-        if self.collides(&put.from, &put.edge)? {
+        if self.collides_at(&key, &put.edge.to)? {
             return Ok(Err(Rejection::HashCollision));
         }
         if put.replace {
@@ -41,7 +41,7 @@ impl Step<'_> {
             }
         }
         self.set_properties(&key, &put.properties)?;
-        let added = self.contribute(&put.from, &put.edge, evidence)?;
+        let added = self.contribute_at(&key, &put.edge, evidence)?;
         Ok(added.map(|()| OpOutcome::EdgeChanged))
     }
 
@@ -173,6 +173,9 @@ impl Partition {
             return Vec::new();
         }
         let overlay = self.published.read().overlay.view();
+        if overlay.is_empty() {
+            return Vec::new();
+        }
         for (_, op) in write.ops.iter().filter(|(_, op)| op.follows_adoption()) {
             match op {
                 Op::PutEdge(PutEdge { from, edge, .. }) => {

@@ -71,11 +71,16 @@ impl Step<'_> {
         edge: &OutEdge,
         evidence: Evidence<'_>,
     ) -> Changed {
-        let key = EdgeKey {
-            from: from.hash(),
-            to: edge.to.hash(),
-            relation: edge.relation.clone(),
-        };
+        self.contribute_at(&EdgeKey::of(from, &edge.to, &edge.relation), edge, evidence)
+    }
+
+    /// As [`Self::contribute`], for a caller that has hashed the ends.
+    pub fn contribute_at(
+        &mut self,
+        key: &EdgeKey,
+        edge: &OutEdge,
+        evidence: Evidence<'_>,
+    ) -> Changed {
         let dot = self.next_dot();
         let Write { stamp, retried, .. } = evidence.write;
         let contribution = Contribution::new(
@@ -85,7 +90,7 @@ impl Step<'_> {
             evidence.request,
             *retried,
         );
-        self.change_edge(&key, &edge.to, |state| {
+        self.change_edge(key, &edge.to, |state| {
             state.apply_contribution(dot, contribution)
         })
     }
@@ -332,14 +337,13 @@ impl Step<'_> {
 
     /// Whether the edge is there with another target of the same hash.
     pub fn collides(&mut self, from: &MemoryId, edge: &OutEdge) -> Result<bool, StorageError> {
-        let key = EdgeKey {
-            from: from.hash(),
-            to: edge.to.hash(),
-            relation: edge.relation.clone(),
-        };
-        self.load_edge(&key)?;
-        let found = self.edges.get(&key).and_then(Touched::now);
-        Ok(found.is_some_and(|record| record.to != edge.to))
+        self.collides_at(&EdgeKey::of(from, &edge.to, &edge.relation), &edge.to)
+    }
+
+    pub fn collides_at(&mut self, key: &EdgeKey, to: &MemoryId) -> Result<bool, StorageError> {
+        self.load_edge(key)?;
+        let found = self.edges.get(key).and_then(Touched::now);
+        Ok(found.is_some_and(|record| record.to != *to))
     }
 
     pub fn load_edge(&mut self, key: &EdgeKey) -> Result<(), StorageError> {

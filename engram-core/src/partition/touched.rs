@@ -41,6 +41,11 @@ impl<T> Touched<T> {
         self.changed = true;
     }
 
+    /// To be followed by [`Self::set`].
+    pub fn take(&mut self) -> Option<T> {
+        self.now.take()
+    }
+
     /// Changes the record, or `fresh` where there is none; `change` says whether it did anything.
     pub fn edit(&mut self, fresh: T, change: impl FnOnce(&mut T) -> bool) {
         match &mut self.now {
