@@ -27,8 +27,7 @@ pub fn client(
 
 /// Uses the proxy of the environment, except to reach this machine.
 fn builder_for(url: &Url) -> ClientBuilder {
-    // Fails only if a provider is installed already, which does as well.
-    drop(rustls::crypto::ring::default_provider().install_default());
+    engram_platform::tls::install_provider();
     let builder = Client::builder()
         .user_agent(concat!("engram/", env!("CARGO_PKG_VERSION")))
         .connect_timeout(CONNECT_WAIT);

@@ -18,7 +18,7 @@ use engram_platform::files::path_from_bytes;
 pub(crate) use self::commits::{FileChange, Refs};
 
 /// Git sets these for its hooks. They would override the directory that the caller named.
-pub(crate) const LOCATION_VARIABLES: [&str; 12] = [
+const LOCATION_VARIABLES: [&str; 12] = [
     "GIT_DIR",
     "GIT_WORK_TREE",
     "GIT_INDEX_FILE",
@@ -281,21 +281,27 @@ impl Repository {
     }
 
     fn command(&self, args: &[&str]) -> Command {
-        let mut command = Command::new("git");
-        // No lock that could fail the user's own commands, and no monitor program.
-        command.args([
-            "--no-pager",
-            "--no-optional-locks",
-            "-c",
-            "core.fsmonitor=false",
-            "-c",
-            "diff.autoRefreshIndex=false",
-        ]);
-        forget_location(&mut command);
-        command.args(args).current_dir(&self.directory);
-        command.stdin(Stdio::null());
-        command
+        command(&self.directory, &[], args)
     }
+}
+
+/// Git in `directory`, with these settings and without input.
+pub(crate) fn command(directory: &Path, settings: &[&str], args: &[&str]) -> Command {
+    let mut command = Command::new("git");
+    // No lock that could fail the user's own commands, and no monitor program.
+    command.args(["--no-pager", "--no-optional-locks"]);
+    for setting in ["core.fsmonitor=false", "diff.autoRefreshIndex=false"]
+        .iter()
+        .chain(settings)
+    {
+        command.args(["-c", setting]);
+    }
+    forget_location(&mut command);
+    command
+        .args(args)
+        .current_dir(directory)
+        .stdin(Stdio::null());
+    command
 }
 
 /// Keeps the repository of a git hook that started this process from `command`.

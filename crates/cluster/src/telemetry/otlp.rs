@@ -216,8 +216,7 @@ struct Collector {
 
 impl Collector {
     fn new(url: &http::Uri) -> anyhow::Result<Self> {
-        // Fails only if a provider is installed already.
-        drop(rustls::crypto::ring::default_provider().install_default());
+        engram_platform::tls::install_provider();
         let millis = variable("OTEL_EXPORTER_OTLP_TIMEOUT").and_then(|(_, it)| it.parse().ok());
         let wait = millis.filter(|it| *it > 0).map(Duration::from_millis);
         let builder = reqwest::Client::builder()

@@ -78,8 +78,7 @@ pub fn connect(
     hint: &RegionHint,
     seams: &Seams,
 ) -> Result<Arc<dyn ObjectStore>, SettingsError> {
-    // Fails only if a provider is installed already, which does as well.
-    drop(rustls::crypto::ring::default_provider().install_default());
+    engram_platform::tls::install_provider();
     let connector = transport::Connector {
         seams: seams.clone(),
         roots: settings.ca_bundle.as_deref().map(ca_bundle).transpose()?,

@@ -4,7 +4,8 @@ use std::fs;
 use std::io::{self, Write as _};
 use std::path::PathBuf;
 
-use engram_platform::files::{HOME_VARIABLE, create_private};
+use engram_platform::directories;
+use engram_platform::files::create_private;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -38,7 +39,7 @@ impl Cache {
             (CacheLocation::None, _) => return None,
             (CacheLocation::Directory(directory), _) => directory.clone(),
             (CacheLocation::Default, Some(repository)) => repository.git_dir().join("engram"),
-            (CacheLocation::Default, None) => user_cache_directory()?.join("engram/code"),
+            (CacheLocation::Default, None) => directories::cache()?.join("engram/code"),
         };
         let name = |space: &str| {
             let tree = options.origin.as_deref().map(str::as_bytes);
@@ -157,13 +158,4 @@ fn checksum(body: &[u8]) -> [u8; blake3::OUT_LEN] {
         .update(body)
         .finalize()
         .into()
-}
-
-fn user_cache_directory() -> Option<PathBuf> {
-    let absolute = |name| {
-        std::env::var_os(name)
-            .map(PathBuf::from)
-            .filter(|path| path.is_absolute())
-    };
-    absolute("XDG_CACHE_HOME").or_else(|| Some(absolute(HOME_VARIABLE)?.join(".cache")))
 }

@@ -26,8 +26,7 @@ impl Post for Webhooks {
 
 /// Uses the proxy of the environment, except to reach this machine.
 fn client(url: &Url) -> reqwest::Result<Client> {
-    // Fails only if a provider is installed already, which does as well.
-    drop(rustls::crypto::ring::default_provider().install_default());
+    engram_platform::tls::install_provider();
     let mut builder = Client::builder()
         .user_agent(concat!("engram/", env!("CARGO_PKG_VERSION")))
         .redirect(Policy::none());

@@ -106,10 +106,7 @@ fn editor() -> rustyline::Result<Editor<UntilSemicolon, FileHistory>> {
 
 /// `engram/query-history` in `$XDG_STATE_HOME` or `~/.local/state`.
 fn history_file() -> Option<PathBuf> {
-    let named = std::env::var_os("XDG_STATE_HOME").map(PathBuf::from);
-    let directory = (named.filter(|path| path.is_absolute()))
-        .or_else(|| Some(std::env::home_dir()?.join(".local/state")))?;
-    Some(directory.join("engram/query-history"))
+    Some(engram_platform::directories::state()?.join("engram/query-history"))
 }
 
 /// Statements hold data, so only their user may read the file. The library sees to that.

@@ -8,7 +8,7 @@ use engram_seams::Seams;
 use tokio::process::Command;
 
 use super::{ENTRIES_MAX, FETCHED_BYTES_MAX, FetchError};
-use crate::git::{LOCATION_VARIABLES, SUBMODULE_MODE};
+use crate::git::{self, SUBMODULE_MODE};
 
 /// Git's other transports run programs.
 const SCHEMES: [&str; 5] = ["https", "http", "ssh", "git", "file"];
@@ -193,29 +193,19 @@ impl Git<'_> {
 
     /// The user's credentials and URL rules apply, but no hook, and no download of large files.
     fn command(&self, args: &[&str]) -> Command {
-        let mut command = Command::new("git");
-        for setting in [
+        let settings = [
             "core.hooksPath=/dev/null",
-            "core.fsmonitor=false",
             "fetch.unpackLimit=1",
             "fetch.recurseSubmodules=false",
             "submodule.recurse=false",
             "maintenance.auto=false",
             "http.lowSpeedLimit=1",
             "http.lowSpeedTime=120",
-        ] {
-            command.args(["-c", setting]);
-        }
-        for name in LOCATION_VARIABLES {
-            command.env_remove(name);
-        }
+        ];
+        let mut command = Command::from(git::command(self.directory, &settings, args));
         command.env("GIT_ALLOW_PROTOCOL", SCHEMES.join(":"));
         command.env("GIT_LFS_SKIP_SMUDGE", "1");
-        command
-            .args(args)
-            .current_dir(self.directory)
-            .kill_on_drop(true);
-        command.stdin(Stdio::null()).stdout(Stdio::piped());
+        command.kill_on_drop(true).stdout(Stdio::piped());
         command
     }
 

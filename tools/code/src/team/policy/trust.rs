@@ -8,7 +8,7 @@ use std::fs;
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
-use engram_platform::files::{HOME_VARIABLE, mode};
+use engram_platform::files::mode;
 use engram_seams::terminal::shell_word;
 use serde::Serialize;
 
@@ -63,14 +63,7 @@ struct Version {
 
 /// Where this user's trust is kept.
 pub(in crate::team) fn default_store() -> Option<PathBuf> {
-    let absolute = |name| {
-        std::env::var_os(name)
-            .map(PathBuf::from)
-            .filter(|it| it.is_absolute())
-    };
-    let state =
-        absolute("XDG_STATE_HOME").or_else(|| Some(absolute(HOME_VARIABLE)?.join(".local/state")));
-    state.map(|it| it.join("engram/trusted"))
+    engram_platform::directories::state().map(|it| it.join("engram/trusted"))
 }
 
 /// Whatever could be a path in a command: each argument, and its parts as a shell would split them.
