@@ -22,7 +22,7 @@ BUILD_RELEASE := scripts/with-source-rocksdb.sh $(CARGO) build $(SELECT) --relea
 TAG ?= latest
 
 help: ## this list
-	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
+	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
 
 bootstrap: ## install what the build needs and this machine lacks (Debian, Ubuntu)
 	@scripts/bootstrap.sh
@@ -67,7 +67,8 @@ test-cluster: bootstrap ## of those, only the tests of the whole product, most w
 
 .PHONY: test-all test-planted test-install
 ALL := test-tck test-clients test-compat test-planted test-long test-model test-models test-neon test-s3 test-http test-helm test-monitoring \
-  test-promises test-promises-planted test-large-sync jepsen jepsen-planted test-install
+  test-promises test-promises-planted test-large-sync jepsen jepsen-planted test-install test-wheels test-aarch64 \
+  check-targets check-workflows
 # These run the binary that was installed, which saves a second release build.
 ON_INSTALLED := test-split compose-test
 INSTALLED := TAG=test-all BINARY=$(TARGET_DIR)/install/engram
@@ -80,7 +81,7 @@ test-planted: bootstrap ## the small simulations must find their planted bugs, a
 	@{ ! $(CARGO) check --locked --release -p engram-types --features planted 2>&1; } | grep 'is for tests'
 
 test-install: bootstrap ## `cargo install --git` of the last commit gives a binary that adds and searches a text
-	@CARGO=$(CARGO) scripts/with-source-rocksdb.sh scripts/test-install.sh
+	@CARGO=$(CARGO) scripts/with-source-rocksdb.sh scripts/test-install.sh $(ARGS)
 
 .PHONY: test-tck
 test-tck: bootstrap ## openCypher's conformance suite (ARGS="Match1 Create2" selects scenarios by name)
@@ -380,8 +381,25 @@ demo-data: ## draw the demo's sample again (ENGRAM_DATA=directory that holds wor
 	  --wordnet "$${ENGRAM_DATA:?set it to the directory that holds wordnet/}/wordnet" \
 	  --out tools/demo/assets/wordnet
 
-dist: $(if $(BINARY),,release) ## the Python wheels and a stripped binary archive, in target/dist (BINARY=prebuilt)
-	@scripts/dist.sh $(or $(BINARY),$(RELEASE)/engram) $(TARGET_DIR)/dist
+.PHONY: build-tools check-targets check-workflows test-wheels test-aarch64
+build-tools:
+	@[ "$$(uname -s)" != Linux ] || scripts/bootstrap.sh --without-rocksdb
+
+dist: $(if $(BINARY),,build-tools) ## portable wheels and archives for x86-64 and aarch64, in target/dist (TARGETS=host, BINARY=prebuilt)
+	@BINARY=$(BINARY) scripts/dist.sh $(TARGETS)
+
+test-wheels: TARGETS ?= $(if $(BINARY),,host)
+test-wheels: dist ## `pip install` of the wheels into a clean environment, then the README's examples
+	@scripts/test_wheels.py $(TARGET_DIR)/dist
+
+test-aarch64: dist ## the aarch64 archive under qemu-user, on a directory that x86-64 wrote
+	@scripts/test-aarch64.sh $(TARGET_DIR)/dist
+
+check-targets: build-tools ## type-check for Windows and macOS (TARGETS=x86_64-pc-windows-msvc)
+	@scripts/check-targets.sh $(TARGETS)
+
+check-workflows: ## actionlint (from conda-forge) on the release workflow
+	@scripts/check-workflows.sh
 
 image: $(if $(BINARY),,release) ## a container image, engram:TAG (BASE=image BINARY=prebuilt)
 	@deploy/build-image.sh --binary $(or $(BINARY),$(RELEASE)/engram) --tag $(TAG)

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs what building Engram needs and this machine lacks, and fetches or compiles RocksDB once for all
 # checkouts. Called by `make demo`, `make test` and .ci/run; a second run finds everything there and
-# ends at once.
+# ends at once. With --without-rocksdb it only installs.
 #
 # It expects a Debian 12 or newer (or Ubuntu) with Rust, make and git, run as root or with sudo. On
 # another system it installs nothing and names what is missing.
@@ -46,7 +46,9 @@ command -v curl >/dev/null || need curl "the tests of HTTP/JSON call it"
 have_certificates || need ca-certificates "cargo downloads crates over TLS"
 
 # Where neither works, cargo compiles RocksDB itself.
+option="${1:-}"
 rocksdb() {
+  [[ $option != --without-rocksdb ]] || exit 0
   "$(dirname "$0")/prebuilt-rocksdb.sh" && exit
   exec python3 "$(dirname "$0")/build_rocksdb.py"
 }

@@ -11,7 +11,7 @@ toolchain="$(scripts/rust-for.sh "$target")"
 export PATH="$toolchain:$PATH"
 options=(--workspace --locked --release "$@")
 
-# python/server/hatch_build.py names the same oldest systems in the wheels' tags.
+# dist.sh names the same oldest systems in the wheels' tags.
 case "$target" in
   *-linux-gnu)
     # Zig links against the symbols of an old glibc, and links the C++ library statically.

@@ -7,7 +7,9 @@ requirements="${1:-$(cd "$(dirname "$0")/.." && pwd)/python/requirements-dev.txt
 venv="${XDG_CACHE_HOME:-$HOME/.cache}/engram/${2:-python}-venv"
 if ! cmp -s "$requirements" "$venv/requirements.txt"; then
   python3 -m venv "$venv" >&2
-  "$venv/bin/pip" install --quiet --disable-pip-version-check --no-compile -r "$requirements" >&2
+  programs=bin
+  [[ ! -d $venv/Scripts ]] || programs=Scripts
+  "$venv/$programs/pip" install --quiet --disable-pip-version-check --no-compile -r "$requirements" >&2
   cp "$requirements" "$venv/requirements.txt"
 fi
 echo "$venv"

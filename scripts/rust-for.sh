@@ -7,12 +7,13 @@ set -euo pipefail
 target="${1:?usage: rust-for.sh TARGET}"
 root="$(cd "$(dirname "$0")/.." && pwd)"
 oldest="$(sed -n 's/^rust-version = "\(.*\)"/\1/p' "$root/Cargo.toml")"
-current="$(rustc --print sysroot)"
+# Through `cd`, because a drive letter cannot be in PATH.
+current="$(cd "$(rustc --print sysroot)" && pwd)"
 cached="${XDG_CACHE_HOME:-$HOME/.cache}/engram/rust-$oldest-$target"
 
 # Ends the script if the toolchain under the prefix $1 has the target.
 offer() {
-  if compgen -G "$("$1/bin/rustc" --print target-libdir --target "$target" 2>/dev/null)/libstd-*.rlib" >/dev/null; then
+  if [[ -x $1/bin/rustc && -d $1/lib/rustlib/$target/lib ]]; then
     echo "$1/bin"
     exit
   fi

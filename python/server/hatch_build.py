@@ -1,4 +1,4 @@
-"""Puts the binary that ENGRAM_BINARY names into a wheel for this machine's platform."""
+"""Puts the binary that ENGRAM_BINARY names into a wheel for ENGRAM_WHEEL_PLATFORM."""
 
 import os
 import platform
@@ -8,7 +8,9 @@ from hatchling.builders.hooks.plugin.interface import BuildHookInterface
 
 
 def platform_tag() -> str:
-    """The binary needs a system that is as new as the one that built it."""
+    """Unless it is portable, the binary needs a system as new as the one that built it."""
+    if named := os.environ.get("ENGRAM_WHEEL_PLATFORM"):
+        return named
     machine = platform.machine()
     if macos := platform.mac_ver()[0]:
         return f"macosx_{macos.split('.')[0]}_0_{machine}"
@@ -24,4 +26,6 @@ class BinaryHook(BuildHookInterface[Any]):
             raise SystemExit("this wheel holds a binary that is already built: run `make dist`")
         build_data["pure_python"] = False
         build_data["tag"] = f"py3-none-{platform_tag()}"
-        build_data["shared_scripts"] = {os.environ["ENGRAM_BINARY"]: "engram"}
+        binary = os.environ["ENGRAM_BINARY"]
+        name = "engram.exe" if binary.endswith(".exe") else "engram"
+        build_data["shared_scripts"] = {binary: name}

@@ -1,7 +1,7 @@
 """Runs a command of the `engram` binary, for the protocols that only it implements.
 
 Options are passed as `--name=value` and operands after `--`, so no text is read as a flag. A token
-travels in the environment. The command ends with this process, even after `kill -9`.
+travels in the environment. On Unix, the command ends with this process, even after `kill -9`.
 """
 
 import contextlib
@@ -14,6 +14,7 @@ from dataclasses import dataclass, field
 from typing import IO, Any
 
 from engram_graph import errors
+from engram_graph._client import system
 from engram_graph._client.client import Client
 from engram_graph._client.local import find_binary, no_binary
 from engram_graph._client.transport import closed
@@ -21,8 +22,6 @@ from engram_graph.errors import EngramError, Outcome, invalid
 
 _POLL_FIRST_SECONDS = 0.001
 _POLL_MAX_SECONDS = 0.05
-# Ends its process group, which holds only itself and the command, when its input closes.
-_WATCHDOG = ["/bin/sh", "-c", "read _; kill 0"]
 # The rest of the client does not read these either.
 _IGNORED_VARIABLES = {
     f"ENGRAM_{name}"
@@ -117,9 +116,7 @@ class Command:
         environment = {k: v for k, v in os.environ.items() if k not in _IGNORED_VARIABLES}
         if self.token is not None:
             environment["ENGRAM_TOKEN"] = self.token
-        watchdog = subprocess.Popen(_WATCHDOG, stdin=subprocess.PIPE, process_group=0)
-        stack.enter_context(watchdog)
-        stack.callback(watchdog.kill)
+        group = system.watched_group(stack)
         try:
             process = subprocess.Popen(
                 words,
@@ -128,7 +125,7 @@ class Command:
                 stdout=subprocess.PIPE,
                 stderr=log,
                 env=environment,
-                process_group=watchdog.pid,
+                process_group=group,
             )
         except ValueError:
             raise invalid("an argument has a null character, or is not valid Unicode") from None
@@ -142,11 +139,10 @@ class Command:
     async def _read(self, process: subprocess.Popen[bytes]) -> bytes:
         """Empty at the end."""
         assert process.stdout is not None
-        os.set_blocking(process.stdout.fileno(), False)
         pause = _POLL_FIRST_SECONDS
         while True:
             self._check_open()
-            with contextlib.suppress(BlockingIOError):
+            if system.is_readable(process.stdout.fileno()):
                 return os.read(process.stdout.fileno(), 1 << 16)
             await self.client.transport.sleep(pause)
             pause = min(pause * 1.5, _POLL_MAX_SECONDS)

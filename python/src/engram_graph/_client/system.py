@@ -1,7 +1,8 @@
-"""What local mode does differently on Unix and on Windows."""
+"""What the client does differently on Unix and on Windows."""
 
 import os
 import sys
+from contextlib import ExitStack
 from pathlib import Path
 from urllib.parse import quote_from_bytes
 
@@ -23,8 +24,13 @@ if sys.platform == "win32":
         except BrokenPipeError:
             return True
 
+    def watched_group(stack: ExitStack) -> int | None:
+        """A process cannot join another's group here."""
+        return None
+
 else:
     import select
+    import subprocess
 
     BINARY = "engram"
     # A file that lives as long as the database.
@@ -38,6 +44,14 @@ else:
         poll = select.poll()
         poll.register(pipe, select.POLLIN)
         return bool(poll.poll(0))
+
+    def watched_group(stack: ExitStack) -> int | None:
+        """A new process group, which ends if this process does before `stack` is closed."""
+        command = ["/bin/sh", "-c", "read _; kill 0"]
+        watchdog = subprocess.Popen(command, stdin=subprocess.PIPE, process_group=0)
+        stack.enter_context(watchdog)
+        stack.callback(watchdog.kill)
+        return watchdog.pid
 
 
 def socket_address(path: Path) -> str:
