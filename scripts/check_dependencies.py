@@ -25,7 +25,8 @@ def main():
         if node["id"] in members
         for dependency in node["deps"]
     } - members
-    rows = [match.groups() for match in map(ROW.match, PAGE.read_text().splitlines()) if match]
+    text = PAGE.read_text() + PAGE.with_name("dependencies-tools.md").read_text()
+    rows = [match.groups() for match in map(ROW.match, text.splitlines()) if match]
     listed = {name: (version, licence) for name, version, licence in rows}
 
     wrong = []
