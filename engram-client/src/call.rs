@@ -9,6 +9,7 @@ use engram_proto::v1::call_answer::Answer as Answered;
 use engram_proto::v1::cluster_client::ClusterClient;
 use engram_proto::v1::edits_client::EditsClient;
 use engram_proto::v1::memories_client::MemoriesClient;
+use engram_proto::v1::packs_client::PacksClient;
 use engram_proto::v1::scaling_client::ScalingClient;
 use engram_proto::v1::spaces_client::SpacesClient;
 use engram_types::model::HashSlot;
@@ -166,6 +167,10 @@ pub(crate) fn edits(channel: Channel) -> EditsClient<Channel> {
 
 pub(crate) fn memories(channel: Channel) -> MemoriesClient<Channel> {
     MemoriesClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX)
+}
+
+pub(crate) fn packs(channel: Channel) -> PacksClient<Channel> {
+    PacksClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX)
 }
 
 pub(crate) fn spaces(channel: Channel) -> SpacesClient<Channel> {

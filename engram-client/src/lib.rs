@@ -75,7 +75,9 @@ pub use machine::{AnyMessage, Direct};
 pub use machine::{Connecting, Connection, InProcess, Machine};
 pub use memories::SpaceClient;
 pub use purges::Purges;
-pub use streams::{BackUpStream, DANGLING_EDGES_HEADER, ExportStream, SpreadStream};
+pub use streams::{BackUpStream, DANGLING_EDGES_HEADER, ExportStream, PackInputs, SpreadStream};
+#[doc(hidden)]
+pub use sync::settings_of;
 pub use sync::{
     ConflictSide, DeviceSync, HubRecordsAfter, Registration, SyncConflict, SyncProgress,
     SyncReport, SyncStatus,

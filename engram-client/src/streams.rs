@@ -254,3 +254,32 @@ impl SpaceClient {
         })
     }
 }
+
+/// What a pack is made from.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct PackInputs(Streaming<v1::PackInput>, SpaceClient);
+
+impl PackInputs {
+    pub async fn next(&mut self) -> Result<Option<v1::PackInput>, Error> {
+        next(&mut self.0, &self.1, "pack").await
+    }
+}
+
+impl SpaceClient {
+    #[doc(hidden)]
+    pub async fn read_for_pack(&self) -> Result<PackInputs, Error> {
+        let request = v1::ReadForPackRequest {
+            space: self.name.clone(),
+        };
+        let opened = self.client.call(
+            Call::read("pack", Route::Any),
+            |_| request.clone(),
+            |channel, mut request| async move {
+                request.metadata_mut().remove("grpc-timeout");
+                crate::call::packs(channel).read_for_pack(request).await
+            },
+        );
+        Ok(PackInputs(opened.await?, self.clone()))
+    }
+}

@@ -16,7 +16,7 @@ pub use engram_cluster::{os, repair};
 #[cfg(feature = "rocksdb")]
 pub use engram_demo::{self as demo, harness};
 #[cfg(feature = "rocksdb")]
-pub use engram_server::local::{self, open};
+pub use engram_server::local::{self, open, open_pack};
 pub use engram_server::{api, doors, embedding, http, security, server};
 
 /// The paths of 0.1 for what is in [`api`] and [`doors`].

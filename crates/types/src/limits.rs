@@ -148,3 +148,20 @@ const _: () = assert!(DIMENSION_MIN <= DIMENSION_MAX);
 
 /// Slots of the greatest window.
 pub const WINDOW_SLOTS_MAX: u32 = 256;
+
+/// Ids of one get.
+pub const GET_IDS_MAX: usize = 1_024;
+/// Edges of one answer about neighbours.
+pub const NEIGHBORS_MAX: usize = 10_000;
+/// Hits of a search.
+pub const SEARCH_LIMIT_MAX: usize = 200;
+/// Chunks that a search ranks in order to find enough distinct documents.
+pub const SEARCH_CHUNKS_MAX: usize = 1_000;
+/// Bytes of the question of a search.
+pub const QUESTION_BYTES_MAX: usize = 16 << 10;
+/// Memories that one walk meets.
+pub const WALK_MEMORIES_MAX: usize = 100_000;
+/// Edges that one walk reads.
+pub const WALK_EDGES_MAX: usize = 1_000_000;
+/// Greatest activation of a seed and greatest threshold, in the unit of the seeds.
+pub const ACTIVATION_MAX: f64 = 1_048_576.0;

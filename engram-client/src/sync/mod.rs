@@ -19,7 +19,7 @@ use std::sync::Arc;
 pub use self::conflicts::{ConflictSide, SyncConflict};
 use self::link::Linked;
 pub use self::records::HubRecordsAfter;
-pub use self::register::Registration;
+pub use self::register::{Registration, settings_of};
 use self::round::Round;
 use crate::client::Client;
 use crate::error::Error;

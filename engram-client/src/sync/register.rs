@@ -192,7 +192,8 @@ impl Link {
     }
 }
 
-fn settings_of(name: &str, remote: v1::Space) -> v1::CreateSpaceRequest {
+/// Creates a space that holds what another one does.
+pub fn settings_of(name: &str, remote: v1::Space) -> v1::CreateSpaceRequest {
     v1::CreateSpaceRequest {
         name: name.to_owned(),
         dimension: remote.dimension,

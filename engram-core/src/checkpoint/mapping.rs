@@ -52,6 +52,7 @@ impl Mapping {
 
     /// Linux offers two treatments. Either it reads only the page that is missing, and evicts pages however often they
     /// are used. Or it keeps those in use, and reads many around one that is missing, which suits only what fits.
+    #[cfg_attr(not(unix), expect(unused_variables))]
     pub(super) fn set_kept(&self, is_kept: bool) {
         #[cfg(unix)]
         if let Bytes::Mapped(map) = &self.0 {

@@ -15,7 +15,8 @@ mod record;
 mod state;
 mod value;
 
-pub(crate) use engram_types::edges::decayed;
+#[doc(hidden)]
+pub use engram_types::edges::decayed;
 pub use engram_types::edges::{EdgeValue, SOURCE, as_written, check_properties, decay_factor};
 pub(crate) use properties::Properties;
 pub use record::{EdgeRecord, RecordError, digest, put_record};

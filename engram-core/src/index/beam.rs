@@ -108,7 +108,7 @@ pub(super) fn walk(
 impl Scratch {
     /// Takes in a slot, if it is wanted.
     #[inline]
-    fn offer(&mut self, found: Scored, judge: &mut impl FnMut(u32) -> Fate) -> bool {
+    pub(super) fn offer(&mut self, found: Scored, judge: &mut impl FnMut(u32) -> Fate) -> bool {
         match judge(found.slot()) {
             Fate::Keep => self.pool.insert(found),
             Fate::Through => self.through.push(Reverse(found)),
@@ -120,7 +120,7 @@ impl Scratch {
     /// The nearest slot whose neighbours were not looked at, unless all that are left are farther
     /// than all results and there are enough of those.
     #[inline]
-    fn next(&mut self) -> Option<Scored> {
+    pub(super) fn next(&mut self) -> Option<Scored> {
         let through = self.through.peek().map(|Reverse(found)| *found);
         match (self.pool.peek(), through) {
             (Some(found), None) => {

@@ -164,10 +164,15 @@ impl Codes {
     }
 
     #[inline]
-    fn distance(&self, probe: CodeProbe<'_>, slot: u32, dot: i32) -> Distance {
+    fn distance<'a>(
+        &self,
+        probe: CodeProbe<'_>,
+        row: impl FnOnce() -> &'a [u8],
+        dot: i32,
+    ) -> Distance {
         let terms = match self.metric {
             Metric::Cosine => probe.terms,
-            Metric::Dot | Metric::L2 => self.terms_of(self.rows.row(slot)),
+            Metric::Dot | Metric::L2 => self.terms_of(row()),
         };
         let dot = dot as f32 * (probe.terms.scale * terms.scale);
         let distance = match self.metric {
@@ -184,8 +189,13 @@ impl Codes {
 
     #[inline]
     pub(super) fn score(&self, probe: CodeProbe<'_>, slot: u32) -> Distance {
-        let codes = &self.rows.row(slot)[..padded_len(self.dimension)];
-        self.distance(probe, slot, self.kernel.dot_codes(probe.codes, codes))
+        self.score_row(probe, self.rows.row(slot))
+    }
+
+    #[inline]
+    pub(super) fn score_row(&self, probe: CodeProbe<'_>, row: &[u8]) -> Distance {
+        let codes = &row[..padded_len(self.dimension)];
+        self.distance(probe, || row, self.kernel.dot_codes(probe.codes, codes))
     }
 
     /// Distances of many slots, in their order, in place of what `found` held.
@@ -200,7 +210,7 @@ impl Codes {
         self.kernel.dots_codes(probe.codes, &self.rows, slots, dots);
         found.clear();
         let each = slots.iter().zip(dots.iter());
-        found.extend(each.map(|(slot, dot)| self.distance(probe, *slot, *dot)));
+        found.extend(each.map(|(slot, dot)| self.distance(probe, || self.rows.row(*slot), *dot)));
     }
 }
 

@@ -11,7 +11,7 @@
 //! and its `lists`), `vectors`, `codes` and `nibbles` (and how far they are apart), `rotation`, `beam` (the walk that queries and links
 //! share), `scratch` (what walks need), `link` (what a job computes), `prune`, `crew` (the threads that
 //! compute it), `partition` (the generations of a partition together), `search`, `shortlist`, `snapshot`,
-//! `checkpoint`, `rebuild`, `stand_in` and `stored_links` (what lets a purge delete vectors).
+//! `checkpoint`, `detached` (the search of a pack), `rebuild`, `stand_in` and `stored_links` (what lets a purge delete vectors).
 
 mod beam;
 mod check;
@@ -19,6 +19,8 @@ mod checkpoint;
 mod chunked;
 mod codes;
 mod crew;
+#[doc(hidden)]
+pub mod detached;
 mod generation;
 mod graph;
 mod level;

@@ -32,7 +32,7 @@ fn level(code: u8) -> i8 {
 /// What follows the codes in a row.
 #[derive(Clone, Copy, Debug, Default, Pod, Zeroable)]
 #[repr(C)]
-struct Terms {
+pub(super) struct Terms {
     /// Components are so many times their levels.
     scale: f32,
     length: f32,
@@ -43,7 +43,7 @@ struct Terms {
 
 impl Terms {
     #[inline]
-    fn of(row: &[u8]) -> Self {
+    pub(super) fn of(row: &[u8]) -> Self {
         bytemuck::pod_read_unaligned(&row[row.len() - size_of::<Self>()..])
     }
 }
@@ -186,7 +186,11 @@ impl Nibbles {
 
     #[inline]
     pub(super) fn score(&self, probe: &NibbleProbe<'_>, slot: u32) -> Distance {
-        let row = self.rows.row(slot);
+        self.score_row(probe, self.rows.row(slot))
+    }
+
+    #[inline]
+    pub(super) fn score_row(&self, probe: &NibbleProbe<'_>, row: &[u8]) -> Distance {
         let dot = self.kernel.dot_nibbles(probe.levels, row);
         self.distance(probe, dot, Terms::of(row))
     }
@@ -205,10 +209,15 @@ impl Nibbles {
         });
     }
 
-    /// The standard deviation of a slot's estimated distance, if the true one is at most `within`.
     #[inline]
-    pub(super) fn deviation(&self, probe: &NibbleProbe<'_>, slot: u32, within: Distance) -> f32 {
-        let (own, terms) = (probe.terms, Terms::of(self.rows.row(slot)));
+    pub(super) fn terms(&self, slot: u32) -> Terms {
+        Terms::of(self.rows.row(slot))
+    }
+
+    /// The standard deviation of a row's estimated distance, if the true one is at most `within`.
+    #[inline]
+    pub(super) fn deviation(&self, probe: &NibbleProbe<'_>, terms: Terms, within: Distance) -> f32 {
+        let own = probe.terms;
         let (of_row, of_query) = (terms.deviation * own.length, own.deviation * terms.length);
         match self.metric {
             Metric::Cosine => {
@@ -252,7 +261,7 @@ mod tests {
                 let probe = nibbles.query(&rows[0], &mut buffer);
                 let errors = Vec::from_iter((1..).zip(&rows[1..]).map(|(slot, row)| {
                     let exact = Kernel::PORTABLE.distance(metric, &rows[0], row);
-                    let deviation = nibbles.deviation(&probe, slot, exact);
+                    let deviation = nibbles.deviation(&probe, nibbles.terms(slot), exact);
                     (nibbles.score(&probe, slot).0 - exact.0) / deviation
                 }));
                 let mean = errors.iter().sum::<f32>() / 2_000.0;
@@ -286,7 +295,7 @@ mod tests {
                     let exact = Kernel::PORTABLE.distance(Metric::Cosine, query, row);
                     let error = nibbles.score(&probe, slot).0 - exact.0;
                     assert!(
-                        error < 5.0 * nibbles.deviation(&probe, slot, exact),
+                        error < 5.0 * nibbles.deviation(&probe, nibbles.terms(slot), exact),
                         "{dimension}"
                     );
                 }

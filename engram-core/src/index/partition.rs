@@ -67,7 +67,7 @@ impl PartitionIndex {
         index
     }
 
-    fn serving(&self) -> Arc<Graph> {
+    pub(super) fn serving(&self) -> Arc<Graph> {
         Arc::clone(&self.graphs.load()[0])
     }
 

@@ -25,9 +25,9 @@ const SCORED_PER_COVERED: usize = 20;
 /// Slots that a scan scores at once.
 const SCAN_BATCH: usize = 256;
 /// For each result so many of those nearest by their int8 codes are scored again.
-const RESCORED_PER_RESULT: usize = 2;
+pub(super) const RESCORED_PER_RESULT: usize = 2;
 /// As above, where nothing but codes is in memory and all of them are scanned.
-const RESCORED_OF_SCAN: usize = 4;
+pub(super) const RESCORED_OF_SCAN: usize = 4;
 
 /// What is asked.
 #[derive(Clone, Copy)]
@@ -42,12 +42,10 @@ pub(crate) struct Ask<'a> {
 
 pub(super) fn search(graph: &Graph, ask: Ask<'_>) -> Vec<Hit> {
     with_query(graph, ask, |row, probe, scratch| {
-        let (effort, live) = (effort_for(ask, probe), live_slots(graph));
-        let bounds = Bounds {
-            level: 0,
-            effort,
-            budget: (effort * SCORED_PER_EFFORT).max(live / SCORED_SHARE),
-        };
+        let bounds = open_bounds(
+            effort_for((ask.limit, ask.effort), probe),
+            live_slots(graph),
+        );
         walk_and_tail(graph, ask, bounds, (row, probe), scratch)
             .unwrap_or_else(|| scan_all(graph, ask, row, probe, scratch))
     })
@@ -62,19 +60,8 @@ pub(super) fn search_among(
     candidates: &mut dyn Iterator<Item = VectorId>,
 ) -> Vec<Hit> {
     with_query(graph, ask, |row, probe, scratch| {
-        let live = live_slots(graph).max(count).max(1);
-        let effort = effort_for(ask, probe);
-        // A walk sees all slots that are nearer than its worst result, accepted or not. So it covers
-        // as much of the graph as an unfiltered one with fewer results.
-        let fewest = ask.limit * (KEPT_PER_RESULT * effort).div_ceil(DEFAULT_EFFORT);
-        let kept = (effort * count / live).max(fewest).clamp(1, effort);
-        let covered = kept * live / count.max(1);
-        let bounds = Bounds {
-            level: 0,
-            effort: kept,
-            budget: count,
-        };
-        if count > covered * SCORED_PER_COVERED
+        let effort = effort_for((ask.limit, ask.effort), probe);
+        if let Some(bounds) = filtered_bounds((ask.limit, effort), count, live_slots(graph))
             && let Some(found) = walk_and_tail(graph, ask, bounds, (row, probe), scratch)
         {
             return found;
@@ -90,13 +77,55 @@ pub(super) fn search_among(
     })
 }
 
+/// Of a walk without a count of candidates.
+pub(super) fn open_bounds(effort: usize, live: usize) -> Bounds {
+    Bounds {
+        level: 0,
+        effort,
+        budget: (effort * SCORED_PER_EFFORT).max(live / SCORED_SHARE),
+    }
+}
+
+/// Of a walk that accepts some of `count` candidates. `None` if a scan of them is cheaper.
+pub(super) fn filtered_bounds(
+    (limit, effort): (usize, usize),
+    count: usize,
+    live: usize,
+) -> Option<Bounds> {
+    // The products exceed the 32 bits of WebAssembly's `usize`.
+    let (candidates, live) = (count as u64, live.max(count).max(1) as u64);
+    // A walk sees all slots that are nearer than its worst result, accepted or not. So it covers
+    // as much of the graph as an unfiltered one with fewer results.
+    let fewest = limit * (KEPT_PER_RESULT * effort).div_ceil(DEFAULT_EFFORT);
+    let kept = ((effort as u64 * candidates / live) as usize)
+        .max(fewest)
+        .clamp(1, effort);
+    let covered = kept as u64 * live / candidates.max(1);
+    (candidates > covered * SCORED_PER_COVERED as u64).then_some(Bounds {
+        level: 0,
+        effort: kept,
+        budget: count,
+    })
+}
+
 /// Rescoring can replace a result only if the walk keeps more than are asked for.
-fn effort_for(ask: Ask<'_>, probe: Probe<'_>) -> usize {
+pub(super) fn effort_for((limit, effort): (usize, usize), probe: Probe<'_>) -> usize {
     let least = match probe {
-        Probe::Int4(..) => ask.limit * RESCORED_PER_RESULT,
-        _ => ask.limit,
+        Probe::Int4(..) => limit * RESCORED_PER_RESULT,
+        _ => limit,
     };
-    ask.effort.max(least).max(1)
+    effort.max(least).max(1)
+}
+
+/// Whether a walk that should have found `wanted` vectors needs no scan after it.
+pub(super) fn is_answer(found: &[Hit], wanted: usize, metric: Metric) -> bool {
+    // That may be all that the filter takes, or all that the walk could come to.
+    let is_short = found.len() < wanted;
+    // Under `dot` links lead to long vectors. Where the products are not positive, the best
+    // vectors are the short ones, which the walk rarely reaches.
+    let points_away =
+        metric == Metric::Dot && found.last().is_some_and(|last| last.distance >= 0.0);
+    !is_short && !points_away
 }
 
 fn live_slots(graph: &Graph) -> usize {
@@ -140,13 +169,7 @@ fn walk_and_tail(
     }
     nearest.scan(linked, ask, scratch);
     let found = nearest.finish(ask, row, scratch);
-    // That may be all that `accept` takes, or all that the walk could come to.
-    let is_short = found.len() < ask.limit.min(live);
-    // Under `dot` links lead to long vectors. Where the products are not positive, the best
-    // vectors are the short ones, which the walk rarely reaches.
-    let points_away =
-        graph.shape.metric == Metric::Dot && found.last().is_some_and(|last| last.distance >= 0.0);
-    (!is_short && !points_away).then_some(found)
+    is_answer(&found, ask.limit.min(live), graph.shape.metric).then_some(found)
 }
 
 pub(super) fn scan(graph: &Graph, ask: Ask<'_>) -> Vec<Hit> {
@@ -286,7 +309,13 @@ impl<'a> Nearest<'a> {
     fn finish(self, ask: Ask<'_>, row: &[f32], scratch: &mut Scratch) -> Vec<Hit> {
         let graph = self.graph;
         let mut found = match self.shortlist {
-            Some(shortlist) => shortlist.finish(graph, ask, row),
+            Some(mut shortlist) => {
+                let mut other = Row::empty();
+                shortlist.finish(|slot| {
+                    other.set(&(ask.stored)(graph.id(slot))?);
+                    Some(graph.vectors.distance(row, &other))
+                })
+            }
             None => self.found.into_sorted_vec(),
         };
         if let Probe::Int8(..) = self.probe {

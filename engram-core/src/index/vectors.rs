@@ -207,6 +207,28 @@ impl Vectors {
         Scored::new(distance, slot)
     }
 
+    /// What walks compare of a slot: its codes, or else its padded vector.
+    pub(super) fn walked_row(&self, slot: u32) -> &[u8] {
+        match self.code_rows() {
+            Some(codes) => codes.row(slot),
+            None => bytemuck::cast_slice(self.full().row(slot)),
+        }
+    }
+
+    pub(super) fn walked_row_bytes(&self) -> usize {
+        (self.code_rows()).map_or_else(|| self.full().lanes() * size_of::<f32>(), Rows::lanes)
+    }
+
+    /// The distance of a [`Self::walked_row`] that is stored elsewhere.
+    #[inline]
+    pub(super) fn score_row(&self, probe: Probe<'_>, row: &[u32]) -> Distance {
+        match probe {
+            Probe::Full(query) => self.distance(query, bytemuck::cast_slice(row)),
+            Probe::Int8(codes, probe) => codes.score_row(probe, bytemuck::cast_slice(row)),
+            Probe::Int4(nibbles, probe) => nibbles.score_row(&probe, bytemuck::cast_slice(row)),
+        }
+    }
+
     /// Distances of many slots, in their order, in place of what `found` held.
     #[inline]
     pub(super) fn measure(&self, probe: Probe<'_>, slots: &[u32], found: &mut Measured) {

@@ -77,6 +77,7 @@ impl Kernel {
     /// All that this CPU can run, the fastest last.
     #[must_use]
     pub fn all_available() -> Vec<Self> {
+        #[cfg_attr(target_family = "wasm", expect(unused_mut))]
         let mut kernels = vec![Self::PORTABLE];
         #[cfg(target_arch = "x86_64")]
         if is_x86_feature_detected!("avx2") && is_x86_feature_detected!("fma") {

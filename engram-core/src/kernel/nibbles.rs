@@ -38,14 +38,20 @@ pub(crate) fn unpack(row: &[u8], values: &mut [i8], value_of: impl Fn(u8) -> i8)
     }
 }
 
+/// Sums in lanes of 16 bits, which compilers turn into SIMD. Each adds 8 products of at most 15 × 128.
 fn dot_portable(query: &[i8], row: &[u8]) -> i32 {
-    let products = blocks(query, row).flat_map(|(query, bytes)| {
-        bytes.iter().enumerate().map(|(at, byte)| {
-            i32::from(query[at]) * i32::from(byte & 0x0F)
-                + i32::from(query[at + BLOCK_BYTES]) * i32::from(byte >> 4)
-        })
+    const LANES: usize = 16;
+    let sums = blocks(query, row).map(|(query, bytes)| {
+        let mut lanes = [0_i16; LANES];
+        for start in (0..BLOCK_BYTES).step_by(LANES) {
+            for (at, lane) in (start..).zip(&mut lanes) {
+                *lane += i16::from(query[at]) * i16::from(bytes[at] & 0x0F)
+                    + i16::from(query[at + BLOCK_BYTES]) * i16::from(bytes[at] >> 4);
+            }
+        }
+        lanes.into_iter().map(i32::from).sum::<i32>()
     });
-    products.sum()
+    sums.sum()
 }
 
 impl Kernel {

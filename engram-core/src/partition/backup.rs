@@ -13,7 +13,8 @@ use crate::keys;
 use crate::partition::read;
 use crate::planted;
 use crate::storage::{Family, StorageError};
-use crate::types::{EdgeKey, Embedding, MemoryHash, MemoryId};
+use crate::text::MemoryText;
+use crate::types::{EdgeKey, Embedding, Memory, MemoryHash, MemoryId};
 
 pub use crate::types::BackupKey;
 
@@ -92,28 +93,8 @@ impl PartitionView {
                     what: format!("the embedding of memory {}", record.memory.id),
                     reason: error.to_string(),
                 })?;
-            let memory = record.memory;
-            let restore = RestoreMemory {
-                created: memory.created,
-                updated: memory.updated,
-                memory: Remember {
-                    id: memory.id,
-                    content: memory.content,
-                    embedding: embedding.filter(|_| !planted!("backup-without-embeddings")),
-                    embedding_model: memory.embedding_model,
-                    labels: memory.labels,
-                    properties: memory.properties,
-                    values: memory.values,
-                    expires_at_millis: memory.expires_at_millis,
-                    confidence: memory.confidence,
-                    edges: Vec::new(),
-                    expected: Expected::Absent,
-                },
-            };
-            let op = match record.text {
-                Some(text) => Op::RestoreText(restore, text),
-                None => Op::RestoreMemory(restore),
-            };
+            let embedding = embedding.filter(|_| !planted!("backup-without-embeddings"));
+            let op = restore_op(record.memory, embedding, record.text);
             if !visit(BackupKey::Memory(hash), BackupRecord::Kept(op)) {
                 return Ok(false);
             }
@@ -143,6 +124,21 @@ impl PartitionView {
         Ok(ended)
     }
 
+    /// The target of an edge and its sums, unless nothing is left of it but removals.
+    pub(super) fn evidence(
+        &self,
+        key: &EdgeKey,
+        record: Option<EdgeRecord>,
+    ) -> Result<Option<(MemoryId, EvidenceSums)>, StorageError> {
+        let overlay = self.overlay.of_edge(key);
+        let removals = read::source_removals(&*self.reader, self.partition, key.from)?;
+        let value = self.value(key, record.as_ref(), removals.as_ref())?;
+        let to = record
+            .map(|record| record.to)
+            .or_else(|| Some(overlay.first()?.to.clone()));
+        Ok(to.zip(value.sums()))
+    }
+
     /// `None`: nothing is left of the edge but removals. Edges towards absent memories are kept:
     /// they are seen again when the memory comes back.
     fn edge_record(
@@ -151,13 +147,7 @@ impl PartitionView {
         record: Option<EdgeRecord>,
         from: Option<&MemoryId>,
     ) -> Result<Option<BackupRecord>, StorageError> {
-        let overlay = self.overlay.of_edge(key);
-        let removals = read::source_removals(&*self.reader, self.partition, key.from)?;
-        let value = self.value(key, record.as_ref(), removals.as_ref())?;
-        let to = record
-            .map(|record| record.to)
-            .or_else(|| Some(overlay.first()?.to.clone()));
-        let (true, Some(to)) = (value.is_live() && value.contributions > 0, to) else {
+        let Some((to, evidence)) = self.evidence(key, record)? else {
             return Ok(None);
         };
         let Some(from) = from else {
@@ -167,17 +157,39 @@ impl PartitionView {
             from: from.clone(),
             to,
             relation: key.relation.clone(),
-            evidence: EvidenceSums {
-                sum_wc: value.sum_wc,
-                sum_c: value.sum_c,
-                count: value.contributions,
-                newest: value.newest,
-            },
+            evidence,
         };
         let properties = self.properties_of(key)?;
         Ok(Some(BackupRecord::Kept(match properties.is_empty() {
             true => Op::RestoreEdge(restore),
             false => Op::RestoreEdgeWithProperties(restore, properties),
         })))
+    }
+}
+
+/// The operation that restores a memory.
+#[doc(hidden)]
+#[must_use]
+pub fn restore_op(memory: Memory, embedding: Option<Embedding>, text: Option<MemoryText>) -> Op {
+    let restore = RestoreMemory {
+        created: memory.created,
+        updated: memory.updated,
+        memory: Remember {
+            id: memory.id,
+            content: memory.content,
+            embedding,
+            embedding_model: memory.embedding_model,
+            labels: memory.labels,
+            properties: memory.properties,
+            values: memory.values,
+            expires_at_millis: memory.expires_at_millis,
+            confidence: memory.confidence,
+            edges: Vec::new(),
+            expected: Expected::Absent,
+        },
+    };
+    match text {
+        Some(text) => Op::RestoreText(restore, text),
+        None => Op::RestoreMemory(restore),
     }
 }

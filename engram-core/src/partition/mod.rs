@@ -76,7 +76,7 @@ use roaring::RoaringTreemap;
 
 pub use adjacency::{EdgeAges, PartitionAdjacency};
 pub use apply::{ApplyError, Logged};
-pub use backup::{BackupKey, BackupRecord};
+pub use backup::{BackupKey, BackupRecord, restore_op};
 pub use cache::{CacheError, CacheKey, PartitionCache};
 pub use checkpoint::CheckpointError;
 pub use checkpoint::restore::{Restored, Verify};
@@ -107,6 +107,7 @@ pub use stream::StreamError;
 #[doc(hidden)]
 pub use transaction::{
     Duplicate, GraphAnswer, GraphEdge, GraphNode, GraphQuestion, GraphSummary, GraphView, Neighbor,
+    WholeEdge, WholeMemory, WholeRecord,
 };
 pub use usage::Usage;
 pub use view::{

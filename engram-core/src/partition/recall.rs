@@ -364,7 +364,8 @@ impl Recalled {
 }
 
 impl RecallQuery<'_> {
-    fn check(&self, dimension: u32) -> Result<(), ReadError> {
+    #[doc(hidden)]
+    pub fn check(&self, dimension: u32) -> Result<(), ReadError> {
         check_vector(self.vector, dimension)?;
         at_most("limit", self.limit, limits::RECALL_LIMIT_MAX)?;
         at_most("effort", self.effort, limits::SEARCH_EFFORT_MAX)

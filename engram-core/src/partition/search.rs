@@ -25,6 +25,18 @@ pub struct Scored {
     pub terms: Vec<f64>,
 }
 
+impl Scored {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn new(memory: Memory, distance: Option<f32>, terms: Vec<f64>) -> Self {
+        Self {
+            memory,
+            distance,
+            terms,
+        }
+    }
+}
+
 impl Partition {
     /// This partition's share of the statistics for these terms.
     #[must_use]

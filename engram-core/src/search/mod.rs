@@ -23,7 +23,7 @@ mod tests;
 pub use context::Shingles;
 pub use ranking::Search;
 
-use crate::types::MemoryHash;
+use crate::types::{MemoryHash, Metric};
 use crate::walk::{StepEdge, WalkEdge};
 
 /// What ranks the results.
@@ -133,4 +133,15 @@ pub struct Path {
 pub struct PathStep {
     pub to: MemoryHash,
     pub edge: StepEdge,
+}
+
+/// A distance as a score: greater is nearer.
+#[doc(hidden)]
+#[must_use]
+pub fn score(metric: Metric, distance: f32) -> f64 {
+    let distance = f64::from(distance);
+    match metric {
+        Metric::Cosine => 1.0 - distance,
+        Metric::Dot | Metric::L2 => 0.0 - distance,
+    }
 }

@@ -1,4 +1,4 @@
-//! Opens the directory of `--local` for the client commands.
+//! Opens the directory of `--local`, or the file of `--pack`, for the client commands.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -9,7 +9,7 @@ use engram_cli::context::{ConsoleFiles, Database, DatabaseUse};
 use engram_client::ClientBuilder;
 use engram_seams::{BoxFuture, Stream};
 use engram_server::doors::http::console_file;
-use engram_server::local::{Local, OpenError, OpenOptions};
+use engram_server::local::{Local, OpenError, OpenOptions, open_pack};
 
 use super::failure::{Exit, Failure};
 use super::start::no_start;
@@ -22,7 +22,11 @@ pub fn open(
 ) -> BoxFuture<Result<Arc<dyn Database>, Failure>> {
     let options = OpenOptions::default().create(usage == DatabaseUse::Create);
     Box::pin(async move {
-        match options.wait(wait).open(&path).await {
+        let opened = match usage {
+            DatabaseUse::Pack => open_pack(&path).await,
+            _ => options.wait(wait).open(&path).await,
+        };
+        match opened {
             Ok(local) => Ok(Arc::new(Directory(local)) as Arc<dyn Database>),
             Err(error) => Err(failure(&error, &path)),
         }
@@ -78,6 +82,7 @@ pub(super) fn failure(error: &OpenError, path: &Path) -> Failure {
             "DIRECTORY_BUSY",
             "a longer --deadline; a node of release 0.1 is reached with --endpoint".to_owned(),
         ),
+        OpenError::Pack { .. } => (Exit::Refused, "PACK_UNREADABLE", String::new()),
         _ => return Failure::usage(error.to_string(), ""),
     };
     Failure {

@@ -3,6 +3,7 @@
 
 mod hold;
 mod local;
+mod pack;
 mod pages;
 pub mod repair;
 pub mod start;
@@ -44,6 +45,9 @@ enum Command {
     /// Run a node
     #[command(display_order = Group::Start as usize)]
     Start(StartArgs),
+    /// Write a space into one read-only file that answers queries
+    #[command(display_order = Group::Data as usize)]
+    Pack(engram_cli::pack::PackArgs),
     /// Salvage the data directory of a node that does not start
     ///
     /// Without --apply this is a dry run: it reports the damage and what a repair would lose. With --apply
@@ -163,6 +167,10 @@ async fn run(command: Command, matches: &ArgMatches, seams: &Seams) -> Result<Ex
             let matches = matches.subcommand().map_or(matches, |(_, it)| it);
             command.run_parsed(matches, seams, local::open).await
         }
+        Command::Pack(args) => {
+            let matches = matches.subcommand().map_or(matches, |(_, it)| it);
+            Box::pin(pack::run(args, matches, seams)).await
+        }
         Command::Cert(args) => local(cert::run(&args, seams).map_err(|error| error.to_string())),
         Command::Token(args) => {
             local(token::run(&args, &*seams.entropy).map_err(|error| error.to_string()))
@@ -186,6 +194,7 @@ impl Command {
     fn output(&self) -> Output {
         match self {
             Self::Repair(args) => args.output,
+            Self::Pack(args) => args.client.output,
             Self::Hold(_) => Output::Json,
             Self::Client(command) => command.client().output,
             _ => Output::Table,

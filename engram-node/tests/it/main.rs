@@ -30,6 +30,7 @@ mod manual;
 mod mcp;
 mod moves;
 mod network;
+mod pack;
 mod promises;
 mod purge;
 mod reembed;

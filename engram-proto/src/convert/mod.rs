@@ -6,7 +6,9 @@ mod backup;
 mod chat;
 mod consolidation;
 mod history;
+mod json;
 mod log;
+mod neighbors;
 mod retrieval;
 #[cfg(feature = "peer")]
 mod text;

@@ -19,6 +19,8 @@ pub mod formats;
 mod options;
 mod terminal;
 
+#[doc(hidden)]
+pub use commands::pack;
 pub use commands::{
     ClientCommand, Running, backup, cluster, edge, export, history, import, memory, recall, search,
     space, spread, sync, walk,

@@ -199,6 +199,7 @@ impl Services {
     /// # Errors
     /// When there is none.
     pub async fn space(&self, name: &str, deadline: Deadline) -> Result<SpaceRecord, Failure> {
+        self.check_packed_name(name)?;
         let (name, scope) = scopes::parse(name)?;
         if let Some(space) = self.router().map().space(name) {
             telemetry::note_space(name);
@@ -209,7 +210,10 @@ impl Services {
         }
         let seams = self.router().seams();
         let mut map = self.router().watch_map();
-        let wait = deadline.left(seams).min(SPACE_WAIT);
+        // No space is on its way to a pack.
+        let wait = self
+            .pack()
+            .map_or(deadline.left(seams).min(SPACE_WAIT), |_| Duration::ZERO);
         let found = map.wait_for(|map| map.space(name).is_some());
         if let Ok(Ok(map)) = seams.timeout(wait, found).await
             && let Some(space) = map.space(name)
@@ -244,6 +248,7 @@ impl Services {
             let cause = "the partition is not in this node's cluster map yet".into();
             return Err(Failure::Read(ReadError::Behind { partition, cause }));
         }
+        self.check_packed_name(name)?;
         match split_space(name).0.contains(POINT_SEPARATOR) {
             true => Box::pin(self.revision(name, deadline)).await,
             false => self.space(name, deadline).await,

@@ -70,6 +70,9 @@ impl Services {
         let place = *place.ok_or(InputError::Missing(
             "a partition id that belongs to the space",
         ))?;
+        if let Some(pack) = self.pack() {
+            return Ok(self.back_up_pack(pack, request.partition));
+        }
         let walk = Walk {
             services: self.clone(),
             space,

@@ -141,9 +141,9 @@ impl Services {
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct ScopeExport {
     #[prost(string, tag = "1")]
-    scope: String,
+    pub scope: String,
     #[prost(message, optional, tag = "2")]
-    query: Option<ExportQuery>,
+    pub query: Option<ExportQuery>,
 }
 
 impl Named for ScopeExport {

@@ -136,6 +136,8 @@ pub enum Failure {
     /// Another node answered something that makes no sense.
     #[error("invalid response from another node: {0}")]
     Internal(String),
+    #[error(transparent)]
+    Pack(#[from] super::pack::PackFailure),
 }
 
 impl Failure {

@@ -3,6 +3,7 @@
 use std::collections::{BTreeSet, HashMap};
 
 use engram_cluster::routing::{Deadline, Refusal};
+use engram_core::limits::GET_IDS_MAX;
 use engram_core::partition::Partition;
 use engram_proto::convert::memory_to_api;
 use engram_proto::peer::{GetAnswer, GetQuery};
@@ -15,9 +16,6 @@ use super::input;
 use super::partition_read::{PartitionRead, check_size, memory_ids};
 use super::reads::{Reading, by_partition};
 use super::token::{Freshness, Positions};
-
-/// Ids of one get.
-const GET_IDS_MAX: usize = 1_024;
 
 impl Services {
     pub(crate) async fn get(

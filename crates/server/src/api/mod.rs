@@ -43,6 +43,7 @@ mod load;
 mod missing;
 mod names;
 mod neighbors;
+mod pack;
 mod partition_read;
 mod peers;
 mod placement;
@@ -297,6 +298,10 @@ macro_rules! operations {
                 = administers_cluster(format!("key {}", quoted(&it.name)));
             SetQuota: Admin, once set_quota(it: SetQuotaRequest) -> Quota = administers_cluster(describe_quota(it));
             GetQuota: Read, repeatable get_quota(it: GetQuotaRequest) -> GetQuotaResponse = reads(&it.space);
+        }
+
+        packs_server::{Packs, PacksServer} with max_encoding_message_size {
+            ReadForPack: Read, repeatable read_for_pack(it: ReadForPackRequest) -> Answers<PackInput> as ReadForPackStream = reads(&it.space);
         }
 
         usage_server::{Usage, UsageServer} {

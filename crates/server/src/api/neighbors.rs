@@ -1,8 +1,7 @@
 //! Neighbors: the associations of one memory.
 
-use std::collections::BTreeSet;
-
 use engram_cluster::routing::{Deadline, Refusal, api_edge};
+use engram_core::limits::NEIGHBORS_MAX;
 use engram_core::partition::{self, Partition};
 use engram_core::planted;
 use engram_proto::convert::DecodeError;
@@ -17,8 +16,7 @@ use super::partition_read::{PartitionRead, check_size, relations};
 use super::reads::Reading;
 use super::token::{Freshness, Positions};
 
-/// Edges of one answer about neighbours, and what it gives without a limit.
-const NEIGHBORS_MAX: usize = 10_000;
+/// Edges of one answer about neighbours that names no limit.
 const NEIGHBORS_DEFAULT: usize = 100;
 
 impl Services {
@@ -69,7 +67,7 @@ impl Services {
         direction: Direction,
         limit: usize,
     ) -> Result<v1::NeighborsResponse, Failure> {
-        let mut fetch = limit + limit / 4 + 8;
+        let mut fetch = v1::Edge::to_fetch(limit);
         loop {
             let fetched = NeighborsQuery {
                 limit: fetch as u32,
@@ -167,26 +165,9 @@ impl Services {
                 .reduce(f64::max);
             edges.extend(answer.edges);
         }
-        // A memory's edge to itself comes by both directions.
-        let mut seen = BTreeSet::new();
-        edges.retain(|edge: &v1::Edge| {
-            let (from, to, relation) = name_of(edge);
-            from != to || seen.insert(relation.to_owned())
-        });
-        edges.sort_by(strongest_first);
+        v1::Edge::rank(&mut edges);
         Ok((edges, left_out))
     }
-}
-
-fn name_of(edge: &v1::Edge) -> (&str, &str, &str) {
-    (&edge.from, &edge.to, &edge.relation)
-}
-
-fn strongest_first(one: &v1::Edge, other: &v1::Edge) -> std::cmp::Ordering {
-    other
-        .weight
-        .total_cmp(&one.weight)
-        .then_with(|| name_of(one).cmp(&name_of(other)))
 }
 
 impl PartitionRead for NeighborsQuery {

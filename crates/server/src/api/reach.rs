@@ -112,9 +112,15 @@ impl Services {
         let space = self.space_for(&request.space, &freshness, deadline).await?;
         let reading = Reading::new(&space, &freshness, deadline);
         // An index is of whole partitions.
-        let key = match space.scope() {
-            Some(_) => None,
-            None => self.current_key(&reading, &request.relations).await?,
+        let key = match (space.scope(), self.pack()) {
+            (Some(_), _) => None,
+            (None, Some(pack)) => {
+                let relations = relations(&request.relations)?;
+                return Ok(self
+                    .in_time(deadline, Box::pin(pack.reaches(&ids, &relations)))
+                    .await??);
+            }
+            (None, None) => self.current_key(&reading, &request.relations).await?,
         };
         if let Some(key) = &key {
             if let Some(index) = self.inner.reach_indexes.get(key) {

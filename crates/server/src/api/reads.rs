@@ -147,6 +147,9 @@ impl Services {
         query: Query,
         uses_vectors: bool,
     ) -> Result<Read, Failure> {
+        if let Some(pack) = self.pack() {
+            return Box::pin(self.read_pack(pack, &query, reading.deadline)).await;
+        }
         let query = read_query(reading.space, place.id, query, uses_vectors);
         let at = reading.at(place);
         self.router()
@@ -169,7 +172,10 @@ impl Services {
     ) -> Vec<(PartitionId, Result<Read, Failure>)> {
         let (router, places) = (self.router(), &reading.space.partitions);
         let at = |partition| reading.at_id(partition);
-        let ready = router.ready_here(places, at, reading.deadline).await;
+        let ready = match self.pack() {
+            Some(_) => Default::default(),
+            None => router.ready_here(places, at, reading.deadline).await,
+        };
         let asked = places.iter().map(async |place| {
             let query = query.clone();
             if let Some(seen) = ready.get(&place.id) {

@@ -4,9 +4,10 @@ use engram_cluster::control::SpaceRecord;
 use engram_cluster::routing::{Deadline, Refusal, parse_filter};
 use engram_core::index::DEFAULT_EFFORT;
 use engram_core::limits;
-use engram_core::partition::{self, Partition, ReadError, Recalled, RecalledId};
+use engram_core::partition::{self, Partition, ReadError, RecalledId};
 use engram_core::planted;
-use engram_core::types::{Metric, SpaceConfig};
+pub(super) use engram_core::search::score;
+use engram_core::types::SpaceConfig;
 use engram_proto::convert::memory_to_api;
 use engram_proto::peer::{GetQuery, RecallAnswer, RecallHit, RecallQuery};
 use engram_proto::v1;
@@ -107,7 +108,7 @@ impl Services {
 impl PartitionRead for RecallQuery {
     fn answer(&self, partition: &Partition) -> Result<RecallAnswer, Refusal> {
         search(self, |query| match self.with_content {
-            true => partition.recall(query).map(with_memories),
+            true => partition.recall(query).map(|it| with_memories(it.hits)),
             false => partition.recall_ids(query).map(without_memories),
         })
     }
@@ -115,7 +116,9 @@ impl PartitionRead for RecallQuery {
     fn answer_within(&self, partition: &Partition, steps: usize) -> Option<RecallAnswer> {
         search(self, |query| {
             let hits = match self.with_content {
-                true => partition.recall_within(query, steps).map(with_memories),
+                true => partition
+                    .recall_within(query, steps)
+                    .map(|it| with_memories(it.hits)),
                 false => partition
                     .recall_ids_within(query, steps)
                     .map(without_memories),
@@ -175,8 +178,8 @@ fn search(
     Ok(RecallAnswer { hits })
 }
 
-fn with_memories(recalled: Recalled) -> Vec<RecallHit> {
-    let hits = recalled.hits.into_iter().map(|hit| RecallHit {
+pub(super) fn with_memories(hits: Vec<partition::RecallHit>) -> Vec<RecallHit> {
+    let hits = hits.into_iter().map(|hit| RecallHit {
         id: hit.memory.id.as_str().to_owned(),
         distance: hit.distance,
         confidence: hit.memory.confidence.to_f64(),
@@ -221,15 +224,6 @@ pub(super) fn merged(mut hits: Vec<RecallHit>, limit: usize) -> Vec<RecallHit> {
     hits
 }
 
-/// A distance as a score: greater is nearer.
-pub(super) fn score(metric: Metric, distance: f32) -> f64 {
-    let distance = f64::from(distance);
-    match metric {
-        Metric::Cosine => 1.0 - distance,
-        Metric::Dot | Metric::L2 => 0.0 - distance,
-    }
-}
-
 /// Distances as scores.
 fn scored(config: &SpaceConfig, hits: Vec<RecallHit>, by_confidence: bool) -> Vec<v1::Hit> {
     let mut hits: Vec<v1::Hit> = hits
@@ -270,7 +264,7 @@ fn weighed(score: f64, confidence: f64) -> f64 {
 
 #[cfg(test)]
 mod tests {
-    use engram_core::types::{Decay, IndexParameters, SpaceId};
+    use engram_core::types::{Decay, IndexParameters, Metric, SpaceId};
 
     use super::*;
 

@@ -17,6 +17,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use engram_cluster::control::SpaceRecord;
 use engram_cluster::routing::Deadline;
 use engram_core::conversation::{HAS_MESSAGES, HAS_VALIDITY};
+pub(super) use engram_core::limits::SEARCH_LIMIT_MAX;
+use engram_core::limits::{QUESTION_BYTES_MAX, SEARCH_CHUNKS_MAX};
 use engram_core::partition::VertexKind;
 use engram_core::search::conversation::{self, LEG_DEPTH, Turns};
 use engram_core::search::relevance::{RELEVANT_FROM, Scale};
@@ -41,12 +43,6 @@ use crate::embedding::Purpose;
 
 /// Hits of a search that names no limit.
 const SEARCH_LIMIT_DEFAULT: usize = 10;
-/// Hits of a search.
-pub(super) const SEARCH_LIMIT_MAX: usize = 200;
-/// Chunks that a search ranks in order to find enough distinct documents.
-const SEARCH_CHUNKS_MAX: usize = 1_000;
-/// Bytes of the question of a search.
-const QUESTION_BYTES_MAX: usize = 16 << 10;
 
 /// What the first round finds out.
 struct Survey {
@@ -105,7 +101,9 @@ impl Services {
             .text_space(&request.space, &freshness, deadline)
             .await?;
         let clock = self.router().seams().clock.wall_millis();
-        let options = Options::checked(&request, &space, clock)?;
+        let past = space.as_of.as_ref().map(|point| point.cursor.millis);
+        let past = past.or_else(|| self.pack()?.origin().past_millis());
+        let options = Options::checked(&request, past, clock)?;
         if options.bounds_time() {
             self.require_nodes_of(Release::THIRD, "a search with since or until")?;
         }

@@ -63,6 +63,8 @@ pub(super) struct Inner {
     pub is_removed: AtomicBool,
     /// Set once the node serves Bolt.
     pub bolt_address: OnceLock<String>,
+    /// Set if the node serves a pack, and nothing else.
+    pub pack: OnceLock<Arc<engram_pack::Pack>>,
 }
 
 /// The parts of a node that the services are made of.
@@ -163,6 +165,7 @@ impl Services {
                 stops,
                 is_removed: AtomicBool::new(false),
                 bolt_address: OnceLock::new(),
+                pack: OnceLock::new(),
             }),
         }
     }

@@ -176,7 +176,7 @@ impl Services {
 
     /// Executes the creation once no dropped space has the name any more; the space's id, and
     /// whether it was there before.
-    async fn create_when_free(
+    pub(super) async fn create_when_free(
         &self,
         wanted: &NewSpace,
         (text, retention, refractory): (Option<TextSettings>, Option<u64>, u64),
@@ -250,6 +250,9 @@ impl Services {
         request: v1::DescribeSpaceRequest,
         deadline: Deadline,
     ) -> Result<v1::DescribeSpaceResponse, Failure> {
+        if let Some(pack) = self.pack() {
+            return self.describe_pack(pack, &request.name, deadline).await;
+        }
         let (space, mut partitions, confirmed) = loop {
             let space = self.space(&request.name, deadline).await?;
             let places: Vec<_> = space

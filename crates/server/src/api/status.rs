@@ -20,6 +20,7 @@ use super::access::AccessFailure;
 use super::cypher::QueryFailure;
 use super::failure::{Failure, InputError, SpreadFailure};
 use super::history::HistoryFailure;
+use super::pack::PackFailure;
 use super::sync::SyncFailure;
 use crate::embedding::EmbedErrorKind;
 
@@ -296,6 +297,19 @@ fn judge(failure: &Failure) -> Verdict {
         },
         Failure::DiskFull { .. } | Failure::SwitchNeedsRoom { .. } => disk_full(),
         Failure::Disk(_) => passing(Code::Internal, "DISK_FAILED", SEE_NODES),
+        Failure::Pack(PackFailure::NotSupported) => refused(
+            Code::FailedPrecondition,
+            "PACK_READ_ONLY",
+            "engram restore FILE",
+        ),
+        Failure::Pack(PackFailure::Timeout) => refused(
+            Code::FailedPrecondition,
+            "PACK_UNREADABLE",
+            "a longer --deadline",
+        ),
+        Failure::Pack(PackFailure::Unusable(_)) => {
+            refused(Code::FailedPrecondition, "PACK_UNREADABLE", "")
+        }
         Failure::Internal(_) => passing(Code::Internal, "INTERNAL", SEE_NODES),
     }
 }

@@ -128,10 +128,6 @@ fn candidates(
     filter: Option<Filter>,
 ) -> Result<TextAnswer, Refusal> {
     let (question, limit) = (question(query.question.as_ref())?, query.limit as usize);
-    let candidate = |(memory, score): (MemoryHash, f64)| peer::Candidate {
-        memory: Bytes::copy_from_slice(&memory.0),
-        score,
-    };
     let mut answer = TextAnswer::default();
     if !question.vector.is_empty() {
         let mut nearest = RecallQuery::new(&question.vector, limit);
@@ -155,19 +151,30 @@ fn scores(
     let question = question(query.question.as_ref())?;
     let compared = (&question.vector[..], &keywords_from_peer(question));
     let scored = partition.scored(&hashes(&query.memories)?, compared, filter);
-    let message = |scored: Scored| peer::ScoredMemory {
-        id: scored.memory.id.to_string(),
-        distance: scored.distance,
-        terms: scored.terms,
-        hit_id: document::hit_id(&scored.memory).unwrap_or_default(),
-        memory: (query.with_content).then(|| memory_to_api(&scored.memory, None)),
-    };
+    let message = |scored| scored_memory(scored, query.with_content);
     let ids = partition.ids_of(&hashes(&query.named)?)?;
     Ok(TextAnswer {
         scored: scored?.into_iter().map(message).collect(),
         ids: ids.iter().map(ToString::to_string).collect(),
         ..TextAnswer::default()
     })
+}
+
+pub(super) fn candidate((memory, score): (MemoryHash, f64)) -> peer::Candidate {
+    peer::Candidate {
+        memory: Bytes::copy_from_slice(&memory.0),
+        score,
+    }
+}
+
+pub(super) fn scored_memory(scored: Scored, with_content: bool) -> peer::ScoredMemory {
+    peer::ScoredMemory {
+        id: scored.memory.id.to_string(),
+        distance: scored.distance,
+        terms: scored.terms,
+        hit_id: document::hit_id(&scored.memory).unwrap_or_default(),
+        memory: with_content.then(|| memory_to_api(&scored.memory, None)),
+    }
 }
 
 fn unstaged(

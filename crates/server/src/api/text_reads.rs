@@ -32,7 +32,7 @@ impl Services {
     ) -> Result<SpaceRecord, Failure> {
         let space = self.space_for(name, freshness, deadline).await?;
         if space.text.is_some() {
-            return Ok(space);
+            return Ok(self.with_packed_analyser(space));
         }
         let wait = deadline.left(self.router().seams()).min(KEYWORDS_WAIT);
         let indexed = |map: &ClusterMap| {

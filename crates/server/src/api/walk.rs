@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use engram_cluster::control::SpaceRecord;
 use engram_cluster::routing::{Deadline, Refusal, parse_filter};
-use engram_core::limits::SEEDS_MAX;
+use engram_core::limits::{SEEDS_MAX, WALK_EDGES_MAX, WALK_MEMORIES_MAX};
 use engram_core::partition::{EdgeAges, Partition};
 use engram_core::planted;
 use engram_core::types::{Decay, MemoryHash, MemoryId};
@@ -34,9 +34,6 @@ const MEMBERS_DEFAULT: usize = 1_000;
 /// Hops of a path, and what is taken without a number.
 const PATH_HOPS_MAX: u32 = 64;
 const PATH_HOPS_DEFAULT: u32 = 8;
-/// Memories that one walk meets, and edges that it reads.
-const WALK_MEMORIES_MAX: usize = 100_000;
-const WALK_EDGES_MAX: usize = 1_000_000;
 /// Edges of one answer of one partition: some 8 MB.
 const ANSWER_EDGES_MAX: usize = 262_144;
 /// Partitions asked at the same time.

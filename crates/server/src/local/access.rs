@@ -48,6 +48,13 @@ impl Access {
         }
     }
 
+    /// With a node that has no directory.
+    pub fn holding(mut self, node: Node) -> Self {
+        *self.direct.get_mut() = Some(node.direct());
+        *self.role.get_mut() = Role::Holder(Box::new(node));
+        self
+    }
+
     pub fn path(&self) -> &Path {
         &self.path
     }

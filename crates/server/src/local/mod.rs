@@ -7,7 +7,9 @@
 mod access;
 mod directory;
 mod net;
+mod no_disk;
 mod node;
+mod pack;
 #[doc(hidden)]
 pub mod socket;
 
@@ -22,6 +24,7 @@ use engram_cluster::seams::Stream;
 use self::access::{Access, Connector};
 use crate::server::ServerError;
 
+pub use pack::open_pack;
 pub use socket::SOCKET_FILE;
 
 const WAIT_DEFAULT: Duration = Duration::from_secs(60);
@@ -51,6 +54,8 @@ pub enum OpenError {
     Start(#[from] Box<ServerError>),
     #[error(transparent)]
     Client(#[from] Box<engram_client::Error>),
+    #[error("{}: {reason}", place.display())]
+    Pack { place: PathBuf, reason: String },
 }
 
 impl OpenError {

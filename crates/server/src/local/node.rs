@@ -13,9 +13,11 @@ use engram_cluster::repair::STORE;
 use engram_cluster::seams::{Seams, Stream};
 use engram_core::storage::{Family, Storage};
 use engram_core::types::{GroupId, NodeId, PartitionId, Release, Sequence};
+use engram_pack::Pack;
 
 use super::OpenError;
 use super::net::NoNetwork;
+use super::no_disk::NoDisk;
 use super::socket::Socket;
 use crate::embedding::Configured;
 use crate::server::attached::{Attached, Connections, NO_ADDRESS};
@@ -62,8 +64,44 @@ impl Node {
         let Some(storage) = opened.await? else {
             return Ok(None);
         };
-        let (connections, attached) = Attached::local(storage);
         let embedders = Arc::new(Configured::with_any_model(&config.embedding, seams.clone()));
+        let mut node = Box::pin(Self::run(path, (config, seams), storage, embedders)).await?;
+        node.socket = Socket::serve(path, node.connections.clone(), &node.seams);
+        Ok(Some(node))
+    }
+
+    /// A node in memory that answers from a pack. `place` is for messages.
+    pub async fn of_pack(place: &Path, pack: Arc<Pack>) -> Result<Self, OpenError> {
+        let mut config = config(place)?;
+        let machine = os::seams_with(resources::plan(&mut config));
+        let embedders = Arc::new(Configured::with_any_model(
+            &config.embedding,
+            machine.clone(),
+        ));
+        let seams = Seams {
+            net: Arc::new(NoNetwork),
+            disk: Arc::new(NoDisk),
+            ..machine
+        };
+        let storage = seams.disk.open_store(place).map_err(OpenError::start)?;
+        let node = Box::pin(Self::run(place, (config, seams), storage, embedders)).await?;
+        if let Err(failure) = Box::pin(node.server.services.serve_pack(pack)).await {
+            Box::pin(node.server.stop()).await;
+            return Err(OpenError::Pack {
+                place: place.to_owned(),
+                reason: failure.to_string(),
+            });
+        }
+        Ok(node)
+    }
+
+    async fn run(
+        path: &Path,
+        (config, seams): (Config, Seams),
+        storage: Arc<dyn Storage>,
+        embedders: Arc<Configured>,
+    ) -> Result<Self, OpenError> {
+        let (connections, attached) = Attached::local(storage);
         let starting = Box::pin(server::start_attached_with_embedders(
             config,
             seams.clone(),
@@ -77,14 +115,14 @@ impl Node {
         }
         // A one-shot command ends before the periodic sweep begins.
         Box::pin(server.sweep_expired()).await;
-        Ok(Some(Self {
+        Ok(Self {
             partitions: server.replicas().ids(),
             earlier_purges: last_purges(&server),
-            socket: Socket::serve(path, connections.clone(), &seams),
+            socket: None,
             server,
             connections,
             seams,
-        }))
+        })
     }
 
     pub async fn connect(&self) -> Box<dyn Stream> {

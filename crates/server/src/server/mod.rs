@@ -100,7 +100,7 @@ pub enum ServerError {
 pub struct Server {
     seams: Seams,
     grace: Duration,
-    services: Services,
+    pub(crate) services: Services,
     direct: Arc<dyn engram_client::Direct>,
     call_places: Arc<Semaphore>,
     advertised: Advertised,

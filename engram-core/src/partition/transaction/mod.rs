@@ -7,6 +7,7 @@ mod edges;
 mod hidden;
 mod observe;
 mod question;
+mod records;
 mod unique;
 mod view;
 
@@ -14,5 +15,6 @@ pub(super) use changed::ChangeRing;
 pub use duplicates::Duplicate;
 pub use edges::Neighbor;
 pub use question::{GraphAnswer, GraphEdge, GraphNode, GraphQuestion, GraphSummary};
+pub use records::{WholeEdge, WholeMemory, WholeRecord};
 pub(super) use unique::Uniqueness;
 pub use view::GraphView;

@@ -5,13 +5,14 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use super::observe::digest_of;
-use super::{Duplicate, GraphView};
+use super::{Duplicate, GraphView, WholeRecord};
+use crate::partition::FoundMemory;
 use crate::partition::device_sync::is_device;
 use crate::storage::StorageError;
 use crate::transaction::{Heading, Lookup, Observation, schema_hash};
 use crate::types::{
-    Decay, EdgeKey, HashSlot, MemoryHash, MemoryId, Relation, Sequence, Unit, Value, Values,
-    values_bytes,
+    BackupKey, Decay, EdgeKey, HashSlot, MemoryHash, MemoryId, Relation, Sequence, Unit, Value,
+    Values, values_bytes,
 };
 
 /// An answer to a list of memories or edges ends with the one that brings it to this size.
@@ -61,6 +62,8 @@ pub enum GraphQuestion {
     },
     /// For each edge that has evidence and a source, the slot of its target. Whether that exists is not looked at.
     Targets(Vec<EdgeKey>),
+    /// The records behind this one, for a pack.
+    Records(Option<BackupKey>),
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -83,6 +86,8 @@ pub enum GraphAnswer {
     ChangedEdges(Option<Vec<(EdgeKey, bool)>>),
     EdgeKeys(Vec<EdgeKey>),
     Targets(Vec<Option<HashSlot>>),
+    /// With the last one's key, unless nothing follows it.
+    Records(Vec<WholeRecord>, Option<BackupKey>),
 }
 
 /// What a snapshot is.
@@ -113,6 +118,23 @@ pub struct GraphEdge {
     /// After decay.
     pub weight: Unit,
     pub properties: Values,
+}
+
+impl From<FoundMemory> for GraphNode {
+    fn from(FoundMemory { memory, embedding }: FoundMemory) -> Self {
+        let mut properties = memory.values;
+        let simple = memory.properties.into_iter();
+        properties.extend(simple.map(|(key, value)| (key, Value::from(value))));
+        Self {
+            id: memory.id,
+            content: memory.content,
+            labels: memory.labels,
+            properties,
+            confidence: memory.confidence,
+            expires_at_millis: memory.expires_at_millis,
+            embedding,
+        }
+    }
 }
 
 impl GraphNode {
@@ -231,6 +253,7 @@ impl GraphView {
                 };
                 GraphAnswer::Targets(page(keys, |_| 0, target)?)
             }
+            GraphQuestion::Records(after) => self.records(after.as_ref())?,
             GraphQuestion::Observe(observations) => {
                 let logged = self.logged(self.view.now_millis);
                 let digests = observations.iter().map(|it| logged.observe(it));
@@ -269,20 +292,7 @@ impl GraphView {
         let Some(record) = self.view.visible(hash)? else {
             return Ok(None);
         };
-        let found = self.view.found(record, with_embedding)?;
-        let (memory, embedding) = (found.memory, found.embedding);
-        let mut properties = memory.values;
-        let simple = memory.properties.into_iter();
-        properties.extend(simple.map(|(key, value)| (key, Value::from(value))));
-        Ok(Some(GraphNode {
-            id: memory.id,
-            content: memory.content,
-            labels: memory.labels,
-            properties,
-            confidence: memory.confidence,
-            expires_at_millis: memory.expires_at_millis,
-            embedding,
-        }))
+        Ok(Some(self.view.found(record, with_embedding)?.into()))
     }
 
     fn edge(&self, key: &EdgeKey) -> Result<GraphEdge, StorageError> {

@@ -20,7 +20,11 @@ const CRATES: &[(&str, &[&str])] = &[
     ("engram-proto", &["types"]),
     ("engram-client", &["types proto"]),
     ("crates/cluster", &["types proto seams core platform"]),
-    ("crates/server", &[CLIENT, "core cluster bolt cypher embed"]),
+    (
+        "crates/server",
+        &[CLIENT, "core cluster bolt cypher embed pack"],
+    ),
+    ("crates/pack", &["core proto platform"]),
     ("tools/backup", &[CLIENT]),
     ("tools/code", &[CLIENT]),
     ("tools/documents", &["platform"]),

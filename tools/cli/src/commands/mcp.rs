@@ -76,6 +76,12 @@ pub(super) async fn run(
     client: &ClientArgs,
     open: Option<Open>,
 ) -> Result<Exit, Failure> {
+    if client.is_pack() && !args.read_only {
+        return Err(Failure::usage(
+            "a pack is read-only",
+            "the same command with --read-only",
+        ));
+    }
     // Mistakes in the arguments come first, before a directory or a space is created.
     let files = args.import.iter().map(|path| read_file(path));
     let files = files.collect::<Result<Vec<_>, _>>()?;
@@ -128,6 +134,9 @@ async fn serve(
         (Some(scope), None) => client.connect()?.with_scope(scope),
         (None, _) => client.connect()?,
     };
+    if client.is_pack() && options.space.is_none() {
+        options.space = connected.list_spaces().await?.pop().map(|it| it.name);
+    }
     let server = Server::open(connected, options).await;
     let server = server.map_err(failure)?;
     // A client gives the handshake a few seconds, so only the calls wait for the import.

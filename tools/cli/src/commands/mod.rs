@@ -17,6 +17,8 @@ mod key;
 mod list;
 mod mcp;
 pub mod memory;
+#[doc(hidden)]
+pub mod pack;
 mod query;
 mod quota;
 mod reaches;
@@ -299,9 +301,9 @@ commands! {
         /// Back up spaces to a directory; list, check and remove backups
         Backup(backup::BackupArgs) => backup::run_parsed(args, matches, client, seams),
             database: args.database_use();
-        /// Create spaces from a backup, with their keys, quotas, schedules and devices
+        /// Create spaces from a backup, with their keys, quotas, schedules and devices, or one from a pack
         #[command(arg = backup::identity_arg(), args = backup::part_args())]
-        Restore(backup::RestoreArgs) => backup::restore_parsed(args, matches, client, seams),
+        Restore(backup::RestoreArgs) => backup::restore_parsed(args, (matches, open), client, seams),
             database: args.database_use();
         /// Measure throughput and latency with synthetic data in a scratch space
         ///
@@ -338,6 +340,12 @@ impl ClientCommand {
         Box::pin(async move {
             // A sync uses both the directory and the cluster.
             if let Self::Sync(sync) = self {
+                if matches.contains_id("pack") {
+                    return Err(Failure::usage(
+                        "a pack is read-only, and cannot sync",
+                        "engram restore FILE",
+                    ));
+                }
                 let source = matches.value_source("endpoint");
                 sync.client.has_endpoint_flag = source == Some(ValueSource::CommandLine);
             } else {

@@ -1,16 +1,29 @@
-//! `--local DIR`: a directory instead of a cluster. The program that has the server opens it.
+//! `--local DIR` and `--pack FILE`: a directory or a pack instead of a cluster. The program that has the server opens it.
 
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use clap::ArgMatches;
+use clap::parser::ValueSource;
+use clap::{Arg, ArgMatches};
 use engram_client::ClientBuilder;
 use engram_seams::{BoxFuture, Stream};
 
 use super::ClientArgs;
 use crate::terminal::failure::Failure;
+
+const PACK: &str = "pack";
+
+/// The released [`ClientArgs`] can gain no field, so its value is read from the matches.
+pub(super) fn pack_arg() -> Arg {
+    Arg::new(PACK)
+        .long(PACK)
+        .value_name("FILE|URL")
+        .value_parser(clap::value_parser!(PathBuf))
+        .global(true)
+        .help("Read from a file that `engram pack` wrote, without a node")
+}
 
 /// What a command needs of the directory that `--local` names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,6 +33,8 @@ pub enum DatabaseUse {
     Existing,
     /// The command creates a space, so it may create the database too.
     Create,
+    /// The path is that of a pack, or its URL.
+    Pack,
 }
 
 /// Opens a directory, and waits this long for another process that holds it.
@@ -41,23 +56,34 @@ pub trait Database: Send + Sync {
 }
 
 impl ClientArgs {
-    /// Chooses between `--local` and `--endpoint`: a flag beats the environment, which beats the default.
+    /// Chooses between `--pack`, `--local` and `--endpoint`: a flag beats the environment, which beats the default.
     pub(crate) fn choose_target(&mut self, matches: &ArgMatches) -> Result<(), Failure> {
         let (local, endpoint) = (
             matches.value_source("local"),
             matches.value_source("endpoint"),
         );
-        if local.is_some() && local == endpoint {
-            let message = "--local (ENGRAM_LOCAL) and --endpoint (ENGRAM_ENDPOINT) are both set";
-            return Err(Failure::usage(
+        let both = |message| {
+            Err(Failure::usage(
                 message,
                 "the same command with only one of them",
-            ));
-        }
-        if local < endpoint {
+            ))
+        };
+        if let Some(pack) = matches.get_one::<PathBuf>(PACK) {
+            if local.max(endpoint) == Some(ValueSource::CommandLine) {
+                return both("--pack replaces --local and --endpoint");
+            }
+            self.local = Some(pack.clone());
+            self.connector.get_or_insert_default().is_pack = true;
+        } else if local.is_some() && local == endpoint {
+            return both("--local (ENGRAM_LOCAL) and --endpoint (ENGRAM_ENDPOINT) are both set");
+        } else if local < endpoint {
             self.local = None;
         }
         Ok(())
+    }
+
+    pub(crate) fn is_pack(&self) -> bool {
+        self.connector.as_ref().is_some_and(|it| it.is_pack)
     }
 
     /// Opens the directory of `--local`, if there is one, for [`Self::connect`].
@@ -67,6 +93,11 @@ impl ClientArgs {
         open: Open,
     ) -> Result<(), Failure> {
         if let Some(path) = self.local.clone().filter(|_| usage != DatabaseUse::None) {
+            let usage = if self.is_pack() {
+                DatabaseUse::Pack
+            } else {
+                usage
+            };
             let database = open(path, usage, self.deadline).await?;
             let connector = self.connector.get_or_insert_default();
             connector.builder = Some(Box::new(database.client_builder()));

@@ -17,7 +17,7 @@ use crate::terminal::text::escape;
 
 // Options of every command that talks to a cluster. No doc comment, for the same reason as below.
 #[derive(Clone, Debug, Args)]
-#[command(next_help_heading = "Cluster")]
+#[command(next_help_heading = "Cluster", arg = local::pack_arg())]
 pub struct ClientArgs {
     /// Client address of a node; separate several with commas for failover
     #[arg(
@@ -102,6 +102,7 @@ pub struct Connector {
     scope: Option<String>,
     /// The directory, if this crate has opened it.
     database: Option<Arc<dyn Database>>,
+    is_pack: bool,
 }
 
 impl Connector {

@@ -200,42 +200,12 @@ pub fn quantization_name(quantization: v1::Quantization) -> &'static str {
 
 #[must_use]
 pub fn memory_json(memory: &v1::Memory) -> Value {
-    let mut value = json!({
-        "id": memory.id,
-        "content": memory.content,
-        "labels": memory.labels,
-        "properties": memory.json_properties(),
-        "confidence": memory.confidence,
-        "version": memory.version,
-        "created_millis": memory.created_millis,
-        "updated_millis": memory.updated_millis,
-    });
-    if let Some(millis) = memory.expires_at_millis {
-        value["expires_at_millis"] = millis.into();
-    }
-    if !memory.embedding.is_empty() {
-        value["embedding"] = memory.embedding.clone().into();
-    }
-    if !memory.embedding_model.is_empty() {
-        value["embedding_model"] = memory.embedding_model.clone().into();
-    }
-    value
+    memory.to_json()
 }
 
 #[must_use]
 pub fn edge_json(edge: &v1::Edge) -> Value {
-    let mut value = json!({
-        "from": edge.from,
-        "to": edge.to,
-        "relation": edge.relation,
-        "weight": edge.weight,
-        "evidence": edge.evidence,
-        "updated_millis": edge.updated_millis,
-    });
-    if !edge.properties.is_empty() {
-        value["properties"] = json!(edge.json_properties());
-    }
-    value
+    edge.to_json()
 }
 
 #[must_use]

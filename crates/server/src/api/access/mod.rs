@@ -293,6 +293,7 @@ impl Services {
         principal: &Principal,
         need: &Need<'_>,
     ) -> Result<Option<Reservation>, Failure> {
+        self.check_pack(need.operation, matches!(need.effect, Effect::Read))?;
         // A large message may have taken longer to arrive than the lease lasts.
         if principal.key().is_some() {
             self.wait_for_lease().await;

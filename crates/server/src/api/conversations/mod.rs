@@ -205,7 +205,7 @@ fn chat_message(
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct LastMessages {
     #[prost(string, tag = "1")]
-    last_turn: String,
+    pub last_turn: String,
     #[prost(uint32, tag = "2")]
     limit: u32,
 }

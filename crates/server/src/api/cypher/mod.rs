@@ -53,6 +53,7 @@ pub(crate) use self::memory::Memory;
 pub(crate) use self::reply::Reply;
 use self::running::Running;
 pub(crate) use self::session::{Ran, SessionStatement, SessionTransaction, Target};
+pub(super) use self::snapshot::Remote;
 use super::Services;
 use super::access::{Principal, rules};
 use super::failure::{Failure, InputError};

@@ -4,18 +4,19 @@ use std::sync::Arc;
 
 use engram_cluster::control::{PartitionRecord, SpaceRecord};
 use engram_cluster::routing::snapshots::{SnapshotId, SnapshotReply, SnapshotRequest};
-use engram_cluster::routing::{ReadAt, ReadError, Refusal, Router};
+use engram_cluster::routing::{Deadline, Read, ReadAt, ReadError, Refusal, Router};
 use engram_core::partition::{GraphAnswer, GraphQuestion, GraphSummary, GraphView};
-use engram_core::types::{HashSlot, NodeId, PartitionId};
+use engram_core::types::{Decay, HashSlot, NodeId, PartitionId, Sequence};
 use engram_cypher::Error;
+use engram_pack::Pack;
 use engram_proto::peer::ReadQuery;
 use futures::future::try_join_all;
 
 use super::link::Link;
-use crate::api::WAIT_DEFAULT;
 use crate::api::failure::Failure;
 use crate::api::reads::{Reading, unfit};
 use crate::api::token::Positions;
+use crate::api::{Services, WAIT_DEFAULT};
 
 pub struct Snapshot {
     pub space: SpaceRecord,
@@ -33,10 +34,11 @@ pub struct Part {
 enum Home {
     Here(Arc<GraphView>),
     There(Arc<Remote>),
+    Pack(Arc<Pack>),
 }
 
-/// A snapshot that another node keeps until this is dropped.
-struct Remote {
+/// A snapshot that its node keeps until this is dropped, or is not asked for a while.
+pub struct Remote {
     router: Router,
     node: NodeId,
     partition: PartitionId,
@@ -58,49 +60,72 @@ fn query_of(request: &SnapshotRequest) -> ReadQuery {
     }
 }
 
+/// Has a replica of each partition take a snapshot. Take all before a failure is returned, so that all are released.
+async fn open_all(
+    services: &Services,
+    reading: &Reading<'_>,
+) -> Vec<Result<(Read, SnapshotId, GraphSummary), Failure>> {
+    let open = SnapshotRequest::Open(reading.space.scope().map(|it| it.name().to_owned()));
+    let reads = services.send_all(reading, &open.to_query(), false).await;
+    let opened = |read: Read| match SnapshotReply::of_answer(&read.answer) {
+        Some(SnapshotReply::Opened(id, summary)) => Ok((read, id, summary)),
+        _ => Err(unfit("opening a snapshot")),
+    };
+    reads.into_iter().map(|(_, read)| opened(read?)).collect()
+}
+
 impl Snapshot {
     pub async fn open(link: &Link, space: SpaceRecord) -> Result<Self, Failure> {
-        let router = link.services.router();
-        let reading = Reading::new(&space, &link.freshness, link.deadline);
-        let open = SnapshotRequest::Open(space.scope().map(|it| it.name().to_owned()));
-        let reads = (link.services.send_all(&reading, &open.to_query(), false)).await;
-        let mut positions = Positions::default();
-        // All are taken before a failure is returned, so that all are released.
-        let parts = Vec::from_iter(
-            space
-                .partitions
-                .iter()
-                .zip(reads)
-                .map(|(place, (_, read))| {
-                    let read = read?;
-                    let Some(SnapshotReply::Opened(id, summary)) =
-                        SnapshotReply::of_answer(&read.answer)
-                    else {
-                        return Err(unfit("opening a snapshot"));
-                    };
-                    positions.note(place.id, &read.position);
-                    let is_here = read.node == router.local();
-                    let view = is_here.then(|| router.here().snapshots().take(id));
-                    let home = view.flatten().map(Home::Here).unwrap_or_else(|| {
-                        Home::There(Arc::new(Remote {
-                            router: router.clone(),
-                            node: read.node,
-                            partition: place.id,
-                            id,
-                        }))
-                    });
-                    Ok(Part {
-                        place: *place,
-                        summary,
-                        home,
-                    })
-                }),
-        );
+        if let Some(pack) = link.services.pack() {
+            return Ok(Self::of_pack(pack, space, link.seams().clock.wall_millis()));
+        }
+        let (router, mut positions) = (link.services.router(), Positions::default());
+        let opened = open_all(
+            &link.services,
+            &Reading::new(&space, &link.freshness, link.deadline),
+        )
+        .await;
+        let parts = Vec::from_iter(space.partitions.iter().zip(opened).map(|(place, opened)| {
+            let (read, id, summary) = opened?;
+            positions.note(place.id, &read.position);
+            let is_here = read.node == router.local();
+            let home = match is_here
+                .then(|| router.here().snapshots().take(id))
+                .flatten()
+            {
+                Some(view) => Home::Here(view),
+                None => Home::There(Remote::new(router, read.node, place.id, id)),
+            };
+            Ok::<_, Failure>(Part {
+                place: *place,
+                summary,
+                home,
+            })
+        }));
         Ok(Self {
             parts: parts.into_iter().collect::<Result<_, _>>()?,
             space,
             positions,
         })
+    }
+
+    fn of_pack(pack: &Arc<Pack>, space: SpaceRecord, now_millis: u64) -> Self {
+        let summary = GraphSummary {
+            state: [0; 2],
+            sequence: Sequence(1),
+            now_millis,
+            fingerprint: (space.config.decay == Decay::None).then_some(0),
+        };
+        let part = Part {
+            place: space.partitions[0],
+            summary,
+            home: Home::Pack(Arc::clone(pack)),
+        };
+        Self {
+            space,
+            parts: vec![part],
+            positions: Positions::default(),
+        }
     }
 
     pub fn is_local(&self) -> bool {
@@ -133,7 +158,20 @@ impl Snapshot {
             Home::Here(view) => {
                 (view.answer(&question)).map_err(|it| link.fail(part.unreadable(&it)))
             }
-            Home::There(remote) => link.wait(|link| Arc::clone(remote).ask(link, question)),
+            Home::There(remote) => {
+                link.wait(|link| Arc::clone(remote).ask(link.deadline, question))
+            }
+            Home::Pack(pack) => {
+                let (pack, scope, now_millis) = (
+                    Arc::clone(pack),
+                    self.space.scope().cloned(),
+                    part.summary.now_millis,
+                );
+                link.wait(|link| async move {
+                    let answer = Box::pin(pack.answer(&question, scope.as_ref(), now_millis));
+                    Ok(link.services.in_time(link.deadline, answer).await??)
+                })
+            }
         }
     }
 
@@ -146,9 +184,9 @@ impl Snapshot {
         let (mut answers, mut asked) = (Vec::with_capacity(questions.len()), Vec::new());
         for (part, question) in questions {
             answers.push(match &self.parts[part].home {
-                Home::Here(_) => Some(self.ask(link, part, question)?),
+                Home::Here(_) | Home::Pack(_) => Some(self.ask(link, part, question)?),
                 Home::There(remote) => {
-                    asked.push(Arc::clone(remote).ask(link.clone(), question));
+                    asked.push(Arc::clone(remote).ask(link.deadline, question));
                     None
                 }
             });
@@ -176,12 +214,12 @@ impl Snapshot {
 }
 
 impl Part {
-    /// `None` if another node has it.
+    /// `None` if another node or a pack has it.
     #[inline]
     pub fn view(&self) -> Option<&GraphView> {
         match &self.home {
             Home::Here(view) => Some(view),
-            Home::There(_) => None,
+            Home::There(_) | Home::Pack(_) => None,
         }
     }
 
@@ -191,13 +229,37 @@ impl Part {
 }
 
 impl Remote {
-    async fn ask(
+    fn new(router: &Router, node: NodeId, partition: PartitionId, id: SnapshotId) -> Arc<Self> {
+        Arc::new(Self {
+            router: router.clone(),
+            node,
+            partition,
+            id,
+        })
+    }
+
+    /// One for each partition, also for those of this node.
+    pub(in crate::api) async fn open(
+        services: &Services,
+        reading: &Reading<'_>,
+    ) -> Result<Vec<Arc<Self>>, Failure> {
+        let opened = open_all(services, reading)
+            .await
+            .into_iter()
+            .zip(&reading.space.partitions);
+        let all = Vec::from_iter(opened.map(|(opened, place)| {
+            opened.map(|(read, id, _)| Self::new(services.router(), read.node, place.id, id))
+        }));
+        all.into_iter().collect()
+    }
+
+    pub async fn ask(
         self: Arc<Self>,
-        link: Link,
+        deadline: Deadline,
         question: GraphQuestion,
     ) -> Result<GraphAnswer, Failure> {
         let query = query_of(&SnapshotRequest::Ask(self.id, question));
-        let wait = link.deadline.left(link.seams());
+        let wait = deadline.left(self.router.seams());
         let read = (self.router).read_at(self.node, self.partition, &query, &ReadAt::Stale, wait);
         let cause = match read.await.map(|it| SnapshotReply::of_answer(&it.answer)) {
             Ok(Some(SnapshotReply::Answer(answer))) => return Ok(answer),

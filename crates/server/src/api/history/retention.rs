@@ -101,7 +101,7 @@ impl Services {
         deadline: Deadline,
     ) -> Result<v1::DescribeHistoryResponse, Failure> {
         let space = self.space(name, deadline).await?;
-        if self.router().map().release < Release::SECOND {
+        if self.router().map().release < Release::SECOND || self.pack().is_some() {
             return Ok(v1::DescribeHistoryResponse::default());
         }
         let space = self.space_as_read(&space, deadline).await?;

@@ -71,6 +71,7 @@ requests! {
     // The store of a statement shows plain ids.
     QueryRequest {}
     ReachesRequest { from, to }
+    ReadForPackRequest {}
     RecallRequest { query; filter }
     RememberRequest { memory, edges }
     ReplaceEdgesRequest { from, edges }
@@ -150,7 +151,7 @@ ids! {
 // The text of a context cites ids, so that operation leaves the scope by itself.
 without_ids! { ContextResponse RetrievalContextResponse }
 
-without_ids! { BeginResponse CommitResponse QueryResponse RollbackResponse }
+without_ids! { BeginResponse CommitResponse PackInput QueryResponse RollbackResponse }
 
 without_ids! {
     AlterSpaceResponse ApiKey BackUpEvent Branch CancelMovesResponse CompactResponse ConsolidationSchedule

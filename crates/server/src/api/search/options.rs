@@ -1,6 +1,5 @@
 //! The options of a search, with their times resolved before anything is read.
 
-use engram_cluster::control::SpaceRecord;
 use engram_core::time::{self, NamedPeriod, Now, Period, Validity, period_in};
 use engram_proto::v1;
 
@@ -34,15 +33,15 @@ impl Options {
     /// In a past state, "now" is the time of that state.
     pub fn checked(
         request: &v1::RetrievalRequest,
-        space: &SpaceRecord,
+        past_millis: Option<u64>,
         clock: u64,
     ) -> Result<Self, InputError> {
         let none = v1::SearchOptions::default();
         let given = request.options.as_ref().unwrap_or(&none);
         let wrong = |what: &str, why| InputError::Invalid(format!("{what}: {why}"));
-        let (now, slack) = match (given.now.as_str(), &space.as_of) {
+        let (now, slack) = match (given.now.as_str(), past_millis) {
             ("", None) => (Now::utc(clock as i64), CLOCK_SLACK_MILLIS),
-            ("", Some(point)) => (Now::utc(point.cursor.millis as i64), 0),
+            ("", Some(millis)) => (Now::utc(millis as i64), 0),
             (text, _) => (Now::parse(text).map_err(|why| wrong("now", why))?, 0),
         };
         let period_of = |what, text: &str| {

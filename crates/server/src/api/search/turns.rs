@@ -124,9 +124,9 @@ impl Services {
 #[derive(Clone, PartialEq, prost::Message)]
 pub(in crate::api) struct TurnsQuery {
     #[prost(string, tag = "1")]
-    filter: String,
+    pub filter: String,
     #[prost(message, optional, tag = "2")]
-    question: Option<peer::Question>,
+    pub question: Option<peer::Question>,
     #[prost(bool, tag = "3")]
     with_time_words: bool,
     #[prost(bytes = "bytes", tag = "4")]
@@ -167,21 +167,24 @@ impl Named for TurnsQuery {
     type Reply = TurnsAnswer;
 }
 
-impl PartitionRead for TurnsQuery {
-    fn answer(&self, partition: &Partition) -> Result<TurnsAnswer, Refusal> {
-        let mut wanted = hashes(&self.memories)?;
-        if !self.bounds.is_empty() {
-            let bounds = self.bounds.as_chunks().0.iter();
-            let bounds = Vec::from_iter(bounds.map(|[low, high]| (low.as_str(), high.as_str())));
-            let within = BTreeSet::from_iter(partition.messages_within(&bounds)?);
-            wanted = Vec::from_iter(&within - &BTreeSet::from_iter(wanted));
-        }
-        let (question, filter) = (
-            question(self.question.as_ref())?,
-            parse_filter(&self.filter)?,
-        );
-        let compared = (&question.vector[..], &keywords_from_peer(question));
-        let scored = partition.scored(&wanted, compared, filter.as_ref())?;
+impl TurnsQuery {
+    pub fn bounds(&self) -> Vec<(&str, &str)> {
+        let pairs = self.bounds.as_chunks().0.iter();
+        pairs
+            .map(|[low, high]| (low.as_str(), high.as_str()))
+            .collect()
+    }
+
+    /// The memories that it names, or with bounds the others `within` those.
+    pub fn wanted(&self, within: Vec<MemoryHash>) -> Result<Vec<MemoryHash>, Refusal> {
+        let named = hashes(&self.memories)?;
+        Ok(match self.bounds.is_empty() {
+            true => named,
+            false => Vec::from_iter(&BTreeSet::from_iter(within) - &BTreeSet::from_iter(named)),
+        })
+    }
+
+    pub fn turns(&self, scored: Vec<engram_core::partition::Scored>) -> TurnsAnswer {
         let turns = scored.into_iter().filter_map(|scored| {
             let marks = MessageMarks::of(scored.memory.values.get(PROPERTY))?;
             Some(ReadTurn {
@@ -195,9 +198,22 @@ impl PartitionRead for TurnsQuery {
                 terms: scored.terms,
             })
         });
-        Ok(TurnsAnswer {
+        TurnsAnswer {
             turns: turns.collect(),
-        })
+        }
+    }
+}
+
+impl PartitionRead for TurnsQuery {
+    fn answer(&self, partition: &Partition) -> Result<TurnsAnswer, Refusal> {
+        let wanted = self.wanted(partition.messages_within(&self.bounds())?)?;
+        let (question, filter) = (
+            question(self.question.as_ref())?,
+            parse_filter(&self.filter)?,
+        );
+        let compared = (&question.vector[..], &keywords_from_peer(question));
+        let scored = partition.scored(&wanted, compared, filter.as_ref())?;
+        Ok(self.turns(scored))
     }
 
     fn uses_vectors(&self) -> bool {

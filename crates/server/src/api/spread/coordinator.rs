@@ -279,20 +279,22 @@ impl Services {
         // All that the answer shows and has changed.
         let mut positions = searched.unwrap_or_default();
         let (is_out, mut refractory) = (asked.query.direction == WalkDirection::Out, 0);
-        let (finished, reversed, attempt) = if is_out && asked.claim.is_none() {
-            let (finished, attempt) = self.attempts(asked, listening, events).await?;
-            (finished, Vec::new(), attempt)
-        } else {
-            let (reading, query) = (
-                asked.reading(),
-                (&asked.query, asked.now_millis, asked.claim.as_ref()),
-            );
-            let spread = Box::pin(self.spread_directed(&reading, query, &mut positions, events));
-            let outcome;
-            (outcome, refractory) = spread.await?;
-            let reversed = if is_out { Vec::new() } else { outcome.reversed };
-            (outcome.finished, reversed, ONLY_ATTEMPT)
-        };
+        let (finished, reversed, attempt) =
+            if is_out && asked.claim.is_none() && self.pack().is_none() {
+                let (finished, attempt) = self.attempts(asked, listening, events).await?;
+                (finished, Vec::new(), attempt)
+            } else {
+                let (reading, query) = (
+                    asked.reading(),
+                    (&asked.query, asked.now_millis, asked.claim.as_ref()),
+                );
+                let spread =
+                    Box::pin(self.spread_directed(&reading, query, &mut positions, events));
+                let outcome;
+                (outcome, refractory) = spread.await?;
+                let reversed = if is_out { Vec::new() } else { outcome.reversed };
+                (outcome.finished, reversed, ONLY_ATTEMPT)
+            };
         if let ReportEnd::TooManyActivated { hop } = finished.end {
             events.complete = finished.outcome.hops;
             events.tell_hops(attempt).await;

@@ -1,4 +1,4 @@
-//! Spreads in direction `in` or `both`, or under a refractory period: carries the rounds of
+//! Spreads in direction `in` or `both`, under a refractory period, or on a pack: carries the rounds of
 //! [`DirectedSpread`] to the partitions.
 //!
 //! Any partition can hold edges into a memory, and each of them changes all of its shares. So there are

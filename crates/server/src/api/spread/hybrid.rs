@@ -12,7 +12,7 @@ use std::collections::HashMap;
 
 use engram_cluster::routing::Refusal;
 use engram_core::limits::{RECALL_LIMIT_MAX, SEARCH_EFFORT_MAX, SEEDS_MAX};
-use engram_core::partition::Partition;
+use engram_core::partition::{Compared, Partition};
 use engram_core::spread::ONE;
 use engram_core::types::Metric;
 use engram_proto::convert::memory_to_api;
@@ -327,20 +327,28 @@ impl Services {
     }
 }
 
+pub(in crate::api) fn compare_answer(
+    found: impl IntoIterator<Item = Compared>,
+    with_content: bool,
+) -> CompareAnswer {
+    let memories = found.into_iter().map(|compared| ComparedMemory {
+        id: compared.memory.id.as_str().to_owned(),
+        distance: compared.distance,
+        memory: with_content.then(|| memory_to_api(&compared.memory, None)),
+    });
+    CompareAnswer {
+        memories: memories.collect(),
+    }
+}
+
 impl PartitionRead for CompareQuery {
     fn answer(&self, partition: &Partition) -> Result<CompareAnswer, Refusal> {
         let ids = memory_ids(&self.ids)?;
         let found = partition.view().compare(&self.vector, &ids)?;
-        let memories = found.into_iter().flatten().map(|compared| ComparedMemory {
-            id: compared.memory.id.as_str().to_owned(),
-            distance: compared.distance,
-            memory: self
-                .with_content
-                .then(|| memory_to_api(&compared.memory, None)),
-        });
-        Ok(CompareAnswer {
-            memories: memories.collect(),
-        })
+        Ok(compare_answer(
+            found.into_iter().flatten(),
+            self.with_content,
+        ))
     }
 
     fn uses_vectors(&self) -> bool {

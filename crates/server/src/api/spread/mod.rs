@@ -27,6 +27,7 @@ mod sparse;
 #[cfg(test)]
 mod tests;
 
+pub(super) use hybrid::compare_answer;
 pub use messages::SpreadService;
 pub use registry::Registry;
 pub(super) use rounds::Rounds;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use engram_core::limits::{ACTIVATED_MAX, RECALL_LIMIT_MAX, SEEDS_MAX};
+use engram_core::limits::{ACTIVATED_MAX, ACTIVATION_MAX, RECALL_LIMIT_MAX, SEEDS_MAX};
 use engram_core::spread::{
     INJECTED_MAX, Normalization, ONE, Seed, SpreadMode, SpreadParameters, check_rules,
 };
@@ -19,8 +19,6 @@ const HOPS_DEFAULT: u32 = 3;
 const LIMIT_DEFAULT: u32 = 100;
 /// Memories that a spread returns.
 pub const LIMIT_MAX: usize = 10_000;
-/// Greatest activation of a seed and greatest threshold, in the unit of the seeds.
-const ACTIVATION_MAX: f64 = 1_048_576.0;
 
 /// A spread that can be run.
 pub struct Query {

@@ -52,6 +52,16 @@ impl Nodes {
         self.nodes[place.root() as usize].0.data_dir(0)
     }
 
+    pub async fn pack(
+        &self,
+        space: &engram_client::SpaceClient,
+        seed: u64,
+    ) -> Result<engram_node::local::Local, Box<dyn std::error::Error>> {
+        let path = self.scratch(&format!("{seed}.pack"));
+        engram_server::commands::pack::write(space, &path, &self.seams, drop).await?;
+        Ok(engram_node::open_pack(path).await?)
+    }
+
     /// A path outside every node's directory.
     pub fn scratch(&self, name: &str) -> PathBuf {
         self.directory.path().join(name)

@@ -161,9 +161,21 @@ impl Sequence {
                 for device in [Place::Laptop, Place::Phone, Place::Laptop] {
                     self.step(nodes, Step::Sync(device)).await?;
                 }
+                Box::pin(self.pack(nodes)).await?;
             }
         }
         Ok(())
+    }
+
+    /// The pack of one of the places shows what the place does. It draws no random number, so seeds keep their sequences.
+    async fn pack(&mut self, nodes: &Nodes) -> Checked {
+        let places = self.oracle.places();
+        let place = places[self.seed as usize % places.len()];
+        self.log.push(format!("Pack({place:?})"));
+        let pack = nodes.pack(&self.space(nodes, place), self.seed).await?;
+        let state = State::read(&pack.space(self.name(Place::Hub))).await;
+        pack.close().await;
+        self.oracle.check(place, &state?)
     }
 
     fn name(&self, place: Place) -> String {

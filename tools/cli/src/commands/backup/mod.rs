@@ -10,6 +10,7 @@ mod history;
 mod inspect;
 mod inventory;
 mod restore;
+mod restore_pack;
 mod session;
 mod source;
 mod system;

@@ -89,18 +89,29 @@ pub async fn restore(
     client_args: &ClientArgs,
     seams: &Seams,
 ) -> Result<Exit, Failure> {
-    restore_parsed(args, None, client_args, seams).await
+    restore_parsed(args, (None, None), client_args, seams).await
 }
 
 /// `matches` has the options of [`encryption::identity_arg`] and [`system::part_args`].
 pub async fn restore_parsed(
     args: &RestoreArgs,
-    matches: Option<&ArgMatches>,
+    (matches, open): (Option<&ArgMatches>, Option<crate::context::Open>),
     client_args: &ClientArgs,
     seams: &Seams,
 ) -> Result<Exit, Failure> {
     let (identities, parts) = (encryption::identities(matches)?, Parts::of(matches));
     let place = &args.repository.place;
+    if let (engram_backup::Place::Directory(path), Some(open)) = (place, open)
+        && path.is_file()
+    {
+        return Box::pin(super::restore_pack::run(
+            (args, &parts),
+            (path, open),
+            client_args,
+            seams,
+        ))
+        .await;
+    }
     session::run(place, client_args, seams, async |interrupt| {
         let repository = place.open_until(seams, interrupt)?;
         Box::pin(restore_from(
@@ -204,7 +215,7 @@ async fn restore_from(
 }
 
 /// As [`duplicates::warnings`], for all spaces.
-async fn duplicates_of(client: &Client, restored: &[Restored]) -> (Vec<String>, bool) {
+pub(super) async fn duplicates_of(client: &Client, restored: &[Restored]) -> (Vec<String>, bool) {
     let (mut all, mut is_any_broken) = (Vec::new(), false);
     for Restored { name, .. } in restored {
         let (warnings, is_broken) = duplicates::warnings(&client.space(name)).await;
@@ -460,7 +471,7 @@ async fn fill(
     Ok(restored)
 }
 
-fn interrupted(mut failure: Failure, name: &str) -> Failure {
+pub(super) fn interrupted(mut failure: Failure, name: &str) -> Failure {
     failure.message = format!(
         "{}; space {name} is only partially restored",
         failure.message
@@ -504,7 +515,40 @@ impl Restored {
         }
     }
 
-    fn json(&self) -> Value {
+    pub fn lines(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        let time = std::time::Duration::from_secs_f64(self.seconds);
+        lines.push(format!(
+            "{}: {} memories and {} associations in {:.1} s ({})",
+            self.name,
+            thousands(self.memories),
+            thousands(self.edges),
+            self.seconds,
+            rate(self.memories + self.edges, time),
+        ));
+        if self.history.is_some() {
+            lines.push("  these count each version that a tag or branch has".to_owned());
+        }
+        let history = self.history.iter().flat_map(|(_, lines)| lines);
+        lines.extend(history.map(|line| format!("  {line}")));
+        if self.expired > 0 {
+            let expired = thousands(self.expired);
+            lines.push(format!(
+                "  {expired} memories that have expired since are MISSING from tags or forks"
+            ));
+        }
+        if self.present > 0 {
+            let present = thousands(self.present);
+            lines.push(format!("  {present} already existed and were kept"));
+        }
+        if self.rejected > 0 {
+            lines.push(format!("  {} were REFUSED:", thousands(self.rejected)));
+            lines.extend(self.first_rejects.iter().map(|why| format!("  {why}")));
+        }
+        lines
+    }
+
+    pub fn json(&self) -> Value {
         let mut value = json!({
             "space": self.name,
             "memories": self.memories,
@@ -591,36 +635,7 @@ fn report(
     inventory.add_to(&mut value);
     client_args.output.print(&value, || {
         let mut lines = vec![format!("from backup {}", manifest.id)];
-        for space in restored {
-            let time = std::time::Duration::from_secs_f64(space.seconds);
-            lines.push(format!(
-                "{}: {} memories and {} associations in {:.1} s ({})",
-                space.name,
-                thousands(space.memories),
-                thousands(space.edges),
-                space.seconds,
-                rate(space.memories + space.edges, time),
-            ));
-            if space.history.is_some() {
-                lines.push("  these count each version that a tag or branch has".to_owned());
-            }
-            let history = space.history.iter().flat_map(|(_, lines)| lines);
-            lines.extend(history.map(|line| format!("  {line}")));
-            if space.expired > 0 {
-                let expired = thousands(space.expired);
-                lines.push(format!(
-                    "  {expired} memories that have expired since are MISSING from tags or forks"
-                ));
-            }
-            if space.present > 0 {
-                let present = thousands(space.present);
-                lines.push(format!("  {present} already existed and were kept"));
-            }
-            if space.rejected > 0 {
-                lines.push(format!("  {} were REFUSED:", thousands(space.rejected)));
-                lines.extend(space.first_rejects.iter().map(|why| format!("  {why}")));
-            }
-        }
+        lines.extend(restored.iter().flat_map(Restored::lines));
         lines.push(inventory.text("restored"));
         lines.join("\n")
     })

@@ -1,0 +1,275 @@
+//! The reads of neighbours, walks, spreads, reachability and the graph step of a search.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
+use engram_core::edges::EdgeValue;
+use engram_core::filter::Filter;
+use engram_core::partition::{Direction, NeighborsQuery, Surroundings, VertexKind};
+use engram_core::scope::Scope;
+use engram_core::search::EdgeAsk;
+use engram_core::text::NAME_LABEL;
+use engram_core::types::{Decay, MemoryHash, MemoryId, Relation, Unit};
+use engram_core::walk::{Ask, Expanded, Heading, WalkEdge};
+use engram_proto::convert::values_to_api;
+use engram_proto::v1;
+use futures::try_join;
+use roaring::RoaringBitmap;
+
+use super::Pack;
+use super::vertices::Link;
+use crate::Result;
+use crate::format::Row;
+use crate::format::pages::Presence;
+
+/// Rows of a frontier that are expanded at once.
+const FRONTIER_ROWS: usize = 65_536;
+
+/// What a walk or a spread sees of the graph.
+#[derive(Default)]
+pub struct Follow {
+    pub filter: Option<Filter>,
+    /// Empty follows all.
+    pub relations: BTreeSet<Relation>,
+    /// `None`: the space's.
+    pub decay: Option<Decay>,
+    pub now_millis: u64,
+}
+
+/// The heaviest first, equal ones in the order of their keys.
+#[derive(Default)]
+pub struct Neighbors {
+    pub edges: Vec<v1::Edge>,
+    pub is_cut: bool,
+}
+
+/// An association of the vertex with this hash.
+type Step = (MemoryHash, Direction, Link);
+
+impl Link {
+    fn is_among(&self, relations: &BTreeSet<Relation>) -> bool {
+        relations.is_empty() || self.kind.relation.is_among(relations)
+    }
+
+    pub(super) fn to_api(&self, [from, to]: [&MemoryId; 2], weight: Unit) -> Result<v1::Edge> {
+        let value = EdgeValue::of_sums(&self.evidence());
+        Ok(v1::Edge {
+            from: from.to_string(),
+            to: to.to_string(),
+            relation: self.kind.relation.to_string(),
+            weight: weight.to_f64(),
+            evidence: value.confidence(),
+            updated_millis: value.newest.millis() as i64,
+            properties: values_to_api(&self.properties()?),
+            ..Default::default()
+        })
+    }
+}
+
+fn has(rows: Option<&RoaringBitmap>, row: Row) -> bool {
+    rows.is_none_or(|it| it.contains(row))
+}
+
+impl Pack {
+    /// The associations of a memory whose other end exists. `reads_ends`: the caller will get those memories next.
+    pub async fn neighbors(
+        &self,
+        query: &NeighborsQuery<'_>,
+        reads_ends: bool,
+    ) -> Result<Neighbors> {
+        let Some(row) = self.rows_of_ids(std::slice::from_ref(query.id)).await?[0] else {
+            return Ok(Neighbors::default());
+        };
+        let weight = |link: &Link| link.weight(&self.origin.config.decay, query.now_millis);
+        let mut links = self.links(row, query.direction).await?;
+        links.retain(|link| !link.kind.lacks_target && link.is_among(query.relations));
+        links.sort_by_cached_key(|link| Reverse(weight(link)));
+        let ends = Vec::from_iter(links.iter().take(query.limit).map(|link| link.other));
+        let (ids, ()) = try_join!(
+            self.ids(&ends),
+            self.prefetch(if reads_ends { &ends } else { &[] })
+        )?;
+        let edge = |(link, other): (&Link, &MemoryId)| match query.direction {
+            Direction::Out => link.to_api([query.id, other], weight(link)),
+            Direction::In => link.to_api([other, query.id], weight(link)),
+        };
+        Ok(Neighbors {
+            edges: links.iter().zip(&ids).map(edge).collect::<Result<_>>()?,
+            is_cut: links.len() > query.limit,
+        })
+    }
+
+    /// The numbers of memories and associations, of the whole pack or within a scope.
+    pub async fn size_of(&self, scope: Option<&Scope>) -> Result<(u64, u64)> {
+        let Some(members) = self.members(scope).await? else {
+            return Ok((self.memory_count(), self.edge_count()));
+        };
+        let rows = Vec::from_iter(&*members);
+        let degrees = self.map_vertices(&rows, |_, vertex| {
+            vertex
+                .links(Direction::Out)
+                .filter(|it| members.contains(it.other))
+                .count() as u64
+        });
+        Ok((members.len(), degrees.await?.into_iter().sum()))
+    }
+
+    /// One round of a walk or a spread.
+    pub async fn expand(&self, ask: &Ask, follow: &Follow) -> Result<Expanded> {
+        let filter = follow.filter.as_ref();
+        let (selection, members) = try_join!(
+            self.selection(filter),
+            self.members(filter.and_then(Filter::scope))
+        )?;
+        let asked = [&ask.own[..], &ask.into].concat();
+        // One too many is enough to know.
+        let (mut ids, mut room) = (vec![None; ask.own.len()], ask.edges_max.saturating_add(1));
+        let lists = self.map_hashes(&asked, |at, vertex| {
+            let direction = match ids.get_mut(at) {
+                None => Direction::In,
+                Some(id) => {
+                    let is_there = vertex.presence() != Presence::Missing
+                        && has(selection.as_deref(), vertex.row);
+                    *id = is_there.then(|| vertex.id().clone());
+                    (is_there && ask.out_edges).then_some(Direction::Out)?
+                }
+            };
+            let links = vertex.links(direction).filter(|link| {
+                link.is_among(&follow.relations)
+                    && (direction == Direction::Out || has(members.as_deref(), link.other))
+            });
+            let steps = Vec::from_iter(links.take(room).map(|link| (asked[at], direction, link)));
+            room -= steps.len();
+            Some(steps)
+        });
+        let steps = Vec::from_iter(lists.await?.into_iter().flatten().flatten().flatten());
+        let mut expanded = Expanded {
+            ids,
+            edges: self.walk_edges(&steps, follow).await?,
+            is_cut: false,
+        };
+        expanded.cut(ask.edges_max);
+        Ok(expanded)
+    }
+
+    async fn walk_edges(&self, steps: &[Step], follow: &Follow) -> Result<Vec<WalkEdge>> {
+        let decay = follow.decay.unwrap_or(self.origin.config.decay);
+        let ends = Vec::from_iter(steps.iter().map(|step| step.2.other));
+        self.map_vertices(&ends, |number, other| {
+            let (at, direction, link) = &steps[number];
+            WalkEdge {
+                at: *at,
+                other: self.name(other),
+                heading: match direction {
+                    Direction::Out => Heading::Out(other.id().hash_slot()),
+                    Direction::In => Heading::In,
+                },
+                relation: link.kind.relation.clone(),
+                weight: link.weight(&decay, follow.now_millis),
+            }
+        })
+        .await
+    }
+
+    /// The associations around each vertex. With `skips_hubs`, one with too many in-edges is marked instead.
+    pub async fn surroundings(
+        &self,
+        asks: &[EdgeAsk],
+        follow: &Follow,
+        skips_hubs: bool,
+    ) -> Result<Vec<Surroundings>> {
+        let filter = follow.filter.as_ref();
+        let members = self.members(filter.and_then(Filter::scope));
+        let (selection, members, names) = try_join!(
+            self.selection(filter),
+            members,
+            self.labelled(&[NAME_LABEL])
+        )?;
+        let is_visible = |row| {
+            has(
+                if names.contains(row) {
+                    members.as_deref()
+                } else {
+                    selection.as_deref()
+                },
+                row,
+            )
+        };
+        let vertices = Vec::from_iter(asks.iter().map(|ask| ask.vertex));
+        let found = self.map_hashes(&vertices, |at, vertex| {
+            let kind = match vertex.presence() {
+                Presence::Missing => VertexKind::Absent,
+                _ if !is_visible(vertex.row) => VertexKind::Hidden,
+                Presence::Name => VertexKind::Name,
+                Presence::Memory => VertexKind::Memory,
+            };
+            let most = if kind == VertexKind::Hidden {
+                0
+            } else {
+                asks[at].edges_max + 1
+            };
+            let [mut steps, incoming] = [Direction::Out, Direction::In].map(|direction| {
+                let links = vertex
+                    .links(direction)
+                    .filter(|it| direction == Direction::Out || is_visible(it.other));
+                Vec::from_iter(
+                    links
+                        .take(most)
+                        .map(|link| (vertex.hash(), direction, link)),
+                )
+            });
+            let is_hub = skips_hubs && incoming.len() > asks[at].edges_max;
+            steps.extend(incoming.into_iter().filter(|_| !is_hub));
+            (kind, is_hub, steps)
+        });
+        let found = Vec::from_iter(found.await?.into_iter().map(Option::unwrap_or_default));
+        let steps = Vec::from_iter(found.iter().flat_map(|it| it.2.iter().cloned()));
+        let mut edges = self.walk_edges(&steps, follow).await?.into_iter();
+        let around = |(kind, is_hub, steps): (_, _, Vec<Step>)| Surroundings {
+            kind,
+            edges: edges.by_ref().take(steps.len()).collect(),
+            is_hub,
+        };
+        Ok(found.into_iter().map(around).collect())
+    }
+
+    /// Whether associations with any weight lead from the first memory to the second. The search goes on from the end with
+    /// the smaller frontier, and holds a bit for each row, so it needs no limit.
+    pub async fn reaches(
+        &self,
+        ids: &[MemoryId; 2],
+        relations: &BTreeSet<Relation>,
+    ) -> Result<v1::ReachesResponse> {
+        let (rows, mut answer) = (self.rows_of_ids(ids).await?, v1::ReachesResponse::default());
+        answer.missing.extend(
+            ids.iter()
+                .zip(&rows)
+                .filter(|it| it.1.is_none())
+                .map(|it| it.0.to_string()),
+        );
+        answer.missing.dedup();
+        let mut seen = [rows[0], rows[1]].map(RoaringBitmap::from_iter);
+        let mut frontiers = seen.clone();
+        while seen[0].is_disjoint(&seen[1]) {
+            let side = usize::from(frontiers[1].len() < frontiers[0].len());
+            let frontier = Vec::from_iter(std::mem::take(&mut frontiers[side]));
+            if frontier.is_empty() {
+                return Ok(answer);
+            }
+            for rows in frontier.chunks(FRONTIER_ROWS) {
+                self.map_vertices(rows, |_, vertex| {
+                    for link in vertex.links([Direction::Out, Direction::In][side]) {
+                        let is_followed =
+                            link.is_among(relations) && link.weight(&Decay::None, 0) > Unit::ZERO;
+                        if is_followed && seen[side].insert(link.other) {
+                            frontiers[side].insert(link.other);
+                        }
+                    }
+                })
+                .await?;
+            }
+        }
+        answer.reaches = true;
+        Ok(answer)
+    }
+}

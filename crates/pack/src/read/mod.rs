@@ -1,0 +1,131 @@
+//! An open pack. Each file adds the reads of one kind.
+//!
+//! Reads that do not depend on each other are awaited together, because each wait can be a round trip.
+
+mod blocks;
+mod cache;
+mod entries;
+mod graph;
+mod hashes;
+mod memories;
+mod pattern;
+mod records;
+mod select;
+mod text;
+mod vectors;
+mod vertices;
+
+use engram_core::index::IndexShape;
+use engram_core::index::detached::DetachedGraph;
+use engram_core::types::MemoryHash;
+use parking_lot::Mutex;
+use rustc_hash::FxHashMap;
+
+use self::blocks::Pages;
+use self::cache::Cache;
+pub use self::graph::{Follow, Neighbors};
+use crate::format::{
+    self, DIRECTORY_OFFSET, Directory, HEADER_BYTES, Header, Origin, Row, Totals, VectorTables,
+    ensure,
+};
+use crate::{Error, Result, Source};
+
+/// Memory for the decoded blocks of a pack that a process has opened.
+pub const CACHE_BYTES_DEFAULT: usize = 256 << 20;
+/// The first read. It holds the directory of most packs, and the whole of a small one.
+const START_BYTES: u64 = if cfg!(test) { 64 } else { 512 << 10 };
+/// The share of the cache that holds the rows of filters.
+const SELECTIONS_SHARE: usize = 16;
+
+pub struct Pack {
+    source: Box<dyn Source>,
+    header: Header,
+    /// The bytes of the first read.
+    start: Vec<u8>,
+    origin: Origin,
+    totals: Totals,
+    first_rows: Vec<Row>,
+    records: Pages,
+    vertices: Pages,
+    hashes: Pages,
+    attributes: Pages,
+    postings: Pages,
+    lengths: Pages,
+    slots: Pages,
+    vectors: VectorTables,
+    graph: DetachedGraph,
+    /// By offset.
+    blocks: Mutex<Cache<u64>>,
+    selections: Mutex<Cache<String>>,
+    /// The rows of the hashes that answers have named lately. The next question is mostly about them.
+    named: Mutex<FxHashMap<MemoryHash, Row>>,
+}
+
+impl Pack {
+    /// Reads the directory: one read, or two if it is large.
+    pub async fn open(source: Box<dyn Source>, cache_bytes: usize) -> Result<Self> {
+        let start = source
+            .read(std::slice::from_ref(&(0..START_BYTES)))
+            .await?
+            .concat();
+        let header = Header::decode(&start)?;
+        let end = header.body_start() + header.body_bytes;
+        if source.size().is_some_and(|size| size < end) {
+            return Err(Error::Cut(end));
+        }
+        let directory = read_directory(&*source, &header, &start).await?;
+        let config = &directory.origin.config;
+        let shape = IndexShape::new(config.index, config.dimension.max(1), config.metric);
+        Ok(Self {
+            graph: DetachedGraph::new(shape, directory.vectors.head),
+            source,
+            header,
+            start,
+            origin: directory.origin,
+            totals: directory.totals,
+            first_rows: directory.first_rows,
+            records: directory.records.into(),
+            vertices: directory.vertices.into(),
+            hashes: directory.hashes.into(),
+            attributes: directory.attributes.into(),
+            postings: directory.postings.into(),
+            lengths: directory.lengths.into(),
+            slots: directory.slots.into(),
+            vectors: directory.vectors,
+            blocks: Mutex::new(Cache::new(cache_bytes - cache_bytes / SELECTIONS_SHARE)),
+            selections: Mutex::new(Cache::new(cache_bytes / SELECTIONS_SHARE)),
+            named: Mutex::default(),
+        })
+    }
+
+    pub fn origin(&self) -> &Origin {
+        &self.origin
+    }
+
+    pub fn memory_count(&self) -> u64 {
+        self.totals.memories.into()
+    }
+
+    pub fn edge_count(&self) -> u64 {
+        self.totals.edges
+    }
+}
+
+async fn read_directory(source: &dyn Source, header: &Header, start: &[u8]) -> Result<Directory> {
+    let (mut bytes, rest) = (start.to_vec(), start.len() as u64..header.body_start());
+    if !rest.is_empty() {
+        bytes.extend(source.read(std::slice::from_ref(&rest)).await?.concat());
+    }
+    let block = bytes
+        .get(HEADER_BYTES..rest.end as usize)
+        .ok_or(Error::Cut(rest.end))?;
+    let page = format::verified(header.salt, DIRECTORY_OFFSET, block);
+    let page = format::unpack(page.ok_or(Error::Damaged(HEADER_BYTES as u64))?)?;
+    let directory: Directory = postcard::from_bytes(&page)?;
+    let (rows, head) = (&directory.first_rows, directory.vectors.head);
+    ensure(directory.origin.config.check().is_ok())?;
+    ensure(rows.is_sorted() && rows.len() == directory.vertices.keys.len())?;
+    ensure(rows.first().copied() == (directory.totals.rows > 0).then_some(0))?;
+    ensure(head.slots <= directory.totals.rows && head.entry.is_none_or(|it| it.0 < head.slots))?;
+    Ok(directory)
+}

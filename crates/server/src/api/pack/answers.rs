@@ -1,0 +1,274 @@
+//! The queries of a partition, answered by a pack.
+
+use bytes::Bytes;
+use engram_cluster::routing::{Refusal, parse_filter};
+use engram_core::conversation::TurnKey;
+use engram_core::filter::Filter;
+use engram_core::partition::{Direction, NeighborsQuery, RecallQuery};
+use engram_core::search::EdgeAsk;
+use engram_core::text::Term;
+use engram_core::types::PartitionId;
+use engram_pack::{Follow, Pack};
+use engram_proto::convert::{
+    ask_from_peer, decay_from_api, decode_record, encode_record, expanded_to_peer,
+    keywords_from_peer, memory_to_api,
+};
+use engram_proto::peer::read_query::Query;
+use engram_proto::peer::served::Answer;
+use engram_proto::peer::{self, text_query};
+
+use super::PackFailure;
+use crate::api::conversations::LastMessages;
+use crate::api::export::ScopeExport;
+use crate::api::failure::{Failure, InputError};
+use crate::api::partition_read::{Wire as _, memory_ids, relations};
+use crate::api::search::TurnsQuery;
+use crate::api::text_answers::{candidate, hashes, question, scored_memory};
+use crate::api::{input, recall, scopes, spread};
+
+/// The helpers that the partitions share fail only on what they are asked.
+fn invalid(refusal: impl Into<Refusal>) -> Failure {
+    InputError::Invalid(refusal.into().to_string()).into()
+}
+
+fn filter(text: &str) -> Result<Option<Filter>, Failure> {
+    parse_filter(text).map_err(invalid)
+}
+
+pub(super) async fn answer(pack: &Pack, query: &Query) -> Result<Answer, Failure> {
+    Ok(match query {
+        Query::Get(query) => {
+            let found = pack
+                .get(&memory_ids(&query.ids)?, query.with_embedding)
+                .await?;
+            let memories = found
+                .into_iter()
+                .map(|it| memory_to_api(&it.memory, it.embedding))
+                .collect();
+            Answer::Get(peer::GetAnswer { memories })
+        }
+        Query::Exists(query) => {
+            let rows = pack.rows_of_ids(&memory_ids(&query.ids)?).await?;
+            Answer::Exists(peer::ExistsAnswer {
+                exists: rows.iter().map(Option::is_some).collect(),
+            })
+        }
+        Query::Count(query) => {
+            let count = pack.count(filter(&query.filter)?.as_ref()).await?;
+            Answer::Count(peer::CountAnswer { count, scanned: 0 })
+        }
+        Query::Compare(query) => {
+            let found = pack
+                .compare(&query.vector, &memory_ids(&query.ids)?)
+                .await?;
+            Answer::Compare(spread::compare_answer(found, query.with_content))
+        }
+        Query::List(query) => Answer::List(list(pack, query).await?),
+        Query::Neighbors(query) => Answer::Neighbors(neighbors(pack, query).await?),
+        Query::Expand(query) => Answer::Expand(expand(pack, query).await?),
+        Query::Recall(query) => Answer::Recall(recall(pack, query).await?),
+        Query::Text(query) => Answer::Text(text(pack, query).await?),
+        Query::Export(query) => Answer::Export(export(pack, query).await?),
+        _ => named(pack, query).await?,
+    })
+}
+
+async fn named(pack: &Pack, query: &Query) -> Result<Answer, Failure> {
+    if let Some(query) = TurnsQuery::from_query(query) {
+        let within = pack.messages_within(&query.bounds()).await?;
+        let wanted = query
+            .wanted(within.iter().map(|it| it.id.hash()).collect())
+            .map_err(invalid)?;
+        let question = question(query.question.as_ref()).map_err(invalid)?;
+        let compared = (&question.vector[..], &keywords_from_peer(question));
+        let scored = pack
+            .scored(&wanted, compared, filter(&query.filter)?.as_ref())
+            .await?;
+        return Ok(TurnsQuery::wrap_answer(query.turns(scored)));
+    }
+    if let Some(query) = LastMessages::from_query(query) {
+        let last = TurnKey::parse(&query.last_turn).ok_or(InputError::Missing("the turn"))?;
+        let found = pack
+            .messages_within(&[(&last.at(0), &last.at(last.position))])
+            .await?;
+        let memories = found.iter().map(|it| memory_to_api(it, None)).collect();
+        return Ok(LastMessages::wrap_answer(peer::GetAnswer { memories }));
+    }
+    let query = ScopeExport::from_query(query).ok_or(PackFailure::NotSupported)?;
+    let scope = scopes::checked(&query.scope)?;
+    let mut page = export(pack, &query.query.clone().unwrap_or_default()).await?;
+    page.memories.retain(|it| scope.contains(&it.id));
+    page.edges
+        .retain(|it| scope.contains(&it.from) && scope.contains(&it.to));
+    Ok(ScopeExport::wrap_answer(page))
+}
+
+async fn list(pack: &Pack, query: &peer::ListQuery) -> Result<peer::ListAnswer, Failure> {
+    let page = (
+        hashes(&query.after).map_err(invalid)?.pop(),
+        query.limit as usize,
+    );
+    let (found, has_more) = pack
+        .list(filter(&query.filter)?.as_ref(), page, query.with_embedding)
+        .await?;
+    let memories = found
+        .into_iter()
+        .map(|it| memory_to_api(&it.memory, it.embedding))
+        .collect();
+    Ok(peer::ListAnswer {
+        memories,
+        has_more,
+        sequence: 0,
+    })
+}
+
+async fn neighbors(
+    pack: &Pack,
+    query: &peer::NeighborsQuery,
+) -> Result<peer::NeighborsAnswer, Failure> {
+    let query = NeighborsQuery {
+        id: &input::memory_id("the memory's id", &query.id)?,
+        direction: if query.incoming {
+            Direction::In
+        } else {
+            Direction::Out
+        },
+        relations: &relations(&query.relations)?,
+        now_millis: query.now_millis,
+        limit: query.limit as usize,
+    };
+    let found = pack.neighbors(&query, false).await?;
+    Ok(peer::NeighborsAnswer {
+        edges: found.edges,
+        truncated: found.is_cut,
+    })
+}
+
+async fn expand(pack: &Pack, query: &peer::ExpandQuery) -> Result<peer::ExpandAnswer, Failure> {
+    let ask = ask_from_peer(query, PartitionId(0)).map_err(invalid)?;
+    let follow = Follow {
+        filter: filter(&query.filter)?,
+        relations: relations(&query.relations)?,
+        decay: query
+            .decay
+            .map(|it| decay_from_api(Some(it)))
+            .transpose()
+            .map_err(invalid)?,
+        now_millis: query.now_millis,
+    };
+    Ok(expanded_to_peer(&ask, &pack.expand(&ask, &follow).await?))
+}
+
+async fn recall(pack: &Pack, query: &peer::RecallQuery) -> Result<peer::RecallAnswer, Failure> {
+    let without = (!query.without.is_empty()).then(|| input::memory_id("the id", &query.without));
+    let (without, filter) = (without.transpose()?, filter(&query.filter)?);
+    let asked = RecallQuery {
+        effort: query.effort as usize,
+        filter: filter.as_ref(),
+        exclude: without.as_ref(),
+        ..RecallQuery::new(&query.vector, query.limit as usize)
+    };
+    let mut hits = recall::with_memories(pack.recall(&asked).await?);
+    hits.iter_mut()
+        .filter(|_| !query.with_content)
+        .for_each(|hit| hit.memory = None);
+    Ok(peer::RecallAnswer { hits })
+}
+
+async fn text(pack: &Pack, query: &peer::TextQuery) -> Result<peer::TextAnswer, Failure> {
+    use text_query::Query::{Cached, Candidates, Scores, Statistics, Surroundings, Unstaged};
+    let (filter, mut answer) = (filter(&query.filter)?, peer::TextAnswer::default());
+    match &query.query {
+        Some(Statistics(query)) => {
+            let terms = Vec::from_iter(query.terms.iter().copied().map(Term));
+            let statistics =
+                pack.keyword_statistics(filter.as_ref().and_then(Filter::scope), &terms);
+            answer.statistics = Some((&statistics.await?).into());
+        }
+        Some(Candidates(query)) => {
+            let (question, limit) = (
+                question(query.question.as_ref()).map_err(invalid)?,
+                query.limit as usize,
+            );
+            if !question.vector.is_empty() {
+                let asked = RecallQuery {
+                    filter: filter.as_ref(),
+                    ..RecallQuery::new(&question.vector, limit)
+                };
+                let hits = pack.nearest(&asked).await?.into_iter();
+                answer.nearest = hits
+                    .map(|(memory, distance)| candidate((memory, distance.into())))
+                    .collect();
+            }
+            let hits = pack
+                .keyword_hits(&keywords_from_peer(question), limit, filter.as_ref())
+                .await?;
+            answer.matching = hits.into_iter().map(candidate).collect();
+        }
+        Some(Scores(query)) => {
+            let question = question(query.question.as_ref()).map_err(invalid)?;
+            let compared = (&question.vector[..], &keywords_from_peer(question));
+            let scored = pack
+                .scored(
+                    &hashes(&query.memories).map_err(invalid)?,
+                    compared,
+                    filter.as_ref(),
+                )
+                .await?;
+            answer.scored = scored
+                .into_iter()
+                .map(|it| scored_memory(it, query.with_content))
+                .collect();
+            let ids = pack.ids_of(&hashes(&query.named).map_err(invalid)?).await?;
+            answer.ids = ids.into_iter().flatten().map(String::from).collect();
+        }
+        Some(Surroundings(query)) => {
+            let limits = query
+                .edges_max
+                .iter()
+                .copied()
+                .chain(std::iter::repeat(query.fan_max));
+            let asks = hashes(&query.vertices)
+                .map_err(invalid)?
+                .into_iter()
+                .zip(limits);
+            let asks = Vec::from_iter(asks.map(|(vertex, most)| EdgeAsk {
+                vertex,
+                edges_max: most as usize,
+            }));
+            let follow = Follow {
+                filter,
+                now_millis: query.now_millis,
+                ..Follow::default()
+            };
+            let found = pack
+                .surroundings(&asks, &follow, !query.edges_max.is_empty())
+                .await?;
+            answer.surroundings = found.iter().map(Into::into).collect();
+        }
+        Some(Cached(_) | Unstaged(_)) | None => return Err(PackFailure::NotSupported.into()),
+    }
+    Ok(answer)
+}
+
+/// The cursor counts the pages twice: for the memories, and then for the associations.
+async fn export(pack: &Pack, query: &peer::ExportQuery) -> Result<peer::ExportAnswer, Failure> {
+    let (pages, mut answer) = (pack.page_count(), peer::ExportAnswer::default());
+    let step = match (query.after.is_empty(), query.memories) {
+        (false, _) => decode_record(&query.after).map_err(invalid)?,
+        (true, true) => 0,
+        (true, false) => pages,
+    };
+    if step < pages {
+        answer.memories = pack.export_memories(step, query.embeddings).await?;
+    } else if query.edges {
+        answer.edges = pack.export_edges(step - pages).await?;
+    }
+    let end = if query.edges { 2 * pages } else { pages };
+    answer.next = if step + 1 < end {
+        encode_record(&(step + 1))
+    } else {
+        Bytes::new()
+    };
+    Ok(answer)
+}

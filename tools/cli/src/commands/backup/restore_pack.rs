@@ -1,0 +1,158 @@
+//! `engram restore FILE`: loads a pack, which gives its records as the chunks of a backup.
+
+use std::path::Path;
+
+use engram_client::{Client, SpaceClient, settings_of};
+use engram_proto::v1::{self, back_up_event::Event};
+use engram_seams::Seams;
+use serde_json::json;
+
+use super::restore::{CHUNKS_IN_FLIGHT, RestoreArgs, Restored, duplicates_of, interrupted};
+use super::system::Parts;
+use crate::context::{ClientArgs, DatabaseUse, Open};
+use crate::terminal::failure::{Exit, Failure};
+use crate::terminal::progress::{Progress, thousands};
+
+/// The one space of a pack.
+struct Source {
+    space: SpaceClient,
+    about: v1::DescribeSpaceResponse,
+}
+
+pub async fn run(
+    (args, parts): (&RestoreArgs, &Parts),
+    (path, open): (&Path, Open),
+    client_args: &ClientArgs,
+    seams: &Seams,
+) -> Result<Exit, Failure> {
+    if args.id.is_some() || !parts.has_spaces {
+        let message = "a pack holds one state of one space, and nothing else";
+        return Err(Failure::usage(
+            message,
+            "the same command without --id, --resume and --only",
+        ));
+    }
+    let database = open(path.to_owned(), DatabaseUse::Pack, client_args.deadline).await?;
+    let ended = match database
+        .client_builder()
+        .deadline(client_args.deadline)
+        .build()
+    {
+        Ok(pack) => Box::pin(restore(args, &pack, client_args, seams)).await,
+        Err(error) => Err(error.into()),
+    };
+    database.close().await;
+    ended
+}
+
+async fn restore(
+    args: &RestoreArgs,
+    pack: &Client,
+    client_args: &ClientArgs,
+    seams: &Seams,
+) -> Result<Exit, Failure> {
+    let settings = pack.list_spaces().await?.pop().unwrap_or_default();
+    if let Some(other) = args.spaces.iter().find(|it| **it != settings.name) {
+        let message = format!("the pack has no space {other:?}");
+        return Err(Failure::new(
+            Exit::Refused,
+            message,
+            format!("--space {}", settings.name),
+        ));
+    }
+    let source = Source {
+        space: pack.space(&settings.name),
+        about: pack.describe_space(&settings.name).await?,
+    };
+    let name = args
+        .new_name
+        .clone()
+        .unwrap_or_else(|| settings.name.clone());
+    // A damaged pack must leave no half of a space.
+    source.each_chunk(async |_| Ok(())).await?;
+    if args.dry_run {
+        let (memories, edges) = (source.about.memories, source.about.edges);
+        let value =
+            json!({ "would_restore": [{ "space": name, "memories": memories, "edges": edges }] });
+        let (memories, edges) = (thousands(memories), thousands(edges));
+        let text = || {
+            format!(
+                "the records of the pack are intact; {name} would get {memories} memories and {edges} associations"
+            )
+        };
+        return client_args.output.print(&value, text).map(|()| Exit::Ok);
+    }
+    let client = client_args.connect()?;
+    let next = format!("--space {} --as NEW-NAME", settings.name);
+    let creation = v1::CreateSpaceRequest {
+        partitions: args.partitions.unwrap_or_default(),
+        replicas: args.replicas.unwrap_or_default(),
+        if_not_exists: false,
+        ..settings_of(&name, settings)
+    };
+    client
+        .create_space(creation)
+        .await
+        .map_err(|error| match Failure::from(error) {
+            failure if failure.code == "SPACE_EXISTS" => Failure { next, ..failure },
+            failure => failure,
+        })?;
+    let restored = source
+        .fill(&client.space(&name), seams)
+        .await
+        .map_err(|failure| Failure {
+            next: format!("engram space drop {name} --yes, and restore again"),
+            ..interrupted(failure, &name)
+        })?;
+    let (warnings, is_broken) = duplicates_of(&client, std::slice::from_ref(&restored)).await;
+    warnings.iter().for_each(|it| client_args.output.warn(it));
+    let value = json!({ "restored": [restored.json()], "warnings": warnings });
+    client_args
+        .output
+        .print(&value, || restored.lines().join("\n"))?;
+    Ok(Exit::answer(restored.rejected == 0 && !is_broken))
+}
+
+impl Source {
+    async fn each_chunk(
+        &self,
+        mut visit: impl AsyncFnMut(v1::BackupChunk) -> Result<(), Failure>,
+    ) -> Result<(), Failure> {
+        for partition in &self.about.partitions {
+            let mut events = self.space.back_up(partition.id, Vec::new()).await?;
+            while let Some(event) = events.next().await? {
+                if let Some(Event::Chunk(chunk)) = event.event {
+                    visit(chunk).await?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn fill(&self, target: &SpaceClient, seams: &Seams) -> Result<Restored, Failure> {
+        let (began, total) = (
+            seams.clock.monotonic(),
+            self.about.memories + self.about.edges,
+        );
+        let (bar, mut restored) = (
+            Progress::Shown.bar("restore", Some(total)),
+            Restored::of(target.name()),
+        );
+        let mut importer = target.importer().in_flight(CHUNKS_IN_FLIGHT);
+        self.each_chunk(async |chunk| {
+            restored.take(
+                &bar,
+                importer
+                    .send_chunk(chunk.data)
+                    .await
+                    .map_err(Failure::of_steps)?,
+            );
+            Ok(())
+        })
+        .await?;
+        restored.take(&bar, importer.finish().await.map_err(Failure::of_steps)?);
+        bar.finish_and_clear();
+        restored.seconds = (seams.clock.monotonic() - began).as_secs_f64();
+        restored.check_answered(total).map(|()| restored)
+    }
+}
