@@ -68,7 +68,7 @@ test-cluster: bootstrap ## of those, only the tests of the whole product, most w
 .PHONY: test-all test-planted test-install
 ALL := test-tck test-clients test-compat test-planted test-long test-model test-models test-neon test-s3 test-http test-helm test-monitoring \
   test-promises test-promises-planted test-large-sync jepsen jepsen-planted test-install test-wheels test-aarch64 \
-  check-targets check-workflows
+  test-wasm check-targets check-workflows
 # These run the binary that was installed, which saves a second release build.
 ON_INSTALLED := test-split compose-test
 INSTALLED := TAG=test-all BINARY=$(TARGET_DIR)/install/engram
@@ -146,6 +146,19 @@ test-console: build ## the web console in Chromium (from Debian) against real no
 
 bench-console: release ## frame times of the web console with 2,000 memories on screen
 	@scripts/test-console.sh $(RELEASE)/engram -s bench_frames.py
+
+.PHONY: wasm test-wasm bench-pack
+WASM := $(abspath $(TARGET_DIR))/engram-pack
+wasm: ## the WebAssembly module that reads packs, with its JavaScript and examples: target/engram-pack
+	@wasm/build.sh $(TARGET_DIR)
+
+test-wasm: build wasm ## the module beside a node and a pack, under Node and in Chromium (ENGRAM_DATA=directory that holds wordnet/)
+	@ENGRAM_WASM=$(WASM) $(CARGO) test $(SELECT) --test it -- pack::parity::
+	@wasm/tests/run.sh $(TARGET_DIR)/debug/engram $(WASM)
+
+bench-pack: release wasm ## the module on a pack behind nginx: requests, memory, and time beside native code (PACK=file)
+	@$(BUILD_RELEASE) --example native_times
+	@benches/pack/run.sh $(RELEASE) $(WASM) $(PACK)
 
 .PHONY: test-helm
 test-helm: build ## the Helm chart: lint, schemas, and its rendered pods as real processes; needs root or sudo

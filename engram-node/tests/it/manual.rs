@@ -300,6 +300,7 @@ sessions! {
         ["2 files, 2 symbols", "CALLS", "code:symbol, reviewed"];
     the_local_mode_session_runs: "docs/guides/local-mode.md", NO_SERVER, ["tea at four"];
     the_neo4j_session_runs: "docs/guides/coming-from-neo4j.md", NO_SERVER, ["Night Train"];
+    the_pack_session_runs: "docs/guides/packs.md", NO_SERVER, ["into notes.pack", "70 degrees"];
     the_scope_session_runs: "docs/guides/scopes.md", NO_SERVER, ["Ann drinks tea"];
     the_security_session_runs: "docs/guides/operations/security.md", NO_SERVER, ["node1"];
     the_text_session_runs: "docs/guides/text.md", NO_SERVER, ["3 added", "path: ", "[meeting.md]"];

@@ -25,6 +25,7 @@ const CRATES: &[(&str, &[&str])] = &[
         &[CLIENT, "core cluster bolt cypher embed pack"],
     ),
     ("crates/pack", &["core proto platform"]),
+    ("wasm", &["core proto pack code"]),
     ("tools/backup", &[CLIENT]),
     ("tools/code", &[CLIENT]),
     ("tools/documents", &["platform"]),
