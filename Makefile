@@ -124,11 +124,15 @@ references: bootstrap ## regenerate docs/reference from the code
 	@ENGRAM_WRITE_REFERENCES=1 $(CARGO) test $(SELECT) --test it -- contract::reference::the_
 	@ENGRAM_WRITE_REFERENCES=1 $(CARGO) test --locked -p engram-cypher --lib -- functions::tests::reference
 
+# Two tests of 0.2 expect what has changed on purpose: main's callers in a checkout of another branch, which was a wrong
+# result, and exactly seven code tools. python/tests has their successors.
+SUPERSEDED := $(addprefix --deselect=tests/test_mcp_code.py::,test_the_code_tools_answer_as_the_commands_do \
+  test_they_are_listed_only_on_request_and_fit_a_page)
 test-compat: build ## each release against this version: its command line, its libraries, a rolling upgrade, its Python package
 	@CARGO=$(CARGO) scripts/test-compat.sh $(CARGO) test $(SELECT) --test it -- \
 	  --include-ignored --test-threads=1 released_binary:: $(ARGS)
 	@CARGO=$(CARGO) scripts/test-compat.sh $(SHELL) -c \
-	  '"$$ENGRAM_RELEASES/0.2.0/source/scripts/test-python.sh" $(TARGET_DIR)/debug/engram'
+	  '"$$ENGRAM_RELEASES/0.2.0/source/scripts/test-python.sh" $(TARGET_DIR)/debug/engram $(SUPERSEDED)'
 
 test-s3: bootstrap ## backups and source trees in a bucket of a local server (moto, from PyPI) that speaks S3's protocol
 	@scripts/test-s3.sh $(CARGO) test $(SELECT) --test it -- --ignored backup:: code::sources::
