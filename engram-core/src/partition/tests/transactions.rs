@@ -8,7 +8,7 @@ use super::support::{
 use crate::command::{Op, OpOutcome, PartitionCommand, Rejection, Write};
 use crate::history::HistoryOutcome;
 use crate::partition::attributes::{Attributes, Budget};
-use crate::partition::{Direction, GraphAnswer, GraphQuestion};
+use crate::partition::{Direction, GraphAnswer, GraphQuestion, WholeRecord};
 use crate::storage::Batch;
 use crate::transaction::{
     Commit, EdgeEdit, Heading, Lookup, Observation, Premises, SCHEMA_ID, SCHEMA_LABEL,
@@ -319,4 +319,38 @@ fn arrays_and_records_show_the_same_edges() {
     assert_eq!(degrees(&driven), [[2, 1, 1], [1, 3, 0]]);
     driven.op(dissociate("a", "b", driven.partition.context()));
     assert_eq!(degrees(&driven), [[0, 1, 1], [1, 1, 0]]);
+}
+
+#[test]
+fn the_pages_of_a_small_and_of_a_large_scope_hold_each_member_once() {
+    let (mut driven, scopes) = (Driven::new(), [("small", 600), ("large", 4_200)]);
+    let names = |(scope, count)| (0..count).map(move |number| format!("{{{scope}}}{number}"));
+    let all = Vec::from_iter(scopes.into_iter().flat_map(names));
+    for (counter, some) in (1..).zip(all.chunks(200)) {
+        let ops = some.iter().map(|name| {
+            let mut memory = remember(name, None);
+            memory.content = "x".repeat(2_000);
+            Op::Remember(memory)
+        });
+        driven.apply(write(counter, ops.collect()));
+    }
+    for scope in scopes {
+        let view = driven.partition.graph_view(Some(scope.0.into()));
+        let (mut found, mut pages, mut next) = (Vec::new(), 0, Some(None));
+        while let Some(after) = next {
+            let Ok(GraphAnswer::Records(records, last)) =
+                view.answer(&GraphQuestion::Records(after))
+            else {
+                panic!("no records");
+            };
+            found.extend(records.into_iter().map(|record| match record {
+                WholeRecord::Memory(whole) => whole.memory.id.to_string(),
+                WholeRecord::Edge(edge) => panic!("{edge:?}"),
+            }));
+            (pages, next) = (pages + 1, last.map(Some));
+        }
+        let mut expected = Vec::from_iter(names(scope));
+        expected.sort_by_key(|name| MemoryHash::of(name));
+        assert!(found == expected && pages > 1, "{scope:?}");
+    }
 }

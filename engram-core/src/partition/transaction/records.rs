@@ -17,6 +17,8 @@ use crate::types::{BackupKey, EdgeKey, Memory, MemoryHash, MemoryId, Relation, V
 
 /// A page ends with the record that brings it to this size.
 const RECORD_PAGE_BYTES: usize = planted::bound(1 << 20, 512);
+/// Every page sorts the members of a smaller scope. Those of a larger one are picked from the partition's order.
+const SORTED_MEMBERS: usize = planted::bound(4_096, 4);
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum WholeRecord {
@@ -84,15 +86,19 @@ impl GraphView {
     }
 
     /// Ascending.
-    fn hashes(
-        &self,
-        scope: Option<&Scope>,
+    fn hashes<'a>(
+        &'a self,
+        scope: Option<&'a Scope>,
         after: Option<MemoryHash>,
-    ) -> Box<dyn Iterator<Item = MemoryHash> + '_> {
+    ) -> Box<dyn Iterator<Item = MemoryHash> + 'a> {
         let attributes = &self.attributes;
+        let all = attributes.in_order(after).map(|row| attributes.hash(row));
         let Some(scope) = scope else {
-            return Box::new(attributes.in_order(after).map(|row| attributes.hash(row)));
+            return Box::new(all);
         };
+        if attributes.members(scope).nth(SORTED_MEMBERS).is_some() {
+            return Box::new(all.filter(|hash| attributes.is_member(scope, *hash)));
+        }
         let mut members = Vec::from_iter(attributes.members(scope).filter(|it| Some(*it) > after));
         members.sort_unstable();
         Box::new(members.into_iter())
