@@ -13,6 +13,11 @@ const REQUEST_GAP_BYTES = 16 << 10;
 /** Room for the headers of a part. */
 const PART_HEADER_BYTES = 512;
 const REQUEST_MILLIS_MAX = 60_000;
+/** A busy server is asked again, as by `engram --pack`: after the pause that it names, or one that grows fourfold. */
+const BUSY_STATUSES = [429, 500, 502, 503, 504];
+const ATTEMPTS_MAX = 4;
+const FIRST_PAUSE_MILLIS = 100;
+const PAUSE_MILLIS_MAX = 5_000;
 
 export class Ranges {
   /** The size of the file; 0 while it is unknown. */
@@ -91,14 +96,21 @@ export class Ranges {
   }
 
   /** @param {Range[]} ranges */
-  #request(ranges) {
+  async #request(ranges) {
     const send = this.#fetch;
-    this.requests += 1;
-    return send(String(this.#source), {
-      headers: { range: `bytes=${ranges.map(([start, end]) => `${start}-${end - 1}`).join(",")}` },
-      // TypeScript knows `timeout` only from 4.9 on.
-      signal: /** @type {any} */ (AbortSignal).timeout(REQUEST_MILLIS_MAX),
-    });
+    for (let attempt = 1; ; attempt++) {
+      this.requests += 1;
+      const response = await send(String(this.#source), {
+        headers: { range: `bytes=${ranges.map(([start, end]) => `${start}-${end - 1}`).join(",")}` },
+        // TypeScript knows `timeout` only from 4.9 on.
+        signal: /** @type {any} */ (AbortSignal).timeout(REQUEST_MILLIS_MAX),
+      });
+      const asked = response.headers.get("retry-after") ?? "";
+      const pause = /^\d+$/.test(asked) ? 1_000 * Number(asked) : FIRST_PAUSE_MILLIS * 4 ** (attempt - 1);
+      if (!BUSY_STATUSES.includes(response.status) || attempt === ATTEMPTS_MAX || pause > PAUSE_MILLIS_MAX) return response;
+      await response.body?.cancel();
+      await new Promise((resolve) => setTimeout(resolve, pause));
+    }
   }
 
   /**

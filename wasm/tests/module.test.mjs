@@ -54,6 +54,33 @@ test("a failed query leaves the pack usable", async () => {
   assert.deepEqual(await answers(pack), expected);
 });
 
+test("several ranges still share a request after an outage", async () => {
+  let [isOffline, shared] = [false, 0];
+  // The outage begins with the first request for several ranges.
+  const send = (address, init) => {
+    if (init.headers.range.includes(",") && ++shared === 1) isOffline = true;
+    return isOffline ? Promise.reject(new Error("offline")) : fetch(address, init);
+  };
+  const pack = await open(`${url}/words.pack`, { fetch: send });
+  await assert.rejects(answers(pack), /offline/);
+  isOffline = false;
+  const before = shared;
+  assert.deepEqual(await answers(pack), expected);
+  assert.ok(shared > before);
+});
+
+test("a busy server is asked again, but not without end", async () => {
+  const refusing = (count, status, pause) => ({
+    fetch: async (...it) => (count-- > 0 ? new Response("busy", { status, headers: pause ? { "retry-after": pause } : {} }) : fetch(...it)),
+  });
+  for (const options of [refusing(1, 503), refusing(3, 429, "0")]) {
+    assert.deepEqual(await answers(await open(`${url}/words.pack`, options)), expected);
+  }
+  for (const options of [refusing(4, 503, "0"), refusing(1, 429, "3600"), refusing(1, 403)]) {
+    await assert.rejects(open(`${url}/words.pack`, options), { code: "PACK_UNREADABLE", message: /answered (503|429|403)/ });
+  }
+});
+
 test("a new instance does not take another pack for the one that was opened", async () => {
   let served = bytes;
   const pack = await open(async (start, end) => served.subarray(start, end));

@@ -8,16 +8,20 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use reqwest::header::{ACCEPT_ENCODING, CONTENT_RANGE, RANGE};
-use reqwest::{Client, StatusCode, Url};
+use reqwest::header::{ACCEPT_ENCODING, CONTENT_RANGE, RANGE, RETRY_AFTER};
+use reqwest::{Client, Response, StatusCode, Url};
 
 use super::Source;
 
 const REQUESTS_AT_ONCE: usize = 16;
 /// How long the server of a pack may send nothing.
 const PACK_SILENCE_MAX: Duration = Duration::from_secs(30);
-/// Attempts of a request for a part of a pack that fails in transit.
-const PACK_ATTEMPTS_MAX: usize = 3;
+/// Attempts of a request for a part of a pack that fails in transit, or that a busy server refuses.
+const PACK_ATTEMPTS_MAX: u32 = 4;
+/// The pause before the second attempt, unless the server names one. Each later one is four times as long.
+const FIRST_PAUSE: Duration = Duration::from_millis(100);
+/// A request is not repeated if its server asks for a longer pause.
+const PACK_PAUSE_MAX: Duration = Duration::from_secs(5);
 const GAP_BYTES: u64 = 16 << 10;
 
 /// Needs a tokio runtime.
@@ -47,21 +51,43 @@ impl HttpSource {
         })
     }
 
+    #[allow(
+        clippy::disallowed_methods,
+        reason = "the simulation reads no pack from a web server"
+    )]
     async fn read_range(&self, range: &Range<u64>) -> io::Result<Vec<u8>> {
-        for _ in 1..PACK_ATTEMPTS_MAX {
-            match self.request(range).await {
-                Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {}
-                ended => return ended,
+        let mut attempts = 0;
+        loop {
+            let (outcome, asked) = match self.send(range).await {
+                Ok(response) => {
+                    let asked = retry_after(&response);
+                    (self.bytes_of(response, range).await, asked)
+                }
+                Err(error) => (Err(error), None),
+            };
+            let pause = asked.unwrap_or(FIRST_PAUSE * 4_u32.pow(attempts));
+            attempts += 1;
+            let may_pass = outcome.as_ref().is_err_and(|error| {
+                matches!(
+                    error.kind(),
+                    io::ErrorKind::ConnectionAborted | io::ErrorKind::ResourceBusy
+                )
+            });
+            if !may_pass || attempts == PACK_ATTEMPTS_MAX || pause > PACK_PAUSE_MAX {
+                return outcome;
             }
+            tokio::time::sleep(pause).await;
         }
-        self.request(range).await
     }
 
-    async fn request(&self, range: &Range<u64>) -> io::Result<Vec<u8>> {
+    async fn send(&self, range: &Range<u64>) -> io::Result<Response> {
         let request = (self.client.get(self.url.clone()))
             .header(RANGE, format!("bytes={}-{}", range.start, range.end - 1))
             .header(ACCEPT_ENCODING, "identity");
-        let mut response = request.send().await.map_err(in_transit)?;
+        request.send().await.map_err(in_transit)
+    }
+
+    async fn bytes_of(&self, mut response: Response, range: &Range<u64>) -> io::Result<Vec<u8>> {
         let size = match response.status() {
             StatusCode::PARTIAL_CONTENT => (response.headers().get(CONTENT_RANGE))
                 .and_then(|it| it.to_str().ok()?.rsplit_once('/')?.1.parse().ok()),
@@ -72,7 +98,14 @@ impl HttpSource {
                     "the server ignores range requests; use one that supports them, or download the file",
                 ));
             }
-            status => return Err(io::Error::other(format!("the server answered {status}"))),
+            status => {
+                let kind = match status.as_u16() {
+                    429 | 500 | 502..=504 => io::ErrorKind::ResourceBusy,
+                    _ => io::ErrorKind::Other,
+                };
+                let message = format!("the server answered {status}");
+                return Err(io::Error::new(kind, message));
+            }
         };
         if let Some(size) = size {
             self.size.get_or_init(|| size);
@@ -87,6 +120,11 @@ impl HttpSource {
         bytes.truncate(length);
         Ok(bytes)
     }
+}
+
+fn retry_after(response: &Response) -> Option<Duration> {
+    let seconds = response.headers().get(RETRY_AFTER)?.to_str().ok()?;
+    seconds.parse().ok().map(Duration::from_secs)
 }
 
 /// Without the URL, which may hold a signature.

@@ -1,5 +1,10 @@
 //! `engram pack`, `--pack` and `engram restore FILE`, with scopes, branches, purges and splits.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI32, Ordering};
+
+use axum::extract::Path;
+use axum::http::StatusCode;
 use serde_json::Value;
 
 use crate::shell::Shell;
@@ -166,4 +171,37 @@ fn what_a_pack_cannot_do_is_refused_with_the_reason() {
     shell.says(2, "engram get diary tea --pack a.pack", "only one");
     shell.says(2, "engram pack diary notes.txt", "it was kept");
     shell.says(0, "cat notes.txt", "my notes");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_busy_server_is_asked_again_but_not_without_end() {
+    let requests = Arc::new(AtomicI32::new(0));
+    let counted = Arc::clone(&requests);
+    // The first read takes the whole of this small pack.
+    let answer = move |Path((refusals, status, pause)): Path<(i32, u16, String)>| {
+        let (status, body) = match counted.fetch_add(1, Ordering::Relaxed) < refusals {
+            true => (StatusCode::from_u16(status).unwrap(), &b"busy"[..]),
+            false => (StatusCode::OK, &include_bytes!("format-1.pack")[..]),
+        };
+        std::future::ready((status, [("retry-after", pause)], body))
+    };
+    let router =
+        axum::Router::new().route("/{refusals}/{status}/{pause}", axum::routing::get(answer));
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let (address, shell) = (listener.local_addr().unwrap(), Shell::offline());
+    tokio::runtime::Handle::current().spawn(axum::serve(listener, router).into_future());
+    for (path, exit, says, attempts) in [
+        ("1/503/soon", 0, "tea", 2),
+        ("3/429/0", 0, "tea", 4),
+        ("4/503/0", 4, "answered 503", 4),
+        ("1/429/3600", 4, "answered 429", 1),
+        ("1/403/0", 4, "answered 403", 1),
+    ] {
+        shell.says(
+            exit,
+            &on(&format!("http://{address}/{path}"), "get diary tea"),
+            says,
+        );
+        assert_eq!(requests.swap(0, Ordering::Relaxed), attempts, "{path}");
+    }
 }
