@@ -32,8 +32,8 @@ use crate::{Error, Result, Source};
 
 /// Memory for the decoded blocks of a pack that a process has opened.
 pub const CACHE_BYTES_DEFAULT: usize = 256 << 20;
-/// The first read. It holds the directory of most packs, and the whole of a small one.
-const START_BYTES: u64 = if cfg!(test) { 64 } else { 512 << 10 };
+/// The first read. It holds the whole of a small pack, and the directory of one with as many pages as the writer aims for.
+const START_BYTES: u64 = if cfg!(test) { 64 } else { 1 << 20 };
 /// The share of the cache that holds the rows of filters.
 const SELECTIONS_SHARE: usize = 16;
 
