@@ -4,7 +4,7 @@ use std::io;
 
 use engram_core::conversation::MESSAGE_LABEL;
 use engram_core::partition::WholeMemory;
-use engram_core::text::{MemoryText, NAME_LABEL, forms};
+use engram_core::text::{BatchAnalyser, MemoryText, NAME_LABEL};
 use engram_core::time::{VALID_FROM, VALID_TO};
 use engram_core::types::MemoryHash;
 use roaring::RoaringBitmap;
@@ -39,6 +39,7 @@ pub struct Rows {
     pub missing: RoaringBitmap,
     /// Ascending.
     hashes: Vec<(MemoryHash, Row)>,
+    analyser: BatchAnalyser,
 }
 
 impl Rows {
@@ -108,13 +109,14 @@ impl Rows {
         };
         let is_name = whole.memory.labels.contains(NAME_LABEL);
         if let Some(text) = &whole.text {
-            let forms = forms(if is_name { "" } else { &whole.memory.content });
+            let content = if is_name { "" } else { &whole.memory.content };
+            let forms = self.analyser.forms(content);
             text.terms
                 .iter()
                 .chain(forms.iter())
                 .try_for_each(|it| indexes.add_posting(it, row))?;
         }
-        let record = record_of(whole);
+        let record = record_of(whole, &mut self.analyser);
         indexes.add_memory(id, &record, row)?;
         let has = |key| record.properties.contains_key(key) || record.values.contains_key(key);
         totals.memories += 1;
@@ -155,10 +157,10 @@ impl Rows {
     }
 }
 
-fn record_of(whole: WholeMemory) -> Record {
+fn record_of(whole: WholeMemory, analyser: &mut BatchAnalyser) -> Record {
     let memory = whole.memory;
-    let is_derived = |text: &MemoryText| {
-        let derived = MemoryText::of(&memory.content);
+    let mut is_derived = |text: &MemoryText| {
+        let derived = analyser.text(&memory.content);
         (derived.analyser, &derived.terms) == (text.analyser, &text.terms)
     };
     Record {
