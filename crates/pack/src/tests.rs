@@ -2,14 +2,17 @@
 
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
-use engram_core::command::{Expected, Op, PartitionCommand, Remember, Write};
+use engram_core::command::{EvidenceSums, Expected, Op, PartitionCommand, Remember, Write};
 use engram_core::filter::Filter;
-use engram_core::partition::{GraphAnswer, GraphQuestion, Partition, RecallQuery};
+use engram_core::partition::{
+    GraphAnswer, GraphQuestion, Partition, RecallQuery, WholeEdge, WholeRecord,
+};
 use engram_core::storage::{Batch, Durability, MemoryStorage, Storage as _};
 use engram_core::types::{
     ClientId, Decay, Hlc, IndexCodes, IndexParameters, MemoryId, Metric, PartitionId,
-    PropertyValue, SlotRange, SpaceConfig, SpaceId, Unit, Value,
+    PropertyValue, Relation, SlotRange, SpaceConfig, SpaceId, Unit, Value,
 };
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
@@ -118,8 +121,8 @@ fn memory(number: u32, config: &SpaceConfig, random: &mut StdRng) -> Remember {
     }
 }
 
-fn packed(memories: u32, (codes, metric): (IndexCodes, Metric)) -> (Arc<Partition>, Vec<u8>) {
-    let config = SpaceConfig {
+fn config((codes, metric): (IndexCodes, Metric)) -> SpaceConfig {
+    SpaceConfig {
         space: SpaceId(1),
         name: "test".into(),
         dimension: 24,
@@ -132,7 +135,23 @@ fn packed(memories: u32, (codes, metric): (IndexCodes, Metric)) -> (Arc<Partitio
         },
         embedding_model: String::new(),
         decay: Decay::None,
+    }
+}
+
+fn writer(config: SpaceConfig, salt: u32) -> Writer {
+    let origin = Origin {
+        config,
+        revision: "test".into(),
+        millis: 0,
+        analyser: None,
+        embedder: None,
+        salt,
     };
+    Writer::new(origin, &std::env::temp_dir())
+}
+
+fn packed(memories: u32, shape: (IndexCodes, Metric)) -> (Arc<Partition>, Vec<u8>) {
+    let config = config(shape);
     let (storage, mut batch, random) = (
         Arc::new(MemoryStorage::new()),
         Batch::default(),
@@ -163,19 +182,7 @@ fn packed(memories: u32, (codes, metric): (IndexCodes, Metric)) -> (Arc<Partitio
     while let Some(job) = partition.next_job() {
         partition.commit(partition.run(&job)).unwrap();
     }
-    let origin = Origin {
-        config,
-        revision: "test".into(),
-        millis: 0,
-        analyser: None,
-        embedder: None,
-        salt: memories,
-    };
-    let (mut writer, mut bytes, mut next) = (
-        Writer::new(origin, &std::env::temp_dir()),
-        Vec::new(),
-        Some(None),
-    );
+    let (mut writer, mut bytes, mut next) = (writer(config, memories), Vec::new(), Some(None));
     while let Some(after) = next {
         let Ok(GraphAnswer::Records(records, last)) = partition
             .graph_view(None)
@@ -307,4 +314,52 @@ fn a_later_format_is_refused_as_such() {
     let checksum = crc32c::crc32c(&bytes[..28]);
     bytes[28..32].copy_from_slice(&checksum.to_le_bytes());
     assert_eq!(open(&bytes).err(), Some(Error::Newer(2)));
+}
+
+/// Counts the bytes that are read.
+struct Counted(Vec<u8>, Arc<AtomicU64>);
+
+impl Source for Counted {
+    fn read<'a>(
+        &'a self,
+        ranges: &'a [Range<u64>],
+    ) -> BoxFuture<'a, std::io::Result<Vec<Vec<u8>>>> {
+        let bytes = ranges.iter().map(|it| it.end - it.start).sum();
+        self.1.fetch_add(bytes, Ordering::Relaxed);
+        self.0.read(ranges)
+    }
+
+    fn size(&self) -> Option<u64> {
+        None
+    }
+}
+
+#[test]
+fn large_properties_of_associations_make_no_large_pages() {
+    const PROPERTY_BYTES: u64 = 2_000;
+    let (mut writer, random) = (writer(config(PLAIN), 1), &mut StdRng::seed_from_u64(4));
+    let id = |number: u32| MemoryId::new(format!("m{number}")).unwrap();
+    for number in 0..200 {
+        let text = (0..PROPERTY_BYTES).map(|_| random.random_range('!'..='~'));
+        let edge = WholeEdge {
+            from: id(number),
+            to: id(number + 1),
+            relation: Relation::new("next").unwrap(),
+            evidence: EvidenceSums {
+                sum_wc: 1,
+                sum_c: 1,
+                count: 1,
+                newest: Hlc(1),
+            },
+            properties: [("text".into(), Value::Text(text.collect()))].into(),
+        };
+        writer.add(WholeRecord::Edge(edge)).unwrap();
+    }
+    let (mut bytes, read) = (Vec::new(), Arc::new(AtomicU64::new(0)));
+    writer.finish().unwrap().write_to(&mut bytes).unwrap();
+    let pack = now(Pack::open(Box::new(Counted(bytes, read.clone())), 1 << 20)).unwrap();
+    read.store(0, Ordering::Relaxed);
+    now(pack.rows_of_ids(&[id(100)])).unwrap();
+    let read = read.load(Ordering::Relaxed);
+    assert!((1..3 * PROPERTY_BYTES).contains(&read), "{read} bytes");
 }
