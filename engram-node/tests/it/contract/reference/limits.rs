@@ -19,6 +19,7 @@ const TOPICS: &[(&str, &[&str])] = &[
     ("Code graph", &["tools/code/"]),
     ("Converting documents", &["tools/documents/"]),
     ("Cypher", &["cypher/"]),
+    ("Packs", &["crates/pack/"]),
     ("Rust client", &["engram-client/"]),
     ("Embedding", &["embed/", "/embedding", "/reembed"]),
     (

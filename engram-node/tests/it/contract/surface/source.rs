@@ -3,7 +3,7 @@
 
 use crate::contract::{files_below, read, workspace};
 
-const CRATES: [&str; 14] = [
+const CRATES: [&str; 15] = [
     "crates/types",
     "engram-core",
     "engram-proto",
@@ -18,6 +18,7 @@ const CRATES: [&str; 14] = [
     "tools/demo",
     "crates/embed",
     "crates/bolt",
+    "crates/pack",
 ];
 
 /// The files of the language that hold its limits. Its keywords elsewhere would pass for error codes.
