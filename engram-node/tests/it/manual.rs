@@ -368,6 +368,26 @@ fn all_links_between_pages_resolve() {
 }
 
 #[test]
+fn no_written_page_is_long() {
+    const PAGE_WORDS_MAX: usize = 2_000;
+    const GENERATED: &str = "commands configuration cypher-functions errors grpc limits metrics";
+    let is_generated = |path: &Path| {
+        let mut names = GENERATED.split(' ');
+        names.any(|name| path.ends_with(format!("docs/reference/{name}.md")))
+    };
+    let mut pages = BTreeMap::new();
+    collect_pages(workspace(), &mut pages);
+    for path in pages.keys().filter(|path| !is_generated(path)) {
+        let words = fs::read_to_string(path).unwrap().split_whitespace().count();
+        assert!(
+            words <= PAGE_WORDS_MAX,
+            "{} has {words} words; shorten or split it",
+            path.display()
+        );
+    }
+}
+
+#[test]
 fn missing_files_missing_headings_and_unlinked_pages_are_reported() {
     let root = tempfile::tempdir().unwrap();
     let write = |name, text| fs::write(root.path().join(name), text).unwrap();
