@@ -39,6 +39,7 @@ pub(crate) fn unpack(row: &[u8], values: &mut [i8], value_of: impl Fn(u8) -> i8)
 }
 
 /// Sums in lanes of 16 bits, which compilers turn into SIMD. Each adds 8 products of at most 15 × 128.
+#[cfg(not(target_feature = "simd128"))]
 fn dot_portable(query: &[i8], row: &[u8]) -> i32 {
     const LANES: usize = 16;
     let sums = blocks(query, row).map(|(query, bytes)| {
@@ -52,6 +53,41 @@ fn dot_portable(query: &[i8], row: &[u8]) -> i32 {
         lanes.into_iter().map(i32::from).sum::<i32>()
     });
     sums.sum()
+}
+
+/// The same with WebAssembly's SIMD, which the compiler does not derive from that loop.
+#[cfg(target_feature = "simd128")]
+fn dot_portable(query: &[i8], row: &[u8]) -> i32 {
+    use std::arch::wasm32::*;
+
+    let mut sum = i32x4_splat(0);
+    for (query, bytes) in blocks(query, row) {
+        // Each lane adds 16 products of at most 15 × 128.
+        let mut lanes = i16x8_splat(0);
+        for at in [0, 16, 32, 48] {
+            // SAFETY: 16 bytes from `at` lie in the row's block, and from `at + 64` in the query's.
+            let (bytes, low, high) = unsafe {
+                (
+                    v128_load(bytes.as_ptr().add(at).cast()),
+                    v128_load(query.as_ptr().add(at).cast()),
+                    v128_load(query.as_ptr().add(at + BLOCK_BYTES).cast()),
+                )
+            };
+            let halves = [
+                (v128_and(bytes, u8x16_splat(0x0F)), low),
+                (u8x16_shr(bytes, 4), high),
+            ];
+            for (codes, query) in halves {
+                lanes = i16x8_add(lanes, i16x8_extmul_low_i8x16(codes, query));
+                lanes = i16x8_add(lanes, i16x8_extmul_high_i8x16(codes, query));
+            }
+        }
+        sum = i32x4_add(sum, i32x4_extadd_pairwise_i16x8(lanes));
+    }
+    i32x4_extract_lane::<0>(sum)
+        + i32x4_extract_lane::<1>(sum)
+        + i32x4_extract_lane::<2>(sum)
+        + i32x4_extract_lane::<3>(sum)
 }
 
 impl Kernel {
