@@ -307,9 +307,11 @@ fn judge(failure: &Failure) -> Verdict {
             "PACK_UNREADABLE",
             "a longer --deadline",
         ),
-        Failure::Pack(PackFailure::Unusable(_)) => {
-            refused(Code::FailedPrecondition, "PACK_UNREADABLE", "")
-        }
+        Failure::Pack(PackFailure::Unusable(_)) => refused(
+            Code::FailedPrecondition,
+            "PACK_UNREADABLE",
+            "check the file or URL of the pack, and open it again",
+        ),
         Failure::Internal(_) => passing(Code::Internal, "INTERNAL", SEE_NODES),
     }
 }

@@ -29,6 +29,7 @@ enum Role {
 pub struct Access {
     path: PathBuf,
     wait: Duration,
+    is_pack: bool,
     seams: Seams,
     runtime: Handle,
     role: Mutex<Role>,
@@ -41,6 +42,7 @@ impl Access {
         Self {
             path,
             wait,
+            is_pack: false,
             seams: os::seams(RocksOptions::default()),
             runtime: Handle::current(),
             role: Mutex::new(Role::Guest),
@@ -48,11 +50,16 @@ impl Access {
         }
     }
 
-    /// With a node that has no directory.
+    /// With the node of a pack, which has no directory.
     pub fn holding(mut self, node: Node) -> Self {
+        self.is_pack = true;
         *self.direct.get_mut() = Some(node.direct());
         *self.role.get_mut() = Role::Holder(Box::new(node));
         self
+    }
+
+    pub fn is_pack(&self) -> bool {
+        self.is_pack
     }
 
     pub fn path(&self) -> &Path {

@@ -172,10 +172,15 @@ impl std::fmt::Debug for Local {
 }
 
 fn client_builder(access: &Arc<Access>) -> ClientBuilder {
-    Client::builder()
+    let builder = Client::builder()
         .endpoint(ENDPOINT)
         .routing(false)
-        .machine(Arc::new(Connector(Arc::clone(access))))
+        .machine(Arc::new(Connector(Arc::clone(access))));
+    match access.is_pack() {
+        // No second attempt would be quicker, so the first gets the whole deadline.
+        true => builder.attempt_timeout(Duration::MAX),
+        false => builder,
+    }
 }
 
 /// Compiles the example of the guide.

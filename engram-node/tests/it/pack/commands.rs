@@ -1,11 +1,13 @@
 //! `engram pack`, `--pack` and `engram restore FILE`, with scopes, branches, purges and splits.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
+use std::time::Duration;
 
 use axum::extract::Path;
-use axum::http::StatusCode;
-use serde_json::Value;
+use axum::http::{HeaderMap, StatusCode};
+use rand::prelude::*;
+use serde_json::{Value, json};
 
 use crate::shell::Shell;
 
@@ -38,6 +40,14 @@ async fn diary() -> Shell {
 
 fn on(pack: &str, command: &str) -> String {
     format!("\"$BINARY\" {command} --pack {pack} --deadline 60s")
+}
+
+/// Returns the URL.
+async fn serve(router: axum::Router) -> String {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    tokio::runtime::Handle::current().spawn(axum::serve(listener, router).into_future());
+    url
 }
 
 /// Without what tells when and where the answer was made.
@@ -105,7 +115,16 @@ async fn a_branch_a_past_state_and_a_scope_are_packed_and_restored_without_what_
     assert_eq!(shell.json(0, &on("a.pack", "search diary tea")), scoped);
     let (exit, text) = shell.run(&on("a.pack", "search diary tea --scope ann"));
     assert!(exit != 0 && text.contains("without a scope"), "{text}");
-    shell.says(4, "engram restore a.pack", "--as NEW-NAME");
+    shell.says(
+        4,
+        "engram restore a.pack",
+        "exists already (SPACE_EXISTS)\n  try: --space diary --as NEW-NAME",
+    );
+    shell.says(
+        0,
+        "engram pack diary a.pack --scope nobody",
+        "the pack is empty",
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -167,6 +186,11 @@ fn what_a_pack_cannot_do_is_refused_with_the_reason() {
     }
     shell.says(0, &on("a.pack", "mcp --read-only </dev/null"), "");
     shell.says(4, "engram restore damaged.pack", "damaged");
+    shell.says(
+        4,
+        &on("damaged.pack", "get diary tea"),
+        "try: check the file or URL",
+    );
     shell.says(0, "engram restore a.pack", "diary: ");
     shell.says(2, "engram get diary tea --pack a.pack", "only one");
     shell.says(2, "engram pack diary notes.txt", "it was kept");
@@ -187,9 +211,7 @@ async fn a_busy_server_is_asked_again_but_not_without_end() {
     };
     let router =
         axum::Router::new().route("/{refusals}/{status}/{pause}", axum::routing::get(answer));
-    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let (address, shell) = (listener.local_addr().unwrap(), Shell::offline());
-    tokio::runtime::Handle::current().spawn(axum::serve(listener, router).into_future());
+    let (url, shell) = (serve(router).await, Shell::offline());
     for (path, exit, says, attempts) in [
         ("1/503/soon", 0, "tea", 2),
         ("3/429/0", 0, "tea", 4),
@@ -197,11 +219,47 @@ async fn a_busy_server_is_asked_again_but_not_without_end() {
         ("1/429/3600", 4, "answered 429", 1),
         ("1/403/0", 4, "answered 403", 1),
     ] {
-        shell.says(
-            exit,
-            &on(&format!("http://{address}/{path}"), "get diary tea"),
-            says,
-        );
+        shell.says(exit, &on(&format!("{url}/{path}"), "get diary tea"), says);
         assert_eq!(requests.swap(0, Ordering::Relaxed), attempts, "{path}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[allow(clippy::disallowed_methods, reason = "the mock is a slow server")]
+async fn a_slow_read_may_take_the_whole_deadline() {
+    let (shell, random) = (Shell::new().await, &mut StdRng::seed_from_u64(1));
+    // These push the vectors beyond the first read.
+    let lines = ["a", "b", "c"].map(|id| {
+        let content = String::from_iter((0..600_000).map(|_| random.random_range('0'..='z')));
+        json!({ "id": id, "content": content, "embedding": [1, 0] }).to_string()
+    });
+    shell.write("m.jsonl", lines.join("\n"));
+    shell.write("v.json", "[1, 0]");
+    shell.says(
+        0,
+        "engram import s --create --memories m.jsonl && engram pack s s.pack",
+        "packed 3",
+    );
+    let bytes = bytes::Bytes::from(std::fs::read(shell.path().join("s.pack")).unwrap());
+    let has_waited = Arc::new(AtomicBool::new(false));
+    let flag = Arc::clone(&has_waited);
+    let answer = move |headers: HeaderMap| async move {
+        let range = headers["range"]
+            .to_str()
+            .unwrap()
+            .trim_start_matches("bytes=");
+        let (first, last) = range.split_once('-').unwrap();
+        let [first, last] = [first, last].map(|it| it.parse::<usize>().unwrap());
+        if first > 0 && !flag.swap(true, Ordering::Relaxed) {
+            // Longer than a cluster's first attempt, and than the share of a search in a spread.
+            tokio::time::sleep(Duration::from_millis(8_500)).await;
+        }
+        (StatusCode::PARTIAL_CONTENT, bytes.slice(first..=last))
+    };
+    let url = serve(axum::Router::new().fallback(answer)).await;
+    let recall = format!(
+        "\"$BINARY\" recall s --vector-file v.json --spread --pack {url} --deadline 20s >/dev/null"
+    );
+    shell.says(0, &recall, "");
+    assert!(has_waited.load(Ordering::Relaxed));
 }

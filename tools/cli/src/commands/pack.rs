@@ -68,6 +68,10 @@ impl PackArgs {
             parts,
         }: Packed,
     ) -> Result<(), Failure> {
+        if memories == 0 {
+            let warning = "the pack is empty; check the name of the space or the scope";
+            self.client.output.warn(warning);
+        }
         let file = self.file.to_string_lossy();
         let value = json!({
             "file": file,

@@ -348,9 +348,9 @@ impl Services {
         Ok(result)
     }
 
-    /// Where losses are allowed a search leaves time for the spread.
+    /// Where losses are allowed a search leaves time for the spread. A pack has no part that could be left out.
     fn search_deadline(&self, query: &Query, deadline: Deadline) -> Deadline {
-        if query.require_complete {
+        if query.require_complete || self.pack().is_some() {
             return deadline;
         }
         let left = deadline.left(self.router().seams());

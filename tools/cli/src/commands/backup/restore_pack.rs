@@ -94,7 +94,11 @@ async fn restore(
         .create_space(creation)
         .await
         .map_err(|error| match Failure::from(error) {
-            failure if failure.code == "SPACE_EXISTS" => Failure { next, ..failure },
+            failure if failure.code == "SPACE_EXISTS" => Failure {
+                message: format!("space {name} exists already (SPACE_EXISTS)"),
+                next,
+                ..failure
+            },
             failure => failure,
         })?;
     let restored = source

@@ -77,7 +77,7 @@ impl Purge {
                 describe(spaces.first().map_or(space, String::as_str))
             ),
         };
-        format!("\n{state}\nbackups are not purged")
+        format!("\n{state}\nbackups and packs are not purged")
     }
 
     /// The command's exit code, unless the wait has run out.
