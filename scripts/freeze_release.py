@@ -23,13 +23,14 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from http.server import BaseHTTPRequestHandler, HTTPServer
+from itertools import groupby
 from pathlib import Path
 from typing import Any
 
 Json = Any
 
-# RocksDB's files that describe the machine, and a node's records of its last run.
-NOT_KEPT = ("LOG*", "OPTIONS*", "LOCK", "addresses.json", "audit/*")
+# RocksDB's files that describe the machine, the disk's reserve, and a node's records of its last run.
+NOT_KEPT = ("LOG*", "OPTIONS*", "LOCK", "BALLAST", "addresses.json", "audit/*")
 # Folding old evidence changes the digests.
 NO_FOLDING = "--fold-after-seconds=4294967295"
 # In a recorded answer, this stands for any value.
@@ -75,6 +76,8 @@ class Engram:
             answer = json.loads(done.stdout or done.stderr.splitlines()[-1])
         except json.JSONDecodeError:
             answer = list(map(json.loads, done.stdout.splitlines()))
+        if words[0] == "diff":
+            answer = sorted_within_kinds(answer)
         return {"words": words, "exit": code, "answer": answer}
 
     def ask(self, line: str) -> Json:
@@ -109,6 +112,17 @@ class Engram:
                 yield served
             finally:
                 process.terminate()
+
+
+def sorted_within_kinds(diff: list[Json]) -> list[Json]:
+    """A diff promises only the order of its kinds of operation, so two runs may differ in the rest."""
+    keys = ("id", "from", "relation", "to")
+    kinds = (lines for _, lines in groupby(diff, key=lambda line: line.get("op")))
+    return [
+        line
+        for lines in kinds
+        for line in sorted(lines, key=lambda line: [line.get(key, "") for key in keys])
+    ]
 
 
 def attempts(what: str) -> Iterator[None]:
@@ -211,9 +225,49 @@ SOURCES = {
     "main.ts": 'import { load } from "./store";\nexport function main() { return load("a"); }\n',
 }
 ADDED_SOURCE = 'import { main } from "./main";\nexport function again() { return main(); }\n'
+TURNS = [
+    {"role": "system", "content": "You help Ada Marsh."},
+    {"role": "user", "content": "When does the ferry leave?", "time": "2023-05-08T08:00:00Z"},
+    {"role": "assistant", "content": "At nine.", "time": "2023-05-08T08:00:05Z"},
+    {"role": "user", "content": "Thanks", "time": "2023-05-08T08:01:00Z"},
+    {"role": "user", "content": "Thanks", "time": "2023-05-08T08:02:00Z"},
+]
+ADDED_TURN = {"role": "assistant", "content": "Have a calm crossing.", "time": "2023-05-09"}
+NUMBERED_TURNS = [
+    {"id": "1", "time": "2023-06-01", "speaker": "Ann", "text": "Did you adopt a pet?"},
+    {"id": "2", "time": "2023-06-01", "speaker": "Bob", "text": "Yes, a tortoise named Bruno."},
+]
+# Each kind of constraint, index and time, and parallel relationships.
+GRAPH = """\
+CREATE CONSTRAINT one_name FOR (n:Person) REQUIRE n.name IS UNIQUE;
+CREATE CONSTRAINT one_berth FOR (n:Boat) REQUIRE (n.pier, n.berth) IS UNIQUE;
+CREATE CONSTRAINT one_ticket FOR ()-[r:RODE]-() REQUIRE r.ticket IS UNIQUE;
+CREATE INDEX born FOR (n:Person) ON n.born;
+CREATE INDEX fares FOR ()-[r:RODE]-() ON r.fare;
+CREATE FULLTEXT INDEX notes FOR (n:Person|Boat) ON EACH [n.note]
+  OPTIONS {indexConfig: {`fulltext.analyzer`: 'english'}};
+CREATE FULLTEXT INDEX remarks FOR ()-[r:RODE]-() ON EACH [r.remark];
+CREATE VECTOR INDEX styles FOR (n:Person) ON n.style
+  OPTIONS {indexConfig: {`vector.dimensions`: 2}};
+CREATE VECTOR INDEX courses FOR ()-[r:RODE]-() ON r.course
+  OPTIONS {indexConfig: {`vector.dimensions`: 2, `vector.similarity_function`: 'euclidean'}};
+CREATE (ada:Person {_id: 'ada', name: 'Ada', note: 'chairs the councils', born: date('1980-02-29'),
+    seen: datetime('2023-05-08T09:30:15.25+02:00'), met: datetime('2023-05-08T09:30:15[Europe/Oslo]'),
+    rose: localdatetime('2023-05-08T06:15:30'), sails: time('09:00:30Z'), dines: localtime('18:45:10'),
+    rests: duration('P1M2DT3H4.5S'), trips: [date('2023-05-08'), date('2023-05-09')]}),
+  (:Person {_id: 'bo', name: 'Bo', note: 'mends nets', style: [1.0, 0.0]}),
+  (ferry:Boat {_id: 'ferry', pier: 1, berth: 'a', note: 'sails to the island'}),
+  (ada)-[:RODE {ticket: 1, fare: 3, remark: 'calm sea', course: [0.0, 1.0]}]->(ferry),
+  (ada)-[:RODE {ticket: 2, fare: 4, remark: 'rough sea', course: [1.0, 0.0]}]->(ferry);
+MATCH (n:Person {name: 'Ada'}) CALL db.create.setNodeVectorProperty(n, 'style', [0.6, 0.8]);
+"""
 
 
 def write_inputs(inputs: Path) -> None:
+    write_lines(inputs / "chat.jsonl", TURNS)
+    write_lines(inputs / "later/chat.jsonl", [*TURNS, ADDED_TURN])
+    write_lines(inputs / "numbered.jsonl", NUMBERED_TURNS)
+    (inputs / "graph.cypher").write_text(GRAPH)
     write_lines(inputs / "memories.jsonl", map(sample_memory, range(SAMPLE_SIZE)))
     write_lines(inputs / "edges.jsonl", map(sample_edge, range(2 * SAMPLE_SIZE)))
     (inputs / "fill.txt").write_text(FILL_SAMPLE)
@@ -322,6 +376,27 @@ BEFORE_SNAPSHOTS = f"""
     space create episodes --dimension 4 --history forever
     import episodes --memories inputs/episodes.jsonl
     consolidate episodes
+
+    space create graph --keywords --history forever
+    query graph --file inputs/graph.cypher
+    branch create graph draft
+    query graph@draft "CREATE CONSTRAINT one_note FOR (n:Boat) REQUIRE n.note IS UNIQUE"
+    space create graph --keywords --history forever --local device
+    sync register graph --name laptop {SYNC}
+    sync all graph {SYNC}
+
+    space create scoped --keywords --history forever --partitions 2
+    remember scoped 'Ann drinks tea' --id drink --scope ann
+    remember scoped 'Bob drinks coffee' --id drink --scope bob
+    query scoped --scope ann "CREATE CONSTRAINT one_cup FOR (n:Cup) REQUIRE n.size IS UNIQUE"
+    query scoped --scope ann "CREATE (:Cup {{_id: 'cup', size: 1}})"
+
+    space create chats --keywords --history forever
+    add chats --messages inputs/chat.jsonl
+    add chats --messages inputs/numbered.jsonl
+    remember chats 'I live in Lisbon' --id lisbon --property engram_valid_from=2020-01-01
+    remember chats 'I live in Oslo' --id oslo --property engram_valid_from=2024-03-01
+    supersede chats oslo lisbon
 """
 # These stay in the logs. Both sides of the branch and of the device have changes for the other.
 AFTER_SNAPSHOTS = """
@@ -336,8 +411,10 @@ AFTER_SNAPSHOTS = """
     associate synced d0 m3 --relation cites --property page=1 --local device
     forget synced m4 --local device
     update halves m0 --content 'after the split'
+    query graph "MATCH (a {name: 'Ada'}), (b:Boat) CREATE (a)-[:RODE {ticket: 3, fare: 3}]->(b)"
+    query graph "CREATE INDEX piers FOR (n:Boat) ON n.pier"
 """
-ARCHIVED = ("text", "past", "synced", "halves", "code", "episodes")
+ARCHIVED = ("text", "past", "synced", "halves", "code", "episodes", "graph", "scoped", "chats")
 # `kept` is large, and a node without its embedder cannot create `embedded`.
 SPACES = ("kept", "embedded", *ARCHIVED)
 
@@ -359,7 +436,55 @@ READ = """
     code impact code store.ts:load
     list episodes --all --with-embedding
     consolidate episodes --dry-run
+    get scoped drink --scope ann
+    search scoped drinks --scope bob
+    query scoped --scope ann "SHOW CONSTRAINTS YIELD name"
+    query scoped --scope bob "SHOW CONSTRAINTS YIELD name"
+    4 query scoped --scope ann "CREATE (:Cup {size: 1})"
+    4 query graph "CREATE (:Person {name: 'Ada'})"
+    4 query graph "CREATE (:Boat {pier: 1, berth: 'a'})"
+    4 query graph "MATCH (a {name: 'Bo'}), (b:Boat) CREATE (a)-[:RODE {ticket: 2}]->(b)"
 """
+# Packs answer these too.
+READ_PACKED = {
+    "past": ["list past --all --with-embedding", "recall past --like m3 --limit 5"],
+    "code": ["code callers code store.ts:load"],
+    "chats": [
+        "list chats --all",
+        "search chats 'When does the ferry leave?' --mode keyword",
+        "search chats live --mode keyword --valid-at 2023",
+    ],
+    "graph": [
+        "get graph ada",
+        *(
+            f"query graph {shlex.quote(statement)}"
+            for statement in (
+                "SHOW CONSTRAINTS YIELD name, type, labelsOrTypes, properties",
+                "SHOW INDEXES YIELD name, type, labelsOrTypes, properties",
+                "MATCH (n {name: 'Ada'}) RETURN properties(n), n.seen < n.met, n.born.year",
+                "MATCH ()-[r:RODE]->() RETURN r.ticket, r.fare ORDER BY r.ticket",
+                "MATCH ()-[r:RODE {fare: 3}]->() RETURN count(r)",
+                "CALL db.index.fulltext.queryNodes('notes', 'council') YIELD node RETURN node.name",
+                (
+                    "CALL db.index.fulltext.queryRelationships('remarks', 'rough') "
+                    "YIELD relationship, score RETURN relationship.ticket, score"
+                ),
+                (
+                    "CALL db.index.vector.queryNodes('styles', 2, [1, 1]) "
+                    "YIELD node, score RETURN node.name, score"
+                ),
+                (
+                    "CALL db.index.vector.queryRelationships('courses', 1, [0, 2]) "
+                    "YIELD relationship RETURN relationship.ticket"
+                ),
+            )
+        ),
+    ],
+}
+READ += "".join(f"{line}\n" for lines in READ_PACKED.values() for line in lines)
+READ_PACKS = "".join(
+    f"{line} --pack packs/{space}.pack\n" for space, lines in READ_PACKED.items() for line in lines
+)
 # Backups have these too, and exports do not.
 READ_BRANCHES = """
     get past m0 --as-of first
@@ -367,6 +492,7 @@ READ_BRANCHES = """
     list past@idea --all
     neighbors past@idea m6
     diff past past@idea
+    query graph@draft "SHOW CONSTRAINTS YIELD name"
 """
 USE_NODE = f"""
     search embedded ferry --vector-file inputs/ferry.json --explain
@@ -403,6 +529,18 @@ USE_NODE = f"""
     remember episodes 'episode 6' --id e6 --vector-file inputs/episode.json
     consolidate episodes
     neighbors episodes e6
+
+    add chats --messages inputs/later/chat.jsonl
+    add chats --messages inputs/numbered.jsonl
+    count chats
+
+    query graph "DROP INDEX born"
+    sync all graph {SYNC}
+    query graph "SHOW INDEXES YIELD name" --local device
+    4 query graph "CREATE (:Person {{name: 'Ada'}})" --local device
+
+    restore packs/graph.pack --space graph --as unpacked
+    4 query unpacked "CREATE (:Person {{name: 'Ada'}})"
 """
 
 
@@ -441,6 +579,9 @@ def write_node(engram: Engram, release: Path) -> None:
         served.ask("backup create archives/backup " + " ".join(f"--space {it}" for it in ARCHIVED))
         for space in ARCHIVED:
             served.ask(f"export {space} --output-dir archives/{space}")
+        (engram.directory / "packs").mkdir()
+        for space in READ_PACKED:
+            served.ask(f"pack {space} packs/{space}.pack")
     # The store writes tables from its log when it is opened.
     with engram.node("node") as served:
         for _ in attempts("the digests to settle"):
@@ -449,7 +590,7 @@ def write_node(engram: Engram, release: Path) -> None:
             if digests(served) == settled:
                 break
     (release / "digests").write_text(settled)
-    keep(engram.directory, release, "node", "device", "archives")
+    keep(engram.directory, release, "node", "device", "archives", "packs")
 
 
 # Keys and quotas have a node of their own, because a node that knows a key admits nobody without one.
@@ -504,7 +645,7 @@ def stable(first: Json, second: Json) -> Json:
 def write_sessions(binary: Path, release: Path) -> None:
     imports = "".join(f"import {it} --from archives/{it} --create\n" for it in ARCHIVED)
     sessions = {
-        "node": (release, "node", READ + READ_BRANCHES + USE_NODE, []),
+        "node": (release, "node", READ + READ_BRANCHES + READ_PACKS + USE_NODE, []),
         "tenants": (release / "tenants", "node", USE_TENANTS, WITH_TOKENS),
         "backup": (release, "empty", "restore archives/backup" + READ + READ_BRANCHES, []),
         "exports": (release, "empty", imports + READ, []),

@@ -13,6 +13,7 @@ cd "$(dirname "$0")/.."
 releases=(
   0.1.0:61d9403a8a34a70f76cc041bd1baa1a914a84da4
   0.2.0:c578cc981155f78b9a4c62443c8a3de9632246f8
+  0.3.0:260fbb3076025a56ac2d09c539b4038bc1eb07c1
 )
 cache="${XDG_CACHE_HOME:-$HOME/.cache}/engram/releases"
 shared="$(realpath -m "${CARGO_BUILD_BUILD_DIR:-${CARGO_TARGET_DIR:-target}}")"

@@ -6,14 +6,18 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use engram_core::transaction::SCHEMA_LABEL;
 use engram_core::types::Release;
 use engram_node::harness::ledger::Ledger;
+use serde_json::Value;
 
 use crate::contract::archives::{self, Times};
 use crate::contract::command_line::{CommandLine, cluster_of, difference};
 use crate::contract::sessions::{self, Session, Upgrade};
 use crate::contract::{CURRENT_BINARY, VERSION, frozen, program};
 use crate::rig::Rig;
+
+const UNIQUE_NUMBER: &str = "CREATE CONSTRAINT one_number FOR (n:Step) REQUIRE n.number IS UNIQUE";
 
 /// A program that `scripts/test-compat.sh` has built from the release.
 fn built(version: &str, program: &str) -> PathBuf {
@@ -57,11 +61,37 @@ macro_rules! for_release {
 
 for_release!(release_0_1, "0.1.0");
 for_release!(release_0_2, "0.2.0");
+for_release!(release_0_3, "0.3.0");
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the release's programs: make test-compat"]
 async fn the_command_line_and_a_device_of_0_2_use_every_kind_of_space_on_a_new_node() {
-    let (release, binary) = (frozen::release("0.2.0"), released_binary("0.2.0"));
+    Box::pin(repeat_sessions("0.2.0")).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the release's programs: make test-compat"]
+async fn the_command_line_and_a_device_of_0_3_use_every_kind_of_space_on_a_new_node() {
+    Box::pin(repeat_sessions("0.3.0")).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the release's programs: make test-compat"]
+async fn only_the_client_of_0_3_counts_schemas_which_it_does_before_it_looks_for_duplicates() {
+    let rig = cluster_of(CURRENT_BINARY.as_ref(), 1).await;
+    let old = CommandLine::new(released_binary("0.3.0"), &rig);
+    let new = CommandLine::new(CURRENT_BINARY, &rig);
+    let count = format!("count graph --filter label='{SCHEMA_LABEL}'");
+    old.run("space create graph --keywords --replicas 1 --partitions 1");
+    assert_eq!(old.run(&count)["count"], 0);
+    query(&old, 0, UNIQUE_NUMBER);
+    assert_eq!(old.run(&count)["count"], 1);
+    assert_eq!(old.run("count graph")["count"], 0);
+    assert_eq!(new.run(&count)["count"], 0);
+}
+
+async fn repeat_sessions(released: &str) {
+    let (release, binary) = (frozen::release(released), released_binary(released));
     for session in [
         Session::Node,
         Session::Tenants,
@@ -221,6 +251,19 @@ fn use_features_of_0_2(engram: &CommandLine, space: &str) {
     engram.run(&format!("space drop {space} --yes"));
 }
 
+fn query(engram: &CommandLine, exit: i32, statement: &str) -> Value {
+    engram.expect_words(exit, &["query", "graph", statement].map(str::to_owned))
+}
+
+/// Commits a transaction, and checks that the constraint which the release stored still refuses a duplicate.
+fn use_features_of_0_3(engram: &CommandLine, step: usize) {
+    let create = format!("CREATE (:Step {{number: {step}}})");
+    query(engram, 0, &create);
+    let refused = query(engram, 4, &create);
+    assert!(refused.to_string().contains("one_number"), "{refused}");
+    engram.run("verify graph --deep");
+}
+
 async fn upgrade_under_load(released: &str) {
     let (old, new) = (released_binary(released), Path::new(CURRENT_BINARY));
     let release_of = |version| Release::of(version).expect("a version").to_string();
@@ -234,6 +277,11 @@ async fn upgrade_under_load(released: &str) {
     archives::fill(&CommandLine::new(&old, &rig));
     engram.run("space alter kept --replicas 3");
     engram.run("space drop fading --yes");
+    let has_cypher = Release::of(released) >= Some(Release::THIRD);
+    if has_cypher {
+        engram.run("space create graph --keywords --replicas 3");
+        query(&engram, 0, UNIQUE_NUMBER);
+    }
     let spread = "spread kept --seed m0 --explain";
     let spread_before = engram.run(spread);
 
@@ -259,12 +307,18 @@ async fn upgrade_under_load(released: &str) {
         if released != "0.1.0" {
             use_features_of_0_2(&engram, &format!("step-{step}"));
         }
+        if has_cypher {
+            use_features_of_0_3(&engram, step);
+        }
     }
 
     let upgraded = engram.run("cluster upgrade");
     assert_eq!(upgraded["before"], previous);
     assert_eq!(upgraded["after"], current);
     use_features_of_0_2(&engram, "upgraded");
+    if has_cypher {
+        use_features_of_0_3(&engram, steps.len());
+    }
     rig.writes_flow(&writers.ledger).await;
     assert_eq!(readers.stop().await, Vec::<String>::new());
     let ledger = writers.stop().await;

@@ -46,7 +46,7 @@ fn constants(file: &SourceFile) -> impl Iterator<Item = Constant<'_>> {
         is_name.then(|| Constant {
             file: &file.path,
             name,
-            is_duration: kind.trim().ends_with("Duration"),
+            is_duration: kind.trim_end_matches([' ', '>']).ends_with("Duration"),
             expression: words.join(" "),
         })
     })
@@ -144,7 +144,7 @@ impl<'a> Scope<'a> {
         {
             let factor = match function.rsplit("::").next()? {
                 // The second argument applies only in tests or in the simulation.
-                "bound" | "scaled" => return self.evaluate(split_last(arguments, &[", "])?.0),
+                "limit" | "scaled" => return self.evaluate(split_last(arguments, &[", "])?.0),
                 "" | "from_millis" => 1,
                 "from_secs" => 1_000,
                 "from_mins" => 60_000,
@@ -220,11 +220,11 @@ fn a_limit_is_evaluated_and_has_its_unit() {
     };
     for (definition, expected) in [
         (
-            "A_MAX: usize = crate::planted::bound(1_024, 5)",
+            "A_MAX: Limit = crate::planted::limit(1_024, 5)",
             Some("1,024"),
         ),
         (
-            "A_BYTES_MAX: u64 = planted::bound(1 << 20, 512) as u64",
+            "A_BYTES_MAX: Limit<u64> = planted::limit(1 << 20, 512)",
             Some("1 MiB"),
         ),
         ("A_BYTES_MAX: usize = BASE + (1 << 20) - 512", Some("1 MiB")),
