@@ -25,7 +25,7 @@ pub enum Ended {
 }
 
 impl Consensus {
-    /// Starts the election of a group's only voter now, instead of at Raft's next tick.
+    /// Starts an election if this node is the group's only voter. Such a voter also campaigns by itself when it starts.
     pub async fn elect_sole_voter(&self, group: GroupId) {
         let Some(group) = self.inner().group(group) else {
             return;

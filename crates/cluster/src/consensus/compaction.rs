@@ -1,12 +1,8 @@
-//! Shortening the logs here: each when it has grown, and one on demand.
+//! Snapshots and shorter logs on demand. Raft's own policy shortens a log that has grown.
 //!
-//! A log that has grown keeps entries for replicas that lag a little ([`trim_logs`], one task of the
-//! node). On demand nothing of what was purged may be left in it ([`Consensus::compact`]): that asks
+//! After a purge, nothing of what was purged may be left in the log ([`Consensus::compact`]): that asks
 //! for a snapshot that is newer than a moment, and then for the end of all entries up to that
 //! moment; each call is one step, which may be repeated at any time.
-//!
-//! Both are here because Raft's own policy does not know of the second: with entries still to be
-//! deleted up to a moment, its next snapshot would ask for fewer.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -16,14 +12,13 @@ use engram_core::types::GroupId;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::errors::Fatal;
 
-use super::config::ConsensusConfig;
 use super::group::Group;
 use super::node::{Consensus, Inner};
 use super::runtime::Types;
 use crate::seams::Seams;
 
-/// How often the node looks for logs that have grown.
-const TRIM_PERIOD: Duration = Duration::from_secs(1);
+/// How often the node looks for snapshots that must be made again.
+const RENEWAL_PERIOD: Duration = Duration::from_secs(1);
 
 /// A log that lacks them cannot bring up a replica that has nothing.
 const FIRST_ENTRIES: u64 = 1;
@@ -183,20 +178,14 @@ impl Inner {
     }
 }
 
-/// Has the logs that have grown shortened, until the node is gone.
-pub(super) async fn trim_logs(seams: Seams, inner: Weak<Inner>) {
+/// Asks for another snapshot wherever the present one will not do, until the node is gone.
+pub(super) async fn renew_snapshots(seams: Seams, inner: Weak<Inner>) {
     loop {
-        seams.until_next_look(TRIM_PERIOD).await;
+        seams.until_next_look(RENEWAL_PERIOD).await;
         let Some(inner) = inner.upgrade() else {
             return;
         };
         for group in inner.all_groups() {
-            let (now, purged) = group.positions();
-            if let Some(upto) = trimmed_upto(&inner.config, now.snapshot, purged)
-                && let Err(error) = group.raft.trigger().purge_log(upto).await
-            {
-                tracing::debug!(group = %group.id, %error, "the log is not trimmed: its replica has stopped");
-            }
             if inner.snapshots.wants_another(group.id)
                 && !inner.snapshots.is_building(group.id)
                 && let Err(error) = inner.ask_for_snapshot(&group).await
@@ -205,13 +194,6 @@ pub(super) async fn trim_logs(seams: Seams, inner: Weak<Inner>) {
             }
         }
     }
-}
-
-/// The index up to which a log is to be trimmed whose entries up to `snapshot` are in the snapshot
-/// and up to `purged` no more in the log; `None` while it is not worth its while.
-fn trimmed_upto(config: &ConsensusConfig, snapshot: u64, purged: u64) -> Option<u64> {
-    let upto = snapshot.checked_sub(config.keep_entries)?;
-    (upto >= purged.saturating_add(config.trim_entries_min())).then_some(upto)
 }
 
 impl Group {
@@ -253,36 +235,5 @@ impl Group {
             snapshot: index(metrics.snapshot),
         };
         (moment, index(metrics.purged))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use engram_core::types::NodeId;
-
-    use super::*;
-
-    #[test]
-    fn a_log_is_trimmed_seldom_and_keeps_entries_for_those_that_lag() {
-        let mut config = ConsensusConfig::new(NodeId(1), [0; 16], "unused".into());
-        config.snapshot_every_entries = 160;
-        config.keep_entries = 100;
-        for (snapshot, purged, upto) in [
-            (0, 0, None),
-            (100, 0, None),
-            (109, 0, None),
-            (110, 0, Some(10)),
-            (400, 0, Some(300)),
-            (400, 291, None),
-            // After a compaction on demand nothing is left to trim for a while.
-            (400, 400, None),
-            (510, 400, Some(410)),
-        ] {
-            assert_eq!(
-                trimmed_upto(&config, snapshot, purged),
-                upto,
-                "{snapshot} {purged}"
-            );
-        }
     }
 }

@@ -93,12 +93,6 @@ impl ConsensusConfig {
         }
     }
 
-    /// Entries below which a log is not trimmed: deleting leaves tombstones, so rather seldom and
-    /// many at once.
-    pub(super) fn trim_entries_min(&self) -> u64 {
-        (self.snapshot_every_entries / 16).max(1)
-    }
-
     /// # Errors
     /// When the values contradict each other; the text says how.
     pub(super) fn raft(&self) -> Result<Arc<Config>, String> {
@@ -109,11 +103,14 @@ impl ConsensusConfig {
             election_timeout_max: millis(self.election_max),
             install_snapshot_timeout: millis(self.snapshot_timeout),
             max_payload_entries: self.payload_entries_max,
-            // A follower beyond it is sent a snapshot; it must exceed what a snapshot leaves.
+            // A new member counts as caught up within this distance.
             replication_lag_threshold: self.snapshot_every_entries + self.keep_entries,
             snapshot_policy: SnapshotPolicy::LogsSinceLast(self.snapshot_every_entries),
-            // Its logs are shortened by compaction.rs alone.
-            max_in_snapshot_log_to_keep: u64::MAX,
+            max_in_snapshot_log_to_keep: self.keep_entries,
+            // Deleting leaves tombstones, so entries go seldom and many at once.
+            purge_batch_size: (self.snapshot_every_entries / 16).max(1),
+            // A replica whose log has lost its end must not campaign even once: see `Group::allow_campaigns`.
+            enable_elect: false,
             enable_pre_vote: Some(true),
             // A leader that restarts may have lost applied state: it must be elected again.
             enable_leader_restore: Some(false),

@@ -149,7 +149,7 @@ impl Group {
         self.stop_reason
             .lock()
             .get_or_insert_with(|| reason.to_owned());
-        if let Err(error) = self.raft.shutdown().await {
+        if let Err(error) = self.raft.try_shutdown().await {
             tracing::error!(group = %self.id, %error, "the replica's core had panicked");
         }
         let mut gone = self.gone.lock().await;
@@ -277,7 +277,7 @@ impl Group {
         };
         let has_moved = self.seams.timeout(wait, moved).await.is_ok();
         if !has_moved {
-            // Until its followers elect, a leader whose transfer failed takes no writes.
+            // Until the next election, a leader whose transfer failed takes no writes.
             self.note_trouble();
         }
         has_moved

@@ -158,7 +158,7 @@ impl Group {
             applied_index: index(metrics.last_applied),
             purged_index: index(metrics.purged),
             voters: membership.voter_ids().map(NodeId).collect(),
-            learners: membership.learner_ids().map(NodeId).collect(),
+            learners: membership.non_write_voter_ids().map(NodeId).collect(),
             stopped,
             rests: self.rest.is_asleep(),
             built_while_sending: 0,

@@ -2,7 +2,7 @@
 //!
 //! Placement and the control plane call this on the group's leader. Each change is one attempt and
 //! idempotent: whoever leads next looks at the members again and goes on from there. What must hold:
-//! voters change through a joint configuration only.
+//! voters change through a joint configuration, unless every old majority overlaps every new one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -201,7 +201,11 @@ impl Group {
         });
         Some(Members {
             voters: membership.voter_ids().map(NodeId).collect(),
-            learners: membership.membership().learner_ids().map(NodeId).collect(),
+            learners: membership
+                .membership()
+                .non_write_voter_ids()
+                .map(NodeId)
+                .collect(),
             settled: metrics.committed_membership_config == metrics.membership_config
                 && membership.membership().get_joint_config().len() == 1,
             behind: behind.collect(),

@@ -19,8 +19,8 @@ use openraft::errors::{
 };
 use openraft::network::{Backoff, RPCOption, stream_append_sequential};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
-    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{RPCTypes, RaftNetworkFactory, RaftNetworkV2};
 use tokio::sync::mpsc;
@@ -273,7 +273,7 @@ impl RaftNetworkV2<Types> for Network {
         &mut self,
         request: AppendEntriesRequest<Types>,
         option: RPCOption,
-    ) -> Rpc<AppendEntriesResponse<Types>> {
+    ) -> Rpc<AppendResult<Types>> {
         // Every linearizable read is a heartbeat to every member. One that waits for its first snapshot is of
         // no use to them: those that come during this pause become one.
         let sent = || {
@@ -294,12 +294,7 @@ impl RaftNetworkV2<Types> for Network {
         let body = Body::Append(wire::append(&request));
         match self.call(RPCTypes::AppendEntries, body, wait).await? {
             Body::AppendAnswer(answer) => {
-                let answer = wire::read_append_answer(answer).map_err(malformed)?;
-                // Nothing conflicts with the beginning of the log; openraft relies on it.
-                if answer.is_conflict() && request.prev_log_id.is_none() {
-                    return Err(unexpected());
-                }
-                Ok(answer)
+                wire::read_append_answer(&request, answer).map_err(malformed)
             }
             _ => Err(unexpected()),
         }
@@ -309,7 +304,7 @@ impl RaftNetworkV2<Types> for Network {
         &'s mut self,
         requests: S,
         option: RPCOption,
-    ) -> BoxFuture<'s, Rpc<BoxStream<'s, Rpc<StreamAppendResult<Types>>>>>
+    ) -> BoxFuture<'s, Rpc<BoxStream<'s, Rpc<AppendResult<Types>>>>>
     where
         S: Stream<Item = AppendEntriesRequest<Types>> + Send + Unpin + 'static,
     {

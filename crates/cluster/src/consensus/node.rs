@@ -12,7 +12,7 @@ use engram_proto::peer::RaftVote;
 use engram_proto::peer::raft_server::RaftServer;
 use parking_lot::{Mutex, RwLock};
 
-use super::compaction::trim_logs;
+use super::compaction::renew_snapshots;
 use super::config::ConsensusConfig;
 use super::damage::Damages;
 use super::deletion::{Absent, Deletions, groups_on_disk};
@@ -131,8 +131,8 @@ impl Consensus {
         });
         let watch = stop_when_poisoned(inner.writer.poisoned(), Arc::downgrade(&inner));
         inner.seams.spawn("log-poison", watch);
-        let trimming = trim_logs(inner.seams.clone(), Arc::downgrade(&inner));
-        inner.seams.spawn("log-trimming", trimming);
+        let renewing = renew_snapshots(inner.seams.clone(), Arc::downgrade(&inner));
+        inner.seams.spawn("snapshot-renewal", renewing);
         Ok(Self { inner })
     }
 
@@ -462,9 +462,6 @@ impl Inner {
             group,
             reason: fatal.to_string(),
         })?;
-        if recovery.is_some() {
-            raft.runtime_config().elect(false);
-        }
         if spec.bootstrap && is_new {
             founding::initialize(&raft, spec).await?;
         }
@@ -479,6 +476,8 @@ impl Inner {
         if group.recovery.is_some() {
             let recovering = Arc::clone(self).recover(Arc::clone(&group), returns);
             self.seams.spawn("log-recovery", recovering);
+        } else {
+            group.allow_campaigns(true);
         }
         Ok(group)
     }

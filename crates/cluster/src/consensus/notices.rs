@@ -20,7 +20,7 @@ use super::runtime::Types;
 use crate::seams::Clock;
 
 /// So many entries in one message tell that more are about to come.
-const BUSY_ENTRIES: usize = planted::bound(3, 2);
+const BUSY_ENTRIES: planted::Limit = planted::limit(3, 2);
 /// How long a notice waits for them: so much later a follower may show a write.
 const WAIT: Duration = Duration::from_millis(3);
 
@@ -45,7 +45,7 @@ pub fn spare(
                 () = clock.sleep(WAIT) => {}
             }
         }
-        let is_busy = request.entries.len() >= BUSY_ENTRIES;
+        let is_busy = request.entries.len() >= BUSY_ENTRIES.get();
         Some((request, (requests, clock, is_busy)))
     });
     spared.boxed()
@@ -101,7 +101,7 @@ mod tests {
 
     #[test]
     fn a_notice_is_left_out_only_in_a_busy_group_and_for_what_follows_it() {
-        let many = BUSY_ENTRIES;
+        let many = BUSY_ENTRIES.get();
         assert_eq!(sent(&[many, 0, many, 0, 1]), [many, many, 1]);
         assert_eq!(sent(&[many, 1, many]), [many, 1, many]);
         assert_eq!(sent(&[many, 0]), [many, 0], "nothing follows");

@@ -14,6 +14,7 @@ use engram_core::planted;
 use engram_core::types::GroupId;
 use futures::StreamExt as _;
 use openraft::errors::{ClientWriteError, Fatal, ForwardReason, RaftError};
+use openraft::raft::WriteOption;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, oneshot};
 
@@ -244,7 +245,11 @@ impl Group {
     async fn send_lot(self: Arc<Self>, lot: Vec<Proposal>) {
         self.renew_lease(RENEWAL_WAIT).await;
         let commands: Vec<Command> = lot.iter().map(|one| Command(one.entry.clone())).collect();
-        let mut answers = match self.raft.client_write_many(commands).await {
+        let mut answers = match self
+            .raft
+            .client_write_many(commands, WriteOption::default())
+            .await
+        {
             // A stopped Raft ends the stream early, which must not be asked again then.
             Ok(answers) => answers.fuse(),
             Err(fatal) => {

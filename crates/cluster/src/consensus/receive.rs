@@ -16,10 +16,7 @@ use engram_proto::peer::{
     RaftSnapshotHead,
 };
 use openraft::async_runtime::WatchReceiver as _;
-use openraft::errors::RaftError;
-use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, VoteRequest, VoteResponse,
-};
+use openraft::raft::{AppendEntriesRequest, AppendError, VoteRequest, VoteResponse};
 use parking_lot::Mutex;
 use tonic::Status;
 
@@ -97,20 +94,14 @@ impl Inner {
                 };
                 let cut = self.admit(from, group.id, &mut request).await?;
                 let answer = raft.append_entries(request).await.map_err(stopped)?;
-                if !matches!(answer, AppendEntriesResponse::HigherVote(_)) {
+                if !matches!(answer, Err(AppendError::HigherVote(_))) {
                     group.note_leader();
                 }
-                let answer = match cut.last {
-                    Some(last) if answer.is_success() => {
-                        AppendEntriesResponse::PartialSuccess(Some(last))
-                    }
-                    _ => answer,
-                };
-                Body::AppendAnswer(wire::append_answer(&answer))
+                Body::AppendAnswer(wire::append_answer(&answer, cut.last))
             }
             Body::Rest(question) => Body::RestAnswer(self.rest(from, group, question)?),
             Body::Vote(request) => {
-                let request = wire::read_vote_request(request)?;
+                let request = wire::read_vote_request(request, group.log.saved_vote())?;
                 if !admits(group, &request) || self.rests_well(group, &request) {
                     return Ok(Body::VoteAnswer(wire::vote_answer(&refused_vote(group))));
                 }
@@ -118,7 +109,7 @@ impl Inner {
                 Body::VoteAnswer(wire::vote_answer(&answer))
             }
             Body::PreVote(request) => {
-                let request = wire::read_vote_request(request)?;
+                let request = wire::read_vote_request(request, group.log.saved_vote())?;
                 if !admits(group, &request) || self.rests_well(group, &request) {
                     return Ok(Body::VoteAnswer(wire::vote_answer(&refused_vote(group))));
                 }
@@ -184,7 +175,10 @@ impl Inner {
     /// Whether a replica gives no vote because it rests, and its leader lives. One that is given leadership by
     /// the leader itself gets it all the same.
     fn rests_well(&self, group: &Group, request: &VoteRequest<Types>) -> bool {
-        let pulses = self.pulses.get().filter(|_| !request.leadership_transfer);
+        let pulses = self
+            .pulses
+            .get()
+            .filter(|_| request.leadership_transfer_from.is_none());
         pulses.is_some_and(|pulses| group.rests_well(&**pulses))
     }
 }
@@ -442,30 +436,6 @@ impl Receiving {
     }
 }
 
-/// Installs a snapshot, unless the log already has its last entry.
-///
-/// openraft would install it then, too, and move its position in the log back to the snapshot's end, so that the later
-/// entries wait for the next write. Once it knows that the entry is committed, it applies the log instead.
-async fn install(
-    group: &Group,
-    vote: Vote,
-    snapshot: GroupSnapshot,
-) -> Result<SnapshotResponse<Types>, RaftError<Types>> {
-    // A delayed request must not add that entry between the check and the installation.
-    let _turn = group.appending.lock().await;
-    let last = snapshot.meta.last_log_id;
-    if last.is_some() && group.log_end_id() >= last {
-        let committed = AppendEntriesRequest {
-            vote,
-            prev_log_id: last,
-            entries: Vec::new(),
-            leader_commit: last,
-        };
-        group.raft.append_entries(committed).await?;
-    }
-    Ok(group.raft.install_full_snapshot(vote, snapshot).await?)
-}
-
 #[async_trait]
 impl SnapshotReceiver for Receiving {
     async fn chunk(&mut self, chunk: RaftSnapshotChunk) -> Result<(), Status> {
@@ -521,7 +491,11 @@ impl SnapshotReceiver for Receiving {
             meta: self.meta,
             snapshot: Some(file),
         };
-        let installed = install(&self.group, self.vote, snapshot).await;
+        let installed = self
+            .group
+            .raft
+            .install_full_snapshot(self.vote, snapshot)
+            .await;
         // Installed, it has been moved away; refused, nobody wants it.
         let (disk, path) = (Arc::clone(&self.seams.disk), self.path);
         self.seams

@@ -238,7 +238,7 @@ impl Inner {
             }
             let last = group.log_end();
             if recovery.is_over(last) {
-                group.raft.runtime_config().elect(true);
+                group.allow_campaigns(true);
                 self.writer.marks.release(group.id);
                 tracing::info!(group = %group.id, "the log has recovered its lost entries");
                 if group.id == GroupId::CONTROL {
@@ -257,7 +257,7 @@ impl Inner {
             }
             if may_campaign != campaigns {
                 campaigns = may_campaign;
-                group.raft.runtime_config().elect(campaigns);
+                group.allow_campaigns(campaigns);
             }
             self.seams.clock.sleep(PERIOD).await;
         }

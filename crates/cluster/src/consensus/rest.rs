@@ -63,6 +63,8 @@ struct State {
     /// The log's end, as it was looked at last, and since when it is there.
     quiet: Option<(Option<LogId>, Duration)>,
     asleep: Option<Asleep>,
+    /// Whether the replica may start an election while it is awake.
+    may_campaign: bool,
     /// It led in its sleep: until its members have heard of it again it may not write.
     lapsed: bool,
     /// How often it led and could do nothing with it. Those who rest have to hear of that.
@@ -122,13 +124,13 @@ impl Rest {
     }
 
     /// Something happens. `wake` is called where it finds the replica asleep, before anybody else can look.
-    fn stir(&self, wake: impl FnOnce()) {
+    fn stir(&self, wake: impl FnOnce(&State)) {
         let mut state = self.0.lock();
         state.stirs += 1;
         state.quiet = None;
         if let Some(asleep) = state.asleep.take() {
             state.lapsed = asleep.leads;
-            wake();
+            wake(&state);
         }
     }
 
@@ -154,13 +156,13 @@ impl Rest {
 
     /// Whether the replica rests from now on: not when something stirred since `stirs`. `sleep` is called
     /// before anybody else can look.
-    fn fall_asleep(&self, stirs: u64, asleep: Asleep, sleep: impl FnOnce()) -> bool {
+    fn fall_asleep(&self, stirs: u64, asleep: Asleep, sleep: impl FnOnce(&State)) -> bool {
         let mut state = self.0.lock();
         if state.stirs != stirs {
             return false;
         }
         state.asleep = Some(asleep);
-        sleep();
+        sleep(&state);
         true
     }
 
@@ -174,7 +176,21 @@ impl Rest {
 impl Group {
     /// Ends the replica's rest, if it rests, and keeps it awake for a while.
     pub fn stir(&self) {
-        self.rest.stir(|| self.raft.runtime_config().tick(true));
+        self.rest.stir(|state| self.set_timers(state));
+    }
+
+    /// Sets whether the replica may start an election by itself. It starts none before the first call.
+    pub(super) fn allow_campaigns(&self, may_campaign: bool) {
+        let mut state = self.rest.0.lock();
+        state.may_campaign = may_campaign;
+        self.set_timers(&state);
+    }
+
+    /// Raft has one timer for heartbeats and another for elections. A resting replica stops both.
+    fn set_timers(&self, state: &State) {
+        let (timers, is_awake) = (self.raft.runtime_config(), state.asleep.is_none());
+        timers.tick(is_awake);
+        timers.elect(is_awake && state.may_campaign);
     }
 
     /// A leader that woke has to be confirmed before it may write. Everybody waits for the first who asks.
@@ -226,7 +242,7 @@ impl Group {
             trusted: [(from, pulse)].into(),
             doubted: None,
         };
-        let sleep = || self.raft.runtime_config().tick(false);
+        let sleep = |state: &State| self.set_timers(state);
         self.rest.fall_asleep(stirs, asleep, sleep)
     }
 
@@ -343,7 +359,7 @@ impl Consensus {
             trusted,
             doubted: None,
         };
-        let sleep = || group.raft.runtime_config().tick(false);
+        let sleep = |state: &State| group.set_timers(state);
         if group.log_end_id() == end && group.rest.fall_asleep(stirs, asleep, sleep) {
             tracing::debug!(group = %group.id, "the group rests");
         }
@@ -407,7 +423,7 @@ mod tests {
     #[test]
     fn a_replica_rests_while_those_are_well_on_whom_it_depends() {
         let rest = Rest::default();
-        assert!(rest.fall_asleep(0, asleep(false), || ()));
+        assert!(rest.fall_asleep(0, asleep(false), |_| ()));
         let judge = |now, pulse| rest.judge(at(now), |_| pulse);
         assert_eq!(judge(0, Some(pulse(7, 0))), Verdict::Rests);
         assert_eq!(
@@ -433,10 +449,10 @@ mod tests {
     #[test]
     fn a_leader_that_may_be_doubted_wakes_at_once() {
         let rest = Rest::default();
-        assert!(rest.fall_asleep(0, asleep(true), || ()));
+        assert!(rest.fall_asleep(0, asleep(true), |_| ()));
         assert_eq!(rest.judge(at(0), |_| Some(pulse(7, 1))), Verdict::Wakes);
         assert!(!rest.is_lapsed());
-        rest.stir(|| ());
+        rest.stir(|_| ());
         assert!(!rest.is_asleep() && rest.is_lapsed());
     }
 
@@ -444,8 +460,8 @@ mod tests {
     fn nothing_is_slept_through() {
         let rest = Rest::default();
         let stirs = rest.stirs();
-        rest.stir(|| panic!("it is awake"));
-        assert!(!rest.fall_asleep(stirs, asleep(true), || panic!("it has to stay awake")));
+        rest.stir(|_| panic!("it is awake"));
+        assert!(!rest.fall_asleep(stirs, asleep(true), |_| panic!("it has to stay awake")));
     }
 
     #[test]
@@ -453,7 +469,7 @@ mod tests {
         let rest = Rest::default();
         assert_eq!(rest.quiet_for(None, at(100)), at(0));
         assert_eq!(rest.quiet_for(None, at(900)), at(800));
-        rest.stir(|| ());
+        rest.stir(|_| ());
         assert_eq!(rest.quiet_for(None, at(1_000)), at(0));
     }
 }

@@ -419,7 +419,7 @@ impl Shared {
             .map_err(file_error)
     }
 
-    /// Blocks. Makes a snapshot the current one, unless a newer one came meanwhile. It has a file if it has a source.
+    /// Blocks. Makes a snapshot the current one, unless a newer one came meanwhile. Without a source it has no file.
     fn build(
         &self,
         meta: SnapshotMeta,
@@ -428,8 +428,16 @@ impl Shared {
         let write = |mut source: Box<dyn SnapshotSource>| {
             self.snapshots.build(self.group, &meta, source.as_mut())
         };
-        let file = source.map(write).transpose();
-        let file = file.inspect_err(|error| self.note_damage(error))?;
+        let file = match source.map(write).transpose() {
+            // A compaction or another program may have taken the room since it was checked. An error would stop the
+            // replica, which could then not even apply the drop that frees the disk.
+            Err(MachineError::Snapshot(reason)) if self.group != GroupId::CONTROL => {
+                tracing::warn!(group = %self.group, %reason, "cannot write a snapshot file; it will be tried again");
+                metrics::counter!("engram_snapshots_put_off_total").increment(1);
+                None
+            }
+            file => file.inspect_err(|error| self.note_damage(error))?,
+        };
         if file.is_none() {
             // Nothing else will hold what was applied.
             self.storage.write(Batch::new(), Durability::Sync)?;

@@ -11,7 +11,7 @@ use engram_proto::peer::{
     RaftTransferAnswer, RaftVote, RaftVoteAnswer, RaftVoteRequest,
 };
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, TransferLeaderError, TransferLeaderRequest,
+    AppendEntriesRequest, AppendError, AppendResult, TransferLeaderError, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 
@@ -93,22 +93,29 @@ pub fn read_append(request: RaftAppend) -> Result<AppendEntriesRequest<Types>, M
             payload,
         })
     });
+    let vote = read_vote(request.vote)?;
+    // A deposed leader of release 0.3 or earlier can send its successor's commit with its own entries. The follower
+    // would apply an entry that the successor has overwritten.
+    if (request.leader_commit).is_some_and(|commit| commit.term > vote.leader_id.term) {
+        return Err(Malformed(
+            "the commit is of a later term than the sender's".into(),
+        ));
+    }
     Ok(AppendEntriesRequest {
-        vote: read_vote(request.vote)?,
+        vote,
         prev_log_id: request.previous.map(read_log_id),
         entries: entries.collect::<Result<_, _>>()?,
         leader_commit: request.leader_commit.map(read_log_id),
     })
 }
 
-pub fn append_answer(answer: &AppendEntriesResponse<Types>) -> RaftAppendAnswer {
-    let answer = match answer {
-        AppendEntriesResponse::Success => AppendAnswer::Success(RaftNothing {}),
-        AppendEntriesResponse::Conflict => AppendAnswer::Conflict(RaftNothing {}),
-        AppendEntriesResponse::HigherVote(higher) => AppendAnswer::HigherVote(vote(*higher)),
-        AppendEntriesResponse::PartialSuccess(Some(last)) => AppendAnswer::Partial(log_id(*last)),
-        // Nothing was taken: the same as a conflict to the sender, who probes further back.
-        AppendEntriesResponse::PartialSuccess(None) => AppendAnswer::Conflict(RaftNothing {}),
+/// `taken` is the last entry that was stored, if the entries after it were left out.
+pub fn append_answer(answer: &AppendResult<Types>, taken: Option<LogId>) -> RaftAppendAnswer {
+    let answer = match (answer, taken) {
+        (Ok(_), None) => AppendAnswer::Success(RaftNothing {}),
+        (Ok(_), Some(last)) => AppendAnswer::Partial(log_id(last)),
+        (Err(AppendError::Conflict { .. }), _) => AppendAnswer::Conflict(RaftNothing {}),
+        (Err(AppendError::HigherVote(higher)), _) => AppendAnswer::HigherVote(vote(*higher)),
     };
     RaftAppendAnswer {
         answer: Some(answer),
@@ -116,38 +123,48 @@ pub fn append_answer(answer: &AppendEntriesResponse<Types>) -> RaftAppendAnswer 
 }
 
 pub fn read_append_answer(
+    request: &AppendEntriesRequest<Types>,
     answer: RaftAppendAnswer,
-) -> Result<AppendEntriesResponse<Types>, Malformed> {
-    Ok(
-        match answer
-            .answer
-            .ok_or_else(|| missing("answer to an append"))?
-        {
-            AppendAnswer::Success(_) => AppendEntriesResponse::Success,
-            AppendAnswer::Conflict(_) => AppendEntriesResponse::Conflict,
-            AppendAnswer::HigherVote(vote) => {
-                AppendEntriesResponse::HigherVote(read_vote(Some(vote))?)
-            }
-            AppendAnswer::Partial(last) => {
-                AppendEntriesResponse::PartialSuccess(Some(read_log_id(last)))
-            }
-        },
-    )
+) -> Result<AppendResult<Types>, Malformed> {
+    let answer = answer
+        .answer
+        .ok_or_else(|| missing("answer to an append"))?;
+    Ok(match answer {
+        AppendAnswer::Success(_) => Ok(request.last_log_id()),
+        AppendAnswer::Partial(last) => Ok(Some(read_log_id(last))),
+        AppendAnswer::Conflict(_) => {
+            let at_start = || Malformed("a conflict with the beginning of the log".into());
+            let log_id = request.prev_log_id.ok_or_else(at_start)?;
+            Err(AppendError::Conflict { log_id, hint: None })
+        }
+        AppendAnswer::HigherVote(vote) => Err(AppendError::HigherVote(vote_of(vote))),
+    })
 }
 
 pub fn vote_request(request: &VoteRequest<Types>) -> RaftVoteRequest {
     RaftVoteRequest {
         vote: Some(vote(request.vote)),
         last: request.last_log_id.map(log_id),
-        leadership_transfer: request.leadership_transfer,
+        leadership_transfer: request.leadership_transfer_from.is_some(),
     }
 }
 
-pub fn read_vote_request(request: RaftVoteRequest) -> Result<VoteRequest<Types>, Malformed> {
+/// `followed` is the receiver's own vote. A term has one leader, and the target of a transfer campaigns in the next
+/// term, so the message need not name the leader that authorized it.
+pub fn read_vote_request(
+    request: RaftVoteRequest,
+    followed: Option<Vote>,
+) -> Result<VoteRequest<Types>, Malformed> {
+    let vote = read_vote(request.vote)?;
+    let authorized = |leader: &Vote| {
+        request.leadership_transfer
+            && leader.committed
+            && vote.leader_id.term.checked_sub(1) == Some(leader.leader_id.term)
+    };
     Ok(VoteRequest {
-        vote: read_vote(request.vote)?,
+        vote,
         last_log_id: request.last.map(read_log_id),
-        leadership_transfer: request.leadership_transfer,
+        leadership_transfer_from: followed.filter(authorized),
     })
 }
 
@@ -223,4 +240,40 @@ pub fn read_transfer_answer(
             }),
         },
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_commit_of_a_later_leader_is_refused() {
+        let with_commit = |term| {
+            read_append(RaftAppend {
+                vote: Some(vote(Vote::new_committed(4, 1))),
+                leader_commit: Some(RaftLogId { term, index: 9 }),
+                ..RaftAppend::default()
+            })
+        };
+        assert!(with_commit(3).is_ok() && with_commit(4).is_ok());
+        assert!(with_commit(5).is_err());
+    }
+
+    #[test]
+    fn a_transfer_overrides_only_the_lease_of_the_leader_that_began_it() {
+        let authorizer = |leadership_transfer, followed| {
+            let request = RaftVoteRequest {
+                vote: Some(vote(Vote::new(5, 2))),
+                last: None,
+                leadership_transfer,
+            };
+            let request = read_vote_request(request, Some(followed)).unwrap();
+            request.leadership_transfer_from
+        };
+        let leader = Vote::new_committed(4, 1);
+        assert_eq!(authorizer(true, leader), Some(leader));
+        assert_eq!(authorizer(false, leader), None);
+        assert_eq!(authorizer(true, Vote::new_committed(3, 1)), None);
+        assert_eq!(authorizer(true, Vote::new(4, 1)), None);
+    }
 }

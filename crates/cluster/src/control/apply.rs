@@ -35,7 +35,7 @@ pub use tenancy::KEYS_MAX;
 
 /// Groups that small spaces share, per number of replicas. A group costs memory and ticks, and
 /// batches its own writes only: many small spaces do better in few groups.
-pub const SHARED_GROUPS_MAX: usize = planted::bound(16, 2);
+pub const SHARED_GROUPS_MAX: usize = 16;
 /// Nodes of one cluster.
 pub const NODES_MAX: usize = 1_024;
 /// Spaces of one cluster.
@@ -515,7 +515,7 @@ fn new_group(map: &mut ClusterMap, nodes: &[NodeId], shared: bool) -> GroupId {
 pub fn shared_groups(map: &ClusterMap, replicas: usize) -> Vec<&GroupRecord> {
     let fits = |group: &&GroupRecord| group.shared && map.wanted_replicas(group) == replicas;
     let mut shared: Vec<&GroupRecord> = map.groups.values().filter(fits).collect();
-    if shared.len() < SHARED_GROUPS_MAX {
+    if shared.len() < planted::limit(SHARED_GROUPS_MAX, 2).get() {
         return Vec::new();
     }
     shared.sort_by_cached_key(|group| (map.partition_count_of(group.id), group.id));

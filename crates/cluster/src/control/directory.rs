@@ -17,7 +17,7 @@ use super::map::{ClusterMap, SpaceRecord};
 use super::splits::Splits;
 
 /// Changes of spaces that a map remembers for those who follow it.
-const CHANGES_KEPT: usize = planted::bound(4_096, 4);
+const CHANGES_KEPT: planted::Limit = planted::limit(4_096, 4);
 
 #[derive(Clone, Default)]
 pub(crate) struct Directory {
@@ -160,7 +160,7 @@ impl ClusterMap {
             spaces.get(&id).inspect(|space| directory.add(space));
             directory.changes.push_back((self.index, id));
         }
-        let excess = directory.changes.len().saturating_sub(CHANGES_KEPT);
+        let excess = directory.changes.len().saturating_sub(CHANGES_KEPT.get());
         if let Some((index, _)) = directory.changes.drain(..excess).next_back() {
             directory.changes_from = index;
         }

@@ -12,7 +12,7 @@ use crate::consensus::MachineError;
 
 const JOURNAL: &str = "map/";
 /// The map is written whole after one command for so many spaces, so that a command costs the same in any map.
-const SPACES_PER_COMMAND: usize = planted::bound(16, 1);
+const SPACES_PER_COMMAND: planted::Limit = planted::limit(16, 1);
 /// From this size, reading the map's block would slow the opening of a partition.
 const LARGE_MAP_BYTES: usize = 256 << 10;
 /// RocksDB's default.
@@ -50,7 +50,7 @@ pub(crate) fn read(reader: &dyn Reader) -> Result<Option<(ClusterMap, usize)>, M
 
 /// Whether so many commands may follow the record of this map. Earlier releases would not read them.
 pub(super) fn may_follow(map: &ClusterMap, commands: usize) -> bool {
-    map.release >= Release::THIRD && commands <= map.spaces.len() / SPACES_PER_COMMAND
+    map.release >= Release::THIRD && commands <= map.spaces.len() / SPACES_PER_COMMAND.get()
 }
 
 /// Stores the entries that led to `map`.

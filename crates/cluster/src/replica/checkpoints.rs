@@ -23,19 +23,20 @@ use super::closing::SMALL_MEMORIES_MAX;
 const PERIOD: Duration = Duration::from_secs(1);
 const SWEEP_PERIOD: Duration = Duration::from_secs(60);
 /// So many unsaved changes are written without a wait.
-const UNSAVED_CHANGES_MAX: u64 = planted::bound(131_072, 256) as u64;
+const UNSAVED_CHANGES_MAX: planted::Limit<u64> = planted::limit(131_072, 256);
 /// Values that arrive in no order make a checkpoint rewrite most of their index. So under sustained writes a partition
 /// rests so many times as long as its last checkpoint took.
 const REST_FACTOR: u32 = 8;
 /// So many unsaved changes end the rest. This bounds what a start replays, and what the indexes hold in memory.
-const RESTING_CHANGES_MAX: u64 = 8 * UNSAVED_CHANGES_MAX;
+const RESTING_CHANGES_MAX: planted::Limit<u64> = planted::limit(1 << 20, 2_048);
 /// Fewer unsaved changes are not written: a start reads them from the records.
-const UNSAVED_CHANGES_MIN: u64 = planted::bound(512, 16) as u64;
+const UNSAVED_CHANGES_MIN: planted::Limit<u64> = planted::limit(512, 16);
 /// Changes between these two are written when they have waited so long, or when writes have paused.
-const WAIT: Duration = Duration::from_secs(planted::bound(60, 5) as u64);
+const WAIT: planted::Limit<Duration> =
+    planted::limit(Duration::from_secs(60), Duration::from_secs(5));
 const PAUSE: Duration = Duration::from_secs(5);
 /// After a pause, fewer changes still wait: a trickle of writes would cause a checkpoint each.
-const PAUSED_CHANGES_MIN: u64 = 8 * UNSAVED_CHANGES_MIN;
+const PAUSED_CHANGES_MIN: planted::Limit<u64> = planted::limit(4_096, 128);
 
 /// How long a sum of the indexes' memory is used. Taking it visits every partition.
 const RESIDENT_BYTES_AGE: Duration = Duration::from_millis(200);
@@ -79,13 +80,13 @@ impl Waiting {
         if std::mem::replace(&mut self.changes, changes) != changes {
             self.changed_at = now;
         }
-        let has_paused = changes >= PAUSED_CHANGES_MIN && now >= self.changed_at + PAUSE;
+        let has_paused = changes >= PAUSED_CHANGES_MIN.get() && now >= self.changed_at + PAUSE;
         let changes_max = match now < self.since + self.rest {
-            true => RESTING_CHANGES_MAX,
-            false => UNSAVED_CHANGES_MAX,
+            true => RESTING_CHANGES_MAX.get(),
+            false => UNSAVED_CHANGES_MAX.get(),
         };
         let is_urgent = changes >= changes_max || has_paused;
-        now >= self.since + WAIT || is_urgent && !self.has_failed
+        now >= self.since + WAIT.get() || is_urgent && !self.has_failed
     }
 }
 
@@ -93,7 +94,7 @@ impl Waiting {
 fn pays_at_shutdown(changes: u64, memories: u64, has_linked: bool) -> bool {
     let window = u64::from(WINDOW_SLOTS_MAX);
     let has_full_windows = memories >= window * u64::from(WINDOW_DIVISOR);
-    changes >= UNSAVED_CHANGES_MIN || has_linked && has_full_windows && changes >= window
+    changes >= UNSAVED_CHANGES_MIN.get() || has_linked && has_full_windows && changes >= window
 }
 
 /// Runs until the registry is gone.
@@ -132,7 +133,7 @@ impl Shared {
     fn with_unsaved_changes(&self) -> Vec<Arc<Partition>> {
         let partitions = self.all().into_iter().map(|(_, partition)| partition);
         partitions
-            .filter(|it| it.unsaved_changes() >= UNSAVED_CHANGES_MIN)
+            .filter(|it| it.unsaved_changes() >= UNSAVED_CHANGES_MIN.get())
             .collect()
     }
 
@@ -156,8 +157,8 @@ impl Shared {
     /// Blocks. Returns whether the partition would open again quickly.
     pub(super) fn save_before_closing(&self, partition: &Partition) -> bool {
         // Only a small partition makes up for unsaved links while it opens.
-        let has_unsaved_links =
-            partition.unsaved_changes() > 0 && partition.summary().memories > SMALL_MEMORIES_MAX;
+        let has_unsaved_links = partition.unsaved_changes() > 0
+            && partition.summary().memories > SMALL_MEMORIES_MAX.get();
         if !has_unsaved_links && !self.pays_to_save(partition) {
             return true;
         }
@@ -231,7 +232,7 @@ impl Shared {
     fn save(&self, partition: &Partition) -> bool {
         self.files.with_open(partition, |files| {
             // Another caller may just have done it.
-            partition.unsaved_changes() < UNSAVED_CHANGES_MIN || self.write(partition, files)
+            partition.unsaved_changes() < UNSAVED_CHANGES_MIN.get() || self.write(partition, files)
         })
     }
 
@@ -310,14 +311,23 @@ mod tests {
 
     #[test]
     fn many_changes_are_saved_at_once_and_few_after_a_wait() {
-        assert_eq!(due_at(false, |_| UNSAVED_CHANGES_MAX), Some(0));
-        assert_eq!(due_at(false, |_| PAUSED_CHANGES_MIN), Some(PAUSE.as_secs()));
+        assert_eq!(due_at(false, |_| UNSAVED_CHANGES_MAX.get()), Some(0));
         assert_eq!(
-            due_at(false, |second| PAUSED_CHANGES_MIN + second),
-            Some(WAIT.as_secs())
+            due_at(false, |_| PAUSED_CHANGES_MIN.get()),
+            Some(PAUSE.as_secs())
         );
-        assert_eq!(due_at(false, |_| UNSAVED_CHANGES_MIN), Some(WAIT.as_secs()));
-        assert_eq!(due_at(true, |_| UNSAVED_CHANGES_MAX), Some(WAIT.as_secs()));
+        assert_eq!(
+            due_at(false, |second| PAUSED_CHANGES_MIN.get() + second),
+            Some(WAIT.get().as_secs())
+        );
+        assert_eq!(
+            due_at(false, |_| UNSAVED_CHANGES_MIN.get()),
+            Some(WAIT.get().as_secs())
+        );
+        assert_eq!(
+            due_at(true, |_| UNSAVED_CHANGES_MAX.get()),
+            Some(WAIT.get().as_secs())
+        );
     }
 
     #[test]
@@ -330,11 +340,11 @@ mod tests {
             (0..600).find(|second| waiting.observe(Duration::from_secs(*second), changes(*second)))
         };
         assert_eq!(
-            due_at(|second| UNSAVED_CHANGES_MAX + second),
-            Some(WAIT.as_secs().min(20))
+            due_at(|second| UNSAVED_CHANGES_MAX.get() + second),
+            Some(WAIT.get().as_secs().min(20))
         );
-        assert_eq!(due_at(|_| UNSAVED_CHANGES_MAX), Some(PAUSE.as_secs()));
-        assert_eq!(due_at(|_| RESTING_CHANGES_MAX), Some(0));
+        assert_eq!(due_at(|_| UNSAVED_CHANGES_MAX.get()), Some(PAUSE.as_secs()));
+        assert_eq!(due_at(|_| RESTING_CHANGES_MAX.get()), Some(0));
     }
 
     #[test]

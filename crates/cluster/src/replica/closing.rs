@@ -17,14 +17,21 @@ use super::summary::{Summary, Wake};
 use super::{Replicas, Shared};
 
 /// Partitions that stay open on a node. Its background tasks look at each of them every second.
-pub const OPEN_PARTITIONS_MAX: usize = planted::bound(1_024, 2);
+pub const OPEN_PARTITIONS_MAX: usize = 1_024;
+
+/// [`OPEN_PARTITIONS_MAX`], which the simulation shrinks.
+#[doc(hidden)]
+#[must_use]
+pub fn open_partitions_max() -> usize {
+    planted::limit(OPEN_PARTITIONS_MAX, 2).get()
+}
 /// Roughly the memory of an open partition beside its indexes.
 const OPEN_BYTES: u64 = 64 << 10;
 /// A partition with at most so many memories links them while it opens.
-pub(super) const SMALL_MEMORIES_MAX: u64 = planted::bound(256, 8) as u64;
+pub(super) const SMALL_MEMORIES_MAX: planted::Limit<u64> = planted::limit(256, 8);
 
 /// A closed one with at most so many is sent without its links: the snapshot of a group would open them all.
-const UNLINKED_MEMORIES_MAX: u64 = planted::bound(16_384, 16) as u64;
+const UNLINKED_MEMORIES_MAX: planted::Limit<u64> = planted::limit(16_384, 16);
 
 /// [`Summary::status`] and [`Summary::digests`].
 type Answers = (Box<[u8]>, Option<Box<[u8]>>);
@@ -57,8 +64,8 @@ impl Replicas {
         let mut count = candidates.len();
         let mut bytes = shared.resident_bytes() + count as u64 * OPEN_BYTES;
         // More than is needed, so that not every opening is followed by a round.
-        let count_max = match count > OPEN_PARTITIONS_MAX {
-            true => OPEN_PARTITIONS_MAX - OPEN_PARTITIONS_MAX / 8,
+        let count_max = match count > open_partitions_max() {
+            true => open_partitions_max() - open_partitions_max() / 8,
             false => count,
         };
         for (used, id) in candidates {
@@ -132,7 +139,7 @@ impl Shared {
         }
         let (mut wake, is_small) = (
             (closing.plan)(partition)?,
-            status.memories <= UNLINKED_MEMORIES_MAX,
+            status.memories <= UNLINKED_MEMORIES_MAX.get(),
         );
         if partition.has_jobs() {
             wake.at_millis = Some(0);

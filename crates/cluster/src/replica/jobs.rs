@@ -24,7 +24,7 @@ const IDLE_PAUSE: Duration = Duration::from_secs(2);
 /// would otherwise wait at its exit for a window that an earlier process has left.
 pub(super) const FIRST_LINK_DELAY: Duration = Duration::from_secs(1);
 /// Slots that a worker links before it looks at all partitions again.
-const SLOTS_PER_TURN: u32 = planted::bound(WINDOW_SLOTS_MAX as usize, 1) as u32;
+const SLOTS_PER_TURN: planted::Limit<u32> = planted::limit(WINDOW_SLOTS_MAX, 1);
 
 pub fn start(shared: &Arc<Shared>) {
     for _ in 0..shared.hands.steady() {
@@ -86,7 +86,7 @@ fn run_one(shared: &Shared) -> bool {
     // The windows of small partitions are tiny. Looking at all partitions again for each would cost more than linking it.
     let mut slots = 0;
     for (windows, partition) in waiting {
-        while slots < SLOTS_PER_TURN
+        while slots < SLOTS_PER_TURN.get()
             && let Some(job) = partition.next_job()
         {
             slots += job.slots();
@@ -118,7 +118,7 @@ fn commit(partition: &Partition, linked: LinkedWindow) {
 /// Blocks. Links a small partition that has just been opened, so that it has the digests with which it was closed.
 pub fn link_few(partition: &Partition) {
     let mut slots = 0;
-    while slots < SMALL_MEMORIES_MAX
+    while slots < SMALL_MEMORIES_MAX.get()
         && let Some(job) = partition.next_job()
     {
         slots += u64::from(job.slots());

@@ -44,7 +44,7 @@ use tokio::sync::Notify;
 
 pub(crate) use self::abandoned::{Abandoned, Departure};
 pub use self::cleared::Cleared;
-pub use self::closing::{Closing, OPEN_PARTITIONS_MAX};
+pub use self::closing::{Closing, OPEN_PARTITIONS_MAX, open_partitions_max};
 pub use self::crew::Hands;
 #[doc(hidden)]
 pub use self::files::DIRECTORY as CACHES;
@@ -422,7 +422,7 @@ impl Shared {
 
     fn register_for(&self, group: GroupId, partition: Arc<Partition>, purpose: Purpose) {
         let has_work = purpose == Purpose::Use || partition.has_jobs();
-        if self.registry.put_open(group, partition, purpose) > OPEN_PARTITIONS_MAX {
+        if self.registry.put_open(group, partition, purpose) > open_partitions_max() {
             self.crowded.notify_one();
         }
         if has_work {

@@ -56,7 +56,7 @@ impl Shared {
             }
         })?;
         self.cleared.load(&partition, &*self.storage)?;
-        if partition.summary().memories <= SMALL_MEMORIES_MAX {
+        if partition.summary().memories <= SMALL_MEMORIES_MAX.get() {
             jobs::link_few(&partition);
         }
         self.findings.note_opening(&partition);

@@ -10,6 +10,7 @@ use engram_core::partition::{
 use engram_core::planted;
 use engram_core::scope::Scope;
 use engram_core::storage::StorageError;
+use engram_core::transaction::schema_hash;
 use engram_core::types::{EdgeKey, MemoryHash, MemoryId, PartitionId};
 use engram_proto::convert::{memory_to_api, values_to_api};
 use engram_proto::peer::read_query::Query;
@@ -20,7 +21,7 @@ use prost::Message as _;
 use super::refusal::Refusal;
 
 /// Memories, or edges, in one page of an export.
-const EXPORT_PAGE_ITEMS_MAX: usize = planted::bound(4_096, 7);
+const EXPORT_PAGE_ITEMS_MAX: planted::Limit = planted::limit(4_096, 7);
 /// Bytes of memories in one page of an export, whatever the caller asks for.
 const EXPORT_PAGE_BYTES_MAX: usize = 4 << 20;
 
@@ -257,18 +258,24 @@ pub fn export(
         Cursor::Memories(after) => {
             let (memories, next) = match &selection {
                 Some(selection) => {
-                    let limit = EXPORT_PAGE_ITEMS_MAX.min(LIST_LIMIT_MAX);
+                    let limit = EXPORT_PAGE_ITEMS_MAX.get().min(LIST_LIMIT_MAX);
                     let page = selection.list(after, limit, bytes_max, query.embeddings)?;
                     let last = page.memories.last().filter(|_| page.has_more);
                     let next = last.map(|it| it.memory.id.hash());
                     (page.memories, next)
                 }
                 None => {
-                    let page = view.export_memories(after, EXPORT_PAGE_ITEMS_MAX, bytes_max)?;
+                    let page =
+                        view.export_memories(after, EXPORT_PAGE_ITEMS_MAX.get(), bytes_max)?;
                     (page.memories, page.next)
                 }
             };
-            answer.memories = memories.into_iter().map(api_memory).collect();
+            // An export carries the schema, which the listing of a scope leaves out.
+            if let Some(scope) = scope.filter(|_| after.is_none()) {
+                let schema = view.schema(schema_hash(Some(scope.name())))?;
+                (answer.memories).extend(schema.map(|it| memory_to_api(&it, None)));
+            }
+            answer.memories.extend(memories.into_iter().map(api_memory));
             if !query.embeddings {
                 answer
                     .memories
@@ -282,8 +289,11 @@ pub fn export(
             }
         }
         Cursor::Edges(after) => {
-            let (after, limit, dangling) =
-                (after.as_ref(), EXPORT_PAGE_ITEMS_MAX, query.dangling_edges);
+            let (after, limit, dangling) = (
+                after.as_ref(),
+                EXPORT_PAGE_ITEMS_MAX.get(),
+                query.dangling_edges,
+            );
             let page = match &selection {
                 Some(selection) => selection.export_edges(after, limit, dangling)?,
                 None => view.export_edges_with(after, limit, dangling)?,

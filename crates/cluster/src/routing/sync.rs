@@ -32,6 +32,8 @@ pub(super) fn answer(partition: &Partition, question: &[u8]) -> Result<Bytes, Re
             .map(|it| encode_record(&it)),
         SyncQuestion::Records(after) => partition.sync_records(&after).map(|it| encode_record(&it)),
         SyncQuestion::BackupTick => partition.backup_tick().map(|it| encode_record(&it)),
+        SyncQuestion::Undecided(after) => partition.undecided(after).map(|it| encode_record(&it)),
+        SyncQuestion::Fates(memories) => partition.fates(&memories).map(|it| encode_record(&it)),
         _ => return Err(Refusal::Invalid("the question is not known".into())),
     };
     answer.map_err(|error| Refusal::Storage(error.to_string()))

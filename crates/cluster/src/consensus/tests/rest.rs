@@ -1,4 +1,4 @@
-//! Groups that must not rest.
+//! Resting groups, and groups that must not rest.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -50,5 +50,36 @@ async fn a_group_elects_after_a_transfer_that_failed() {
     // One that serves reads.
     cluster.leader().await;
     stop.cancel();
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_resting_replica_has_no_timer_and_a_woken_one_elects() {
+    let cluster = Cluster::start(3).await;
+    let leader = cluster.leader().await;
+    cluster.put(leader, "a", "1").await.unwrap();
+    let stop = CancellationToken::new();
+    for consensus in cluster.nodes().into_iter().map(|it| cluster.consensus(it)) {
+        let resting = consensus.rest_when_quiet(Arc::new(Steady), Duration::ZERO, stop.clone());
+        cluster.seams.spawn("rest", resting);
+    }
+    let group = |node| cluster.consensus(node).inner().group(GROUP).unwrap();
+    let all_rest = || {
+        cluster
+            .nodes()
+            .into_iter()
+            .all(|it| group(it).rest.is_asleep())
+    };
+    cluster.eventually("all rest", all_rest).await;
+    stop.cancel();
+    for replica in cluster.nodes().into_iter().map(group) {
+        let timers = replica.raft.runtime_config();
+        assert!(!timers.is_tick_enabled() && !timers.is_elect_enabled());
+    }
+
+    cluster.kill(leader).await;
+    let others = cluster.others(leader);
+    others.iter().for_each(|node| group(*node).stir());
+    cluster.leader_among(&others).await;
     cluster.shutdown().await;
 }

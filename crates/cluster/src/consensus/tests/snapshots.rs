@@ -1,19 +1,23 @@
 //! Replicas that can only catch up by a snapshot.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use engram_core::storage::{Batch, Durability, Family, Storage as _};
 use engram_core::types::NodeId;
 use engram_proto::peer::raft_message::Body;
 use engram_proto::peer::{RaftSnapshotChunk, RaftSnapshotEnd, RaftSnapshotHead};
+use openraft::async_runtime::WatchReceiver as _;
 use openraft::raft::AppendEntriesRequest;
 use tonic::Code;
 
 use super::GROUP;
 use super::cluster::{Cluster, WAIT};
+use super::toy::{NO_ROOM, Toys};
 use crate::consensus::runtime::{
     Command, CommittedLeaderId, Entry, LogId, Payload, SnapshotMeta, Vote,
 };
-use crate::consensus::{Compaction, ConsensusConfig, codec, wire};
+use crate::consensus::{Compaction, ConsensusConfig, MachineFactory as _, codec, wire};
 use crate::transport::RaftHandler as _;
 
 /// Bytes of the key of a log record: group, tag, index.
@@ -68,6 +72,25 @@ async fn a_late_replica_catches_up_after_a_purge() {
         .eventually("it is all there again", || {
             has_all(&cluster, late) && cluster.get(late, "after").is_some()
         })
+        .await;
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_snapshot_that_cannot_be_written_stops_no_replica() {
+    let cluster = Cluster::start_with(3, snapshot_often).await;
+    let leader = cluster.leader().await;
+    let late = cluster.others(leader)[0];
+    cluster.put(leader, "disk", NO_ROOM).await.unwrap();
+    cluster
+        .eventually("it is there", || cluster.get(late, "disk").is_some())
+        .await;
+    cluster.kill(late).await;
+    write_beyond_a_purge(&cluster, leader).await;
+    cluster.put(leader, "disk", "freed").await.unwrap();
+    cluster.restart(late).await;
+    cluster
+        .eventually("the late replica has all", || has_all(&cluster, late))
         .await;
     cluster.shutdown().await;
 }
@@ -386,9 +409,11 @@ async fn a_snapshot_that_ends_inside_the_log_holds_up_no_later_entry() {
     });
     append(end, entries.collect(), end).await;
 
+    let metrics = consensus.inner().group(GROUP).unwrap().raft.metrics();
+    let membership = Arc::clone(&metrics.borrow_watched().membership_config);
     let meta = SnapshotMeta {
         last_log_id: Some(id(2)),
-        ..Default::default()
+        last_membership: (*membership).clone(),
     };
     let head = RaftSnapshotHead {
         group: GROUP.0,
@@ -398,8 +423,11 @@ async fn a_snapshot_that_ends_inside_the_log_holds_up_no_later_entry() {
     };
     let begun = consensus.inner().begin_snapshot(sender, head).await;
     let mut receiver = begun.unwrap();
-    // A file that has only its checksum: the log makes its contents unnecessary.
-    let data = Bytes::copy_from_slice(blake3::hash(b"").as_bytes());
+    let toys = Toys(Arc::new(cluster.storage(sender)));
+    let mut state = toys.open(GROUP).unwrap().snapshot().unwrap();
+    let snapshots = cluster.consensus(sender).inner().snapshots.clone();
+    let file = snapshots.build(GROUP, &meta, state.as_mut()).unwrap();
+    let data = Bytes::from(std::fs::read(&file.path).unwrap());
     let end_of_file = RaftSnapshotEnd {
         bytes: data.len() as u64,
         hash: Bytes::copy_from_slice(blake3::hash(&data).as_bytes()),
@@ -415,9 +443,7 @@ async fn a_snapshot_that_ends_inside_the_log_holds_up_no_later_entry() {
     append(Some(id(3)), Vec::new(), Some(id(3))).await;
     let has = |key| cluster.get(follower, key).is_some();
     cluster
-        .eventually("all entries are applied", || {
-            ["before", "k1", "k2", "k3"].into_iter().all(has)
-        })
+        .eventually("the later entry is applied", || has("before") && has("k3"))
         .await;
     cluster.shutdown().await;
 }

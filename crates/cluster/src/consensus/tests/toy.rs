@@ -84,10 +84,20 @@ impl Machine for Toy {
     }
 }
 
+/// While a key has this value, no snapshot can be written.
+pub const NO_ROOM: &str = "no room";
+
 struct Copied(Vec<engram_core::storage::Record>);
 
 impl SnapshotSource for Copied {
     fn write_to(&mut self, sink: &mut dyn Write) -> Result<(), MachineError> {
+        if self
+            .0
+            .iter()
+            .any(|(_, value)| **value == *NO_ROOM.as_bytes())
+        {
+            return Err(MachineError::Snapshot(NO_ROOM.to_owned()));
+        }
         let bytes = postcard::to_allocvec(&self.0).unwrap();
         sink.write_all(&bytes)
             .map_err(|error| MachineError::Snapshot(error.to_string()))
